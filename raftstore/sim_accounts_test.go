@@ -9,11 +9,12 @@ import (
 	"github.com/distcache/distcache/internal/testkit/lincheck"
 )
 
-// simAccountClients are clients that change several records at once. They have a database of their own, as other clients delete
-// all records of the first.
+// simAccountClients is the number of simulated clients that update several records atomically. They use their own
+// database, because other clients delete all records of database 0.
 const simAccountClients = 4
 
-// mover moves amounts between accounts, and counts, until ctx ends, through all nodes.
+// accountClient sends requests to random nodes until ctx is done. Each request checks the sum of the accounts,
+// transfers an amount between two accounts, or increments the shared counter.
 func (s *sim) accountClient(ctx context.Context, number int) {
 	rng := rand.New(rand.NewPCG(s.seed, uint64(1000+number)))
 	for ctx.Err() == nil {
@@ -35,7 +36,8 @@ func (s *sim) accountClient(ctx context.Context, number int) {
 	}
 }
 
-// counted notes what a call on accounts has come to.
+// recordAccountResult counts a call that an account client made to p, and fails the simulation if err reports
+// inconsistent accounts.
 func (s *sim) recordAccountResult(p *process, err error) {
 	s.calls.Add(1)
 	if errors.Is(err, lincheck.ErrAccounts) {
@@ -45,7 +47,7 @@ func (s *sim) recordAccountResult(p *process, err error) {
 	}
 }
 
-// checkAccounts reads all accounts through each node.
+// checkAccounts checks the sum of all accounts through each running member.
 func (s *sim) checkAccounts() {
 	for _, n := range s.members() {
 		if p := n.running(); p != nil {

@@ -15,30 +15,31 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// What clients do: each makes a call at a time, on one of a few ids, all of which are left for new ones after a while,
-// so that the story of an id is short.
+// Each simulated client makes one call at a time, on one of a few keys. A key is replaced by a new key after
+// simCallsPerID calls, which keeps the history of each key short enough to check.
 const (
 	simClients     = 6
-	simIDs         = 6 // in use at a time
+	simIDs         = 6 // number of keys in use at a time
 	simCallsPerID  = 40
-	simCallTimeout = 150 * time.Millisecond // how long a client waits
-	// a session may end so long before its end: as much as a clock's answer takes, see peers.clock
+	simCallTimeout = 150 * time.Millisecond // how long a client waits for a response
+	// simEarly is how long before its expiry time a session may disappear. It covers the round-trip time of a query for
+	// a peer's clock.
 	simEarly = 40 * time.Millisecond
-	// a session may be returned for so long after its end: a tenth of what is promised
+	// simLate is how long after its expiry time a session may still be returned. It is a tenth of the documented limit.
 	simLate = 100 * time.Millisecond
 )
 
-// A clientHistory is what the clients did and heard.
+// A clientHistory records the calls of the simulated clients and their results, for the linearizability check.
 type clientHistory struct {
 	s      *sim
 	values atomic.Uint64
 
 	mu     sync.Mutex
-	ops    map[int][]lincheck.Op // by id
+	ops    map[int][]lincheck.Op // calls by key id
 	global []globalOp
-	slots  [simIDs]int    // the ids in use
-	begun  map[int]int    // calls
-	seen   map[int]uint64 // the version of a record that somebody heard of last
+	slots  [simIDs]int    // ids of the keys in use
+	begun  map[int]int    // number of calls started, by key id
+	seen   map[int]uint64 // newest record version that any client has seen, by key id
 	next   int
 }
 
@@ -50,7 +51,8 @@ func newHistory(s *sim) *clientHistory {
 	return h
 }
 
-// choose gives the id of a slot, a new one when enough was done with the one before.
+// idForSlot returns the id of the key in the given slot and counts a call on that key. After simCallsPerID calls, the
+// slot gets a new key.
 func (h *clientHistory) idForSlot(slot int) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -62,7 +64,8 @@ func (h *clientHistory) idForSlot(slot int) int {
 	return id
 }
 
-// client makes calls until ctx ends.
+// client makes random calls on random nodes until ctx is done. number identifies the client and seeds its random
+// choices.
 func (h *clientHistory) client(ctx context.Context, number int) {
 	rng, known := rand.New(rand.NewPCG(h.s.seed, uint64(number))), simClientSession{}
 	for ctx.Err() == nil {
@@ -107,7 +110,8 @@ func (h *clientHistory) client(ctx context.Context, number int) {
 	}
 }
 
-// doList deletes and stores a session or a record in turn, several times, in one call.
+// doList sends one request with n operations that alternately delete and store the key id, and records each operation
+// in the history.
 func (h *clientHistory) doList(p *process, id int, o lincheck.Op, n int) {
 	ctx, cancel := context.WithTimeout(context.Background(), simCallTimeout)
 	defer cancel()
@@ -138,7 +142,7 @@ func (h *clientHistory) doList(p *process, id int, o lincheck.Op, n int) {
 
 func simKey(id int) []byte { return fmt.Appendf(nil, "session %d", id) }
 
-// do makes a call and notes it.
+// do executes the call o on p and records it in the history. It reports whether the outcome is known.
 func (h *clientHistory) do(p *process, id int, o lincheck.Op, size int, timeout time.Duration) (answered bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -147,12 +151,15 @@ func (h *clientHistory) do(p *process, id int, o lincheck.Op, size int, timeout 
 	rings := p.addedRings()
 	err := o.Do(ctx, p.maybeBatched(size), simKey(id), data)
 	if o.Kind == wire.OpGet && err == wire.NotOK && rings < int(h.s.rings.Load()) {
-		err = wire.Disconnected // says nothing: others may have sealed it with a ring that this node has yet to get
+		// Treat the miss as inconclusive: the session may be encrypted with a key ring that this node does not have
+		// yet.
+		err = wire.Disconnected
 	}
 	return h.record(id, o, err)
 }
 
-// asked is the process as a listener asks it: by some numbers, a request is in a batch between two others.
+// maybeBatched returns p as a store. For two in five values of number, the store executes each request in a batch
+// between two unrelated requests, as a server does with pipelined requests.
 func (p *process) maybeBatched(number int) store.Records {
 	if number%5 >= 2 {
 		return p
@@ -172,7 +179,7 @@ func (p *process) maybeBatched(number int) store.Records {
 	})
 }
 
-// data is what a call stores, if it does.
+// newValue assigns a unique value to o and returns it encoded in size bytes. It returns nil if o does not store data.
 func (h *clientHistory) newValue(o *lincheck.Op, size int) []byte {
 	if o.Kind != wire.OpAdd && o.Kind != wire.OpStore {
 		return nil
@@ -181,10 +188,12 @@ func (h *clientHistory) newValue(o *lincheck.Op, size int) []byte {
 	return binary.BigEndian.AppendUint64(make([]byte, 0, size), o.Value)[:size]
 }
 
-// registered is a client whose writes have identities.
+// A simClientSession holds a registered client ID and the number of the client's latest write. Together they let the
+// cluster deduplicate a retried write.
 type simClientSession struct{ client, writes uint64 }
 
-// doWithRetries is do of a write that is asked for at other nodes again until there is an answer, as dc_client does.
+// doWithRetries executes the write o in the client session c and records it in the history. Like dc_client, it retries
+// on other nodes while the outcome is unknown, here up to three times.
 func (h *clientHistory) doWithRetries(c *simClientSession, p *process, id int, o lincheck.Op, size int) {
 	data := h.newValue(&o, size)
 	o.Call = h.s.now()
@@ -216,12 +225,12 @@ func (h *clientHistory) doWithRetries(c *simClientSession, p *process, id int, o
 	h.record(id, o, err)
 }
 
-// note records what a call has come to.
+// record adds the call o, which returned err, to the history of the key id. It reports whether the outcome is known.
 func (h *clientHistory) record(id int, o lincheck.Op, err error) (answered bool) {
 	o.Ret = h.s.now()
 	o.SetOutcome(err)
 	if o.Kind == wire.OpLoad && o.Timeout != lincheck.Forever && strings.Contains(h.s.kinds, "weeks") {
-		o.Timeout = 0 // what is left is by a clock that may be about to jump
+		o.Timeout = 0 // Do not check the remaining TTL, because the clock may be about to jump.
 	}
 	h.s.calls.Add(1)
 	if !o.Unknown {
@@ -234,7 +243,7 @@ func (h *clientHistory) record(id int, o lincheck.Op, err error) (answered bool)
 	return !o.Unknown
 }
 
-// check holds the story of each id against what a store may do.
+// check checks that the history of each key is linearizable, and that no record version was used for two values.
 func (h *clientHistory) check() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -251,7 +260,7 @@ func (h *clientHistory) check() {
 	}
 }
 
-// readAll reads every id once through one of the nodes.
+// readAll reads every key that has been used once, each through a random one of nodes.
 func (h *clientHistory) readAll(rng *rand.Rand, nodes []*simNode) {
 	for id := range h.next {
 		if p := nodes[rng.IntN(len(nodes))].running(); p != nil && h.begun[id] > 0 {

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// A simConn is one end of a simulated connection. One goroutine may read from it, and any number write to it, at a
-// time. A write never waits.
+// A simConn is one end of a simulated connection. It allows one reader at a time and any number of concurrent writers.
+// Writes never block.
 type simConn struct {
 	port   *port
 	shared *sharedConn
@@ -20,19 +20,19 @@ type simConn struct {
 	out    *pipe
 	peer   *simConn
 	dialed bool
-	silent bool // its machine has lost its power: guarded by the fabric's mu
+	silent bool // silent is set when this end's machine has lost power. It is guarded by fabric.mu.
 	closed atomic.Bool
 }
 
-// A sharedConn is what both ends know.
+// A sharedConn is the state that both ends of a simulated connection share.
 type sharedConn struct {
-	first atomic.Int32 // the first byte that was sent: what the connection is for
+	first atomic.Int32 // first byte sent, which identifies the connection's protocol
 }
 
-// Read is net.Conn's.
+// Read implements net.Conn.
 func (c *simConn) Read(b []byte) (int, error) { return c.in.read(b) }
 
-// Write is net.Conn's.
+// Write implements net.Conn. It applies the link's fault rule, which may delay the data or reset the connection.
 func (c *simConn) Write(b []byte) (int, error) {
 	if c.closed.Load() || c.port.dead.Load() {
 		return 0, net.ErrClosed
@@ -41,7 +41,7 @@ func (c *simConn) Write(b []byte) (int, error) {
 		return 0, nil
 	}
 	if c.dialed && c.shared.first.CompareAndSwap(0, int32(b[0])) {
-		return len(b), c.out.write(b, 0, nil) // the greeting
+		return len(b), c.out.write(b, 0, nil) // the connection header is never delayed
 	}
 	var delay time.Duration
 	r := c.out.link.rule.Load()
@@ -69,13 +69,13 @@ func (c *simConn) Write(b []byte) (int, error) {
 	return len(b), c.out.write(b, delay, r)
 }
 
-// reset breaks this end.
+// reset makes all further reads and writes on this end fail with err.
 func (c *simConn) reset(err error) {
 	c.in.fail(err)
 	c.out.fail(err)
 }
 
-// Close is net.Conn's. What has been written still arrives.
+// Close implements net.Conn. The peer still receives the data that was already written.
 func (c *simConn) Close() error {
 	if c.closed.Swap(true) {
 		return nil
@@ -88,16 +88,16 @@ func (c *simConn) Close() error {
 	return nil
 }
 
-// LocalAddr is net.Conn's.
+// LocalAddr implements net.Conn.
 func (c *simConn) LocalAddr() net.Addr { return simAddr(c.port.machine) }
 
-// RemoteAddr is net.Conn's.
+// RemoteAddr implements net.Conn.
 func (c *simConn) RemoteAddr() net.Addr { return simAddr(c.remote) }
 
-// SetDeadline is net.Conn's.
+// SetDeadline implements net.Conn.
 func (c *simConn) SetDeadline(t time.Time) error { return c.SetReadDeadline(t) }
 
-// SetReadDeadline is net.Conn's.
+// SetReadDeadline implements net.Conn.
 func (c *simConn) SetReadDeadline(t time.Time) error {
 	c.in.mu.Lock()
 	c.in.deadline = t
@@ -106,28 +106,28 @@ func (c *simConn) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-// SetWriteDeadline is net.Conn's: no write waits.
+// SetWriteDeadline implements net.Conn. It does nothing, because writes never block.
 func (c *simConn) SetWriteDeadline(time.Time) error { return nil }
 
-// A pipe is one direction of a connection.
+// A pipe is one direction of a simulated connection.
 type pipe struct {
 	link *link
 	wake chan struct{}
 
 	mu       sync.Mutex
 	chunks   []chunk
-	last     time.Time // when the newest chunk is due
-	ended    bool      // by the writer
-	err      error     // of both sides
-	deadline time.Time // of the reader
+	last     time.Time // delivery time of the newest chunk
+	ended    bool      // the writer has closed the pipe
+	err      error     // if not nil, all reads and writes fail with this error
+	deadline time.Time // read deadline
 }
 
-// A chunk is what one write wrote.
+// A chunk is the data of one Write call, waiting to be delivered.
 type chunk struct {
 	b       []byte
 	written time.Time
 	due     time.Time
-	until   *rule // kept back as long as this is the link's rule
+	until   *rule // if not nil, the chunk is held back while the link has this rule
 }
 
 func newPipe(l *link) *pipe { return &pipe{link: l, wake: make(chan struct{}, 1)} }
@@ -156,7 +156,7 @@ func (p *pipe) write(b []byte, delay time.Duration, until *rule) error {
 	return nil
 }
 
-// end has the reader find the end, behind what was written.
+// end closes the writing side. The reader gets io.EOF after it has read the remaining data.
 func (p *pipe) end() {
 	p.mu.Lock()
 	p.ended = true
@@ -164,7 +164,7 @@ func (p *pipe) end() {
 	p.wakeReader()
 }
 
-// fail has nothing more come through.
+// fail discards the undelivered data and makes all further reads and writes fail with err.
 func (p *pipe) fail(err error) {
 	p.mu.Lock()
 	if p.err == nil {
@@ -175,7 +175,7 @@ func (p *pipe) fail(err error) {
 	p.wakeReader()
 }
 
-// hasUnreadSince tells whether something has not been taken since then.
+// hasUnreadSince reports whether the pipe holds unread data that was due for delivery before t.
 func (p *pipe) hasUnreadSince(t time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -201,7 +201,8 @@ func (p *pipe) read(b []byte) (int, error) {
 	}
 }
 
-// take reads what there is; wait is how long to wait for more, -1 for as long as need be.
+// take copies the data that is due for delivery into b, without blocking. wait is how long the caller should sleep
+// before it tries again, or -1 to sleep until it is woken.
 func (p *pipe) take(b []byte) (n int, wait time.Duration, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

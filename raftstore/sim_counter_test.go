@@ -10,19 +10,19 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A simCounter is a record that clients increase through all nodes, as INCR does: in the nodes' engines commands wait
-// for each other and share commits. No two clients hear the same number, and each hears a later one than anybody
-// before.
+// A simCounter checks a counter record that clients increment through all nodes, as Redis INCR does. This exercises the
+// keyspace engine, in which commands on one key queue up and share commits. No two increments may return the same
+// number, and each must return a higher number than any increment that finished before it began.
 type simCounter struct {
 	mu       sync.Mutex
 	seen     map[uint64]bool
 	last     uint64
-	replaced bool // by a backup: the counter may have gone back
+	replaced bool // a backup was restored, so the counter may have gone backward
 }
 
 var counterName = store.Name{DB: 2, Key: "counter"}
 
-// increase has a node increase the counter.
+// incrementCounter increments the shared counter through p and checks the new value.
 func (s *sim) incrementCounter(ctx context.Context, p *process) error {
 	c := &s.counter
 	c.mu.Lock()
@@ -52,7 +52,7 @@ func (s *sim) incrementCounter(ctx context.Context, p *process) error {
 	return nil
 }
 
-// restored is told that a backup is about to take the place of the counter.
+// restored turns off the counter's checks. Call it before restoring a backup, which may lower the counter.
 func (c *simCounter) restored() {
 	c.mu.Lock()
 	c.replaced = true

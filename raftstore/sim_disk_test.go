@@ -18,17 +18,18 @@ import (
 
 var errProcessDead = errors.New("the process is gone")
 
-// A simDisk holds a node's Raft log and votes in memory: what was synced, which outlives the processes that wrote it.
-// It is hung from a file of the log's name in the node's directory. When that file is gone, so is what was on the disk.
+// A simDisk is an in-memory disk for a node's Raft log and votes. It holds the synced data, which survives a restart of
+// the node. A placeholder file at the log's path stands for the disk: if that file is deleted, the next open erases the
+// disk.
 type simDisk struct {
 	mu       sync.Mutex
 	changed  *sync.Cond
 	rng      *rand.Rand
-	latency  time.Duration // of a write
+	latency  time.Duration // maximum latency of a write
 	hung     bool
-	failNext bool       // the next write fails
-	full     bool       // as nodes see it, which keep to their reserve
-	logs     []raft.Log // by index; there may be gaps, as behind a snapshot
+	failNext bool       // the next write fails with EIO
+	full     bool       // space reports a nearly full disk; writes still succeed
+	logs     []raft.Log // sorted by index; there may be gaps, for example after a snapshot
 	stable   map[string][]byte
 }
 
@@ -38,7 +39,7 @@ func newSimDisk(seed uint64) *simDisk {
 	return d
 }
 
-// hang has no write end, or lets them.
+// hang makes all writes block if on is true, and unblocks them otherwise.
 func (d *simDisk) hang(on bool) {
 	d.mu.Lock()
 	d.hung = on
@@ -46,29 +47,29 @@ func (d *simDisk) hang(on bool) {
 	d.changed.Broadcast()
 }
 
-// fail has the next write fail, or not.
+// fail sets whether the next write fails with EIO.
 func (d *simDisk) fail(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.failNext = on
 }
 
-// simReserve is Config.DiskReserve of simulated nodes.
+// simReserve is the Config.DiskReserve of simulated nodes, in bytes.
 const simReserve = 64 << 10
 
-// fill has others take the room on the disk, or give it back.
+// fill sets whether the disk reports that it is nearly full.
 func (d *simDisk) fill(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.full = on
 }
 
-// space is the room that there is.
+// space returns the free space and the total size of the disk, in bytes.
 func (d *simDisk) space() (free, size int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.full {
-		return simReserve / 4, 1 << 30 // below the reserve, with room to drain small values
+		return simReserve / 4, 1 << 30 // below the reserve, but enough to shrink small values
 	}
 	return 1 << 29, 1 << 30
 }
@@ -79,7 +80,7 @@ func (d *simDisk) isHung() bool {
 	return d.hung
 }
 
-// A diskImage is what a disk holds at a moment.
+// A diskImage is a point-in-time copy of a simDisk's contents.
 type diskImage struct {
 	logs   []raft.Log
 	stable map[string][]byte
@@ -104,7 +105,8 @@ func (d *simDisk) restore(i diskImage) {
 	}
 }
 
-// open gives a process the disk.
+// open opens the disk for the process that owns the given handle. If the placeholder file at path is missing, open
+// creates it and erases the disk.
 func (d *simDisk) open(life *diskHandle, path string) (raftlog.Files, error) {
 	there, err := fsutil.Exists(path)
 	if err != nil {
@@ -121,7 +123,8 @@ func (d *simDisk) open(life *diskHandle, path string) (raftlog.Files, error) {
 	return life, nil
 }
 
-// format empties the disk, unless the process that has it is dead: then the disk is the next one's.
+// format erases the disk and returns true. If the handle's process is dead, it returns false without erasing, because
+// the disk then belongs to the next process.
 func (d *simDisk) format(life *diskHandle) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -131,13 +134,13 @@ func (d *simDisk) format(life *diskHandle) bool {
 	return !life.dead
 }
 
-// A diskHandle is the disk as one process has it. It implements raftlog.Files.
+// A diskHandle is one process's access to a simDisk. It implements raftlog.Files.
 type diskHandle struct {
 	d    *simDisk
-	dead bool // guarded by d.mu
+	dead bool // the process was killed; guarded by d.mu
 }
 
-// die has everything fail from now on. A write under way may have got to the disk or not, as a whole.
+// die makes all further operations on the handle fail. A write in flight is either applied completely or not at all.
 func (l *diskHandle) die() {
 	l.d.mu.Lock()
 	l.dead = true
@@ -145,7 +148,8 @@ func (l *diskHandle) die() {
 	l.d.changed.Broadcast()
 }
 
-// write carries out a write as a disk does: after a while, or never.
+// write applies the change f after the disk's latency, and blocks while the disk hangs. A write that fails, through a
+// disk error or the death of the process, may still have been applied.
 func (l *diskHandle) write(f func()) error {
 	d := l.d
 	d.mu.Lock()
@@ -186,10 +190,11 @@ func (l *diskHandle) read(f func() error) error {
 	return f()
 }
 
-// Close is raftlog.Files'.
+// Close implements raftlog.Files.
 func (l *diskHandle) Close() error { return nil }
 
-// at is where the entry with an index is, or would be.
+// search returns the position in d.logs at which the entry with the given index is or would be inserted, and whether
+// the entry exists.
 func (d *simDisk) search(index uint64) (int, bool) {
 	return slices.BinarySearchFunc(d.logs, index, func(e raft.Log, index uint64) int {
 		return cmp.Compare(e.Index,
@@ -197,7 +202,7 @@ func (d *simDisk) search(index uint64) (int, bool) {
 	})
 }
 
-// FirstIndex is raftlog.Files'.
+// FirstIndex implements raftlog.Files.
 func (l *diskHandle) FirstIndex() (index uint64, err error) {
 	err = l.read(func() error {
 		if len(l.d.logs) > 0 {
@@ -208,7 +213,7 @@ func (l *diskHandle) FirstIndex() (index uint64, err error) {
 	return index, err
 }
 
-// LastIndex is raftlog.Files'.
+// LastIndex implements raftlog.Files.
 func (l *diskHandle) LastIndex() (index uint64, err error) {
 	err = l.read(func() error {
 		if n := len(l.d.logs); n > 0 {
@@ -219,7 +224,7 @@ func (l *diskHandle) LastIndex() (index uint64, err error) {
 	return index, err
 }
 
-// GetLog is raftlog.Files'.
+// GetLog implements raftlog.Files.
 func (l *diskHandle) GetLog(index uint64, e *raft.Log) error {
 	return l.read(func() error {
 		i, ok := l.d.search(index)
@@ -232,10 +237,10 @@ func (l *diskHandle) GetLog(index uint64, e *raft.Log) error {
 	})
 }
 
-// StoreLog is raftlog.Files'.
+// StoreLog implements raftlog.Files.
 func (l *diskHandle) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs is raftlog.Files'.
+// StoreLogs implements raftlog.Files.
 func (l *diskHandle) StoreLogs(es []*raft.Log) error {
 	return l.write(func() {
 		for _, e := range es {
@@ -250,7 +255,7 @@ func (l *diskHandle) StoreLogs(es []*raft.Log) error {
 	})
 }
 
-// DeleteRange is raftlog.Files'.
+// DeleteRange implements raftlog.Files.
 func (l *diskHandle) DeleteRange(first, last uint64) error {
 	return l.write(func() {
 		from, _ := l.d.search(first)
@@ -259,12 +264,12 @@ func (l *diskHandle) DeleteRange(first, last uint64) error {
 	})
 }
 
-// Set is raftlog.Files'.
+// Set implements raftlog.Files.
 func (l *diskHandle) Set(key, value []byte) error {
 	return l.write(func() { l.d.stable[string(key)] = slices.Clone(value) })
 }
 
-// Get is raftlog.Files'.
+// Get implements raftlog.Files.
 func (l *diskHandle) Get(key []byte) (value []byte, err error) {
 	err = l.read(func() error {
 		value = slices.Clone(l.d.stable[string(key)])

@@ -15,10 +15,10 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A fault does something to a simulation, and has it undone later.
+// A fault injects a failure into a simulation and schedules its repair.
 type fault func(s *sim)
 
-// simFaults are the kinds of faults, by the names that SIM_FAULTS takes.
+// simFaults maps the names that SIM_FAULTS accepts to their faults.
 var simFaults = map[string]fault{
 	"kill":     func(s *sim) { s.killOne(false) },
 	"power":    func(s *sim) { s.killOne(true) },
@@ -64,7 +64,8 @@ var simFaults = map[string]fault{
 	"rollbackall": func(s *sim) { s.rollBack(0) },
 }
 
-// simKinds are the kinds that a list names: all but those with a - before them, if there are only such.
+// simKinds parses a list of fault names, separated by commas or spaces. A name with the prefix "-" is excluded. If the
+// list has no name without that prefix, simKinds starts from all faults.
 func simKinds(list string) (kinds []string, err error) {
 	all := slices.Sorted(maps.Keys(simFaults))
 	var only, but []string
@@ -85,8 +86,8 @@ func simKinds(list string) (kinds []string, err error) {
 	return slices.DeleteFunc(only, func(k string) bool { return slices.Contains(but, k) }), nil
 }
 
-// plan makes the nodes, and the faults with their times. A schedule has few kinds, several times each: most bugs need
-// no more, and are found sooner.
+// plan creates the nodes and schedules the faults. A schedule uses only a few kinds of faults, several times each,
+// because most bugs need no more and are found sooner that way. maxFaults limits the number of faults unless it is 0.
 func (s *sim) plan(kinds []string, maxFaults int) {
 	var chosen []string
 	for range 1 + s.rng.IntN(4) {
@@ -104,13 +105,14 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 		s.planCluster()
 	}
 	if slices.Contains(chosen, "restore") {
-		// A leader finds it out that knows how far the log of the node reached. There is no promise for any other.
+		// Only a leader that knows how long the node's log was can detect restored files. Other faults could replace
+		// that leader, so use no others.
 		chosen = []string{"restore"}
 	}
 	if slices.Contains(chosen, "clock") {
 		chosen = slices.DeleteFunc(chosen, func(k string) bool { return !slices.Contains(withClock, k) })
 	}
-	if slices.Contains(chosen, "weeks") { // what is restored may be over, or not
+	if slices.Contains(chosen, "weeks") { // After a clock jump, restored data may or may not have expired.
 		chosen = slices.DeleteFunc(chosen, func(k string) bool { return k == "backup" })
 	}
 	if slices.Contains(chosen, "rekey") {
@@ -123,7 +125,7 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 	for range min(3+s.rng.IntN(8), cmp.Or(maxFaults, math.MaxInt)) {
 		kind, rng := chosen[s.rng.IntN(len(chosen))], rand.New(rand.NewPCG(s.rng.Uint64(), 0))
 		s.queue = append(s.queue, action{at, func() {
-			s.rng = rng // whatever the ones before have used
+			s.rng = rng // Give each fault its own random source, so that its choices do not depend on earlier faults.
 			s.faults[kind]++
 			simFaults[kind](s)
 		}})
@@ -132,15 +134,16 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 	s.queue = append(s.queue, action{at + time.Duration(s.rng.IntN(100))*time.Millisecond, func() {}})
 }
 
-// withMutual are the kinds of faults that go with nodes which join each other.
+// withMutual lists the faults that can be combined with the fault "mutual", in which standalone nodes join each other.
 var withMutual = []string{"mutual", "kill", "power", "cut", "oneway", "delay", "drop", "hang"}
 
-// withClock are the kinds of faults that go with a clock that is wrong. While all nodes are down nobody counts the time
-// that passes, and when two of three are up again, one of which is hours behind, nobody can.
+// withClock lists the faults that can be combined with a wrong wall clock. Faults that stop nodes are excluded: no node
+// measures the elapsed time while all are down, and if two of three restart and one of the two is hours behind, they
+// cannot tell which clock is right.
 var withClock = []string{"clock", "cut", "oneway", "refuse", "delay", "drop", "transfer", "hasten", "lease", "hang",
 	"hangall", "suspend", "join", "clear", "flush", "backup", "compact"}
 
-// planCluster makes three or five nodes of a cluster, and two machines that may join it.
+// planCluster creates a cluster of three or five nodes, plus two spare machines that may join it.
 func (s *sim) planCluster() {
 	size := 3
 	if s.rng.IntN(4) == 0 {
@@ -173,12 +176,12 @@ func (s *sim) planCluster() {
 	}
 }
 
-// some is a time in which faults last.
+// randomDuration returns a random duration for a fault, from 10 to 310 ms.
 func (s *sim) randomDuration() time.Duration {
 	return time.Duration(10+s.rng.IntN([]int{60, 150, 300}[s.rng.IntN(3)])) * time.Millisecond
 }
 
-// pick chooses a node that is up, the leader rather often; nil when there is none.
+// pick returns a random running node, with a bias toward the leader. It returns nil if all nodes are down.
 func (s *sim) pick() *simNode {
 	if s.rng.IntN(5) < 2 {
 		if l := s.leader(); l != nil {
@@ -197,8 +200,8 @@ func (s *sim) pick() *simNode {
 	return up[s.rng.IntN(len(up))]
 }
 
-// clock has the wall clock of one machine jump, by up to a day. It is the same one all the time: what another's clock
-// said some seconds ago still counts.
+// clock shifts one machine's wall clock by up to a day in either direction. Within a schedule it always picks the same
+// machine, because nodes still use the clock readings of the last few seconds and would otherwise see two wrong clocks.
 func (s *sim) clock() {
 	n := s.pick()
 	for _, m := range s.nodes {
@@ -217,11 +220,13 @@ func (s *sim) clock() {
 	n.skew.Store(int64(by))
 }
 
-// weeks has all clocks go on by up to a month, as if all that happens next, or has been under way, came so much later.
-// Whatever has an expiry ends when the leader notices.
+// weeks advances all wall clocks by up to 30 days, even while requests are in flight. All data with a TTL expires once
+// the leader notices the jump.
 func (s *sim) weeks() {
 	maxHours := 30 * 24
-	if s.sealKey != "" { // nodes look once a tick whether an epoch is over, and open what is sealed for the next 8 days
+	// Limit the jump with encryption at rest: nodes check only once per tick whether a key epoch has ended, and can
+	// decrypt data only for epochs up to 8 days ahead.
+	if s.sealKey != "" {
 		maxHours = 18
 	}
 	by := time.Duration(1+s.rng.IntN(maxHours)) * time.Hour
@@ -261,7 +266,8 @@ func (s *sim) stopOne() {
 	s.later(s.randomDuration(), func() { s.logf("start %s", n.name); n.restart() })
 }
 
-// each changes all links between two groups of nodes, or only those that lead from the first to the second.
+// changeLinks calls how on every link from a node in from to a node in to. If back is true, it also changes the links
+// in the opposite direction.
 func (s *sim) changeLinks(from, to []*simNode, back bool, how func(*link)) {
 	for _, a := range from {
 		for _, b := range to {
@@ -273,7 +279,8 @@ func (s *sim) changeLinks(from, to []*simNode, back bool, how func(*link)) {
 	}
 }
 
-// parts divides the nodes in two, the one that was picked in the first part.
+// randomPartition splits the nodes into two random groups. Group a contains a running node, if there is one, and often
+// the leader.
 func (s *sim) randomPartition() (a, b []*simNode) {
 	n := s.pick()
 	alone := s.rng.IntN(2) == 0
@@ -321,7 +328,7 @@ func (s *sim) oneWay(how func(*link, bool)) {
 	})
 }
 
-// ruled has links follow a rule for a while.
+// applyRule applies r to the links between two random groups of nodes, for a random duration.
 func (s *sim) applyRule(r *rule) {
 	a, b := s.randomPartition()
 	if s.rng.IntN(2) == 0 {
@@ -336,7 +343,7 @@ func (s *sim) applyRule(r *rule) {
 	})
 }
 
-// delay has some kinds of messages take longer than others, so that these overtake them.
+// delay delays some kinds of messages, so that messages of other kinds overtake them.
 func (s *sim) delay() {
 	r := &rule{kinds: msgKind(1 + s.rng.IntN(int(msgAll))), delay: time.Duration(s.rng.IntN(40)) * time.Millisecond,
 		jitter: s.randomDuration() / 4}
@@ -353,14 +360,15 @@ func (s *sim) delay() {
 	s.applyRule(r)
 }
 
-// drop has messages lost, so that they come again later, and connections break.
+// drop simulates packet loss: some messages arrive late, as if retransmitted, and some connections are reset.
 func (s *sim) drop() {
 	s.applyRule(&rule{kinds: msgAll, stalls: s.rng.Float64() * 0.3,
 		stall:  time.Duration(5+s.rng.IntN(40)) * time.Millisecond,
 		resets: s.rng.Float64() * 0.1})
 }
 
-// ask has a node do something that takes a while, as an administrator would.
+// goAdmin runs the administrative operation f on node n in a new goroutine, and passes its error to done if done is not
+// nil. If n is down, goAdmin does nothing.
 func (s *sim) goAdmin(n *simNode, f func(context.Context, *process) error, done func(error)) {
 	p := n.running()
 	if p == nil {
@@ -377,7 +385,7 @@ func (s *sim) goAdmin(n *simNode, f func(context.Context, *process) error, done 
 	})
 }
 
-// compactOne has a node make its files smaller while it serves.
+// compactOne compacts the files of a random node while the node keeps serving.
 func (s *sim) compactOne() {
 	if n := s.pick(); n != nil {
 		s.logf("%s is to compact its files", n.name)

@@ -14,17 +14,19 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A globalOp is a call that concerns all ids: what it was for one of them, false if it was nothing.
+// A globalOp is a call that affects all keys, such as a clear or a restore. It returns the equivalent operation on the
+// key with the given id, or false if the call did not affect that key.
 type globalOp func(id int) (lincheck.Op, bool)
 
-// all records a call that concerns all ids.
+// recordGlobal adds a call that affects all keys to the history.
 func (h *clientHistory) recordGlobal(f globalOp) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.global = append(h.global, f)
 }
 
-// story is all calls that concerned an id. The caller holds mu.
+// opsFor returns all calls that affected the key id, including global operations such as a clear. The caller holds
+// h.mu.
 func (h *clientHistory) opsFor(id int) []lincheck.Op {
 	ops := h.ops[id]
 	if len(ops) == 0 {
@@ -43,13 +45,14 @@ func (h *clientHistory) opsFor(id int) []lincheck.Op {
 	return ops
 }
 
-// delete records a call that deletes all records, or all sessions.
+// recordClear records a call that deleted all records (if records is true) or all sessions, and that returned err.
 func (h *clientHistory) recordClear(o lincheck.Op, err error, records bool) {
 	o.Kind, o.Ret, o.OK, o.Unknown = wire.OpClear, h.s.now(), err == nil, err != nil
 	h.recordGlobal(func(id int) (lincheck.Op, bool) { return o, isRecord(id) == records })
 }
 
-// change is ask, for what concerns all ids: what it came to is recorded before the clients' calls are checked.
+// goGlobalOp runs f, an operation on all keys, on node n in a new goroutine and passes its error to done. The
+// simulation waits for done to return before it checks the history. If n is down, goGlobalOp does nothing.
 func (s *sim) goGlobalOp(n *simNode, f func(context.Context, *process) error, done func(error)) {
 	p := n.running()
 	if p == nil {
@@ -64,7 +67,7 @@ func (s *sim) goGlobalOp(n *simNode, f func(context.Context, *process) error, do
 	})
 }
 
-// clearRecords deletes all records.
+// clearRecords deletes all records through a random node.
 func (s *sim) clearRecords() {
 	n := s.pick()
 	if n == nil {
@@ -76,7 +79,7 @@ func (s *sim) clearRecords() {
 		func(err error) { s.history.recordClear(o, err, true) })
 }
 
-// clearSessions deletes all sessions.
+// clearSessions deletes all sessions through a random node.
 func (s *sim) clearSessions() {
 	n := s.pick()
 	if n == nil {
@@ -90,13 +93,13 @@ func (s *sim) clearSessions() {
 	}, func(err error) { s.history.recordClear(o, err, false) })
 }
 
-// A copied is what a backup has of an id.
+// A backupValue is the value and TTL that a backup holds for one key.
 type backupValue struct {
 	value uint64
-	left  time.Duration // from the time of the backup
+	left  time.Duration // remaining TTL at the time of the backup
 }
 
-// parseBackup reads what a backup has, by id.
+// parseBackup parses the backup b and returns the contents of database 0 by key.
 func (p *process) parseBackup(b []byte) (map[string]backupValue, error) {
 	r, err := backup.NewReader(bytes.NewReader(b))
 	if err != nil {
@@ -110,11 +113,11 @@ func (p *process) parseBackup(b []byte) (map[string]backupValue, error) {
 		case err != nil:
 			return nil, err
 		}
-		if x.DB != 0 { // accounts
+		if x.DB != 0 { // skip the accounts and the counter
 			continue
 		}
 		data, err := p.unseal(&x)
-		if err != nil { // the node does not have the ring yet
+		if err != nil { // The node does not have the key ring to decrypt this value yet.
 			return nil, err
 		}
 		c := backupValue{binary.BigEndian.Uint64(data), lincheck.Forever}
@@ -125,8 +128,8 @@ func (p *process) parseBackup(b []byte) (map[string]backupValue, error) {
 	}
 }
 
-// backUpAll makes a backup, which is a read of each id. Half of them are restored after a while, by the same node or
-// another.
+// backUpAll takes a backup, which the history records as a read of every key. Half of the backups are restored after a
+// random delay, on the same node or on another node.
 func (s *sim) backUpAll() {
 	from, to, after := s.pick(), s.pick(), s.randomDuration()/2
 	if from == nil {
@@ -169,7 +172,8 @@ func (s *sim) backUpAll() {
 	})
 }
 
-// restoreAll has a backup take the place of everything. It is a STORE of each id that it has, and deletes the others.
+// restoreAll replaces all data with the backup b, whose parsed contents are all. The history records the restore as a
+// STORE of each key in the backup and a deletion of every other key. read is the call that took the backup.
 func (s *sim) restoreAll(ctx context.Context, p *process, b []byte, all map[string]backupValue, read lincheck.Op) error {
 	o := lincheck.Op{Kind: wire.OpStore, Call: s.now(), Since: read.Call, Until: read.Ret, By: "restore " + p.who}
 	s.accounts.Replaced()

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// A pulse tells how late this process gets the processor. Nodes that don't get it for a whole heartbeat elect one
-// leader after the other, whatever the product does: on a busy machine everything in a simulation takes longer.
+// A pulse measures the scheduling delay of this process. Nodes that get no CPU time for a whole heartbeat timeout keep
+// electing new leaders, even if the code is correct, so the simulation lengthens its timeouts on a busy machine.
 type pulse struct{ late atomic.Int64 }
 
-// simTick is how often the pulse beats.
+// simTick is the interval at which a pulse samples the scheduling delay.
 const simTick = simHeartbeat / 8
 
-// startPulse has a pulse beat until the test ends. It has beaten for a while already.
+// startPulse starts a pulse that runs until the test ends. It returns after the first 50 samples.
 func startPulse(t *testing.T) *pulse {
 	p := new(pulse)
 	end, known := make(chan struct{}), make(chan struct{})
@@ -25,7 +25,7 @@ func startPulse(t *testing.T) *pulse {
 				return
 			case <-time.After(simTick):
 			}
-			// the worst of the last seconds, of which the older ones count less
+			// Keep a decaying maximum, so that the worst delay of the last few seconds dominates.
 			p.late.Store(max(int64(time.Since(began)-simTick), p.late.Load()*199/200))
 			if beats == 50 {
 				close(known)
@@ -37,12 +37,13 @@ func startPulse(t *testing.T) *pulse {
 	return p
 }
 
-// slower is how many times as long everything should take, at most simMaxSlowdown.
+// slowdown returns the factor, from 1 to simMaxSlowdown, by which to multiply all timeouts at the current load.
 func (p *pulse) slowdown() time.Duration {
 	return min(simMaxSlowdown, 1+time.Duration(p.late.Load())/(simHeartbeat/2))
 }
 
-// starves tells whether nodes with heartbeats of such a length miss some, since the machine is too busy.
+// overloaded reports whether the machine is so busy that nodes miss heartbeats even though their timeouts are
+// multiplied by the given factor.
 func (p *pulse) overloaded(slower time.Duration) bool {
 	return time.Duration(p.late.Load()) > slower*simHeartbeat/2
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// members are the nodes that are expected to answer when nothing is wrong.
+// members returns the nodes that belong to the cluster and must respond when there are no faults.
 func (s *sim) members() []*simNode {
 	var list []*simNode
 	for _, n := range s.nodes {
@@ -21,7 +21,7 @@ func (s *sim) members() []*simNode {
 	return list
 }
 
-// fresh is a machine that is not used, nil if there is none.
+// spareNode returns a machine that has never been a member, or nil if there is none.
 func (s *sim) spareNode() *simNode {
 	for _, n := range s.nodes {
 		if n.gone.Load() && n.unused {
@@ -31,11 +31,12 @@ func (s *sim) spareNode() *simNode {
 	return nil
 }
 
-// isMe tells whether a server of the configuration is this node, as it is now.
+// isMe reports whether the Raft member m has this process's current server ID.
 func (p *process) isMe(m raftnode.Member) bool { return m.ID == p.dir.Identity().ID() }
 
-// whole tells whether all members are up and vote, by the leader's and by their own word, so that one of them may lose
-// what it has: the others have promised nothing that they do not know.
+// allVoting reports whether the cluster has at least three members and all are running voters, according to both the
+// leader and the members themselves. Only then can one member safely lose its data, because no other member has lost
+// any.
 func (s *sim) allVoting() bool {
 	l := s.leader()
 	if l == nil {
@@ -65,17 +66,17 @@ func (s *sim) allVoting() bool {
 	return true
 }
 
-// enter has a node with an empty directory join. Those that founded the cluster may all be gone: it is told who is
-// there.
+// join starts a node with an empty data directory and makes it join the cluster. The node gets the addresses of the
+// current nodes, because the nodes that bootstrapped the cluster may all be gone.
 func (n *simNode) join() {
 	n.unused, n.moved = false, true
 	n.gone.Store(false)
 	n.restart()
 }
 
-// old starts a node that was removed with the files that it had then. It may find that out, and end.
+// startRemoved starts a removed node with its old files. The node may discover that it was removed, and exit.
 func (n *simNode) startRemoved() {
-	if n.disk.isHung() { // it would wait for that, and hold up the schedule
+	if n.disk.isHung() { // Retry later: starting on a hung disk would block the schedule.
 		n.s.later(20*time.Millisecond, n.startRemoved)
 		return
 	}
@@ -98,7 +99,7 @@ func (s *sim) wipeOne() {
 	s.later(s.randomDuration()/4, func() { s.logf("start %s", n.name); n.restart() })
 }
 
-// restoreOne puts back an older copy of a follower's files.
+// restoreOne copies a follower's files, and later restarts the follower from that outdated copy.
 func (s *sim) restoreOne() {
 	n := s.pick()
 	if n == nil || n.gone.Load() || n == s.leader() {
@@ -127,12 +128,13 @@ func (s *sim) restoreOne() {
 			return n.gone.Load() || !n.rolledBack ||
 				l.term() != term
 		})
-		// Who has been elected meanwhile, as on a busy machine, does not know how far the log of the node reached.
+		// A newly elected leader (possible on a busy machine) does not know how long the node's log was and cannot
+		// detect the rollback, so ignore the schedule's failures.
 		s.void = s.void || l.term() != term
 	})
 }
 
-// term is the one in which a node leads, 0 when it does not.
+// term returns the term in which the node serves as the leader, or 0 if it is not the leader.
 func (n *simNode) term() uint64 {
 	p := n.running()
 	if p == nil {
@@ -141,7 +143,8 @@ func (n *simNode) term() uint64 {
 	return p.node.Load().Serving.Load()
 }
 
-// removeOne takes a node out, up or down. Later it is started with its old files, or taken in again with none.
+// removeOne removes a random node from the cluster, sometimes killing it first. Later the node may be started with its
+// old files, and may rejoin with an empty data directory.
 func (s *sim) removeOne() {
 	n := s.pick()
 	if n == nil || n.gone.Load() || len(s.members()) < 3 {
@@ -174,7 +177,7 @@ func (s *sim) removeOne() {
 	}
 }
 
-// leaveOne has a node leave, and join again with an empty directory.
+// leaveOne makes a random node leave the cluster and later rejoin with an empty data directory.
 func (s *sim) leaveOne() {
 	n := s.pick()
 	if n == nil || n.gone.Load() || len(s.members()) < 3 {
@@ -194,7 +197,7 @@ func (s *sim) leaveOne() {
 	})
 }
 
-// joinOne has a new node join.
+// joinOne makes a spare machine join the cluster, if one is left.
 func (s *sim) joinOne() {
 	if n := s.spareNode(); n != nil {
 		s.logf("%s joins", n.name)
@@ -202,8 +205,8 @@ func (s *sim) joinOne() {
 	}
 }
 
-// located tells whether the leader knows where each member is. Then one of them may be where nobody looks for it: it
-// can tell the others.
+// addressesKnown reports whether the leader knows the current address of every member. If so, one member can move to a
+// new address, because it can still reach the others to announce the move.
 func (s *sim) addressesKnown() bool {
 	l := s.leader()
 	if l == nil {
@@ -225,7 +228,7 @@ func (s *sim) addressesKnown() bool {
 	return true
 }
 
-// moveOne starts nodes at other addresses: one at a new one, or two at each other's.
+// moveOne restarts one node at a new address, or restarts two nodes with their addresses swapped.
 func (s *sim) moveOne() {
 	a, b := s.pick(), s.pick()
 	if a == nil || b == nil || a.gone.Load() || b.gone.Load() {
@@ -253,7 +256,7 @@ func (s *sim) moveOne() {
 func (s *sim) hangOne(suspend bool) {
 	n := s.pick()
 	if l := s.leader(); l != nil && s.rng.IntN(2) == 0 {
-		n = l // the others' disks are missed less
+		n = l // prefer the leader, whose disk matters most
 	}
 	if n == nil {
 		return
@@ -272,8 +275,8 @@ func (s *sim) hangOne(suspend bool) {
 	})
 }
 
-// hangAll has all disks hang, as those of machines that share their storage do. Nothing is written while sessions end
-// and clients ask for them, for longer than one may be returned after its end.
+// hangAll hangs all disks at once, as happens with shared storage. The hang lasts longer than simLate, which tests that
+// sessions expire on time even though nothing can be written to the Raft log.
 func (s *sim) hangAll() {
 	for _, n := range s.nodes {
 		if n.disk.isHung() {
@@ -292,7 +295,7 @@ func (s *sim) hangAll() {
 	})
 }
 
-// failOne has a write of a node's disk fail, which ends the node.
+// failOne makes the next write to a random node's disk fail, which stops the node. The node is restarted later.
 func (s *sim) failOne() {
 	n := s.pick()
 	if n == nil {
@@ -303,7 +306,7 @@ func (s *sim) failOne() {
 	s.later(20*time.Millisecond+s.randomDuration(), func() { s.logf("start %s", n.name); n.restart() })
 }
 
-// fillSome has some disks be full for a while, long enough for the nodes to notice.
+// fillSome makes the disks of some nodes full, for long enough that the nodes notice.
 func (s *sim) fillSome() {
 	a, _ := s.randomPartition()
 	s.logf("the disks of %s are full", names(a))

@@ -14,11 +14,12 @@ import (
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
-// mutantSchedules is how many schedules the simulation may take to find that a mechanism is missing.
+// mutantSchedules is the maximum number of schedules that the simulation may run to detect one mutant.
 const mutantSchedules = 1500
 
-// mutants are the mechanisms that can be missing, each with kinds of faults that it is there for, and the rule that is
-// broken without it. What breaks another rule shows something else.
+// mutants lists the safety mechanisms that mutation testing can disable. Each entry names the faults and workloads that
+// the mechanism protects against, and the rule that must be violated without it. A violation of any other rule does not
+// count.
 var mutants = []struct {
 	name     string
 	on       *bool
@@ -44,8 +45,8 @@ var mutants = []struct {
 	{"no reservations", &mutant.NoReservations, "transfer", workload.Starvation, workload.Starved},
 }
 
-// TestSimMutants takes each mechanism away in its turn, and has the simulation find that. With the mechanism, the same
-// schedules break no rule.
+// TestSimMutants checks that the simulation finds a violation when each safety mechanism in turn is disabled, and that
+// the same schedules pass with the mechanism enabled.
 func TestSimMutants(t *testing.T) {
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
@@ -78,12 +79,13 @@ func TestSimMutants(t *testing.T) {
 	}
 }
 
-// broke tells whether a rule was broken.
+// broke reports whether the schedule violated the named rule.
 func (s *sim) broke(rule string) bool {
 	return !s.void && slices.ContainsFunc(s.fails, func(f string) bool { return strings.HasPrefix(f, rule+":") })
 }
 
-// simulate runs the schedules of the first seeds, several at a time, until done is true of one or there were so many.
+// simulate runs the schedules for seeds 1, 2, 3 and so on, five at a time, until done returns true or limit schedules
+// have started. It returns the number of schedules that ran.
 func simulate(t *testing.T, opts simOptions, most int, done func(*sim) bool) (count int) {
 	total := &simCount{}
 	var mu sync.Mutex

@@ -11,68 +11,71 @@ import (
 	"time"
 )
 
-// How long a simulated network is tried: to connect, and to have a connection's data acknowledged.
+// Timing of the simulated network: the dial timeout, how long data may stay unacknowledged before its connection
+// breaks, and the interval between checks for such connections.
 const (
 	simDialTimeout     = 50 * time.Millisecond
 	simAckTimeout      = 150 * time.Millisecond
 	simJanitorInterval = 15 * time.Millisecond
 )
 
-// A fabric is the network between the machines of a simulation. Connections are streams, as those of TCP are: what is
-// dropped is sent again, later, or the connection breaks; what is delayed is overtaken on other connections only.
+// A fabric is the simulated network between machines. Its connections are ordered streams, as in TCP: a dropped message
+// is retransmitted later or breaks the connection, and only messages on other connections can overtake a delayed
+// message.
 type fabric struct {
 	mu        sync.Mutex
-	rng       *rand.Rand // the fate of each write
+	rng       *rand.Rand // decides which writes are delayed or dropped
 	links     map[[2]string]*link
-	home      map[string]string // address to the machine that listened there last
+	home      map[string]string // maps an address to the machine that last listened on it
 	listeners map[string]*simListener
-	conns     map[*simConn]struct{} // both ends
-	off       map[string]bool       // machines without power: nothing is refused, nothing answers
-	paused    map[string]bool       // machines that are suspended: the kernel answers, the process does not
+	conns     map[*simConn]struct{} // both ends of every open connection
+	off       map[string]bool       // powered-off machines, which neither accept nor refuse connections
+	paused    map[string]bool       // suspended machines, whose kernel responds but whose process does not
 	stop      chan struct{}
 }
 
-// A link is what leads from one machine to another.
+// A link is the one-way network path from one machine to another.
 type link struct {
-	cut    atomic.Bool // nothing arrives
-	held   atomic.Bool // nothing arrives, and nobody notices: an end is suspended
+	cut    atomic.Bool // nothing is delivered, and connections time out
+	held   atomic.Bool // nothing is delivered, but connections stay open, as with a suspended process
 	refuse atomic.Bool // connections are refused
 	rule   atomic.Pointer[rule]
 }
 
 func (l *link) blocked() bool { return l.cut.Load() || l.held.Load() }
 
-// A rule is what a link does to some kinds of messages.
+// A rule describes how a faulty link delays or drops certain kinds of messages.
 type rule struct {
 	kinds    msgKind
-	minBytes int           // bytes of a message that are concerned
-	delay    time.Duration // for each
-	jitter   time.Duration // at most, on top
-	stalls   float64       // share that is lost, and sent again after stall
+	minBytes int           // the rule applies only to messages of at least this size
+	delay    time.Duration // fixed delay of each message
+	jitter   time.Duration // maximum random delay added to the fixed delay
+	stalls   float64       // fraction of messages that are lost and retransmitted after stall
 	stall    time.Duration
-	resets   float64 // share that breaks the connection
-	holds    bool    // it is none: kept until the rule is gone
+	resets   float64 // fraction of messages that reset the connection
+	holds    bool    // hold messages back until the rule is removed
 }
 
-// A msgKind is what a message is, as a bit.
+// A msgKind is a bit mask of message types.
 type msgKind int
 
 const (
-	msgHeartbeat  msgKind = 1 << iota // an AppendEntries with nothing in it
-	msgEntries                        // one with entries
-	msgVote                           // a vote or pre-vote is asked for
-	msgSnapshot                       // the beginning of one, and its bytes
+	msgHeartbeat  msgKind = 1 << iota // AppendEntries without entries
+	msgEntries                        // AppendEntries with entries
+	msgVote                           // RequestVote or RequestPreVote
+	msgSnapshot                       // InstallSnapshot and the snapshot's data
 	msgTimeoutNow                     // TimeoutNow
-	msgResponse                       // to any of those
-	msgPeer                           // peer requests, and their answers
+	msgResponse                       // response to any Raft request
+	msgPeer                           // request or response between nodes that is not part of Raft
 
 	msgAll = 1<<iota - 1
 )
 
-// maxHeartbeatBytes is more than an AppendEntries takes that has no entries.
+// maxHeartbeatBytes is an upper bound on the encoded size of an AppendEntries request without entries.
 const maxHeartbeatBytes = 190
 
-// kindOf tells what a write on a connection is: Raft's transport flushes once for a message.
+// kindOf returns the type of the message b. It relies on Raft's transport flushing once per message, so that each write
+// is one message.
 func (c *simConn) kindOf(b []byte) msgKind {
 	switch {
 	case c.shared.first.Load() != 'R':
@@ -109,7 +112,7 @@ func newFabric(seed uint64) *fabric {
 	return f
 }
 
-// link finds what leads from one machine to another. Called with mu held.
+// link returns the link from one machine to another, creating it if necessary. The caller holds f.mu.
 func (f *fabric) link(from, to string) *link {
 	l := f.links[[2]string{from, to}]
 	if l == nil {
@@ -119,7 +122,7 @@ func (f *fabric) link(from, to string) *link {
 	return l
 }
 
-// change changes the link from one machine to another, and wakes who waits for it.
+// change calls how on the link from one machine to another, and wakes the readers that are blocked on that link.
 func (f *fabric) change(from, to string, how func(*link)) {
 	if from == to {
 		return
@@ -132,14 +135,14 @@ func (f *fabric) change(from, to string, how func(*link)) {
 		switch {
 		case c.in.link == l:
 			c.in.wakeReader()
-			if l.refuse.Load() { // a firewall that rejects has the connections that are open reset
+			if l.refuse.Load() { // Like a rejecting firewall, also reset the open connections.
 				c.reset(syscall.ECONNRESET)
 			}
 		}
 	}
 }
 
-// pause suspends a machine, or ends that.
+// pause suspends the machine if on is true, and resumes it otherwise.
 func (f *fabric) pause(machine string, on bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -152,7 +155,8 @@ func (f *fabric) pause(machine string, on bool) {
 	}
 }
 
-// janitor breaks connections whose data have not been acknowledged for long.
+// janitor simulates TCP timeouts until the network is closed: it resets connections whose data has been unacknowledged
+// for simAckTimeout.
 func (f *fabric) janitor() {
 	t := time.NewTicker(simJanitorInterval)
 	defer t.Stop()
@@ -173,7 +177,8 @@ func (f *fabric) janitor() {
 	}
 }
 
-// A port is one process's network: what it opened is gone when it dies.
+// A port is one process's access to the simulated network. Its listeners and connections are closed when the process
+// dies.
 type port struct {
 	f       *fabric
 	machine string
@@ -182,7 +187,7 @@ type port struct {
 
 func (f *fabric) port(machine string) *port { return &port{f: f, machine: machine} }
 
-// Listen is raftstore.Network's.
+// Listen implements raftstore.Network.
 func (p *port) Listen(address string) (net.Listener, error) {
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()
@@ -203,7 +208,7 @@ func netError(op, address string, err syscall.Errno) error {
 	return &net.OpError{Op: op, Net: "tcp", Addr: simAddr(address), Err: os.NewSyscallError(op, err)}
 }
 
-// Dial is raftstore.Network's.
+// Dial implements raftstore.Network.
 func (p *port) Dial(ctx context.Context, address string) (net.Conn, error) {
 	c, lost, err := p.try(address)
 	if !lost {
@@ -219,7 +224,8 @@ func (p *port) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
-// try connects; lost when nobody answers.
+// try connects to address without blocking. lost is true if the attempt gets no response, so that a real dial would
+// time out.
 func (p *port) try(address string) (c net.Conn, lost bool, err error) {
 	f := p.f
 	f.mu.Lock()
@@ -249,7 +255,8 @@ func (p *port) try(address string) (c net.Conn, lost bool, err error) {
 	return near, false, nil
 }
 
-// die ends what a process has open. The other ends hear of it, unless its machine is without power.
+// die closes all listeners and connections of a killed process. The peers get a connection reset, unless power is true:
+// that simulates a power failure, which the peers notice only by a timeout.
 func (p *port) die(power bool) {
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()
@@ -273,7 +280,7 @@ func (p *port) die(power bool) {
 	}
 }
 
-// close ends the network.
+// close shuts down the network and resets all connections.
 func (f *fabric) close() {
 	close(f.stop)
 	f.mu.Lock()
@@ -291,7 +298,7 @@ type simListener struct {
 	once     sync.Once
 }
 
-// Accept is net.Listener's.
+// Accept implements net.Listener.
 func (l *simListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.accepted:
@@ -301,7 +308,7 @@ func (l *simListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close is net.Listener's.
+// Close implements net.Listener.
 func (l *simListener) Close() error {
 	l.p.f.mu.Lock()
 	if l.p.f.listeners[string(l.address)] == l {
@@ -319,7 +326,7 @@ func (l *simListener) Close() error {
 	}
 }
 
-// Addr is net.Listener's.
+// Addr implements net.Listener.
 func (l *simListener) Addr() net.Addr { return l.address }
 
 type simAddr string
@@ -327,7 +334,7 @@ type simAddr string
 func (simAddr) Network() string  { return "tcp" }
 func (a simAddr) String() string { return string(a) }
 
-// power gives a machine its power back.
+// powerOn restores power to a machine, so that it responds to connection attempts again.
 func (f *fabric) powerOn(machine string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -23,12 +23,12 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// simHeartbeat is Config.Heartbeat of simulated nodes: a tenth of what it is by default. All other times are shorter by
-// as much, or more.
+// simHeartbeat is the Config.Heartbeat of simulated nodes, much shorter than the default. The simulation shortens the
+// other intervals too: see simTiming.
 const simHeartbeat = 40 * time.Millisecond
 
-// simMaxSlowdown is the largest factor by which a simulation on the real clock slows down on a busy machine. Nodes that get no
-// CPU time for a whole heartbeat elect one leader after the other.
+// simMaxSlowdown is the largest factor by which a simulation on the real clock lengthens its timeouts on a busy
+// machine. Nodes that get no CPU time for a whole heartbeat timeout would keep electing new leaders.
 const simMaxSlowdown = 5
 
 func simTiming(ms time.Duration) timing {
@@ -67,32 +67,36 @@ func simTiming(ms time.Duration) timing {
 	}
 }
 
-// A simNode is a machine with a disk, on which a node runs or not.
+// A simNode is a simulated machine with a disk. Its node process may be running or down.
 type simNode struct {
 	s       *sim
 	name    string
 	address string
-	sealKey string // the file; empty: it has none
-	cluster []Node // Config.Cluster; nil: it stands alone, or joins
+	sealKey string // path of the encryption key file, or empty for none
+	cluster []Node // Config.Cluster; nil for a standalone node
 	disk    *simDisk
-	gen     int // of its directory, which is renamed at each kill: what is left of the process finds it no more
-	copies  []oldCopy
+	// gen is the suffix of the data directory's name. Each kill renames the directory, so that leftover goroutines of
+	// the killed process cannot find it.
+	gen    int
+	copies []oldCopy
 
 	mu  sync.Mutex
-	run *process // nil: it is down
+	run *process // nil while the node is down
 
-	gone       atomic.Bool  // it is not a member, or not any more, and not expected to answer
-	unused     bool         // it never was
-	skew       atomic.Int64 // of its wall clock
-	moved      bool         // Cluster is no use to it: it has another address, or joins
-	rolledBack bool         // its files are older than what it has promised: it may be refused
-	// dismissed is set when a removal of this node was asked for, until it has an empty directory.
+	gone       atomic.Bool  // the node is not a member, so it need not respond
+	unused     bool         // the node has never been a member
+	skew       atomic.Int64 // offset of the node's wall clock, in nanoseconds
+	moved      bool         // start with Config.Join, because Config.Cluster is outdated for this node
+	rolledBack bool         // the node's files were restored from an old copy, so the cluster may reject it
+	// removalRequested is set when the schedule requests this node's removal, and cleared when its data directory is
+	// wiped.
 	removalRequested bool
-	// outsider is the machine's name if the node is not one of sim.nodes. It has no clients, and the watch ignores it.
+	// outsider is the machine's name if the node is not in sim.nodes, and otherwise empty. An outsider has no clients
+	// and is exempt from the Raft safety checks.
 	outsider string
 }
 
-// A process is one run of a node.
+// A process is one run of a simulated node, from its start until it is stopped or killed.
 type process struct {
 	*Store
 	engine   *keyspace.Engine
@@ -102,7 +106,7 @@ type process struct {
 	mu       sync.Mutex
 	machines []*state.Machine
 
-	stopServing func() // closes the front ends
+	stopServing func() // closes the servers for clients
 }
 
 // machine is the name of the node's machine on the simulated network.
@@ -112,14 +116,14 @@ func (n *simNode) dir() string {
 	return filepath.Join(n.s.dir, fmt.Sprintf("%s.%d", n.machine(), n.gen))
 }
 
-// running is the node's process, nil when it is down.
+// running returns the node's process, or nil if the node is down.
 func (n *simNode) running() *process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.run
 }
 
-// start starts the node on the files that it has.
+// start starts the node from its current data directory. It does nothing if the node is already running.
 func (n *simNode) start() error {
 	if n.running() != nil {
 		return nil
@@ -193,7 +197,7 @@ func (n *simNode) start() error {
 	return nil
 }
 
-// kill ends the node's process as SIGKILL does, or as a loss of power.
+// kill ends the node's process abruptly, like SIGKILL. If power is true, it simulates a power failure instead.
 func (n *simNode) kill(power bool) {
 	n.mu.Lock()
 	p := n.run
@@ -220,7 +224,8 @@ func (n *simNode) kill(power bool) {
 	n.s.background.Go(func() { p.Close() })
 }
 
-// stop ends the node's process politely, unless that would wait for a disk that hangs.
+// stop shuts down the node's process gracefully. If the disk hangs, stop kills the process instead, because the
+// shutdown would block.
 func (n *simNode) stop() {
 	if n.disk.isHung() {
 		n.kill(false)
@@ -237,8 +242,8 @@ func (n *simNode) stop() {
 	}
 }
 
-// wipe empties the directory of a node that is down. When nodes that founded its cluster are gone, or have moved, it is
-// told who is there.
+// wipe deletes the data directory of a node that is down. If any node has left the cluster or changed its address, the
+// wiped node will start with the current addresses instead of the original member list.
 func (n *simNode) wipe() {
 	os.RemoveAll(n.dir())
 	n.removalRequested = false
@@ -247,13 +252,13 @@ func (n *simNode) wipe() {
 	}
 }
 
-// An oldCopy is a copy of a node's directory, with what is on its simulated disk.
+// An oldCopy is a saved copy of a node's data directory and of its simulated disk.
 type oldCopy struct {
 	dir   string
 	image diskImage
 }
 
-// backUp copies the files of a node that is down.
+// backUp saves a copy of the node's files. The node must be down.
 func (n *simNode) backUp() {
 	b := oldCopy{filepath.Join(n.s.dir, fmt.Sprintf("%s.copy%d", n.name, len(n.copies))), n.disk.image()}
 	if err := copyDir(n.dir(), b.dir); err != nil {
@@ -263,7 +268,7 @@ func (n *simNode) backUp() {
 	n.copies = append(n.copies, b)
 }
 
-// restore puts the files back that a node that is down had at its last backUp.
+// restore replaces the node's files with the copy from the latest backUp. The node must be down.
 func (n *simNode) restore() {
 	if len(n.copies) == 0 {
 		return
@@ -294,7 +299,9 @@ func copyDir(from, to string) error {
 	})
 }
 
-// mind sees to a process that has ended by itself: a node that was removed is gone, any other is to be started again.
+// handleExit cleans up if the node's process has exited by itself. A removed node is marked as gone, a node with a disk
+// error is left down for a later restart, and a rolled-back node is wiped and restarted. Any other exit fails the
+// simulation.
 func (n *simNode) handleExit() {
 	p := n.running()
 	if p == nil {
@@ -319,8 +326,8 @@ func (n *simNode) handleExit() {
 	}
 }
 
-// removed takes note that a node has ended since it is no member any more. A schedule must have had it removed, or have
-// made it forget what it had promised.
+// removed records that the node exited with err because it is no longer a member. That fails the simulation, unless the
+// schedule requested the removal or rolled back the node's files.
 func (n *simNode) removed(err error) {
 	if !n.removalRequested && !n.rolledBack {
 		n.s.fail("removed", "%s: %v", n.name, err)
@@ -328,13 +335,13 @@ func (n *simNode) removed(err error) {
 	n.gone.Store(true)
 }
 
-// restart starts a node that is down and not gone. That it can't be is a failure, unless its files are older than what
-// it has promised.
+// restart starts the node if it is down and still a member. A failure to start fails the simulation, unless a fault
+// explains it, such as rolled-back files or a disk error.
 func (n *simNode) restart() {
 	if n.gone.Load() || n.running() != nil {
 		return
 	}
-	if n.disk.isHung() { // it would wait for that, and hold up the schedule
+	if n.disk.isHung() { // Retry later: starting on a hung disk would block the schedule.
 		n.s.later(20*time.Millisecond, n.restart)
 		return
 	}
@@ -347,8 +354,8 @@ func (n *simNode) restart() {
 		n.wipe()
 		n.rolledBack = false
 		n.restart()
-	case errors.Is(err, ErrDisk), // it failed just now
-		strings.Contains(err.Error(), "in use by another process"): // which was killed while it opened its files
+	case errors.Is(err, ErrDisk), // an injected disk error hit the startup
+		strings.Contains(err.Error(), "in use by another process"): // a killed process still holds a file lock
 		n.s.later(20*time.Millisecond, n.restart)
 	default:
 		n.s.fail("start", "%v", err)
@@ -356,7 +363,7 @@ func (n *simNode) restart() {
 	}
 }
 
-// leader is a node that believes to lead, nil if none does.
+// leader returns a node that considers itself the leader, or nil if there is none.
 func (s *sim) leader() *simNode {
 	for _, n := range s.nodes {
 		if p := n.running(); p != nil {
@@ -368,7 +375,7 @@ func (s *sim) leader() *simNode {
 	return nil
 }
 
-// answers makes sure that a node answers.
+// probe returns an error unless the node can serve both a write and a read.
 func (n *simNode) probe(ctx context.Context) error {
 	p := n.running()
 	if p == nil {

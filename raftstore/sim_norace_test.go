@@ -2,5 +2,5 @@
 
 package raftstore
 
-// simLeftOut are the kinds of faults that "go test" goes without.
+// simLeftOut lists the faults that "go test" skips. Without the race detector it skips none.
 const simLeftOut = ""

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Mistakes of operators: running copies of data directories, and growing from one node to three in any order. Each of
-// these faults holds up the schedule until it is over, so it happens only once in a schedule.
+// The faults in this file are operator mistakes: running copies of data directories, and growing from one node to three
+// in any order. Each of these faults blocks the schedule until it is over, so it happens only once per schedule.
 
 // simMayMove is false under the race detector: hashicorp/raft has a data race when a member's address changes.
 const simMayMove = simLeftOut == ""
@@ -22,7 +22,8 @@ func (s *sim) newOutsider(name string) *simNode {
 		address: fmt.Sprintf("10.0.2.%d:7000", s.moves), disk: newSimDisk(s.rng.Uint64())}
 }
 
-// startOutsider starts an outsider, which may have been killed while it opened its files.
+// startOutsider starts a node that is not part of the simulated cluster. It retries while a previously killed process
+// still holds the lock on the data directory.
 func (s *sim) startOutsider(n *simNode) {
 	var err error
 	s.waitUntil(s.recoveryTimeout, "it starts", func() bool { err = n.start(); return !errors.Is(err, ErrInUse) })
@@ -31,7 +32,8 @@ func (s *sim) startOutsider(n *simNode) {
 	}
 }
 
-// await is until for a condition that must come true, unless the machine is too busy.
+// await waits until problem returns nil. On a timeout it reports a violation of rule, unless the test machine is
+// overloaded.
 func (s *sim) await(rule string, problem func() error) {
 	var err error
 	if !s.waitUntil(2*s.recoveryTimeout, rule, func() bool { err = problem(); return err == nil }) && !s.pulse.overloaded(s.slowdown) {
@@ -39,8 +41,9 @@ func (s *sim) await(rule string, problem func() error) {
 	}
 }
 
-// runCopies starts copies of some members' directories at other addresses. They may be behind a firewall at first, and
-// elect a leader if they are a majority. The cluster must keep its members.
+// runCopies starts copies of some members' data directories at other addresses, and checks that the original cluster
+// keeps its members. The copies may be behind a firewall at first, where they elect their own leader if they are a
+// majority.
 func (s *sim) runCopies() {
 	if s.faults["copies"] > 1 || s.sealKey != "" {
 		return
@@ -89,7 +92,8 @@ func (s *sim) runCopies() {
 		time.Sleep(2 * s.randomDuration())
 		firewall(false)
 	}
-	if isolated && count > len(originals)/2 { // they may have forgotten the originals' addresses
+	// The copies may have forgotten the originals' addresses, so they need not exit.
+	if isolated && count > len(originals)/2 {
 		time.Sleep(2 * simTiming(time.Millisecond*s.slowdown).cluster.Leaderless)
 	} else {
 		s.await("copy runs", func() error {
@@ -109,8 +113,9 @@ func (s *sim) runCopies() {
 	})
 }
 
-// grow starts a single node with a list of three, before, between or after the two new nodes. Clients write at any
-// time, and a node may be killed. The three must become one cluster or report the split, and keep every write.
+// grow turns a standalone node into a three-node cluster by restarting it with a member list before, between or after
+// the starts of the two new nodes. Writes and kills happen at random points. The three nodes must form one cluster or
+// report a split, and must keep every acknowledged write.
 func (s *sim) grow() {
 	if s.faults["grow"] > 1 {
 		return

@@ -2,7 +2,7 @@
 
 package raftstore
 
-// simLeftOut are the kinds of faults that "go test -race" goes without: when a member's address changes, hashicorp/raft
-// 1.7.3 writes it while another goroutine of its own reads the peer without the lock (replication.go,
-// updateLastAppended). What is read there is the ID, which stays the same.
+// simLeftOut lists the faults that "go test -race" skips because they change a member's address. hashicorp/raft 1.7.3
+// writes the new address while another of its goroutines reads the peer without the lock (replication.go,
+// updateLastAppended). The race is harmless: that goroutine uses only the ID, which does not change.
 const simLeftOut = "-move,-moveall,-swap"

@@ -1,9 +1,10 @@
 package raftstore
 
-// isRecord tells which ids of the simulation are keys of records: every second one. The others are sessions'.
+// isRecord reports whether the simulation uses the key id for a record (a Redis or memcached key). Odd ids are records,
+// and even ids are sessions.
 func isRecord(id int) bool { return id%2 == 1 }
 
-// heard is the version of a record that somebody heard of last.
+// latestVersion returns the newest version of the record id that any client has seen.
 func (h *clientHistory) latestVersion(id int) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// moveAll starts all members at new addresses at once, with a new list of the cluster, the same on all.
+// moveAll kills all members and restarts them at new addresses, all with the same updated member list.
 func (s *sim) moveAll() {
 	s.logf("all move")
 	var list []Node
@@ -24,7 +24,7 @@ func (s *sim) moveAll() {
 	}
 }
 
-// killDuringBootstrap kills nodes while they found their cluster, and starts them again.
+// killDuringBootstrap starts all members, then kills and restarts random ones while they bootstrap the cluster.
 func (s *sim) killDuringBootstrap() {
 	for _, n := range s.members() {
 		n.restart()
@@ -39,14 +39,15 @@ func (s *sim) killDuringBootstrap() {
 	}
 }
 
-// recoverSome has all nodes die, and most lose their directories. The cluster goes on with the one that has the longest
-// log, which has all that was acknowledged, and perhaps a second one; the others join.
+// recoverSome simulates disaster recovery. It kills all nodes and recovers the cluster from the node with the most
+// up-to-date log, which has every acknowledged write, and sometimes from a second node too. The other nodes are wiped
+// and rejoin.
 func (s *sim) recoverSome() {
 	if !s.allVoting() {
 		return
 	}
 	ms := s.members()
-	s.healAll() // otherwise nobody would before the survivors have a leader
+	s.healAll() // The scheduled repairs cannot run while this function waits for a leader, so repair everything now.
 	var best *simNode
 	var bestLog Recovery
 	for _, n := range ms {
@@ -79,7 +80,7 @@ func (s *sim) recoverSome() {
 	for _, n := range survivors {
 		n.restart()
 	}
-	// Before there is a leader, a majority of empty nodes might found a cluster of their own.
+	// Wait for a leader first. Otherwise a majority of wiped nodes might bootstrap a separate cluster.
 	s.waitUntil(s.recoveryTimeout, "the survivors have a leader", func() bool { return s.leader() != nil })
 	for _, n := range ms {
 		if n.running() == nil {
@@ -89,7 +90,7 @@ func (s *sim) recoverSome() {
 	}
 }
 
-// recover is Recover on the node's simulated disk.
+// recover runs disaster recovery, like Recover, on the node's simulated disk. If do is false, it is a dry run.
 func (n *simNode) recover(members []Node, do bool) (Recovery, error) {
 	life := &diskHandle{d: n.disk}
 	defer life.die()
@@ -99,7 +100,8 @@ func (n *simNode) recover(members []Node, do bool) (Recovery, error) {
 	})
 }
 
-// recovered has the watch forget who led: a leader whose first entry got nowhere is not known to the survivors.
+// recovered forgets the leaders of past terms after a disaster recovery. The survivors may reuse the term of a leader
+// whose first entry never reached them.
 func (w *watch) recovered() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

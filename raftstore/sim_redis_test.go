@@ -22,8 +22,8 @@ import (
 const (
 	simRedisPort, simOwnPort = ":6379", ":9001"
 
-	simWorkloads      = 4           // per schedule, at most
-	simRequestTimeout = time.Second // of the front ends and the proxies
+	simWorkloads      = 4           // maximum number of workloads per schedule
+	simRequestTimeout = time.Second // request timeout of the servers and the proxies
 	simRedisPause     = 4 * time.Millisecond
 )
 
@@ -55,7 +55,8 @@ type frontEnd interface {
 	io.Closer
 }
 
-// serveClients serves st on a machine, with the Redis protocol and distcache's own, until stop is called.
+// serveClients serves st on the given machine, over the Redis protocol and the distcache protocol, until stop is
+// called.
 func (s *sim) serveClients(at *port, st store.Records) (stop func()) {
 	limits, log := wireserver.Limits{RequestTimeout: s.slowdown * simRequestTimeout}, s.logger(at.machine)
 	redis := orPanic(resp.New(resp.Config{Store: st, Logger: log, Limits: limits, AllowFlush: true}))
@@ -77,7 +78,8 @@ func orPanic[T any](v T, err error) T {
 	return v
 }
 
-// dialer returns a function that connects to address. It does not wait for a machine that does not answer.
+// dialer returns a function that connects to address. If the machine is unreachable, the function fails immediately
+// instead of waiting for a timeout.
 func (p *port) dialer(address string) func(context.Context) (net.Conn, error) {
 	return func(context.Context) (net.Conn, error) {
 		c, lost, err := p.try(address)
@@ -107,8 +109,8 @@ func (s *sim) startProxy(i int) (stop func()) {
 	}
 }
 
-// startRedis starts the proxies and the workloads. Call finish after the faults, and say whether the cluster has
-// recovered.
+// startRedis starts the proxies and the Redis workloads. After the faults, call finish to stop them, and pass whether
+// the cluster has recovered.
 func (s *sim) startRedis() (finish func(recovered bool)) {
 	if len(s.workloads) == 0 {
 		return func(bool) {}
@@ -120,7 +122,7 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 		}
 		return func(bool) {}
 	}
-	for i := range s.queue { // the faults are for the clients, so they wait too
+	for i := range s.queue { // Postpone the faults by the time just spent waiting, so that they hit running clients.
 		s.queue[i].at += s.now() - began
 	}
 	cfg := workload.Config{Seed: s.seed, Timeout: 2 * s.slowdown * simRequestTimeout, Pause: s.slowdown * simRedisPause,
@@ -146,7 +148,7 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 		cancel()
 		<-done
 		if recovered && slices.Contains(s.workloads, workload.Starvation) {
-			workload.Run(ctx, cfg, workload.Starvation) // one round, since ctx has ended
+			workload.Run(ctx, cfg, workload.Starvation) // runs one round, because ctx is already canceled
 		}
 		for _, stop := range stops {
 			stop()
@@ -154,7 +156,7 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 	}
 }
 
-// atOwnLevel reports whether every member knows that the cluster has this build's level.
+// atOwnLevel reports whether every member knows that the cluster has reached the newest format level of this build.
 func (s *sim) atOwnLevel() bool {
 	return !slices.ContainsFunc(s.members(), func(n *simNode) bool {
 		p := n.running()
@@ -162,8 +164,8 @@ func (s *sim) atOwnLevel() bool {
 	})
 }
 
-// resend loses the responses to the proxies while the disks fill up, and then resets the proxies' connections. The
-// proxies resend writes that have been applied to nodes that now refuse new writes.
+// resend drops the responses to the proxies while the disks fill up, and then resets the proxies' connections. The
+// proxies then retry writes that were already applied, on nodes that now refuse new writes.
 func (s *sim) resend() {
 	s.logf("responses to the proxies are lost, and all disks fill up")
 	toProxies := func(how func(*link)) {

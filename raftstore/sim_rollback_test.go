@@ -10,9 +10,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
 
-// A rollback loses acknowledged writes, so a schedule with a rollback is not judged by linearizability. Its rule is
-// "diverged silently": in the end all running members have one state, or they report the difference and no state has
-// a majority. In all other schedules, a node that stops as diverged or reports a difference is a failure.
+// A disk rollback loses acknowledged writes, so a schedule with a rollback is not checked for linearizability. It is
+// checked against the rule "diverged silently" instead: at the end, either all running members have the same state, or
+// they report the divergence and no state has a majority. In all other schedules, any reported divergence is a failure.
 
 // rollbackRules are the rules that also apply to a schedule with a rollback.
 var rollbackRules = []string{"diverged silently", "ended", "start", "goroutines", "simulation"}
@@ -48,7 +48,8 @@ func (s *sim) rollBack(count int) {
 		n.restore()
 	}
 	for _, n := range members {
-		n.rolledBack = true // any member may now differ from the majority; it is wiped when it stops
+		// Any member may now differ from the majority. A member that exits for that reason is wiped.
+		n.rolledBack = true
 	}
 	for _, n := range down {
 		s.later(2*s.randomDuration(), func() { s.logf("start %s", n.name); n.restart() })
@@ -56,7 +57,8 @@ func (s *sim) rollBack(count int) {
 	s.later(600*time.Millisecond, func() {})
 }
 
-// checkDivergence checks at the end of a schedule what the members report, and after a rollback what they have.
+// checkDivergence runs at the end of a schedule. After a disk rollback, it checks that the members have not diverged
+// silently. In any other schedule, it checks that no member reports a divergence.
 func (s *sim) checkDivergence() {
 	if !isRollback(s.kinds) {
 		for _, n := range s.members() {
@@ -73,8 +75,8 @@ func (s *sim) checkDivergence() {
 	}
 }
 
-// silentDivergence returns an error if members that are ready have different states, unless that is reported and no
-// state has a majority.
+// silentDivergence returns an error if ready members have different states. Different states are allowed only if a
+// member reports the divergence and no state is held by a majority.
 func (s *sim) silentDivergence() error {
 	states := map[[2]uint64][]raftnode.Member{}
 	var config []raftnode.Member

@@ -19,13 +19,13 @@ import (
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
-// A sim is one schedule being carried out.
+// A sim is one run of a schedule: a simulated cluster, its clients, and the faults derived from a seed.
 type sim struct {
 	seed            uint64
 	dir             string
 	verbose         bool
 	began           time.Time
-	rng             *rand.Rand // for the driver's goroutine
+	rng             *rand.Rand // used only by the goroutine that injects the faults
 	fabric          *fabric
 	watch           *watch
 	history         *clientHistory
@@ -35,26 +35,26 @@ type sim struct {
 	nodes           []*simNode
 	starts          int
 	logBytes        int64
-	maxBytes        int64        // of sessions and records; 0: no limit
-	sealKey         string       // the file with all rings; empty: data are not sealed
-	rings           atomic.Int32 // that were added to that file
-	dataLosses      int          // how often a node has lost what it promised
-	moves           int          // to new addresses
-	noClients       bool         // without clients
-	void            bool         // what was done is more than the store promises to stand
-	starved         bool         // the machine was too busy for the nodes to find together
+	maxBytes        int64        // size limit for sessions and records; 0 means no limit
+	sealKey         string       // path of the key file with all key rings; empty if data is not encrypted
+	rings           atomic.Int32 // number of key rings added to the key file
+	dataLosses      int          // number of times that a node has lost synced data
+	moves           int          // number of new addresses assigned
+	noClients       bool         // the schedule runs without clients
+	void            bool         // the faults exceeded the store's guarantees, so failures are ignored
+	starved         bool         // the test machine was too busy for the cluster to recover
 	pulse           *pulse
-	slowdown        time.Duration // how many times as long everything takes
-	recoveryTimeout time.Duration // until all answer, when nothing is wrong any more
-	early           time.Duration // so long before its end a session may be gone
-	late            time.Duration // for so long after its end a session may be returned
-	kinds           string        // of its faults
+	slowdown        time.Duration // factor by which all timeouts are multiplied
+	recoveryTimeout time.Duration // how long the nodes may take to respond after all faults have ended
+	early           time.Duration // how long before its expiry a session may disappear
+	late            time.Duration // how long after its expiry a session may still be returned
+	kinds           string        // names of the schedule's faults, separated by spaces
 	queue           []action
 	faults          map[string]int
-	background      sync.WaitGroup // of what was killed, and what others were asked for
-	globalOps       sync.WaitGroup // of what was asked for that concerns all ids
+	background      sync.WaitGroup // tracks servers, admin operations and the cleanup of killed processes
+	globalOps       sync.WaitGroup // tracks operations on all keys, such as a clear or a restore
 
-	workloads []string // of the Redis clients
+	workloads []string // names of the Redis workloads
 
 	calls, answered atomic.Int64
 
@@ -62,7 +62,7 @@ type sim struct {
 	fails []string
 }
 
-// An action is something to be done at a time.
+// An action is a step of a schedule: do runs at the offset at from the start of the simulation.
 type action struct {
 	at time.Duration
 	do func()
@@ -70,7 +70,7 @@ type action struct {
 
 func (s *sim) now() time.Duration { return time.Since(s.began) }
 
-// fail notes that a rule was broken, the first time that this one was.
+// fail records a violation of the named rule. Only the first violation of each rule is kept.
 func (s *sim) fail(what, format string, args ...any) {
 	if !s.applies(what) {
 		return
@@ -122,7 +122,7 @@ func (o simOut) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// later has something done after a while, by the driver.
+// later schedules do to run after the given delay, on the goroutine that injects the faults.
 func (s *sim) later(after time.Duration, do func()) {
 	a := action{s.now() + after, do}
 	i, _ := slices.BinarySearchFunc(s.queue, a, func(x, y action) int {
@@ -134,7 +134,7 @@ func (s *sim) later(after time.Duration, do func()) {
 	s.queue = slices.Insert(s.queue, i, a)
 }
 
-// drive does what is due until there is nothing more.
+// drive runs the queued actions at their scheduled times until the queue is empty.
 func (s *sim) drive() {
 	for len(s.queue) > 0 {
 		a := s.queue[0]
@@ -147,13 +147,13 @@ func (s *sim) drive() {
 	}
 }
 
-// runSim carries out the schedule of a seed: see broken.
+// runSim runs the schedule for seed and adds its statistics to total. Call broken on the result to get the failures.
 func runSim(t *testing.T, seed uint64, opts simOptions, total *simCount) (s *sim) {
 	if opts.pulse != nil {
 		return runSchedule(t, seed, opts, total)
 	}
-	opts.pulse = new(pulse)                                     // never late
-	opts.workloads = workload.WithoutStarvation(opts.workloads) // no script is slow on the fake clock
+	opts.pulse = new(pulse)                                     // a zero pulse never reports an overload
+	opts.workloads = workload.WithoutStarvation(opts.workloads) // scripts take no time on the fake clock
 	testutil.SerialBubble(t, func(t *testing.T) { s = runSchedule(t, seed, opts, total) })
 	return s
 }
@@ -219,7 +219,8 @@ func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *s
 	return s
 }
 
-// broken is all that failed, in one line but for the stories of a replay.
+// broken returns a summary of the violated rules, or "" if the schedule passed. The summary is one line, unless it
+// includes a call history for a replayed seed or SIM_STORY.
 func (s *sim) broken() string {
 	if len(s.fails) == 0 || s.void {
 		return ""
@@ -233,14 +234,16 @@ func (s *sim) broken() string {
 	return b.String()
 }
 
-// simStuck is more than any schedule takes besides waiting for its nodes.
+// simStuck is the watchdog timeout for one schedule, not counting the time spent waiting for the cluster to recover.
 const simStuck = 90 * time.Second
 
-// simRecoveryTimeout is how long a cluster may take to answer when nothing is wrong any more: 150 heartbeat
-// timeouts. Of the times that are not shortened, peernet's memory of where a node was seen is the longest, 5s.
+// simRecoveryTimeout is how long a cluster may take to respond after all faults have ended: 150 heartbeat timeouts. It
+// must exceed the longest interval that the simulation does not shorten, which is the 5s for which package peernet
+// remembers where it saw a node.
 const simRecoveryTimeout = 150 * simHeartbeat
 
-// run has the clients at work while the driver does what was planned, then mends everything and looks at what there is.
+// run runs the clients while it injects the planned faults. It then repairs all faults, waits for the cluster to
+// recover, and checks the results.
 func (s *sim) run() {
 	if !s.noClients && s.rng.IntN(4) == 0 {
 		s.killDuringBootstrap()
@@ -248,7 +251,7 @@ func (s *sim) run() {
 	if !s.settle("at the start") {
 		return
 	}
-	if !s.noClients { // what nodes register of themselves at first is in all state files
+	if !s.noClients { // Flush every state file, so that each contains the members' initial registrations.
 		s.waitUntil(s.recoveryTimeout, "all vote", s.allVoting)
 		for _, n := range s.members() {
 			if p := n.running(); p != nil {
@@ -265,7 +268,7 @@ func (s *sim) run() {
 		}
 		clients.Go(func() { s.history.client(ctx, i+1) })
 	}
-	if !s.noClients && s.maxBytes == 0 { // otherwise some accounts may be dropped
+	if !s.noClients && s.maxBytes == 0 { // With a size limit, accounts could be evicted.
 		for i := range simAccountClients {
 			clients.Go(func() { s.accountClient(ctx, i) })
 		}
@@ -291,7 +294,7 @@ func (s *sim) run() {
 	s.checkDivergence()
 }
 
-// mend ends all faults that have not ended.
+// healAll ends all network and disk faults that are still active.
 func (s *sim) healAll() {
 	s.logf("all is mended")
 	for _, a := range s.nodes {
@@ -309,7 +312,8 @@ func (s *sim) healAll() {
 	}
 }
 
-// settle waits until all nodes answer that are not gone, starting those that are down.
+// settle restarts the members that are down and waits until all members respond. It reports whether they did so within
+// the recovery timeout. The argument when names the phase in failure messages.
 func (s *sim) settle(when string) bool {
 	deadline := time.Now().Add(s.recoveryTimeout)
 	for {
@@ -347,7 +351,7 @@ func (s *sim) settle(when string) bool {
 	}
 }
 
-// describe is what all nodes say of themselves, a line each.
+// describe returns the status of every node, one per line, for failure messages.
 func (s *sim) describe() string {
 	var b strings.Builder
 	for _, n := range s.nodes {

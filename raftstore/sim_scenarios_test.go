@@ -8,7 +8,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// until waits for something, and holds up all that is planned meanwhile.
+// waitUntil polls f until it returns true or d has passed, and reports whether f returned true. No scheduled action
+// runs in the meantime. The argument what describes the condition for the log.
 func (s *sim) waitUntil(d time.Duration, what string, f func() bool) bool {
 	for end := s.now() + d; ; time.Sleep(2 * time.Millisecond) {
 		if f() {
@@ -21,7 +22,7 @@ func (s *sim) waitUntil(d time.Duration, what string, f func() bool) bool {
 	}
 }
 
-// do is ask, but waits.
+// runAdmin runs the administrative operation f on node n, waits for it, and returns its error.
 func (s *sim) runAdmin(n *simNode, f func(context.Context, *process) error) error {
 	p := n.running()
 	if p == nil {
@@ -34,7 +35,7 @@ func (s *sim) runAdmin(n *simNode, f func(context.Context, *process) error) erro
 	return err
 }
 
-// hasten has a node ask for votes at once, as the leader does that hands over to it.
+// campaign makes the node start an election immediately, as if the leader had transferred leadership to it.
 func (n *simNode) campaign() {
 	p := n.running()
 	if p == nil {
@@ -46,7 +47,8 @@ func (n *simNode) campaign() {
 	}
 }
 
-// hastenOne is a transfer of leadership that the leader has begun, whatever has become of it.
+// hastenOne makes a random node start an election. This simulates a leadership transfer that arrives at an arbitrary
+// moment.
 func (s *sim) hastenOne() {
 	if n := s.pick(); n != nil {
 		s.logf("%s is to ask for votes", n.name)
@@ -54,7 +56,8 @@ func (s *sim) hastenOne() {
 	}
 }
 
-// lease has answers come late to the leader, then nothing of the leader's arrive: its lease ends late.
+// lease delays the responses to the leader, and then drops everything that the leader sends. The late responses keep
+// the leader's lease alive while the other nodes may elect a new leader.
 func (s *sim) lease() {
 	l := s.leader()
 	if l == nil {
@@ -72,8 +75,9 @@ func (s *sim) lease() {
 	})
 }
 
-// ghost has a node that was removed, and knows nothing of it, meet one that was wiped and taken in again and has
-// nothing yet: together they were a majority.
+// ghost restarts a node that does not know that it was removed, while another member has just been wiped and has
+// rejoined with an empty log. The two nodes were a majority of the old configuration, and must not be able to elect a
+// leader.
 func (s *sim) ghost() {
 	l, y := s.leader(), s.spareNode()
 	if l == nil || y == nil || !s.allVoting() {
@@ -125,8 +129,9 @@ func (s *sim) ghost() {
 	})
 }
 
-// swap has a node that was cut off take the address of a leader that others have elected meanwhile and that is gone,
-// and ask for votes in that leader's term.
+// swap isolates one node while the others elect a new leader, and then kills that leader. The isolated node restarts at
+// the leader's address and requests votes for the same term. The voters must not mistake it for the node that they
+// voted for.
 func (s *sim) swap() {
 	old := s.leader()
 	ms := s.members()
@@ -157,7 +162,7 @@ func (s *sim) swap() {
 	s.later(s.randomDuration(), func() { s.logf("start %s", a.name); a.restart() })
 }
 
-// mutual has nodes that stand alone join each other at once. No clients are at work then.
+// mutual makes standalone nodes join each other concurrently. Schedules with this fault have no clients.
 func (s *sim) mutual() {
 	for i, pair := range [][2]int{{0, 1}, {1, 0}, {2, s.rng.IntN(2)}} {
 		n, to := s.nodes[pair[0]], s.nodes[pair[1]]
@@ -172,7 +177,7 @@ func (s *sim) mutual() {
 	}
 }
 
-// planStandalone makes three nodes that stand alone, for joins of all kinds.
+// planStandalone creates three standalone nodes, for schedules in which nodes join each other.
 func (s *sim) planStandalone() {
 	for i := range 3 {
 		s.nodes = append(s.nodes, &simNode{s: s, name: fmt.Sprintf("n%d", i+1), address: fmt.Sprintf("10.0.0.%d:7000",

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-// seal has the nodes seal what they store, each with its copy of one key file. The administrator keeps that file.
+// seal turns on encryption at rest. It creates the administrator's key file and gives each node its own copy.
 func (s *sim) seal() {
 	s.sealKey = filepath.Join(s.dir, "seal.key")
 	if _, err := CreateSealKey(s.sealKey, time.Hour); err != nil {
@@ -22,7 +22,7 @@ func (s *sim) seal() {
 	}
 }
 
-// copyKey gives a node the rings that there are now.
+// copyKey copies the administrator's current key file to the node, and reloads the file if the node is running.
 func (n *simNode) copyKey() {
 	b, err := os.ReadFile(n.s.sealKey)
 	if err == nil {
@@ -39,9 +39,10 @@ func (n *simNode) copyKey() {
 	}
 }
 
-// rekey adds a ring, with which records are sealed anew. The nodes get it one after the other.
+// rekey rotates the encryption key by adding a key ring, with which the records are then re-encrypted. Each node
+// receives the new key file after its own random delay.
 func (s *sim) rekey() {
-	if _, err := AddSealRing(s.sealKey, time.Hour); err != nil { // there are as many as there may be
+	if _, err := AddSealRing(s.sealKey, time.Hour); err != nil { // the key file already has the maximum number of rings
 		return
 	}
 	s.rings.Add(1)
@@ -51,10 +52,10 @@ func (s *sim) rekey() {
 	}
 }
 
-// addedRings is how many of the rings that rekey has added the process has.
+// addedRings returns the number of encryption key rings that the process has loaded, not counting the initial ring.
 func (p *process) addedRings() int { return max(0, len(strings.Fields(p.sealing.Rings()))-1) }
 
-// opened is what a session or a string in a backup is for the clients of a node.
+// unseal returns the plaintext of a session or a string record from a backup, decrypting it with p's keys if necessary.
 func (p *process) unseal(x *backup.Record) ([]byte, error) {
 	in := state.Sessions
 	if x.State {

@@ -11,27 +11,31 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-// A watch holds what the nodes of a simulation apply, and which of them lead, against each other. There is one cluster.
-// Where nodes stand alone at first there are several, and a replica counts from when there are others in its
-// configuration.
+// A watch checks Raft's safety properties across all nodes of a simulation:
+//
+//  1. Each term has at most one leader.
+//  2. All nodes apply the same entry at each index.
+//  3. All nodes have the same state after applying the same index.
+//
+// If the nodes start standalone, a replica is checked only once its configuration includes other members.
 type watch struct {
 	fail func(what, format string, args ...any)
 
-	standalone bool   // nodes stand alone at first
-	maxBytes   uint64 // that there may be, 0: no limit
+	standalone bool   // the nodes start standalone
+	maxBytes   uint64 // size limit that every state machine must respect; 0 means no limit
 
 	mu      sync.Mutex
 	cluster clusterWatch
 }
 
-// A clusterWatch is what is known of one cluster.
+// A clusterWatch holds the leaders, entries and states observed so far in one cluster.
 type clusterWatch struct {
-	leaders map[uint64]string      // by term, each with the members that it knew
-	entries map[uint64]observation // what was committed, by index
-	states  map[uint64]observation // a digest of the state machine, by applied index
+	leaders map[uint64]string      // each term's leader and its member list, by term
+	entries map[uint64]observation // hashes of committed entries, by index
+	states  map[uint64]observation // digests of the state machine, by applied index
 }
 
-// A sighted is something and who had it first.
+// An observation is the hash of a log entry or of a state, with the name of the replica that reported it first.
 type observation struct {
 	sum  uint64
 	term uint64
@@ -43,7 +47,8 @@ func newWatch(fail func(what, format string, args ...any)) *watch {
 		states: map[uint64]observation{}}}
 }
 
-// A nodeWatch watches one life of a replica: it is its state machine, as Raft has it.
+// A nodeWatch wraps the state machine of one replica, and reports everything that Raft applies to the cluster-wide
+// safety checks.
 type nodeWatch struct {
 	w   *watch
 	who string
@@ -51,11 +56,12 @@ type nodeWatch struct {
 	raftnode.Machine
 
 	mu      sync.Mutex
-	raft    *raftnode.Node        // nil at first
-	pending []func(*clusterWatch) // until it counts
+	raft    *raftnode.Node        // nil until Raft has started
+	pending []func(*clusterWatch) // checks deferred while the replica is standalone
 }
 
-// note has something checked when this replica counts.
+// check runs f on the cluster-wide observations. While the replica is standalone, f is deferred until the replica has
+// other members.
 func (n *nodeWatch) check(f func(*clusterWatch)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -71,7 +77,7 @@ func (n *nodeWatch) check(f func(*clusterWatch)) {
 	n.pending = nil
 }
 
-// leads notes that a node leads in a term.
+// leads records that this replica is the leader of term, and fails the simulation if another replica led the same term.
 func (n *nodeWatch) leads(term uint64) {
 	n.mu.Lock()
 	r := n.raft
@@ -88,7 +94,7 @@ func (n *nodeWatch) leads(term uint64) {
 	})
 }
 
-// Apply applies an entry, and notes it and what it leads to.
+// Apply applies a log entry, and compares the entry and the resulting state with those of the other replicas.
 func (n *nodeWatch) Apply(index, term uint64, data []byte) ([]entry.Result, error) {
 	n.applies(index, term, data)
 	defer n.digest()
@@ -99,7 +105,8 @@ func (n *nodeWatch) Apply(index, term uint64, data []byte) ([]entry.Result, erro
 	return results, err
 }
 
-// Advance notes a configuration.
+// Advance applies a log entry that has no command, such as a configuration change, and compares the result with the
+// other replicas.
 func (n *nodeWatch) Advance(index, term uint64) {
 	n.applies(index, term, nil)
 	n.Machine.Advance(index, term)
@@ -113,13 +120,14 @@ func (n *nodeWatch) applies(index, term uint64, data []byte) {
 	n.check(func(c *clusterWatch) { n.compare(c.entries, "another entry", index, seen) })
 }
 
-// digest notes the state as it is, on the goroutine that applies.
+// digest compares the digest of the current state with the other replicas' digests. It must run on the goroutine that
+// applies entries.
 func (n *nodeWatch) digest() {
 	applied, digest := n.m.Digest()
 	n.check(func(c *clusterWatch) { n.compare(c.states, "another state", applied, observation{digest, 0, n.who}) })
 }
 
-// compare holds what this node has at an index against what others had.
+// compare fails the simulation if seen differs from the first observation that any replica made at index.
 func (n *nodeWatch) compare(all map[uint64]observation, what string, index uint64, seen observation) {
 	first, ok := all[index]
 	if !ok {
@@ -132,7 +140,7 @@ func (n *nodeWatch) compare(all map[uint64]observation, what string, index uint6
 	}
 }
 
-// Install installs a snapshot, and notes the state that it brings.
+// Install installs a snapshot, and compares the resulting state with that of the other replicas.
 func (n *nodeWatch) Install(file string) error {
 	err := n.Machine.Install(file)
 	if err == nil {
@@ -141,7 +149,7 @@ func (n *nodeWatch) Install(file string) error {
 	return err
 }
 
-// follow has the watch know the replica's configuration.
+// setRaft stores the replica's Raft node, from which the checks read the current members.
 func (n *nodeWatch) setRaft(r *raftnode.Node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -10,13 +10,14 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A Client speaks raw bytes.
+// A Client is a test connection that sends and receives raw bytes. Its helper methods fail the test on an error.
 type Client struct {
 	testing.TB
 	net.Conn
 }
 
-// Dial connects to a server until the test ends. An address with a slash is a unix socket.
+// Dial connects to addr and closes the connection when the test ends. An address that contains a slash is the path of a
+// Unix socket.
 func Dial(t testing.TB, addr string) Client {
 	t.Helper()
 	network := "tcp"
@@ -27,20 +28,20 @@ func Dial(t testing.TB, addr string) Client {
 	return Client{t, nc}
 }
 
-// Send sends bytes.
+// Send writes s to the connection, and fails the test on an error.
 func (c Client) Send(s string) {
 	c.Helper()
 	_, err := io.WriteString(c, s)
 	testutil.OK(c, err)
 }
 
-// CloseWrite says that nothing more will be sent.
+// CloseWrite closes the sending side of the connection, so that the server reads EOF.
 func (c Client) CloseWrite() { c.Conn.(interface{ CloseWrite() error }).CloseWrite() }
 
-// Want reads what must come next, and no more.
+// Want reads exactly len(want) bytes, and fails the test if they differ from want.
 func (c Client) Want(want string) {
 	c.Helper()
-	got := make([]byte, min(len(want), 1<<16)) // the race detector takes its time with large ones
+	got := make([]byte, min(len(want), 1<<16)) // large buffers are slow under the race detector
 	for len(want) > 0 {
 		got = got[:min(len(got), len(want))]
 		if n, err := io.ReadFull(c, got); err != nil || string(got) != want[:len(got)] {
@@ -50,7 +51,7 @@ func (c Client) Want(want string) {
 	}
 }
 
-// Line reads a line.
+// Line reads one line and returns it without the trailing CRLF.
 func (c Client) Line() string {
 	var all []byte
 	for b := make([]byte, 1); !strings.HasSuffix(string(all), "\r\n"); all = append(all, b[0]) {
@@ -62,7 +63,7 @@ func (c Client) Line() string {
 	return string(all[:len(all)-2])
 }
 
-// Rest is all that comes until the server closes the connection.
+// Rest reads until the server closes the connection, and returns the data.
 func (c Client) Rest() string {
 	c.Helper()
 	b, err := io.ReadAll(c)
@@ -72,7 +73,7 @@ func (c Client) Rest() string {
 	return string(b)
 }
 
-// Allocated is how many bytes of memory are taken while f runs, in all.
+// Allocated returns the total number of heap bytes that the process allocates while f runs.
 func Allocated(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

@@ -16,15 +16,15 @@ import (
 var record = flag.Bool("record", false,
 	"write to testdata what the other program answers, and what we do where there is a reason")
 
-// A Conversation is what a client says, and what is answered. In a file it is a paragraph:
+// A Conversation is a sequence of requests with the expected responses. In a testdata file it is one paragraph:
 //
 //	# name
-//	> what a client sends, a line each
-//	< what the other program answers
-//	! why ours is another answer, in the words of the documentation
-//	= our answer, if there is such a reason
+//	> a request, one per line
+//	< the response of the reference server (Redis or memcached)
+//	! why our response differs, quoted from our documentation
+//	= our response, if it differs
 //
-// How lines become bytes is up to the protocol's tests; see [Unquote] and [Quote].
+// Each protocol defines how lines are converted to bytes; see [Unquote] and [Quote].
 type Conversation struct {
 	Name         string
 	Send         []string
@@ -32,11 +32,12 @@ type Conversation struct {
 	reason       string
 }
 
-// A Partner has a conversation with a server, and returns the answer: lines, each with its end.
+// A Partner sends the requests of c to one server, and returns the responses as newline-terminated lines.
 type Partner func(t *testing.T, c *Conversation) string
 
-// Recorded runs a test that calls [Compare]. Some answers contain a TTL, so the test runs on the fake clock of a
-// [testutil.Bubble]. With the flag -record it runs on the real clock, because it talks to the other program.
+// Recorded runs a test that calls [Compare]. Some responses contain a TTL, so the test runs on the fake clock of a
+// [testutil.Bubble]. With the flag -record it runs on the real clock, because it talks to a real Redis or memcached
+// server.
 func Recorded(t *testing.T, test func(*testing.T)) {
 	if *record {
 		test(t)
@@ -48,23 +49,24 @@ func Recorded(t *testing.T, test func(*testing.T)) {
 	})
 }
 
-// recordedAt is about when the conversations were recorded. Some have absolute times that must be past or future.
+// recordedAt is roughly when the conversations were recorded. Some conversations contain absolute times, which must
+// stay in the past or in the future.
 var recordedAt = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// Recording reports whether the flag -record is set. Only then does [Compare] need the other program.
+// Recording reports whether the flag -record is set. Only then does [Compare] need a real Redis or memcached server.
 func Recording() bool { return *record }
 
-// Compare holds every conversation of a file with each of ours, and compares the answers with the recorded answers of
-// the other program. With the flag -record it first records them from theirs, unless theirs is nil. Each reason
-// for a difference must stand in docs.
+// Compare replays every conversation in file against each server in ours, and compares the responses with the recorded
+// responses of the reference server (Redis or memcached). With the flag -record it first records new responses from
+// theirs, unless theirs is nil. The reason for each intended difference must appear in the text docs.
 func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 	t.Helper()
-	docs = strings.Join(strings.Fields(docs), " ") // whatever the lines
+	docs = strings.Join(strings.Fields(docs), " ") // ignore line breaks
 	all := Read(t, file)
 	for i := range all {
 		c := &all[i]
 		if testing.Short() && veryLong.MatchString(strings.Join(c.Send, "")) {
-			continue // see [testutil.Large]
+			continue // like [testutil.Large], skip large values under -short
 		}
 		if *record && theirs != nil {
 			c.theirs = theirs(t, c)
@@ -93,7 +95,7 @@ func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 	}
 }
 
-// Read reads a file's conversations.
+// Read parses the conversations in file.
 func Read(t testing.TB, file string) (all []Conversation) {
 	t.Helper()
 	b, err := os.ReadFile(file)
@@ -153,7 +155,8 @@ var (
 	veryLong = regexp.MustCompile(`\{.\*\d{6,}\}`)
 )
 
-// Unquote makes bytes of a line or a part of it, which is as in a Go string. {x*9} stands for nine x.
+// Unquote converts text from a conversation file to bytes. It interprets the escapes of a Go string literal, and
+// expands {x*9} to nine copies of x.
 func Unquote(s string) string {
 	s, err := strconv.Unquote(`"` + strings.ReplaceAll(s, `"`, `\"`) + `"`)
 	if err != nil {
@@ -166,7 +169,8 @@ func Unquote(s string) string {
 	})
 }
 
-// Quote is s as in a Go string, with long repetitions cut short.
+// Quote escapes s like a Go string literal, without the quotation marks. It abbreviates a string of more than 500
+// bytes.
 func Quote(s string) string {
 	if len(s) > 500 {
 		s = fmt.Sprintf("%s... (%d bytes)", s[:50], len(s))

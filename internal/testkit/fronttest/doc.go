@@ -1,4 +1,4 @@
-// Package fronttest is what the tests of front ends share, packages that serve a store in another program's protocol:
-// conversations, in which our server is held to what the other program answers; stores that answer when a test says so;
-// and connections without a network.
+// Package fronttest has helpers for testing the Redis and memcached front ends. It provides recorded conversations that
+// compare our responses with those of the real servers, stores whose timing a test controls, and connections that need
+// no network.
 package fronttest

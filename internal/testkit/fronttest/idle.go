@@ -10,10 +10,12 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Idle opens a thousand connections to a server, in "make soak" ten thousand or as many as there may be open files
-// for, and leaves them idle, half of them after a request. They take little memory, and the server still serves another
-// one, which is the last that it may have. start starts a server with a limit of connections, and returns how many it
-// has refused; ask makes a request and reads the answer.
+// Idle checks that idle connections use at most 64 KiB of memory each, and that the server enforces its connection
+// limit. It opens 1,000 connections (10,000 in "make soak", if the limit on open files allows), and sends one request
+// on half of them. The server must then serve one more connection and refuse the next.
+//
+// start starts a server with the given connection limit, and returns its address and a function that counts the refused
+// connections. ask sends one request and reads the response.
 func Idle(t *testing.T, start func(maxConns int) (addr string, refused func() uint64), ask func(Client)) {
 	var files syscall.Rlimit
 	testutil.OK(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files))

@@ -11,19 +11,20 @@ import (
 	"testing"
 )
 
-// A Codec translates conversations.
+// A Codec converts between the lines of a conversation file and one of memcached's wire formats.
 type Codec interface {
-	Request(line string) string // bytes of a line
+	Request(line string) string // returns the bytes to send for line
 	Answer(b []byte, versions *Versions) string
-	ping() (request, answer string) // an exchange that changes nothing
+	ping() (request, answer string) // returns a no-op request and its response
 	flush() string
 }
 
-// Versions are the numbers that a server has given to records, in the order in which they came.
+// Versions lists the CAS values that a server has returned, in order of first appearance. Conversations show them as
+// v1, v2 and so on, so that responses from different servers can be compared.
 type Versions []string
 
 func (v *Versions) number(version string) string {
-	if version == "0" { // which is no record's
+	if version == "0" { // 0 is never a record's version
 		return version
 	}
 	for i, s := range *v {
@@ -35,7 +36,8 @@ func (v *Versions) number(version string) string {
 	return fmt.Sprint("v", len(*v))
 }
 
-// Memcached has conversations with the server at addr, whose records it deletes first. Slowly, it sends byte by byte.
+// Memcached returns a Partner for the memcached server at addr. The Partner deletes all records before each
+// conversation. If slowly is true, it sends the requests one byte at a time.
 func Memcached(addr string, codec Codec, slowly bool) Partner {
 	return func(t *testing.T, c *Conversation) string { return converseMemcached(t, c, addr, codec, slowly) }
 }
@@ -48,7 +50,7 @@ func converseMemcached(t *testing.T, c *Conversation, addr string, codec Codec, 
 	var known Versions
 	send := func(s string) {
 		if !slowly || len(s) > 1<<12 {
-			p.Write([]byte(s)) // fails if the server has closed the connection, as it may
+			p.Write([]byte(s)) // ignore errors: the server may have closed the connection
 			return
 		}
 		for i := range len(s) {
@@ -85,20 +87,21 @@ func converseMemcached(t *testing.T, c *Conversation, addr string, codec Codec, 
 	for {
 		n, err := p.Read(b)
 		if got = append(got, b[:n]...); err != nil {
-			break // also a reset, if the server did not read all that was sent
+			break // EOF, or a reset if the server did not read all requests
 		}
 	}
 	known = nil
 	return codec.Answer(got, &known)
 }
 
-// textVersions finds a record's version in the line before its value, which has maxHeader bytes at most.
+// textVersions matches the CAS value in a response header of memcached's text protocol. Such a header has at most
+// maxHeader bytes.
 var textVersions = regexp.MustCompile(`^(VALUE \S+ \d+ \d+ |(?:HD|VA|EX|NS|NF|EN)[^\r]* c|ME .*cas=)(\d+)`)
 
 const maxHeader = 1 << 10
 
-// Text is memcached's text protocol: a line of a conversation ends with \r\n, unless it ends with \n or with \c, which
-// stands for nothing.
+// Text is the Codec for memcached's text protocol. It appends \r\n to each line of a conversation, unless the line ends
+// with \n or \c. A trailing \c is removed.
 type Text struct{}
 
 func (Text) Request(line string) string {
@@ -129,8 +132,8 @@ func (Text) Answer(b []byte, v *Versions) string {
 func (Text) ping() (string, string) { return "mn\r\n", "MN\r\n" }
 func (Text) flush() string          { return "flush_all\r\n" }
 
-// Binary is memcached's binary protocol: a line is an opcode in hex and then, in any order, k=KEY e=EXTRAS in hex,
-// v=VALUE, cas=N, and what would be wrong: body=SIZE, magic=BYTE in hex.
+// Binary is the Codec for memcached's binary protocol. A line is an opcode in hex, followed in any order by k=KEY,
+// e=EXTRAS (in hex), v=VALUE and cas=N. To build a malformed request, add body=SIZE or magic=BYTE (in hex).
 type Binary struct{}
 
 func (Binary) Request(line string) string {
@@ -156,7 +159,8 @@ func (Binary) Request(line string) string {
 		case "v":
 			value = Unquote(arg)
 		case "cas":
-			h[15] -= byte(len(arg) - 1) // the same, however long a server's versions are
+			// Keep the opaque field independent of the number of digits in the server's CAS values.
+			h[15] -= byte(len(arg) - 1)
 			n, _ := strconv.ParseUint(arg, 10, 64)
 			binary.BigEndian.PutUint64(h[16:], n)
 		case "body":

@@ -11,11 +11,13 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Versions of the programs whose answers are recorded in the conversations. Others may answer otherwise.
+// versions lists the versions of the reference servers from which the conversations were recorded. Other versions may
+// respond differently.
 var versions = map[string]string{"memcached": "memcached 1.6.18", "redis-server": "v=7.0.15"}
 
-// Start starts another program's server until the test ends, and returns its address, or nothing if the program is not
-// installed in the version whose answers are recorded. args makes its arguments for a port on the loopback.
+// Start runs the named reference server until the test ends, and returns its address. It returns "" if the program is
+// not installed in the version from which the conversations were recorded. args returns the program's arguments for a
+// given loopback port.
 func Start(t *testing.T, program string, args func(port string) []string) (addr string) {
 	t.Helper()
 	path, err := exec.LookPath(program)
@@ -47,7 +49,8 @@ func Start(t *testing.T, program string, args func(port string) []string) (addr 
 	return addrs[0]
 }
 
-// RedisServer is [Start] for redis-server with these options, which keeps nothing on disk.
+// RedisServer runs redis-server with the given options and without persistence, and returns its address. It returns ""
+// if the required version is not installed; see [Start].
 func RedisServer(t *testing.T, options ...string) (addr string) {
 	t.Helper()
 	return Start(t, "redis-server", func(port string) []string {

@@ -2,7 +2,7 @@ package fronttest
 
 import "github.com/distcache/distcache/wire/store"
 
-// An Unready is a store that says why it does not answer now, if there is a reason.
+// An Unready is a store whose readiness check returns the error Why. It is ready while Why is nil.
 type Unready struct {
 	store.Records
 	Why error

@@ -9,9 +9,11 @@ import (
 
 var clientID = regexp.MustCompile(`(\$2\r\nid\r\n):\d+`)
 
-// Redis has conversations with the server at addr, whose records it deletes first. A line is a command, whose
-// arguments have no spaces but \x20; "" is an empty one. What stands behind a | is sent as it is. QUIT is added: its OK
-// is the end.
+// Redis returns a Partner for the Redis server at addr. The Partner deletes all records before each conversation, and
+// ends each conversation with QUIT. If slowly is true, it sends short conversations one byte at a time.
+//
+// Each line is a command whose arguments are separated by spaces. Write \x20 for a space within an argument, and "" for
+// an empty argument. If a line starts with |, the rest of the line is sent as raw bytes.
 func Redis(addr, password string, slowly bool) Partner {
 	return func(t *testing.T, c *Conversation) string {
 		t.Helper()
@@ -26,7 +28,7 @@ func Redis(addr, password string, slowly bool) Partner {
 		ask := RESP(c) + Command("QUIT")
 		if slowly && len(ask) < 1<<12 {
 			for i := range len(ask) {
-				p.Write([]byte(ask[i : i+1])) // fails if the server has closed the connection, as it may
+				p.Write([]byte(ask[i : i+1])) // ignore errors: the server may have closed the connection
 			}
 		} else {
 			p.Write([]byte(ask))
@@ -36,7 +38,7 @@ func Redis(addr, password string, slowly bool) Partner {
 		for {
 			n, err := p.Read(b)
 			if got = append(got, b[:n]...); err != nil {
-				break // also a reset, if the server did not read all that was sent
+				break // EOF, or a reset if the server did not read all requests
 			}
 		}
 		got = clientID.ReplaceAll(got, []byte("$1:1"))
@@ -48,8 +50,8 @@ func Redis(addr, password string, slowly bool) Partner {
 	}
 }
 
-// RealRedis has conversations with redis-server, which has this password. It is nil without the flag -record,
-// or if redis-server is not installed.
+// RealRedis starts redis-server with the given password and returns a Partner for it. It returns nil without the flag
+// -record, or if redis-server is not installed.
 func RealRedis(t *testing.T, password string) Partner {
 	t.Helper()
 	if !Recording() {
@@ -62,7 +64,7 @@ func RealRedis(t *testing.T, password string) Partner {
 	return Redis(addr, password, false)
 }
 
-// RESP is what a client sends in a conversation.
+// RESP returns the requests of c, encoded in the Redis protocol.
 func RESP(c *Conversation) string {
 	var all strings.Builder
 	for _, line := range c.Send {
@@ -82,7 +84,7 @@ func RESP(c *Conversation) string {
 	return all.String()
 }
 
-// Command is a command as clients of Redis send it.
+// Command encodes a Redis command as a RESP array of bulk strings.
 func Command(args ...string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "*%d\r\n", len(args))

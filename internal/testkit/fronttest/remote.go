@@ -12,10 +12,10 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Remote is a store that behaves like a proxy: each read or write of records takes a millisecond. It is for tests in
-// a [testutil.Bubble].
+// A Remote is a store that simulates network latency: each read or write of records takes one millisecond. It is for
+// tests in a [testutil.Bubble].
 type Remote struct {
-	store.Keyspace              // the data; calls through this field take no time
+	store.Keyspace              // the underlying store; calls through this field have no latency
 	Requests       atomic.Int64 // the number of requests so far
 
 	// Before, if not nil, is called before each request with whether it is a write. An error fails the request.

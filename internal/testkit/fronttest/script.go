@@ -7,18 +7,20 @@ import (
 	"time"
 )
 
-// A script is the server's side of a connection on which a client sends what is in it, a piece at a time.
+// A scriptedConn is a fake server-side connection. Reads return the bytes of in, at most piece bytes at a time, and
+// writes are collected in out.
 type scriptedConn struct {
-	net.Conn // nil: the server uses no more than is here
+	net.Conn // nil: scriptedConn implements every method that the server calls
 	in       []byte
 	piece    int
 	out      bytes.Buffer
 }
 
-// Answers is what a server answers to a client that sends in, in pieces of that size, and nothing more.
+// Answers returns everything that the server s writes to a client that sends in and then closes the connection. The
+// server receives at most piece bytes per read.
 func Answers(s interface{ ServeConn(net.Conn) error }, in []byte, piece int) []byte {
 	c := &scriptedConn{in: in, piece: piece}
-	_ = s.ServeConn(c) // nil while the server is open
+	_ = s.ServeConn(c) // the error is nil unless the server has been closed
 	return c.out.Bytes()
 }
 

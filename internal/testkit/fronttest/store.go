@@ -11,13 +11,13 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Wrap makes stores of m of all kinds that a listener treats differently: one that answers at once, one for which
-// callers wait, and one that calls back.
+// Wrap returns m as each of the three kinds of store that a server treats differently: an in-memory store that returns
+// immediately, a blocking store, and an asynchronous store that uses callbacks.
 func Wrap(m *store.Memory) []store.Records {
 	return []store.Records{m, Waiting(m), callbackStore{waiting{m, m}}}
 }
 
-// Waiting makes a store of m for which callers wait, though it answers from memory.
+// Waiting wraps m so that a server treats it as a blocking store, although it responds from memory.
 func Waiting(m *store.Memory) store.Records { return waiting{m, m} }
 
 type waiting struct {
@@ -25,7 +25,8 @@ type waiting struct {
 	store.Counter
 }
 
-// Old makes a store of m as a cluster is that has a node of the first release: it is no [store.Keyspace].
+// Old wraps m so that it does not implement [store.Keyspace], like a cluster that still has a node of the first
+// release.
 func Old(m *store.Memory) store.Records {
 	return struct {
 		store.Records
@@ -49,21 +50,21 @@ func callBack(s store.Records, r *store.Request, deadline time.Time, done store.
 	}()
 }
 
-// A Slow store is one that is not in memory: each call waits until the test lets it go on, or for its context. It is no
-// [store.Keyspace].
+// A Slow is a store whose timing the test controls. Each call on a record is sent to Calls, and blocks until the test
+// releases it or its context is done. A Slow does not implement [store.Keyspace].
 type Slow struct {
 	store.Records
 	Calls chan Call
 }
 
-// A Call is a call of a Slow store.
+// A Call is a call that is blocked in a [Slow] store.
 type Call struct {
 	Op  store.Op
 	Key string
-	End chan error // nil has the call carried out
+	End chan error // send nil to execute the call, or an error to fail it
 }
 
-// NewSlow makes a Slow store without any records.
+// NewSlow returns an empty Slow store.
 func NewSlow(t *testing.T) *Slow {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
@@ -109,7 +110,7 @@ func (s *Slow) Clear(ctx context.Context) error {
 	return s.Records.Clear(ctx)
 }
 
-// Next are the next calls, by key.
+// Next waits for the next n calls and returns them by key. The calls stay blocked.
 func (s *Slow) Next(n int) map[string]Call {
 	all := make(map[string]Call)
 	for range n {
@@ -119,7 +120,8 @@ func (s *Slow) Next(n int) map[string]Call {
 	return all
 }
 
-// WantInOrder lets the next calls proceed. They must be for these keys, and each must start after the previous one.
+// WantInOrder releases the next calls one at a time. It fails the test unless the calls are for keys, in that order,
+// and none starts before the previous call is released.
 func (s *Slow) WantInOrder(t *testing.T, keys ...string) {
 	t.Helper()
 	for _, key := range keys {
@@ -131,7 +133,7 @@ func (s *Slow) WantInOrder(t *testing.T, keys ...string) {
 	}
 }
 
-// AnswerAll ends all calls in the same way until the test has ended.
+// AnswerAll releases every call with err until the test ends. If err is nil, the calls are executed.
 func (s *Slow) AnswerAll(t *testing.T, err error) {
 	go func() {
 		for {
@@ -145,20 +147,21 @@ func (s *Slow) AnswerAll(t *testing.T, err error) {
 	}()
 }
 
-// async is a slow store that carries requests out without a goroutine of the listener.
+// async adapts a Slow store to [store.AsyncStore], so that requests do not block a goroutine of the server.
 type async struct{ *Slow }
 
 func (a async) Start(r *store.Request, deadline time.Time, done store.Completion) {
 	callBack(a.Slow, r, deadline, done)
 }
 
-// SlowlyInBubble is like [Slowly], for a test of timeouts: each store runs in a [testutil.Bubble].
+// SlowlyInBubble is like [Slowly], but runs each subtest in a [testutil.Bubble]. Use it to test timeouts.
 func SlowlyInBubble(t *testing.T, test func(t *testing.T, s *Slow, as store.Records)) {
 	testutil.RunBubble(t, "waiting", func(t *testing.T) { s := NewSlow(t); test(t, s, s) })
 	testutil.RunBubble(t, "async", func(t *testing.T) { s := NewSlow(t); test(t, s, async{s}) })
 }
 
-// Slowly runs a test with a store that waits, and with one that calls back. as is what a server is to serve.
+// Slowly runs test twice: with a blocking [Slow] store and with an asynchronous one. The test controls the calls
+// through s, and passes the argument as to the server as its store.
 func Slowly(t *testing.T, test func(t *testing.T, s *Slow, as store.Records)) {
 	t.Run("waiting", func(t *testing.T) { s := NewSlow(t); test(t, s, s) })
 	t.Run("async", func(t *testing.T) { s := NewSlow(t); test(t, s, async{s}) })

@@ -12,25 +12,30 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Accounts are records between which clients move amounts. Whoever reads all of them at once finds the same sum. Each
-// move is one change of three records: two accounts, and the number of moves so far. No two moves have one number, and
-// a read sees every move that was acknowledged before. So the story of all clients is linearizable.
+// Accounts is a bank-transfer test for multi-key transactions. Clients transfer amounts between account records. Each
+// transfer atomically updates two accounts and a transfer counter. Accounts checks these invariants:
+//
+//  1. An atomic read of all accounts always finds the same sum.
+//  2. No two transfers get the same counter value.
+//  3. A read sees every transfer that was acknowledged before the read began.
+//
+// Together they show that the history of all clients is linearizable.
 type Accounts struct {
-	DB uint8 // where they are
+	DB uint8 // database that holds the accounts
 
 	mu       sync.Mutex
-	last     uint64          // the greatest number of a move that was acknowledged
-	moves    map[uint64]bool // those
-	replaced bool            // see Replaced
+	last     uint64          // highest counter value of any acknowledged transfer
+	moves    map[uint64]bool // counter values of all acknowledged transfers
+	replaced bool            // a backup was restored, so transfers may have been undone
 }
 
 const (
 	accounts  = 10
-	balance   = 100 // of each at the beginning
+	balance   = 100 // initial balance of each account
 	moveCount = "moves"
 )
 
-// ErrAccounts matches the error for what no correct store does.
+// ErrAccounts is wrapped by every error that reports a violated invariant of [Accounts].
 var ErrAccounts = errors.New("accounts")
 
 func (a *Accounts) names(numbers ...int) []store.Name {
@@ -49,14 +54,16 @@ func (a *Accounts) all() []store.Name {
 	return a.names(numbers...)
 }
 
-// Replaced is called before a backup takes the place of all records: then moves may be gone, and only the sum counts.
+// Replaced must be called before a backup is restored. A restore may undo transfers, so afterward only the sum of the
+// accounts is checked.
 func (a *Accounts) Replaced() {
 	a.mu.Lock()
 	a.replaced = true
 	a.mu.Unlock()
 }
 
-// read reads accounts, of which there are all or none, behind the number of moves.
+// read atomically reads names, the first of which is the transfer counter. It checks that either all or none of the
+// records exist, and that the counter is not stale.
 func (a *Accounts) read(ctx context.Context, s store.Keyspace, names []store.Name, how store.How) (values []int64,
 	records []wire.Record, err error) {
 	a.mu.Lock()
@@ -84,7 +91,7 @@ func (a *Accounts) read(ctx context.Context, s store.Keyspace, names []store.Nam
 	return values, records, nil
 }
 
-// Look reads all accounts at once, and tells whether their sum is right.
+// CheckSum reads all accounts atomically, and returns an error that wraps [ErrAccounts] if their sum is wrong.
 func (a *Accounts) CheckSum(ctx context.Context, s store.Keyspace) error {
 	values, _, err := a.read(ctx, s, a.all(), 0)
 	if err != nil || len(values) == 0 {
@@ -100,7 +107,8 @@ func (a *Accounts) CheckSum(ctx context.Context, s store.Keyspace) error {
 	return nil
 }
 
-// Move moves an amount between two accounts. Where there are none, it makes them all.
+// Move transfers a random amount between two random accounts. If the accounts do not exist yet, it creates them
+// instead.
 func (a *Accounts) Move(ctx context.Context, s store.Keyspace, rng *rand.Rand) error {
 	two := rng.Perm(accounts)[:2]
 	names, how := a.names(two...), store.How(0)
@@ -127,7 +135,7 @@ func (a *Accounts) Move(ctx context.Context, s store.Keyspace, rng *rand.Rand) e
 	return a.moved(uint64(values[0]))
 }
 
-// moved notes a move that was acknowledged.
+// moved records an acknowledged transfer. It returns an error if another transfer had the same counter value.
 func (a *Accounts) moved(number uint64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -141,14 +149,14 @@ func (a *Accounts) moved(number uint64) error {
 	return nil
 }
 
-// Moves is how many moves were acknowledged.
+// Moves returns the number of acknowledged transfers.
 func (a *Accounts) Moves() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.moves)
 }
 
-// open makes all accounts, unless there are some.
+// open atomically creates all accounts and the transfer counter. It fails if any of them already exists.
 func (a *Accounts) open(ctx context.Context, s store.Keyspace) error {
 	var parts []wire.Part
 	for i, n := range a.all() {

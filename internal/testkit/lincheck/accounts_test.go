@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A faulty store does something wrong now and then.
+// A faulty store wraps a Keyspace, and lets a test tamper with its reads and commits.
 type faulty struct {
 	store.Keyspace
 	read   func([]wire.Record)
@@ -51,7 +51,7 @@ func TestAccounts(t *testing.T) {
 			for i := range parts {
 				parts[i].If = wire.Condition{}
 			}
-			runtime.Gosched() // so that others commit what they have read before
+			runtime.Gosched() // let other clients commit based on outdated reads
 			return parts
 		}},
 	} {
@@ -82,7 +82,7 @@ func TestAccounts(t *testing.T) {
 	}
 }
 
-// oldRead has every later read find what the first one has found.
+// oldRead returns a hook that makes every read of all accounts return the result of the first such read.
 func oldRead() func([]wire.Record) {
 	var mu sync.Mutex
 	var before []wire.Record

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// RecordKind is what a client does to a record, by a number below 10.
+// RecordKind maps a random number from 0 to 9 to an operation on a record: 50% STORE, 20% ERASE and 30% LOAD.
 func RecordKind(which int) wire.Op {
 	switch {
 	case which < 5:
@@ -21,8 +21,8 @@ func RecordKind(which int) wire.Op {
 	return wire.OpLoad
 }
 
-// RecordCondition is a condition, by a number below 8. Most are on the version that somebody heard of last, 0 if nobody
-// did, so that several clients have the same.
+// RecordCondition maps a random number from 0 to 7 to a write condition. latest is the newest version that any client
+// has seen, or 0 if there is none. Most conditions require that version, so that several clients race to update it.
 func RecordCondition(which int, latest uint64) wire.Condition {
 	if which <= int(wire.IfPresent) || latest == 0 {
 		return wire.Condition{If: wire.If(which % int(wire.IfVersion))}
@@ -30,7 +30,8 @@ func RecordCondition(which int, latest uint64) wire.Condition {
 	return wire.Condition{If: wire.IfVersion, Version: latest}
 }
 
-// RecordTimeout is the timeout that a store is given for a record: 0, which is none, from [Forever] on.
+// RecordTimeout converts t to the TTL to pass to a store. It returns 0, which means no expiry, if t is at least
+// [Forever].
 func RecordTimeout(t time.Duration) time.Duration {
 	if t >= Forever {
 		return 0
@@ -38,8 +39,8 @@ func RecordTimeout(t time.Duration) time.Duration {
 	return t
 }
 
-// Do makes the call, and notes what it returned besides its error. What is stored is data, which begin with Value in 8
-// bytes.
+// Do executes the call on s, and saves the returned value, version and TTL in o. A write stores data, whose first 8
+// bytes must be o.Value in big-endian order.
 func (o *Op) Do(ctx context.Context, s store.Records, key, data []byte) (err error) {
 	var r wire.Record
 	switch o.Kind {
@@ -70,7 +71,7 @@ func (o *Op) Do(ctx context.Context, s store.Records, key, data []byte) (err err
 	return err
 }
 
-// Heard notes what the caller was told in the end.
+// SetOutcome sets o.OK, o.Conflict or o.Unknown from the call's final error. It sets none of them for [wire.NotOK].
 func (o *Op) SetOutcome(err error) {
 	switch {
 	case err == nil:

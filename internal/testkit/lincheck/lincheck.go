@@ -1,6 +1,6 @@
-// Package lincheck checks histories of client calls for linearizability. [Verdict] checks the calls on one session or
-// record, each an [Op], against a model of a store with expiry. [Search] takes any other model. A check has three
-// results: a pass, a violation, or [Unknown]. A test counts them in a [Tally].
+// Package lincheck checks histories of client calls for linearizability. [Verdict] checks the calls on one key, each an
+// [Op], against a model of a store with expiry. [Search] accepts any other model. A check has three possible results: a
+// pass, a violation, or [Unknown]. A test counts the results in a [Tally].
 package lincheck
 
 import (
@@ -14,36 +14,39 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Forever is the timeout of a record without an expiry, and more than a test takes.
+// Forever is the TTL that stands for "no expiry". It is longer than any test runs.
 const Forever = time.Hour
 
-// never is when a call ends whose outcome is not known: its effect may come at any time after it began.
+// never is the return time of a call with an unknown outcome, which may take effect at any time after it began.
 const never = time.Duration(math.MaxInt64)
 
-// An Op is one call of a client, on one id.
+// An Op is one client call on one key, with its result.
 type Op struct {
-	Kind      wire.Op
-	Value     uint64        // that an ADD or a STORE stored, or a GET or a LOAD returned
-	OK        bool          // ADD, STORE: stored; REMOVE, ERASE: removed; GET, HAVE, LOAD: it is there
-	Conflict  bool          // not carried out, since it is there, or is there with another version
-	Unknown   bool          // a write that may have been carried out, or will be
-	Timeout   time.Duration // from Forever on: none; of a LOAD what was left, 0: not known
-	Call, Ret time.Duration // when it began and ended, by one clock for all
-	By        string        // client and node
+	Kind     wire.Op
+	Value    uint64 // value that an ADD or STORE wrote, or that a GET or LOAD returned
+	OK       bool   // the write succeeded, or the read found the key
+	Conflict bool   // the write was rejected because the key exists or has another version
+	Unknown  bool   // the outcome is unknown: a write may have taken effect, or may do so later
+	// Timeout is the TTL of a write; Forever or more means no expiry. For a LOAD it is the remaining TTL, or 0 if
+	// unknown.
+	Timeout   time.Duration
+	Call, Ret time.Duration // start and return times, on a clock that all clients share
+	By        string        // names of the client and the node, for failure messages
 
-	Cond    wire.Condition // of a STORE or an ERASE
-	Keep    bool           // a STORE left the expiry as it was
-	Version uint64         // that a STORE made, or a LOAD returned; 0: not known
+	Cond    wire.Condition // condition of a STORE or ERASE
+	Keep    bool           // the STORE keeps the record's existing expiry time
+	Version uint64         // version that a STORE created or a LOAD returned; 0 if unknown
 
-	// Swap says that a STORE returned the value that it replaced, Old; 0: there was none.
+	// Swap is set if a STORE returned the value that it replaced. Old is that value, or 0 if the key did not exist.
 	Swap bool
 	Old  uint64
 
-	// Since and Until, unless both are 0, are from when Timeout may count: otherwise from a moment between Call and
-	// Ret. So a backup that is restored is a STORE of what it had when it was made.
+	// Since and Until bound the moment at which the TTL started to run. If both are 0, the TTL started between Call and
+	// Ret. A restored backup is modeled as a STORE whose TTL started when the backup was taken.
 	Since, Until time.Duration
 
-	// List, if not 0, is the same in calls that were made together, with one Call, and take effect in their order.
+	// List, if not 0, identifies calls that were sent in one request. They have the same Call time and must take effect
+	// in order.
 	List uint64
 }
 
@@ -95,16 +98,16 @@ func (o Op) String() string {
 	return s + " " + out
 }
 
-// bounds are what a checker lets pass.
+// A tolerance says how far a checker lets a store deviate from exact expiry times.
 type tolerance struct {
-	early        time.Duration // by so much a session may end before its end
-	late         time.Duration // for so long after its end a session may be returned
-	lost         bool          // a session may end at any time
-	neverExpires bool          // a session may be returned at any time after its end
+	early        time.Duration // how long before its expiry a key may disappear
+	late         time.Duration // how long after its expiry a key may still be returned
+	lost         bool          // a key may disappear at any time
+	neverExpires bool          // a key may be returned at any time after its expiry
 }
 
-// A checker is the sequential model of one id. A session expires after its timeout, counted from the instant at which
-// its ADD took effect.
+// A checker is the sequential model of one key. The key expires after its TTL, counted from the instant at which its
+// write took effect.
 type checker struct {
 	tolerance
 	ops []Op // sorted by Call
@@ -115,18 +118,19 @@ type state struct {
 	item
 	listed string // a bitmap of the calls with a List that have taken effect
 
-	// If the last call was optional, afterOptional is set and previous is the item before that call.
+	// afterOptional is set if the last call had an unknown outcome, and so need not have taken effect. previous is then
+	// the item before that call.
 	afterOptional bool
 	previous      item
 
 	finished bool // every call with a known outcome has taken effect
 }
 
-// An item is the session or the record that is there, or was until it expired.
+// An item is the model's content of a key: the latest stored value, which may since have expired.
 type item struct {
-	storedBy   int    // the ADD or STORE that stored it, -1 for none
-	expiryFrom int    // the one from which its expiry is
-	version    uint64 // 0 if nobody has heard of it
+	storedBy   int    // index of the ADD or STORE that wrote the value, or -1 if the key is absent
+	expiryFrom int    // index of the call that set the expiry time
+	version    uint64 // 0 if no client has seen the version
 }
 
 var none = item{storedBy: -1, expiryFrom: -1}
@@ -134,8 +138,8 @@ var none = item{storedBy: -1, expiryFrom: -1}
 // optional reports whether a prepared call may take effect at any time after it began, or never.
 func (o Op) optional() bool { return o.Ret == never }
 
-// prepare sorts the calls, and leaves out those that say nothing. An ADD or a STORE of unknown outcome that was seen
-// had its effect before.
+// prepare sorts the calls by start time and drops the reads that got no response. A write with an unknown outcome gets
+// the return time never, unless a call saw its value: then the write must have taken effect before that call returned.
 func prepare(ops []Op) []Op {
 	seen := map[uint64]time.Duration{}
 	for _, o := range ops {
@@ -156,7 +160,8 @@ func prepare(ops []Op) []Op {
 		}
 		if o.Unknown {
 			o.Ret = never
-			if t, ok := seen[o.Value]; ok && o.stores() && o.Until == 0 { // what was restored was there before
+			// Restores are excluded, because a read of a restored value may have seen the original write.
+			if t, ok := seen[o.Value]; ok && o.stores() && o.Until == 0 {
 				o.Ret = max(t, o.Call)
 			}
 		}
@@ -166,7 +171,7 @@ func prepare(ops []Op) []Op {
 	return kept
 }
 
-// check searches for a linearization of ops.
+// check searches for a linearization of ops, and returns OK, NotLinearizable or Unknown.
 func check(ops []Op, b tolerance) string {
 	c := &checker{tolerance: b, ops: prepare(ops)}
 	var spans []Span
@@ -177,15 +182,17 @@ func check(ops []Op, b tolerance) string {
 			end = max(end, o.Ret)
 		}
 	}
-	// Porcupine orders every call. The optional calls that never took effect go after this final marker.
+	// Porcupine must place every call in the order. Calls with an unknown outcome that never took effect go after this
+	// final marker.
 	spans = append(spans, Span{end + 1, end + 1})
 	return Search(spans, state{item: none, listed: string(make([]byte, len(ops)/8+1))}, c.next)
 }
 
 // next returns the states that call i can lead to from s.
 //
-// Each optional call would double the search space, so next accepts one only directly before a call that depends on
-// it. That loses no linearization: in any other place, the optional call can be postponed or left out.
+// Each call that need not have taken effect (an optional call) would double the search space, so next accepts such a
+// call only directly before a call that depends on it. That loses no linearization: in any other place, the optional
+// call can be postponed or left out.
 func (c *checker) next(s state, i int) (states []state) {
 	if s.finished || i == len(c.ops) {
 		return []state{{finished: true}}
@@ -215,7 +222,7 @@ func (c *checker) next(s state, i int) (states []state) {
 	return states
 }
 
-// outcomes returns the items that call i can leave in place of x.
+// outcomes returns every item that the key can hold after call i is applied to x.
 func (c *checker) outcomes(x item, i int) (items []item) {
 	if y, ok := c.step(x, i); ok {
 		items = append(items, y)
@@ -226,7 +233,7 @@ func (c *checker) outcomes(x item, i int) (items []item) {
 	return items
 }
 
-// since is from when the timeout of an ADD or a STORE counts: a moment between the two.
+// since returns the earliest and the latest moment at which the TTL of an ADD or STORE can have started.
 func (o Op) since() (from, to time.Duration) {
 	if o.Until > 0 {
 		return o.Since, o.Until
@@ -234,7 +241,7 @@ func (o Op) since() (from, to time.Duration) {
 	return o.Call, o.Ret
 }
 
-// there tells whether the item may be there for a call, gone whether it may have ended.
+// mayExist reports whether x can still be unexpired when the call o takes effect.
 func (c *checker) mayExist(x item, o Op) bool {
 	if x.storedBy < 0 {
 		return false
@@ -251,7 +258,7 @@ func (c *checker) mayBeGone(x item, o Op) bool {
 	return o.Ret >= since+c.ops[x.expiryFrom].Timeout-c.early
 }
 
-// waits tells whether a call comes behind another of its list that has not had its effect yet.
+// waits reports whether call i must wait for an earlier call of the same request that has not taken effect in s.
 func (c *checker) waits(s state, i int) bool {
 	o := c.ops[i]
 	for j := i - 1; o.List != 0 && j >= 0 && c.ops[j].Call == o.Call; j-- {
@@ -262,8 +269,8 @@ func (c *checker) waits(s state, i int) bool {
 	return false
 }
 
-// step is what is there after a call had its effect; false when it could not have had the one that it had. Of one whose
-// outcome is unknown only that is of interest which changes something. Keep is about a STORE that does not.
+// step returns the item after call i is applied to x, and whether the call's result is possible for x. A call with an
+// unknown outcome is treated as successful. stepKeepTTL handles a STORE that keeps the existing expiry time.
 func (c *checker) step(x item, i int) (item, bool) {
 	o := c.ops[i]
 	there, gone := c.mayExist(x, o), c.mayBeGone(x, o)
@@ -272,7 +279,7 @@ func (c *checker) step(x item, i int) (item, bool) {
 		if o.OK || o.Unknown {
 			return item{storedBy: i, expiryFrom: i}, gone
 		}
-		return x, there || !o.Conflict // there was no room
+		return x, there || !o.Conflict // a failure without a conflict means that the store was full
 	case wire.OpRemove:
 		if o.OK || o.Unknown {
 			return none, there
@@ -294,14 +301,15 @@ func (c *checker) step(x item, i int) (item, bool) {
 	return none, gone
 }
 
-// verdicts are what may be wrong with calls that are not linearizable, each with what would make them right.
+// verdicts lists the specific kinds of violation. Each has a function that relaxes the check: if a history passes the
+// relaxed check, its violation is of that kind.
 var verdicts = []struct {
 	what string
 	with func(*tolerance, []Op)
 }{
 	{"expired returned", func(b *tolerance, _ []Op) { b.neverExpires = true }},
 	{"session lost", func(b *tolerance, _ []Op) { b.lost = true }},
-	{"stale read", func(_ *tolerance, ops []Op) { // each may have had its effect before it was called
+	{"stale read", func(_ *tolerance, ops []Op) { // let each read take effect before it was called
 		for i, o := range ops {
 			if o.reads() || o.Kind == wire.OpHave {
 				ops[i].Call = 0
@@ -310,8 +318,8 @@ var verdicts = []struct {
 	}},
 }
 
-// Verdict checks the calls on one id. It returns [OK], [Unknown], or the name of the violation. A session may expire
-// up to early before its timeout, and may be returned up to late after its timeout.
+// Verdict checks the calls on one key for linearizability. It returns [OK], [Unknown], or the name of the violation.
+// The key may disappear up to early before its expiry time, and may be returned up to late after it.
 func Verdict(ops []Op, early, late time.Duration) string {
 	b := tolerance{early: early, late: late}
 	if verdict := check(ops, b); verdict != NotLinearizable {
@@ -327,7 +335,7 @@ func Verdict(ops []Op, early, late time.Duration) string {
 	return NotLinearizable
 }
 
-// Story is the calls on an id, one a line.
+// FormatHistory formats the calls on one key for a failure message, one call per line.
 func FormatHistory(ops []Op) string {
 	var b strings.Builder
 	for _, o := range prepare(ops) {

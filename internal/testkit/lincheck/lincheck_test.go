@@ -7,7 +7,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// The checker tells stories that can be true from those that can't.
+// TestVerdicts checks that Verdict accepts linearizable histories and names the violation in the others.
 func TestVerdicts(t *testing.T) {
 	const hour = time.Hour
 	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
@@ -23,7 +23,7 @@ func TestVerdicts(t *testing.T) {
 		o.Timeout = ms(50)
 		return o
 	}
-	// Calls on records take a millisecond.
+	// In these helpers, each call on a record takes one millisecond.
 	store := func(value, version uint64, call int) Op {
 		o := op(wire.OpStore, value, version > 0, call, call+1)
 		o.Version = version
@@ -63,7 +63,7 @@ func TestVerdicts(t *testing.T) {
 		o.Keep = true
 		return o
 	}
-	// what a backup from 0 to 1 ms has, for 50 ms from then on, is there again
+	// restored is the restore of a backup that was taken between 0 and 1 ms, when the value had a TTL of 50 ms.
 	restored := func(value uint64, call int) Op {
 		o := brief(op(wire.OpStore, value, true, call, call+1))
 		o.Since, o.Until = 0, ms(1)

@@ -6,7 +6,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// stepRecord is step for a call on a record.
+// stepRecord implements step for LOAD, STORE and ERASE. The two booleans say whether x may still exist and whether it
+// may be absent or expired.
 func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 	o := c.ops[i]
 	holds, done := holds(o, x), o.OK || o.Unknown
@@ -33,7 +34,8 @@ func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 	return none, gone
 }
 
-// keep is step for a STORE that found a record and left its expiry as it was.
+// stepKeepTTL returns the item after call i replaces the value of x but keeps its expiry time. It returns false if call
+// i is not such a STORE or cannot have found x.
 func (c *checker) stepKeepTTL(x item, i int) (item, bool) {
 	o := c.ops[i]
 	if !o.Keep || o.Kind != wire.OpStore || !o.OK && !o.Unknown || !c.mayExist(x, o) || !holds(o, x) {
@@ -42,12 +44,12 @@ func (c *checker) stepKeepTTL(x item, i int) (item, bool) {
 	return item{i, x.expiryFrom, o.Version}, true
 }
 
-// holds tells whether a call's condition holds for the record that may be there.
+// holds reports whether x is a stored record that satisfies the condition of o.
 func holds(o Op, x item) bool {
 	return x.storedBy >= 0 && o.Cond.Check(x.version) == nil && (o.Cond.If != wire.IfVersion || o.Cond.Version > 0)
 }
 
-// left tells whether a record may have had so much time left as a LOAD has returned.
+// ttlPlausible reports whether the remaining TTL that the LOAD o returned is consistent with the expiry time of x.
 func (c *checker) ttlPlausible(x item, o Op) bool {
 	end := c.ops[x.expiryFrom]
 	if o.Timeout == 0 {
@@ -61,7 +63,8 @@ func (c *checker) ttlPlausible(x item, o Op) bool {
 		(to == never || o.Call+o.Timeout <= to+end.Timeout+c.late)
 }
 
-// CheckVersionsUnique looks for a version that two values have had, of all records, and tells of it.
+// CheckVersionsUnique returns an error if one record version was seen with two different values, on any keys. ops holds
+// the calls by key id.
 func CheckVersionsUnique(ops map[int][]Op) error {
 	values := map[uint64]uint64{}
 	for id, list := range ops {

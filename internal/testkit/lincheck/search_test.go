@@ -28,7 +28,8 @@ func TestLongHistories(t *testing.T) {
 	}
 }
 
-// Writes that timed out must not use up the step limit, or a cluster with faults could not be checked.
+// TestManyUnknownOutcomes checks that writes that timed out do not exhaust the search's step limit. Otherwise a cluster
+// with faults could not be checked.
 func TestManyUnknownOutcomes(t *testing.T) {
 	var ops []Op
 	for i := range time.Duration(60) {

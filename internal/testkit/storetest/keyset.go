@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// keySet checks that the virtual record of a database's key set follows every kind of write, and that a commit which
-// depends on it fails exactly when a key was created or deleted.
+// keySet checks the virtual record that represents a database's set of keys. Its version must change exactly when a key
+// is created or deleted, by any kind of write, and only then may a commit that depends on the old version fail.
 func keySet(t *testing.T, clients []store.Keyspace) {
 	ctx, s := t.Context(), clients[0]
 	empty(t, s)
@@ -70,8 +70,8 @@ func keySet(t *testing.T, clients []store.Keyspace) {
 	}
 }
 
-// scanAll checks that one step can return more keys than any ordinary step, and that ordinary steps follow the order of
-// package scanorder.
+// scanAll checks that one Scan call with the count scanorder.All returns every key of a large database, and that
+// ordinary Scan calls return keys in the order of package scanorder.
 func scanAll(t *testing.T, clients []store.Keyspace) {
 	const db, keys = 10, 11 * wire.MaxParts
 	parts := make([]wire.Part, keys)

@@ -17,8 +17,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Keyspace runs all tests on an empty store, which it leaves without records. clients are the same store as others see
-// it; requests go to each of them in turn. It does not run the tests of [Records].
+// Keyspace runs the conformance tests for [store.Keyspace]. The store must be empty, and is left empty. All clients
+// must access the same store; requests go to each client in turn. Keyspace does not run the tests of [Records].
 func Keyspace(t *testing.T, clients ...store.Keyspace) {
 	t.Run("Model", func(t *testing.T) { commits(t, clients) })
 	t.Run("AllOrNothing", func(t *testing.T) { allOrNothing(t, clients) })
@@ -45,7 +45,8 @@ func empty(t *testing.T, s store.Keyspace) {
 	}
 }
 
-// commits carries out random commits on a few records, and compares the answers and what is there with a map.
+// commits executes random commits on a few records, and compares the results and the stored records with an in-memory
+// model.
 func commits(t *testing.T, clients []store.Keyspace) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	stored := make(map[store.Name]wire.Record)
@@ -146,7 +147,7 @@ func commits(t *testing.T, clients []store.Keyspace) {
 	}
 }
 
-// checkRecords compares what each of some reads says of records with what there should be.
+// checkRecords reads names once in each of the modes in reads, and returns an error if a result differs from stored.
 func checkRecords(ctx context.Context, s store.Keyspace, names []store.Name, stored map[store.Name]wire.Record,
 	reads ...store.How) error {
 	for _, how := range reads {
@@ -167,7 +168,8 @@ func checkRecords(ctx context.Context, s store.Keyspace, names []store.Name, sto
 	return nil
 }
 
-// allOrNothing has clients move money between accounts in two databases. Every Read must see all of it.
+// allOrNothing checks that commits are atomic. Concurrent clients transfer money between accounts in two databases, and
+// every Read must find the same total.
 func allOrNothing(t *testing.T, clients []store.Keyspace) {
 	const accounts, each, moves = 4, 100, 15
 	var names []store.Name
@@ -232,7 +234,8 @@ func move(ctx context.Context, s store.Keyspace, from, to store.Name) error {
 	return err
 }
 
-// types: the operations on strings know a collection when they see one, and replace and delete it all the same.
+// types checks that Load rejects a collection with wire.OtherType, and that Put and Erase still replace and delete a
+// collection.
 func types(t *testing.T, s store.Keyspace) {
 	ctx, key := t.Context(), []byte("collection")
 	hash := []wire.Part{{Do: wire.DoStore, Key: key, Record: wire.Record{Type: wire.TypeHash, Value: []byte("fields")}}}
@@ -256,7 +259,8 @@ func types(t *testing.T, s store.Keyspace) {
 	}
 }
 
-// large: a commit has as many records as it may, and one as large as it may be. A Read gives no more than it may.
+// large checks that a commit can hold the maximum number of records or the largest value, and that a Read returns at
+// most store.MaxRead bytes.
 func large(t *testing.T, s store.Keyspace) {
 	var parts []wire.Part
 	var names []store.Name
@@ -309,16 +313,18 @@ func large(t *testing.T, s store.Keyspace) {
 	}
 }
 
-// uneven makes a value whose parts can't be mistaken for each other. The race detector would take its time with a loop.
+// patternValue returns size bytes of a pattern that reveals misplaced chunks. It repeats a short block, because filling
+// each byte in a loop is slow under the race detector.
 func patternValue(size int) []byte {
-	part := make([]byte, 4093) // a prime
+	part := make([]byte, 4093) // a prime length, so that the pattern does not align with chunk sizes
 	for i := range part {
 		part[i] = byte(i * i)
 	}
 	return bytes.Repeat(part, size/len(part)+1)[:size]
 }
 
-// scan: what is there all the time is found, whoever stores and deletes meanwhile, and whichever client asks.
+// scan checks that Scan returns every key that exists during the whole scan, even if other keys are created and deleted
+// meanwhile and each step goes through a different client.
 func scan(t *testing.T, clients []store.Keyspace) {
 	const stay, more = 100, 200
 	change := func(do wire.Do, prefix string, n int) {

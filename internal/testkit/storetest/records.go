@@ -1,4 +1,4 @@
-// Package storetest holds any implementation of [store.Records] to what the interface says.
+// Package storetest provides conformance tests for implementations of [store.Records] and [store.Keyspace].
 package storetest
 
 import (
@@ -15,8 +15,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Records runs all tests on an empty store, which it leaves without records. clients are the same store as others see
-// it, such as further nodes of a cluster; requests go to each of them in turn.
+// Records runs the conformance tests for [store.Records]. The store must be empty. All clients must access the same
+// store, as the nodes of one cluster do; requests go to each client in turn.
 func Records(t *testing.T, clients ...store.Records) {
 	t.Run("Model", func(t *testing.T) { model(t, clients) })
 	t.Run("Namespaces", func(t *testing.T) { namespaces(t, clients[0]) })
@@ -26,7 +26,7 @@ func Records(t *testing.T, clients ...store.Records) {
 	t.Run("Bounds", func(t *testing.T) { bounds(t, clients[0]) })
 }
 
-// model carries out random requests on a few keys, and compares each answer with what a map says.
+// model executes random requests on a few keys, and compares each result with an in-memory model.
 func model(t *testing.T, clients []store.Records) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	stored := make(map[string]wire.Record)
@@ -92,11 +92,12 @@ func model(t *testing.T, clients []store.Records) {
 	}
 }
 
-// slack is how much later than asked a record may expire: the nodes of a cluster have a common time, which some learn a
-// moment later.
+// slack is how much a record's remaining TTL may exceed the requested TTL. The nodes of a cluster share a clock, and a
+// node's view of that clock may lag.
 const slack = 30 * time.Second
 
-// same compares what the store has under a key with what it should have.
+// checkRecord returns an error unless Load returns want for key, both with and without the value. If found is false,
+// the key must not exist.
 func checkRecord(ctx context.Context, s store.Records, key string, want wire.Record, found bool) error {
 	for _, value := range []bool{true, false} {
 		got, err := s.Load(ctx, []byte(key), value)
@@ -115,7 +116,7 @@ func checkRecord(ctx context.Context, s store.Records, key string, want wire.Rec
 	return nil
 }
 
-// namespaces: a session and a record with one name are two things, and Clear leaves the session.
+// namespaces checks that a session and a record with the same name are independent, and that Clear keeps the session.
 func namespaces(t *testing.T, s store.Records) {
 	ctx, name := t.Context(), []byte("name")
 	if _, err := s.Put(ctx, name, wire.Record{Value: []byte("record")}, wire.Condition{}); err != nil {
@@ -141,11 +142,11 @@ func namespaces(t *testing.T, s store.Records) {
 	}
 }
 
-// together: of a [store.Sequencer], requests that are made together are answered as those are that follow each other.
+// sequences checks that a [store.Sequencer] gives a list of requests the same results as executing them one by one.
 func sequences(t *testing.T, clients []store.Records) {
 	rng, one := rand.New(rand.NewPCG(3, 4)), store.NewMemory(0)
 	defer one.Close()
-	var now, before [2]uint64 // the versions of the record, here and in the other store
+	var now, before [2]uint64 // the record's versions in the tested store [0] and the reference store [1]
 	for i := range 60 {
 		s, ok := clients[i%len(clients)].(store.Sequencer)
 		if !ok {
@@ -193,7 +194,7 @@ func sequences(t *testing.T, clients []store.Records) {
 	}
 }
 
-// update has several callers count up one record: no step may get lost.
+// update checks that store.Update loses no increments when several goroutines update one counter concurrently.
 func update(t *testing.T, clients []store.Records) {
 	const callers, steps = 4, 25
 	key := []byte("counter")
@@ -213,7 +214,7 @@ func update(t *testing.T, clients []store.Records) {
 	if string(r.Value) != strconv.Itoa(callers*steps) {
 		t.Errorf("counted to %q, %v, want %d", r.Value, err, callers*steps)
 	}
-	// A record that is changed again and again expires when the first would have.
+	// Updates must not extend the TTL: a record that is updated repeatedly still expires on time.
 	first := wire.Record{Value: []byte("0"), Timeout: time.Second / 4}
 	_, err = clients[0].Put(t.Context(), key, first, wire.Condition{})
 	if err != nil {
@@ -257,7 +258,7 @@ func increment(old *wire.Record) (*wire.Record, error) {
 	return &wire.Record{Value: strconv.AppendInt(nil, int64(n+1), 10)}, nil
 }
 
-// keepExpiry: a record that keeps its expiry does so whatever else the request says of its time.
+// keepExpiry checks that a Put with KeepExpiry keeps the record's expiry time and ignores the TTL in the request.
 func keepExpiry(t *testing.T, s store.Records) {
 	ctx, key := t.Context(), []byte("kept")
 	for _, was := range []time.Duration{0, time.Minute, 30 * 24 * time.Hour} {
@@ -280,7 +281,8 @@ func keepExpiry(t *testing.T, s store.Records) {
 	}
 }
 
-// bounds: the longest key with the largest value is kept, and a record can be gone at once.
+// bounds checks that the store accepts the longest key with the largest value, and that a record with a TTL of 1 ms
+// expires.
 func bounds(t *testing.T, s store.Records) {
 	ctx, key, want := t.Context(), make([]byte, wire.MaxKey), patternValue(wire.MaxValue)
 	if _, err := s.Put(ctx, key, wire.Record{Value: want}, wire.Condition{}); err != nil {

@@ -24,7 +24,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Cluster is a set of nodes on one network.
+// A Cluster is a set of raftstore nodes that run inside a test, on one network.
 type Cluster struct {
 	t      testing.TB
 	dir    string
@@ -32,14 +32,14 @@ type Cluster struct {
 	Nodes  map[string]*Node
 }
 
-// A Node is one member, running or not.
+// A Node is one node of a test cluster. It may be running or stopped.
 type Node struct {
-	*raftstore.Store // nil while it does not run
+	*raftstore.Store // nil while the node is stopped
 	Config           raftstore.Config
 	c                *Cluster
 }
 
-// New makes an empty cluster.
+// New returns a cluster without nodes. Its nodes are stopped when the test ends.
 func New(t testing.TB) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, dir: t.TempDir(), fabric: newFabric(testutil.NetworkOf(t)), Nodes: map[string]*Node{}}
@@ -47,7 +47,8 @@ func New(t testing.TB) *Cluster {
 	return c
 }
 
-// Start makes n nodes n1, n2, … of one static cluster, starts them and waits until they all vote and have a leader.
+// Start starts a cluster of n nodes, named n1, n2 and so on, and waits until all are voters and one is the leader. Each
+// function in change modifies every node's configuration.
 func Start(t testing.TB, n int, change ...func(*raftstore.Config)) *Cluster {
 	t.Helper()
 	c := New(t)
@@ -69,25 +70,25 @@ func Start(t testing.TB, n int, change ...func(*raftstore.Config)) *Cluster {
 		names = append(names, m.Name)
 	}
 	c.Leader()
-	for _, n := range c.Running() { // each node must know all voters, and have applied its own promotion
+	for _, n := range c.Running() { // Wait until each node knows all voters and has applied its own promotion.
 		n.Voters(names...)
 		testutil.Eventually(t, "it has joined", func() bool { return n.Status().Role != raftstore.RoleJoining })
 	}
 	return c
 }
 
-// Add makes a node and does not start it. Its settings are those of a single node without a peer port; change alters
-// them.
+// Add creates a node without starting it. The node is configured as a standalone node without a peer port, and then
+// change modifies that configuration.
 func (c *Cluster) Add(name string, change func(*raftstore.Config)) *Node {
 	cfg := raftstore.Config{
 		Dir:     filepath.Join(c.dir, name),
 		Name:    name,
 		Network: Network{c.fabric, name},
 		Logger:  c.logger(name),
-		// Long, since several nodes share a machine that may be busy, with the race detector on. A test that waits
-		// for it may have a shorter one.
+		// The heartbeat timeout is long, because several nodes share a machine that may be busy and may run the race
+		// detector. A test that waits for this timeout can shorten it.
 		Heartbeat: 3 * time.Second,
-		// Small, since each node allocates a part of that at its start.
+		// The disk reserve is small, because each node preallocates part of it at startup.
 		DiskReserve: 1 << 20,
 	}
 	change(&cfg)
@@ -117,7 +118,7 @@ func FreeAddress(t testing.TB) string {
 	return free[0]
 }
 
-// Start opens the node's store.
+// Start opens the node's store, and fails the test on an error.
 func (n *Node) Start() {
 	n.c.t.Helper()
 	s, err := raftstore.Open(n.Config)
@@ -127,7 +128,7 @@ func (n *Node) Start() {
 	n.Store = s
 }
 
-// Stop closes the node's store, if it runs.
+// Stop closes the node's store if the node is running.
 func (n *Node) Stop() {
 	if n.Store != nil {
 		n.Store.Close()
@@ -142,7 +143,7 @@ func (n *Node) Restart() {
 	n.Start()
 }
 
-// Stop stops these nodes, or all if none are given, at the same time.
+// Stop stops the given nodes concurrently. Without arguments it stops all running nodes.
 func (c *Cluster) Stop(nodes ...*Node) {
 	if len(nodes) == 0 {
 		nodes = c.Running()
@@ -154,7 +155,7 @@ func (c *Cluster) Stop(nodes ...*Node) {
 	wg.Wait()
 }
 
-// Start starts all nodes that do not run.
+// Start starts all stopped nodes.
 func (c *Cluster) Start() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
@@ -164,19 +165,19 @@ func (c *Cluster) Start() {
 	}
 }
 
-// Isolate cuts the node off from all others; Heal ends that.
+// Isolate partitions the node from all other nodes until Heal is called.
 func (n *Node) Isolate() { n.c.fabric.isolate(n.Config.Name, true) }
 
-// Heal connects an isolated node again.
+// Heal reconnects a node that Isolate has partitioned from the other nodes.
 func (n *Node) Heal() { n.c.fabric.isolate(n.Config.Name, false) }
 
-// Eventually is [testutil.Until].
+// Eventually polls f until it returns nil, and fails the test on a timeout. It is the same as [testutil.Until].
 func Eventually(t testing.TB, f func() error) {
 	t.Helper()
 	testutil.Until(t, f)
 }
 
-// Running are the nodes that run, by name.
+// Running returns the running nodes, sorted by name.
 func (c *Cluster) Running() []*Node {
 	var list []*Node
 	for _, n := range c.Nodes {
@@ -190,13 +191,14 @@ func (c *Cluster) Running() []*Node {
 	return list
 }
 
-// Leader waits until a running node answers as the leader.
+// Leader waits until a running node is the leader and serves reads, and returns that node.
 func (c *Cluster) Leader() *Node {
 	c.t.Helper()
 	var leader *Node
 	Eventually(c.t, func() error {
 		var newest raftstore.Status
-		for _, n := range c.Running() { // one that is cut off may take itself for the leader still
+		// Choose the highest term, because an isolated node may still consider itself the leader.
+		for _, n := range c.Running() {
 			if st := n.Status(); st.Role == raftstore.RoleLeader && st.Term > newest.Term {
 				leader, newest = n, st
 			}
@@ -220,7 +222,7 @@ func (c *Cluster) Leader() *Node {
 	return leader
 }
 
-// Newest waits until all running nodes use what is new in this build: see package level.
+// Newest waits until every running node has reached the newest cluster format level that this build supports.
 func (c *Cluster) Newest() {
 	c.t.Helper()
 	Eventually(c.t, func() error {
@@ -233,16 +235,16 @@ func (c *Cluster) Newest() {
 	})
 }
 
-// Followers are the running nodes other than the leader. On a busy machine another node may lead a moment later: see
-// Others.
+// Followers waits for a leader and returns the other running nodes. On a busy machine the leader may change at any
+// moment, so use Others to exclude a specific node.
 func (c *Cluster) Followers() []*Node { return c.Others(c.Leader()) }
 
-// Others are the running nodes other than but, whoever leads now.
+// Others returns all running nodes except the given node, regardless of which node is the leader.
 func (c *Cluster) Others(except *Node) []*Node {
 	return slices.DeleteFunc(c.Running(), func(n *Node) bool { return n == except })
 }
 
-// Voters waits until the node's cluster has exactly these voters.
+// Voters waits until the node reports that its cluster consists of exactly the named nodes, all of them voters.
 func (n *Node) Voters(names ...string) {
 	n.c.t.Helper()
 	slices.Sort(names)
@@ -264,7 +266,7 @@ func (n *Node) Voters(names ...string) {
 	})
 }
 
-// Agree waits until all running nodes have the same applied index, and then compares their session counts.
+// Agree waits until all running nodes have the same applied index and the same number of sessions.
 func (c *Cluster) Agree() {
 	c.t.Helper()
 	Eventually(c.t, func() error {

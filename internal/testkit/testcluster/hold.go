@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A Hold stops the traffic to a node after a number of bytes, for instance in the middle of a snapshot. It holds the
-// connections that are opened to the node after the Hold was made. Each takes that number of bytes, and no more until
-// Release, or until one of its ends is closed.
+// A Hold pauses the traffic to a node after a number of bytes, for example in the middle of a snapshot. It affects the
+// connections that are opened to the node after the Hold was created. Each connection delivers that number of bytes,
+// and then blocks until Release is called or either end is closed.
 type Hold struct {
 	bytes    int
 	fabric   *fabric
@@ -20,7 +20,8 @@ type Hold struct {
 	once     [2]sync.Once
 }
 
-// Hold begins to hold what is sent to the node. It replaces the node's Hold, if there was one.
+// Hold pauses each new connection to the node after the given number of bytes. It replaces the node's previous Hold, if
+// any.
 func (n *Node) Hold(bytes int) *Hold {
 	h := &Hold{bytes: bytes, fabric: n.c.fabric, to: n.Config.Name, reached: make(chan struct{}),
 		released: make(chan struct{})}
@@ -31,10 +32,10 @@ func (n *Node) Hold(bytes int) *Hold {
 	return h
 }
 
-// Reached is closed when a connection is held: it has taken its bytes, and more are waiting.
+// Reached returns a channel that is closed when the first connection blocks at the Hold's byte limit.
 func (h *Hold) Reached() <-chan struct{} { return h.reached }
 
-// Release lets everything through.
+// Release ends the Hold and unblocks all paused connections. It may be called more than once.
 func (h *Hold) Release() {
 	h.once[0].Do(func() {
 		h.fabric.mu.Lock()
@@ -46,7 +47,7 @@ func (h *Hold) Release() {
 	})
 }
 
-// write writes p to a connection as far as the Hold lets it.
+// write writes p to c. At the Hold's byte limit it blocks until the Hold is released or the connection is closed.
 func (h *Hold) write(c *conn, p []byte) (int, error) {
 	select {
 	case <-h.released:
@@ -65,7 +66,7 @@ func (h *Hold) write(c *conn, p []byte) (int, error) {
 	return n + rest, err
 }
 
-// wait waits until the connection may go on, or is closed.
+// wait blocks until the Hold is released or either end of c is closed.
 func (h *Hold) wait(c *conn) {
 	t := time.NewTicker(10 * time.Millisecond)
 	defer t.Stop()
@@ -83,7 +84,7 @@ func (h *Hold) wait(c *conn) {
 	}
 }
 
-// peerClosed tells whether the other end has closed the connection.
+// peerClosed reports whether the other end has closed the connection.
 func peerClosed(c net.Conn) (closed bool) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok { // in memnet, even an empty write fails once the other end is closed

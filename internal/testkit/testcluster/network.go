@@ -9,20 +9,20 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A Network is one node's view of the test's network, from which the node can be cut off. It implements
-// raftstore.Network.
+// A Network is one node's access to the test's network, which can be partitioned. It implements raftstore.Network.
 type Network struct {
 	fabric *fabric
 	name   string
 }
 
-// fabric knows which node listens where, who is cut off, and every open connection.
+// A fabric tracks the state of a test cluster's network: which node listens on which address, which nodes are isolated,
+// and every open connection.
 type fabric struct {
 	network testutil.Network
 
 	mu    sync.Mutex
-	owner map[string]string // address to node
-	cut   map[string]bool   // nodes that reach nobody
+	owner map[string]string // maps a listen address to the node's name
+	cut   map[string]bool   // names of the isolated nodes
 	conns map[*conn]struct{}
 	holds map[string]*Hold // by receiving node
 }
@@ -34,7 +34,7 @@ func newFabric(network testutil.Network) *fabric {
 
 var errCut = errors.New("network partition")
 
-// Listen listens on the address and notes that it is this node's.
+// Listen listens on address and records that the address belongs to this node.
 func (n Network) Listen(address string) (net.Listener, error) {
 	l, err := n.fabric.network.Listen(address)
 	if err != nil {
@@ -46,7 +46,7 @@ func (n Network) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects unless one of the two ends is cut off.
+// Dial connects to address. It fails if the dialing node or the target node is isolated.
 func (n Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	f := n.fabric
 	f.mu.Lock()
@@ -63,7 +63,7 @@ func (n Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	c := &conn{Conn: nc, fabric: f, from: n.name, to: to, closed: make(chan struct{})}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.partitioned(n.name, to) { // cut off while Dial connected
+	if f.partitioned(n.name, to) { // a node was isolated during the dial
 		nc.Close()
 		return nil, errCut
 	}
@@ -72,10 +72,11 @@ func (n Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return c, nil
 }
 
-// apart tells whether two nodes can't reach each other. The caller holds mu.
+// partitioned reports whether the two named nodes cannot reach each other. The caller holds f.mu.
 func (f *fabric) partitioned(from, to string) bool { return from != to && (f.cut[from] || f.cut[to]) }
 
-// isolate cuts a node off, or connects it again. Cutting off breaks the node's connections.
+// isolate partitions the named node from the others and closes its connections. If cut is false, it ends the partition
+// instead.
 func (f *fabric) isolate(name string, cut bool) {
 	f.mu.Lock()
 	f.cut[name] = cut
@@ -96,7 +97,7 @@ type conn struct {
 	fabric   *fabric
 	from, to string
 
-	hold   *Hold // nil: none
+	hold   *Hold // nil if no Hold applies to this connection
 	sent   int   // bytes sent under hold; only Write uses it, and one Write runs at a time
 	closed chan struct{}
 	once   sync.Once

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// WaitedFor makes sure that whoever closes done waits for something that goes on, which ends when let is closed.
+// WaitedFor checks that done stays open until release is closed. It gives other goroutines time to run, fails the test
+// if done is already closed, and then closes release and waits for done.
 func WaitedFor(t *testing.T, done <-chan struct{}, release chan<- struct{}) {
 	t.Helper()
 	for range 10_000 {

@@ -42,7 +42,8 @@ func SerialBubble(t *testing.T, test func(*testing.T)) {
 		networks.Store(t, new(memnet.Network))
 		t.Cleanup(func() {
 			networks.Delete(t)
-			time.Sleep(Timeout) // the clock stops with the test, so let goroutines that wait for a timeout end first
+			// The fake clock stops with the test, so first let the goroutines that wait for a timeout finish.
+			time.Sleep(Timeout)
 		})
 		test(t)
 	})

@@ -12,16 +12,17 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Daemon is a program's run function under way inside a test.
+// A Daemon is a server program whose run function executes in a goroutine of the test.
 type Daemon struct {
-	Cancel context.CancelFunc  // what a signal does
-	Ended  chan error          // its error, and closed then
+	Cancel context.CancelFunc  // asks the daemon to stop, like SIGTERM
+	Ended  chan error          // receives the result of the run function, and is then closed
 	Out    Buffer              // standard output
-	Log    Buffer              // what it logged after it had started
-	Logged map[string][]string // the addresses that it logged before, by message
+	Log    Buffer              // log output after the startup
+	Logged map[string][]string // addresses logged during the startup, by log message
 }
 
-// Start runs a daemon until it logs, in JSON, that it has started. It ends with the test.
+// Start calls run in a new goroutine, and waits until the daemon logs, in JSON, that it has started. The daemon is
+// stopped when the test ends.
 func Start(t testing.TB, run func(ctx context.Context, stdout, stderr io.Writer) error) *Daemon {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -35,7 +36,7 @@ func Start(t testing.TB, run func(ctx context.Context, stdout, stderr io.Writer)
 	}()
 	t.Cleanup(func() {
 		cancel()
-		for range d.Ended { // until it is closed
+		for range d.Ended { // wait until the daemon has exited
 		}
 	})
 	log := bufio.NewScanner(r)
@@ -45,7 +46,7 @@ func Start(t testing.TB, run func(ctx context.Context, stdout, stderr io.Writer)
 			t.Fatalf("log has %q: %v", log.Text(), err)
 		}
 		d.Logged[line.Msg] = append(d.Logged[line.Msg], line.Address)
-		if line.Msg == "started" || line.Msg == "ready" { // the latter of dc_snoop, which has nothing to wait for
+		if line.Msg == "started" || line.Msg == "ready" { // dc_snoop logs only "ready"
 			go io.Copy(&d.Log, r)
 			return d
 		}
@@ -54,13 +55,13 @@ func Start(t testing.TB, run func(ctx context.Context, stdout, stderr io.Writer)
 	return nil
 }
 
-// Stop ends the daemon as a signal does.
+// Stop stops the daemon as SIGTERM would, waits for it, and returns its error.
 func (d *Daemon) Stop() error {
 	d.Cancel()
 	return <-d.Ended
 }
 
-// Exchange makes one request on a connection, and returns the answer's payload.
+// Exchange sends one request of the distcache protocol on nc, and returns the payload of the response.
 func Exchange(nc net.Conn, op wire.Op, payload []byte) ([]byte, error) {
 	if _, err := nc.Write(wire.AppendMessage(nil, &wire.Message{UID: 1, Op: op, Payload: payload})); err != nil {
 		return nil, err
@@ -70,7 +71,8 @@ func Exchange(nc net.Conn, op wire.Op, payload []byte) ([]byte, error) {
 	return m.Payload, err
 }
 
-// Page asks an admin listener at an address of that network, and returns the status and the text.
+// Page sends an HTTP GET for path to the admin listener at the given network address, and returns the status code and
+// the body.
 func Page(t testing.TB, network, at, path string) (int, string) {
 	t.Helper()
 	c := http.Client{Transport: &http.Transport{

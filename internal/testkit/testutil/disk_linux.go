@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SmallDisk is a directory with a file system of its own, of so many bytes, until the test ends. The test is skipped
-// where nothing may be mounted.
+// SmallDisk mounts a tmpfs of size bytes until the test ends, and returns its directory. It skips the test if the user
+// may not mount file systems.
 func SmallDisk(t testing.TB, size int) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -29,7 +29,8 @@ func SmallDisk(t testing.TB, size int) string {
 	return dir
 }
 
-// FillDisk writes a file that leaves so many bytes of a file system free. Free is called to make room again.
+// FillDisk creates a file that fills the file system of dir, except for leave bytes. The returned function deletes the
+// file.
 func FillDisk(t testing.TB, dir string, leave int64) (free func()) {
 	t.Helper()
 	path := filepath.Join(dir, "filler")
@@ -41,7 +42,8 @@ func FillDisk(t testing.TB, dir string, leave int64) (free func()) {
 	if size := int64(st.Bavail)*int64(st.Bsize) - leave; size > 0 {
 		err = unix.Fallocate(int(f.Fd()), 0, 0, size)
 	}
-	if leave == 0 { // others may write at the same time, and there may be a few blocks more than the file system says
+	// Write until ENOSPC: other processes may be writing too, and statfs may report a few blocks too few.
+	if leave == 0 {
 		_, err = f.Seek(0, io.SeekEnd)
 		for zeros := make([]byte, 64<<10); err == nil; {
 			_, err = f.Write(zeros)

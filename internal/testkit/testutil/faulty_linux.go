@@ -12,29 +12,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A FaultyDisk is a disk that can lose what is written to a file: the file's page cache has it, and syncs fail. It can
-// also fail to read what it has.
+// A FaultyDisk is a disk that can inject I/O errors. It can lose writes to a file, so that the data stays in the page
+// cache and fsync fails. It can also fail reads.
 //
-// It is an ext4 file system on a loop device, whose image is on a small tmpfs. Where the image has a hole and the tmpfs
-// is full, the device can't write.
+// It is an ext4 file system on a loop device, whose image is on a small tmpfs. If the tmpfs is full, the device cannot
+// write to a hole in the image.
 type FaultyDisk struct {
-	Dir string // where it is mounted
+	Dir string // mount point
 
 	t         testing.TB
-	outer     string // the tmpfs
+	outer     string // mount point of the tmpfs that holds the image
 	image     string
-	kept      map[int64][]byte // what was in the holes
-	freeSpace func()           // nil: the tmpfs has room
+	kept      map[int64][]byte // original contents of the punched holes, by offset in the image
+	freeSpace func()           // deletes the file that fills the tmpfs; nil if the tmpfs is not full
 }
 
 const (
 	faultySize     = 96 << 20
-	faultyOverhead = 2 << 20 // of the tmpfs, for its own records
+	faultyOverhead = 2 << 20 // extra bytes for the metadata of the tmpfs
 
 	faultyMount = "loop,errors=remount-ro"
 )
 
-// NewFaultyDisk makes a disk of 96 MiB, until the test ends. The test is skipped where that can't be done.
+// NewFaultyDisk mounts a FaultyDisk of 96 MiB until the test ends. It skips the test without root, loop devices or
+// mkfs.ext4.
 func NewFaultyDisk(t testing.TB) *FaultyDisk {
 	t.Helper()
 	if _, err := os.Stat("/dev/loop-control"); err != nil || os.Geteuid() != 0 {
@@ -48,7 +49,7 @@ func NewFaultyDisk(t testing.TB) *FaultyDisk {
 	d.allocate()
 	d.run("mkfs.ext4", "-q", "-b", "4096", "-m", "0", "-J", "size=4", "-E",
 		"nodiscard,lazy_itable_init=0,lazy_journal_init=0", d.image)
-	d.allocate() // mkfs has made holes
+	d.allocate() // mkfs has punched holes in the image
 	if out, err := exec.Command("mount", "-o", faultyMount, d.image, d.Dir).CombinedOutput(); err != nil {
 		t.Skipf("this test needs a loop device: %s", out)
 	}
@@ -75,8 +76,8 @@ func (d *FaultyDisk) withImage(do func(*os.File) error) {
 	OK(d.t, errors.Join(do(f), f.Close()))
 }
 
-// Lose has the disk lose what is written to a part of a file, until Restart or Mend. What was there stays. The part is
-// in pieces of 4 KiB, and has its place on the disk.
+// Lose makes the disk lose all writes to a byte range of the file at path, until Restart or Mend is called. The range
+// keeps its old contents. It must be aligned to 4 KiB and already allocated on the disk.
 func (d *FaultyDisk) Lose(path string, from, length int64) {
 	d.t.Helper()
 	d.kept = make(map[int64][]byte)
@@ -98,7 +99,7 @@ func (d *FaultyDisk) Lose(path string, from, length int64) {
 	d.freeSpace = FillDisk(d.t, d.outer, 0)
 }
 
-// Mend has the disk write everything again.
+// Mend undoes Lose, so that writes succeed again.
 func (d *FaultyDisk) Mend() {
 	d.t.Helper()
 	if d.freeSpace == nil {
@@ -116,7 +117,8 @@ func (d *FaultyDisk) Mend() {
 	})
 }
 
-// Break has the disk fail to read what is on it from a place in a file on, for the rest of the test.
+// Break makes reads fail for the rest of the test, from the disk block that holds offset from of the file at path to
+// the end of the disk.
 func (d *FaultyDisk) Break(path string, from int64) {
 	d.t.Helper()
 	at := d.extents(path, from, 4096)[0].physical
@@ -128,7 +130,7 @@ func (d *FaultyDisk) Break(path string, from int64) {
 	OK(d.t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
 }
 
-// ReadOnly has the file system find an error in itself, whereupon the kernel writes nothing more to it.
+// ReadOnly triggers an ext4 error, after which the kernel makes the file system read-only.
 func (d *FaultyDisk) ReadOnly() {
 	d.t.Helper()
 	mounts, err := os.ReadFile("/proc/self/mounts")
@@ -138,7 +140,7 @@ func (d *FaultyDisk) ReadOnly() {
 	OK(d.t, os.WriteFile(filepath.Join("/sys/fs/ext4", device, "trigger_fs_error"), []byte("1"), 0o200))
 }
 
-// Restart is what a restart of the machine leaves: what is on the disk. No file may be open.
+// Restart simulates a reboot by remounting the file system, which discards the page cache. No file may be open.
 func (d *FaultyDisk) Restart() {
 	d.t.Helper()
 	d.Mend()
@@ -146,10 +148,10 @@ func (d *FaultyDisk) Restart() {
 	d.run("mount", "-o", faultyMount, d.image, d.Dir)
 }
 
-// An extent is a part of a file in one piece on the disk.
+// An extent is a contiguous range of bytes on the disk.
 type extent struct{ physical, length int64 }
 
-// extents asks the file system where a part of a file is: FS_IOC_FIEMAP, see linux/fiemap.h.
+// extents returns the disk locations of a byte range of the file at path. It uses FS_IOC_FIEMAP; see linux/fiemap.h.
 func (d *FaultyDisk) extents(path string, from, length int64) (list []extent) {
 	d.t.Helper()
 	const (

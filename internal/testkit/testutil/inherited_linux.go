@@ -10,8 +10,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// EndsWithInheritedConnection holds that a daemon which is given a connection to listen on, as from inetd, ends with
-// that: there will be no other.
+// EndsWithInheritedConnection checks that a daemon that inherits a connected socket, as from inetd, serves that
+// connection and exits when it is closed. start starts the daemon with the given listen address.
 func EndsWithInheritedConnection(t *testing.T, start func(listen string) *Daemon) {
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	OK(t, err)

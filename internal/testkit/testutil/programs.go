@@ -10,14 +10,14 @@ import (
 	"testing"
 )
 
-// Programs gives a directory with programs of cmd: DISTCACHE_BIN, where "make test" has built them all, or else dir,
-// where these are built now. The race detector does not watch them: that would take a multiple of the processor's time
-// and of the memory, which some tests measure.
+// Programs returns a directory that contains the named programs from cmd. If DISTCACHE_BIN is set, as by "make test",
+// it returns that directory. Otherwise it builds the programs in dir. They are built without the race detector, which
+// would multiply the CPU time and memory use that some tests measure.
 func Programs(dir string, names ...string) (string, error) {
 	if bin := os.Getenv("DISTCACHE_BIN"); bin != "" {
 		return bin, nil
 	}
-	// The sources are looked at so that go test does not take an old result for new programs.
+	// Stat every source file, so that a change to the programs invalidates the go test cache.
 	err := filepath.WalkDir(moduleRoot(), func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && strings.HasPrefix(d.Name(), ".") {
 			return fs.SkipDir
@@ -40,7 +40,8 @@ func Programs(dir string, names ...string) (string, error) {
 	return dir, nil
 }
 
-// Around runs a package's tests between the start and the end of what they share. Both are given a directory for it.
+// Around implements TestMain for a package whose tests share a fixture. It calls start with a temporary directory, runs
+// the tests, calls stop, and exits the process.
 func Around(m *testing.M, start func(dir string) error, stop func()) {
 	os.Exit(func() int {
 		dir, err := os.MkdirTemp("", "dc-shared-")

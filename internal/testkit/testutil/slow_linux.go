@@ -12,14 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What freezes a file system, so that writes to it wait, and thaws it.
+// These are the ioctl numbers FIFREEZE, which blocks all writes to a file system, and FITHAW, which unblocks them.
 const (
 	fiFreeze = 0xC0045877
 	fiThaw   = 0xC0045878
 )
 
-// SlowDisk is a directory with a file system of its own, until the test ends, of a disk on which writes wait for so
-// long while slow is true. The test is skipped where that can't be had.
+// SlowDisk mounts a file system of size bytes until the test ends, and returns its directory. While slow is true, the
+// file system is frozen repeatedly, so that writes block for up to wait. SlowDisk skips the test if it cannot mount the
+// file system.
 func SlowDisk(t testing.TB, size int64, wait time.Duration) (dir string, slow *atomic.Bool) {
 	t.Helper()
 	image := filepath.Join(t.TempDir(), "image")

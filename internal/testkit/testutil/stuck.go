@@ -6,16 +6,17 @@ import (
 	"time"
 )
 
-// A StuckTLS acts as a TLS connection whose peer asks for new keys again and again, and takes no answer: Read waits for
-// the peer, whatever its deadline, with a lock that Close needs. Only closing the socket beneath ends that.
+// A StuckTLS imitates a TLS connection whose peer keeps requesting key updates but never reads the responses. Read then
+// blocks regardless of its deadline, while it holds a lock that Close needs. Only closing the underlying socket
+// unblocks Read.
 type StuckTLS struct {
 	net.Conn
-	Stuck chan struct{} // closed when Read has the lock
+	Stuck chan struct{} // closed once Read holds the lock
 	once  sync.Once
 	mu    sync.Mutex
 }
 
-// NewStuckTLS makes one of the connection beneath.
+// NewStuckTLS returns a StuckTLS that wraps nc.
 func NewStuckTLS(nc net.Conn) *StuckTLS { return &StuckTLS{Conn: nc, Stuck: make(chan struct{})} }
 
 // Read implements net.Conn.
@@ -26,18 +27,18 @@ func (c *StuckTLS) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// Close waits for Read.
+// Close blocks until any Read in progress has returned, and then closes the underlying connection.
 func (c *StuckTLS) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.Conn.Close()
 }
 
-// NetConn is the connection beneath.
+// NetConn returns the underlying connection.
 func (c *StuckTLS) NetConn() net.Conn { return c.Conn }
 
-// SetReadDeadline has no effect.
+// SetReadDeadline does nothing, because a stuck Read ignores its deadline.
 func (c *StuckTLS) SetReadDeadline(time.Time) error { return nil }
 
-// SetDeadline has none on Read.
+// SetDeadline sets only the write deadline.
 func (c *StuckTLS) SetDeadline(t time.Time) error { return c.SetWriteDeadline(t) }

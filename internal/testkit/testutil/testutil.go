@@ -1,6 +1,6 @@
-// Package testutil is what tests of several packages share: waiting for what must come to be, files to compare with,
-// listeners and servers that end with the test, and daemons that run inside it. It imports nothing of ours but wire and
-// memnet, so that any package's tests can use it.
+// Package testutil has helpers that the tests of several packages share: polling for a condition, golden files,
+// listeners and servers that close when the test ends, in-process daemons, and faulty disks. From this module it
+// imports only wire and memnet, so that the tests of any package can use it.
 package testutil
 
 import (
@@ -23,11 +23,12 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Patience is how long a test waits for something that must come to be. Nothing is asserted on it.
+// Timeout is how long a test waits for an expected event before it fails. It only guards against hangs: no test uses it
+// to measure speed.
 const Timeout = 90 * time.Second
 
-// Times is how often a test repeats what goes wrong by chance: short in "make test", long in "make soak", which sets
-// DISTCACHE_LONG.
+// Times returns how often to repeat a test that finds bugs only by chance. It returns long if DISTCACHE_LONG is set, as
+// in "make soak", and short otherwise.
 func Times(short, long int) int {
 	if os.Getenv("DISTCACHE_LONG") != "" {
 		return long
@@ -35,8 +36,9 @@ func Times(short, long int) int {
 	return short
 }
 
-// Large skips a test of large values or long work under -short. The race detector makes such a test ten times as slow:
-// "make test" watches the front ends with it and -short, and runs all their tests without it.
+// Large skips the test under -short. Call it in tests with large values or long computations, which the race detector
+// makes ten times slower. "make test" runs the Redis and memcached tests once with -race and -short, and once with
+// neither.
 func Large(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
@@ -44,7 +46,7 @@ func Large(t testing.TB) {
 	}
 }
 
-// Until waits until f returns nil, and fails the test with f's last error when it does not.
+// Until polls f until it returns nil. After [Timeout] it fails the test with the last error from f.
 func Until(t testing.TB, f func() error) {
 	t.Helper()
 	for began := time.Now(); ; {
@@ -56,11 +58,13 @@ func Until(t testing.TB, f func() error) {
 		if waited > Timeout {
 			t.Fatalf("not after %v: %v", Timeout, err)
 		}
-		time.Sleep(min(max(waited/20, 2*time.Millisecond), 50*time.Millisecond)) // f takes others' processor time
+		// Back off, because polling takes CPU time from the code under test.
+		time.Sleep(min(max(waited/20, 2*time.Millisecond), 50*time.Millisecond))
 	}
 }
 
-// Eventually waits until ok is true, and fails the test with what was waited for when it does not become so.
+// Eventually polls ok until it returns true. After [Timeout] it fails the test with the message what, which describes
+// the condition.
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	Until(t, func() error {
@@ -71,7 +75,7 @@ func Eventually(t testing.TB, what string, ok func() bool) {
 	})
 }
 
-// Returns fails the test if f does not return.
+// Returns calls f, and fails the test if f does not return within [Timeout].
 func Returns(t testing.TB, what string, f func()) {
 	t.Helper()
 	returned := make(chan struct{})
@@ -86,7 +90,7 @@ func Returns(t testing.TB, what string, f func()) {
 	}
 }
 
-// Ended waits until a process that is no child of this one is gone.
+// Ended waits until the process pid has exited. The process need not be a child of the test.
 func Ended(t testing.TB, pid int) {
 	t.Helper()
 	Eventually(t, fmt.Sprintf("process %d has ended", pid), func() bool {
@@ -97,7 +101,7 @@ func Ended(t testing.TB, pid int) {
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// Golden holds what people read against a file in testdata.
+// Golden compares got with the golden file testdata/name. With the flag -update it rewrites the file first.
 func Golden(t testing.TB, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
@@ -111,7 +115,7 @@ func Golden(t testing.TB, name, got string) {
 	}
 }
 
-// Address parses an address.
+// Address parses text as a [wire.Address], and fails the test on an error.
 func Address(t testing.TB, text string) wire.Address {
 	t.Helper()
 	a, err := wire.ParseAddress(text)
@@ -119,7 +123,8 @@ func Address(t testing.TB, text string) wire.Address {
 	return a
 }
 
-// ShortDir is a directory whose path leaves room for that of a socket in it.
+// ShortDir returns a temporary directory whose path is short enough for a Unix socket inside it. The directory is
+// removed when the test ends.
 func ShortDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "dc")
@@ -128,8 +133,8 @@ func ShortDir(t testing.TB) string {
 	return dir
 }
 
-// Listen listens at an address until the test ends; for "unix" and "tcp" alone, at a new socket or a free port. In a
-// [Bubble] it listens on a free port of the in-memory network instead.
+// Listen listens on the address at until the test ends. Without an address it uses a new Unix socket or a free loopback
+// port, depending on network. In a [Bubble] it always uses a free port of the in-memory network.
 func Listen(t testing.TB, network string, at ...string) net.Listener {
 	t.Helper()
 	if memory, ok := NetworkOf(t).(*memnet.Network); ok {
@@ -151,7 +156,8 @@ func Listen(t testing.TB, network string, at ...string) net.Listener {
 	return l
 }
 
-// Dial connects to an address of [Listen] until the test ends. The connection's deadline is [Patience].
+// Dial connects to an address from [Listen], and closes the connection when the test ends. The connection's deadline is
+// [Timeout] from now.
 func Dial(t testing.TB, network, address string) net.Conn {
 	t.Helper()
 	dial := new(net.Dialer).DialContext
@@ -165,7 +171,8 @@ func Dial(t testing.TB, network, address string) net.Conn {
 	return nc
 }
 
-// Serve has a server serve a listener until the test ends, or until it is closed.
+// Serve runs s.Serve(l) in a new goroutine. When the test ends, it closes s and fails the test if Serve returned an
+// unexpected error.
 func Serve(t testing.TB, l net.Listener, s interface {
 	Serve(net.Listener) error
 	Close() error
@@ -175,13 +182,14 @@ func Serve(t testing.TB, l net.Listener, s interface {
 	go func() { served <- s.Serve(l) }()
 	t.Cleanup(func() {
 		s.Close()
-		if err := <-served; err != nil && !errors.Is(err, net.ErrClosed) { // it had ended before Serve was called
+		// Serve returns net.ErrClosed if the server was closed before Serve started.
+		if err := <-served; err != nil && !errors.Is(err, net.ErrClosed) {
 			t.Errorf("Serve: %v", err)
 		}
 	})
 }
 
-// At is the address that a listener is at.
+// At returns the address of l as a [wire.Address].
 func At(t testing.TB, l net.Listener) wire.Address {
 	t.Helper()
 	if a := l.Addr(); a.Network() == "unix" {
@@ -190,7 +198,7 @@ func At(t testing.TB, l net.Listener) wire.Address {
 	return Address(t, "IP:"+l.Addr().String())
 }
 
-// CopyFile copies a file, which only its owner may read then.
+// CopyFile copies a file. If the destination does not exist, it is created with mode 0600.
 func CopyFile(t testing.TB, from, to string) {
 	t.Helper()
 	src, err := os.Open(from)
@@ -198,11 +206,12 @@ func CopyFile(t testing.TB, from, to string) {
 	defer src.Close()
 	dst, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	OK(t, err)
-	_, err = io.Copy(dst, src) // in the kernel: the race detector takes its time with a buffer
+	_, err = io.Copy(dst, src) // copies in the kernel; a buffer is slow under the race detector
 	OK(t, errors.Join(err, dst.Close()))
 }
 
-// Damage changes a bit of some bytes wherever they are in a file, as a disk may. The file may be in use.
+// Damage simulates disk corruption by flipping one bit in every occurrence of pattern in the file at path. The file may
+// be in use. Damage fails the test if the file does not contain pattern.
 func Damage(t testing.TB, path string, pattern []byte) {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -225,7 +234,7 @@ func Damage(t testing.TB, path string, pattern []byte) {
 	}
 }
 
-// A Buffer takes what is written, and may be read while more is.
+// A Buffer is a byte buffer that is safe for concurrent reads and writes.
 type Buffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -238,14 +247,14 @@ func (b *Buffer) Write(p []byte) (int, error) {
 	return b.b.Write(p)
 }
 
-// String is what has been written.
+// String returns everything written so far.
 func (b *Buffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.b.String()
 }
 
-// OK ends the test if there is an error.
+// OK fails the test immediately if err is not nil.
 func OK(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {

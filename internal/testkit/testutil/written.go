@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Written is os.ReadFile but for the room at a file's end that is allocated and was never written to. That is most of a
-// Raft log's file.
+// Written is like os.ReadFile, but omits the preallocated space at the end of the file that was never written. Most of
+// a Raft log file is such space.
 func Written(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -21,7 +21,7 @@ func Written(path string) ([]byte, error) {
 	end := int64(0)
 	for {
 		data, err := f.Seek(end, unix.SEEK_DATA)
-		if errors.Is(err, unix.ENXIO) { // nothing from here on
+		if errors.Is(err, unix.ENXIO) { // no data after this offset
 			b := make([]byte, end)
 			_, err := io.ReadFull(io.NewSectionReader(f, 0, end), b)
 			return b, err

@@ -1,4 +1,5 @@
-// Package textfiletest writes text as editors, shells and other systems leave it, for tests of what reads it.
+// Package textfiletest generates text files with the encodings, line endings and stray white space that editors, shells
+// and other operating systems produce. It is for testing the code that parses such files.
 package textfiletest
 
 import (
@@ -9,8 +10,8 @@ import (
 	"unicode/utf16"
 )
 
-// Dress writes lines as a file in a form that means the same: with another encoding and other ends of lines, blanks
-// behind lines, empty lines at the end, or no end of the last line.
+// Dress returns a file that contains lines, in a random format that must not change their meaning. It varies the
+// encoding, the line endings, trailing white space, trailing empty lines, and whether the last line is terminated.
 func Dress(rng *rand.Rand, lines []string) []byte {
 	var b strings.Builder
 	end := pick(rng, "\n", "\r\n", "\r")
@@ -31,10 +32,10 @@ func Dress(rng *rand.Rand, lines []string) []byte {
 
 func pick(rng *rand.Rand, list ...string) string { return list[rng.IntN(len(list))] }
 
-// An Encoding is how an editor saves text.
+// An Encoding is a character encoding in which an editor may save a text file.
 type Encoding int
 
-// The encodings that need no other sign than their first bytes.
+// These encodings can be recognized from the first bytes of a file.
 const (
 	UTF8 Encoding = iota
 	UTF8WithMark
@@ -43,7 +44,7 @@ const (
 	encodings
 )
 
-// Encode writes text in an encoding, with a byte-order mark unless it is UTF8.
+// Encode returns text in the given encoding. Every encoding except UTF8 starts with a byte-order mark.
 func Encode(text string, as Encoding) []byte {
 	if as == UTF8 {
 		return []byte(text)
@@ -57,6 +58,6 @@ func Encode(text string, as Encoding) []byte {
 		order = binary.BigEndian
 	}
 	var b bytes.Buffer
-	_ = binary.Write(&b, order, utf16.Encode([]rune(text))) // can't fail
+	_ = binary.Write(&b, order, utf16.Encode([]rune(text))) // writing to a bytes.Buffer cannot fail
 	return b.Bytes()
 }

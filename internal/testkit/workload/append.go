@@ -16,7 +16,7 @@ import (
 const (
 	appendLists   = 3
 	appendClients = 4
-	appendTxns    = 5 // per client and round
+	appendTxns    = 5 // transactions per client and round
 )
 
 // appendScript appends ARGV[i] to KEYS[i], or reads that list if ARGV[i] is empty.
@@ -129,7 +129,7 @@ func checkAppends(history []txn) string {
 		case refused(t.err):
 			return WrongOutcome
 		default:
-			t.Ret = math.MaxInt64 // it may have committed after the client gave up
+			t.Ret = math.MaxInt64 // the transaction may have committed after the client gave up
 		}
 		committed, spans = append(committed, t), append(spans, t.Span)
 	}

@@ -31,7 +31,7 @@ func multi(commands ...command) []command {
 
 // A reply is a RESP2 value. A null has neither text nor items.
 type reply struct {
-	text  string // of a string or an integer
+	text  string // value of a string or an integer
 	items []reply
 }
 
@@ -100,7 +100,8 @@ func (c *client) send(e Endpoint, commands ...command) (net.Conn, error) {
 	return conn, nil
 }
 
-// classify turns an error response into an error, and reports the responses that break a rule.
+// classify converts an error response to a Go error. It fails the workload if no injected fault can explain the
+// response.
 func (c *client) classify(e Endpoint, sent command, message string) error {
 	switch {
 	case strings.HasPrefix(message, "OOM"):

@@ -7,14 +7,15 @@ import (
 	"sync/atomic"
 )
 
-// keysDB is the database of the workloads that read the set of keys. The number of its keys never falls.
+// keysDB is the database for the workloads that use KEYS and DBSIZE. No workload reduces its number of keys.
 const keysDB = 3
 
 // seatScript creates the key ARGV[1]..ARGV[2] unless there is already a key with the prefix ARGV[1].
 const seatScript = "if #redis.call('KEYS', ARGV[1]..'*') > 0 then return 0 end " +
 	"redis.call('SET', ARGV[1]..ARGV[2], 1) return 1"
 
-// seatRound lets several clients compete for one seat with a script that looks for a holder with KEYS.
+// seatRound lets three clients compete for one seat, with a script that creates a key only if KEYS finds no other
+// holder. At most one client may win.
 func seatRound(c *client) bool {
 	c.db = keysDB
 	var answered, admitted atomic.Int32

@@ -7,8 +7,9 @@ import (
 )
 
 const (
-	queueItems = 6 // per round
-	// A node has noticed a disconnect when it has answered disconnectPings later requests, with pauses between them.
+	queueItems = 6 // items pushed per round
+	// disconnectPings is the number of requests, with pauses between them, after which a node is assumed to have
+	// noticed that another client disconnected.
 	disconnectPings = 15
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// This file has the workloads in which one client makes all changes that matter, so the right response is known.
+// In the workloads of this file, one client makes all relevant changes, so the correct response is known in advance.
 
 const (
 	releaseScript = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0"
@@ -16,8 +16,9 @@ const (
 		"return redis.call('INCR', KEYS[1])"
 )
 
-// noopRound checks a command that would change nothing if it ran on an old read, so that no commit would validate the
-// read. Other clients keep reads of the same key in flight at the same node, with commands that never change anything.
+// noopRound checks for stale reads in commands that turn into no-ops. For example, a DEL that misses an acknowledged
+// SET commits nothing, so no commit would detect the stale read. To provoke this, other clients keep reads of the same
+// key in flight on the same node, with commands that never change anything.
 func noopRound(c *client) bool {
 	k := c.key
 	cases := []struct {
@@ -47,8 +48,8 @@ func noopRound(c *client) bool {
 	return err == nil
 }
 
-// flushRound checks that an acknowledged FLUSHDB has deleted a key. The first release has only database 0, so a node
-// that assumes that release's level would acknowledge the command and do nothing.
+// flushRound checks that an acknowledged FLUSHDB has deleted a key in database 4. The first release has only database
+// 0, so a node that wrongly assumes that release's format level would acknowledge the command and do nothing.
 func flushRound(c *client) bool {
 	c.db = 4
 	if _, err := c.do(c.anywhere(), command{"SET", c.key, "v"}); err != nil {

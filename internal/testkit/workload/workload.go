@@ -30,14 +30,15 @@ const (
 	Phantom         = "phantom"          // KEYS or DBSIZE returned a set of keys that was not current
 	CannotDrain     = "cannot drain"     // a command that shrinks a value was refused for lack of space
 	OutOfOrder      = "out of order"     // pipelined commands took effect in another order
-	Starved         = "starved"          // a script did not finish beside other writers of its key
+	Starved         = "starved"          // a script never finished while other clients wrote its key
 	UnexpectedError = "unexpected error" // an error response that no fault explains
 )
 
 // Starvation is the name of the only workload that checks liveness. Run it only while the cluster has no faults.
 const Starvation = "starvation"
 
-// rounds maps the name of each workload to its round. A round reports whether it got enough responses for its check.
+// rounds maps the name of each workload to the function that runs one round of it. The function reports whether it got
+// enough responses to check anything.
 var rounds = map[string]func(*client) bool{
 	"noop":     noopRound,
 	"flush":    flushRound,
@@ -83,7 +84,7 @@ type Results struct {
 	Verdicts lincheck.Tally
 
 	mu      sync.Mutex
-	checked map[string]int // rounds, by workload
+	checked map[string]int // number of checked rounds, by workload
 }
 
 func (r *Results) count(name string) {
@@ -137,7 +138,7 @@ type client struct {
 	ctx  context.Context
 	rng  *rand.Rand
 	key  string   // the round's key, or the prefix of its keys
-	home Endpoint // where the round's clients meet, so that they share a node's batches
+	home Endpoint // the endpoint that the round's clients prefer, so that their requests share batches
 	db   int
 }
 

@@ -68,7 +68,8 @@ func TestOneStorePasses(t *testing.T) {
 	}
 }
 
-// Two stores that share nothing are a cluster with a split brain. "make sim-mutants" covers the subtler faults.
+// TestSplitBrainFails checks that the workloads detect a split brain, simulated by two independent stores. "make
+// sim-mutants" covers the subtler faults.
 func TestSplitBrainFails(t *testing.T) {
 	for name, rule := range map[string]string{
 		"noop": StaleResponse, "flush": OldLevel, "append": NotSerializable, "queue": NotOnce,
