@@ -72,20 +72,20 @@ const (
 func (c Config) withDefaults() (Config, error) {
 	switch {
 	case c.Dial == nil:
-		return c, errors.New("snoop: no way to connect to a server given")
+		return c, errors.New("snoop: Config.Dial is required")
 	case c.Output == nil:
-		return c, errors.New("snoop: no output given")
+		return c, errors.New("snoop: Config.Output is required")
 	case len(c.IDPrefix) > wire.MaxKey:
-		return c, fmt.Errorf("snoop: a key has at most %d bytes, not %d", wire.MaxKey, len(c.IDPrefix))
+		return c, fmt.Errorf("snoop: Config.IDPrefix must be at most %d bytes, not %d", wire.MaxKey, len(c.IDPrefix))
 	case c.Interval < 0 || c.DialTimeout < 0 || c.MaxConns < 0 || c.MaxQueue < 0:
-		return c, errors.New("snoop: a bound is negative")
+		return c, errors.New("snoop: Interval, DialTimeout, MaxConns and MaxQueue must not be negative")
 	}
 	if c.Format = cmp.Or(c.Format, Text); c.Format != Text && c.Format != JSON {
-		return c, fmt.Errorf("snoop: there is no format %q", c.Format)
+		return c, fmt.Errorf("snoop: unknown format %q", c.Format)
 	}
 	for _, op := range c.Ops {
 		if i := indexOf(op); i >= operations || opAt(i) != op {
-			return c, fmt.Errorf("snoop: there is no operation %d", op)
+			return c, fmt.Errorf("snoop: unknown operation %d", op)
 		}
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))

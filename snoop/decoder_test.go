@@ -101,7 +101,7 @@ func TestDecoderKeepsLittle(t *testing.T) {
 	b, _ := conversation(false)
 	for _, m := range decode(false, 72, b, byteByByte).messages {
 		if want := min(m.size, 72); len(m.payload) != want || cap(m.payload) > 4*72 {
-			t.Errorf("of a payload of %d, %d are kept in %d", m.size, len(m.payload), cap(m.payload))
+			t.Errorf("payload of %d bytes: kept %d (cap %d), want at most 72", m.size, len(m.payload), cap(m.payload))
 		}
 	}
 }

@@ -55,7 +55,7 @@ func replay(t *testing.T, file string, cfg Config) string {
 		case "noserver":
 			w.failed(strings.Join(rest, " "), at)
 		default:
-			t.Fatalf("what is %q?", what)
+			t.Fatalf("unknown event %q in the recording", what)
 		}
 	}
 	if cfg.Stats {
@@ -124,7 +124,7 @@ func TestNoSecrets(t *testing.T) {
 			}
 			withData := replay(t, rec, Config{Format: JSON, Data: true})
 			if rec == "conversation.rec" && !strings.Contains(withData, "68656c") {
-				t.Error("with Data it is not shown: this test looks for the wrong thing")
+				t.Error("ineffective test: the secret does not appear even with Config.Data")
 			}
 		}
 	}

@@ -20,7 +20,7 @@ func TestMatcher(t *testing.T) {
 		}
 	}
 	if m.take(2, wire.OpHave) != nil || m.take(1, wire.OpHave) != other || m.waiting() != 0 || len(m.open) != 0 {
-		t.Error("the rest is wrong")
+		t.Error("the HAVE request was mismatched, or requests remain pending")
 	}
 }
 

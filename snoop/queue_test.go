@@ -44,7 +44,7 @@ func TestQueueDrops(t *testing.T) {
 		q.put([]byte(line))
 	}
 	if !q.full() || q.dropped() != 3 {
-		t.Errorf("%d dropped", q.dropped())
+		t.Errorf("got %d dropped lines, want 3 and a full queue", q.dropped())
 	}
 	q.force([]byte("last\n"))
 	close(out.open)
@@ -54,7 +54,7 @@ func TestQueueDrops(t *testing.T) {
 	}
 	q.put([]byte("late\n"))
 	if q.dropped() != 4 {
-		t.Error("a line after the end is not counted as dropped")
+		t.Error("a line put after close was not counted as dropped")
 	}
 }
 
@@ -96,6 +96,6 @@ func TestQueueWithBrokenOutput(t *testing.T) {
 	q.force([]byte("three\n"))
 	q.close(testutil.Timeout)
 	if len(failed) != 0 || out.writes != 1 || q.dropped() != 1 {
-		t.Errorf("%d writes, %d dropped", out.writes, q.dropped())
+		t.Errorf("got %d writes and %d dropped lines, want 1 and 1", out.writes, q.dropped())
 	}
 }

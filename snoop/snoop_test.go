@@ -79,7 +79,7 @@ func TestCacheBehindAndClientBefore(t *testing.T) {
 				}
 				if e.Op != "" && e.ID != "303132333435" || e.Conn != 1 ||
 					e.Event == "answer" && (!e.Asked || e.LatencyUS < 0) {
-					t.Errorf("%+v", e)
+					t.Errorf("unexpected output: %+v", e)
 				}
 				got = append(got, text)
 			}
@@ -87,7 +87,7 @@ func TestCacheBehindAndClientBefore(t *testing.T) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 			if last := events[len(events)-1]; last.Reason != "by the client" {
-				t.Errorf("closed %s", last.Reason)
+				t.Errorf("close reason is %q, want by the client", last.Reason)
 			}
 		})
 	}
@@ -122,11 +122,11 @@ func TestHundredConnections(t *testing.T) {
 			answers := only(events, "answer")
 			for _, e := range answers {
 				if !e.Asked || e.Status != "OK" {
-					t.Errorf("%+v", e)
+					t.Errorf("unexpected output: %+v", e)
 				}
 			}
 			if len(answers) != conns*(rounds+1) || len(only(events, "malformed")) > 0 {
-				t.Errorf("%d answers", len(answers))
+				t.Errorf("got %d responses: wrong count, or malformed traffic was reported", len(answers))
 			}
 			s.stop()
 			sum := only(s.out.events(t), "summary")
@@ -155,7 +155,7 @@ func TestGarbage(t *testing.T) {
 		t.Run(network, func(t *testing.T) {
 			s := start(t, network, serve(t, network, func(c net.Conn) {
 				if !bytes.Equal(readAll(t, c), request) {
-					t.Error("the server got other bytes")
+					t.Error("the server received altered bytes")
 				}
 				write(t, c, answer)
 			}), snoop.Config{})
@@ -163,12 +163,12 @@ func TestGarbage(t *testing.T) {
 			write(t, c, request)
 			closeWrite(t, c)
 			if !bytes.Equal(readAll(t, c), answer) {
-				t.Error("the client got other bytes")
+				t.Error("the client received altered bytes")
 			}
 			events := s.wait("close", 1)
 			for _, e := range only(events, "malformed") {
 				if e.Offset != 0 || e.Rule != wire.ErrVersion.Error() {
-					t.Errorf("%+v", e)
+					t.Errorf("unexpected output: %+v", e)
 				}
 			}
 			end := only(events, "close")[0]
@@ -200,7 +200,7 @@ func TestServerEndsFirst(t *testing.T) {
 				t.Errorf("the server got %q", b)
 			}
 			if e := only(s.wait("close", 1), "close")[0]; e.Reason != "by the server" {
-				t.Errorf("%+v", e)
+				t.Errorf("unexpected output: %+v", e)
 			}
 		})
 	}
@@ -220,7 +220,7 @@ func TestNoHandshake(t *testing.T) {
 	out := new(lines)
 	s, err := snoop.New(snoop.Config{Format: snoop.JSON, Output: out, DialTimeout: time.Millisecond,
 		Dial: func(context.Context) (net.Conn, error) {
-			t.Error("the server is called")
+			t.Error("the server was dialed before the client's handshake completed")
 			return nil, io.EOF
 		}})
 	testutil.OK(t, err)
@@ -231,7 +231,7 @@ func TestNoHandshake(t *testing.T) {
 	}
 	e := out.events(t)
 	if last := e[len(e)-1]; last.Event != "close" || !strings.HasPrefix(last.Reason, "as the client's handshake") {
-		t.Errorf("%+v", e) // "failed" is reserved for an unreachable server
+		t.Errorf("unexpected output: %+v", e) // "failed" is reserved for an unreachable server
 	}
 }
 
@@ -260,7 +260,7 @@ func TestNoServer(t *testing.T) {
 	}
 	e := only(s.wait("failed", 1), "failed")[0]
 	if e.Reason != "cannot connect to the server: connect: connection refused" {
-		t.Errorf("%+v", e)
+		t.Errorf("unexpected output: %+v", e)
 	}
 }
 
@@ -282,7 +282,7 @@ func TestServerGone(t *testing.T) {
 			}
 			c.Close()
 			if e := only(s.wait("close", 1), "close")[0]; e.Unanswered != 1 || e.Reason != "by the server" {
-				t.Errorf("%+v", e)
+				t.Errorf("unexpected output: %+v", e)
 			}
 		})
 	}
@@ -303,7 +303,7 @@ func TestResetIsPassedOn(t *testing.T) {
 		t.Errorf("the server saw %v", err)
 	}
 	if e := only(s.wait("close", 1), "close")[0]; e.Reason != "reset by the client" {
-		t.Errorf("%+v", e)
+		t.Errorf("unexpected output: %+v", e)
 	}
 }
 
@@ -328,7 +328,7 @@ func TestClientStopsReading(t *testing.T) {
 			}
 			c.Close()
 			if err := <-ended; errors.Is(err, context.DeadlineExceeded) {
-				t.Error("the server never heard of it")
+				t.Error("the server's write timed out, want a disconnect error")
 			}
 			// The Snooper read complete responses, so it must not report any as malformed, although the client did not
 			// receive them all.
@@ -370,7 +370,7 @@ func TestSlowOutput(t *testing.T) {
 		got += len(only(events, kind))
 	}
 	if dropped == 0 || uint64(got)+dropped != 2*requests+2 {
-		t.Errorf("%d lines and %d dropped", got, dropped)
+		t.Errorf("got %d printed and %d dropped lines, want some dropped and none uncounted", got, dropped)
 	}
 	if sum.Event != "summary" || sum.LinesDropped != dropped || sum.Ops["HAVE"].Answers != requests {
 		t.Errorf("summary is %+v", sum)
@@ -395,7 +395,7 @@ func TestTooMany(t *testing.T) {
 		t.Errorf("%+v", sum)
 	}
 	if e := only(events, "close"); len(e) != 1 || e[0].Reason != "as snooping ended" {
-		t.Errorf("%+v", e)
+		t.Errorf("unexpected output: %+v", e)
 	}
 }
 
@@ -412,6 +412,6 @@ func TestIntervals(t *testing.T) {
 		asked += e.Ops["HAVE"].Requests
 	}
 	if last := events[len(events)-1]; asked > 1 || last.Ops["HAVE"].Requests != 1 {
-		t.Errorf("%d in the intervals, at the end %+v", asked, last)
+		t.Errorf("interval summaries count %d requests, final summary is %+v; want 1 request", asked, last)
 	}
 }

@@ -54,7 +54,7 @@ func (s *Snooper) Run(ctx context.Context, listeners ...net.Listener) error {
 		func(dst []byte, lines uint64) []byte {
 			return s.cfg.append(dst, &dropped{timestamp{time.Now()}, "dropped", lines})
 		},
-		func(err error) { s.cfg.Logger.Error("no more output; traffic goes on", "error", err) })
+		func(err error) { s.cfg.Logger.Error("cannot write output; still relaying traffic", "error", err) })
 
 	// Canceling ctx stops the accept loops and the connections. Closing served stops the periodic summaries.
 	ctx, cancel := context.WithCancel(ctx)

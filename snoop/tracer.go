@@ -93,7 +93,8 @@ func (w *connTracer) showsConnections() bool {
 // found counts the decoded message m and prints it if it passes the filters. It returns an error if the payload is
 // malformed.
 func (w *connTracer) found(dir direction, m *message, at time.Time) error {
-	l := &messageLine{place: w.place("request", at), dir: dir, uid: m.UID, op: m.Op, size: m.size, wire: m.end - m.start}
+	l := &messageLine{place: w.place("request", at), dir: dir, uid: m.UID, op: m.Op,
+		size: m.size, wire: m.end - m.start}
 	var shown bool
 	if dir == toServer {
 		in, number, err := unwrapped(m)

@@ -30,7 +30,7 @@ func TestUnanswered(t *testing.T) {
 	})
 	c := dialClient(t, s.addr)
 	if err := c.Have(t.Context(), []byte("id")); err == nil {
-		t.Error("there was an answer")
+		t.Error("Have succeeded, want an error")
 	}
 	c.Close()
 	s.stop()

@@ -22,13 +22,13 @@ const program = "dc_snoop"
 
 const intro = `usage: dc_snoop -listen ADDR -server ADDR [flags]
 
-Stands between distcache clients and their server, passes everything on unchanged, and prints a line
-for each request and each answer.
+Relays traffic unchanged between distcache clients and their server, and prints a line
+for each request and each response.
 
   all messages        dc_snoop -listen UNIX:/tmp/scache -server IP:cache1:9001
   failing REMOVEs     dc_snoop ... -op remove -format json |
                           jq 'select(.event == "answer" and .status != "OK")'
-  how long it takes   dc_snoop ... -quiet -stats -interval 5
+  latency summaries   dc_snoop ... -quiet -stats -interval 5
 
 ADDR is IP:HOST:PORT, TLS:HOST:PORT with -certs, UNIX:PATH or FD:N, and to listen also IP:PORT for all interfaces.`
 
@@ -46,26 +46,26 @@ func (o *options) flags() *config.Set {
 	o.snoop = snoop.Config{Format: snoop.Text, Interval: 10 * time.Second}
 	set := config.New(program, intro)
 	set.Group("Connections")
-	set.Addresses(&o.listen, "listen", "where clients connect; may be repeated; needed")
-	set.Addresses(&o.server, "server", "the server that clients are passed on to; needed", "connect")
+	set.Addresses(&o.listen, "listen", "address to accept clients on; may be repeated; required")
+	set.Addresses(&o.server, "server", "address of the server to relay to; required", "connect")
 
 	set.Group("Output")
 	set.String(&o.output, "output", "PATH", "the path of a file", "append the output to this file, "+
-		"which only its owner may read; without it, output goes to standard output, and with -daemon nowhere")
-	set.Choice(&o.snoop.Format, []string{snoop.Text, snoop.JSON}, "format", "text: lines for people, "+
+		"created with mode 0600; by default output goes to standard output, or is discarded with -daemon")
+	set.Choice(&o.snoop.Format, []string{snoop.Text, snoop.JSON}, "format", "text: human-readable lines, "+
 		"with colours on a terminal unless $NO_COLOR is set; json: one object per line")
 	set.List("op", "OP,…", "operations: add, get, remove, have, load, store, erase or clear",
 		"show only messages of these operations; may be repeated", o.addOp)
 	set.Func("id", "HEX", "the beginning of a session id or a record's key, in pairs of hex digits", "",
-		"show only messages about sessions and records whose ids and keys begin like this", o.setID)
-	set.Bool(&o.snoop.Quiet, "quiet", "print no lines about messages and connections, "+
-		"except about malformed traffic and a server that can't be reached")
+		"show only messages whose session id or record key starts with this prefix", o.setID)
+	set.Bool(&o.snoop.Quiet, "quiet", "do not print messages and connections; "+
+		"still report malformed traffic and an unreachable server")
 	set.Bool(&o.snoop.Stats, "stats", "print a summary for each operation at the end, and every -interval; "+
-		"it counts all traffic, also what -op and -id hide")
-	set.Func("interval", "SECONDS", "a number of seconds, or a duration such as 1m30s; 0 is only at the end", "10",
-		"with -stats, the time between two summaries; 0 is only at the end", o.setInterval)
+		"it includes traffic that -op and -id filter out")
+	set.Func("interval", "SECONDS", "a number of seconds, or a duration such as 1m30s", "10",
+		"with -stats, the time between summaries; 0 prints only the final summary", o.setInterval)
 	set.Bool(&o.snoop.Data, "data", "add a dump of every payload. DANGER: session data are secrets; "+
-		"whoever has them can decrypt or take over those TLS sessions. "+
+		"anyone who has them can decrypt or take over those TLS sessions. "+
 		"Without this flag only sizes and the first bytes of session ids are shown")
 
 	o.tls = set.TLS(true)
@@ -78,7 +78,7 @@ func (o *options) flags() *config.Set {
 func (o *options) addOp(word string) error {
 	op, known := snoop.OpNamed(word)
 	if !known {
-		return fmt.Errorf("there is no operation %q", word)
+		return fmt.Errorf("unknown operation %q", word)
 	}
 	if !slices.Contains(o.snoop.Ops, op) {
 		o.snoop.Ops = append(o.snoop.Ops, op)
@@ -92,13 +92,13 @@ func (o *options) setID(text string) (err error) {
 	id, err := hex.DecodeString(digits)
 	switch {
 	case digits == "":
-		return errors.New("there are no digits")
+		return errors.New("the prefix is empty")
 	case errors.Is(err, hex.ErrLength):
 		return fmt.Errorf("%q has an odd number of digits", text)
 	case err != nil:
 		return fmt.Errorf("%q is not hex", text)
 	case len(id) > wire.MaxKey:
-		return fmt.Errorf("%d bytes are longer than any key, which has at most %d", len(id), wire.MaxKey)
+		return fmt.Errorf("the prefix has %d bytes, but a key has at most %d", len(id), wire.MaxKey)
 	}
 	o.snoop.IDPrefix = id
 	return nil
@@ -126,13 +126,13 @@ func parse(args []string, stdout io.Writer) (*options, error) {
 	}
 	switch {
 	case len(opts.listen) == 0:
-		return nil, config.Usagef("-listen is needed: where clients connect, such as -listen UNIX:/tmp/scache")
+		return nil, config.Usagef("-listen is required: give an address for clients, such as -listen UNIX:/tmp/scache")
 	case len(opts.server) == 0:
-		return nil, config.Usagef("-server is needed: where clients are passed on to, " +
+		return nil, config.Usagef("-server is required: give the server's address, " +
 			"such as -server IP:localhost:9001")
 	case len(opts.server) > 1:
-		return nil, config.Usagef("-server is given %d times: dc_snoop passes all connections on to one server; "+
-			"dc_client takes several", len(opts.server))
+		return nil, config.Usagef("-server is given %d times: dc_snoop relays to only one server; "+
+			"dc_client accepts several", len(opts.server))
 	case set.OnCommandLine("interval") && !opts.snoop.Stats:
 		return nil, config.Usagef("-interval needs -stats")
 	}

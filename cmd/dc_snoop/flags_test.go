@@ -89,28 +89,29 @@ func TestIntervalFromEnvironment(t *testing.T) {
 func TestBadFlags(t *testing.T) {
 	const (
 		id       = "-id takes the beginning of a session id or a record's key, in pairs of hex digits: "
-		interval = "-interval takes a number of seconds, or a duration such as 1m30s; 0 is only at the end: not "
+		interval = "-interval takes a number of seconds, or a duration such as 1m30s: not "
 		address  = "takes an address such as 127.0.0.1:9001, IP:9001, TLS:host:9001 or UNIX:/path: address "
-		twice    = "-server is given 2 times: dc_snoop passes all connections on to one server; dc_client takes several"
+		twice    = "-server is given 2 times: dc_snoop relays to only one server; dc_client accepts several"
 	)
 	for _, test := range []struct{ args, want string }{
-		{"", "-listen is needed: where clients connect, such as -listen UNIX:/tmp/scache"},
-		{"-listen IP:9001", "-server is needed: where clients are passed on to, such as -server IP:localhost:9001"},
+		{"", "-listen is required: give an address for clients, such as -listen UNIX:/tmp/scache"},
+		{"-listen IP:9001", "-server is required: give the server's address, such as -server IP:localhost:9001"},
 		{"-listen UNIX:/a -server IP:9001",
-			`-server: address "IP:9001": it names no host to connect to; it is for listening`},
+			`-server: address "IP:9001": it names no host to connect to, so it can be used only for listening`},
 		{"-listen IP:9001 -server 1", "-server " + address + `"1": ` +
 			"it must begin with IP:, IPv4:, IPv6:, TLS:, UNIX: or FD:"},
 		{"-listen UNIX: -server IP:localhost:9001", "-listen " + address + `"UNIX:": the path is missing: UNIX:/path`},
-		{"-listen UNIX:/a -server UNIX:/a", "-server UNIX:/a is what -listen says, UNIX:/a: it would ask itself"},
+		{"-listen UNIX:/a -server UNIX:/a",
+			"-server UNIX:/a is the same address as -listen UNIX:/a: requests would loop back to this process"},
 		{needed + "-server IP:other:9001", twice},
 		{needed + "-connect IP:other:9001", twice},
 		{needed + "word", `unexpected argument "word": settings are given as -flag value`},
 		{needed + "-op PUT", "-op takes operations: add, get, remove, have, load, store, erase or clear: " +
-			`there is no operation "PUT"`},
+			`unknown operation "PUT"`},
 		{needed + "-id 303", id + `"303" has an odd number of digits`},
 		{needed + "-id xy", id + `"xy" is not hex`},
-		{needed + "-id ..", id + "there are no digits"},
-		{needed + "-id " + strings.Repeat("00", 251), id + "251 bytes are longer than any key, which has at most 250"},
+		{needed + "-id ..", id + "the prefix is empty"},
+		{needed + "-id " + strings.Repeat("00", 251), id + "the prefix has 251 bytes, but a key has at most 250"},
 		{needed + "-interval 5", "-interval needs -stats"},
 		{needed + "-stats -interval -1s", interval + `"-1s"`},
 		{needed + "-stats -interval 18446744073709551615", interval + `"18446744073709551615"`},
@@ -131,7 +132,7 @@ func TestHelpWarnsOfSecrets(t *testing.T) {
 		}
 		for _, want := range []string{"usage: dc_snoop ", "-data ", "secrets", "DC_SNOOP_LISTEN"} {
 			if !strings.Contains(out.String(), want) {
-				t.Errorf("%s does not say %q", ask, want)
+				t.Errorf("output of %s does not contain %q", ask, want)
 			}
 		}
 	}

@@ -57,7 +57,7 @@ func runSnooper(ctx context.Context, opts *options, p *daemon.Process, stdout io
 		defer f.Close()
 		cfg.Output, cfg.Colour = f, false
 	} else if p.Detached() {
-		p.Log.Warn("traffic is passed on but not shown: " +
+		p.Log.Warn("traffic is relayed but not shown: " +
 			"a process in the background has no standard output; use -output PATH")
 	}
 	snooper, err := snoop.New(cfg)

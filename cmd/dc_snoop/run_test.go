@@ -70,9 +70,9 @@ func TestAddressInUse(t *testing.T) {
 	var said strings.Builder
 	if err == nil || config.Exit(program, err, &said) != 1 ||
 		!strings.Contains(said.String(),
-			"address already in use\nAnother process listens there: stop it, or give another address.") ||
+			"address already in use\nAnother process is listening on that address. Stop it, or use another address.") ||
 		!strings.Contains(said.String(), l.Addr().String()) {
-		t.Errorf("got %v, said %q", err, said.String())
+		t.Errorf("got error %v and output %q, want an address-in-use hint", err, said.String())
 	}
 	freed, err := testutil.Address(t, "UNIX:"+free).Listen(t.Context())
 	if err != nil {
@@ -106,7 +106,7 @@ func TestOutputPipeWithoutAReader(t *testing.T) {
 	testutil.OK(t, syscall.Mkfifo(path, 0o600))
 	err := run(t.Context(), strings.Fields("-listen IP:127.0.0.1:0 -server IP:127.0.0.1:1 -output "+path), io.Discard,
 		io.Discard)
-	if err == nil || !strings.Contains(err.Error(), "-output: open "+path+": it is a pipe that nobody reads from") {
+	if err == nil || !strings.Contains(err.Error(), "-output: open "+path+": named pipe has no reader") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -119,10 +119,10 @@ func TestHangup(t *testing.T) {
 	testutil.OK(t, err)
 	d := start(t, "-listen", "TLS:127.0.0.1:0", "-certs", certs, "-server", "IP:"+cache(t).Addr().String())
 	const loaded = "certificate loaded"
-	testutil.Eventually(t, "a first look", func() bool { return strings.Contains(d.Log.String(), loaded) })
+	testutil.Eventually(t, "the initial load", func() bool { return strings.Contains(d.Log.String(), loaded) })
 	testutil.OK(t, syscall.Kill(os.Getpid(), syscall.SIGHUP))
-	testutil.Eventually(t, "another", func() bool { return strings.Count(d.Log.String(), loaded) == 2 })
+	testutil.Eventually(t, "a reload", func() bool { return strings.Count(d.Log.String(), loaded) == 2 })
 	if len(d.Ended) > 0 {
-		t.Error("it has stopped")
+		t.Error("dc_snoop exited after SIGHUP")
 	}
 }

@@ -1,16 +1,17 @@
--- A dissector of distcache's protocol for Wireshark and tshark, 3.4 and later. Copy it to the folder of personal Lua
--- plugins ("Help > About Wireshark > Folders" names it), or name it: tshark -X lua_script:distcache.lua
+-- A dissector for the distcache protocol, for Wireshark and tshark 3.4 and later. Copy it to the personal Lua plugins
+-- folder (see "Help > About Wireshark > Folders"), or load it explicitly: tshark -X lua_script:distcache.lua
 --
--- It shows sessions (class 0) and records (class 1) on port 9001, and whose requests go by on a node's peer port, 7001.
--- "Analyze > Decode As" has other ports. Of ids and keys it shows the first six bytes, and of data their length: the
--- preference "Show secrets" shows them whole. The bytes of each packet are in the capture all the same.
+-- It decodes sessions (class 0) and records (class 1) on port 9001, and identifies the sender of requests on a node's
+-- peer port, 7001. Use "Analyze > Decode As" for other ports. By default it shows only the first six bytes of IDs and
+-- keys, and only the length of data. The preference "Show secrets" shows them in full. The capture itself always
+-- contains the raw bytes.
 
 local distcache = Proto("distcache", "distcache")
 
 distcache.prefs.secrets = Pref.bool("Show secrets", false, "Show ids, keys, session data and values whole")
 
 local headerSize, mostData, version = 14, 2048, 0x0011
-local longest = 100 * 365 * 86400000 -- timeout of a record, in ms
+local longest = 100 * 365 * 86400000 -- maximum TTL of a record, in ms
 
 local classes = { [0] = "sessions", [1] = "records", [0x70] = "between nodes" }
 local operations = {
@@ -24,7 +25,7 @@ local statuses = {
 	[102] = "TIMEOUT_RANGE", [103] = "ID_RANGE", [104] = "DATA_RANGE", [105] = "VERSION", [106] = "UNKNOWN_REQUEST",
 	[107] = "OTHER_TYPE", [108] = "FULL", [109] = "UNKNOWN_CLIENT",
 }
-local once = 9 -- has another write in it, which is shown in its place
+local once = 9 -- ONCE wraps a retryable write, which is shown instead
 local writes = { [0] = { [0] = true, [2] = true }, [1] = { true, true, true, [5] = true } }
 local conditions = { "if absent", "if present" }
 
@@ -52,8 +53,8 @@ distcache.experts = { malformed }
 
 local stream = Field.new("tcp.stream")
 
--- What is known of each connection: its requests by number, and whether it is one of Raft. Wireshark may dissect a
--- packet again, in any order, so an answer keeps the request that it had when it was first seen.
+-- Per-connection state: the requests by ID, and whether the connection carries Raft traffic. Wireshark may dissect
+-- packets repeatedly and in any order, so a response keeps the request that it was matched with on the first pass.
 local connections, asked = {}, {}
 
 function distcache.init() connections, asked = {}, {} end
@@ -64,7 +65,7 @@ local function connection()
 	return connections[number]
 end
 
--- duration is a time as dc_snoop writes it: 1m, 59.5s, 168h.
+-- duration formats a duration as dc_snoop does: 1m, 59.5s, 168h.
 local function duration(ms)
 	if ms == 0 then return "0s" end
 	if ms < 1000 then return string.format("%gms", ms) end
@@ -75,7 +76,7 @@ local function duration(ms)
 	return text
 end
 
--- number is a part of 8 bytes as a number: times and versions fit, 2^64-1 is no expiry.
+-- number converts an 8-byte field to a Lua number. Times and versions fit; 2^64-1 means no expiry.
 local function number(tvb, at) return tvb(at, 4):uint() * 4294967296 + tvb(at + 4, 4):uint() end
 
 local function whole(n) return string.format("%.0f", n) end
@@ -86,14 +87,14 @@ local function id(tvb, from, size)
 	return tvb(from, 6):bytes():tohex(true) .. ".."
 end
 
--- Each of these reads a message's payload into m: id, data (where they begin, and how many), terms, status. The result
--- is false if the payload is none.
+-- Each of the following functions parses a message's payload into m: id, data (offset and length), terms and status.
+-- It returns false if the payload is malformed.
 
 local function readSession(m, tvb)
 	local size = tvb:len()
 	if m.answer then
 		if size == 0 then
-			m.status = 2 -- the original proxy has no server
+			m.status = 2 -- the original proxy sends this when it has no server
 		elseif m.operation == 1 and (size > 1 or tvb(0, 1):uint() > 2) then
 			m.status, m.from, m.data = 0, 0, size
 		elseif size == 1 or m.aboutServer then
@@ -105,7 +106,7 @@ local function readSession(m, tvb)
 	end
 	if m.operation ~= 0 then
 		m.id = id(tvb, 0, size)
-		m.aboutServer = m.operation == 3 and size > 64 -- a HAVE of no session: the answer may say more than a status
+		m.aboutServer = m.operation == 3 and size > 64 -- a server query: its response may be longer
 		return true
 	end
 	if size < 8 then return false end
@@ -120,7 +121,7 @@ local function readSession(m, tvb)
 	return true
 end
 
--- condition reads the condition of a STORE or an ERASE.
+-- condition parses the precondition of a STORE or ERASE request.
 local function condition(m, tvb)
 	if tvb:len() < 9 then return false end
 	local kind = tvb(0, 1):uint()
@@ -133,7 +134,7 @@ end
 local function readRecordRequest(m, tvb)
 	local size = tvb:len()
 	if m.operation > 3 then
-		m.id = m.operation == 7 and "-" or "?" -- of the later operations the names are shown, and how long they are
+		m.id = m.operation == 7 and "-" or "?" -- newer operations show only their name and size
 	elseif m.operation == 0 then -- LOAD
 		if size < 1 or tvb(0, 1):uint() > 1 then return false end
 		m.id = id(tvb, 1, size - 1)
@@ -150,7 +151,7 @@ local function readRecordRequest(m, tvb)
 		end
 		if flags > 0 then table.insert(m.terms, "flags " .. flags) end
 		m.id, m.from, m.data = id(tvb, 22, length), 22 + length, size - 22 - length
-		if timeout > longest then m.id, m.data = "-", 0 end -- dc_snoop does not read on either
+		if timeout > longest then m.id, m.data = "-", 0 end -- invalid TTL: stop parsing, as dc_snoop does
 	elseif m.operation == 2 then -- ERASE
 		if not condition(m, tvb) then return false end
 		m.id = id(tvb, 9, size - 9)
@@ -181,7 +182,7 @@ local function readRecordAnswer(m, tvb)
 	return true
 end
 
--- unwrap makes a ONCE the write that is in it, and returns the payload of that.
+-- unwrap turns a ONCE message into the write that it wraps, and returns that write's payload.
 local function unwrap(m, tvb)
 	if m.class ~= 1 or m.operation ~= once or m.answer or tvb:len() < 22 then return tvb end
 	m.number = whole(number(tvb, 8))
@@ -198,7 +199,7 @@ local function read(m, tvb)
 	return true
 end
 
--- summary is what dc_snoop says of the message.
+-- summary returns a one-line description of the message in dc_snoop's format.
 local function summary(m)
 	local size = (m.data or 0) > 0 and m.data .. " B" or ""
 	if m.broken then return "MALFORMED " .. m.name end
@@ -213,7 +214,7 @@ local function summary(m)
 	return (text:gsub("%s+$", ""))
 end
 
--- match finds the request of an answer, and remembers a request.
+-- match records a request, or looks up the request that belongs to a response.
 local function match(m, pinfo, at)
 	local place, requests = pinfo.number .. ":" .. at, connection().requests
 	if not pinfo.visited then
@@ -255,8 +256,8 @@ local function show(m, pinfo, tree, range, payload)
 	if m.broken then branch:add_proto_expert_info(malformed) end
 end
 
--- frames finds the end of the message that begins at from, and the payload's parts. Without an end it tells how many
--- bytes are missing. The third result is true if these are no frames.
+-- frames returns the end offset and the payload parts of the message that begins at offset from. For an incomplete
+-- message it returns how many bytes are missing instead. The third result is true if the bytes are not valid frames.
 local function frames(tvb, from)
 	local parts, at = {}, from
 	while true do
@@ -274,7 +275,7 @@ local function frames(tvb, from)
 	end
 end
 
--- joined is the payload of a message as one buffer.
+-- joined concatenates the payload parts of a message into one buffer.
 local function joined(parts)
 	if #parts == 1 then return parts[1]:tvb() end
 	local all = ByteArray.new()
@@ -303,8 +304,8 @@ local function message(tvb, pinfo, tree, from, to, parts)
 	return (m.answer and "<- " or "-> ") .. summary(m):gsub("%s+", " ")
 end
 
--- greeting reads what a connection between nodes begins with: its kind, and strings with their lengths. It tells where
--- the greeting ends, nil as long as not all of it has come.
+-- greeting parses the header that starts a connection between nodes: the connection kind, then length-prefixed
+-- strings. It returns the offset at which the header ends, or nil if the header is incomplete.
 local function greeting(tvb, tree)
 	local kind, at, names = string.char(tvb(0, 1):uint()), 1, {}
 	for _ = 1, kind == "R" and 3 or 2 do

@@ -100,7 +100,7 @@ func With(path string, open func(*bbolt.Options) error) error {
 		err = Guard(path, func() error { return open(opts) })
 	}
 	if errors.Is(err, unix.ENOMEM) {
-		err = fmt.Errorf("%w for the file: the address space of the process is limited (ulimit -v)", err)
+		err = fmt.Errorf("%w to map the file: raise the process's address space limit (ulimit -v)", err)
 	}
 	if errors.Is(err, bolterrors.ErrTimeout) {
 		return fmt.Errorf("%s is in use by another process", path)
@@ -206,7 +206,7 @@ func Measure(path string, visit Visit) (size, used int64, err error) {
 	}
 	size = int64(m.pages) * int64(m.pageSize)
 	if fi.Size() < size {
-		return 0, 0, fmt.Errorf("%s: %w: it is cut short, %d bytes of %d", path, ErrDamaged, fi.Size(), size)
+		return 0, 0, fmt.Errorf("%s: %w: truncated to %d of %d bytes", path, ErrDamaged, fi.Size(), size)
 	}
 	pages, err := checkTree(f, m, visit)
 	if err != nil {
@@ -231,7 +231,7 @@ func newestMeta(f io.ReaderAt) (newest meta, err error) {
 		}
 	}
 	if !ok {
-		return newest, fmt.Errorf("%w: it has no valid meta page", ErrDamaged)
+		return newest, fmt.Errorf("%w: no valid meta page", ErrDamaged)
 	}
 	return newest, nil
 }
@@ -282,7 +282,7 @@ func Keys(path, bucket string) (keys []string, err error) {
 		return nil
 	})
 	if err == nil && !found {
-		err = fmt.Errorf("%s: %w: it has no %q", path, ErrDamaged, bucket)
+		err = fmt.Errorf("%s: %w: bucket %q is missing", path, ErrDamaged, bucket)
 	}
 	return keys, err
 }

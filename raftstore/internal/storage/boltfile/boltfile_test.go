@@ -262,7 +262,7 @@ func TestCreateOnFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := Check(path, nil); err != nil {
-		t.Errorf("a file that was there: %v", err)
+		t.Errorf("existing file after a failed open: %v, want it intact", err)
 	}
 }
 
@@ -283,7 +283,7 @@ func TestDeepBuckets(t *testing.T) {
 		}))
 		testutil.OK(t, db.Close())
 		if err := Check(path, nil); errors.Is(err, ErrDamaged) == ok {
-			t.Errorf("%v, want none %v", err, ok)
+			t.Errorf("Check = %v, want success = %v", err, ok)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func TestMetaWhoseSyncFailed(t *testing.T) {
 	}
 	disk.Lose(path, 0, 2*int64(os.Getpagesize()))
 	if err := put(db, "two"); err == nil {
-		t.Fatal("the disk has taken the meta record")
+		t.Fatal("the commit succeeded on a failing disk")
 	}
 	testutil.OK(t, db.Close())
 	disk.Mend()

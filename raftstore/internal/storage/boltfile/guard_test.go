@@ -35,11 +35,11 @@ func TestGrowthErrorHasErrno(t *testing.T) {
 	err = put(2 << 20)
 	testutil.OK(t, unix.Setrlimit(unix.RLIMIT_FSIZE, &old))
 	if !errors.Is(err, unix.EFBIG) || calls != 1 {
-		t.Errorf("%v, after %d calls", err, calls)
+		t.Errorf("got %v after %d calls, want EFBIG after 1", err, calls)
 	}
 	testutil.OK(t, put(2<<20))
 	if !errors.Is(put(-1), ErrDamaged) { // a negative size makes the transaction function panic
-		t.Error("a panic is no error")
+		t.Error("a panic in the transaction was not returned as ErrDamaged")
 	}
 	testutil.OK(t, put(3<<20))
 }

@@ -32,7 +32,7 @@ func (a *sizeCheckReader) Read(p []byte) (int, error) {
 	}
 	m, ok := readMeta(bytes.NewReader(a.head), 0)
 	if !ok || int64(m.pages)*int64(m.pageSize) != a.size {
-		a.err = fmt.Errorf("%w: its first page is not that of a file of %d bytes", ErrDamaged, a.size)
+		a.err = fmt.Errorf("%w: the meta page does not match the declared size of %d bytes", ErrDamaged, a.size)
 		return 0, a.err
 	}
 	a.done = true

@@ -44,8 +44,9 @@ func TestSizeCheckReader(t *testing.T) {
 			t.Errorf("%s: %d bytes, %v", name, n, err)
 		}
 	}
-	if _, err := io.Copy(io.Discard, NewSizeCheckReader(bytes.NewReader(file.Bytes()), 2<<30)); !errors.Is(err, ErrDamaged) {
-		t.Errorf("of another size: %v", err)
+	_, err = io.Copy(io.Discard, NewSizeCheckReader(bytes.NewReader(file.Bytes()), 2<<30))
+	if !errors.Is(err, ErrDamaged) {
+		t.Errorf("wrong size: got %v, want ErrDamaged", err)
 	}
 }
 

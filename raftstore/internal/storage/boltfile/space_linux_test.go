@@ -20,7 +20,7 @@ func TestLimitedAddressSpace(t *testing.T) {
 	testutil.OK(t, unix.Setrlimit(unix.RLIMIT_AS, &unix.Rlimit{Cur: 8 << 30, Max: before.Max}))
 	defer func() { testutil.OK(t, unix.Setrlimit(unix.RLIMIT_AS, &before)) }()
 	if got := AddressSpace(); got != 8<<30 {
-		t.Errorf("the limit is %d", got)
+		t.Errorf("AddressSpace = %d, want 8 GiB", got)
 	}
 	dir := t.TempDir()
 	for range 2 {

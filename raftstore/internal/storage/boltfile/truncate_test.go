@@ -23,7 +23,7 @@ func TestTruncateGradually(t *testing.T) {
 	}
 	testutil.OK(t, f.Close())
 	if err := TruncateGradually(t.Context(), f); !errors.Is(err, os.ErrClosed) {
-		t.Errorf("a closed file: %v", err)
+		t.Errorf("closed file: got %v, want ErrClosed", err)
 	}
 }
 
@@ -36,7 +36,7 @@ func TestTruncateGraduallyPauses(t *testing.T) {
 		began := time.Now()
 		err := truncateGradually(t.Context(), size, func(to int64) error {
 			if size-to > 1<<20 || size <= to {
-				t.Errorf("from %d to %d bytes in one go", size, to)
+				t.Errorf("truncated from %d to %d bytes in one step, want a step of at most 1 MiB", size, to)
 			}
 			size = to
 			n++
@@ -44,10 +44,10 @@ func TestTruncateGraduallyPauses(t *testing.T) {
 			return nil
 		})
 		if err != nil || size != 0 || n != pieces {
-			t.Fatalf("%d bytes are left after %d pieces: %v", size, n, err)
+			t.Fatalf("%d bytes are left after %d steps: %v", size, n, err)
 		}
 		if rested := time.Since(began) - pieces*slow; rested < (pieces-1)*3*slow {
-			t.Errorf("it rested for %v", rested)
+			t.Errorf("paused for only %v in total", rested)
 		}
 	})
 }
@@ -66,10 +66,10 @@ func TestTruncateGraduallyCanceled(t *testing.T) {
 		time.AfterFunc(90*time.Minute, cancel)
 		testutil.OK(t, truncateGradually(ctx, 9*truncateStepBytes, shrink))
 		if d := time.Since(began); d != 90*time.Minute || n != 1 {
-			t.Errorf("it ended after %v and %d pieces", d, n)
+			t.Errorf("returned after %v and %d steps, want 90m and 1", d, n)
 		}
 		if err := truncateGradually(ctx, 9*truncateStepBytes, shrink); err != nil || n != 1 {
-			t.Errorf("%d pieces, %v", n, err)
+			t.Errorf("canceled context: got %d steps in total, %v; want 1, nil", n, err)
 		}
 	})
 }
@@ -82,6 +82,6 @@ func TestTruncateGraduallyFails(t *testing.T) {
 		return failure
 	})
 	if !errors.Is(err, failure) || n != 1 {
-		t.Errorf("%v after %d pieces", err, n)
+		t.Errorf("got %v after %d steps, want the failure after 1", err, n)
 	}
 }

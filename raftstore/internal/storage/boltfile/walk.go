@@ -82,15 +82,15 @@ func damaged(page uint64, format string, args ...any) error {
 // of range or already in use.
 func (w *walker) claim(id uint64) ([]byte, error) {
 	if id < 2 || id >= w.n {
-		return nil, damaged(id, "is none of the %d in the file", w.n)
+		return nil, damaged(id, "is out of range (the file has %d pages)", w.n)
 	}
 	p := w.file[id*w.pageSize:]
 	if said := binary.NativeEndian.Uint64(p); said != id {
-		return nil, damaged(id, "says it is page %d", said)
+		return nil, damaged(id, "has page ID %d in its header", said)
 	}
 	overflow := uint64(binary.NativeEndian.Uint32(p[12:]))
 	if overflow >= w.n-id {
-		return nil, damaged(id, "goes on beyond the end")
+		return nil, damaged(id, "extends past the end of the file")
 	}
 	for i := id; i <= id+overflow; i++ {
 		if w.seen[i] {
@@ -158,7 +158,7 @@ func (w *walker) branch(id uint64, p, low, high []byte) error {
 		return err
 	}
 	if n == 0 {
-		return damaged(id, "leads nowhere")
+		return damaged(id, "is a branch page without children")
 	}
 	keys := make([][]byte, n+1)
 	keys[n] = high
@@ -167,7 +167,7 @@ func (w *walker) branch(id uint64, p, low, high []byte) error {
 		e := p[pageHeader+i*elementSize:]
 		key, ok := part(e, uint64(binary.NativeEndian.Uint32(e)), binary.NativeEndian.Uint32(e[4:]))
 		if !ok {
-			return damaged(id, "has a key outside itself")
+			return damaged(id, "has a key that extends past the page")
 		}
 		if err := checkKey(id, key, before, low, high); err != nil {
 			return err
@@ -187,7 +187,7 @@ func (w *walker) branch(id uint64, p, low, high []byte) error {
 
 func (w *walker) leaf(id uint64, p, low, high []byte) error {
 	if flags(p) != leafFlag {
-		return damaged(id, "is of no kind that belongs there (%#x)", flags(p))
+		return damaged(id, "has an unexpected page type (%#x)", flags(p))
 	}
 	n, err := w.elements(id, p)
 	if err != nil {
@@ -200,11 +200,11 @@ func (w *walker) leaf(id uint64, p, low, high []byte) error {
 		vsize := binary.NativeEndian.Uint32(e[12:])
 		key, ok := part(e, uint64(offset), ksize)
 		if !ok {
-			return damaged(id, "has a key outside itself")
+			return damaged(id, "has a key that extends past the page")
 		}
 		value, ok := part(e, uint64(offset)+uint64(ksize), vsize)
 		if !ok {
-			return damaged(id, "has a value outside itself")
+			return damaged(id, "has a value that extends past the page")
 		}
 		if err := checkKey(id, key, before, low, high); err != nil {
 			return err
@@ -259,7 +259,7 @@ func (w *walker) freelist(id uint64) error {
 		return err
 	}
 	if flags(p) != freelistFlag {
-		return damaged(id, "is no list of free pages")
+		return damaged(id, "is not a freelist page")
 	}
 	p = p[pageHeader:]
 	n := uint64(binary.NativeEndian.Uint16(w.file[id*w.pageSize+10:]))
@@ -272,7 +272,7 @@ func (w *walker) freelist(id uint64) error {
 	}
 	for i := range n {
 		if free := binary.NativeEndian.Uint64(p[8*i:]); free < 2 || free >= w.n {
-			return damaged(id, "lists free pages that are none")
+			return damaged(id, "lists a free page that is out of range")
 		}
 	}
 	return nil

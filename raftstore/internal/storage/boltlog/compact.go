@@ -69,10 +69,10 @@ func compact(path string, log hclog.Logger) error {
 		log = hclog.NewNullLogger()
 	}
 	if err := replace(path); err != nil {
-		log.Warn("the log's file is more than half free, and could not be made smaller", "error", err)
+		log.Warn("cannot compact the raft log file, which is more than half free", "error", err)
 		return nil
 	}
-	log.Info("the log's file was more than half free, and is smaller now")
+	log.Info("compacted the raft log file, which was more than half free")
 	return fsutil.SyncDir(filepath.Dir(path))
 }
 

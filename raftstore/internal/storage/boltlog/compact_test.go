@@ -24,7 +24,7 @@ func newHalfFreeLog(t *testing.T) (path string, m *model) {
 	testutil.OK(t, m.remove(m.first, m.last-700)(l))
 	m.do(t, l, 10)
 	if l.Free() == 0 {
-		t.Fatal("it is not more than half free")
+		t.Fatal("the file is not more than half free")
 	}
 	closeLog(t, l)
 	return l.path, m
@@ -37,7 +37,7 @@ func checkCompacted(t *testing.T, path string, m *model) {
 	m.check(t, l)
 	checkNoCopy(t, path)
 	if l.Free() > 0 {
-		t.Errorf("%d bytes are free", l.Free())
+		t.Errorf("Free = %d, want 0", l.Free())
 	}
 	closeLog(t, l)
 }
@@ -58,13 +58,13 @@ func TestCompact(t *testing.T) {
 	checkInUse(t, path)
 	size, used, err := check(path)
 	if err != nil || size > before.Size()-free || l.Free() != 0 || reclaimable(size, used) != 0 {
-		t.Errorf("%d bytes, %d in use, of %d, of which %d were free (%v)", size, used, before.Size(), free, err)
+		t.Errorf("compacted to %d bytes (%d used) from %d (%d free), error %v", size, used, before.Size(), free, err)
 	}
 	m.do(t, l, 40)
 	closeLog(t, l)
 	checkCompacted(t, path, m)
 	if fi, err := os.Stat(path); err != nil || fi.Mode() != 0o600 {
-		t.Errorf("%v, %v", fi.Mode(), err)
+		t.Errorf("got mode %v, %v; want 0600", fi.Mode(), err)
 	}
 }
 
@@ -78,7 +78,7 @@ func TestReclaimable(t *testing.T) {
 		{most, most/2 - 1, most/2 + 1},
 	} {
 		if got := reclaimable(c.size, c.used); got != c.want {
-			t.Errorf("%d of %d bytes are in use: %d are given back, want %d", c.used, c.size, got, c.want)
+			t.Errorf("%d of %d bytes in use: got %d reclaimable, want %d", c.used, c.size, got, c.want)
 		}
 	}
 }
@@ -116,16 +116,16 @@ func TestCompactDiskFull(t *testing.T) {
 		testutil.OK(t, unix.Setrlimit(unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: room, Max: old.Max}))
 		err := compact(path, hclog.New(&hclog.LoggerOptions{Output: &said}))
 		testutil.OK(t, errors.Join(err, unix.Setrlimit(unix.RLIMIT_FSIZE, &old)))
-		if !strings.Contains(said.String(), "could not be made smaller") ||
+		if !strings.Contains(said.String(), "cannot compact") ||
 			!strings.Contains(said.String(), unix.EFBIG.Error()) {
-			t.Errorf("room for %d bytes: it said %q", room, said.String())
+			t.Errorf("file size limit %d: logged %q, want a warning with EFBIG", room, said.String())
 		}
 		checkNoCopy(t, path)
 		l, err := Open(path, Options{})
 		testutil.OK(t, err)
 		m.check(t, l)
 		if l.Free() == 0 {
-			t.Error("it was compacted")
+			t.Error("the file was compacted despite the size limit")
 		}
 		closeLog(t, l)
 	}

@@ -34,7 +34,7 @@ func closeLog(t testing.TB, l *Log) {
 func checkNoCopy(t testing.TB, path string) {
 	t.Helper()
 	if _, err := os.Lstat(path + copySuffix); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a copy was left: %v", err)
+		t.Errorf("the compaction copy was not removed (%v)", err)
 	}
 }
 
@@ -161,7 +161,7 @@ func (m *model) differs(l *Log) error {
 		}
 		if e.Index != i || e.Term != want.Term || e.Type != want.Type || !bytes.Equal(e.Data, want.Data) ||
 			!bytes.Equal(e.Extensions, want.Extensions) || !e.AppendedAt.Equal(want.AppendedAt) {
-			return fmt.Errorf("entry %d is another one", i)
+			return fmt.Errorf("entry %d differs from the model", i)
 		}
 	}
 	for k, want := range m.values {

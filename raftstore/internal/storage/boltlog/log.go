@@ -59,7 +59,7 @@ func Open(path string, opts Options) (*Log, error) {
 	}
 	// This process now holds the log's file lock, so no other process can be writing the compaction copy.
 	if err := fsutil.Remove(path + copySuffix); err != nil {
-		return nil, errors.Join(fmt.Errorf("left over from compacting the log: %w", err), l.Close())
+		return nil, errors.Join(fmt.Errorf("remove the leftover compaction copy: %w", err), l.Close())
 	}
 	return l, nil
 }
@@ -79,18 +79,18 @@ func check(path string) (size, used int64, err error) {
 		case bucket == nil && value == nil:
 			buckets[string(key)] = true
 			if name := string(key); name != logsBucket && name != confBucket {
-				return foreign("it has a bucket %q", name)
+				return foreign("unexpected bucket %q", name)
 			}
 		case bucket == nil || value == nil:
-			return foreign("it has something other than entries and values")
+			return foreign("unexpected top-level key or nested bucket")
 		case string(bucket) == logsBucket && len(key) != indexSize:
-			return foreign("it has an entry without an index")
+			return foreign("entry key is not a log index")
 		}
 		return nil
 	})
 	// Both buckets are created in one transaction, so a valid file has both or, after an early crash, neither.
 	if err == nil && len(buckets) == 1 {
-		err = fmt.Errorf("%s: %w", path, foreign("it has one bucket only"))
+		err = fmt.Errorf("%s: %w", path, foreign("one of the two buckets is missing"))
 	}
 	return size, used, err
 }

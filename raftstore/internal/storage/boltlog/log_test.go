@@ -26,7 +26,7 @@ func TestKeepsEntriesAndVotes(t *testing.T) {
 		m.check(t, l)
 	}
 	if fi, err := os.Stat(path); err != nil || fi.Mode() != 0o600 {
-		t.Errorf("%v, %v", fi.Mode(), err)
+		t.Errorf("got mode %v, %v; want 0600", fi.Mode(), err)
 	}
 	first, err := l.FirstIndex()
 	last, err2 := l.LastIndex()
@@ -37,7 +37,7 @@ func TestKeepsEntriesAndVotes(t *testing.T) {
 		t.Error(err)
 	}
 	if v, err := l.Get([]byte("nothing")); v != nil || err != nil {
-		t.Errorf("%x, %v", v, err)
+		t.Errorf("Get of a missing key = %x, %v; want nil, nil", v, err)
 	}
 	closeLog(t, l)
 	closeLog(t, l)
@@ -62,7 +62,7 @@ func checkInUse(t *testing.T, path string) {
 	t.Helper()
 	l, err := Open(path, Options{})
 	if err == nil {
-		t.Fatal("it was opened twice")
+		t.Fatal("Open succeeded on a file that is in use")
 	}
 	if !strings.Contains(err.Error(), path+" is in use") || l != nil {
 		t.Error(err)
@@ -166,7 +166,7 @@ func TestTrim(t *testing.T) {
 	} {
 		testutil.OK(t, l.DeleteRange(test.first, test.last))
 		if first, err := l.FirstIndex(); err != nil || first != test.left {
-			t.Errorf("without %d to %d the log begins with %d, not %d (%v)", test.first, test.last, first, test.left,
+			t.Errorf("DeleteRange(%d, %d): first index %d, want %d (%v)", test.first, test.last, first, test.left,
 				err)
 		}
 	}

@@ -44,8 +44,8 @@ func Check(dir string, known []os.FileInfo) error {
 	if len(strange) > 3 {
 		strange = append(strange[:3], "…")
 	}
-	return fmt.Errorf("%w: %s is no node's: it has %s, and no %s", raftlog.ErrForeign, dir, strings.Join(strange, ", "),
-		IdentityFile)
+	return fmt.Errorf("%w: %s is not a node's directory: it has %s, and no %s", raftlog.ErrForeign, dir,
+		strings.Join(strange, ", "), IdentityFile)
 }
 
 // isNodeFile reports whether name is a file that a node creates in its data directory, or a temporary variant of such a
@@ -65,7 +65,7 @@ func LockNode(dir string) (*os.File, error) {
 	if ok, err := fsutil.Exists(filepath.Join(dir, IdentityFile)); err != nil {
 		return nil, err
 	} else if !ok {
-		return nil, fmt.Errorf("%w: %s is no node's: it has no %s", raftlog.ErrForeign, dir, IdentityFile)
+		return nil, fmt.Errorf("%w: %s is not a node's directory: it has no %s", raftlog.ErrForeign, dir, IdentityFile)
 	}
 	return Lock(dir)
 }

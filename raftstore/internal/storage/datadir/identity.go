@@ -143,7 +143,7 @@ func load(dir, name string) (Identity, error) {
 func (id Identity) CheckUsable(dir, name string) error {
 	switch {
 	case id.Name != name:
-		return fmt.Errorf("%w: %s belongs to node %s, and this one is called %s", raftlog.ErrForeign, dir, id.Name,
+		return fmt.Errorf("%w: %s belongs to node %s, but this node is named %s", raftlog.ErrForeign, dir, id.Name,
 			name)
 	case id.diverged():
 		return id.Diverged.Err(dir)
@@ -194,8 +194,8 @@ func (id *Identity) keepUnknown(b []byte) error {
 func checkEmpty(dir string) error {
 	for _, name := range append(raftlog.Names(), StateFile) {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
-			return fmt.Errorf("%w: %s has %s but no %s: put that file back, or empty the directory, so that the node "+
-				"starts anew or joins its cluster",
+			return fmt.Errorf("%w: %s has %s but no %s: restore that file, or empty the directory, so that the node "+
+				"starts from scratch or joins its cluster",
 				raftlog.ErrForeign, dir, name, IdentityFile)
 		}
 	}

@@ -43,6 +43,6 @@ func TestChangeIgnoresFormerServer(t *testing.T) {
 	testutil.OK(t, d.ResetIdentity(nil, false))
 	testutil.OK(t, d.ChangeIfServer(before, func(id *Identity) { id.Phase, id.Founder = PhaseMember, before }))
 	if id := d.Identity(); !id.Fresh() {
-		t.Errorf("the new server is said to be %+v", id)
+		t.Errorf("identity after reset is %+v, want a fresh identity", id)
 	}
 }

@@ -78,7 +78,7 @@ func startCluster(t *testing.T, n int) []*member {
 	}
 	testutil.OK(t, members[0].raft.BootstrapCluster(raft.Configuration{Servers: servers}).Error())
 	members[0].campaign(t)
-	testutil.Eventually(t, "the first leads", func() bool { return members[0].raft.State() == raft.Leader })
+	testutil.Eventually(t, "the first node leads", func() bool { return members[0].raft.State() == raft.Leader })
 	testutil.OK(t, members[0].raft.Barrier(0).Error())
 	return members
 }
@@ -134,7 +134,7 @@ func TestUnsyncedLeader(t *testing.T) {
 			want := before + 3
 			// Without pipelining, followers receive further entries only after the first batch is on the leader's disk,
 			// so wait for the first entry only.
-			testutil.Eventually(t, "the others have the first of the entries", func() bool {
+			testutil.Eventually(t, "the followers have the first entry", func() bool {
 				for _, m := range members[1:] {
 					if m.last() <= before {
 						return false
@@ -145,14 +145,14 @@ func TestUnsyncedLeader(t *testing.T) {
 			// Force a round trip to the followers, so that Raft has had a chance to process their acknowledgments.
 			testutil.OK(t, leader.raft.VerifyLeader().Error())
 			if c := leader.raft.CommitIndex(); c > before {
-				t.Errorf("%d nodes, round %d: entry %d is committed, and the leader has %d on disk", n, warm, c, before)
+				t.Errorf("%d nodes, round %d: commit index is %d, but leader's disk ends at %d", n, warm, c, before)
 			}
 			resume()
 			for _, f := range futures {
 				testutil.OK(t, f.Error())
 			}
 			if leader.last() < want {
-				t.Errorf("%d nodes: acknowledged, and not on the leader's disk", n)
+				t.Errorf("%d nodes: an acknowledged entry is not on the leader's disk", n)
 			}
 		}
 	}
@@ -164,9 +164,9 @@ func TestUnsyncedOthers(t *testing.T) {
 	leader := members[0]
 	resume := []func(){members[1].disk.hang(t), members[2].disk.hang(t)}
 	f := leader.raft.Apply([]byte("x"), 0)
-	testutil.Eventually(t, "the leader has it", func() bool { return leader.last() >= 4 })
+	testutil.Eventually(t, "the leader has stored the entry", func() bool { return leader.last() >= 4 })
 	if c := leader.raft.CommitIndex(); c >= leader.last() {
-		t.Errorf("entry %d is committed", c)
+		t.Errorf("entry %d was committed without a quorum", c)
 	}
 	for _, r := range resume {
 		r()
@@ -183,9 +183,9 @@ func TestLastVoterSyncs(t *testing.T) {
 	before := leader.last()
 	applied := leader.raft.Apply([]byte("x"), 0)
 	removed := leader.raft.RemoveServer(members[1].id, 0, 0)
-	testutil.Eventually(t, "the other has the entry", func() bool { return members[1].last() > before })
+	testutil.Eventually(t, "the follower has the entry", func() bool { return members[1].last() > before })
 	if c := leader.raft.CommitIndex(); c > before {
-		t.Errorf("entry %d is committed, and the leader has %d on disk", c, before)
+		t.Errorf("commit index is %d, but leader's disk ends at %d", c, before)
 	}
 	resume()
 	if applied.Error() != nil || removed.Error() != nil {
@@ -196,10 +196,10 @@ func TestLastVoterSyncs(t *testing.T) {
 	before = leader.last()
 	applied = leader.raft.Apply([]byte("y"), 0)
 	if c := leader.raft.CommitIndex(); c > before {
-		t.Errorf("alone: entry %d is committed, and %d is on disk", c, before)
+		t.Errorf("sole voter: commit index is %d, but the disk ends at %d", c, before)
 	}
 	resume()
 	if err := applied.Error(); err != nil || leader.last() <= before {
-		t.Errorf("alone: on disk is %d, %v", leader.last(), err)
+		t.Errorf("sole voter: last index on disk is %d, error %v; want the new entry on disk", leader.last(), err)
 	}
 }

@@ -73,7 +73,7 @@ func (l *Log) trackConfigurations(es []*raft.Log) (sole, changes bool) {
 // identify the snapshot's last entry.
 func (l *Log) DropConflicting(index, term uint64) error {
 	if err := l.dropConflicting(index, term); err != nil {
-		return fmt.Errorf("drop log entries that do not lead to the snapshot: %w", err)
+		return fmt.Errorf("delete log entries that conflict with the snapshot: %w", err)
 	}
 	return nil
 }

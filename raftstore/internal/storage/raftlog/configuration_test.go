@@ -50,7 +50,7 @@ func TestOnlyVoter(t *testing.T) {
 			index += uint64(len(es))
 		}
 		if got := l.SoleVoter(); meanwhile != wantMeanwhile || got != want {
-			t.Errorf("the only voter: %v while the entries were stored, %v afterwards; want %v, %v",
+			t.Errorf("SoleVoter = %v during StoreLogs, %v afterwards; want %v, %v",
 				meanwhile, got, wantMeanwhile, want)
 		}
 	}
@@ -69,21 +69,21 @@ func TestOnlyVoter(t *testing.T) {
 	store(false, true, votersEntry("n1", "n2"), votersEntry("n1"))
 
 	if err := l.DeleteRange(1, 2); err != nil || !l.SoleVoter() {
-		t.Errorf("after the front of the log went: %v, %v, want true", err, l.SoleVoter())
+		t.Errorf("after deleting the front of the log: error %v, SoleVoter = %v, want true", err, l.SoleVoter())
 	}
 	if err := l.DeleteRange(index-1, index); err != nil || l.SoleVoter() {
-		t.Errorf("after the end of the log went: %v, %v, want false", err, l.SoleVoter())
+		t.Errorf("after deleting the end of the log: error %v, SoleVoter = %v, want false", err, l.SoleVoter())
 	}
 
 	l.InitVoters([]raft.Server{{ID: "n1"}})
 	if !l.SoleVoter() {
-		t.Error("not the only voter in a configuration that has no other")
+		t.Error("SoleVoter = false for a configuration with one voter, want true")
 	}
 	if l.VotersUnknown(); l.SoleVoter() {
-		t.Error("still the only voter after a snapshot came")
+		t.Error("SoleVoter = true after VotersUnknown, want false")
 	}
 	if l.ConfigurationIndex() != index {
-		t.Errorf("the newest configuration is at %d, not %d", l.ConfigurationIndex(), index)
+		t.Errorf("ConfigurationIndex = %d, want %d", l.ConfigurationIndex(), index)
 	}
 
 	disk.err = errors.New("disk full")

@@ -19,16 +19,16 @@ func TestDropConflicting(t *testing.T) {
 		conflict    bool
 		want        []span
 	}{
-		"no log":                      {nil, 5, 3, false, nil},
-		"ends before it":              {[]span{{1, 4}}, 5, 3, false, nil},
-		"begins behind it":            {[]span{{6, 9}}, 5, term, false, []span{{6, 9}}},
-		"begins far behind it":        {[]span{{8, 9}}, 5, 3, false, []span{{8, 9}}},
-		"has its last entry":          {[]span{{1, 5}}, 5, term, false, []span{{1, 5}}},
-		"goes on behind it":           {[]span{{1, 9}}, 5, term, false, []span{{1, 9}}},
-		"ends in another entry":       {[]span{{1, 5}}, 5, 3, true, nil},
-		"another entry, and more":     {[]span{{1, 9}}, 5, 3, true, nil},
-		"another entry, the first":    {[]span{{5, 9}}, 5, 3, true, nil},
-		"a gap that a later one left": {[]span{{1, 3}, {8, 9}}, 5, 3, false, []span{{8, 9}}},
+		"no log":                    {nil, 5, 3, false, nil},
+		"ends before it":            {[]span{{1, 4}}, 5, 3, false, nil},
+		"begins after it":           {[]span{{6, 9}}, 5, term, false, []span{{6, 9}}},
+		"begins far after it":       {[]span{{8, 9}}, 5, 3, false, []span{{8, 9}}},
+		"has its last entry":        {[]span{{1, 5}}, 5, term, false, []span{{1, 5}}},
+		"continues after it":        {[]span{{1, 9}}, 5, term, false, []span{{1, 9}}},
+		"ends in another entry":     {[]span{{1, 5}}, 5, 3, true, nil},
+		"another entry, and more":   {[]span{{1, 9}}, 5, 3, true, nil},
+		"another entry, the first":  {[]span{{5, 9}}, 5, 3, true, nil},
+		"gap from a newer snapshot": {[]span{{1, 3}, {8, 9}}, 5, 3, false, []span{{8, 9}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			log := openWithFiles(t, newMemoryLog(), Options{})
@@ -49,11 +49,11 @@ func TestDropConflicting(t *testing.T) {
 			}
 			err := log.DropConflicting(c.index, c.term)
 			if err != nil || log.Stale() != c.conflict {
-				t.Errorf("a conflict: %v, %v, want %v", log.Stale(), err, c.conflict)
+				t.Errorf("Stale = %v, error %v; want %v", log.Stale(), err, c.conflict)
 			}
 			for index := uint64(1); index < 12; index++ {
 				if got, want := log.GetLog(index, new(raft.Log)) == nil, has(c.want)[index]; got != want {
-					t.Errorf("entry %d is there: %v, want %v", index, got, want)
+					t.Errorf("entry %d exists = %v, want %v", index, got, want)
 				}
 			}
 		})

@@ -63,13 +63,13 @@ func checkConvertedLog(t *testing.T, dir string, kind Kind, first, n uint64) {
 	defer f.Close()
 	for _, name := range Names() {
 		if there, err := fsutil.Exists(filepath.Join(dir, name)); err != nil || there != (name == kind.File()) {
-			t.Errorf("%s is there: %v, %v", name, there, err)
+			t.Errorf("%s: exists = %v, error %v; want only the log itself to exist", name, there, err)
 		}
 	}
 	a, err := f.FirstIndex()
 	b, err2 := f.LastIndex()
 	if err != nil || err2 != nil || a != first || b != first+n-1 {
-		t.Fatalf("entries %d to %d (%v, %v)", a, b, err, err2)
+		t.Fatalf("unexpected entry range %d to %d (%v, %v)", a, b, err, err2)
 	}
 	for i := first; i < first+n; i++ {
 		var e raft.Log
@@ -127,7 +127,7 @@ func TestConvertInterrupted(t *testing.T) {
 		}
 		list, err := os.ReadDir(path)
 		if err != nil || len(list) == 0 {
-			t.Fatalf("%d files, %v", len(list), err)
+			t.Fatalf("got %d files, %v; want at least one", len(list), err)
 		}
 		testutil.OK(t, os.Remove(filepath.Join(path, list[0].Name())))
 	}
@@ -145,7 +145,7 @@ func TestConvertInterrupted(t *testing.T) {
 							dir: createLog(t, to.other(), 5, few)}
 						steps := c.steps(t.Context())
 						if len(steps) != all {
-							t.Fatalf("%d steps", len(steps))
+							t.Fatalf("got %d steps, want %d", len(steps), all)
 						}
 						for _, step := range steps[:done] {
 							testutil.OK(t, step())
@@ -186,7 +186,7 @@ func continueWith(t *testing.T, dir, next string, to Kind, past bool) {
 	default:
 		if f, err := Open(Options{Dir: dir, Kind: kind.other()}); err == nil {
 			f.Close()
-			t.Fatalf("%s: it is taken for %s", next, kind.other())
+			t.Fatalf("%s: Open as kind %s succeeded, want an error", next, kind.other())
 		} else if other := new(OtherKindError); !errors.As(err, &other) || !errors.Is(err, ErrForeign) ||
 			other.Dir != dir {
 			t.Fatalf("%s: %v", next, err)
@@ -239,7 +239,7 @@ func TestConvertAborted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if there, err := fsutil.Exists(filepath.Join(dir, "wal"+newSuffix)); there || err != nil {
-		t.Errorf("a copy is left over: %v", err)
+		t.Errorf("the temporary copy was not removed (%v)", err)
 	}
 }
 
@@ -281,7 +281,7 @@ func TestConvertKeepsOwner(t *testing.T) {
 	}
 	c := conversion{Conversion: Conversion{From: Bolt, To: WAL}, dir: dir}
 	if uid, gid, err := c.owner(); uid != 65534 || gid != 65533 || err != nil {
-		t.Errorf("owned by %d:%d, %v", uid, gid, err)
+		t.Errorf("got owner %d:%d, %v; want 65534:65533", uid, gid, err)
 	}
 }
 

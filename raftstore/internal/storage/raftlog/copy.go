@@ -76,11 +76,11 @@ func (c *conversion) verify(ctx context.Context) (err error) {
 		return err
 	}
 	if first != c.First || last != c.Last {
-		return fmt.Errorf("the copy has entries %d to %d, not %d to %d", first, last, c.First, c.Last)
+		return fmt.Errorf("converted log has entries %d to %d, want %d to %d", first, last, c.First, c.Last)
 	}
 	for _, key := range stableKeys {
 		if same, err := sameValue(src, dst, key); err != nil || !same {
-			return errors.Join(fmt.Errorf("the copy has another %s", key), err)
+			return errors.Join(fmt.Errorf("converted log has a different value for %s", key), err)
 		}
 	}
 	for i := first; c.Entries > 0 && i <= last; i++ {
@@ -93,7 +93,7 @@ func (c *conversion) verify(ctx context.Context) (err error) {
 		}
 		if a.Index != i || b.Index != i || a.Term != b.Term || a.Type != b.Type || !bytes.Equal(a.Data, b.Data) ||
 			!bytes.Equal(a.Extensions, b.Extensions) || !a.AppendedAt.Equal(b.AppendedAt) {
-			return fmt.Errorf("the copy has another log entry %d", i)
+			return fmt.Errorf("converted log differs at entry %d", i)
 		}
 	}
 	return nil
@@ -160,7 +160,7 @@ var stableKeys = []string{"CurrentTerm", string(voteKey), voteTermKey, voteCandi
 func (c *conversion) copyValues(src, dst *disk, keys []string) (err error) {
 	for _, key := range keys {
 		if !slices.Contains(stableKeys, key) {
-			return fmt.Errorf("the log has a value %q, which this version does not know how to convert", key)
+			return fmt.Errorf("the log has the unknown key %q, which this version cannot convert", key)
 		}
 		v, err := src.Get([]byte(key))
 		if err == nil {

@@ -103,7 +103,7 @@ func (d *disk) watch() {
 		case <-t.C:
 		}
 		if began := d.began.Load(); h.observe(began) {
-			d.fail(fmt.Errorf("%w: a write to the log has not ended after %s", ErrDisk,
+			d.fail(fmt.Errorf("%w: raft log write timed out after %s", ErrDisk,
 				time.Since(*began).Round(time.Second)))
 			return
 		}
@@ -227,11 +227,11 @@ func (d *disk) unreadable(err error, what string, args ...any) error {
 	if err == nil || errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
-	return fmt.Errorf("%w: %s: %s can't be read: %w", ErrDamaged, d.path, fmt.Sprintf(what, args...), err)
+	return fmt.Errorf("%w: %s: cannot read %s: %w", ErrDamaged, d.path, fmt.Sprintf(what, args...), err)
 }
 
 func (d *disk) corrupt(what string, args ...any) error {
-	return fmt.Errorf("%w: %s: %s is not as it was written", ErrDamaged, d.path, fmt.Sprintf(what, args...))
+	return fmt.Errorf("%w: %s: %s is corrupt", ErrDamaged, d.path, fmt.Sprintf(what, args...))
 }
 
 // withFiles calls f with the open files. It converts a memory fault, caused by an unreadable block of a memory-mapped
@@ -357,11 +357,11 @@ func (d *disk) Get(key []byte) (v []byte, err error) {
 		return err
 	})
 	if err != nil || v == nil {
-		return nil, d.unreadable(err, "the %s beside the log", key)
+		return nil, d.unreadable(err, "the stored value of %s", key)
 	}
 	value, ok := checksum.Cut(v, key)
 	if !ok {
-		return nil, d.corrupt("the %s beside the log", key)
+		return nil, d.corrupt("the stored value of %s", key)
 	}
 	return value, nil
 }
@@ -378,7 +378,7 @@ func (d *disk) GetUint64(key []byte) (uint64, error) {
 	case err != nil || v == nil:
 		return 0, err
 	case len(v) != 8:
-		return 0, d.corrupt("the %s beside the log", key)
+		return 0, d.corrupt("the stored value of %s", key)
 	}
 	return binary.BigEndian.Uint64(v), nil
 }

@@ -59,7 +59,7 @@ func TestCorruptEntryIsDetected(t *testing.T) {
 		before := e
 		testutil.OK(t, l.StoreLogs([]*raft.Log{&e}))
 		if e.Type != before.Type || !bytes.Equal(e.Extensions, before.Extensions) || !bytes.Equal(e.Data, before.Data) {
-			t.Errorf("%s: storing it has changed it to %+v", name, e)
+			t.Errorf("%s: StoreLogs modified the caller's entry to %+v", name, e)
 		}
 		var got, stored raft.Log
 		if err := l.GetLog(7, &got); err != nil || got.Term != 3 || got.Type != e.Type ||
@@ -73,7 +73,7 @@ func TestCorruptEntryIsDetected(t *testing.T) {
 			change(&c)
 			testutil.OK(t, m.StoreLog(&c))
 			if err := l.GetLog(7, &got); !errors.Is(err, ErrDisk) {
-				t.Errorf("%s: %s has changed: %v", name, what, err)
+				t.Errorf("%s: after corrupting %s: got %v, want ErrDisk", name, what, err)
 			}
 		}
 		for bit := range 64 {
@@ -85,10 +85,10 @@ func TestCorruptEntryIsDetected(t *testing.T) {
 				changed("its data", func(e *raft.Log) { e.Data[i] ^= 1 << bit })
 			}
 			for i := range stored.Extensions {
-				changed("what comes behind", func(e *raft.Log) { e.Extensions[i] ^= 1 << bit })
+				changed("its extensions", func(e *raft.Log) { e.Extensions[i] ^= 1 << bit })
 			}
 		}
-		changed("its sum, which is gone,", func(e *raft.Log) { e.Extensions = nil })
+		changed("its checksum by removing it", func(e *raft.Log) { e.Extensions = nil })
 	}
 }
 
@@ -97,7 +97,7 @@ func TestMisplacedEntryIsDetected(t *testing.T) {
 	l := openWithFiles(t, misplaced{newMemoryLog()}, Options{}).disk
 	testutil.OK(t, l.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 1}}))
 	if err := l.GetLog(1, new(raft.Log)); !errors.Is(err, ErrDisk) {
-		t.Errorf("entry 2 for entry 1: %v", err)
+		t.Errorf("backend returned entry 2 for index 1: got %v, want ErrDisk", err)
 	}
 }
 
@@ -113,14 +113,14 @@ func TestCorruptVoteIsDetected(t *testing.T) {
 	l := openWithFiles(t, m, Options{})
 	term, candidate := []byte("CurrentTerm"), []byte("LastVoteCand")
 	if n, err := l.GetUint64(term); n != 0 || err != nil {
-		t.Errorf("a term that isn't there: %d, %v", n, err)
+		t.Errorf("missing term: got %d, %v; want 0, nil", n, err)
 	}
 	testutil.OK(t, errors.Join(l.SetUint64(term, 1<<40+5), l.Set(candidate, []byte("n1"))))
 	check := func() error {
 		n, err := l.GetUint64(term)
 		v, err2 := l.Get(candidate)
 		if err == nil && err2 == nil && (n != 1<<40+5 || string(v) != "n1") {
-			t.Errorf("read as %d and %q", n, v)
+			t.Errorf("got wrong term %d and candidate %q without an error", n, v)
 		}
 		return errors.Join(err, err2)
 	}
@@ -131,7 +131,7 @@ func TestCorruptVoteIsDetected(t *testing.T) {
 			m.values[key] = bytes.Clone(value)
 			m.values[key][bit/8] ^= 1 << (bit % 8)
 			if err := check(); !errors.Is(err, ErrDisk) {
-				t.Errorf("bit %d of %s has changed: %v", bit, key, err)
+				t.Errorf("after flipping bit %d of %s: got %v, want ErrDisk", bit, key, err)
 			}
 		}
 		m.values[key] = value
@@ -139,7 +139,7 @@ func TestCorruptVoteIsDetected(t *testing.T) {
 	vote := string(voteKey)
 	m.values[string(term)], m.values[vote] = whole[vote], whole[string(term)]
 	if err := check(); !errors.Is(err, ErrDisk) {
-		t.Errorf("values in each other's place: %v", err)
+		t.Errorf("swapped values: got %v, want ErrDisk", err)
 	}
 }
 
@@ -171,7 +171,7 @@ func TestReadErrorIsDiskError(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err := read(&disk{files: brokenLog{err: raft.ErrLogNotFound}}); err != raft.ErrLogNotFound {
-			t.Errorf("%s: %v, where nothing is there", name, err)
+			t.Errorf("%s: got %v, want ErrLogNotFound", name, err)
 		}
 	}
 }
@@ -193,7 +193,7 @@ func TestReadDoesNotReuseBuffers(t *testing.T) {
 			t.Errorf("%q, %q, %v", e.Data, e.Extensions, err)
 		}
 		if string(others) != "others" {
-			t.Errorf("they are now %q", others)
+			t.Errorf("GetLog overwrote the previous buffer with %q", others)
 		}
 	}
 }
@@ -217,9 +217,9 @@ func TestVoteOnABrokenDisk(t *testing.T) {
 		back = true
 	}()
 	if <-ended {
-		t.Error("Raft goes on")
+		t.Error("SetUint64 returned, want the goroutine to exit")
 	}
 	if why := <-failed; !errors.Is(why, ErrDisk) || !errors.Is(why, syscall.EIO) || l.Broken() != why {
-		t.Errorf("the node is told %v", why)
+		t.Errorf("Fail received %v, want ErrDisk wrapping EIO", why)
 	}
 }

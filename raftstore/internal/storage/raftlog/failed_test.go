@@ -46,7 +46,7 @@ func TestNothingAfterAFailedWrite(t *testing.T) {
 		}
 	}
 	if last, err := f.LastIndex(); last != 7 || err != nil || failed != 1 {
-		t.Errorf("the log ends at %d, %v; the node was ended %d times", last, err, failed)
+		t.Errorf("last index %d, %v, %d calls to Fail; want 7, nil, 1", last, err, failed)
 	}
 }
 
@@ -59,13 +59,13 @@ func TestFailedDelete(t *testing.T) {
 	testutil.OK(t, l.StoreLogs(entries(1, 9)))
 	f.err = syscall.ENOSPC
 	if err := l.DeleteRange(1, 3); !errors.Is(err, syscall.ENOSPC) || failed != 0 {
-		t.Errorf("the front: %v; the node was ended %d times", err, failed)
+		t.Errorf("deleting the front: got %v and %d calls to Fail, want ENOSPC and 0", err, failed)
 	}
 	testutil.OK(t, l.DeleteRange(1, 3))
 	f.err = syscall.EIO
 	for range 2 {
 		if err := l.DeleteRange(8, 9); !errors.Is(err, syscall.EIO) || !errors.Is(err, ErrDisk) || failed != 1 {
-			t.Errorf("the end: %v; the node was ended %d times", err, failed)
+			t.Errorf("deleting the end: got %v and %d calls to Fail, want EIO and 1", err, failed)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestFailedDelete(t *testing.T) {
 // rather than as corrupt.
 func TestDeletedWhileRead(t *testing.T) {
 	f := &overwritten{memoryLog: newMemoryLog()}
-	l := openWithFiles(t, f, Options{Fail: func(err error) { t.Error("the node ends:", err) }})
+	l := openWithFiles(t, f, Options{Fail: func(err error) { t.Error("unexpected call to Fail:", err) }})
 	testutil.OK(t, l.disk.StoreLogs(entries(1, 9)))
 	f.over = true
 	if err := l.disk.GetLog(3, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
@@ -113,7 +113,7 @@ func TestUnreadableLog(t *testing.T) {
 		var block *boltfile.UnreadableError
 		if !errors.As(err, &block) || !errors.Is(err, ErrDisk) || !errors.Is(failed, ErrDisk) || block.At < 8<<10 ||
 			!strings.Contains(err.Error(), l.disk.path) {
-			t.Errorf("%s: %v; the node ends: %v", what, err, failed)
+			t.Errorf("%s: got %v, and Fail received %v; want an UnreadableError wrapped in ErrDisk", what, err, failed)
 		}
 		_ = l.Close()
 	}

@@ -30,7 +30,7 @@ func TestAcknowledgedAfterAFailedSync(t *testing.T) {
 			}
 			disk.Lose(files[0], 0, 8<<10) // in a bbolt file, only the meta pages, which are written last
 			if err := l.StoreLogs(entries(6, 7)); !errors.Is(err, ErrDisk) {
-				t.Fatalf("the disk has taken the write: %v", err)
+				t.Fatalf("StoreLogs on a failing disk = %v, want ErrDisk", err)
 			}
 			_ = l.Close()
 			disk.Mend()
@@ -43,7 +43,7 @@ func TestAcknowledgedAfterAFailedSync(t *testing.T) {
 			defer l.Close()
 			checkEntries(t, l, 1, last)
 			if last != 7 {
-				t.Errorf("the restarted node found entries up to %d: the test shows nothing", last)
+				t.Errorf("ineffective test: last index after reopening is %d, want 7", last)
 			}
 		})
 	}

@@ -12,15 +12,15 @@ func TestSuspendedWhileWriting(t *testing.T) {
 	long := time.Now().Add(-time.Hour)
 	for range watchTicks {
 		if h.observe(&long) {
-			t.Fatal("a write that was hardly looked at counts as hung")
+			t.Fatal("write reported as hung before watchTicks ticks")
 		}
 	}
 	if !h.observe(&long) {
-		t.Error("a write that does not end does not count as hung")
+		t.Error("write not reported as hung after watchTicks ticks")
 	}
 	for range 10 * watchTicks {
 		if next := long; h.observe(&next) || h.observe(nil) {
-			t.Fatal("writes that end count as hung")
+			t.Fatal("completed write reported as hung")
 		}
 	}
 }

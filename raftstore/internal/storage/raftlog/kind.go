@@ -32,7 +32,7 @@ func ParseKind(s string) (Kind, error) {
 			return k, nil
 		}
 	}
-	return 0, fmt.Errorf("a log is of kind bolt or wal, not %q", s)
+	return 0, fmt.Errorf("log kind must be bolt or wal, not %q", s)
 }
 
 // File returns the name of the log's file or directory within the data directory.

@@ -72,7 +72,7 @@ func checkEntries(t *testing.T, l *Log, from, to uint64) {
 	first, err := l.FirstIndex()
 	last, err2 := l.LastIndex()
 	if err := errors.Join(err, err2); err != nil || first != from || last != to {
-		t.Errorf("the log has %d to %d, not %d to %d (%v)", first, last, from, to, err)
+		t.Errorf("got entries %d to %d, want %d to %d (%v)", first, last, from, to, err)
 	}
 	for i := from; i <= to; i++ {
 		var e raft.Log
@@ -111,21 +111,21 @@ func TestUnsyncedEntries(t *testing.T) {
 	}
 	checkEntries(t, l, 1, 10)
 	if d.has(1) {
-		t.Fatal("the disk does not hang")
+		t.Fatal("entry 1 reached the disk while writes were blocked")
 	}
 	waited := make(chan error, 1)
 	go func() { waited <- l.WaitDurable(4) }()
 	resume()
 	if err := <-waited; err != nil || !d.has(4) {
-		t.Errorf("waited for entry 4, and it is on disk: %v, %v", d.has(4), err)
+		t.Errorf("after WaitDurable(4): on disk = %v, error %v; want true, nil", d.has(4), err)
 	}
 	if err := l.drain(); err != nil || !d.has(10) {
-		t.Errorf("drained, and the last is on disk: %v, %v", d.has(10), err)
+		t.Errorf("after drain: last entry on disk = %v, error %v; want true, nil", d.has(10), err)
 	}
 	checkEntries(t, l, 1, 10)
 	// Entries that arrived while the disk was blocked must have been written in one batch.
 	if d.writes > 2 {
-		t.Errorf("%d writes", d.writes)
+		t.Errorf("got %d disk writes, want at most 2", d.writes)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestUnsyncedEntries(t *testing.T) {
 func TestSyncedEntries(t *testing.T) {
 	d := newSlowLog()
 	if err := startLog(t, d, never).StoreLogs(entries(1, 3)); err != nil || !d.has(3) {
-		t.Errorf("stored while entries may not be unsynced: on disk %v, %v", d.has(3), err)
+		t.Errorf("StoreLogs without write-behind: on disk = %v, error %v; want true, nil", d.has(3), err)
 	}
 
 	d = newSlowLog()
@@ -147,11 +147,11 @@ func TestSyncedEntries(t *testing.T) {
 	}()
 	resume()
 	if err := <-stored; err != nil || !d.has(3) || !d.has(4) {
-		t.Errorf("a change of the membership is stored: on disk %v, and what was before it %v, %v", d.has(4), d.has(3),
+		t.Errorf("membership change: on disk = %v, previous entry on disk = %v, error %v", d.has(4), d.has(3),
 			err)
 	}
 	if last, err := l.LastIndex(); err != nil || last != 4 {
-		t.Errorf("the log ends at %d, %v", last, err)
+		t.Errorf("LastIndex = %d, %v; want 4", last, err)
 	}
 }
 
@@ -178,7 +178,7 @@ func TestFailedWrite(t *testing.T) {
 	l := startLog(t, d, always)
 	testutil.OK(t, l.StoreLogs(entries(1, 1)))
 	if err := l.WaitDurable(1); !errors.Is(err, d.err) {
-		t.Errorf("waiting for what could not be written: %v", err)
+		t.Errorf("WaitDurable = %v, want the write error", err)
 	}
 	for name, err := range map[string]error{
 		"store":       l.StoreLogs(entries(2, 2)),
@@ -187,7 +187,7 @@ func TestFailedWrite(t *testing.T) {
 		"other entry": l.WaitDurable(0),
 	} {
 		if !errors.Is(err, d.err) {
-			t.Errorf("%s after that: %v", name, err)
+			t.Errorf("%s after a failed write: got %v, want the write error", name, err)
 		}
 	}
 }
@@ -202,11 +202,11 @@ func TestClose(t *testing.T) {
 	go func() { waited <- l.WaitDurable(3) }()
 	go func() { closed <- l.Close() }()
 	if err := <-waited; !errors.Is(err, ErrClosed) {
-		t.Errorf("a wait when the log is closed: %v", err)
+		t.Errorf("WaitDurable during Close = %v, want ErrClosed", err)
 	}
 	resume()
 	if err := <-closed; err != nil || !d.has(3) {
-		t.Errorf("closed, and the last entry is on disk: %v, %v", d.has(3), err)
+		t.Errorf("after Close: last entry on disk = %v, error %v; want true, nil", d.has(3), err)
 	}
 	l.Close()
 }
@@ -220,7 +220,7 @@ func TestBoundOfUnsyncedEntries(t *testing.T) {
 	go func() { stored <- l.StoreLogs(entries(maxUnsynced+1, maxUnsynced+1)) }()
 	resume()
 	if err := <-stored; err != nil || !d.has(1) {
-		t.Errorf("stored beyond the bound: others on disk %v, %v", d.has(1), err)
+		t.Errorf("StoreLogs beyond maxUnsynced: older entries on disk = %v, error %v; want true, nil", d.has(1), err)
 	}
 }
 
@@ -243,7 +243,7 @@ func TestLargeEntriesInMemory(t *testing.T) {
 		testutil.OK(t, l.StoreLog(e))
 	}
 	if n := inMemory(); n != 20 {
-		t.Errorf("%d entries are in memory, and 20 not on disk", n)
+		t.Errorf("%d entries are cached, want all 20 unsynced entries", n)
 	}
 	resume()
 	testutil.OK(t, l.drain())
@@ -298,18 +298,18 @@ func sameEntries(t *testing.T, l *Log, want memoryLog) {
 	first, err := l.FirstIndex()
 	last, err2 := l.LastIndex()
 	if err := errors.Join(err, err2); err != nil || first != a || last != b {
-		t.Fatalf("the log has %d to %d, not %d to %d (%v)", first, last, a, b, err)
+		t.Fatalf("got entries %d to %d, want %d to %d (%v)", first, last, a, b, err)
 	}
 	for i := max(first, 1) - 1; i <= last+1; i++ {
 		var got, e raft.Log
 		err, err2 := l.GetLog(i, &got), want.GetLog(i, &e)
 		if err != err2 || got.Index != e.Index || got.Term != e.Term {
-			t.Fatalf("entry %d is of term %d, not %d (%v, %v)", i, got.Term, e.Term, err, err2)
+			t.Fatalf("entry %d has term %d, want %d (%v, %v)", i, got.Term, e.Term, err, err2)
 		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n := len(l.cache); n > max(maxCachedEntries, l.numUnsynced) {
-		t.Fatalf("%d entries are in memory, %d of them unsynced", n, l.numUnsynced)
+		t.Fatalf("cache is too large: %d entries, %d of them unsynced", n, l.numUnsynced)
 	}
 }

@@ -18,7 +18,7 @@ import (
 var (
 	// ErrForeign means that this node cannot use the data directory: for example, the directory belongs to another
 	// node, or its log has a different file format.
-	ErrForeign = errors.New("data directory does not fit")
+	ErrForeign = errors.New("unusable data directory")
 	// ErrDisk is returned, and passed to Options.Fail, when a write to the log fails or times out.
 	ErrDisk = errors.New("disk failed")
 	// ErrDamaged means that data in the log cannot be decoded or fails its checksum. It wraps ErrDisk.
@@ -142,8 +142,8 @@ func KindOf(dir string) (Kind, error) {
 
 // twoLogs returns the error for a directory that has both a bbolt and a WAL log. A conversion never leaves that state.
 func twoLogs(dir string) error {
-	return fmt.Errorf("%w: %s has two raft logs, %s and %s, and it is unknown which of them is the node's: "+
-		"remove the other one", ErrForeign, dir, Bolt.File(), WAL.File())
+	return fmt.Errorf("%w: %s has two raft logs, %s and %s, but must have exactly one: "+
+		"remove the log that does not belong to this node", ErrForeign, dir, Bolt.File(), WAL.File())
 }
 
 // OpenFiles opens or creates the storage backend of kind opts.Kind at path.

@@ -39,7 +39,7 @@ func (l *Log) Claim(fresh bool) error {
 		return nil
 	case l.recovered.Continues(owner):
 	case owner != "":
-		return fmt.Errorf("%w: the %s in it is the log of %s, and node.json is that of %s",
+		return fmt.Errorf("%w: its %s belongs to server %s, but its node.json belongs to server %s",
 			ErrForeign, l.kind.File(), owner, l.self)
 	case !fresh:
 		return VotesLost(l.kind)
@@ -58,7 +58,7 @@ func (l *Log) Owner() (serverid.ID, error) {
 
 // VotesLost returns the error for a node that may have voted but whose log, which records its votes, is missing.
 func VotesLost(kind Kind) error {
-	return fmt.Errorf("%w: the %s of this node is gone or empty: its votes are lost", ErrForeign, kind.File())
+	return fmt.Errorf("%w: this node's %s is missing or empty: its votes are lost", ErrForeign, kind.File())
 }
 
 // isNonEmpty reports whether path is a non-empty file or directory.

@@ -14,7 +14,7 @@ const maxPurgeBytes = 24 << 20
 
 // ErrTooLong is returned by PurgeDeleted when the log is too large to rewrite while the node runs. As more entries are
 // appended, the old entries will be deleted and their space overwritten.
-var ErrTooLong = errors.New("the log is too long to be written anew while it is used")
+var ErrTooLong = errors.New("the raft log is too large to rewrite while in use")
 
 // PurgeDeleted erases the bytes of deleted entries from the log's files, where they would otherwise remain until their
 // space is reused. If rest is not 0, the purge is complete only after the caller has deleted the entries up to index
@@ -61,7 +61,7 @@ func (d *disk) purgeDeleted() (rest uint64, err error) {
 	failed := change() // the log is intact even if this fails
 	f, err := OpenFiles(d.path, d.opts)
 	if err != nil {
-		err = fmt.Errorf("%w: open the log again: %w", ErrDisk, err)
+		err = fmt.Errorf("%w: reopen the raft log: %w", ErrDisk, err)
 		d.markBroken(err)
 		return 0, err
 	}

@@ -59,7 +59,7 @@ func TestPurgeDeleted(t *testing.T) {
 			}
 			check(l.DeleteRange(1, 60))
 			if len(filesContaining(t, dir, "secret")) == 0 {
-				t.Fatal("deleted entries have left nothing: this test looks in the wrong place")
+				t.Fatal("ineffective test: no file contains the deleted entries before the purge")
 			}
 			var wg sync.WaitGroup
 			wg.Go(func() {
@@ -79,17 +79,17 @@ func TestPurgeDeleted(t *testing.T) {
 			}
 			checkEntries(t, l, rest+1, 201)
 			if files := filesContaining(t, dir, "secret"); len(files) > 0 {
-				t.Errorf("%v have deleted entries", files)
+				t.Errorf("files %v still contain deleted entries", files)
 			}
 			check(l.Close())
 			if _, err := l.PurgeDeleted(); !errors.Is(err, ErrClosed) {
-				t.Errorf("a closed log: %v", err)
+				t.Errorf("PurgeDeleted on a closed log = %v, want ErrClosed", err)
 			}
 			l = open()
 			defer l.Close()
 			checkEntries(t, l, rest+1, 201)
 			if term, err := l.Term(); term != 7 || err != nil {
-				t.Errorf("term %d, %v", term, err)
+				t.Errorf("got term %d, %v; want 7", term, err)
 			}
 		})
 	}

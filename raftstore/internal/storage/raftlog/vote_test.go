@@ -18,7 +18,7 @@ func TestVoteIsAtomic(t *testing.T) {
 		n, err := l.GetUint64(term)
 		got, err2 := l.Get(candidate)
 		if err := errors.Join(err, err2); err != nil || n != wantTerm || string(got) != want {
-			t.Errorf("in term %d for %q, %v; want %d and %q", n, got, err, wantTerm, want)
+			t.Errorf("got vote in term %d for %q, %v; want %d and %q", n, got, err, wantTerm, want)
 		}
 	}
 	// Logs written by older versions store the term and the candidate separately.

@@ -79,7 +79,9 @@ func (l *Log) storeSynced(es []*raft.Log) error {
 func (l *Log) storeUnsynced(es []*raft.Log) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	err := l.waitUntil(func() bool { return l.numUnsynced == 0 || l.numUnsynced < maxUnsynced && l.follows(es) })
+	err := l.waitUntil(func() bool {
+		return l.numUnsynced == 0 || l.numUnsynced < maxUnsynced && l.follows(es)
+	})
 	if err != nil {
 		return err
 	}
@@ -108,7 +110,8 @@ func (l *Log) addToCache(es []*raft.Log) {
 // disk. l.mu must be held.
 func (l *Log) trimCache() {
 	first, bytes := len(l.cache), 0
-	for first > 0 && (len(l.cache)-first < l.numUnsynced || len(l.cache)-first < maxCachedEntries && bytes < maxCachedBytes) {
+	for first > 0 && (len(l.cache)-first < l.numUnsynced ||
+		len(l.cache)-first < maxCachedEntries && bytes < maxCachedBytes) {
 		first--
 		bytes += len(l.cache[first].Data)
 	}

@@ -21,7 +21,7 @@ func TestReceivedIsCheckedBeforeItCounts(t *testing.T) {
 	var checked []byte
 	s.SetCheck(func(file string, index uint64) (err error) {
 		if index != 9 {
-			t.Errorf("it is checked for index %d", index)
+			t.Errorf("check was called with index %d, want 9", index)
 		}
 		checked, err = os.ReadFile(file)
 		return errors.Join(err, damaged)
@@ -34,14 +34,14 @@ func TestReceivedIsCheckedBeforeItCounts(t *testing.T) {
 		t.Errorf("Close = %v, want %v", err, damaged)
 	}
 	if string(checked) != "bytes" {
-		t.Errorf("%q was checked", checked)
+		t.Errorf("check saw %q, want the received bytes", checked)
 	}
 	for range 2 {
 		if got := content(t, s, 3); got != "live" || s.Pending() != "" {
-			t.Errorf("its bytes are %q, pending %q", got, s.Pending())
+			t.Errorf("unexpected snapshot contents %q, pending %q", got, s.Pending())
 		}
 		if left, err := filepath.Glob(filepath.Join(dir, "*.db")); err != nil || len(left) > 0 {
-			t.Errorf("it left %v, %v", left, err)
+			t.Errorf("leftover files %v, error %v", left, err)
 		}
 		s = open(t, dir)
 	}

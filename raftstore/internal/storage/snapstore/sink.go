@@ -67,7 +67,7 @@ func (k *Sink) Close() error {
 		case s.newest.Received:
 			return errors.New("a received snapshot has not been installed yet")
 		case s.newest.Meta.Index > k.meta.Index: // this older snapshot would move Raft backward
-			return errors.New("a newer snapshot was received meanwhile")
+			return errors.New("a newer snapshot was received while this one was being taken")
 		}
 		return s.save(record{Meta: k.meta, Ahead: s.newest.Ahead})
 	}

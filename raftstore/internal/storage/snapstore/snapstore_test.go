@@ -73,7 +73,7 @@ func TestLocalSnapshotIsTheLiveFile(t *testing.T) {
 	testutil.OK(t, k.Close())
 	for range 2 {
 		if got := content(t, s, 7); got != "live" {
-			t.Fatalf("its bytes are %q", got)
+			t.Fatalf("unexpected snapshot contents %q", got)
 		}
 		s = open(t, dir)
 	}
@@ -85,22 +85,22 @@ func TestReceivedSnapshotKeepsItsBytesUntilInstalled(t *testing.T) {
 	receive(t, s, 9, "received")
 	for range 2 {
 		if got := content(t, s, 9); got != "received" {
-			t.Fatalf("its bytes are %q", got)
+			t.Fatalf("unexpected snapshot contents %q", got)
 		}
 		if s.Pending() == "" {
-			t.Fatal("it is not pending")
+			t.Fatal("Pending is empty, want the received file")
 		}
 		s = open(t, dir)
 	}
 	k := create(t, s, 10)
 	k.MarkLocal()
 	if err := k.Close(); err == nil {
-		t.Fatal("an own snapshot took the place of a received one that was not installed")
+		t.Fatal("a local snapshot replaced a received snapshot that was not installed")
 	}
 	testutil.OK(t, s.Installed(9))
 	for range 2 {
 		if got := content(t, s, 9); got != "live" || s.Pending() != "" {
-			t.Fatalf("its bytes are %q, pending %q", got, s.Pending())
+			t.Fatalf("unexpected snapshot contents %q, pending %q", got, s.Pending())
 		}
 		s = open(t, dir)
 	}
@@ -116,11 +116,11 @@ func TestLocalSnapshotIsOvertaken(t *testing.T) {
 	testutil.OK(t, s.Installed(12))
 	k.MarkLocal()
 	if err := k.Close(); err == nil {
-		t.Error("it took the place of a newer one")
+		t.Error("an older local snapshot replaced a newer received snapshot")
 	}
 	for range 2 {
 		if got := content(t, s, 9); got != "live" || s.Ahead() != 12 {
-			t.Fatalf("its bytes are %q, ahead %d", got, s.Ahead())
+			t.Fatalf("unexpected snapshot contents %q, ahead %d", got, s.Ahead())
 		}
 		s = open(t, dir)
 	}
@@ -147,13 +147,13 @@ func TestCanceledAndInterrupted(t *testing.T) {
 	}
 	s = open(t, dir)
 	if got := content(t, s, 3); got != "first" {
-		t.Fatalf("its bytes are %q", got)
+		t.Fatalf("unexpected snapshot contents %q", got)
 	}
 	if _, err := os.Stat(filepath.Join(dir, incomingFile)); !errors.Is(err, os.ErrNotExist) {
-		t.Fatalf("what was interrupted is still there: %v", err)
+		t.Fatalf("the interrupted transfer's file was not removed (%v)", err)
 	}
 	if err := create(t, s, 6).Close(); err == nil {
-		t.Fatal("an empty snapshot was taken")
+		t.Fatal("an empty snapshot was accepted")
 	}
 }
 
@@ -173,15 +173,15 @@ func TestFailedClose(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := k.Close(); err == nil {
-			t.Errorf("%s could not be written, and nobody heard of it", inTheWay)
+			t.Errorf("%s could not be written, but Close returned nil", inTheWay)
 		}
 		if got := content(t, s, 3); got != "live" || s.Pending() != "" {
-			t.Errorf("%s could not be written: the newest snapshot's bytes are %q, pending %q", inTheWay, got,
+			t.Errorf("%s could not be written: newest snapshot contains %q, pending %q", inTheWay, got,
 				s.Pending())
 		}
 		testutil.OK(t, os.RemoveAll(filepath.Join(dir, inTheWay)))
 		if got := content(t, open(t, dir), 3); got != "live" {
-			t.Errorf("%s could not be written: after opening again the newest snapshot's bytes are %q", inTheWay, got)
+			t.Errorf("%s could not be written: after opening again newest snapshot contains %q", inTheWay, got)
 		}
 	}
 }
@@ -191,7 +191,7 @@ func TestDamagedRecord(t *testing.T) {
 		dir := t.TempDir()
 		testutil.OK(t, os.WriteFile(filepath.Join(dir, metaFile), b, 0o600))
 		if _, err := Open(dir, live("")); err == nil {
-			t.Errorf("%q was taken for a record", b)
+			t.Errorf("%q was accepted as snapshot metadata", b)
 		}
 	}
 }

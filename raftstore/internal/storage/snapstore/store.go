@@ -118,7 +118,7 @@ func (s *Store) load() error {
 		return fmt.Errorf("%s: %w", s.path(metaFile), later)
 	}
 	if err != nil || r.Meta.ID == "" {
-		return fmt.Errorf("%s is not readable as a snapshot's record", s.path(metaFile))
+		return fmt.Errorf("%s does not contain valid snapshot metadata", s.path(metaFile))
 	}
 	s.newest = r
 	return nil
@@ -221,7 +221,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if id == "" || s.newest.Meta.ID != id {
-		return nil, nil, fmt.Errorf("there is no snapshot %s", id)
+		return nil, nil, fmt.Errorf("snapshot %s not found", id)
 	}
 	m := s.newest.Meta
 	s.recovered.Snapshot(&m)

@@ -18,7 +18,7 @@ func TestWriteWhoseSyncFailed(t *testing.T) {
 	store(t, l, 1, 5)
 	disk.Lose(segments(t, dir)[0], 0, testSegmentSize)
 	if err := l.StoreLogs([]*raft.Log{logEntry(6), logEntry(7)}); err == nil {
-		t.Fatal("the disk has taken the write")
+		t.Fatal("StoreLogs succeeded on a failing disk")
 	}
 	closeLog(t, l)
 	disk.Mend()
@@ -32,6 +32,6 @@ func TestWriteWhoseSyncFailed(t *testing.T) {
 	store(t, l, last+1, 60)
 	closeLog(t, l)
 	if last != 7 {
-		t.Errorf("the log ended at entry %d: the test shows nothing", last)
+		t.Errorf("ineffective test: last index after reopening is %d, want 7", last)
 	}
 }

@@ -33,7 +33,7 @@ func prepare(dir string) error {
 		return nil // a new log
 	case errors.Is(err, os.ErrNotExist):
 		// Without the metadata file, raft-wal would treat the segments as leftovers and delete them.
-		return fmt.Errorf("%s: %w: it is missing, and other files of the log are there", path, ErrDamaged)
+		return fmt.Errorf("%s: %w: the file is missing, but segment files exist", path, ErrDamaged)
 	case err != nil:
 		return err
 	}
@@ -50,12 +50,12 @@ func prepareWith(dir string, db *bbolt.DB, there int) error {
 	err := boltfile.View(db, func(tx *bbolt.Tx) error {
 		meta := tx.Bucket([]byte(metadb.MetaBucket))
 		if meta == nil || tx.Bucket([]byte(metadb.StableBucket)) == nil {
-			return fmt.Errorf("%w: it is not that of a log", ErrDamaged)
+			return fmt.Errorf("%w: not a WAL metadata file", ErrDamaged)
 		}
 		raw := meta.Get([]byte(metadb.MetaKey))
 		switch {
 		case raw == nil && there > 0:
-			return fmt.Errorf("%w: it names no files, and there are some", ErrDamaged)
+			return fmt.Errorf("%w: no segments are listed, but segment files exist", ErrDamaged)
 		case raw == nil:
 			return nil
 		}
@@ -93,7 +93,7 @@ func checkState(state types.PersistentState) error {
 		if sealed == last || si.ID >= state.NextSegmentID ||
 			si.BaseIndex == 0 || si.MinIndex < si.BaseIndex || sealed && si.MaxIndex < si.MinIndex ||
 			i > 0 && si.BaseIndex != state.Segments[i-1].MaxIndex+1 {
-			return fmt.Errorf("%w: its list of files is not in order", ErrDamaged)
+			return fmt.Errorf("%w: the segment list is inconsistent", ErrDamaged)
 		}
 	}
 	return nil
@@ -102,7 +102,7 @@ func checkState(state types.PersistentState) error {
 func checkSealed(path string, si types.SegmentInfo) error {
 	b, _, err := readFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("%w: it is missing", ErrDamaged)
+		return fmt.Errorf("%w: the segment is missing", ErrDamaged)
 	}
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func checkSealed(path string, si types.SegmentInfo) error {
 		return err
 	}
 	if s.index == 0 || s.index != si.IndexStart || s.entries < si.MaxIndex-si.BaseIndex+1 {
-		return fmt.Errorf("%w: it ends early", ErrDamaged)
+		return fmt.Errorf("%w: the segment is incomplete", ErrDamaged)
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func prepareTail(path string, si types.SegmentInfo, rotate func(scan) error) err
 		return os.Remove(path) // a crash interrupted the file's creation
 	case short:
 		// A segment is extended to its full size before the first write, so this file has been truncated.
-		return fmt.Errorf("%w: it is cut short, %d bytes of %d", ErrDamaged, size, si.SizeLimit)
+		return fmt.Errorf("%w: truncated to %d of %d bytes", ErrDamaged, size, si.SizeLimit)
 	}
 	// The fsyncs of the last writes may have failed or never happened. The kernel then caches those writes as if they
 	// were on disk. There is no way to tell which writes are affected, so rewrite them all.

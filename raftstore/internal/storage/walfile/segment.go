@@ -77,7 +77,7 @@ func scanSegment(b []byte, si types.SegmentInfo) (s scan, err error) {
 		s.torn = s.end + len(rest)
 	}
 	if s.torn > 0 && hasLaterWrite(b, s.end) {
-		return s, fmt.Errorf("%w: a write before the last is not as it was written (at %d)", ErrDamaged, s.end)
+		return s, fmt.Errorf("%w: corrupt write at offset %d, followed by valid writes", ErrDamaged, s.end)
 	}
 	return s, nil
 }
@@ -135,7 +135,7 @@ func hasLaterWrite(b []byte, at int) bool {
 func checkHeader(b []byte, si types.SegmentInfo) error {
 	u64 := func(at int) uint64 { return binary.LittleEndian.Uint64(b[at:]) }
 	if u64(0) != magic || u64(8) != si.BaseIndex || u64(16) != si.ID || u64(24) != si.Codec {
-		return fmt.Errorf("%w: it is another file than its name says", ErrDamaged)
+		return fmt.Errorf("%w: the segment header does not match the file name", ErrDamaged)
 	}
 	return nil
 }

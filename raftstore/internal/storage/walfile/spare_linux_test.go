@@ -16,7 +16,7 @@ func TestSpareSegmentOnFullDisk(t *testing.T) {
 	l := open(t, dir)
 	store(t, l, 1, 10)
 	if room, err := l.Preallocate(testSegmentSize / 4); room != testSegmentSize || err != nil {
-		t.Fatalf("%d bytes were set aside", room)
+		t.Fatalf("Preallocate failed or reserved an unexpected %d bytes", room)
 	}
 	free := testutil.FillDisk(t, disk, 0)
 	last := uint64(10)
@@ -40,10 +40,10 @@ func TestLittleIsNotWorthASpareFile(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	if room, err := l.Preallocate(testSegmentSize/4 - 1); room != 0 || err != nil {
-		t.Errorf("%d bytes were set aside", room)
+		t.Errorf("Preallocate failed or reserved an unexpected %d bytes", room)
 	}
 	if _, err := os.Stat(filepath.Join(dir, spareName)); err == nil {
-		t.Error("there is a spare file")
+		t.Error("a spare segment was created, want none")
 	}
 	testutil.OK(t, l.Close())
 }

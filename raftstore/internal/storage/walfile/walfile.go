@@ -40,7 +40,7 @@ const SegmentSize = 32 << 20
 
 // ErrDamaged means that a file of the log is corrupt, truncated or missing. If wal-meta.db is not a valid bbolt file,
 // the error is boltfile.ErrDamaged instead.
-var ErrDamaged = errors.New("file of the log is damaged")
+var ErrDamaged = errors.New("raft log file is damaged")
 
 // Options configures Open.
 type Options struct {
@@ -132,7 +132,7 @@ func (l *Log) StoreLogs(es []*raft.Log) error {
 	}
 	err = l.LogStore.StoreLogs(es)
 	if why := l.failed.load(); errors.Is(err, wal.ErrSealed) && why != nil {
-		return fmt.Errorf("make the next file: %w", why) // the segment is full; raft-wal only logs the cause
+		return fmt.Errorf("create the next segment: %w", why) // the segment is full; raft-wal only logs the cause
 	}
 	return err
 }

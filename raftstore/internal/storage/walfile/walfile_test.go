@@ -90,11 +90,11 @@ func TestKeepsEntriesAndVotes(t *testing.T) {
 		checkEntries(t, l, 31, 55)
 	}
 	if n, err := l.GetUint64([]byte("CurrentTerm")); n != 7 || err != nil {
-		t.Errorf("term %d, %v", n, err)
+		t.Errorf("got term %d, %v; want 7", n, err)
 	}
 	closeLog(t, l)
 	if keys, err := Keys(dir); err != nil || fmt.Sprint(keys) != "[CurrentTerm]" {
-		t.Errorf("keys %v, %v", keys, err)
+		t.Errorf("got keys %v, %v; want [CurrentTerm]", keys, err)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestEntriesAfterASnapshot(t *testing.T) {
 	store(t, l, 1, 40)
 	snapshot = 98
 	if err := l.StoreLog(logEntry(100)); err == nil {
-		t.Fatal("a gap was taken")
+		t.Fatal("an entry was accepted after a gap that no snapshot covers")
 	}
 	checkEntries(t, l, 1, 40)
 	snapshot = 99
@@ -134,7 +134,7 @@ func TestEntriesAfterASnapshot(t *testing.T) {
 	checkEntries(t, l, 100, 140)
 	store(t, l, 141, 141)
 	if err := l.StoreLog(logEntry(150)); err == nil {
-		t.Fatal("a gap was taken")
+		t.Fatal("an entry was accepted after a gap that no snapshot covers")
 	}
 	closeLog(t, l)
 	l = open(t, dir)
@@ -213,7 +213,7 @@ func TestMetaWriteFails(t *testing.T) {
 	failed := new(failure)
 	l := &Log{LogStore: sealed{}, failed: failed}
 	if err := l.StoreLog(logEntry(1)); !errors.Is(err, types.ErrSealed) {
-		t.Errorf("nothing has failed: %v", err)
+		t.Errorf("without a recorded failure: got %v, want ErrSealed", err)
 	}
 	m := &metaStore{unwritable{}, failed}
 	if err := m.CommitState(types.PersistentState{}); err != syscall.EIO {
@@ -433,7 +433,7 @@ func TestDamagedList(t *testing.T) {
 func TestReadWhileTrimmed(t *testing.T) {
 	l := &Log{LogStore: &trimmed{closed: 3}}
 	if err := l.GetLog(1, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("an entry that is gone: %v", err)
+		t.Errorf("deleted entry: got %v, want ErrLogNotFound", err)
 	}
 }
 
