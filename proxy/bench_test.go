@@ -68,7 +68,7 @@ func benchProxy(b *testing.B, callers int, keep bool) {
 	testutil.OK(b, err)
 	defer p.Close()
 	if !p.Settle(b.Context()) {
-		b.Fatal("no server")
+		b.Fatal("the proxy did not connect to any server")
 	}
 	at := serveBench(b, p)
 	b.ReportAllocs()

@@ -62,7 +62,7 @@ func (c Config) withDefaults() (Config, error) {
 		return c, err
 	}
 	if c.Timeout < 0 || c.Retry < 0 || c.MaxInFlight < 0 {
-		return c, fmt.Errorf("proxy: a negative setting: timeout %v, retry %v, in flight %d",
+		return c, fmt.Errorf("proxy: settings must not be negative: Timeout %v, Retry %v, MaxInFlight %d",
 			c.Timeout, c.Retry, c.MaxInFlight)
 	}
 	c.Timeout = cmp.Or(c.Timeout, DefaultTimeout)
@@ -74,11 +74,11 @@ func (c Config) withDefaults() (Config, error) {
 
 func checkServers(servers []Server) error {
 	if len(servers) == 0 {
-		return errors.New("proxy: no servers given")
+		return errors.New("proxy: the list of servers is empty")
 	}
 	for i, s := range servers {
 		if s.Dial == nil {
-			return fmt.Errorf("proxy: server %d has no way to connect to it", i+1)
+			return fmt.Errorf("proxy: server %d has no Dial function", i+1)
 		}
 	}
 	return nil

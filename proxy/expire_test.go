@@ -74,7 +74,7 @@ func TestEachHasItsDeadline(t *testing.T) {
 			}
 		}
 		if n := w.Status().Servers[0].InFlight; n != 0 {
-			t.Errorf("%d requests are still under way", n)
+			t.Errorf("%d requests are still in flight, want 0", n)
 		}
 		w.want(wire.NotOK, wire.OpHave, "x")
 	})

@@ -22,7 +22,7 @@ func TestServerDies(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		testServerDies(t, w, nil)
 		if s := w.Status(); s.Unknown != 0 || s.Again != 4 {
-			t.Errorf("status is %+v", s)
+			t.Errorf("unexpected status: %+v", s)
 		}
 	})
 }
@@ -34,7 +34,7 @@ func TestServerOfFirstReleaseDies(t *testing.T) {
 		firstRelease(w.servers...)
 		testServerDies(t, w, wire.Disconnected)
 		if s := w.Status(); s.Unknown != 2 || s.Again != 2 {
-			t.Errorf("status is %+v", s)
+			t.Errorf("unexpected status: %+v", s)
 		}
 	})
 }
@@ -57,7 +57,7 @@ func testServerDies(t *testing.T, w *testEnv, writes error) {
 	(<-remove).want(t, writes, 0)
 	asked := b.takeOps()
 	if sent := slices.Contains(asked, wire.OpAdd) || slices.Contains(asked, wire.OpRemove); sent != (writes == nil) {
-		t.Errorf("the other server was asked %v", asked)
+		t.Errorf("the second server received unexpected operations: %v", asked)
 	}
 	w.wantUsed("b")
 	for _, op := range allOps {
@@ -92,7 +92,7 @@ func TestStandbyFreezes(t *testing.T) {
 	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.servers[1].freeze()
 		time.Sleep(5 * time.Second)
-		if s := w.Status().Servers[1]; s.State != proxy.Down || !strings.Contains(s.Error, "no answer") {
+		if s := w.Status().Servers[1]; s.State != proxy.Down || !strings.Contains(s.Error, "no response") {
 			t.Errorf("the frozen standby is %v: %s", s.State, s.Error)
 		}
 		w.servers[0].stop()
@@ -150,7 +150,7 @@ func TestFirstChoiceReturns(t *testing.T) {
 		a.takeOps()
 		w.want(nil, wire.OpGet, "x")
 		if asked := a.takeOps(); len(asked) != 1 {
-			t.Errorf("the first choice was asked %v", asked)
+			t.Errorf("the preferred server received %v, want one request", asked)
 		}
 		a.stop()
 		(<-w.begin(wire.OpGet, "x")).want(t, nil, 0)
@@ -174,7 +174,7 @@ func TestFlappingFirstChoice(t *testing.T) {
 			w.want(wire.NotOK, wire.OpHave, "x")
 		}
 		if moves > 10 {
-			t.Errorf("used server changed %d times", moves)
+			t.Errorf("the active server changed %d times, want at most 10", moves)
 		}
 		a.start()
 		time.Sleep(time.Minute)
@@ -201,10 +201,10 @@ func TestElection(t *testing.T) {
 		(<-add).want(t, nil, 1800*time.Millisecond)
 		for i, f := range w.servers {
 			if n := f.connCount(); n != 1 {
-				t.Errorf("server %d was connected to %d times", i, n)
+				t.Errorf("server %d accepted %d connections, want 1", i, n)
 			}
 			if asked := f.takeOps(); i > 0 && len(asked) > 0 {
-				t.Errorf("server %d was asked %v", i, asked)
+				t.Errorf("standby server %d received %v, want no requests", i, asked)
 			}
 		}
 		w.wantUsed("a")
@@ -236,7 +236,7 @@ func TestNoLeaderForLong(t *testing.T) {
 				}
 			}
 			if d := time.Since(began); d > proxy.DefaultTimeout+500*time.Millisecond {
-				t.Errorf("round %d: the requests took %v in all", round, d)
+				t.Errorf("round %d: the requests took %v in total, want about one timeout", round, d)
 			}
 			for range 100 {
 				for _, op := range allOps {
@@ -343,7 +343,7 @@ func TestLargeResponse(t *testing.T) {
 		(<-w.begin(wire.OpGet, "large")).want(t, nil, proxy.DefaultTimeout)
 		w.wantUsed("a")
 		if asked := a.takeOps(); len(asked) != 2 || a.connCount() != 1 {
-			t.Errorf("asked %v, on %d connections", asked, a.connCount())
+			t.Errorf("server received %v on %d connections, want 2 requests on 1", asked, a.connCount())
 		}
 	})
 }
@@ -362,7 +362,7 @@ func TestDeadConnection(t *testing.T) {
 		(<-add).want(t, nil, silentWithin)
 		time.Sleep(time.Second)
 		if n := f.connCount(); n != 2 {
-			t.Errorf("connected %d times", n)
+			t.Errorf("unexpected number of connections: %d", n)
 		}
 	})
 }
@@ -388,7 +388,7 @@ func TestMalformedResponses(t *testing.T) {
 					w.want(nil, wire.OpHave, "x")
 				}
 				if n := w.servers[0].connCount(); n > 22 {
-					t.Errorf("connected %d times", n)
+					t.Errorf("unexpected number of connections: %d", n)
 				}
 			})
 		})
@@ -418,7 +418,7 @@ func TestSlowResponses(t *testing.T) {
 			(<-w.begin(wire.OpAdd, "x")).want(t, wire.MatchingSession, 450*time.Millisecond)
 		}
 		if n := len(w.servers[0].takeOps()); n != 20 {
-			t.Errorf("the server was asked %d times", n)
+			t.Errorf("the server received %d requests, want 20", n)
 		}
 		w.wantUsed("a")
 	})
@@ -445,7 +445,7 @@ func TestPeerPortIsNamed(t *testing.T) {
 		defer p.Close()
 		synctest.Wait()
 		if s := p.Status().Servers[0]; s.State != proxy.Down || s.Error != wire.PeerPort {
-			t.Errorf("the server is %v: %s", s.State, s.Error)
+			t.Errorf("server is %v with error %q, want down with the peer port error", s.State, s.Error)
 		}
 	})
 }

@@ -353,7 +353,7 @@ func withProxy(t *testing.T, n int, test func(t *testing.T, w *testEnv)) {
 		w := newTestEnv(t, n)
 		w.open(proxy.Config{})
 		if !w.Settle(t.Context()) {
-			t.Fatal("no server is used")
+			t.Fatal("the proxy has no active server")
 		}
 		synctest.Wait()
 		test(t, w)
@@ -416,7 +416,7 @@ func (w *testEnv) used() string {
 func (w *testEnv) wantUsed(name string) {
 	w.t.Helper()
 	if got := w.used(); got != name {
-		w.t.Fatalf("server %q is used, want %q", got, name)
+		w.t.Fatalf("active server is %q, want %q", got, name)
 	}
 }
 
@@ -461,10 +461,10 @@ func (w *testEnv) begin(op wire.Op, id string) <-chan outcome {
 func (o outcome) want(t *testing.T, err error, within time.Duration) {
 	t.Helper()
 	if !errors.Is(o.err, err) {
-		t.Errorf("ended with %v, want %v", o.err, err)
+		t.Errorf("got error %v, want %v", o.err, err)
 	}
 	if o.took > within {
-		t.Errorf("took %v, more than %v", o.took, within)
+		t.Errorf("took %v, want at most %v", o.took, within)
 	}
 }
 

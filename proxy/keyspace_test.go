@@ -42,6 +42,6 @@ func TestServerWithoutKeyspace(t *testing.T) {
 		}
 	}
 	if n := len(dials); n != 3 {
-		t.Errorf("%d connections, want one of each, and one on which the proxy asked for shared state", n)
+		t.Errorf("got %d connections, want 3: the client's, the proxy's and the probe for record support", n)
 	}
 }

@@ -23,7 +23,8 @@ func elect(leader *fakeServer, servers ...*fakeServer) {
 
 // withLeader runs test under synctest's fake clock with n fake servers. It calls prepare first, to set the servers'
 // leader hints, and starts test after the proxy has received the hints.
-func withLeader(t *testing.T, n int, cfg proxy.Config, prepare func(servers []*fakeServer), test func(t *testing.T, w *testEnv)) {
+func withLeader(t *testing.T, n int, cfg proxy.Config, prepare func(servers []*fakeServer),
+	test func(t *testing.T, w *testEnv)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestEnv(t, n)
 		prepare(w.servers)
@@ -51,7 +52,7 @@ func TestFollowsLeader(t *testing.T) {
 				w.wantUsed(w.servers[next].name)
 			}
 			if s := w.Status(); s.Again+s.Refused+s.Unknown > 0 {
-				t.Errorf("%+v", s)
+				t.Errorf("unexpected statistics: %+v", s)
 			}
 		})
 	}
@@ -65,11 +66,11 @@ func TestPreferenceOrderWithoutLeader(t *testing.T) {
 		cfg     proxy.Config
 		prepare func([]*fakeServer)
 	}{
-		"it is to be kept":              {proxy.Config{KeepOrder: true}, lastLeads},
+		"KeepOrder is set":              {proxy.Config{KeepOrder: true}, lastLeads},
 		"the leader is down":            {prepare: func(s []*fakeServer) { lastLeads(s); s[2].stop() }},
-		"the first is older":            {prepare: func(s []*fakeServer) { lastLeads(s[1:]) }},
-		"others are of another cluster": {prepare: func(s []*fakeServer) { elect(stranger, s[0]); lastLeads(s[1:]) }},
-		"the leader does not answer": {prepare: func(s []*fakeServer) {
+		"first server gives no hint":    {prepare: func(s []*fakeServer) { lastLeads(s[1:]) }},
+		"others are in another cluster": {prepare: func(s []*fakeServer) { elect(stranger, s[0]); lastLeads(s[1:]) }},
+		"the leader rejects requests": {prepare: func(s []*fakeServer) {
 			lastLeads(s)
 			s[2].set(func(wire.Op, []byte) action { return refuse })
 		}},
@@ -114,7 +115,7 @@ func TestLeaderRemovedFromServers(t *testing.T) {
 		time.Sleep(time.Second)
 		w.wantUsed("a")
 		if n := w.servers[2].open.Load(); n > 0 {
-			t.Errorf("%d connections to the leader", n)
+			t.Errorf("%d open connections to the removed leader, want 0", n)
 		}
 	})
 }

@@ -99,7 +99,7 @@ func (l *link) supportsRecords() bool {
 		_ = conn.Close()
 	case ctx.Err() == nil:
 		l.deniedAt = time.Now()
-		u.log.Warn("the server does not take requests for shared state", "error", err)
+		u.log.Warn("server does not accept requests for Redis or memcached records", "error", err)
 	}
 	return err == nil
 }

@@ -51,7 +51,7 @@ type lookupResult struct {
 	err string       // error of the last lookup, or empty
 }
 
-var errNoAddress = errors.New("it has no address")
+var errNoAddress = errors.New("host name has no IP address")
 
 // NewNames returns a Names that resolves the given server addresses.
 func NewNames(addresses []wire.Address) *Names { return &Names{addresses: addresses} }
@@ -97,7 +97,7 @@ func (n *Names) Follow(ctx context.Context, p *Proxy) {
 			return
 		}
 		if err := p.SetServers(n.Servers(ctx)); err != nil && n.Logger != nil {
-			n.Logger.Error("the servers stay as they were", "error", err)
+			n.Logger.Error("cannot update the server list; keeping the current servers", "error", err)
 		}
 	}
 }
@@ -165,7 +165,7 @@ func (n *Names) lookup(ctx context.Context, a wire.Address) {
 	} else if text := err.Error(); text != now.err {
 		now.err = text
 		if n.Logger != nil {
-			n.Logger.Warn("a server's name can't be looked up", "server", a.String(), "error", err)
+			n.Logger.Warn("cannot resolve server name", "server", a.String(), "error", err)
 		}
 	}
 	n.found[a.String()] = now

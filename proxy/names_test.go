@@ -47,7 +47,7 @@ func TestSetServers(t *testing.T) {
 		w.want(nil, wire.OpGet, "x")
 		w.wantUsed("a")
 		if w.names() != "d a" {
-			t.Errorf("servers are %s: the one in use stays until another answers", w.names())
+			t.Errorf("servers = %s, want the active server kept until another is ready", w.names())
 		}
 		d.start()
 		time.Sleep(time.Second)
@@ -56,12 +56,12 @@ func TestSetServers(t *testing.T) {
 		(<-write).want(t, nil, proxy.DefaultTimeout)
 		w.want(nil, wire.OpGet, "slow")
 		if w.names() != "d" {
-			t.Errorf("servers are %s", w.names())
+			t.Errorf("unexpected server list: %s", w.names())
 		}
 		time.Sleep(time.Minute)
 		for _, f := range []*fakeServer{a, b, c} {
 			if f.connCount() != 1 || f.open.Load() != 0 {
-				t.Errorf("server %s: %d connections, %d of them open", f.name, f.connCount(), f.open.Load())
+				t.Errorf("server %s: %d connections, %d open; want 1, 0", f.name, f.connCount(), f.open.Load())
 			}
 		}
 	})
@@ -96,7 +96,7 @@ func TestSetServersUnderLoad(t *testing.T) {
 func TestNoServers(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		if err := w.SetServers(nil); err == nil {
-			t.Error("no error")
+			t.Error("SetServers(nil) succeeded, want an error")
 		}
 		w.want(nil, wire.OpAdd, "x")
 		w.Close()
@@ -165,7 +165,7 @@ func TestNames(t *testing.T) {
 			got = append(got, s.Name)
 		}
 		if strings.Join(got, " ") != try.want {
-			t.Errorf("%s, many is %s: got %q, want %s", try.addresses, try.many, got, try.want)
+			t.Errorf("%s with host many at %s: got %q, want %s", try.addresses, try.many, got, try.want)
 		}
 	}
 }
@@ -192,7 +192,7 @@ func TestFollow(t *testing.T) {
 		defer wg.Wait()
 		defer cancel()
 		if !w.Settle(t.Context()) {
-			t.Fatal("no server")
+			t.Fatal("the proxy did not connect to any server")
 		}
 		time.Sleep(time.Second) // the server that connects first may be active briefly
 		w.wantUsed("0")
@@ -202,7 +202,7 @@ func TestFollow(t *testing.T) {
 		b.set("farm", "10.0.0.2 10.0.0.1 10.0.0.3 10.0.0.0")
 		time.Sleep(31 * time.Second)
 		if w.names() != "0 1 2 3" {
-			t.Errorf("servers are %s", w.names())
+			t.Errorf("unexpected server list: %s", w.names())
 		}
 
 		// One server is replaced by a server at a new address.
@@ -211,7 +211,7 @@ func TestFollow(t *testing.T) {
 		w.want(nil, wire.OpGet, "x")
 		time.Sleep(2 * time.Second)
 		if w.names() != "1 2 3 4" {
-			t.Errorf("servers are %s", w.names())
+			t.Errorf("unexpected server list: %s", w.names())
 		}
 
 		// All servers move to new addresses, and DNS is updated only later.
@@ -224,10 +224,10 @@ func TestFollow(t *testing.T) {
 		time.Sleep(proxy.DefaultRetry + time.Second)
 		w.want(nil, wire.OpGet, "x")
 		if w.names() != "7 5 6" {
-			t.Errorf("servers are %s", w.names())
+			t.Errorf("unexpected server list: %s", w.names())
 		}
 		if b.lookups > 60 {
-			t.Errorf("%d lookups in a minute", b.lookups)
+			t.Errorf("got %d lookups in a minute, want at most 60", b.lookups)
 		}
 	})
 }

@@ -99,7 +99,7 @@ func (l *link) assignRequestID(c *call) bool {
 
 // errOutcomeUnknown is returned for a write that may already have been applied, and that the server could not
 // deduplicate.
-var errOutcomeUnknown = errors.New("it may have been carried out, and the server can't tell")
+var errOutcomeUnknown = errors.New("write outcome unknown, and the server cannot deduplicate a retry")
 
 // request returns the operation and payload to send for the call. A write with a request ID is wrapped in ONCE.
 func (c *call) request() (op wire.Op, payload []byte) {

@@ -31,7 +31,7 @@ func TestWriteIsNotRepeated(t *testing.T) {
 		w.wantUsed("b")
 		w.want(wire.MatchingSession, wire.OpAdd, "x")
 		if w.dedup.duplicates != 1 {
-			t.Errorf("%d writes were asked for again", w.dedup.duplicates)
+			t.Errorf("%d writes were retried, want 1", w.dedup.duplicates)
 		}
 	})
 }
@@ -64,7 +64,7 @@ func TestClientSessionExpiresDuringRetry(t *testing.T) {
 		w.want(wire.Disconnected, wire.OpAdd, "x")
 		w.want(nil, wire.OpHave, "x")
 		if s := w.Status(); s.Unknown != 1 {
-			t.Errorf("status is %+v", s)
+			t.Errorf("unexpected status: %+v", s)
 		}
 	})
 }
@@ -122,12 +122,12 @@ func TestRefusalAfterUnknownOutcome(t *testing.T) {
 					setWriteAction(w.servers[0], closeConn)
 					setWriteAction(w.servers[1], reject(status))
 					if err := write(t.Context(), w); err != wire.Disconnected || w.Status().Unknown != 1 {
-						t.Errorf("the resent write: %v, with %d unknown outcomes", err, w.Status().Unknown)
+						t.Errorf("retried write: got %v, %d unknown; want Disconnected, 1", err, w.Status().Unknown)
 					}
 					setWriteAction(w.servers[0], reject(status))
 					err := write(t.Context(), w)
 					if !errors.Is(err, status) && !(status == wire.Full && err == store.ErrFull) {
-						t.Errorf("a write that was sent once: %v", err)
+						t.Errorf("first attempt: got %v, want the server's status", err)
 					}
 				})
 			})
@@ -186,8 +186,8 @@ func TestConnectionLostBeforeServerReportsOperations(t *testing.T) {
 		a.start()
 		time.Sleep(time.Minute)
 		w.Close()
-		if n := strings.Count(w.log.String(), `msg="server is used"`); n != 1 {
-			t.Errorf("the server was put to use %d times", n)
+		if n := strings.Count(w.log.String(), `msg="using server"`); n != 1 {
+			t.Errorf("the server became active %d times, want 1", n)
 		}
 	})
 }

@@ -25,11 +25,11 @@ func TestOperations(t *testing.T) {
 		w.want(wire.NotOK, wire.OpHave, "x")
 		w.want(wire.NotOK, wire.OpHave, "")
 		if err := w.Add(t.Context(), []byte("x"), nil, time.Hour); err != wire.DataRange {
-			t.Errorf("ADD of nothing: %v", err)
+			t.Errorf("ADD of empty data = %v, want DataRange", err)
 		}
 		err := w.Add(t.Context(), make([]byte, 64), make([]byte, wire.MaxAddData), time.Hour)
 		if err != wire.DataRange {
-			t.Errorf("ADD of more than a message holds: %v", err)
+			t.Errorf("oversized ADD = %v, want DataRange", err)
 		}
 	})
 }
@@ -57,7 +57,7 @@ func TestManyInFlight(t *testing.T) {
 			testutil.OK(t, <-done)
 		}
 		if n := f.connCount(); n != 1 {
-			t.Errorf("%d connections", n)
+			t.Errorf("got %d connections, want 1", n)
 		}
 	})
 }
@@ -90,16 +90,16 @@ func TestLostRequest(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := w.Have(ctx, []byte("lost")); err != wire.Disconnected {
-			t.Errorf("got %v", err)
+			t.Errorf("unexpected error: %v", err)
 		}
 		time.Sleep(time.Second)
 		if n := w.Status().Servers[0].InFlight; n != 0 {
-			t.Errorf("%d requests are still under way", n)
+			t.Errorf("%d requests are still in flight, want 0", n)
 		}
 		time.Sleep(time.Minute)
 		w.want(wire.NotOK, wire.OpHave, "x")
 		if n := w.servers[0].connCount(); n != 1 {
-			t.Errorf("the server was connected to %d times", n)
+			t.Errorf("the server accepted %d connections, want 1", n)
 		}
 	})
 }
@@ -111,7 +111,7 @@ func TestNoServer(t *testing.T) {
 		w.servers[1].stop()
 		w.open(proxy.Config{Retry: 2 * time.Second})
 		if w.Settle(t.Context()) {
-			t.Fatal("a server is used")
+			t.Fatal("Settle returned true although all servers are down")
 		}
 		for i := range 1000 {
 			(<-w.begin(allOps[i%4], "x")).want(t, wire.Disconnected, 0)
@@ -123,11 +123,11 @@ func TestNoServer(t *testing.T) {
 		w.servers[0].mu.Unlock()
 		for i, at := range dials[1:] {
 			if gap := at.Sub(dials[i]); gap > 2*time.Second {
-				t.Errorf("attempt %d to connect came %v after the last", i+1, gap)
+				t.Errorf("connection attempt %d came after %v, want at most 2s", i+1, gap)
 			}
 		}
 		if dials[1] != dials[0] {
-			t.Errorf("the second attempt came after %v, not at once", dials[1].Sub(dials[0]))
+			t.Errorf("the second attempt came after %v, want no delay", dials[1].Sub(dials[0]))
 		}
 		if n := int(time.Since(began) / time.Second); len(dials) > n+10 {
 			t.Errorf("%d attempts to connect in %d s", len(dials), n)
@@ -147,10 +147,10 @@ func TestSettle(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if w.Settle(ctx) || ctx.Err() == nil {
-			t.Error("settled on a server that does not answer")
+			t.Error("Settle chose a server that does not respond")
 		}
 		if w.Settle(t.Context()) {
-			t.Error("settled on a server that does not answer")
+			t.Error("Settle chose a server that does not respond")
 		}
 		(<-w.begin(wire.OpGet, "x")).want(t, wire.Disconnected, 0)
 		w.servers[0].thaw()

@@ -20,16 +20,16 @@ func TestReady(t *testing.T) {
 		w.servers[0].stop()
 		time.Sleep(time.Second)
 		if err := w.Ready(); err != nil {
-			t.Errorf("while a server may come back: %v", err)
+			t.Errorf("Ready during a short outage = %v, want nil", err)
 		}
 		time.Sleep(proxy.DefaultTimeout)
 		if err := w.Ready(); !errors.Is(err, store.ErrDown) {
-			t.Errorf("without a server: %v", err)
+			t.Errorf("Ready after a long outage = %v, want ErrDown", err)
 		}
 		w.servers[0].start()
 		time.Sleep(proxy.DefaultRetry)
 		if err := w.Ready(); err != nil {
-			t.Errorf("with the server again: %v", err)
+			t.Errorf("Ready after recovery = %v, want nil", err)
 		}
 	})
 }

@@ -84,7 +84,7 @@ func TestServerWithoutRecords(t *testing.T) {
 		}
 	}
 	if n := len(dials); n != 2 {
-		t.Errorf("%d connections, want one for sessions and one on which the server was asked", n)
+		t.Errorf("got %d connections, want one for sessions and one to probe for record support", n)
 	}
 }
 
@@ -115,10 +115,10 @@ func TestRecordsElsewhere(t *testing.T) {
 			synctest.Wait()
 			for range 3 {
 				if _, err := p.Load(t.Context(), []byte("k"), true); err != want {
-					t.Errorf("with another server that takes them (%t): %v, want %v", takes, err, want)
+					t.Errorf("second server supports records = %t: got %v, want %v", takes, err, want)
 				}
 			}
-			if strings.Contains(log.String(), "server is lost") {
+			if strings.Contains(log.String(), "lost connection to server") {
 				t.Errorf("a connection was closed:\n%s", log)
 			}
 		})
@@ -211,11 +211,11 @@ func TestRecordSupportIsProbedAgain(t *testing.T) {
 		defer p.Close()
 		p.Settle(t.Context())
 		if _, err := p.Load(t.Context(), []byte("k"), true); err != wire.Disconnected {
-			t.Errorf("%v while no connection can be made", err)
+			t.Errorf("Load after a failed probe = %v, want Disconnected", err)
 		}
 		time.Sleep(proxy.DefaultRetry)
 		if _, err := p.Load(t.Context(), []byte("k"), true); err != wire.NotOK {
-			t.Errorf("%v from a server that takes requests for shared state", err)
+			t.Errorf("Load after a successful probe = %v, want NotOK", err)
 		}
 	})
 }

@@ -5,6 +5,21 @@ import (
 	"time"
 )
 
+// Server selection (active/standby failover with delayed failback)
+//
+// Proxy.current is the connection to the active server, which receives all new requests. selectServer reevaluates it
+// under Proxy.mu after every state change and on every tick. The invariants are:
+//
+//  1. At most one server is active. Proxy.current is written only under Proxy.mu, and requests read it without locking.
+//  2. A server that is down is never active. A waiting server is active only while no ready server qualifies, and only
+//     until no server has been ready for timing.failFastAfter. From then on, requests fail immediately.
+//  3. The proxy leaves a waiting server only for a server that has served a request or health check since the problem
+//     was noticed. A cluster-wide election therefore causes no failover.
+//  4. The proxy leaves a ready server for a more preferred server, or for the leader, only after the other server has
+//     been ready for its failback delay. The delay grows with each failure, which damps flapping.
+//  5. Calls are withdrawn from a suspect server only if they can be retried safely (see once.go), except when the proxy
+//     starts to fail fast. Withdrawn calls are resent after Proxy.mu is released.
+
 // A State describes the health of a server, as seen by the proxy.
 type State int
 
@@ -47,7 +62,7 @@ func (p *Proxy) markConnectFailed(u *upstream, err error) {
 func (p *Proxy) markConnected(u *upstream, l *link) {
 	p.mu.Lock()
 	u.link, u.state, u.since, u.suspectSince = l, Waiting, time.Now(), time.Now()
-	u.log.Info("server is there")
+	u.log.Info("connected to server")
 	moved := p.selectServer()
 	p.markTried(u)
 	p.mu.Unlock()
@@ -79,7 +94,7 @@ var (
 	errLeaving = errors.New("the server is about to stop")
 	// errWithdrawn is the reason for retrying a request that was withdrawn from a slow server, which may still execute
 	// it.
-	errWithdrawn = errors.New("the server has not answered so far")
+	errWithdrawn = errors.New("request withdrawn from an unresponsive server")
 )
 
 // leave stops sending requests to l's server, which has announced its shutdown. If no other server is ready, leave does
@@ -102,7 +117,7 @@ func (p *Proxy) drop(l *link, why error) {
 	}
 	u.link, u.state, u.since, u.err = nil, Down, time.Now(), why
 	if !p.closed {
-		u.log.Warn("server is lost", "error", u.err)
+		u.log.Warn("lost connection to server", "error", u.err)
 		p.signalTrouble()
 	}
 	if p.current.Load() == l {
@@ -186,7 +201,7 @@ func (p *Proxy) setState(l *link, s State) {
 		if u.suspectSince.IsZero() {
 			u.suspectSince = now
 		}
-		u.log.Warn("server is there but does not answer requests")
+		u.log.Warn("server is reachable but is not serving requests")
 	} else {
 		u.log.Info("server is ready")
 	}
@@ -243,7 +258,7 @@ func (p *Proxy) selectServer() (moved []*call) {
 	case best != nil && cur != nil && best == cur.u:
 	case best != nil:
 		best.chosenAt = now
-		best.log.Info("server is used", "state", best.state)
+		best.log.Info("using server", "state", best.state)
 		p.current.Store(best.link)
 		if cur != nil && cur.u.state == Waiting {
 			p.demote(cur.u)
@@ -253,10 +268,10 @@ func (p *Proxy) selectServer() (moved []*call) {
 		}
 	case p.current.Swap(nil) == nil:
 	case hopeless && cur != nil:
-		p.cfg.Logger.Error("no server answers requests: they are answered DISCONNECTED at once until one does")
+		p.cfg.Logger.Error("no server is ready; requests fail immediately with DISCONNECTED until one recovers")
 		moved = cur.withdrawAll()
 	default:
-		p.cfg.Logger.Error("no server is left: requests are answered DISCONNECTED until one is")
+		p.cfg.Logger.Error("all servers are down; requests fail with DISCONNECTED until one is reachable")
 	}
 	p.pruneRemoved()
 	return moved

@@ -78,7 +78,7 @@ func (p *Proxy) pruneRemoved() {
 		if !u.removed || cur != nil && cur.u == u {
 			return false
 		}
-		u.log.Info("server is no longer one to ask")
+		u.log.Info("server removed from the server list")
 		u.link = nil
 		p.markTried(u)
 		u.cancel()

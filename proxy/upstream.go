@@ -41,9 +41,9 @@ type upstream struct {
 const initialBackoff = 50 * time.Millisecond
 
 var (
-	errSilent   = errors.New("no answer, also to a ping")
-	errReplaced = errors.New("given up for a connection that works")
-	errNoReply  = errors.New("connected, but no answer to a ping")
+	errSilent   = errors.New("no response to requests or pings")
+	errReplaced = errors.New("connection closed because it is no longer in use")
+	errNoReply  = errors.New("connected, but no response to a ping")
 
 	errPeerPort = errors.New(wire.PeerPort)
 )
@@ -210,8 +210,8 @@ func (w *watcher) check(now time.Time) (next *link, done bool) {
 			return next, true
 		}
 	}
-	if !w.checkSentAt.IsZero() && now.Sub(w.checkSentAt) >= w.p.timing.probeTimeout && now.Sub(w.goodAt) >= w.p.timing.probeTimeout &&
-		!w.l.conn.Midway() {
+	if !w.checkSentAt.IsZero() && now.Sub(w.checkSentAt) >= w.p.timing.probeTimeout &&
+		now.Sub(w.goodAt) >= w.p.timing.probeTimeout && !w.l.conn.Midway() {
 		w.p.setState(w.l, Waiting)
 	}
 	if now.Sub(w.goodAt) >= w.p.timing.interval && now.Sub(w.refusedAt) >= w.p.timing.interval {
@@ -275,13 +275,13 @@ func (w *watcher) probe() (next *link, done bool) {
 	ctx, cancel := context.WithTimeout(w.p.ctx, w.p.timing.probeTimeout)
 	defer cancel()
 	pinged := time.Now()
-	heard := make(chan struct{}, 1)
-	_, _ = w.l.conn.Start(wire.OpHave, nil, func([]byte, error) { heard <- struct{}{} })
+	pong := make(chan struct{}, 1)
+	_, _ = w.l.conn.Start(wire.OpHave, nil, func([]byte, error) { pong <- struct{}{} })
 
 	quick := time.NewTimer(w.p.timing.probeTimeout / 4)
 	defer quick.Stop()
 	select {
-	case <-heard:
+	case <-pong:
 		return nil, false
 	case <-quick.C:
 	case <-ctx.Done():
@@ -295,7 +295,7 @@ func (w *watcher) probe() (next *link, done bool) {
 		second <- l
 	}()
 	select {
-	case <-heard:
+	case <-pong:
 	case <-ctx.Done():
 	}
 	cancel()
@@ -307,7 +307,7 @@ func (w *watcher) probe() (next *link, done bool) {
 		}
 		return nil, false
 	case other != nil:
-		w.log.Warn("connection replaced: no answers on it, but on another to the same server")
+		w.log.Warn("replaced an unresponsive connection with a new connection to the same server")
 		w.p.replace(w.l, other)
 		return other, true
 	}

@@ -67,7 +67,7 @@ func (s *service) ready(context.Context) error {
 			return nil
 		}
 	}
-	err := errors.New("no server can answer")
+	err := errors.New("no server is ready")
 	for _, one := range servers {
 		err = fmt.Errorf("%w; %s is %v", err, one.Name, one.State)
 		if one.Error != "" {

@@ -125,7 +125,7 @@ func (s *workload) write(ctx context.Context, c *client.Client, id string) {
 	case wire.Disconnected:
 		s.unknown.Add(1)
 	default:
-		s.t.Errorf("a write was answered %v", err)
+		s.t.Errorf("a write failed with %v, want success or Disconnected", err)
 	}
 }
 
@@ -160,7 +160,7 @@ func newFarm(t *testing.T, ctx context.Context, flags ...string) *farm {
 		args = append(args, "-server", s.Listen.String())
 	}
 	start(t, append(args, flags...)...)
-	testutil.Eventually(t, "first choice in use", f.firstChoice)
+	testutil.Eventually(t, "the preferred server is active", f.firstChoice)
 	return f
 }
 
@@ -214,7 +214,7 @@ func TestRollingRestart(t *testing.T) {
 	load.waitForProgress()
 	load.stopAndVerify(ctx)
 	if n := load.unknown.Load(); n > 0 {
-		t.Errorf("%d of %d writes were answered DISCONNECTED", n, len(load.acked))
+		t.Errorf("%d of %d writes failed with DISCONNECTED, want 0", n, len(load.acked))
 	}
 }
 
@@ -226,7 +226,7 @@ func (s *workload) stopAndVerify(ctx context.Context) {
 	for _, id := range s.acked {
 		s.read(ctx, c, id)
 	}
-	s.t.Logf("%d reads, %d writes acknowledged, %d of unknown fate", s.reads.Load(), len(s.acked), s.unknown.Load())
+	s.t.Logf("%d reads, %d writes acknowledged, %d outcomes unknown", s.reads.Load(), len(s.acked), s.unknown.Load())
 }
 
 // TestCluster kills, freezes and restarts nodes under load, including the proxy's active server and the leader. It
@@ -261,7 +261,7 @@ func TestCluster(t *testing.T) {
 		victim := step.who()
 		step.hit(victim)
 		load.waitForProgress()
-		t.Logf("%s: longest wait %v, %d writes of unknown fate", step.what, time.Duration(load.longest.Load()),
+		t.Logf("%s: max latency %v, %d write outcomes unknown", step.what, time.Duration(load.longest.Load()),
 			load.unknown.Load()-before)
 		if victim.Running() {
 			testutil.OK(t, victim.Signal(syscall.SIGCONT))

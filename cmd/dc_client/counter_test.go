@@ -38,9 +38,9 @@ func (n *counter) runClient(c *textClient) {
 		case !known:
 			n.unknown++
 		case err != nil:
-			n.t.Errorf("%s answers %q", c, answer)
+			n.t.Errorf("%s replied %q, want a number", c, answer)
 		case n.acked[number] != "":
-			n.t.Errorf("%s and %s both counted to %d", n.acked[number], c, number)
+			n.t.Errorf("%s and %s both received the value %d", n.acked[number], c, number)
 		default:
 			n.acked[number] = c.String()
 		}
@@ -58,7 +58,7 @@ func (n *counter) steps() int {
 func (n *counter) waitForProgress() {
 	n.t.Helper()
 	before := n.steps()
-	testutil.Eventually(n.t, "more steps of the counter", func() bool { return n.steps() >= before+30 })
+	testutil.Eventually(n.t, "the counter is incremented further", func() bool { return n.steps() >= before+30 })
 }
 
 // check reads the counter's final value, after all clients have stopped. The value must include every acknowledged
@@ -71,12 +71,13 @@ func (n *counter) check(c *textClient) {
 		request = command("GET", "counter")
 	}
 	var value string
-	testutil.Eventually(n.t, "an answer", func() (known bool) {
+	testutil.Eventually(n.t, "the counter can be read", func() (known bool) {
 		_, value, known = c.roundTrip(request)
 		return known
 	})
 	number, err := strconv.Atoi(value)
 	if err != nil || number < len(n.acked) || number > len(n.acked)+n.unknown {
-		n.t.Errorf("%s counts %q after %d steps and %d of unknown outcome", c, value, len(n.acked), n.unknown)
+		n.t.Errorf("%s: counter is %q after %d acknowledged and %d unknown increments",
+			c, value, len(n.acked), n.unknown)
 	}
 }

@@ -43,7 +43,7 @@ func openToOthers(addr net.Addr) bool {
 	}
 	info, err := os.Stat(addr.String())
 	if err != nil {
-		return len(addr.String()) > 1 // an unnamed socket is an inherited connection, which nobody else can reach
+		return len(addr.String()) > 1 // an unnamed socket is an inherited connection, so it is private
 	}
 	owner, ok := info.Sys().(*syscall.Stat_t)
 	return info.Mode()&0o022 != 0 || ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid()

@@ -41,6 +41,6 @@ func TestWritesOutliveTheirServer(t *testing.T) {
 	load.stopAndVerify(ctx)
 	count.check(&textClient{ctx: ctx, endpoint: redis})
 	if n, m := load.unknown.Load(), count.unknown; n > 0 || m > 0 {
-		t.Errorf("%d of %d ADDs and %d of %d INCRs were not answered OK", n, len(load.acked), m, len(count.acked))
+		t.Errorf("%d of %d ADDs and %d of %d INCRs had unknown outcomes", n, len(load.acked), m, len(count.acked))
 	}
 }

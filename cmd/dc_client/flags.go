@@ -15,13 +15,13 @@ const program = "dc_client"
 
 const intro = `usage: dc_client -server ADDR [flags]
 
-The local proxy of distcache clients: it passes their requests to a dc_server over one connection.
+The local proxy for distcache clients. It forwards their requests to a dc_server over one connection.
 
   one server      dc_client -server IP:cache1:9001
   three           dc_client -server IP:cache1:9001,IP:cache2:9001,IP:cache3:9001
-                  the first one that can answer is used; the others stand by
-  before httpd    dc_client -server IP:cache1:9001 -mintimeout 300000
-  as a memcached  dc_client -server IP:cache1:9001 -memcached IP:127.0.0.1:11211
+                  uses the first available server; the others are standbys
+  for httpd       dc_client -server IP:cache1:9001 -mintimeout 300000
+  as memcached    dc_client -server IP:cache1:9001 -memcached IP:127.0.0.1:11211
 
 ADDR is IP:PORT for all interfaces, IP:HOST:PORT, TLS:HOST:PORT with -certs, UNIX:PATH or FD:N.`
 
@@ -57,35 +57,35 @@ func defaults() *options {
 func (o *options) flags() *config.Set {
 	set := config.New(program, intro)
 	set.Group("Clients")
-	set.Addresses(&o.listen, "listen", "where clients connect; may be repeated; by default "+defaultListen+", "+
-		"unless another protocol is served")
+	set.Addresses(&o.listen, "listen", "address to listen on for distcache clients; may be repeated; "+
+		"defaults to "+defaultListen+" unless another protocol is served")
 	set.Duration(&o.timeout, "timeout",
-		"the longest that any request may take; then the answer is DISCONNECTED; "+
-			"in a pipeline, commands for one key follow each other, and each may take so long; "+
-			"dc_client leaves a silent server after about a third of this time")
+		"maximum duration of a request, after which it fails with DISCONNECTED; "+
+			"pipelined commands for one key run in sequence, each with its own timeout; "+
+			"dc_client fails over from a silent server after about a third of this time")
 	set.Millis(&o.minTimeout, 0, wire.MaxTimeout, "mintimeout",
-		"raise shorter timeouts of added sessions to this; needed for Apache httpd's mod_socache_dc, "+
-			"which asks for less than a second whatever its configuration says")
-	set.Millis(&o.idle, 0, maxIdle, "idle", "close connections of clients that have been idle for so long; 0 is never")
+		"minimum TTL of added sessions; required for Apache httpd's mod_socache_dc, "+
+			"which requests less than a second regardless of its configuration")
+	set.Millis(&o.idle, 0, maxIdle, "idle", "close client connections after this much idle time; 0 means never")
 
 	o.front = frontend.Flags(set)
 	set.Group("Servers")
-	set.Addresses(&o.servers, "server", "a dc_server to ask; for several, in order of preference, "+
-		"repeat the flag or put commas between the addresses; a name with several addresses is as many servers; "+
-		"read again from the -config file at SIGHUP; needed", "connect")
-	set.Bool(&o.keepOrder, "keep-order", "stay with the first server that answers; by default its cluster's leader is "+
-		"asked, if that is among the servers")
+	set.Addresses(&o.servers, "server", "address of a dc_server (required); repeat the flag or use commas to list "+
+		"several, in order of preference; a host name counts as one server per IP address; "+
+		"reloaded from the -config file on SIGHUP", "connect")
+	set.Bool(&o.keepOrder, "keep-order", "always use the first available server; by default dc_client uses that "+
+		"server's cluster leader, if the leader is listed in -server")
 	set.Millis(&o.retry, time.Millisecond, time.Hour, "retry",
-		"the longest wait between two attempts to connect to a server")
+		"maximum delay between two attempts to connect to a server")
 
 	set.Func("sockuser", "USER", "a user's name or number", "",
-		"who may listen at a server's unix socket, besides root and this user",
+		"trust a server's unix socket if this user listens on it; root and the current user are always trusted",
 		func(text string) (err error) { o.sockUser, err = daemon.FindUser(text); return err })
 	o.tls = set.TLS(true)
 	o.tickets.flags(set)
 	set.Group("Operation")
-	set.Addresses(&o.admin, "admin", "serve HTTP here: /v1/status on how the servers are, /metrics for Prometheus, "+
-		"/healthz and /readyz; may be repeated; by default nowhere")
+	set.Addresses(&o.admin, "admin", "address for the admin HTTP server: /v1/status (server states), "+
+		"/metrics (Prometheus), /healthz and /readyz; may be repeated; disabled by default")
 	set.File()
 	o.daemon = daemon.Flags(set)
 	return set
@@ -100,11 +100,11 @@ func parse(args []string, stdout io.Writer) (*options, error) {
 	}
 	opts.fromFile = set.ConfigFile() != ""
 	if len(opts.servers) == 0 {
-		return nil, config.Usagef("-server is needed: the dc_server to ask, such as -server IP:cache1:9001")
+		return nil, config.Usagef("-server is required: give a dc_server's address, such as -server IP:cache1:9001")
 	}
 	for _, a := range opts.servers {
 		if a.Network() == "tcp" && a.Host() == "" {
-			return nil, config.Usagef("-server %v names no host to connect to: it takes IP:HOST:PORT", a)
+			return nil, config.Usagef("-server %v has no host to connect to: use IP:HOST:PORT", a)
 		}
 		if err := a.CheckDial(); err != nil {
 			return nil, config.Usagef("-server: %w", err)
@@ -118,10 +118,12 @@ func parse(args []string, stdout io.Writer) (*options, error) {
 		opts.listen = append(opts.listen, at)
 	}
 	for _, err := range []error{
-		opts.tls.RequireCerts("-listen", opts.listen), opts.tls.RequireCerts("-server", opts.servers), opts.tls.RequireCerts("-admin",
-			opts.admin),
+		opts.tls.RequireCerts("-listen", opts.listen),
+		opts.tls.RequireCerts("-server", opts.servers),
+		opts.tls.RequireCerts("-admin", opts.admin),
 		opts.front.Check(opts.tls),
-		config.CheckNoLoop(append(opts.front.ListenAddrs(), config.ListenAddrs("-listen", opts.listen)...), opts.servers),
+		config.CheckNoLoop(append(opts.front.ListenAddrs(), config.ListenAddrs("-listen", opts.listen)...),
+			opts.servers),
 		config.CheckNoDuplicates("-server", opts.servers),
 		opts.tickets.check(set),
 		config.CheckNoOverlap(config.ListenAddrs("-listen", opts.listen), opts.front.ListenAddrs(),

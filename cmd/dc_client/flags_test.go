@@ -27,10 +27,10 @@ func TestDefaults(t *testing.T) {
 	got, err := parse([]string{"-server", "IP:cache:9001"}, io.Discard)
 	testutil.OK(t, err)
 	if joined(got.listen) != "UNIX:/tmp/scache" || joined(got.servers) != "IP:cache:9001" || len(got.admin) > 0 {
-		t.Errorf("listens on %v, asks %v, admin on %v", got.listen, got.servers, got.admin)
+		t.Errorf("wrong defaults: listen %v, servers %v, admin %v", got.listen, got.servers, got.admin)
 	}
 	if got.retry != 5*time.Second || got.timeout != 3*time.Second || got.idle != 0 || got.minTimeout != 0 {
-		t.Errorf("got %+v", got)
+		t.Errorf("unexpected options: %+v", got)
 	}
 }
 
@@ -40,14 +40,14 @@ func TestEveryFlag(t *testing.T) {
 		-pidfile /p -killable -log-format json -log-level error`), io.Discard)
 	testutil.OK(t, err)
 	if joined(got.listen) != "UNIX:/a IP:9001" || joined(got.admin) != "UNIX:/x IP:127.0.0.1:9100" {
-		t.Errorf("listens on %v and %v", got.listen, got.admin)
+		t.Errorf("wrong addresses: listen %v, admin %v", got.listen, got.admin)
 	}
 	if joined(got.servers) != "IP:a:1 UNIX:/b IP:[::1]:2" {
-		t.Errorf("servers are %v: their order is that of preference", got.servers)
+		t.Errorf("servers = %v, want them in command-line order", got.servers)
 	}
 	if got.retry != time.Millisecond || got.idle != time.Minute || got.timeout != 900*time.Millisecond ||
 		got.minTimeout != 5*time.Minute {
-		t.Errorf("got %+v", got)
+		t.Errorf("unexpected options: %+v", got)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestFromEnvironmentAndFile(t *testing.T) {
 	testutil.OK(t, err)
 	if joined(got.servers) != "IP:a:1 IP:b:2 UNIX:/c" || got.retry != 8*time.Millisecond ||
 		got.idle != 10*time.Millisecond {
-		t.Errorf("got %+v", got)
+		t.Errorf("unexpected options: %+v", got)
 	}
 }
 
@@ -90,19 +90,19 @@ func TestServersFromOneSource(t *testing.T) {
 func TestBadFlags(t *testing.T) {
 	const ok = "-server IP:a:1 "
 	for args, want := range map[string]string{
-		"":                     "-server is needed: the dc_server to ask, such as -server IP:cache1:9001",
+		"":                     "-server is required: give a dc_server's address, such as -server IP:cache1:9001",
 		ok + "word":            `unexpected argument "word": settings are given as -flag value`,
-		"-server IP:9001":      "-server IP:9001 names no host to connect to: it takes IP:HOST:PORT",
-		"-server IP::9001":     "-server IP:9001 names no host to connect to: it takes IP:HOST:PORT",
-		ok + "-connect IPv4:9": "-server IPv4:9 names no host to connect to: it takes IP:HOST:PORT",
-		"-server IP:cache:0":   `-server: address "IP:cache:0": port 0 is none to connect to`,
-		ok + "-server IP:localhost:2 -listen IP:2": "-server IP:localhost:2 is what -listen says, IP:2: it would ask " +
-			"itself",
-		"-server UNIX:/tmp/scache": "-server UNIX:/tmp/scache is what -listen says, UNIX:/tmp/scache: it " +
-			"would ask itself",
+		"-server IP:9001":      "-server IP:9001 has no host to connect to: use IP:HOST:PORT",
+		"-server IP::9001":     "-server IP:9001 has no host to connect to: use IP:HOST:PORT",
+		ok + "-connect IPv4:9": "-server IPv4:9 has no host to connect to: use IP:HOST:PORT",
+		"-server IP:cache:0":   `-server: address "IP:cache:0": cannot connect to port 0`,
+		ok + "-server IP:localhost:2 -listen IP:2": "-server IP:localhost:2 is the same address as -listen IP:2: " +
+			"requests would loop back to this process",
+		"-server UNIX:/tmp/scache": "-server UNIX:/tmp/scache is the same address as -listen UNIX:/tmp/scache: " +
+			"requests would loop back to this process",
 		"-server IP:a:1,IP:b:1 -connect IP:a:1": "-server IP:a:1 is given twice",
-		ok + "-listen IP:9 -admin IP:9": "-listen IP:9 and -admin IP:9 are the same place: each needs one of " +
-			"its own",
+		ok + "-listen IP:9 -admin IP:9": "-listen IP:9 and -admin IP:9 overlap: " +
+			"use a different address for each",
 		ok + "-retry 0": `-retry takes a number of milliseconds from 1 to 3600000, ` +
 			`or a duration such as 5s, not "0"`,
 		ok + "-retry 3600001": `-retry takes a number of milliseconds from 1 to 3600000, ` +
@@ -119,7 +119,7 @@ func TestBadFlags(t *testing.T) {
 			continue
 		}
 		if code := config.Exit(program, err, io.Discard); code != 2 {
-			t.Errorf("%q: exit status %d", args, code)
+			t.Errorf("%q: exit status %d, want 2", args, code)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func connect(t *testing.T, p *process, network, message string) net.Conn {
 	t.Helper()
 	at := p.Logged[message]
 	if len(at) != 1 {
-		t.Fatalf("%q is in the log with %q", message, at)
+		t.Fatalf("log message %q has addresses %q, want exactly one", message, at)
 	}
 	c, err := net.Dial(network, at[0])
 	testutil.OK(t, err)
@@ -51,7 +51,7 @@ func TestOtherProtocols(t *testing.T) {
 		"-sessiond", "UDP:127.0.0.1:0", "-redis-password-file", dir + "/password", "-max-value", "10"}
 	p, other := start(t, args...), start(t, append(args, "-admin", "UNIX:"+dir+"/admin")...)
 	if len(p.clients) > 0 {
-		t.Errorf("without -listen it listens on %q", p.clients)
+		t.Errorf("listening on %q without -listen, want no listener", p.clients)
 	}
 
 	cached := connect(t, p, "tcp", "listening for clients of memcached")
@@ -70,7 +70,7 @@ func TestOtherProtocols(t *testing.T) {
 	_, err := io.WriteString(stunnel, "\x01\x00\x01\x00"+key+"session")
 	testutil.OK(t, err)
 	resuming := connect(t, other, "udp", "listening for stunnel")
-	testutil.Eventually(t, "the session is there", func() bool {
+	testutil.Eventually(t, "the session can be read", func() bool {
 		answer := make([]byte, 100)
 		resuming.SetDeadline(time.Now().Add(testutil.Timeout))
 		_, err := io.WriteString(resuming, "\x01\x01\x00\x00"+key)

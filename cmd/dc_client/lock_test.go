@@ -48,7 +48,8 @@ func (l *lock) take(c *textClient, token string) (taken bool, version string, kn
 		answer, _, known := c.roundTrip(command("SET", l.name, token, "NX", "PX", fmt.Sprint(l.ttl.Milliseconds())))
 		return answer == "+OK", "", known
 	}
-	answer, _, known := c.roundTrip(fmt.Sprintf("ms %s %d ME c T%.0f\r\n%s\r\n", l.name, len(token), l.ttl.Seconds(), token))
+	request := fmt.Sprintf("ms %s %d ME c T%.0f\r\n%s\r\n", l.name, len(token), l.ttl.Seconds(), token)
+	answer, _, known := c.roundTrip(request)
 	version, taken = strings.CutPrefix(answer, "HD c")
 	return taken, version, known
 }
@@ -113,7 +114,7 @@ func (l *lock) hold(c *textClient, token, version string, began time.Time) {
 		h.to = min(time.Since(l.began), began.Add(l.ttl/2).Sub(l.began))
 		if known && there != token {
 			if mine() {
-				l.t.Errorf("%s, of %s: %q is in the lock while %s holds it", l.name, c, there, token)
+				l.t.Errorf("%s via %s: lock contains %q while %s holds it", l.name, c, there, token)
 			}
 			break
 		}
@@ -126,9 +127,9 @@ func (l *lock) hold(c *textClient, token, version string, began time.Time) {
 	case !known:
 		l.lose(token)
 	case released && late:
-		l.t.Errorf("%s, of %s: %s released a lock that it held no more", l.name, c, token)
+		l.t.Errorf("%s via %s: %s released a lock that it no longer held", l.name, c, token)
 	case !released && mine():
-		l.t.Errorf("%s, of %s: somebody else released the lock of %s", l.name, c, token)
+		l.t.Errorf("%s via %s: another client released the lock held by %s", l.name, c, token)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -33,7 +33,7 @@ func (s *service) handleOverview(w http.ResponseWriter, r *http.Request) {
 		for _, one := range o.Servers {
 			if one.State != proxy.Ready {
 				o.Problems = append(o.Problems, loadstats.Problem{Node: one.Name, Kind: serverDown,
-					Text: fmt.Sprintf("it is %v; requests go to another server", one.State)})
+					Text: fmt.Sprintf("server is %v; requests go to another server", one.State)})
 			}
 		}
 	}

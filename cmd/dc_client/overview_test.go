@@ -22,7 +22,7 @@ func TestOverview(t *testing.T) {
 		"UNIX:"+dir+"/admin")
 	if code, page := testutil.Page(t, "unix", dir+"/admin", "/"); code != http.StatusOK ||
 		!strings.HasPrefix(page, "<!DOCTYPE html>") {
-		t.Errorf("the page: %d, %s", code, page)
+		t.Errorf("GET / = %d, %s; want 200 and HTML", code, page)
 	}
 	testutil.Until(t, func() error {
 		var o struct {

@@ -32,12 +32,12 @@ func TestHangupAtTheStart(t *testing.T) {
 		return run(ctx, []string{"-config", file, "-listen", "TLS:127.0.0.1:0", "-log-format", "json"}, stdout,
 			hangup{stderr})
 	})
-	const again = "the servers were read again"
-	testutil.Eventually(t, "the settings are read again", func() bool {
+	const again = "reloaded the server list"
+	testutil.Eventually(t, "the configuration is reloaded", func() bool {
 		return len(p.Logged[again]) > 0 || len(p.Ended) > 0 || strings.Contains(p.Log.String(), again)
 	})
 	if len(p.Ended) > 0 {
-		t.Error("it has stopped")
+		t.Error("dc_client exited after SIGHUP")
 	}
 }
 
@@ -101,15 +101,15 @@ func TestHangup(t *testing.T) {
 	for i := range 10 {
 		now := []string{"/b", "/a"}[i%2]
 		write("server UNIX:" + dir + now + "\n")
-		testutil.Eventually(t, now+" alone is asked", func() bool { return servers() == now })
+		testutil.Eventually(t, now+" is the only server", func() bool { return servers() == now })
 	}
 
 	write("server nonsense\n")
 	testutil.Eventually(t, "a warning", func() bool {
-		return strings.Contains(p.Log.String(), "the servers stay as they are")
+		return strings.Contains(p.Log.String(), "keeping the current servers")
 	})
 	if got := servers(); got != "/a" {
-		t.Errorf("after a mistake in the file the servers are %s", got)
+		t.Errorf("servers after loading an invalid file = %s, want /a", got)
 	}
 
 	write("server TLS:127.0.0.1:1\ncerts /etc/distcache\n")

@@ -22,7 +22,7 @@ func TestRoleOfCertificate(t *testing.T) {
 		args := []string{"-check", "-server", "TLS:cache1:9001", "-certs", dir}
 		var said strings.Builder
 		if got := config.Exit(program, run(t.Context(), args, io.Discard, io.Discard), &said); got != want {
-			t.Errorf("%s: exit status %d, said %s", role, got, &said)
+			t.Errorf("%s: unexpected exit status %d, output: %s", role, got, &said)
 		}
 	}
 }

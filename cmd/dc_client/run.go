@@ -84,7 +84,7 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	if err := s.clients.Listen(ctx, s.log); err != nil {
 		return err
 	}
-	err := s.ListenAdmins(ctx, "questions of status", s.opts.admin, func(at wire.Address, err error) error {
+	err := s.ListenAdmins(ctx, "admin requests", s.opts.admin, func(at wire.Address, err error) error {
 		return config.CannotListen("-admin", at, err)
 	})
 	if err != nil {
@@ -101,7 +101,7 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	}
 	settled, cancel := context.WithTimeout(ctx, settleTimeout)
 	if !s.proxy.Settle(settled) {
-		s.log.Warn("no server answers yet: until one does, requests are answered DISCONNECTED")
+		s.log.Warn("no server is reachable yet; requests fail with DISCONNECTED until one is")
 	} else if s.tickets != nil {
 		s.tickets.Begin(settled, s.proxy)
 	}
@@ -114,7 +114,7 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 		s.Watch(func(ctx context.Context) { s.tickets.Run(ctx, s.proxy) })
 	}
 	s.clients.Serve(false)
-	s.ServeAdmins("questions of status", s.admin.Serve)
+	s.ServeAdmins("admin requests", s.admin.Serve)
 	if err := p.Ready(s.alive); err != nil {
 		return err
 	}
@@ -138,8 +138,8 @@ func (o *options) loadCertificates(log *slog.Logger) error {
 	// A TLS server address implies that certificates were loaded.
 	if slices.ContainsFunc(o.servers, wire.Address.Secure) {
 		if id := o.tls.Source().Identity(); id.Role == tlsconf.Monitor {
-			return config.Usagef("-certs: servers refuse the certificate of %v, which may only read metrics: "+
-				"one of the role client is needed", id)
+			return config.Usagef("-certs: servers will refuse the certificate of %v, which may only read metrics: "+
+				"use a certificate with the role client", id)
 		}
 	}
 	o.tls.ConfigureDialing(o.servers)
@@ -161,15 +161,15 @@ func (s *service) reload() {
 	now, err := s.opts.reparse()
 	// The config file now sets -certs, which was unset at startup.
 	if err == nil && s.opts.tls.RequireCerts("-server", now.servers) != nil {
-		err = errors.New("-certs counts from the next start: restart dc_client")
+		err = errors.New("-certs takes effect only at startup: restart dc_client")
 	}
 	if err != nil {
-		s.log.Warn("the settings can't be read again: the servers stay as they are", "error", err)
+		s.log.Warn("cannot reload the configuration; keeping the current servers", "error", err)
 		return
 	}
 	s.opts.tls.ConfigureDialing(now.servers)
 	s.names.Set(now.servers)
-	s.log.Info("the servers were read again", "servers", now.servers)
+	s.log.Info("reloaded the server list", "servers", now.servers)
 }
 
 // open creates the proxy, the protocol servers in front of it, and the admin server.
@@ -211,7 +211,7 @@ func (s *service) stop() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.opts.timeout+drainTimeout)
 	if err := s.clients.Shutdown(ctx); err != nil {
-		s.log.Warn("connections were cut off", "err", err)
+		s.log.Warn("graceful shutdown timed out; closed the remaining client connections", "err", err)
 	}
 	cancel()
 	if s.admin != nil {

@@ -35,7 +35,7 @@ func start(t *testing.T, args ...string) *process {
 	d := testutil.Start(t, func(ctx context.Context, stdout, stderr io.Writer) error {
 		return run(ctx, append(args, "-log-format", "json"), stdout, stderr)
 	})
-	return &process{d, d.Logged["listening for clients"], d.Logged["listening for questions of status"]}
+	return &process{d, d.Logged["listening for clients"], d.Logged["listening for admin requests"]}
 }
 
 // serve starts a server for store on the Unix socket at path.
@@ -63,7 +63,7 @@ func TestProxy(t *testing.T) {
 		"UNIX:"+dir+"/s2",
 		"-mintimeout", "60000", "-admin", "UNIX:"+dir+"/admin")
 	if len(p.clients) != 2 || len(p.admins) != 1 {
-		t.Fatalf("listens on %q and %q", p.clients, p.admins)
+		t.Fatalf("listening on %q and %q, want 2 client addresses and 1 admin address", p.clients, p.admins)
 	}
 	ctx := t.Context()
 	c := dial(t, dir+"/c")
@@ -91,11 +91,11 @@ func TestProxy(t *testing.T) {
 	}
 	if s := status.Servers; len(s) != 2 || !s[0].Used || s[0].Name != "UNIX:"+dir+"/s1" || s[1].State != "down" ||
 		s[1].Error == "" {
-		t.Errorf("status is %+v", status)
+		t.Errorf("unexpected status: %+v", status)
 	}
 	testutil.OK(t, p.Stop())
 	if _, err := net.Dial("unix", dir+"/c"); err == nil {
-		t.Error("it still listens")
+		t.Error("dc_client still accepts connections after it stopped")
 	}
 }
 
@@ -116,20 +116,22 @@ func TestServerComesLater(t *testing.T) {
 	c := dial(t, dir+"/c")
 	for range 1000 {
 		if _, err := c.Get(t.Context(), []byte("id")); err != wire.Disconnected {
-			t.Fatalf("got %v", err)
+			t.Fatalf("unexpected error: %v", err)
 		}
 	}
 	const ready = `"msg":"ready"`
 	if log := p.Log.String(); strings.Contains(log, ready) {
-		t.Errorf("the log says that it is ready:\n%s", log)
+		t.Errorf("dc_client logged ready without a server:\n%s", log)
 	}
 	store := store.NewMemory(0)
 	defer store.Close()
 	serve(t, dir+"/s", store)
-	testutil.Eventually(t, "the log says that it is ready", func() bool {
+	testutil.Eventually(t, "dc_client logs ready", func() bool {
 		return strings.Contains(p.Log.String(), ready)
 	})
-	testutil.Eventually(t, "it asks the server", func() bool { return c.Have(t.Context(), []byte("id")) == wire.NotOK })
+	testutil.Eventually(t, "requests reach the server", func() bool {
+		return c.Have(t.Context(), []byte("id")) == wire.NotOK
+	})
 }
 
 // A gate is a store whose Have blocks for four-byte IDs, such as "slow", until the open channel is closed.
@@ -169,7 +171,7 @@ func TestStopDrains(t *testing.T) {
 	}
 	close(g.open)
 	if err := <-answered; err != wire.NotOK {
-		t.Errorf("answered %v", err)
+		t.Errorf("got %v, want NotOK", err)
 	}
 	testutil.OK(t, <-p.Ended)
 }
@@ -243,7 +245,7 @@ func TestLargeValuesForMany(t *testing.T) {
 	}
 	wg.Wait()
 	if n := s.Stats().Stalled; n > 0 {
-		t.Errorf("the server has closed %d connections", n)
+		t.Errorf("the server closed %d connections as stalled, want 0", n)
 	}
 }
 
@@ -271,7 +273,7 @@ func TestAddressInUse(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "address already in use") ||
 			!strings.Contains(err.Error(), at) ||
 			config.Exit(program, err, io.Discard) != 1 {
-			t.Errorf("got %v", err)
+			t.Errorf("unexpected error: %v", err)
 		}
 	}
 }
@@ -283,16 +285,16 @@ func TestFailedStartIsReportedOnce(t *testing.T) {
 	err := run(t.Context(), []string{"-server", "IP:127.0.0.1:1", "-listen",
 		"UNIX:" + filepath.Join(t.TempDir(), "none", "s")}, io.Discard, &log)
 	if err == nil || strings.Contains(log.String(), "msg=stopped") {
-		t.Errorf("%v, and the log has\n%s", err, &log)
+		t.Errorf("got error %v, want an error and no stopped message; log:\n%s", err, &log)
 	}
 	path := filepath.Join(t.TempDir(), "log")
 	if err := run(t.Context(), []string{"-server", "IP:127.0.0.1:1", "-listen", "UNIX:/none/there/s", "-log-file",
 		path},
 		io.Discard, io.Discard); err == nil {
-		t.Error("it started")
+		t.Error("run succeeded, want an error")
 	}
 	if b, err := os.ReadFile(path); err != nil || strings.Count(string(b), "msg=stopped") != 1 ||
 		!strings.Contains(string(b), "level=ERROR msg=stopped") {
-		t.Errorf("%v, and the log file has\n%s", err, b)
+		t.Errorf("want exactly one stopped message at level ERROR; read error %v, log file:\n%s", err, b)
 	}
 }

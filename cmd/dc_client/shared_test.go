@@ -177,7 +177,7 @@ func TestSharedState(t *testing.T) {
 	for _, d := range doors {
 		count.check(&textClient{ctx: ctx, endpoint: d})
 	}
-	t.Logf("the counter has %d steps and %d of unknown outcome", len(count.acked), count.unknown)
+	t.Logf("counter: %d acknowledged increments, %d with unknown outcome", len(count.acked), count.unknown)
 	for _, l := range locks {
 		l.check()
 	}

@@ -28,13 +28,13 @@ type ticketOptions struct {
 
 func (o *ticketOptions) flags(set *config.Set) {
 	o.owner = tickets.Owner{UID: -1, GID: -1, Mode: 0o600}
-	set.Group("Keys of TLS session tickets, for servers on this machine")
+	set.Group("TLS session ticket keys for servers on this machine")
 	set.Bool(&o.private, "private-tickets", "do not let clients of -listen read or change ticket keys and other "+
 		"internal records; set it unless Go programs or Caddy get their keys from this proxy")
 	set.Func("tickets", "NAME=FORMAT:FILE", "NAME=FORMAT:FILE", "",
-		"keep the keys of the cluster's set NAME, which \"dc_admin tickets create\" makes, in this file; may be "+
-			"repeated; FORMAT is "+strings.Join(tickets.FormatNames(), ", ")+"; FILE@SOCKET also tells haproxy new "+
-			"keys over its socket, without a reload",
+		"write the cluster's key set NAME (see \"dc_admin tickets create\") to FILE and keep it current; may be "+
+			"repeated; FORMAT is "+strings.Join(tickets.FormatNames(), ", ")+"; FILE@SOCKET also sends new keys to "+
+			"haproxy's admin socket, so that it needs no reload",
 		func(text string) error {
 			t, err := tickets.ParseTarget(text)
 			if err != nil {
@@ -42,14 +42,14 @@ func (o *ticketOptions) flags(set *config.Set) {
 			}
 			for _, other := range o.targets {
 				if other.File == t.File {
-					return errors.New("one file is given twice")
+					return errors.New("the same file is given twice")
 				}
 			}
 			o.targets = append(o.targets, t)
 			return nil
 		})
 	set.Func("tickets-run", "COMMAND", "a command for the shell", "",
-		"run this when such files have changed, for servers that read them at a reload only; may be repeated",
+		"shell command to run after a key file changes, for servers that need a reload; may be repeated",
 		func(text string) error {
 			if strings.TrimSpace(text) == "" {
 				return config.ErrInvalidValue
@@ -59,7 +59,7 @@ func (o *ticketOptions) flags(set *config.Set) {
 		})
 	set.MarkRepeatable("tickets", "tickets-run")
 	set.Func("tickets-owner", "USER", "a user's name or number, or USER:GROUP", "",
-		"who owns these files; by default this process's user",
+		"owner of the key files; defaults to the user that dc_client runs as",
 		func(text string) (err error) {
 			name, group, both := strings.Cut(text, ":")
 			if name != "" {
@@ -70,14 +70,14 @@ func (o *ticketOptions) flags(set *config.Set) {
 			}
 			return err
 		})
-	set.Func("tickets-mode", "OCTAL", "permissions in octal such as 640", "600", "the permissions of these files",
+	set.Func("tickets-mode", "OCTAL", "permissions in octal such as 640", "600", "permissions of the key files",
 		func(text string) error {
 			n, err := strconv.ParseUint(text, 8, 16)
 			if err != nil || n > 0o777 || n&0o400 == 0 {
 				return config.ErrInvalidValue
 			}
 			if n&0o007 != 0 {
-				return errors.New("whoever has these keys reads what was said under them: others may not read them")
+				return errors.New("other users must have no access, because the keys can decrypt TLS sessions")
 			}
 			o.owner.Mode = fs.FileMode(n)
 			return nil
@@ -89,7 +89,7 @@ func (o *ticketOptions) flags(set *config.Set) {
 func (o *ticketOptions) check(set *config.Set) error {
 	for _, name := range []string{"tickets-run", "tickets-owner", "tickets-mode"} {
 		if len(o.targets) == 0 && set.Given(name) {
-			return config.Usagef("-%s goes with -tickets only", name)
+			return config.Usagef("-%s requires -tickets", name)
 		}
 	}
 	return nil
@@ -135,14 +135,14 @@ func addTicketMetrics(reg prometheus.Registerer, agent *tickets.Agent) {
 		targets, command := agent.Status()
 		for _, t := range targets {
 			labels := []string{"set", t.Set, "format", t.Format, "file", t.File}
-			out.Bool("tickets_shared", "1 while a server's ticket keys are those of the cluster, 0 while they are "+
-				"this machine's own.", t.Shared, labels...)
-			out.Bool("tickets_failed", "1 while a server's ticket keys can't be brought to "+
-				"it.", t.Problem != "", labels...)
-			out.Gauge("tickets_change_timestamp_seconds", "When a server's ticket keys changed last.", seconds(t.Since),
+			out.Bool("tickets_shared", "1 if the key file holds the cluster's shared ticket keys, 0 if it holds "+
+				"keys generated on this machine.", t.Shared, labels...)
+			out.Bool("tickets_failed", "1 if the ticket keys cannot be delivered to the TLS server.", t.Problem != "",
 				labels...)
+			out.Gauge("tickets_change_timestamp_seconds", "Unix time of the last change of the ticket keys.",
+				seconds(t.Since), labels...)
 		}
-		out.Bool("tickets_command_failed", "1 while a command of -tickets-run fails.", command != "")
+		out.Bool("tickets_command_failed", "1 while a -tickets-run command is failing.", command != "")
 	}))
 }
 

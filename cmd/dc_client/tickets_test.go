@@ -36,7 +36,7 @@ func TestPrivateTickets(t *testing.T) {
 	_, putErr := c.Put(t.Context(), key, wire.Record{Value: []byte("forged")}, wire.Condition{})
 	for _, err := range []error{loadErr, putErr, c.Erase(t.Context(), key, wire.Condition{})} {
 		if !errors.Is(err, wire.IDRange) {
-			t.Errorf("a request for the ticket keys returns %v", err)
+			t.Errorf("request for the ticket keys = %v, want IDRange", err)
 		}
 	}
 
@@ -83,7 +83,7 @@ func TestWarningOfExposedTicketKeys(t *testing.T) {
 		}
 	}
 	if !openToOthers(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}) {
-		t.Error("the loopback counts as private")
+		t.Error("openToOthers(loopback) = false, want true")
 	}
 }
 
@@ -129,16 +129,16 @@ func TestTicketKeys(t *testing.T) {
 	testutil.OK(t, err)
 	getJSON(t, filepath.Join(dir, "a.admin"), "/v1/status", &said)
 	if len(a) != 80 || string(a) != string(b) || len(said.Tickets) != 1 || !said.Tickets[0].Shared {
-		t.Errorf("they have started without the keys of the set: %+v", said.Tickets)
+		t.Errorf("the proxies started without the shared keys: %+v", said.Tickets)
 	}
 	if info, err := os.Stat(files[0]); err != nil || info.Mode() != 0o640 {
-		t.Errorf("%v, %v", info.Mode(), err)
+		t.Errorf("key file mode = %v, %v; want 0640", info.Mode(), err)
 	}
 	testutil.Eventually(t, "the command has run", func() bool {
 		_, err := os.Stat(files[1] + ".ran")
 		return err == nil
 	})
 	if len(said.Servers) != 1 {
-		t.Errorf("the status lacks its servers: %+v", said)
+		t.Errorf("status = %+v, want one server", said)
 	}
 }

@@ -30,7 +30,7 @@ type startedRequest struct {
 
 func (s *asyncStore) Start(asked *store.Request, deadline time.Time, done store.Completion) {
 	if time.Until(deadline) > time.Minute {
-		s.t.Errorf("deadline in %v", time.Until(deadline))
+		s.t.Errorf("deadline is in %v, want at most a minute", time.Until(deadline))
 	}
 	r := &startedRequest{asked.Op, string(asked.ID), bytes.Clone(asked.Data), done}
 	if r.id == "at once" {
@@ -56,17 +56,17 @@ func TestAsync(t *testing.T) {
 		c.send(2, wire.OpGet, []byte("b"))
 		a, b := <-async.started, <-async.started
 		if a.op != store.Add || a.id != "a" || string(a.data) != "some data" {
-			t.Errorf("began %+v", a)
+			t.Errorf("started request = %+v, want an ADD of a", a)
 		}
 		lent := []byte("data of b")
 		b.done.Done(store.Result{Data: lent})
 		clear(lent)
 		if m := c.recv(); m.UID != 2 || string(m.Payload) != "data of b" {
-			t.Errorf("answer %d is %q", m.UID, m.Payload)
+			t.Errorf("unexpected response: uid %d, payload %q", m.UID, m.Payload)
 		}
 		a.done.Done(store.Result{Err: wire.MatchingSession})
 		if m := c.recv(); m.UID != 1 || !bytes.Equal(m.Payload, []byte{byte(wire.MatchingSession)}) {
-			t.Errorf("answer %d is %q", m.UID, m.Payload)
+			t.Errorf("unexpected response: uid %d, payload %q", m.UID, m.Payload)
 		}
 	}
 }
@@ -81,11 +81,11 @@ func TestAsyncOrder(t *testing.T) {
 	for n := range 100 {
 		r := <-async.started
 		if len(async.started) > 0 {
-			t.Fatal("two have begun")
+			t.Fatal("two requests for the same ID were started concurrently")
 		}
 		r.done.Done(store.Result{Data: fmt.Append(nil, "answer ", n)})
 		if m := c.recv(); m.UID != uint32(n) || string(m.Payload) != fmt.Sprint("answer ", n) {
-			t.Fatalf("answer %d is %q", m.UID, m.Payload)
+			t.Fatalf("unexpected response: uid %d, payload %q", m.UID, m.Payload)
 		}
 	}
 }
@@ -128,14 +128,14 @@ func TestAsyncSlowReader(t *testing.T) {
 	for range n {
 		m := slow.recv()
 		if !bytes.Equal(m.Payload, data) {
-			t.Fatalf("answer %d, of %d bytes, is not what was said", m.UID, len(m.Payload))
+			t.Fatalf("response %d (%d bytes) differs from the stored data", m.UID, len(m.Payload))
 		}
 		seen[m.UID] = true
 	}
 	if len(seen) != n {
-		t.Errorf("%d answers", len(seen))
+		t.Errorf("got only %d distinct responses", len(seen))
 	}
-	testutil.Eventually(t, "no answer waits to be taken", func() bool { return i.Stats().Untaken == 0 })
+	testutil.Eventually(t, "the output buffers are empty", func() bool { return i.Stats().Untaken == 0 })
 }
 
 // TestAsyncLate checks that the server does not wait for an asynchronous store past the request deadline, and discards
@@ -148,12 +148,12 @@ func testAsyncLate(t *testing.T) {
 	c.want(wire.Disconnected, wire.OpHave, []byte("a"))
 	c.send(3, wire.OpHave, []byte("a")) // queued behind the first request
 	if m := c.recv(); m.UID != 3 || m.Payload[0] != byte(wire.Disconnected) {
-		t.Errorf("answer %d is %x", m.UID, m.Payload)
+		t.Errorf("got uid %d, payload %x; want uid 3, Disconnected", m.UID, m.Payload)
 	}
 	(<-async.started).done.Done(store.Result{})
 	c.want(wire.NotOK, wire.OpHave, []byte("at once"))
 	if len(async.started) > 0 {
-		t.Error("a request began that had been answered")
+		t.Error("a request was started after it had timed out")
 	}
 }
 
@@ -171,9 +171,9 @@ func TestAsyncOutlivesServer(t *testing.T) {
 	a.done.Done(store.Result{})
 	b.done.Done(store.Result{})
 	if len(async.started) > 0 {
-		t.Error("a request began after the end")
+		t.Error("a request was started after Close")
 	}
 	if n := i.Stats().InFlight; n != 0 {
-		t.Errorf("%d in flight", n)
+		t.Errorf("unexpected number of requests in flight: %d", n)
 	}
 }

@@ -120,13 +120,13 @@ func TestBatches(t *testing.T) {
 	}
 	c := i.dial(t)
 	c.write(all)
-	i.waitForStats(t, "only the changes wait, and the GET behind one", func(s server.Stats) bool {
+	i.waitForStats(t, "only the writes and one queued GET are in flight", func(s server.Stats) bool {
 		return s.Requests() == 5 && s.InFlight == 4
 	})
 	close(s.gates["a"])
 	for uid, got := range c.readResponses(len(asked)) {
 		if want := asked[uid].answer; got != want {
-			t.Errorf("request %d: %q, want %q", uid, got, want)
+			t.Errorf("request %d: got %q, want %q", uid, got, want)
 		}
 	}
 	if got, want := s.seen(), []string{"a left gone", "there missing", "x#7 y#8"}; !slices.Equal(got, want) {
@@ -139,17 +139,17 @@ func TestBatches(t *testing.T) {
 func TestBatchesWaitForNothing(t *testing.T) {
 	two := slices.Concat(request(1, wire.OpHave, []byte("a")), request(2, wire.OpHave, []byte("b")))
 	for name, behind := range map[string][]byte{
-		"half a message": request(3, wire.OpHave, []byte("c"))[:10],
-		"no room":        request(3, wire.OpHave, []byte("c")),
-		"nonsense":       []byte("\x00nonsense"),
+		"half a message":  request(3, wire.OpHave, []byte("c"))[:10],
+		"in-flight limit": request(3, wire.OpHave, []byte("c")),
+		"nonsense":        []byte("\x00nonsense"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, i := startBatching(t, server.Limits{RequestTimeout: 2 * testTimeout, MessageTimeout: 2 * testTimeout,
-				MaxInFlight: map[bool]int{true: 2}[name == "no room"]})
+				MaxInFlight: map[bool]int{true: 2}[name == "in-flight limit"]})
 			c := i.dial(t)
 			c.write(slices.Concat(two, behind))
 			if got := c.readResponses(2); got[1] != "\x01" || got[2] != "\x01" {
-				t.Errorf("answers %q and %q", got[1], got[2])
+				t.Errorf("unexpected responses %q and %q", got[1], got[2])
 			}
 		})
 	}
@@ -173,7 +173,7 @@ func TestBatchesAreSmall(t *testing.T) {
 		most = max(most, len(strings.Fields(b)))
 	}
 	if most*size > fair.Large || most*size < fair.Large/2 {
-		t.Errorf("the largest batch has %d requests of %d bytes", most, size)
+		t.Errorf("largest batch has %d requests of %d bytes, want 50-100%% of fair.Large", most, size)
 	}
 }
 
@@ -185,7 +185,7 @@ func testBatchTimeout(t *testing.T) {
 	c := i.dial(t)
 	c.write(slices.Concat(request(1, wire.OpHave, []byte("a")), request(2, wire.OpHave, []byte("b"))))
 	if got := c.readResponses(2); got[1] != "\x02" || got[2] != "\x02" {
-		t.Errorf("answers %q and %q", got[1], got[2])
+		t.Errorf("unexpected responses %q and %q", got[1], got[2])
 	}
-	i.waitForStats(t, "nothing is under way", func(s server.Stats) bool { return s.InFlight == 0 })
+	i.waitForStats(t, "no request is in flight", func(s server.Stats) bool { return s.InFlight == 0 })
 }

@@ -120,7 +120,7 @@ func BenchmarkPipelined(b *testing.B) {
 		for range b.N {
 			testutil.OK(b, r.Read(&m))
 			if len(m.Payload) != 200 {
-				b.Fatalf("answer of %d bytes", len(m.Payload))
+				b.Fatalf("got a response of %d bytes, want 200", len(m.Payload))
 			}
 			<-window
 		}

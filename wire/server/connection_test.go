@@ -55,19 +55,21 @@ func TestBadInput(t *testing.T) {
 					c := i.dial(t)
 					c.write(append(request(9, wire.OpGet, []byte("a")), bad...))
 					if m := c.recv(); m.UID != 9 || string(m.Payload) != "hello" {
-						t.Errorf("the good request's answer: uid %d, %d bytes", m.UID, len(m.Payload))
+						t.Errorf("response to the valid request has uid %d, %d bytes; want 9, 5", m.UID, len(m.Payload))
 					}
 					c.wantClosed()
 					c.Close()
 
 					other.want(wire.OK, wire.OpHave, []byte("a"))
-					testutil.Eventually(t, "it is gone", func() bool { return i.Stats().Connections == 1 })
+					testutil.Eventually(t, "the connection is closed", func() bool {
+						return i.Stats().Connections == 1
+					})
 					log := i.log.String()
 					if !regexp.MustCompile(`^[^\n]* remote=[^\n]*` + x.rule + `[^\n]*\n$`).MatchString(log) {
-						t.Errorf("the log says %q, not %q", log, x.rule)
+						t.Errorf("log = %q, want one line with %q", log, x.rule)
 					}
 					if n := i.Stats().Broken; n != 1 {
-						t.Errorf("%d broken", n)
+						t.Errorf("Stats.Broken = %d, want 1", n)
 					}
 				})
 			}
@@ -86,10 +88,10 @@ func TestBadInputLogIsLimited(t *testing.T) {
 	}
 	i.Close()
 	if n := strings.Count(i.log.String(), "\n"); n == 0 || n > 50 {
-		t.Errorf("%d lines for 100 connections", n)
+		t.Errorf("got %d log lines for 100 connections, want 1 to 50", n)
 	}
 	if !strings.Contains(i.log.String(), "suppressed=") {
-		t.Error("the log doesn't say that it was cut short")
+		t.Error("the log does not report suppressed messages")
 	}
 }
 
@@ -108,10 +110,10 @@ func testStoppedMidMessage(t *testing.T) {
 		c.wantClosed()
 	}
 	if n := i.Stats().Stalled; n != 6 {
-		t.Errorf("%d stalled", n)
+		t.Errorf("Stats.Stalled = %d, want 6", n)
 	}
-	if !strings.Contains(i.log.String(), "not finished in time") {
-		t.Errorf("log: %s", i.log)
+	if !strings.Contains(i.log.String(), "incomplete request: read timed out") {
+		t.Errorf("the log lacks the reason for the disconnect: %s", i.log)
 	}
 	other.want(wire.NotOK, wire.OpHave, []byte("a"))
 }
@@ -123,7 +125,7 @@ func TestByteByByte(t *testing.T) {
 		c.write([]byte{b})
 	}
 	if m := c.recv(); m.UID != 3 || !bytes.Equal(m.Payload, []byte{0}) {
-		t.Errorf("%d, %x", m.UID, m.Payload)
+		t.Errorf("got uid %d, payload %x; want uid 3, OK", m.UID, m.Payload)
 	}
 }
 
@@ -141,13 +143,13 @@ func TestNeverReads(t *testing.T) {
 			_, err = c.Write(get)
 		}
 		if os.IsTimeout(err) {
-			t.Fatal("the peer may write on and on")
+			t.Fatal("the server did not disconnect a client that never reads")
 		}
-		if !strings.Contains(i.log.String(), "answers not taken") {
-			t.Errorf("log: %s", i.log)
+		if !strings.Contains(i.log.String(), "slow client") {
+			t.Errorf("the log lacks the reason for the disconnect: %s", i.log)
 		}
 		other.want(wire.OK, wire.OpHave, []byte("a"))
-		i.waitForStats(t, "nothing is left of it", func(s server.Stats) bool {
+		i.waitForStats(t, "the client's resources are released", func(s server.Stats) bool {
 			return s.Connections == 1 && s.InFlight == 0 && s.Stalled == 1
 		})
 	}
@@ -169,15 +171,15 @@ func TestIdle(t *testing.T) {
 			idle = i.dial(t)
 			idle.wantClosed()
 			if n := i.Stats().Idled; n != 2 {
-				t.Errorf("%d idled", n)
+				t.Errorf("Stats.Idled = %d, want 2", n)
 			}
 			store.gates["a"] <- 1
 			if m := busy.recv(); m.UID != 1 {
-				t.Errorf("uid %d", m.UID)
+				t.Errorf("unexpected response uid %d", m.UID)
 			}
 			busy.wantClosed()
 			if log := i.log.String(); log != "" {
-				t.Errorf("logged: %s", log)
+				t.Errorf("unexpected log output: %s", log)
 			}
 		})
 	}
@@ -195,11 +197,11 @@ func TestHalfClose(t *testing.T) {
 			c.send(2, wire.OpHave, []byte("b"))
 			c.Conn.(interface{ CloseWrite() error }).CloseWrite()
 			if m := c.recv(); m.UID != 2 {
-				t.Errorf("uid %d first", m.UID)
+				t.Errorf("first response has uid %d, want 2", m.UID)
 			}
 			store.gates["a"] <- 1
 			if m := c.recv(); m.UID != 1 {
-				t.Errorf("uid %d second", m.UID)
+				t.Errorf("second response has uid %d, want 1", m.UID)
 			}
 			c.wantClosed()
 		})
@@ -222,7 +224,9 @@ func TestDisconnectWithRequestsInFlight(t *testing.T) {
 			for range 20 {
 				store.gates["a"] <- 1
 			}
-			i.waitForStats(t, "all is given back", func(s server.Stats) bool { return s.Connections == 0 && s.InFlight == 0 })
+			i.waitForStats(t, "all resources are released", func(s server.Stats) bool {
+				return s.Connections == 0 && s.InFlight == 0
+			})
 			i.dial(t).want(wire.NotOK, wire.OpHave, []byte("b"))
 		})
 	}
@@ -244,10 +248,10 @@ func TestMaxConns(t *testing.T) {
 			}
 			_, theirs := net.Pipe()
 			if err := i.ServeConn(theirs); err != server.ErrMaxConns {
-				t.Errorf("one more by ServeConn: %v", err)
+				t.Errorf("ServeConn = %v, want ErrMaxConns", err)
 			}
 			first.Close()
-			testutil.Eventually(t, "there is room", func() bool { return i.Stats().Connections == 1 })
+			testutil.Eventually(t, "a slot is free", func() bool { return i.Stats().Connections == 1 })
 			i.dial(t).want(wire.NotOK, wire.OpHave, []byte("a"))
 		})
 	}
@@ -286,18 +290,18 @@ func TestMaxUntaken(t *testing.T) {
 	}
 	for i.Stats().Stalled < 4 {
 		if got := good.roundTrip(wire.OpGet, []byte("large")); string(got) != large {
-			t.Fatalf("%d bytes for an answer of %d", len(got), len(large))
+			t.Fatalf("got a response of %d bytes, want %d", len(got), len(large))
 		}
 		if n := i.Stats().Untaken; n > 2*limit { // each connection may exceed the total limit by its own share
-			t.Fatalf("%d bytes are untaken", n)
+			t.Fatalf("%d response bytes are buffered, more than twice the limit", n)
 		}
 	}
 	i.Close()
-	if !strings.Contains(i.log.String(), "answers not taken") {
-		t.Errorf("the log says %q", i.log)
+	if !strings.Contains(i.log.String(), "slow client") {
+		t.Errorf("the log does not mention the slow client: %q", i.log)
 	}
 	if n := i.Stats().Untaken; n != 0 {
-		t.Errorf("%d bytes untaken with no connection left", n)
+		t.Errorf("%d response bytes are buffered after Close, want 0", n)
 	}
 }
 

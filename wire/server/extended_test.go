@@ -31,11 +31,11 @@ func TestUnknownOperation(t *testing.T) {
 		testutil.OK(t, wire.NewReader(nc, rules).Read(&m))
 		want := []wire.Status{wire.UnknownRequest, wire.NotOK}[i]
 		if m.UID != ask.UID || m.Op != ask.Op || len(m.Payload) != 1 || wire.Status(m.Payload[0]) != want {
-			t.Errorf("%v was answered %+v", ask.Op, m)
+			t.Errorf("%v: unexpected response %+v", ask.Op, m)
 		}
 	}
 	if stats := s.Stats(); stats.Answered(later, wire.UnknownRequest) != 1 || stats.Requests() != 2 {
-		t.Errorf("%+v", stats)
+		t.Errorf("unexpected statistics: %+v", stats)
 	}
 }
 
@@ -44,7 +44,7 @@ func TestUnknownOperation(t *testing.T) {
 func (c *client) askFarewell(ops byte) {
 	c.t.Helper()
 	if got := c.roundTrip(wire.OpHave, []byte(wire.Farewell)); string(got) != string([]byte{byte(wire.NotOK), ops}) {
-		c.t.Fatalf("the farewell's question is answered %x", got)
+		c.t.Fatalf("unexpected response to wire.Farewell: %x", got)
 	}
 }
 
@@ -59,13 +59,13 @@ func TestServerReportsOperations(t *testing.T) {
 		c := wireclient.NewConn(nc, wireclient.ConnConfig{Rules: wire.Responses.WithState()})
 		defer c.Close()
 		c.AskFarewell()
-		testutil.Eventually(t, "the server says what it takes", func() bool {
+		testutil.Eventually(t, "the server reports its supported operations", func() bool {
 			n, said := c.StateOps()
 			return said && n == want
 		})
 		_, err = c.Do(t.Context(), wire.OpLoad, wire.AppendLoad(nil, []byte("key"), true))
 		if refused := errors.Is(err, wireclient.ErrNotSent); refused != (want == 0) || c.Err() != nil {
-			t.Errorf("with %d operations LOAD gives %v, and the connection has %v", want, err, c.Err())
+			t.Errorf("%d supported operations: LOAD error %v, connection error %v", want, err, c.Err())
 		}
 	}
 }

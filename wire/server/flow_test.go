@@ -31,13 +31,13 @@ func TestOutOfOrder(t *testing.T) {
 	for range n {
 		m := c.recv()
 		if m.UID < 2 || m.UID >= n+2 || seen[m.UID] {
-			t.Fatalf("uid %d", m.UID)
+			t.Fatalf("unexpected response uid %d", m.UID)
 		}
 		seen[m.UID] = true
 	}
 	store.gates["slow"] <- 1
 	if m := c.recv(); m.UID != 1 {
-		t.Errorf("uid %d last", m.UID)
+		t.Errorf("last response has uid %d, want 1", m.UID)
 	}
 }
 
@@ -122,17 +122,17 @@ func manyValues(t *testing.T, kind string, proxies, size int) {
 			for n := range int(many) + 1 {
 				time.Sleep(time.Millisecond)
 				if untaken := s.Stats().Untaken; untaken > limit {
-					t.Errorf("%d bytes wait", untaken)
+					t.Errorf("%d response bytes are buffered, more than the limit", untaken)
 				}
 				var m wire.Message
 				switch err := c.r.Read(&m); {
 				case err != nil:
-					t.Errorf("after %d answers: %v", n, err)
+					t.Errorf("read failed after %d responses: %v", n, err)
 					return
 				case m.UID != many && len(m.Payload) < size:
-					t.Errorf("value %d has %d bytes", m.UID, len(m.Payload))
+					t.Errorf("response %d is too short: %d bytes", m.UID, len(m.Payload))
 				case m.UID == many && n*size > limit:
-					t.Errorf("the small answer came after %d large ones", n)
+					t.Errorf("the small response was delayed behind %d large responses", n)
 				}
 			}
 		})
@@ -212,12 +212,12 @@ func TestLargeValuesTimeOut(t *testing.T) {
 				}
 			}
 			if late == 0 || late == many {
-				t.Errorf("kind %d: %d of %d were late", kind, late, many)
+				t.Errorf("kind %d: %d of %d requests timed out, want some but not all", kind, late, many)
 			}
 			ours.Close()
 			synctest.Wait()
 			if s := s.Stats(); s.InFlight != 0 || s.Held != 0 || s.Untaken != 0 {
-				t.Errorf("kind %d: %+v", kind, s)
+				t.Errorf("kind %d: resources leaked: %+v", kind, s)
 			}
 		})
 	}
@@ -234,12 +234,12 @@ func TestSameIDInOrder(t *testing.T) {
 	c.send(5, wire.OpGet, []byte("a"))
 	c.send(6, wire.OpHave, []byte("b"))
 	if m := c.recv(); m.UID != 6 {
-		t.Errorf("uid %d overtook its turn", m.UID)
+		t.Errorf("request %d overtook an earlier request for the same ID", m.UID)
 	}
 	for i, want := range []string{"\x00", "\x65", "one", "\x00", "\x01"} {
 		store.gates["a"] <- 1
 		if m := c.recv(); m.UID != uint32(i+1) || string(m.Payload) != want {
-			t.Errorf("answer %d: uid %d, %q, want %q", i+1, m.UID, m.Payload, want)
+			t.Errorf("response %d: got uid %d, payload %q; want payload %q", i+1, m.UID, m.Payload, want)
 		}
 	}
 }
@@ -256,7 +256,7 @@ func TestSameIDInOrderAcrossPaths(t *testing.T) {
 	c.send(2, wire.OpGet, []byte("a"))
 	c.send(3, wire.OpGet, []byte("b"))
 	if m := c.recv(); m.UID != 3 {
-		t.Errorf("uid %d overtook its turn", m.UID)
+		t.Errorf("request %d overtook an earlier request for the same ID", m.UID)
 	}
 	store.gates["a"] <- 1
 	store.gates["a"] <- 1
@@ -329,28 +329,28 @@ func testRequestTimeout(t *testing.T) {
 		c.send(2, wire.OpAdd, add("stuck", "data", time.Minute))
 		for uid := range uint32(2) {
 			if m := c.recv(); m.UID != uid+1 || wire.Status(m.Payload[0]) != wire.Disconnected {
-				t.Errorf("uid %d: %v", m.UID, m.Payload)
+				t.Errorf("uid %d: got %v, want Disconnected", m.UID, m.Payload)
 			}
 		}
 		c.want(wire.NotOK, wire.OpHave, []byte("free"))
 		if deaf {
 			store.gates["stuck"] <- 1 // let the first call return; its result must be discarded
-			testutil.Eventually(t, "the second has been passed over", func() bool { return i.Stats().InFlight == 0 })
+			testutil.Eventually(t, "the second request is skipped", func() bool { return i.Stats().InFlight == 0 })
 			var calls []string
 			for len(store.entered) > 0 {
 				calls = append(calls, <-store.entered)
 			}
 			if !slices.Equal(calls, []string{"stuck", "free"}) {
-				t.Errorf("store calls %q", calls)
+				t.Errorf("store calls = %q, want stuck and free", calls)
 			}
 		}
 		c.want(wire.NotOK, wire.OpHave, []byte("free"))
 		s := i.Stats()
 		if s.Answered(wire.OpHave, wire.Disconnected) != 1 || s.Answered(wire.OpAdd, wire.Disconnected) != 1 {
-			t.Errorf("%+v", s.Answers)
+			t.Errorf("unexpected response counts: %+v", s.Answers)
 		}
 		if log := i.log.String(); log != "" {
-			t.Errorf("logged: %s", log)
+			t.Errorf("unexpected log output: %s", log)
 		}
 	}
 }
@@ -369,26 +369,26 @@ func TestContext(t *testing.T) {
 			began := time.Now()
 			c.want(wire.Disconnected, wire.OpHave, []byte("a"))
 			if took := time.Since(began); took != time.Second {
-				t.Errorf("answered after %v", took)
+				t.Errorf("response took %v, want 1s", took)
 			}
 			synctest.Wait() // the store call may return after the response is sent
 			if deadline, ok := store.ctx.Deadline(); !ok || !deadline.Equal(began.Add(time.Second)) {
-				t.Errorf("deadline %v, %v", deadline.Sub(began), ok)
+				t.Errorf("Deadline() = %v, %v; want 1s, true", deadline.Sub(began), ok)
 			}
 			if err := store.ctx.Err(); err != context.DeadlineExceeded {
-				t.Errorf("afterwards: %v", err)
+				t.Errorf("context error after the timeout = %v, want DeadlineExceeded", err)
 			}
 			if store.derived != context.DeadlineExceeded {
-				t.Errorf("derived context: %v", store.derived)
+				t.Errorf("derived context error = %v, want DeadlineExceeded", store.derived)
 			}
 			c.want(wire.OK, wire.OpRemove, []byte("a"))
 			if err := store.ctx.Err(); err != context.Canceled {
-				t.Errorf("after a call in time: %v", err)
+				t.Errorf("context error after a completed call = %v, want Canceled", err)
 			}
 			select {
 			case <-store.ctx.Done():
 			default:
-				t.Error("not done after the call")
+				t.Error("the context is not done after the call")
 			}
 			ours.Close()
 			s.Close()
@@ -431,14 +431,14 @@ func TestMaxInFlight(t *testing.T) {
 	}
 	open := []string{<-store.entered, <-store.entered}
 	if slices.Sort(open); !slices.Equal(open, []string{"a", "b"}) {
-		t.Fatalf("open: %q", open)
+		t.Fatalf("started requests = %q, want a and b", open)
 	}
 	i.dial(t).want(wire.NotOK, wire.OpHave, []byte("x")) // other connections are not blocked
 	if id := <-store.entered; id != "x" {
-		t.Errorf("%q was let in as the third", id)
+		t.Errorf("third request to reach the store is %q, want x", id)
 	}
 	if n := i.Stats().InFlight; n != 2 {
-		t.Errorf("%d in flight", n)
+		t.Errorf("unexpected number of requests in flight: %d", n)
 	}
 	for uid, id := range []string{"a", "b", "c", "d"} {
 		store.gates[id] <- 1
@@ -459,11 +459,11 @@ func TestMaxRequests(t *testing.T) {
 	<-store.entered
 	other.want(wire.Disconnected, wire.OpHave, []byte("x"))
 	if s := i.Stats(); s.Overloaded != 1 || s.InFlight != 2 {
-		t.Errorf("%+v", s)
+		t.Errorf("unexpected statistics: %+v", s)
 	}
 	store.gates["a"] <- 1
 	c.recv()
-	testutil.Eventually(t, "there is room", func() bool { return i.Stats().InFlight == 1 })
+	testutil.Eventually(t, "a slot is free", func() bool { return i.Stats().InFlight == 1 })
 	other.want(wire.NotOK, wire.OpHave, []byte("x"))
 	store.gates["b"] <- 1
 	c.recv()
@@ -494,11 +494,11 @@ func TestShutdown(t *testing.T) {
 		idle.wantClosed()
 		if nc, err := net.Dial(i.addr.Network(), i.addr.String()); err == nil {
 			nc.Close()
-			t.Error("the listener is open")
+			t.Error("the listener is still open after Shutdown")
 		}
 		select {
 		case err := <-done:
-			t.Fatalf("Shutdown returned with requests open: %v", err)
+			t.Fatalf("Shutdown returned with requests in flight: %v", err)
 		default:
 		}
 		for range 2 * n {
@@ -515,7 +515,7 @@ func TestShutdown(t *testing.T) {
 		}
 		testutil.OK(t, <-done)
 		if s := i.Stats(); s.Connections != 0 || s.InFlight != 0 {
-			t.Errorf("%+v", s)
+			t.Errorf("unexpected statistics: %+v", s)
 		}
 	}
 }
@@ -568,7 +568,7 @@ func TestShutdownBound(t *testing.T) {
 		testutil.OK(t, i.Close())
 	}
 	if n := i.Stats().InFlight; n != 0 {
-		t.Errorf("%d calls after Close", n)
+		t.Errorf("%d requests in flight after Close, want 0", n)
 	}
 	testutil.OK(t, i.Shutdown(context.Background()))
 }

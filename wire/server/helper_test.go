@@ -116,7 +116,7 @@ func (c *client) recv() wire.Message {
 	c.SetReadDeadline(time.Now().Add(testTimeout)) // each response gets a fresh deadline
 	var m wire.Message
 	if err := c.r.Read(&m); err != nil {
-		c.t.Fatalf("reading an answer: %v", err)
+		c.t.Fatalf("reading a response: %v", err)
 	}
 	return m
 }
@@ -127,7 +127,7 @@ func (c *client) roundTrip(op wire.Op, payload []byte) []byte {
 	c.send(7, op, payload)
 	m := c.recv()
 	if m.UID != 7 || m.Op != op {
-		c.t.Fatalf("answer to uid %d op %v, asked 7 %v", m.UID, m.Op, op)
+		c.t.Fatalf("got a response with uid %d, op %v; want uid 7, op %v", m.UID, m.Op, op)
 	}
 	return m.Payload
 }

@@ -52,14 +52,14 @@ func TestWritesHaveRequestIDs(t *testing.T) {
 	c.want(wire.OK, wire.OpRemove, key)
 	c.want(wire.NotOK, wire.OpOnce, once(3, wire.OpRemove, key))
 	if len(r.ids) != 3 || r.ids[0] != (wire.Identity{Client: 99, Number: 1, Lowest: 1}) || r.ids[2].Number != 3 {
-		t.Errorf("identities: %+v", r.ids)
+		t.Errorf("request IDs = %+v, want numbers 1 to 3 of client 99", r.ids)
 	}
 	for _, op := range []wire.Op{wire.OpGet, wire.OpOnce, wire.OpRegister, wire.ClassPeer.Op(1), 17} {
 		c.want(wire.UnknownRequest, wire.OpOnce, once(4, op, key))
 	}
 	stats := s.Stats()
 	if n := stats.Answered(wire.OpAdd, wire.OK); n != 1 {
-		t.Errorf("%d ADDs are counted", n)
+		t.Errorf("counted %d ADDs, want 1", n)
 	}
 	c.send(1, wire.OpOnce, []byte("short"))
 	c.wantClosed()

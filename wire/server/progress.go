@@ -33,11 +33,11 @@ func (p *progress) step() {
 // call may be active per server.
 func (s *Server) ReportProgress(ctx context.Context, w io.Writer, every uint64) error {
 	if every == 0 {
-		return errors.New("server: progress every 0 requests")
+		return errors.New("server: the progress interval must be at least 1 request")
 	}
 	p := &progress{every: every, wake: make(chan struct{}, 1)}
 	if !s.progress.CompareAndSwap(nil, p) {
-		return errors.New("server: progress is being reported already")
+		return errors.New("server: progress is already being reported")
 	}
 	defer s.progress.Store(nil)
 

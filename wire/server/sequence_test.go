@@ -63,7 +63,7 @@ func TestJoinedWrites(t *testing.T) {
 			<-s.entered // the first request executes alone, because the queue is empty
 		}
 	}
-	i.waitForStats(t, "all have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(ops)) })
+	i.waitForStats(t, "all requests have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(ops)) })
 	close(s.gates["id"])
 	for n := range ops {
 		want := wire.OK
@@ -71,11 +71,11 @@ func TestJoinedWrites(t *testing.T) {
 			want = wire.NotOK
 		}
 		if m := c.recv(); m.UID != uint32(n) || len(m.Payload) != 1 || wire.Status(m.Payload[0]) != want {
-			t.Errorf("answer %d is to request %d: %.8x, want %v", n, m.UID, m.Payload, want)
+			t.Errorf("response %d: got uid %d, payload %.8x; want %v", n, m.UID, m.Payload, want)
 		}
 	}
 	if got, want := s.seen(), []int{5, 1, 3}; !slices.Equal(got, want) {
-		t.Errorf("the store was handed %v requests at a time, want %v", got, want)
+		t.Errorf("requests per store call = %v, want %v", got, want)
 	}
 	c.want(wire.OK, wire.OpAdd, add("id", "data", time.Hour)) // no request for the ID is still queued
 }
@@ -94,13 +94,13 @@ func testJoinedWritesTimeOut(t *testing.T) {
 	}
 	for range n {
 		if m := c.recv(); len(m.Payload) != 1 || wire.Status(m.Payload[0]) != wire.Disconnected {
-			t.Errorf("answer to request %d: %.8x, want Disconnected", m.UID, m.Payload)
+			t.Errorf("request %d: got %.8x, want Disconnected", m.UID, m.Payload)
 		}
 	}
 	close(s.gates["id"])
-	testutil.Eventually(t, "nothing is under way", func() bool { return i.Stats().InFlight == 0 })
+	testutil.Eventually(t, "no request is in flight", func() bool { return i.Stats().InFlight == 0 })
 	if lists := s.seen(); len(lists) > 1 { // some writes may have been joined before the worker started
-		t.Errorf("the store was handed %v requests", lists)
+		t.Errorf("requests per store call = %v, want at most one call", lists)
 	}
 }
 
@@ -182,24 +182,24 @@ func TestJoinedRecordRequests(t *testing.T) {
 			<-s.calls // the first request executes alone, because the queue is empty
 		}
 	}
-	i.waitForStats(t, "all have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(asked)) })
+	i.waitForStats(t, "all requests have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(asked)) })
 	close(s.gate)
 	var versions []uint64
 	for n, a := range asked {
 		m := c.recv()
 		if m.UID != uint32(n) || wire.Status(m.Payload[0]) != a.status {
-			t.Fatalf("answer %d is to request %d: %v, want %v", n, m.UID, wire.Status(m.Payload[0]), a.status)
+			t.Fatalf("response %d: got uid %d, status %v; want %v", n, m.UID, wire.Status(m.Payload[0]), a.status)
 		}
 		switch {
 		case a.op == wire.OpLoad:
 			r, err := wire.ParseLoaded(m.Payload)
 			if string(r.Value) != a.value || err != nil || r.Version != versions[len(versions)-1] {
-				t.Errorf("answer %d: %+v, %v, want %q of version %d", n, r, err, a.value, versions)
+				t.Errorf("response %d: got %+v, %v; want %q at version %d", n, r, err, a.value, versions)
 			}
 		case a.op == wire.OpStore && a.status == wire.OK:
 			version, err := wire.ParseStored(m.Payload)
 			if err != nil || len(versions) > 0 && version <= versions[len(versions)-1] {
-				t.Errorf("answer %d: version %d after %d, %v", n, version, versions, err)
+				t.Errorf("response %d: got version %d after %d, %v; want a higher version", n, version, versions, err)
 			}
 			versions = append(versions, version)
 		}
@@ -212,6 +212,6 @@ func TestJoinedRecordRequests(t *testing.T) {
 	want := []string{fmt.Sprint([]store.Op{store.Put, store.Erase, store.Put, store.Put}), fmt.Sprint(store.Load),
 		fmt.Sprint(store.Load), fmt.Sprint(store.Put), fmt.Sprint(store.Load)}
 	if !slices.Equal(calls, want) {
-		t.Errorf("the store was asked for %v, want %v", calls, want)
+		t.Errorf("store calls = %v, want %v", calls, want)
 	}
 }

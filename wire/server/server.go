@@ -1,10 +1,12 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"hash/maphash"
 	"log/slog"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -54,6 +56,12 @@ type Config struct {
 // concurrent use.
 type Server struct {
 	*serve.Server
+	*serverState
+}
+
+// serverState holds the protocol-specific state of a Server. It is behind a pointer so that methods with a value
+// receiver, such as Server.Serve, do not copy its atomic counters.
+type serverState struct {
 	cfg            Config
 	rules          wire.Rules        // rules for parsing requests
 	nonBlocking    store.NonBlocking // cfg.Store, or nil if it lacks this interface
@@ -74,14 +82,14 @@ type Server struct {
 func New(cfg Config) (*Server, error) {
 	switch {
 	case cfg.Store == nil:
-		return nil, errors.New("server: no store given")
+		return nil, errors.New("server: Config.Store is nil")
 	case cfg.MinTimeout < 0:
 		return nil, fmt.Errorf("server: MinTimeout is negative: %v", cfg.MinTimeout)
 	case cfg.MinTimeout > wire.MaxTimeout:
-		return nil, fmt.Errorf("server: MinTimeout is over the protocol's longest timeout of %v: %v",
+		return nil, fmt.Errorf("server: MinTimeout exceeds the protocol's maximum timeout of %v: %v",
 			wire.MaxTimeout, cfg.MinTimeout)
 	}
-	s := &Server{cfg: cfg, rules: wire.Requests, seed: maphash.MakeSeed()}
+	s := &Server{serverState: &serverState{cfg: cfg, rules: wire.Requests, seed: maphash.MakeSeed()}}
 	maxPayload := wire.MaxPayload
 	if _, ok := cfg.Store.(store.Records); ok {
 		s.rules, maxPayload = s.rules.WithState(), wire.MaxLaterPayload
@@ -110,3 +118,19 @@ func New(cfg Config) (*Server, error) {
 	s.storeErrorLog = s.RateLimited("store errors")
 	return s, nil
 }
+
+// Serve accepts connections from l and serves them. It blocks until the server is shut down or closed, which closes l,
+// or until l returns io.EOF, and then returns nil. It retries after temporary accept errors, such as running out of
+// file descriptors, and returns any other error. If the server has already stopped, Serve closes l and returns
+// [ErrClosed]. Serve may be called concurrently for several listeners.
+func (s Server) Serve(l net.Listener) error { return s.Server.Serve(l) }
+
+// Shutdown stops the server gracefully. It closes the listeners, responds to the requests that have already arrived,
+// and closes the connections. If ctx is done first, Shutdown closes all connections immediately and returns ctx's
+// error. Shutdown does not close the store.
+func (s Server) Shutdown(ctx context.Context) error { return s.Server.Shutdown(ctx) }
+
+// Close stops the server immediately. It closes the listeners and connections, cancels the store calls in flight, and
+// waits for them to return. It does not wait for requests that were started on a [store.AsyncStore]. Close may be
+// called more than once, and during or after [Server.Shutdown]. It does not close the store.
+func (s Server) Close() error { return s.Server.Close() }

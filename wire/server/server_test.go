@@ -42,7 +42,7 @@ func operations(t *testing.T, c *client) {
 	c.want(wire.MatchingSession, wire.OpAdd, add("a", "other", time.Minute))
 	c.want(wire.OK, wire.OpHave, []byte("a"))
 	if got := c.roundTrip(wire.OpGet, []byte("a")); string(got) != "hello" {
-		t.Errorf("GET gave %d bytes", len(got))
+		t.Errorf("GET returned the wrong data (%d bytes)", len(got))
 	}
 	c.want(wire.OK, wire.OpRemove, []byte("a"))
 	c.want(wire.NotOK, wire.OpRemove, []byte("a"))
@@ -50,11 +50,11 @@ func operations(t *testing.T, c *client) {
 
 	c.want(wire.OK, wire.OpAdd, add(id32, largest, wire.MaxTimeout))
 	if got := c.roundTrip(wire.OpGet, []byte(id32)); string(got) != largest {
-		t.Errorf("GET of the largest gave %d bytes", len(got))
+		t.Errorf("GET of the largest session returned the wrong data (%d bytes)", len(got))
 	}
 	c.want(wire.OK, wire.OpAdd, add(id32+id32, "d", time.Minute))
 	if got := c.roundTrip(wire.OpGet, []byte(id32+id32)); string(got) != "d" {
-		t.Errorf("GET of one byte gave %d", len(got))
+		t.Errorf("GET of a one-byte session returned the wrong data (%d bytes)", len(got))
 	}
 
 	// Check the limits on timeouts and ID lengths.
@@ -85,12 +85,12 @@ func TestLargeResponses(t *testing.T) {
 	i := start(t, "unix", server.Config{Store: fixedStore{}})
 	c := i.dial(t)
 	if got := c.roundTrip(wire.OpGet, []byte("32768")); len(got) != wire.MaxPayload {
-		t.Errorf("%d bytes", len(got))
+		t.Errorf("got %d bytes, want wire.MaxPayload", len(got))
 	}
 	c.want(wire.Disconnected, wire.OpGet, []byte("32769"))
 	c.want(wire.Disconnected, wire.OpGet, []byte("0"))
 	if log := i.log.String(); !strings.Contains(log, "bytes=32769") {
-		t.Errorf("nothing about it in the log: %s", log)
+		t.Errorf("the log does not mention the oversized session: %s", log)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestStoreErrors(t *testing.T) {
 	c.want(wire.Disconnected, wire.OpHave, []byte("canceled"))
 	c.want(wire.Disconnected, wire.OpGet, []byte("wrapped")) // clients would mistake any other status for session data
 	if log := i.log.String(); log != "" {
-		t.Errorf("logged: %s", log)
+		t.Errorf("unexpected log output: %s", log)
 	}
 	for range 50 {
 		c.want(wire.Disconnected, wire.OpRemove, []byte("any"))
@@ -138,11 +138,11 @@ func TestStoreErrors(t *testing.T) {
 	c.want(wire.Disconnected, wire.OpAdd, add("any", "topsecret", time.Minute))
 	log := i.log.String()
 	if n := strings.Count(log, "disk on fire"); n == 0 || n > 30 {
-		t.Errorf("%d lines about 51 failures", n)
+		t.Errorf("got %d log lines for 51 failures, want 1 to 30", n)
 	}
 	i.Close()
 	if log = i.log.String(); !strings.Contains(log, "suppressed=") {
-		t.Error("the log doesn't say that it was cut short")
+		t.Error("the log does not report suppressed messages")
 	}
 	if strings.Contains(log, "topsecret") {
 		t.Error("session data in the log")
@@ -158,7 +158,7 @@ func TestStats(t *testing.T) {
 		defer mu.Unlock()
 		seen[op.String()+" "+status.Name()]++
 		if took < 0 {
-			t.Errorf("took %v", took)
+			t.Errorf("observed a negative duration: %v", took)
 		}
 	}})
 	c := i.dial(t)
@@ -167,14 +167,14 @@ func TestStats(t *testing.T) {
 	c.roundTrip(wire.OpGet, []byte("a"))
 	c.want(wire.NotOK, wire.OpHave, []byte("b"))
 	in, out := uint64(2*wire.Size(14)+2*wire.Size(1)), uint64(3*wire.Size(1)+wire.Size(5))
-	testutil.Eventually(t, "all answers' bytes are counted", func() bool { return i.Stats().BytesOut == out })
+	testutil.Eventually(t, "all response bytes are counted", func() bool { return i.Stats().BytesOut == out })
 	s := i.Stats()
 	if s.Requests() != 4 || s.Accepted != 1 || s.Connections != 1 || s.InFlight != 0 {
-		t.Errorf("%+v", s)
+		t.Errorf("unexpected statistics: %+v", s)
 	}
 	if s.Answered(wire.OpAdd, wire.MatchingSession) != 1 || s.Answered(wire.OpGet, wire.OK) != 1 ||
 		s.Answered(wire.OpRemove, wire.OK) != 0 {
-		t.Errorf("%+v", s.Answers)
+		t.Errorf("unexpected response counts: %+v", s.Answers)
 	}
 	if s.BytesIn != in {
 		t.Errorf("%d bytes in, want %d", s.BytesIn, in)
@@ -197,7 +197,7 @@ func TestMinTimeout(t *testing.T) {
 	} {
 		c.want(wire.OK, wire.OpAdd, add(asked.String(), "data", asked))
 		if got := <-store.got; got != want {
-			t.Errorf("asked for %v, stored for %v", asked, got)
+			t.Errorf("requested a timeout of %v, but the store received %v", asked, got)
 		}
 	}
 	c.want(wire.TimeoutRange, wire.OpAdd, add("x", "data", wire.MaxTimeout+time.Millisecond))
@@ -216,7 +216,7 @@ func (s *timeoutStore) Add(ctx context.Context, id, data []byte, timeout time.Du
 func TestBadConfig(t *testing.T) {
 	m := newMemory(t)
 	for want, cfg := range map[string]server.Config{
-		"no store":       {},
+		"Store is nil":   {},
 		"RequestTimeout": {Store: m, Limits: server.Limits{RequestTimeout: -1}},
 		"MinTimeout":     {Store: m, MinTimeout: wire.MaxTimeout + 1},
 		"IdleTimeout":    {Store: m, Limits: server.Limits{IdleTimeout: -1}},
@@ -269,10 +269,10 @@ func TestAcceptErrors(t *testing.T) {
 	defer s.Close()
 	l := &failingListener{errs: []error{emfile(), emfile(), io.EOF}}
 	if err := s.Serve(l); err != nil || len(l.errs) != 0 {
-		t.Errorf("%v with %d errors to go", err, len(l.errs))
+		t.Errorf("Serve = %v with %d accept errors left, want nil and 0", err, len(l.errs))
 	}
 	if n := strings.Count(log.String(), "cannot accept"); n != 2 {
-		t.Errorf("%d lines about 2 failures", n)
+		t.Errorf("got %d log lines, want 2", n)
 	}
 	broken := errors.New("broken")
 	if err := s.Serve(&failingListener{errs: []error{broken}}); err != broken {
@@ -288,21 +288,22 @@ func TestProgress(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- i.ReportProgress(ctx, &out, 3) }()
 	n := 0
-	testutil.Eventually(t, "a line", func() bool { // the first line includes requests made before the reporter started
+	// The first line includes the requests made before the reporter started.
+	testutil.Eventually(t, "a progress line is written", func() bool {
 		c.want(wire.OK, wire.OpAdd, add(fmt.Sprint(n), "data", time.Minute))
 		n++
 		return out.String() != ""
 	})
 	progress := regexp.MustCompile(`^operations (\d+) \(\+(\d+)\), sessions \d+ \(\+\d+\)\n`)
 	if line := out.String(); !progress.MatchString(line) {
-		t.Errorf("line %q", line)
+		t.Errorf("malformed progress line %q", line)
 	}
 	if err := i.ReportProgress(ctx, io.Discard, 1); err == nil {
-		t.Error("two reporters")
+		t.Error("a second concurrent ReportProgress succeeded, want an error")
 	}
 	cancel()
 	testutil.OK(t, <-done)
 	if err := i.ReportProgress(ctx, io.Discard, 0); err == nil {
-		t.Error("progress every 0 requests")
+		t.Error("ReportProgress with an interval of 0 succeeded, want an error")
 	}
 }

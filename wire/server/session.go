@@ -77,7 +77,8 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 		return 0, err
 	}
 	s := sess.s
-	sess.current.uid, sess.current.op, sess.current.id, sess.current.arrival = m.UID, m.Op, wire.Identity{}, sess.conn.Arrival()
+	sess.current.uid, sess.current.op = m.UID, m.Op
+	sess.current.id, sess.current.arrival = wire.Identity{}, sess.conn.Arrival()
 	if m.Op == wire.OpHave && string(m.Payload) == wire.Farewell {
 		sess.farewellUID.Store(uint64(m.UID) + 1)
 		sess.conn.ForMany() // only proxies subscribe to the shutdown notice
@@ -120,7 +121,8 @@ func (sess *session) handle(m *wire.Message) (err error) {
 		return err
 	}
 	key := maphash.Bytes(s.seed, r.ID)
-	if sess.current.id.Client != 0 || s.nonBlocking == nil || !s.nonBlocking.NonBlocking(r.Op) || sess.conn.MustBegin(key) {
+	if sess.current.id.Client != 0 || s.nonBlocking == nil || !s.nonBlocking.NonBlocking(r.Op) ||
+		sess.conn.MustBegin(key) {
 		sess.begin(r, key)
 		return nil
 	}
@@ -258,7 +260,8 @@ func (r *reply) set(result store.Result) {
 	case r.op == wire.OpLoad && len(r.Data) > wire.MaxValue: // a value this large must be fetched with READ
 		r.status = wire.DataRange
 	case r.op == wire.OpGet && (len(r.Data) == 0 || len(r.Data) > wire.MaxPayload):
-		r.s.storeErrorLog.Warn("session not sent: no message holds it", "bytes", len(r.Data))
+		r.s.storeErrorLog.Warn("cannot send session: its data is empty or too large for a response",
+			"bytes", len(r.Data))
 		r.status = wire.Disconnected
 	}
 }

@@ -34,7 +34,7 @@ func TestShortConnections(t *testing.T) {
 					c := i.dial(t)
 					defer c.Close()
 					if got := c.roundTrip(op, payload); string(got) != want {
-						t.Errorf("%v: %d bytes instead of %d", op, len(got), len(want))
+						t.Errorf("%v: got %d bytes, want %d", op, len(got), len(want))
 					}
 				}
 				data := strings.Repeat(id, 1+k*250)
@@ -46,7 +46,7 @@ func TestShortConnections(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	i.waitForStats(t, "all is given back", func(s server.Stats) bool { return s.Connections == 1 && s.InFlight == 0 })
+	i.waitForStats(t, "no leaks", func(s server.Stats) bool { return s.Connections == 1 && s.InFlight == 0 })
 	testutil.Eventually(t, "no descriptor is left open", func() bool { return descriptors(t) <= before })
 	if s := i.Stats(); s.Accepted != 1+16*20*4 || s.Broken+s.Refused+s.Stalled != 0 || i.log.String() != "" {
 		t.Errorf("%+v; log: %s", s, i.log)
@@ -83,7 +83,7 @@ func TestIdleKeepsNothing(t *testing.T) {
 		}
 	}
 	if each := (heap() - before) / len(all); each > len(burst)/2 {
-		t.Errorf("%d bytes are kept for an idle connection", each)
+		t.Errorf("each idle connection retains %d bytes", each)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestListenerClosed(t *testing.T) {
 	nc, err := net.Dial("unix", l.Addr().String())
 	testutil.OK(t, err)
 	defer nc.Close()
-	testutil.Eventually(t, "it serves", func() bool { return s.Stats().Connections == 1 })
+	testutil.Eventually(t, "the connection is accepted", func() bool { return s.Stats().Connections == 1 })
 	l.Close()
 	select {
 	case err := <-served:
@@ -107,6 +107,6 @@ func TestListenerClosed(t *testing.T) {
 			t.Errorf("Serve: %v", err)
 		}
 	case <-time.After(testTimeout):
-		t.Error("Serve goes on")
+		t.Error("Serve did not return after its listener was closed")
 	}
 }
