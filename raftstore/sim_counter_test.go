@@ -46,7 +46,8 @@ func (s *sim) incrementCounter(ctx context.Context, p *process) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.replaced && (c.seen[next] || next <= before) {
-		s.fail("not linearizable", "%s: the counter was %d, and %d again: %v", p.who, before, next, c.seen[next])
+		s.fail("not linearizable", "%s: counter was at least %d, but an increment returned %d (duplicate: %v)",
+			p.who, before, next, c.seen[next])
 	}
 	c.seen[next], c.last = true, max(c.last, next)
 	return nil

@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-var errProcessDead = errors.New("the process is gone")
+var errProcessDead = errors.New("process was killed")
 
 // A simDisk is an in-memory disk for a node's Raft log and votes. It holds the synced data, which survives a restart of
 // the node. A placeholder file at the log's path stands for the disk: if that file is deleted, the next open erases the

@@ -72,7 +72,7 @@ func simKinds(list string) (kinds []string, err error) {
 	for _, k := range strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' }) {
 		name, without := strings.CutPrefix(k, "-")
 		if simFaults[name] == nil {
-			return nil, fmt.Errorf("there is no kind of fault %q, only %s", name, strings.Join(all, ", "))
+			return nil, fmt.Errorf("unknown fault %q: choose from %s", name, strings.Join(all, ", "))
 		}
 		if without {
 			but = append(but, name)
@@ -120,7 +120,7 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 	}
 	slices.Sort(chosen)
 	s.kinds = strings.Join(slices.Compact(slices.Clone(chosen)), " ")
-	s.logf("%d nodes, faults of %s", len(s.nodes), s.kinds)
+	s.logf("%d nodes, faults: %s", len(s.nodes), s.kinds)
 	at := 20 * time.Millisecond
 	for range min(3+s.rng.IntN(8), cmp.Or(maxFaults, math.MaxInt)) {
 		kind, rng := chosen[s.rng.IntN(len(chosen))], rand.New(rand.NewPCG(s.rng.Uint64(), 0))
@@ -230,7 +230,7 @@ func (s *sim) weeks() {
 		maxHours = 18
 	}
 	by := time.Duration(1+s.rng.IntN(maxHours)) * time.Hour
-	s.logf("it is %s later", by)
+	s.logf("advance all clocks by %s", by)
 	o := lincheck.Op{Kind: wire.OpClear, Call: s.now(), Unknown: true, By: "time"}
 	for _, n := range s.nodes {
 		n.skew.Add(int64(by))
@@ -304,7 +304,7 @@ func names(nodes []*simNode) string {
 
 func (s *sim) cutSome() {
 	a, b := s.randomPartition()
-	s.logf("cut %s from %s", names(a), names(b))
+	s.logf("partition %s from %s", names(a), names(b))
 	s.changeLinks(a, b, true, func(l *link) { l.cut.Store(true) })
 	s.later(s.randomDuration(), func() {
 		s.logf("%s and %s are connected again", names(a), names(b))
@@ -320,10 +320,10 @@ func (s *sim) oneWay(how func(*link, bool)) {
 	if s.rng.IntN(2) == 0 && len(b) > 0 {
 		b = b[:1]
 	}
-	s.logf("nothing from %s to %s", names(a), names(b))
+	s.logf("block traffic from %s to %s", names(a), names(b))
 	s.changeLinks(a, b, false, func(l *link) { how(l, true) })
 	s.later(s.randomDuration(), func() {
-		s.logf("%s reach %s again", names(a), names(b))
+		s.logf("unblock traffic from %s to %s", names(a), names(b))
 		s.changeLinks(a, b, false, func(l *link) { how(l, false) })
 	})
 }
@@ -335,7 +335,7 @@ func (s *sim) applyRule(r *rule) {
 		a, b = b, a
 	}
 	back := s.rng.IntN(2) == 0
-	s.logf("%+v from %s to %s, and back: %v", *r, names(a), names(b), back)
+	s.logf("apply rule %+v from %s to %s (both directions: %v)", *r, names(a), names(b), back)
 	s.changeLinks(a, b, back, func(l *link) { l.rule.Store(r) })
 	s.later(s.randomDuration(), func() {
 		s.logf("no more delays from %s to %s", names(a), names(b))
@@ -378,7 +378,7 @@ func (s *sim) goAdmin(n *simNode, f func(context.Context, *process) error, done 
 		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 		defer cancel()
 		err := f(ctx, p)
-		s.logf("%s was asked: %v", p.who, err)
+		s.logf("admin operation on %s returned: %v", p.who, err)
 		if done != nil {
 			done(err)
 		}
@@ -388,7 +388,7 @@ func (s *sim) goAdmin(n *simNode, f func(context.Context, *process) error, done 
 // compactOne compacts the files of a random node while the node keeps serving.
 func (s *sim) compactOne() {
 	if n := s.pick(); n != nil {
-		s.logf("%s is to compact its files", n.name)
+		s.logf("compact the files of %s", n.name)
 		s.goAdmin(n, func(ctx context.Context, p *process) error {
 			_, err := p.Compact(ctx)
 			return err
@@ -398,7 +398,7 @@ func (s *sim) compactOne() {
 
 func (s *sim) transferOne() {
 	if n := s.pick(); n != nil {
-		s.logf("transfer, asked of %s", n.name)
+		s.logf("request a leadership transfer through %s", n.name)
 		s.goAdmin(n, func(ctx context.Context, p *process) error { return p.Transfer(ctx, "") }, nil)
 	}
 }

@@ -62,7 +62,7 @@ func (s *sim) goGlobalOp(n *simNode, f func(context.Context, *process) error, do
 		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 		defer cancel()
 		err := f(ctx, p)
-		s.logf("%s was asked: %v", p.who, err)
+		s.logf("admin operation on %s returned: %v", p.who, err)
 		done(err)
 	})
 }
@@ -73,7 +73,7 @@ func (s *sim) clearRecords() {
 	if n == nil {
 		return
 	}
-	s.logf("%s is to delete all records", n.name)
+	s.logf("delete all records through %s", n.name)
 	o := lincheck.Op{Call: s.now(), By: "clear " + n.name}
 	s.goGlobalOp(n, func(ctx context.Context, p *process) error { return p.Clear(ctx) },
 		func(err error) { s.history.recordClear(o, err, true) })
@@ -85,7 +85,7 @@ func (s *sim) clearSessions() {
 	if n == nil {
 		return
 	}
-	s.logf("%s is to delete all sessions", n.name)
+	s.logf("delete all sessions through %s", n.name)
 	o := lincheck.Op{Call: s.now(), By: "flush " + n.name}
 	s.goGlobalOp(n, func(ctx context.Context, p *process) error {
 		_, err := p.FlushSessions(ctx)
@@ -138,7 +138,7 @@ func (s *sim) backUpAll() {
 	if s.rng.IntN(2) == 0 {
 		to = nil
 	}
-	s.logf("%s is to make a backup", from.name)
+	s.logf("take a backup on %s", from.name)
 	read := lincheck.Op{Kind: wire.OpGet, Call: s.now(), By: "backup " + from.name}
 	var b bytes.Buffer
 	var all map[string]backupValue
@@ -165,7 +165,7 @@ func (s *sim) backUpAll() {
 			return
 		}
 		time.Sleep(after)
-		s.logf("%s is to restore the backup of %v", to.name, read.Call)
+		s.logf("%s restores the backup taken at %v", to.name, read.Call)
 		s.goGlobalOp(to, func(ctx context.Context, p *process) error {
 			return s.restoreAll(ctx, p, b.Bytes(), all, read)
 		}, func(error) {})
@@ -174,7 +174,8 @@ func (s *sim) backUpAll() {
 
 // restoreAll replaces all data with the backup b, whose parsed contents are all. The history records the restore as a
 // STORE of each key in the backup and a deletion of every other key. read is the call that took the backup.
-func (s *sim) restoreAll(ctx context.Context, p *process, b []byte, all map[string]backupValue, read lincheck.Op) error {
+func (s *sim) restoreAll(ctx context.Context, p *process, b []byte, all map[string]backupValue,
+	read lincheck.Op) error {
 	o := lincheck.Op{Kind: wire.OpStore, Call: s.now(), Since: read.Call, Until: read.Ret, By: "restore " + p.who}
 	s.accounts.Replaced()
 	s.counter.restored()

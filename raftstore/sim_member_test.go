@@ -123,7 +123,7 @@ func (s *sim) restoreOne() {
 		n.restore()
 		s.dataLosses++
 		n.restart()
-		s.waitUntil(time.Second, "it is removed", func() bool {
+		s.waitUntil(time.Second, "the restored node is removed", func() bool {
 			n.handleExit()
 			return n.gone.Load() || !n.rolledBack ||
 				l.term() != term
@@ -154,12 +154,12 @@ func (s *sim) removeOne() {
 	if by == nil || by == n || by.gone.Load() {
 		return
 	}
-	s.logf("remove %s, asked of %s", n.name, by.name)
+	s.logf("remove %s through %s", n.name, by.name)
 	if s.rng.IntN(2) == 0 {
 		n.kill(false)
 	}
 	n.removalRequested = true
-	if err := s.runAdmin(by, func(ctx context.Context, p *process) error { return p.RemoveNode(ctx, n.name) }); err != nil {
+	if s.runAdmin(by, func(ctx context.Context, p *process) error { return p.RemoveNode(ctx, n.name) }) != nil {
 		s.later(s.randomDuration(), n.restart)
 		return
 	}
@@ -169,7 +169,7 @@ func (s *sim) removeOne() {
 	}
 	if s.rng.IntN(3) > 0 {
 		s.later(100*time.Millisecond+s.randomDuration(), func() {
-			s.logf("%s is to join again", n.name)
+			s.logf("%s rejoins", n.name)
 			n.kill(false)
 			n.wipe()
 			n.join()
@@ -191,7 +191,7 @@ func (s *sim) leaveOne() {
 	n.gone.Store(true)
 	n.kill(false)
 	s.later(s.randomDuration(), func() {
-		s.logf("%s is to join again", n.name)
+		s.logf("%s rejoins", n.name)
 		n.wipe()
 		n.join()
 	})
@@ -244,7 +244,7 @@ func (s *sim) moveOne() {
 		a.address = fmt.Sprintf("10.0.1.%d:7000", s.moves)
 		s.logf("%s moves to %s", a.name, a.address)
 	} else {
-		s.logf("%s and %s take each other's addresses", a.name, b.name)
+		s.logf("%s and %s swap addresses", a.name, b.name)
 		b.kill(false)
 		b.moved = true
 		a.address, b.address = b.address, a.address
@@ -267,7 +267,7 @@ func (s *sim) hangOne(suspend bool) {
 		s.fabric.pause(n.name, true)
 	}
 	s.later(s.randomDuration()+time.Duration(s.rng.IntN(250))*time.Millisecond, func() {
-		s.logf("the disk of %s goes on", n.name)
+		s.logf("the disk of %s resumes", n.name)
 		n.disk.hang(false)
 		if suspend {
 			s.fabric.pause(n.name, false)
@@ -288,7 +288,7 @@ func (s *sim) hangAll() {
 		n.disk.hang(true)
 	}
 	s.later(s.slowdown*(3*simLate/2+time.Duration(s.rng.IntN(150))*time.Millisecond), func() {
-		s.logf("all disks go on")
+		s.logf("all disks resume")
 		for _, n := range s.nodes {
 			n.disk.hang(false)
 		}
@@ -314,7 +314,7 @@ func (s *sim) fillSome() {
 		n.disk.fill(true)
 	}
 	s.later(s.slowdown*simTiming(time.Millisecond).replica.Clock+s.randomDuration(), func() {
-		s.logf("there is room on the disks of %s", names(a))
+		s.logf("the disks of %s have free space again", names(a))
 		for _, n := range a {
 			n.disk.fill(false)
 		}

@@ -27,12 +27,12 @@ var mutants = []struct {
 	workload string
 	rule     string
 }{
-	{"no read round", &mutant.NoQuorumCheck, "lease", "", "stale read"},
+	{"no quorum check for reads", &mutant.NoQuorumCheck, "lease", "", "stale read"},
 	{"no deduplication", &mutant.NoDeduplication, "kill,transfer", "", "not linearizable"},
 	{"votes by address", &mutant.VoteByAddress, "swap", "", "two leaders"},
-	{"one server ID for all lives of a name", &mutant.ReuseServerID, "wipe,kill,lease", "", "another entry"},
+	{"server ID reused after a wipe", &mutant.ReuseServerID, "wipe,kill,lease", "", "log mismatch"},
 	{"conditions on any version", &mutant.AnyVersion, "transfer", "", "not linearizable"},
-	{"expiry by stamps only", &mutant.ExpireByLogTimeOnly, "hangall", "", "expired returned"},
+	{"expiry by log time only", &mutant.ExpireByLogTimeOnly, "hangall", "", "expired returned"},
 	{"no comparison of states", &mutant.NoComparison, "rollback2,rollbackall", "", "diverged silently"},
 
 	{"old reads are trusted", &mutant.TrustOldReads, "delay", "noop", workload.StaleResponse},
@@ -55,23 +55,23 @@ func TestSimMutants(t *testing.T) {
 				opts.pulse = startPulse(t)
 			}
 			began := time.Now()
-			var wantSession *sim
+			var found *sim
 			*m.on = true
 			count := simulate(t, opts, mutantSchedules, func(s *sim) bool {
-				if wantSession == nil && s.broke(m.rule) {
-					wantSession = s
+				if found == nil && s.broke(m.rule) {
+					found = s
 				}
-				return wantSession != nil
+				return found != nil
 			})
 			*m.on = false
-			if wantSession == nil {
-				t.Fatalf("no %s in %d schedules", m.rule, count)
+			if found == nil {
+				t.Fatalf("mutant not detected: no violation of %q in %d schedules", m.rule, count)
 			}
 			t.Logf("found in %d schedules, %s: seed %d %s", count, time.Since(began).Round(100*time.Millisecond),
-				wantSession.seed, wantSession.broken())
+				found.seed, found.broken())
 			simulate(t, opts, count, func(s *sim) bool {
 				if s.broken() != "" {
-					t.Errorf("with it, too: seed %d %s", s.seed, s.broken())
+					t.Errorf("failure even with the mechanism enabled: seed %d %s", s.seed, s.broken())
 				}
 				return false
 			})
@@ -86,7 +86,7 @@ func (s *sim) broke(rule string) bool {
 
 // simulate runs the schedules for seeds 1, 2, 3 and so on, five at a time, until done returns true or limit schedules
 // have started. It returns the number of schedules that ran.
-func simulate(t *testing.T, opts simOptions, most int, done func(*sim) bool) (count int) {
+func simulate(t *testing.T, opts simOptions, limit int, done func(*sim) bool) (count int) {
 	total := &simCount{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -95,7 +95,7 @@ func simulate(t *testing.T, opts simOptions, most int, done func(*sim) bool) (co
 		wg.Go(func() {
 			mu.Lock()
 			defer mu.Unlock()
-			for !ended && count < most {
+			for !ended && count < limit {
 				count++
 				seed := uint64(count)
 				mu.Unlock()

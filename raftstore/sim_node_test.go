@@ -321,7 +321,7 @@ func (n *simNode) handleExit() {
 		n.rolledBack = false
 		n.restart()
 	default:
-		n.s.fail("ended", "%s: %v", p.who, err)
+		n.s.fail("unexpected exit", "%s: %v", p.who, err)
 		n.kill(false)
 	}
 }
@@ -379,7 +379,7 @@ func (s *sim) leader() *simNode {
 func (n *simNode) probe(ctx context.Context) error {
 	p := n.running()
 	if p == nil {
-		return errors.New("it is down")
+		return errors.New("node is down")
 	}
 	id := fmt.Appendf(nil, "probe of %s", p.who)
 	if err := p.Remove(ctx, id); err != nil && err.Error() != "no such session" {

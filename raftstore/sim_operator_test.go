@@ -26,7 +26,10 @@ func (s *sim) newOutsider(name string) *simNode {
 // still holds the lock on the data directory.
 func (s *sim) startOutsider(n *simNode) {
 	var err error
-	s.waitUntil(s.recoveryTimeout, "it starts", func() bool { err = n.start(); return !errors.Is(err, ErrInUse) })
+	s.waitUntil(s.recoveryTimeout, "the outsider starts", func() bool {
+		err = n.start()
+		return !errors.Is(err, ErrInUse)
+	})
 	if err != nil {
 		s.fail("start", "%v", err)
 	}
@@ -36,7 +39,8 @@ func (s *sim) startOutsider(n *simNode) {
 // overloaded.
 func (s *sim) await(rule string, problem func() error) {
 	var err error
-	if !s.waitUntil(2*s.recoveryTimeout, rule, func() bool { err = problem(); return err == nil }) && !s.pulse.overloaded(s.slowdown) {
+	if !s.waitUntil(2*s.recoveryTimeout, rule, func() bool { err = problem(); return err == nil }) &&
+		!s.pulse.overloaded(s.slowdown) {
 		s.fail(rule, "%v", err)
 	}
 }
@@ -70,7 +74,7 @@ func (s *sim) runCopies() {
 			copies = append(copies, c)
 		}
 	}
-	if !s.settle("after the copying") || !s.waitUntil(s.recoveryTimeout, "all vote", s.allVoting) {
+	if !s.settle("after copying the directories") || !s.waitUntil(s.recoveryTimeout, "all nodes vote", s.allVoting) {
 		return
 	}
 	firewall := func(closed bool) {
@@ -96,7 +100,7 @@ func (s *sim) runCopies() {
 	if isolated && count > len(originals)/2 {
 		time.Sleep(2 * simTiming(time.Millisecond*s.slowdown).cluster.Leaderless)
 	} else {
-		s.await("copy runs", func() error {
+		s.await("copy keeps running", func() error {
 			for _, c := range copies {
 				if p := c.running(); p != nil && !errors.Is(p.Err(), ErrCopy) {
 					return fmt.Errorf("%s: %v", p.who, p.Err())
@@ -146,7 +150,7 @@ func (s *sim) grow() {
 	}
 	for _, i := range s.rng.Perm(len(nodes)) {
 		n := nodes[i]
-		s.logf("start %s with the list", n.machine())
+		s.logf("start %s with the member list", n.machine())
 		n.stop()
 		n.address, n.cluster = list[i].Address, list
 		s.startOutsider(n)

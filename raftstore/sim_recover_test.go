@@ -10,7 +10,7 @@ import (
 
 // moveAll kills all members and restarts them at new addresses, all with the same updated member list.
 func (s *sim) moveAll() {
-	s.logf("all move")
+	s.logf("move all nodes to new addresses")
 	var list []Node
 	for _, n := range s.members() {
 		n.kill(false)
@@ -32,7 +32,7 @@ func (s *sim) killDuringBootstrap() {
 	for range 1 + s.rng.IntN(6) {
 		time.Sleep(time.Duration(s.rng.IntN(20)) * time.Millisecond)
 		if n := s.pick(); n != nil {
-			s.logf("kill %s, which founds the cluster", n.name)
+			s.logf("kill %s during bootstrap", n.name)
 			n.kill(s.rng.IntN(2) == 0)
 			n.restart()
 		}
@@ -56,10 +56,11 @@ func (s *sim) recoverSome() {
 	for _, n := range ms {
 		r, err := n.recover(nil, false)
 		if err != nil {
-			s.fail("recover", "look at %s: %v", n.name, err)
+			s.fail("recover", "dry run on %s: %v", n.name, err)
 			return
 		}
-		if best == nil || r.LastTerm > bestLog.LastTerm || r.LastTerm == bestLog.LastTerm && r.LastIndex > bestLog.LastIndex {
+		if best == nil || r.LastTerm > bestLog.LastTerm ||
+			r.LastTerm == bestLog.LastTerm && r.LastIndex > bestLog.LastIndex {
 			best, bestLog = n, r
 		}
 	}
@@ -68,7 +69,7 @@ func (s *sim) recoverSome() {
 		survivors = append(survivors, other)
 		members = []Node{{best.name, best.address}, {other.name, other.address}}
 	}
-	s.logf("the cluster goes on with %s, from entry %d of term %d", names(survivors), bestLog.LastIndex, bestLog.LastTerm)
+	s.logf("recover from %s at index %d, term %d", names(survivors), bestLog.LastIndex, bestLog.LastTerm)
 	s.dataLosses++
 	s.watch.recovered()
 	for _, n := range survivors {

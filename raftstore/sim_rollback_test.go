@@ -15,7 +15,7 @@ import (
 // they report the divergence and no state has a majority. In all other schedules, any reported divergence is a failure.
 
 // rollbackRules are the rules that also apply to a schedule with a rollback.
-var rollbackRules = []string{"diverged silently", "ended", "start", "goroutines", "simulation"}
+var rollbackRules = []string{"diverged silently", "unexpected exit", "start", "goroutines", "simulation"}
 
 // isRollback reports whether a kind of fault rolls disks back. Such a fault is the only one in its schedule.
 func isRollback(kind string) bool { return strings.HasPrefix(kind, "rollback") }
@@ -69,8 +69,8 @@ func (s *sim) checkDivergence() {
 		return
 	}
 	var err error
-	if !s.waitUntil(s.recoveryTimeout, "the members agree", func() bool { err = s.silentDivergence(); return err == nil }) &&
-		!s.pulse.overloaded(s.slowdown) {
+	agree := func() bool { err = s.silentDivergence(); return err == nil }
+	if !s.waitUntil(s.recoveryTimeout, "the members agree", agree) && !s.pulse.overloaded(s.slowdown) {
 		s.fail("diverged silently", "%v%s", err, s.describe())
 	}
 }
@@ -98,7 +98,7 @@ func (s *sim) silentDivergence() error {
 		return nil
 	}
 	if !reported {
-		return fmt.Errorf("ready members have %d states, and none reports it", len(states))
+		return fmt.Errorf("ready members have %d different states, but none reports a divergence", len(states))
 	}
 	voters, _ := raftnode.Count(config)
 	for _, holders := range states {

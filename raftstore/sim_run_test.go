@@ -71,25 +71,25 @@ type action struct {
 func (s *sim) now() time.Duration { return time.Since(s.began) }
 
 // fail records a violation of the named rule. Only the first violation of each rule is kept.
-func (s *sim) fail(what, format string, args ...any) {
-	if !s.applies(what) {
+func (s *sim) fail(rule, format string, args ...any) {
+	if !s.applies(rule) {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	text := fmt.Sprintf(format, args...)
 	if s.verbose {
-		fmt.Printf("%9.1fms FAILED %s: %s\n", s.now().Seconds()*1000, what, text)
+		fmt.Printf("%9.1fms FAILED %s: %s\n", s.now().Seconds()*1000, rule, text)
 	}
 	for _, f := range s.fails {
-		if strings.HasPrefix(f, what+":") {
+		if strings.HasPrefix(f, rule+":") {
 			return
 		}
 	}
 	if line, _, more := strings.Cut(text, "\n"); more && !s.verbose && os.Getenv("SIM_STORY") == "" {
-		text = line + " (replay the seed for the story)"
+		text = line + " (replay the seed for details)"
 	}
-	s.fails = append(s.fails, what+": "+text)
+	s.fails = append(s.fails, rule+": "+text)
 }
 
 func (s *sim) logf(format string, args ...any) {
@@ -175,7 +175,7 @@ func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *s
 	s.recoveryTimeout, s.early, s.late = s.slowdown*simRecoveryTimeout, s.slowdown*simEarly, s.slowdown*simLate
 	defer time.AfterFunc(simStuck+3*s.recoveryTimeout, func() {
 		stacks := make([]byte, 1<<22)
-		panic(fmt.Sprintf("seed %d does not end\n%s", seed, stacks[:runtime.Stack(stacks, true)]))
+		panic(fmt.Sprintf("seed %d is stuck\n%s", seed, stacks[:runtime.Stack(stacks, true)]))
 	}).Stop()
 	s.watch, s.accounts.DB, s.counter.seen = newWatch(s.fail), 1, map[uint64]bool{}
 	s.history = newHistory(s)
@@ -190,7 +190,7 @@ func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *s
 	select {
 	case <-ended:
 	case <-time.After(15 * time.Second):
-		s.fail("goroutines", "what was killed has not ended")
+		s.fail("goroutines", "goroutines of killed nodes are still running after 15s")
 		if os.Getenv("SIM_STORY") != "" {
 			stacks := make([]byte, 1<<24)
 			fmt.Printf("%s\n", stacks[:runtime.Stack(stacks, true)])
@@ -252,7 +252,7 @@ func (s *sim) run() {
 		return
 	}
 	if !s.noClients { // Flush every state file, so that each contains the members' initial registrations.
-		s.waitUntil(s.recoveryTimeout, "all vote", s.allVoting)
+		s.waitUntil(s.recoveryTimeout, "all nodes vote", s.allVoting)
 		for _, n := range s.members() {
 			if p := n.running(); p != nil {
 				_ = p.node.Load().State.Flush()
@@ -296,7 +296,7 @@ func (s *sim) run() {
 
 // healAll ends all network and disk faults that are still active.
 func (s *sim) healAll() {
-	s.logf("all is mended")
+	s.logf("repair all faults")
 	for _, a := range s.nodes {
 		for _, b := range s.nodes {
 			s.fabric.change(a.name, b.name, func(l *link) {
@@ -344,7 +344,7 @@ func (s *sim) settle(when string) bool {
 				s.starved = true
 				return false
 			}
-			s.fail("does not answer", "%s, after %s: %v%s", when, s.recoveryTimeout, bad, s.describe())
+			s.fail("unavailable", "%s, after %s: %v%s", when, s.recoveryTimeout, bad, s.describe())
 			return false
 		}
 		time.Sleep(5 * time.Millisecond)

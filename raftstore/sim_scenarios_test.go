@@ -16,7 +16,7 @@ func (s *sim) waitUntil(d time.Duration, what string, f func() bool) bool {
 			return true
 		}
 		if s.now() > end {
-			s.logf("given up: %s", what)
+			s.logf("timed out waiting until %s", what)
 			return false
 		}
 	}
@@ -31,7 +31,7 @@ func (s *sim) runAdmin(n *simNode, f func(context.Context, *process) error) erro
 	ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 	defer cancel()
 	err := f(ctx, p)
-	s.logf("%s was asked: %v", p.who, err)
+	s.logf("admin operation on %s returned: %v", p.who, err)
 	return err
 }
 
@@ -51,7 +51,7 @@ func (n *simNode) campaign() {
 // moment.
 func (s *sim) hastenOne() {
 	if n := s.pick(); n != nil {
-		s.logf("%s is to ask for votes", n.name)
+		s.logf("%s starts an election", n.name)
 		n.campaign()
 	}
 }
@@ -63,7 +63,7 @@ func (s *sim) lease() {
 	if l == nil {
 		return
 	}
-	s.logf("answers come late to %s, whom soon nobody hears", l.name)
+	s.logf("delay the responses to leader %s, then drop its messages", l.name)
 	r := &rule{kinds: msgAll, delay: simHeartbeat/2 + time.Duration(s.rng.IntN(15))*time.Millisecond}
 	s.changeLinks(s.nodes, []*simNode{l}, false, func(k *link) { k.rule.Store(r) })
 	s.later(simHeartbeat+s.randomDuration()/4, func() {
@@ -100,7 +100,7 @@ func (s *sim) ghost() {
 	}
 	x.gone.Store(true)
 	y.join()
-	if !s.waitUntil(600*time.Millisecond, "the new one votes", func() bool { return s.allVoting() }) {
+	if !s.waitUntil(600*time.Millisecond, "the new node votes", func() bool { return s.allVoting() }) {
 		return
 	}
 	hold := &rule{kinds: msgEntries | msgSnapshot, holds: true}
@@ -111,7 +111,7 @@ func (s *sim) ghost() {
 		s.changeLinks(s.nodes, []*simNode{z}, false, func(k *link) { k.rule.Store(hold) })
 	}
 	z.restart()
-	s.waitUntil(400*time.Millisecond, "the wiped one is taken in", func() bool {
+	s.waitUntil(400*time.Millisecond, "the wiped node has rejoined", func() bool {
 		p := z.running()
 		return p == nil || p.dir.Identity().Phase != datadir.PhaseNew
 	})
@@ -119,7 +119,7 @@ func (s *sim) ghost() {
 	if l = s.leader(); l == nil || l == z {
 		return
 	}
-	s.logf("%s, which leads, is killed, and %s starts with its old files", l.name, x.name)
+	s.logf("kill leader %s, and start %s with its old files", l.name, x.name)
 	l.kill(false)
 	x.startRemoved()
 	time.Sleep(time.Duration(100+s.rng.IntN(200)) * time.Millisecond)
@@ -147,10 +147,10 @@ func (s *sim) swap() {
 	if a == nil || b == nil {
 		return
 	}
-	s.logf("%s is cut off, %s elected; %s takes its address", b.name, a.name, b.name)
+	s.logf("isolate %s and elect %s; then %s takes the new leader's address", b.name, a.name, b.name)
 	s.changeLinks([]*simNode{b}, s.nodes, true, func(k *link) { k.cut.Store(true) })
 	a.campaign()
-	s.waitUntil(100*time.Millisecond, "it is elected", func() bool { return s.leader() == a })
+	s.waitUntil(100*time.Millisecond, "the new leader is elected", func() bool { return s.leader() == a })
 	time.Sleep(time.Duration(10+s.rng.IntN(30)) * time.Millisecond)
 	a.kill(false)
 	b.kill(false)

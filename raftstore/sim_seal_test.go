@@ -46,9 +46,9 @@ func (s *sim) rekey() {
 		return
 	}
 	s.rings.Add(1)
-	s.logf("another ring")
+	s.logf("add a key ring")
 	for _, n := range s.nodes {
-		s.later(s.randomDuration()/2, func() { s.logf("%s gets the rings", n.name); n.copyKey() })
+		s.later(s.randomDuration()/2, func() { s.logf("%s receives the new key file", n.name); n.copyKey() })
 	}
 }
 

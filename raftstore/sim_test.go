@@ -19,58 +19,60 @@ import (
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
-// The simulation: whole clusters in this process, with Raft's times at a tenth or less, on a network, disks and clocks
-// that fail. Each schedule takes about a second, mostly waiting; several run at the same time.
+// The simulation is a randomized fault-injection test. It runs whole clusters in this process, with Raft's timeouts cut
+// to a tenth or less, on a simulated network, disks and clocks. A schedule is one sequence of faults and client calls,
+// derived from a seed. Each schedule takes about a second, mostly waiting, and several run concurrently.
 //
-//	make sim SIM=10m                 as many schedules as there is time for: a line for each that fails, then counts
-//	SIM_SEED=7 make sim              one schedule, with what happens to the nodes and what they log
-//	SIM_FAULTS=kill,cut make sim     only these kinds of faults; with a - before it, all but that one
-//	SIM_WORKLOADS=queue,append       only these workloads for the Redis clients; see package internal/testkit/workload
-//	SIM_CLOCK=fake                   on the clock of testing/synctest, where computing takes no time
-//	SIM_PARALLEL=8, SIM_COUNT=100    how many run at the same time; how many in all
-//	SIM_STORY=1                      with each that fails: the calls on the id that broke a rule, or nodes' logs
+//	make sim SIM=10m                 run schedules for 10 minutes; print each failure, then statistics
+//	SIM_SEED=7 make sim              replay one schedule, and print its faults and the nodes' logs
+//	SIM_FAULTS=kill,cut make sim     use only these faults; a name with the prefix - is excluded instead
+//	SIM_WORKLOADS=queue,append       use only these Redis workloads; see package internal/testkit/workload
+//	SIM_CLOCK=fake                   use the fake clock of testing/synctest, on which computation takes no time
+//	SIM_PARALLEL=8, SIM_COUNT=100    the number of concurrent schedules, and the total number
+//	SIM_STORY=1                      print details of each failure, such as the calls on the affected key
 //
-// "go test" runs the few schedules of TestSimShort, on the fake clock.
-// "make sim-mutants" takes safety mechanisms away, and shows that the rules are broken for which each is there.
+// "go test" runs the few schedules of TestSimShort, on the fake clock. "make sim-mutants" disables each safety
+// mechanism in turn, and checks that the simulation finds the resulting violation.
 //
-// A schedule is the faults with their times, and the calls of the clients: it follows from its seed. How goroutines are
-// interleaved does not, so that a seed may have to be replayed a few times: SIM_COUNT=20 with it.
+// The seed does not determine how goroutines interleave, so a failure may take several replays to reproduce. Set
+// SIM_COUNT=20 together with SIM_SEED.
 //
-// What there is:
+// The files are:
 //
-//	sim_net_test.go, sim_conn_test.go    the network: links that are cut, hold, lose, delay by kind and size, refuse
-//	sim_disk_test.go                     disks for the Raft log and votes, which keep what was synced, and hang
-//	sim_node_test.go                     machines on which a node is started, killed, wiped, restored
-//	sim_run_test.go                      a schedule: its queue of actions, its end
-//	sim_busy_test.go                     how busy the machine is: then everything takes longer
-//	sim_faults_test.go                   the kinds of faults, by name: a new one is a function in the table there
-//	sim_member_test.go                   those that change the membership, or make a node lose what it has
-//	sim_recover_test.go                  those that concern all nodes: they move, or lose their majority
-//	sim_rollback_test.go                 disks go back to snapshots; these schedules have a rule of their own
-//	sim_operator_test.go                 running copies of directories; one node that becomes three
-//	sim_scripts_test.go                  several faults in a certain order, as past bugs needed them
-//	sim_client_test.go                   clients, and the story of each id
-//	sim_records_test.go                  their calls on records, with conditions
-//	sim_accounts_test.go                 clients that change several records at once
-//	sim_counter_test.go                  clients that change one record all the time, as commands of Redis do
+//	sim_net_test.go, sim_conn_test.go    the network: partitions, delays, packet loss and refused connections
+//	sim_disk_test.go                     in-memory disks for the Raft log and votes, which can hang or fail
+//	sim_node_test.go                     machines on which a node is started, killed, wiped or restored
+//	sim_run_test.go                      the execution of a schedule, and the final checks
+//	sim_load_test.go                     longer timeouts when the test machine is busy
+//	sim_faults_test.go                   the table of faults; add new faults there
+//	sim_member_test.go                   membership changes, data loss and disk faults
+//	sim_recover_test.go                  faults of all nodes: new addresses, and recovery from quorum loss
+//	sim_rollback_test.go                 disks that are rolled back to snapshots
+//	sim_operator_test.go                 running copies of data directories; growing from one node to three
+//	sim_scenarios_test.go                fixed sequences of faults that target specific bugs
+//	sim_client_test.go                   clients, and the history of calls on each key
+//	sim_records_test.go                  helpers for conditional calls on records
+//	sim_accounts_test.go                 clients that update several records atomically
+//	sim_counter_test.go                  clients that increment one contended record, like Redis INCR
 //	sim_redis_test.go                    Redis clients of every node and of two proxies
-//	sim_all_test.go                      what concerns all ids: CLEAR, flush, backup and restore
-//	sim_seal_test.go                     keys of which data are sealed, and that change
-//	package internal/testkit/lincheck              whether a story can be true (linearizability, with sessions that expire)
-//	sim_watch_test.go                    one leader a term; equal entries and states at equal indexes
+//	sim_global_test.go                   operations on all keys: clear, flush, backup and restore
+//	sim_seal_test.go                     encryption at rest, and key rotation
+//	sim_watch_test.go                    Raft safety: one leader per term; equal entries and states at each index
+//	package internal/testkit/lincheck    the linearizability checker
 //
-// A schedule keeps to what the store promises: only one node at a time loses what it had synced, and only when all
-// others are up and vote (sim.whole). What fails names a rule: "two leaders", "another entry", "another state", "stale
-// read", "session lost", "expired returned", "not linearizable" (none of these three explains the answers), "version
-// used twice", "over the limit", "backup", "restore", "removed", "does not answer", "start", "ended", "goroutines",
-// "copy runs", "harmed by a copy", "split", "diverged silently", "false divergence", or "simulation" for an error of
-// its own. Package internal/testkit/workload has the rules of the Redis clients.
+// A schedule stays within the store's guarantees: only one node at a time loses synced data, and only while all other
+// nodes are running voters (see sim.allVoting). Each failure names the violated rule: "two leaders", "log mismatch",
+// "state mismatch", "stale read", "session lost", "expired returned", "not linearizable" (if none of the previous three
+// explains the responses), "version used twice", "over the limit", "backup", "restore", "removed", "unavailable",
+// "start", "unexpected exit", "goroutines", "copy keeps running", "harmed by a copy", "split", "diverged silently",
+// "false divergence", or "simulation" for an error in the simulation itself. Package internal/testkit/workload defines
+// the rules for the Redis clients.
 
 // simOptions are the settings that the schedules of a run share.
 type simOptions struct {
-	kinds     []string // of faults
-	workloads []string // for the Redis clients
-	maxFaults int      // per schedule; 0 means no limit
+	kinds     []string // names of the faults to choose from
+	workloads []string // names of the Redis workloads to choose from
+	maxFaults int      // maximum number of faults per schedule; 0 means no limit
 	verbose   bool
 	pulse     *pulse // measures the load for schedules on the real clock; nil selects the fake clock of synctest
 }
@@ -89,15 +91,15 @@ func newSimOptions(t *testing.T, faults, workloads string) simOptions {
 	return opts
 }
 
-// A simCount counts schedules and what happened in them.
+// A simCount accumulates the statistics of all schedules in a simulation run.
 type simCount struct {
 	mu              sync.Mutex
 	schedules       int
 	failed          int
-	starved         int // not judged by whether all nodes answer: the machine was too busy
+	starved         int // schedules whose recovery was not checked, because the machine was too busy
 	faults          map[string]int
 	calls, answered int64
-	moves           int // between accounts
+	moves           int // acknowledged transfers between accounts
 	results         workload.Results
 }
 
@@ -135,6 +137,7 @@ func TestSimShort(t *testing.T) {
 	}
 }
 
+// TestSim runs random fault schedules, as selected by the SIM variables that the top of this file describes.
 func TestSim(t *testing.T) {
 	long, err := time.ParseDuration(os.Getenv("SIM"))
 	if os.Getenv("SIM") != "" && err != nil {
@@ -150,7 +153,7 @@ func TestSim(t *testing.T) {
 		first, deadline = uint64(time.Now().Unix()%1e5)*1e5, time.Now().Add(long)
 		count = envNumber("SIM_COUNT", 1<<31)
 	case count == 0:
-		t.Skip("SIM says for how long; make sim sets it")
+		t.Skip("set SIM to a duration, or run make sim")
 	}
 	workloads := cmp.Or(os.Getenv("SIM_WORKLOADS"), strings.Join(workload.Names(), ","))
 	opts := newSimOptions(t, os.Getenv("SIM_FAULTS"), workloads)
@@ -181,8 +184,8 @@ func TestSim(t *testing.T) {
 	wg.Wait()
 	took := time.Since(start)
 	n := max(1, total.schedules)
-	t.Logf("%d schedules in %s, %d failed, %d on too busy a machine; %.1f a second, %.2f s of CPU time each; "+
-		"%d calls, %d answered, %d moves between accounts; faults: %s",
+	t.Logf("%d schedules in %s, %d failed, %d inconclusive (overload); %.1f per second, %.2f s of CPU time each; "+
+		"%d calls, %d with a known outcome, %d transfers; faults: %s",
 		total.schedules, took.Round(time.Second), total.failed, total.starved, float64(total.schedules)/took.Seconds(),
 		(cpuTime()-cpu).Seconds()/float64(n), total.calls, total.answered, total.moves, total.list())
 	t.Log(&total.results)

@@ -82,9 +82,9 @@ func (n *nodeWatch) leads(term uint64) {
 	n.mu.Lock()
 	r := n.raft
 	n.mu.Unlock()
-	who := n.who + " of nobody that is known"
+	who := n.who + " with unknown members"
 	if r != nil {
-		who = fmt.Sprintf("%s of %v", n.who, r.Members())
+		who = fmt.Sprintf("%s with members %v", n.who, r.Members())
 	}
 	n.check(func(c *clusterWatch) {
 		if other, ok := c.leaders[term]; ok && !strings.HasPrefix(other, n.who+" ") {
@@ -100,7 +100,7 @@ func (n *nodeWatch) Apply(index, term uint64, data []byte) ([]entry.Result, erro
 	defer n.digest()
 	results, err := n.Machine.Apply(index, term, data)
 	if has := n.m.Bytes(); n.w.maxBytes > 0 && has > n.w.maxBytes {
-		n.w.fail("over the limit", "%s has %d bytes at %d", n.who, has, index)
+		n.w.fail("over the limit", "%s stores %d bytes at index %d", n.who, has, index)
 	}
 	return results, err
 }
@@ -117,14 +117,14 @@ func (n *nodeWatch) applies(index, term uint64, data []byte) {
 	h := fnv.New64a()
 	h.Write(data)
 	seen := observation{h.Sum64(), term, n.who}
-	n.check(func(c *clusterWatch) { n.compare(c.entries, "another entry", index, seen) })
+	n.check(func(c *clusterWatch) { n.compare(c.entries, "log mismatch", index, seen) })
 }
 
 // digest compares the digest of the current state with the other replicas' digests. It must run on the goroutine that
 // applies entries.
 func (n *nodeWatch) digest() {
 	applied, digest := n.m.Digest()
-	n.check(func(c *clusterWatch) { n.compare(c.states, "another state", applied, observation{digest, 0, n.who}) })
+	n.check(func(c *clusterWatch) { n.compare(c.states, "state mismatch", applied, observation{digest, 0, n.who}) })
 }
 
 // compare fails the simulation if seen differs from the first observation that any replica made at index.
@@ -135,7 +135,8 @@ func (n *nodeWatch) compare(all map[uint64]observation, what string, index uint6
 		return
 	}
 	if first.sum != seen.sum || first.term != seen.term {
-		n.w.fail(what, "at %d, %s has term %d, sum %x; %s had term %d, sum %x", index, n.who, seen.term, seen.sum,
+		n.w.fail(what, "at index %d, %s has term %d, hash %x; %s had term %d, hash %x",
+			index, n.who, seen.term, seen.sum,
 			first.by, first.term, first.sum)
 	}
 }

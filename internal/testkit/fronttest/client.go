@@ -56,7 +56,7 @@ func (c Client) Line() string {
 	var all []byte
 	for b := make([]byte, 1); !strings.HasSuffix(string(all), "\r\n"); all = append(all, b[0]) {
 		if _, err := c.Read(b); err != nil {
-			c.Errorf("%v after %q", err, all)
+			c.Errorf("read failed: %v; received so far: %q", err, all)
 			return ""
 		}
 	}
@@ -68,7 +68,7 @@ func (c Client) Rest() string {
 	c.Helper()
 	b, err := io.ReadAll(c)
 	if err != nil {
-		c.Fatalf("%v, after %.200q", err, b)
+		c.Fatalf("read failed: %v; received so far: %.200q", err, b)
 	}
 	return string(b)
 }

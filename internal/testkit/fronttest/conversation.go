@@ -14,7 +14,7 @@ import (
 )
 
 var record = flag.Bool("record", false,
-	"write to testdata what the other program answers, and what we do where there is a reason")
+	"record the reference server's responses in testdata, and ours where a difference is documented")
 
 // A Conversation is a sequence of requests with the expected responses. In a testdata file it is one paragraph:
 //
@@ -78,10 +78,10 @@ func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 		if c.reason != "" {
 			want = c.ours
 			if !strings.Contains(docs, c.reason) {
-				t.Errorf("the documentation does not say %q", c.reason)
+				t.Errorf("the documentation does not mention the difference %q", c.reason)
 			}
 			if c.ours == c.theirs {
-				t.Errorf("%s: no difference, but a reason for one", c.Name)
+				t.Errorf("%s: a difference is documented, but the responses are equal", c.Name)
 			}
 		}
 		for i, our := range ours {
@@ -118,7 +118,7 @@ func Read(t testing.TB, file string) (all []Conversation) {
 			case "=":
 				c.ours += rest + "\n"
 			default:
-				t.Fatalf("%s: %q", file, line)
+				t.Fatalf("%s: malformed line %q", file, line)
 			}
 		}
 		all = append(all, c)

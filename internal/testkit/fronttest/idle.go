@@ -33,14 +33,14 @@ func Idle(t *testing.T, start func(maxConns int) (addr string, refused func() ui
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	each := int(after.Sys-before.Sys) / n
-	t.Logf("%d connections, %d bytes of memory for each, with the client's side", n, each)
+	t.Logf("%d connections, %d bytes per connection including the client side", n, each)
 	if each > 64<<10 {
-		t.Errorf("%d bytes of memory for each connection", each)
+		t.Errorf("got %d bytes of memory per connection, want at most 64 KiB", each)
 	}
 	if _, err := Dial(t, addr).Read(make([]byte, 1)); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("one connection more: %v", err)
+		t.Errorf("connection over the limit: got %v, want EOF or a reset", err)
 	}
 	if refused() != 1 {
-		t.Errorf("%d connections were refused", refused())
+		t.Errorf("got %d refused connections, want 1", refused())
 	}
 }

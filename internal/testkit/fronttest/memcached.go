@@ -62,7 +62,7 @@ func converseMemcached(t *testing.T, c *Conversation, addr string, codec Codec, 
 		b := make([]byte, 1)
 		for from := len(got); !bytes.HasSuffix(got[from:], []byte(pong)); got = append(got, b[0]) {
 			if _, err := p.Read(b); err != nil {
-				t.Fatalf("%s: %v after %q", c.Name, err, got)
+				t.Fatalf("%s: read failed: %v; received so far: %q", c.Name, err, got)
 			}
 		}
 		got = got[:len(got)-len(pong)]

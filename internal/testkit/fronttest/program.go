@@ -27,7 +27,7 @@ func Start(t *testing.T, program string, args func(port string) []string) (addr 
 	version, err := exec.Command(path, "--version").Output()
 	testutil.OK(t, err)
 	if !strings.Contains(string(version), versions[program]) {
-		t.Logf("%s is not %s, but %s", program, versions[program], bytes.TrimSpace(version))
+		t.Logf("not using %s: want version %s, got %s", program, versions[program], bytes.TrimSpace(version))
 		return ""
 	}
 	addrs, err := procs.FreeAddresses(1)

@@ -36,7 +36,7 @@ const (
 )
 
 // ErrAccounts is wrapped by every error that reports a violated invariant of [Accounts].
-var ErrAccounts = errors.New("accounts")
+var ErrAccounts = errors.New("inconsistent accounts")
 
 func (a *Accounts) names(numbers ...int) []store.Name {
 	names := []store.Name{{DB: a.DB, Key: moveCount}}
@@ -83,10 +83,10 @@ func (a *Accounts) read(ctx context.Context, s store.Keyspace, names []store.Nam
 	defer a.mu.Unlock()
 	switch {
 	case present != 0 && present != len(records):
-		return nil, nil, fmt.Errorf("%w: %d of %d are there", ErrAccounts, present, len(records))
+		return nil, nil, fmt.Errorf("%w: only %d of %d records exist", ErrAccounts, present, len(records))
 	case a.replaced:
 	case present == 0 && last > 0, present > 0 && uint64(values[0]) < last:
-		return nil, nil, fmt.Errorf("%w: after %d moves a read has found %v", ErrAccounts, last, values)
+		return nil, nil, fmt.Errorf("%w: stale read after %d transfers: got %v", ErrAccounts, last, values)
 	}
 	return values, records, nil
 }
@@ -102,7 +102,7 @@ func (a *Accounts) CheckSum(ctx context.Context, s store.Keyspace) error {
 		sum += v
 	}
 	if sum != accounts*balance {
-		return fmt.Errorf("%w: after %d moves they have %v", ErrAccounts, values[0], values[1:])
+		return fmt.Errorf("%w: wrong sum after %d transfers: balances %v", ErrAccounts, values[0], values[1:])
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (a *Accounts) moved(number uint64) error {
 		a.moves = make(map[uint64]bool)
 	}
 	if a.moves[number] && !a.replaced {
-		return fmt.Errorf("%w: two moves have the number %d", ErrAccounts, number)
+		return fmt.Errorf("%w: two transfers have the counter value %d", ErrAccounts, number)
 	}
 	a.moves[number], a.last = true, max(a.last, number)
 	return nil

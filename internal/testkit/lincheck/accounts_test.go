@@ -37,16 +37,18 @@ func (f faulty) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
 	return f.Keyspace.Commit(ctx, parts)
 }
 
+// TestAccounts checks that Accounts passes a correct store and detects partial commits, stale reads and ignored
+// conditions.
 func TestAccounts(t *testing.T) {
 	for name, f := range map[string]faulty{
 		"correct": {},
-		"half of a change": {commit: func(parts []wire.Part) []wire.Part {
+		"partial commit": {commit: func(parts []wire.Part) []wire.Part {
 			if len(parts) == 3 {
 				return parts[:2]
 			}
 			return parts
 		}},
-		"an old read": {read: oldRead()},
+		"stale read": {read: oldRead()},
 		"no conditions": {commit: func(parts []wire.Part) []wire.Part {
 			for i := range parts {
 				parts[i].If = wire.Condition{}
@@ -73,10 +75,13 @@ func TestAccounts(t *testing.T) {
 			}
 			wg.Wait()
 			if err := found.Load(); (err != nil) != (name != "correct") {
-				t.Errorf("found: %v", err)
+				t.Errorf("violation detected: %v, want %v", err != nil, name != "correct")
+				if err != nil {
+					t.Log(*err)
+				}
 			}
 			if a.last == 0 {
-				t.Error("nothing was moved")
+				t.Error("no transfer succeeded")
 			}
 		})
 	}

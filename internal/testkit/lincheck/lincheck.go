@@ -70,7 +70,7 @@ func (o Op) String() string {
 	case o.OK:
 		out = "ok"
 	case o.Conflict:
-		out = "there"
+		out = "conflict"
 	}
 	s := fmt.Sprintf("%v–%s %s %s", o.Call.Round(10*time.Microsecond), end, o.By, name)
 	if o.stores() || o.reads() && o.OK {
@@ -86,10 +86,10 @@ func (o Op) String() string {
 		s += fmt.Sprintf(" since %v–%v", o.Since.Round(10*time.Microsecond), o.Until.Round(10*time.Microsecond))
 	}
 	if o.Keep {
-		s += " or as long as before"
+		s += " or the existing TTL"
 	}
 	if o.Swap && o.OK {
-		s += fmt.Sprintf(" for #%d", o.Old)
+		s += fmt.Sprintf(" replacing #%d", o.Old)
 	}
 	if o.Cond.If != wire.Always {
 		s += " if " + map[wire.If]string{wire.IfAbsent: "absent", wire.IfPresent: "present",
@@ -250,6 +250,7 @@ func (c *checker) mayExist(x item, o Op) bool {
 	return c.neverExpires || since == never || o.Call <= since+c.ops[x.expiryFrom].Timeout+c.late
 }
 
+// mayBeGone reports whether x can be absent or expired when the call o takes effect.
 func (c *checker) mayBeGone(x item, o Op) bool {
 	if x.storedBy < 0 || c.lost || o.Ret == never {
 		return true

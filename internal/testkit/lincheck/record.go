@@ -13,7 +13,8 @@ func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 	holds, done := holds(o, x), o.OK || o.Unknown
 	switch {
 	case o.Kind == wire.OpLoad && o.OK:
-		if !there || c.ops[x.storedBy].Value != o.Value || x.version != 0 && x.version != o.Version || !c.ttlPlausible(x, o) {
+		if !there || c.ops[x.storedBy].Value != o.Value || x.version != 0 && x.version != o.Version ||
+			!c.ttlPlausible(x, o) {
 			return x, false
 		}
 		x.version = o.Version
@@ -73,7 +74,7 @@ func CheckVersionsUnique(ops map[int][]Op) error {
 				continue
 			}
 			if v, ok := values[o.Version]; ok && v != o.Value {
-				return fmt.Errorf("version %d: values %d and %d, the latter of id %d", o.Version, v, o.Value, id)
+				return fmt.Errorf("version %d was used for values %d and %d (key %d)", o.Version, v, o.Value, id)
 			}
 			values[o.Version] = o.Value
 		}

@@ -41,7 +41,7 @@ func empty(t *testing.T, s store.Keyspace) {
 	}
 	counts, err := s.Count(t.Context())
 	if err != nil || counts != [wire.Databases]store.Count{} {
-		t.Errorf("all databases are empty, and Count says %v, %v", counts, err)
+		t.Errorf("Count after emptying all databases = %v, %v; want zero counts", counts, err)
 	}
 }
 
@@ -101,7 +101,7 @@ func commits(t *testing.T, clients []store.Keyspace) {
 				case wire.DoStore:
 					r := next[names[i]]
 					if r.Version = version; version <= newest {
-						t.Fatalf("commit %d: version %d after %d", i, version, newest)
+						t.Fatalf("commit %d: got version %d, want more than %d", i, version, newest)
 					}
 					version--
 					stored[names[i]] = r
@@ -111,7 +111,8 @@ func commits(t *testing.T, clients []store.Keyspace) {
 				newest = max(newest, r.Version)
 			}
 		}
-		if err := checkRecords(t.Context(), clients[(i+1)%len(clients)], names, stored, reads[i%len(reads)]); err != nil {
+		reader := clients[(i+1)%len(clients)]
+		if err := checkRecords(t.Context(), reader, names, stored, reads[i%len(reads)]); err != nil {
 			t.Fatalf("after commit %d of %+v: %v", i, parts, err)
 		}
 	}
@@ -153,7 +154,7 @@ func checkRecords(ctx context.Context, s store.Keyspace, names []store.Name, sto
 	for _, how := range reads {
 		got, err := s.Read(ctx, names, how)
 		if err != nil || len(got) != len(names) {
-			return fmt.Errorf("a Read of %d records: %d, %w", len(names), len(got), err)
+			return fmt.Errorf("reading %d records returned %d, error %w", len(names), len(got), err)
 		}
 		for i, r := range got {
 			want := stored[names[i]]
@@ -161,7 +162,7 @@ func checkRecords(ctx context.Context, s store.Keyspace, names []store.Name, sto
 				how&store.Values != 0 && string(r.Value) != string(want.Value) ||
 				how&store.Values == 0 && len(r.Value) > 0 ||
 				(r.Timeout > 0) != (want.Timeout > 0) || r.Timeout > want.Timeout+slack {
-				return fmt.Errorf("a Read of %v: %+v, want %+v", names[i], r, want)
+				return fmt.Errorf("reading %v: got %+v, want %+v", names[i], r, want)
 			}
 		}
 	}
@@ -194,7 +195,7 @@ func allOrNothing(t *testing.T, clients []store.Keyspace) {
 			sum += n
 		}
 		if sum != accounts*each {
-			return fmt.Errorf("there is %d at one moment, and not %d", sum, accounts*each)
+			return fmt.Errorf("sum of all accounts: got %d, want %d", sum, accounts*each)
 		}
 		return nil
 	}
@@ -254,7 +255,7 @@ func types(t *testing.T, s store.Keyspace) {
 		{"Erase of the string", func() error { return s.Erase(ctx, key, wire.Condition{}) }, nil},
 	} {
 		if err := step.do(); err != step.want {
-			t.Errorf("%s: %v, want %v", step.name, err, step.want)
+			t.Errorf("%s: got %v, want %v", step.name, err, step.want)
 		}
 	}
 }
@@ -274,7 +275,7 @@ func large(t *testing.T, s store.Keyspace) {
 	}
 	all, err := s.Read(t.Context(), names, store.Values)
 	if err != nil || slices.ContainsFunc(all, func(r wire.Record) bool { return string(r.Value) != "v" }) {
-		t.Errorf("a Read of %d small records: %v", len(names), err)
+		t.Errorf("Read of %d small records: wrong values or error %v", len(names), err)
 	}
 
 	value := patternValue(wire.MaxLongValue)
@@ -284,7 +285,7 @@ func large(t *testing.T, s store.Keyspace) {
 		t.Fatal(err)
 	}
 	if one, err := s.Read(t.Context(), names[:1], store.Values); err != nil || string(one[0].Value) != string(value) {
-		t.Errorf("the longest value: %d bytes, %v", len(one[0].Value), err)
+		t.Errorf("Read of the largest value: got %d bytes, error %v; want the stored value", len(one[0].Value), err)
 	}
 	value = value[:wire.MaxValue-1000]
 	for i := range parts {
@@ -305,11 +306,11 @@ func large(t *testing.T, s store.Keyspace) {
 		}
 		one, err := s.Read(t.Context(), names[i:i+1], store.Values)
 		if err != nil || string(one[0].Value) != string(value) || one[0].Version != r.Version {
-			t.Errorf("record %d by itself: %d bytes, %v", i, len(one[0].Value), err)
+			t.Errorf("Read of record %d alone: wrong result of %d bytes, error %v", i, len(one[0].Value), err)
 		}
 	}
 	if size > store.MaxRead {
-		t.Errorf("a Read gave %d bytes", size)
+		t.Errorf("Read returned %d bytes, want at most %d", size, store.MaxRead)
 	}
 }
 
@@ -346,14 +347,14 @@ func scan(t *testing.T, clients []store.Keyspace) {
 			}
 			for _, f := range keys {
 				if found[f.Key]++; !strings.HasPrefix(f.Key, prefix) || f.Type != wire.TypeString {
-					t.Errorf("%+v was found under %q", f, prefix)
+					t.Errorf("Scan returned %+v, want only strings with the prefix %q", f, prefix)
 				}
 			}
 			if cursor = next; cursor == 0 {
 				break
 			}
 			if step > 10*stay {
-				t.Fatal("Scan comes to no end")
+				t.Fatal("Scan does not terminate")
 			}
 			switch step % 8 {
 			case 0:
@@ -365,7 +366,7 @@ func scan(t *testing.T, clients []store.Keyspace) {
 		for i := range stay {
 			key := "stay" + strconv.Itoa(i)
 			if stored := strings.HasPrefix(key, prefix); (found[key] > 0) != stored {
-				t.Errorf("%s was found %d times under %q", key, found[key], prefix)
+				t.Errorf("Scan returned %s %d times for the prefix %q", key, found[key], prefix)
 			}
 		}
 	}

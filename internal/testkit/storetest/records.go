@@ -61,7 +61,7 @@ func model(t *testing.T, clients []store.Records) {
 			}
 			if err == nil {
 				if version <= newest {
-					t.Fatalf("request %d: version %d after %d", i, version, newest)
+					t.Fatalf("request %d: got version %d, want more than %d", i, version, newest)
 				}
 				newest, r.Version = version, version
 				stored[key] = r
@@ -103,14 +103,14 @@ func checkRecord(ctx context.Context, s store.Records, key string, want wire.Rec
 		got, err := s.Load(ctx, []byte(key), value)
 		if !found {
 			if err != wire.NotOK {
-				return fmt.Errorf("a Load of no record: %+v, %v", got, err)
+				return fmt.Errorf("loading a missing record: got %+v, %v; want NotOK", got, err)
 			}
 			continue
 		}
 		if err != nil || got.Version != want.Version || got.Flags != want.Flags ||
 			value && string(got.Value) != string(want.Value) || !value && len(got.Value) > 0 ||
 			(got.Timeout > 0) != (want.Timeout > 0) || got.Timeout > want.Timeout+slack {
-			return fmt.Errorf("a Load: %+v, %v, want %+v", got, err, want)
+			return fmt.Errorf("loading a record: got %+v, %v; want %+v", got, err, want)
 		}
 	}
 	return nil
@@ -123,7 +123,7 @@ func namespaces(t *testing.T, s store.Records) {
 		t.Fatal(err)
 	}
 	if err := s.Have(ctx, name); err != wire.NotOK {
-		t.Errorf("Have of a record: %v", err)
+		t.Errorf("Have with a record's key: got %v, want NotOK", err)
 	}
 	if err := s.Add(ctx, name, []byte("session"), time.Hour); err != nil {
 		t.Errorf("Add: %v", err)
@@ -150,7 +150,7 @@ func sequences(t *testing.T, clients []store.Records) {
 	for i := range 60 {
 		s, ok := clients[i%len(clients)].(store.Sequencer)
 		if !ok {
-			t.Skip("the store is no Sequencer")
+			t.Skip("the store does not implement Sequencer")
 		}
 		rs := make([]*store.Request, 1+rng.IntN(20))
 		for j := range rs {
@@ -171,7 +171,7 @@ func sequences(t *testing.T, clients []store.Records) {
 		for rest := rs; len(rest) > 0; {
 			results := s.Change(t.Context(), rest)
 			if len(results) == 0 || len(results) > len(rest) {
-				t.Fatalf("%d results of %d requests", len(results), len(rest))
+				t.Fatalf("got %d results for %d requests", len(results), len(rest))
 			}
 			for j, got := range results {
 				r := *rest[j]
@@ -212,7 +212,7 @@ func update(t *testing.T, clients []store.Records) {
 	wg.Wait()
 	r, err := clients[0].Load(t.Context(), key, true)
 	if string(r.Value) != strconv.Itoa(callers*steps) {
-		t.Errorf("counted to %q, %v, want %d", r.Value, err, callers*steps)
+		t.Errorf("counter = %q, %v; want %d", r.Value, err, callers*steps)
 	}
 	// Updates must not extend the TTL: a record that is updated repeatedly still expires on time.
 	first := wire.Record{Value: []byte("0"), Timeout: time.Second / 4}
@@ -236,7 +236,7 @@ func update(t *testing.T, clients []store.Records) {
 			break
 		}
 		if time.Since(began) > testutil.Timeout {
-			t.Fatal("a record that is changed again and again does not expire")
+			t.Fatal("a repeatedly updated record never expired")
 		}
 	}
 	gone := func(*wire.Record) (*wire.Record, error) { return nil, nil }
@@ -268,11 +268,12 @@ func keepExpiry(t *testing.T, s store.Records) {
 			}
 			next := wire.Record{Value: []byte("next"), Timeout: requested, KeepExpiry: true}
 			if _, err := s.Put(ctx, key, next, wire.Condition{If: wire.IfPresent}); err != nil {
-				t.Errorf("a Put that says %v of a record with %v: %v", requested, was, err)
+				t.Errorf("Put with KeepExpiry and TTL %v on a record with TTL %v: %v", requested, was, err)
 			}
 			r, err := s.Load(ctx, key, true)
 			if err != nil || string(r.Value) != "next" || r.Timeout > was+slack || r.Timeout < was-was/2 {
-				t.Errorf("after a Put that says %v, a record with %v has %v: %v", requested, was, r.Timeout, err)
+				t.Errorf("after Put with KeepExpiry and TTL %v: want TTL near %v, got %v, error %v",
+					requested, was, r.Timeout, err)
 			}
 		}
 	}
@@ -289,7 +290,7 @@ func bounds(t *testing.T, s store.Records) {
 		t.Fatal(err)
 	}
 	if r, err := s.Load(ctx, key, true); string(r.Value) != string(want) || err != nil {
-		t.Errorf("a value of %d bytes came back with %d, %v", len(want), len(r.Value), err)
+		t.Errorf("stored %d bytes, but Load returned %d different bytes, error %v", len(want), len(r.Value), err)
 	}
 	if _, err := s.Put(ctx, key, wire.Record{Timeout: time.Millisecond}, wire.Condition{}); err != nil {
 		t.Fatal(err)

@@ -72,7 +72,7 @@ func Start(t testing.TB, n int, change ...func(*raftstore.Config)) *Cluster {
 	c.Leader()
 	for _, n := range c.Running() { // Wait until each node knows all voters and has applied its own promotion.
 		n.Voters(names...)
-		testutil.Eventually(t, "it has joined", func() bool { return n.Status().Role != raftstore.RoleJoining })
+		testutil.Eventually(t, "the node has joined", func() bool { return n.Status().Role != raftstore.RoleJoining })
 	}
 	return c
 }
@@ -207,15 +207,15 @@ func (c *Cluster) Leader() *Node {
 			return errors.New("no leader")
 		}
 		if newest.Level < newest.ReadsLevel && newest.LevelHeld == "" {
-			return fmt.Errorf("%s leads, and has yet to raise the level", newest.Node)
+			return fmt.Errorf("leader %s has not raised the cluster level yet", newest.Node)
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		if err := leader.Have(ctx, []byte("no such session")); err != wire.NotOK {
-			return fmt.Errorf("%s leads, and answers: %w", newest.Node, err)
+			return fmt.Errorf("read on leader %s failed: %w", newest.Node, err)
 		}
 		if st := leader.Status(); st.Role != newest.Role || st.Term != newest.Term {
-			return fmt.Errorf("%s led term %d, and is a %s of term %d", st.Node, newest.Term, st.Role, st.Term)
+			return fmt.Errorf("%s led term %d, but is now %s in term %d", st.Node, newest.Term, st.Role, st.Term)
 		}
 		return nil
 	})
@@ -228,7 +228,7 @@ func (c *Cluster) Newest() {
 	Eventually(c.t, func() error {
 		for _, n := range c.Running() {
 			if st := n.Status(); st.Level != st.ReadsLevel {
-				return fmt.Errorf("%s is at level %d of %d", st.Node, st.Level, st.ReadsLevel)
+				return fmt.Errorf("%s is at level %d, want %d", st.Node, st.Level, st.ReadsLevel)
 			}
 		}
 		return nil
@@ -278,10 +278,10 @@ func (c *Cluster) Agree() {
 				continue
 			}
 			if st.Applied != first.Applied {
-				return fmt.Errorf("%s has applied %d, %s %d", first.Node, first.Applied, st.Node, st.Applied)
+				return fmt.Errorf("applied index: %s has %d, %s has %d", first.Node, first.Applied, st.Node, st.Applied)
 			}
 			if st.Sessions != first.Sessions {
-				return fmt.Errorf("%s has %d sessions, %s %d", first.Node, first.Sessions, st.Node, st.Sessions)
+				return fmt.Errorf("sessions: %s has %d, %s has %d", first.Node, first.Sessions, st.Node, st.Sessions)
 			}
 		}
 		return nil

@@ -14,7 +14,7 @@ func WaitedFor(t *testing.T, done <-chan struct{}, release chan<- struct{}) {
 	}
 	select {
 	case <-done:
-		t.Error("it was not waited for")
+		t.Error("the call returned without waiting for the operation in progress")
 	default:
 	}
 	close(release)

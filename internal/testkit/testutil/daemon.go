@@ -43,7 +43,7 @@ func Start(t testing.TB, run func(ctx context.Context, stdout, stderr io.Writer)
 	for log.Scan() {
 		var line struct{ Msg, Address string }
 		if err := json.Unmarshal(log.Bytes(), &line); err != nil {
-			t.Fatalf("log has %q: %v", log.Text(), err)
+			t.Fatalf("log line %q is not JSON: %v", log.Text(), err)
 		}
 		d.Logged[line.Msg] = append(d.Logged[line.Msg], line.Address)
 		if line.Msg == "started" || line.Msg == "ready" { // dc_snoop logs only "ready"
@@ -51,7 +51,7 @@ func Start(t testing.TB, run func(ctx context.Context, stdout, stderr io.Writer)
 			return d
 		}
 	}
-	t.Fatalf("it did not start: %v", <-d.Ended)
+	t.Fatalf("the daemon did not start: %v", <-d.Ended)
 	return nil
 }
 

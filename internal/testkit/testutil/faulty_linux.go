@@ -39,7 +39,7 @@ const (
 func NewFaultyDisk(t testing.TB) *FaultyDisk {
 	t.Helper()
 	if _, err := os.Stat("/dev/loop-control"); err != nil || os.Geteuid() != 0 {
-		t.Skip("this test needs a loop device, and only root can have one")
+		t.Skip("this test needs a loop device, which requires root")
 	}
 	if _, err := exec.LookPath("mkfs.ext4"); err != nil {
 		t.Skip("this test needs mkfs.ext4")
@@ -175,10 +175,10 @@ func (d *FaultyDisk) extents(path string, from, length int64) (list []extent) {
 	OK(d.t, err)
 	defer f.Close()
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), ioctl, uintptr(unsafe.Pointer(&m))); errno != 0 {
-		d.t.Fatalf("the extents of %s: %v", path, errno)
+		d.t.Fatalf("cannot get the extents of %s: %v", path, errno)
 	}
 	if m.mapped == 0 || m.mapped == maxExtents {
-		d.t.Fatalf("%s has %d extents", path, m.mapped)
+		d.t.Fatalf("%s has %d extents, want 1 to %d", path, m.mapped, maxExtents-1)
 	}
 	for _, e := range m.extents[:m.mapped] {
 		begin, end := max(from, int64(e.logical)), min(from+length, int64(e.logical+e.length))

@@ -42,7 +42,7 @@ func SlowDisk(t testing.TB, size int64, wait time.Duration) (dir string, slow *a
 			if slow.Load() && unix.IoctlSetInt(int(f.Fd()), fiFreeze, 0) == nil {
 				time.Sleep(wait)
 				if err := unix.IoctlSetInt(int(f.Fd()), fiThaw, 0); err != nil {
-					panic(fmt.Sprint("a file system stays frozen: ", err))
+					panic(fmt.Sprint("cannot thaw the file system: ", err))
 				}
 			}
 			select {

@@ -42,7 +42,7 @@ func Times(short, long int) int {
 func Large(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("large values or long work")
+		t.Skip("skipping a large or slow test under -short")
 	}
 }
 
@@ -56,7 +56,7 @@ func Until(t testing.TB, f func() error) {
 		}
 		waited := time.Since(began)
 		if waited > Timeout {
-			t.Fatalf("not after %v: %v", Timeout, err)
+			t.Fatalf("condition not met after %v: %v", Timeout, err)
 		}
 		// Back off, because polling takes CPU time from the code under test.
 		time.Sleep(min(max(waited/20, 2*time.Millisecond), 50*time.Millisecond))
@@ -86,20 +86,20 @@ func Returns(t testing.TB, what string, f func()) {
 	select {
 	case <-returned:
 	case <-time.After(Timeout):
-		t.Fatalf("%s: no end after %v", what, Timeout)
+		t.Fatalf("%s: did not return within %v", what, Timeout)
 	}
 }
 
 // Ended waits until the process pid has exited. The process need not be a child of the test.
 func Ended(t testing.TB, pid int) {
 	t.Helper()
-	Eventually(t, fmt.Sprintf("process %d has ended", pid), func() bool {
+	Eventually(t, fmt.Sprintf("process %d has exited", pid), func() bool {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		return errors.Is(err, fs.ErrNotExist) || err == nil && strings.Contains(string(stat), ") Z ")
 	})
 }
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // Golden compares got with the golden file testdata/name. With the flag -update it rewrites the file first.
 func Golden(t testing.TB, name, got string) {
@@ -111,7 +111,7 @@ func Golden(t testing.TB, name, got string) {
 	want, err := os.ReadFile(path)
 	OK(t, err)
 	if got != string(want) {
-		t.Errorf("got\n%s\nwant, as %s has it (go test -update writes it anew),\n%s", got, path, want)
+		t.Errorf("got\n%s\nwant (from %s; run go test -update to rewrite it)\n%s", got, path, want)
 	}
 }
 
@@ -230,7 +230,7 @@ func Damage(t testing.TB, path string, pattern []byte) {
 		OK(t, err)
 	}
 	if !found {
-		t.Fatalf("%s does not have it", path)
+		t.Fatalf("%s does not contain %.50q", path, pattern)
 	}
 }
 

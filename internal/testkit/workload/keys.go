@@ -72,7 +72,7 @@ func renameRound(c *client) bool {
 		if got, err := c.do(e, command{"KEYS", c.key + ":*"}); err == nil {
 			answered.Store(true)
 			if len(got.items) != 1 {
-				c.Fail(Phantom, "KEYS at %s beside RENAME returned %v", e.Name, got.texts())
+				c.Fail(Phantom, "KEYS at %s during RENAME returned %v", e.Name, got.texts())
 			}
 		}
 	})

@@ -133,6 +133,6 @@ func starvationRound(c *client) bool {
 			return true
 		}
 	}
-	c.Fail(Starved, "a script at %s failed %d times beside INCR at %s", c.home.Name, attempts, rival.Name)
+	c.Fail(Starved, "a script at %s failed %d times during INCRs at %s", c.home.Name, attempts, rival.Name)
 	return true
 }
