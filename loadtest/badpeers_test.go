@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A peer is a hand-made server. It is called with each request and its connection; false closes the connection.
+// A fakeServer is a function that acts as a server in tests. It is called with each request and its connection, and
+// returns false to close the connection.
 type fakeServer func(nc net.Conn, request wire.Message) bool
 
 func (p fakeServer) listen(t *testing.T) wire.Address {
@@ -43,11 +44,12 @@ func okResponse(m wire.Message) []byte {
 	return wire.AppendMessage(nil, &m)
 }
 
-// Servers that break the protocol are counted separately from servers that are gone, and cost only their connection.
+// TestBenchAgainstPeers checks that a benchmark survives servers that violate the protocol, and counts their corrupt
+// responses separately from lost connections.
 func TestBenchAgainstPeers(t *testing.T) {
 	for name, tt := range map[string]struct {
 		peer  fakeServer
-		error string // "": none
+		error string // error is the expected kind of error, or empty for none.
 	}{
 		"byte by byte": {func(nc net.Conn, m wire.Message) bool {
 			for _, b := range okResponse(m) {
@@ -93,7 +95,7 @@ func TestBenchAgainstPeers(t *testing.T) {
 	}
 }
 
-// A server that does not answer is given up after RequestTimeout, and asked again.
+// TestBenchRequestTimeout checks that a benchmark abandons a request after RequestTimeout, and then sends another.
 func TestBenchRequestTimeout(t *testing.T) {
 	silent := fakeServer(func(net.Conn, wire.Message) bool { return true })
 	cfg := benchConfig(t, "add=1", silent.listen(t))

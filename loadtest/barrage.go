@@ -14,48 +14,52 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// DefaultMargin is the time around a session's expiry in which a barrage accepts either answer: servers of one cluster
-// drop a session within a second, and their clocks may differ a little.
+// DefaultMargin is the time before and after a session's expiry during which the session may be either present or
+// absent. The servers of a cluster drop an expired session within a second, and their clocks may differ slightly.
 const DefaultMargin = time.Second
 
-// A BarrageConfig says what to check and how hard. Zero values are errors, except where a default is named.
+// A BarrageConfig configures [RunBarrage], the randomized correctness check. Open, Sessions, Ops, DataMin and DataMax
+// are required.
 type BarrageConfig struct {
-	// Open gives each worker the store that it checks. A store that is an io.Closer is closed in the end. Servers and
-	// EachTime are two ways to make this function.
+	// Open returns the store that the given worker checks. A store that implements io.Closer is closed at the end of
+	// the run. [Servers] and [EachTime] return suitable functions.
 	Open func(worker int) (Store, error)
-	// State has shared state checked in the place of sessions: what is said of these then holds for records. Stores
-	// must be [store.Records].
+	// State makes the run check records (LOAD, STORE and ERASE) instead of sessions. The other settings then apply to
+	// records, and the stores must implement [store.Records].
 	State bool
-	// Workers is how many workers check at the same time, each with Sessions of its own. Default 1.
+	// Workers is the number of concurrent workers; the default is 1. Sessions is the number of sessions that each
+	// worker uses.
 	Workers  int
 	Sessions int
-	// Ops is the number of operations, of all workers together.
+	// Ops is the total number of operations across all workers.
 	Ops uint64
-	// DataMin and DataMax are the least and the greatest size of a session's data, in bytes.
+	// DataMin and DataMax are the minimum and maximum size of a session's data, in bytes.
 	DataMin, DataMax int
-	// Timeout is the timeout of sessions, give or take up to TimeoutVar.
+	// Each session's timeout is chosen at random from Timeout-TimeoutVar to Timeout+TimeoutVar.
 	Timeout, TimeoutVar time.Duration
-	// MinTimeout is what the server raises shorter timeouts of sessions to, 0 if it does not.
+	// MinTimeout is the minimum session timeout that the server enforces, or 0 if the server has none.
 	MinTimeout time.Duration
-	// RequestTimeout is the longest wait for one answer. Default: DefaultRequestTimeout.
+	// RequestTimeout limits the wait for one response. The default is DefaultRequestTimeout.
 	RequestTimeout time.Duration
-	// Margin is the time around a session's expiry in which either answer is right. Default: DefaultMargin.
+	// Margin is the time before and after a session's expiry during which the session may be either present or absent.
+	// The default is DefaultMargin.
 	Margin time.Duration
-	// Progress is the number of operations between two lines on Out, 0 for no lines.
+	// Progress is the number of operations between progress lines, which are written to Out. Zero disables them.
 	Progress uint64
 	Out      io.Writer
 }
 
-// Servers connects each worker to one of several addresses in turn. Workers keep their connections.
+// Servers returns an Open function for [BarrageConfig] or [BenchConfig] that assigns workers to addresses round-robin.
+// Each worker keeps a persistent connection.
 func Servers(addresses []wire.Address) func(worker int) (Store, error) {
 	return func(worker int) (Store, error) {
 		a := addresses[worker%len(addresses)]
-		return client.At(a, client.WithDialer(a.Dial)) // whoever listens there: nothing of what is sent is secret
+		return client.At(a, client.WithDialer(a.Dial)) // skip the socket owner check: the test data is not secret
 	}
 }
 
-// EachTime opens a connection for every request. Before the first request it makes sure that a server accepts
-// connections.
+// EachTime is like [Servers], but each worker opens a new connection for every request. The returned function fails if
+// the worker's server does not accept connections.
 func EachTime(addresses []wire.Address) func(worker int) (Store, error) {
 	return func(worker int) (Store, error) {
 		a := addresses[worker%len(addresses)]
@@ -64,15 +68,16 @@ func EachTime(addresses []wire.Address) func(worker int) (Store, error) {
 	}
 }
 
-// A BarrageResult counts the requests and their answers.
+// A BarrageResult counts the operations that [RunBarrage] completed.
 type BarrageResult struct {
 	Ops     uint64
 	Elapsed time.Duration
-	// Answers by operation. Yes: added, or the session is there. No: refused, or the session is not there.
+	// Yes and No count the responses by operation. Yes counts successes. No counts the correct negative responses: the
+	// write was refused, or the session was absent.
 	Yes, No [wire.ClientOps]uint64
 }
 
-// String is a summary for people.
+// String returns a human-readable summary of the counts.
 func (r BarrageResult) String() string {
 	rate := float64(r.Ops) / max(r.Elapsed.Seconds(), 1e-9)
 	s := fmt.Sprintf("%d operations in %v (%.0f a second)", r.Ops, r.Elapsed.Round(time.Millisecond), rate)
@@ -89,8 +94,9 @@ func (r BarrageResult) String() string {
 	return s
 }
 
-// RunBarrage checks until all operations are done, an answer is wrong or missing (the error is a *WrongAnswer), or ctx
-// is done. The result tells how far it got.
+// RunBarrage runs cfg.Ops random operations and checks every response against a model of the store. It stops early if
+// ctx is done, or with a *WrongAnswer error if a response is wrong or missing. The result counts the operations
+// completed until then.
 func RunBarrage(ctx context.Context, cfg BarrageConfig) (BarrageResult, error) {
 	cfg.Workers = max(cfg.Workers, 1)
 	if cfg.RequestTimeout <= 0 {
@@ -139,12 +145,12 @@ func RunBarrage(ctx context.Context, cfg BarrageConfig) (BarrageResult, error) {
 type barrage struct {
 	cfg     BarrageConfig
 	stop    context.CancelCauseFunc
-	started atomic.Uint64 // operations begun
-	live    atomic.Int64  // sessions that are there, as far as is known
+	started atomic.Uint64 // started counts the operations started by all workers.
+	live    atomic.Int64  // live counts the sessions believed to exist.
 	out     sync.Mutex
 }
 
-// A checker is a worker, with what it knows of its sessions.
+// A checker is one worker of RunBarrage. It keeps a model of each of its sessions.
 type checker struct {
 	*barrage
 	worker    int
@@ -152,8 +158,8 @@ type checker struct {
 	corpus    *corpus
 	rng       *rand.Rand
 	sessions  []model
-	number    uint64 // of the operation under way
-	generated uint64 // how many sessions' data it has made
+	number    uint64 // number is the sequence number of the operation in flight.
+	generated uint64 // generated counts the values that this worker has generated.
 	yes, no   [wire.ClientOps]uint64
 }
 
@@ -174,7 +180,7 @@ func (b *barrage) newChecker(worker int) (*checker, error) {
 		rng: rand.New(rand.NewPCG(c.seed, uint64(worker))), sessions: make([]model, b.cfg.Sessions)}
 	for i := range w.sessions {
 		w.sessions[i].id = c.id(nil, uint64(i))
-		if b.cfg.State { // keys of all lengths
+		if b.cfg.State { // give the records keys of random lengths
 			w.sessions[i].id = append(w.sessions[i].id, c.text[:w.rng.IntN(wire.MaxKey-idLen+1)]...)
 		}
 	}
@@ -208,8 +214,8 @@ func (w *checker) run(ctx context.Context) {
 	}
 }
 
-// eraseAll erases the worker's records, some of which never expire. It gives up if none can be erased for as long as a
-// request may take.
+// eraseAll erases the worker's records, because some of them never expire. It gives up if one erase gets no response
+// within RequestTimeout, including retries.
 func (w *checker) eraseAll() {
 	for _, m := range w.sessions {
 		ctx, cancel := context.WithTimeout(context.Background(), w.cfg.RequestTimeout)
@@ -225,7 +231,7 @@ func (w *checker) eraseAll() {
 	}
 }
 
-// one makes one request and checks the answer.
+// step sends one random request and checks the response.
 func (w *checker) step(ctx context.Context) error {
 	m := &w.sessions[w.rng.IntN(len(w.sessions))]
 	r := w.randomRequest(m)
@@ -260,7 +266,7 @@ func (w *checker) step(ctx context.Context) error {
 	return nil
 }
 
-// draw makes up a request about a session or a record.
+// randomRequest returns a random request for the session or record m.
 func (w *checker) randomRequest(m *model) *store.Request {
 	r := &store.Request{Op: store.Op(w.rng.IntN(wire.UserOps)), ID: m.id}
 	if w.cfg.State {
@@ -276,7 +282,8 @@ func (w *checker) randomRequest(m *model) *store.Request {
 	return r
 }
 
-// terms draws what only requests about records have.
+// randomizeRecordOptions sets random values for the fields of r that apply only to records, such as the condition and
+// the flags.
 func (w *checker) randomizeRecordOptions(r *store.Request, m *model) {
 	if r.Op == store.Load {
 		r.Brief = w.rng.IntN(4) == 0
@@ -284,7 +291,7 @@ func (w *checker) randomizeRecordOptions(r *store.Request, m *model) {
 	}
 	r.If.If = wire.If(w.rng.IntN(4))
 	if r.If.If == wire.IfVersion {
-		r.If.Version = m.record.Version - w.rng.Uint64N(4)/3 // or one that the record does not have
+		r.If.Version = m.record.Version - w.rng.Uint64N(4)/3 // one time in four, use a wrong version
 	}
 	if r.Op == store.Erase {
 		return
@@ -299,7 +306,8 @@ func (w *checker) randomizeRecordOptions(r *store.Request, m *model) {
 	}
 }
 
-// timeout draws a timeout, in the whole milliseconds of the protocol.
+// timeout returns a random session timeout within TimeoutVar of Timeout. It varies in whole milliseconds, the
+// protocol's resolution.
 func (w *checker) timeout() time.Duration {
 	span := 2*w.cfg.TimeoutVar.Milliseconds() + 1
 	return max(0, w.cfg.Timeout+time.Duration(w.rng.Int64N(span)-span/2)*time.Millisecond)

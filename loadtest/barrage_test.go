@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// slow takes a moment for each ADD, so that time goes by in a synctest bubble.
+// A slowStore sleeps for 10 ms in each Add, so that the fake clock of a synctest test advances.
 type slowStore struct{ Store }
 
 func (s slowStore) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
@@ -32,7 +32,8 @@ func barrageConfig(store Store) BarrageConfig {
 	}
 }
 
-// In the bubble, 20000 operations take more than a minute, while sessions live for 10 to 50 seconds.
+// TestBarrageOnCorrectStore checks that RunBarrage finds no error in a correct store. Sessions live for 10 to 50
+// seconds of fake time, while the store delays every Add, so sessions also expire during the run.
 func TestBarrageOnCorrectStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)
@@ -83,7 +84,7 @@ func TestBarrageFindsWrongStores(t *testing.T) {
 	}
 }
 
-// raising is a store that raises short timeouts.
+// A minTimeoutStore raises every session timeout to at least the value of its field to.
 type minTimeoutStore struct {
 	Store
 	to time.Duration
@@ -93,7 +94,8 @@ func (r minTimeoutStore) Add(ctx context.Context, id, data []byte, timeout time.
 	return r.Store.Add(ctx, id, data, max(timeout, r.to))
 }
 
-// A server that raises timeouts is wrong, unless the barrage was told that it does: then it must.
+// TestBarrageKnowsOfRaisedTimeouts checks that RunBarrage passes only if BarrageConfig.MinTimeout matches the minimum
+// timeout that the store enforces.
 func TestBarrageKnowsOfRaisedTimeouts(t *testing.T) {
 	for _, tt := range []struct{ does, told time.Duration }{{40, 40}, {40, 0}, {0, 40}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -113,14 +115,15 @@ func TestBarrageKnowsOfRaisedTimeouts(t *testing.T) {
 	}
 }
 
-// A report contains neither a session's data nor its whole id.
+// TestReportKeepsSecrets checks that the error for a wrong response contains neither the session's data nor its full
+// ID.
 func TestReportKeepsSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)
 		defer m.Close()
 		seen := &recordingStore{badStore: badStore{Store: m, every: 10, alter: true}}
 		cfg := barrageConfig(seen)
-		cfg.DataMin = 100 // too long to be in the report by chance
+		cfg.DataMin = 100 // long enough not to appear in the error by chance
 		_, err := RunBarrage(t.Context(), cfg)
 		if err == nil {
 			t.Fatal("nothing found")
@@ -147,7 +150,7 @@ func (w *recordingStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 	return data, err
 }
 
-// openers are the ways to open stores at addresses.
+// openers lists the functions that open stores for a list of addresses, by name.
 var openers = map[string]func([]wire.Address) func(int) (Store, error){"Servers": Servers, "EachTime": EachTime}
 
 func TestBarrageOverTheWire(t *testing.T) {
@@ -175,7 +178,8 @@ func TestBarrageWithoutServer(t *testing.T) {
 	}
 }
 
-// A server that goes away is not taken for one that answers wrongly.
+// TestBarrageLosesServer checks that a server that stops is reported as not responding, rather than as responding
+// incorrectly.
 func TestBarrageLosesServer(t *testing.T) {
 	store := &stoppingStore{Store: newMemory(t)}
 	address, stop := serve(t, store, "")
@@ -189,7 +193,7 @@ func TestBarrageLosesServer(t *testing.T) {
 	}
 }
 
-// leaving stops its server after some requests.
+// A stoppingStore calls stop, which stops its server, on the 20th Have request.
 type stoppingStore struct {
 	Store
 	n    atomic.Int64

@@ -11,42 +11,44 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A BenchConfig says what load to put on servers.
+// A BenchConfig describes the load that a benchmark generates.
 type BenchConfig struct {
-	// Addresses are those of the servers. Workers are spread over them. A worker whose server is gone turns to the
-	// next.
+	// Addresses lists the servers. Workers are distributed across them, and fail over to the next address when their
+	// server is down.
 	Addresses []wire.Address
-	// Open, if not nil, gives each worker a store to use in place of Addresses: Servers is one way to make this
-	// function. Operations on records need a [store.Records]. A store that is an io.Closer is closed in the end. A
-	// request that is under way at the end is waited for, and not counted.
+	// Open, if not nil, returns the store that the given worker uses instead of Addresses. [Servers] returns a suitable
+	// function. Operations on records need a [store.Records]. At the end of a run, each worker waits for its request in
+	// flight without counting it, and closes its store if the store implements io.Closer.
 	Open func(worker int) (Store, error)
-	// Rate, with Open, is how many requests a second all workers together make; 0: as many as are answered. The latency
-	// of a request counts from the time at which it was due, even if its worker was still waiting for an earlier
-	// answer.
+	// Rate is the total number of requests per second across all workers, and requires Open. Zero means no limit.
+	// Latency is measured from the time when a request was due, even if its worker was still waiting for an earlier
+	// response. This avoids coordinated omission.
 	Rate float64
-	// Workers is the number of workers. Each has one connection at a time, with Pipeline requests under way.
+	// Workers is the number of workers. Each worker has one connection at a time, with Pipeline requests in flight.
 	Workers, Pipeline int
-	// Persistent keeps connections. Without it every request has its own connection, and Pipeline must be 1.
+	// Persistent makes workers reuse their connections. Otherwise every request opens a new connection, and Pipeline
+	// must be 1.
 	Persistent bool
 	Duration   time.Duration
 	Mix        Mix
-	// DataMin and DataMax are the least and the greatest size of a session's data, in bytes.
+	// DataMin and DataMax are the minimum and maximum size of a session's data, in bytes.
 	DataMin, DataMax int
-	// Sessions is how many sessions are preloaded if the mix reads any. GET and HAVE ask for these sessions. As many
-	// records are preloaded if the mix has operations on records: LOAD, STORE and ERASE are about any of them.
+	// Sessions is the number of sessions to preload if Mix includes GET or HAVE, which read those sessions. It is also
+	// the number of records to preload if Mix includes LOAD, STORE or ERASE, which operate on those records.
 	Sessions int
-	// Timeout is the timeout of sessions that ADD adds. Preloaded sessions have PreloadTimeout, by default one that
-	// outlives the benchmark.
+	// Timeout is the timeout of the sessions that ADD creates. PreloadTimeout is the timeout of preloaded sessions; by
+	// default they outlive the benchmark.
 	Timeout, PreloadTimeout time.Duration
-	// RequestTimeout is the longest wait for one answer. Default: DefaultRequestTimeout.
+	// RequestTimeout limits the wait for one response. The default is DefaultRequestTimeout.
 	RequestTimeout time.Duration
-	// Say, if not nil, is told what goes on before the start.
+	// Say, if not nil, is called with progress messages before the measurement starts.
 	Say func(line string)
-	// Live, if not nil, is told how the benchmark is doing, about twice a second.
+	// Live, if not nil, is called with the latest statistics about twice per second.
 	Live func(Live)
 }
 
-// Bounds of a BenchConfig: a load generator that is too large for its machine measures nothing.
+// These are the upper limits of Workers and Pipeline in a BenchConfig. A load generator that overloads its own machine
+// produces meaningless results.
 const (
 	MaxWorkers  = 10_000
 	MaxPipeline = 4096
@@ -74,19 +76,19 @@ func (c *BenchConfig) check() error {
 	return c.Mix.check()
 }
 
-// A Bench is a benchmark that is ready to run. Between runs its settings may be changed, except those of the preloaded
-// sessions.
+// A Bench is a benchmark that is ready to run. Its settings may be changed between runs, except for the settings of the
+// preloaded sessions.
 type Bench struct {
 	BenchConfig
-	up        []wire.Address // accepted a connection before the start
+	up        []wire.Address // up lists the addresses that accepted a connection before the first run.
 	corpus    *corpus
-	streams   int // made so far: no two streams add the same sessions
+	streams   int // streams counts the streams created, so that each gets its own range of session numbers.
 	recorders []*recorder
 	gap       gapTracker
 }
 
-// RunBench puts a load on servers until Duration is over or ctx is done, and returns what it has measured. It survives
-// failures of the servers: it counts them, and opens connections again. An error means that it could not start.
+// RunBench runs a benchmark until cfg.Duration has passed or ctx is done, and returns the measurements. When a server
+// fails, RunBench counts the errors and reconnects. It returns an error only if the benchmark could not start.
 func RunBench(ctx context.Context, cfg BenchConfig) (*Result, error) {
 	b, err := NewBench(ctx, cfg)
 	if err != nil {
@@ -95,7 +97,7 @@ func RunBench(ctx context.Context, cfg BenchConfig) (*Result, error) {
 	return b.Run(ctx)
 }
 
-// NewBench makes a benchmark ready: it checks cfg and the servers, and preloads sessions.
+// NewBench prepares a benchmark. It validates cfg, checks that a server is reachable, and preloads sessions.
 func NewBench(ctx context.Context, cfg BenchConfig) (*Bench, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -124,7 +126,7 @@ func NewBench(ctx context.Context, cfg BenchConfig) (*Bench, error) {
 	return b, nil
 }
 
-// Run measures once, with the sessions that are there already.
+// Run performs one measurement, using the sessions that NewBench has preloaded.
 func (b *Bench) Run(ctx context.Context) (*Result, error) {
 	if err := b.check(); err != nil {
 		return nil, err
@@ -133,7 +135,7 @@ func (b *Bench) Run(ctx context.Context) (*Result, error) {
 	return b.measure(ctx)
 }
 
-// ready makes the recorders of a run.
+// resetRecorders discards the statistics of the previous run, and creates empty recorders for the next run.
 func (b *Bench) resetRecorders() {
 	b.recorders = nil
 	for range min(b.Workers, 2*runtime.GOMAXPROCS(0)) {
@@ -142,7 +144,7 @@ func (b *Bench) resetRecorders() {
 	b.gap = gapTracker{}
 }
 
-// start starts the workers, which run until ctx is done.
+// start starts the workers in wg. They run until ctx is done.
 func (b *Bench) start(ctx context.Context, wg *sync.WaitGroup) error {
 	switch {
 	case b.Open != nil:
@@ -180,7 +182,7 @@ func (b *Bench) measure(ctx context.Context) (*Result, error) {
 	return r, nil
 }
 
-// watch makes the time series, until ctx is done.
+// collectSeries records one Point per Interval until ctx is done, and returns the points. It also calls b.Live.
 func (b *Bench) collectSeries(ctx context.Context) []Point {
 	const perLive = int(500 * time.Millisecond / Interval)
 	s := newSeries(b.recorders)
@@ -203,5 +205,5 @@ func (b *Bench) collectSeries(ctx context.Context) []Point {
 	}
 }
 
-// at is the time since the start.
+// elapsed returns the time since the current run started.
 func (b *Bench) elapsed() time.Duration { return time.Since(b.gap.origin) }

@@ -67,7 +67,8 @@ func TestBench(t *testing.T) {
 	}
 }
 
-// A benchmark over stores, at a rate, can be run again with the sessions that are there.
+// TestBenchRunsRepeatedly checks that a rate-limited Bench can run several times with the same preloaded sessions, and
+// that Keep removes the right sessions.
 func TestBenchRunsRepeatedly(t *testing.T) {
 	m := newMemory(t)
 	a, _ := serve(t, m, "")
@@ -102,13 +103,14 @@ func TestBenchRunsRepeatedly(t *testing.T) {
 	}
 }
 
-// The servers have exactly the sessions that the benchmark added.
+// TestBenchReallyAdds checks that the number of sessions in the store matches the number of ADDs that the benchmark
+// reports.
 func TestBenchReallyAdds(t *testing.T) {
 	m := newMemory(t)
 	a, _ := serve(t, m, "")
 	r, err := RunBench(t.Context(), benchConfig(t, "add=1", a))
 	testutil.OK(t, err)
-	// Requests under way at the end may have been carried out without being counted.
+	// Requests in flight at the end may have been executed without being counted.
 	if n := uint64(m.Len()); n < r.Total.Good || n > r.Total.Good+3*4 {
 		t.Errorf("%d sessions after %d ADDs", n, r.Total.Good)
 	}
@@ -137,7 +139,7 @@ func TestBenchCountsWhatIsWrong(t *testing.T) {
 	}
 }
 
-// A miss is an answer, and counted.
+// TestBenchMisses checks that "not found" counts as a successful response and as a miss, not as an error.
 func TestBenchMisses(t *testing.T) {
 	a, _ := serve(t, &badStore{Store: newMemory(t), forget: true, every: 10}, "")
 	r := runBenchUntil(t, benchConfig(t, "get=1", a), func(r *Result) bool {
@@ -148,7 +150,8 @@ func TestBenchMisses(t *testing.T) {
 	}
 }
 
-// The benchmark survives the death of its server, counts the errors, and goes on when the server is back.
+// TestBenchOutlivesServer checks that a benchmark counts errors while its server is down, and continues when the server
+// restarts.
 func TestBenchOutlivesServer(t *testing.T) {
 	for name, change := range map[string]func(*BenchConfig){
 		"pipelined":  func(*BenchConfig) {},
@@ -160,7 +163,7 @@ func TestBenchOutlivesServer(t *testing.T) {
 			a, stop := serve(t, m, "")
 			at := strings.TrimPrefix(a.String(), "IP:")
 			cfg := benchConfig(t, "add=1", a)
-			cfg.Duration = time.Hour // until ctx is done
+			cfg.Duration = time.Hour // the test stops the run by canceling ctx
 			change(&cfg)
 			var bad atomic.Uint64
 			cfg.Live = func(l Live) { bad.Store(l.Errors) }
@@ -188,9 +191,9 @@ func TestBenchOutlivesServer(t *testing.T) {
 	}
 }
 
-// Benchmarks and ledgers reach servers by TLS.
+// TestOverTLS checks that benchmarks and ledgers can connect to a server over TLS.
 func TestOverTLS(t *testing.T) {
-	web := httptest.NewTLSServer(nil) // has a certificate
+	web := httptest.NewTLSServer(nil) // used only for its certificate
 	web.Close()
 	free, err := procs.FreeAddresses(1)
 	testutil.OK(t, err)
@@ -216,7 +219,7 @@ func TestOverTLS(t *testing.T) {
 	testutil.OK(t, ledger.Verify(t.Context(), at))
 }
 
-// Of several servers one may be down from the start.
+// TestBenchWithOneServerDown checks that a benchmark runs even if one of its servers is down from the start.
 func TestBenchWithOneServerDown(t *testing.T) {
 	a, _ := serve(t, newMemory(t), "")
 	cfg := benchConfig(t, "get=1", testutil.Address(t, "UNIX:/nobody/listens"), a)
@@ -252,7 +255,7 @@ func TestBenchThatCannotStart(t *testing.T) {
 	}
 }
 
-// Records of all sizes are loaded, replaced and erased in each way to make requests.
+// TestBenchOfRecords checks that a benchmark can load, store and erase records of any size, in every connection mode.
 func TestBenchOfRecords(t *testing.T) {
 	m := newMemory(t)
 	a, _ := serve(t, m, "")

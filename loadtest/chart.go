@@ -6,42 +6,42 @@ import (
 	"strings"
 )
 
-// A chart is drawn in a square of chartSize by chartSize, which the page stretches to the room that there is. Ticks and
-// labels stand beside the square at percentages, so that text is not stretched.
+// A chart is one graph of the HTML report. It is drawn in an SVG square with sides of chartSize, which the page
+// stretches to fit. Ticks and labels are placed outside the SVG by percentage, so that their text is not stretched.
 type chart struct {
-	Name  string // the CSS class in the page
+	Name  string // Name is the chart's CSS class.
 	Title string
 	Note  string
 	X, Y  []tick
 	Lines []shape
 	Bands []band
-	Empty string // if not "", the text to show instead of a drawing
+	Empty string // Empty, if set, is the text to show instead of the graph.
 
-	OverTime bool // the x axis is the benchmark's time
+	OverTime bool // OverTime is set if the x axis shows the time since the benchmark started.
 }
 
 const chartSize = 1000
 
-// A tick is a mark on an axis, in percent from the left or from the bottom.
+// A tick is a labeled mark on a chart axis. At is its position in percent, from the left or from the bottom.
 type tick struct {
 	At    float64
 	Label string
 }
 
-// A shape is an SVG path.
+// A shape is an SVG path in a chart.
 type shape struct {
 	Class, Path string
-	Legend      string // "" for none
+	Legend      string // Legend is the label in the legend, or empty for none.
 }
 
-// A band is a stretch of the time axis, in percent.
+// A band highlights a range of a chart's x axis. At and Width are percentages of the axis.
 type band struct {
 	At, Width float64
 	Label     string
-	Side      string // where the label stands: "left", "inside", or on its right
+	Side      string // Side positions the label: "left", "inside", or empty for the right.
 }
 
-// A scale maps values to 0..1.
+// A scale maps values from low to high onto the range 0 to 1, either linearly or logarithmically.
 type scale struct {
 	low, high float64
 	log       bool
@@ -54,7 +54,8 @@ func (s scale) at(v float64) float64 {
 	return (v - s.low) / (s.high - s.low)
 }
 
-// linear is a scale from 0 to a round number that is not below most, with its ticks.
+// linear returns a linear scale and its ticks. The scale runs from 0 to a round number that is at least most, and label
+// formats the ticks.
 func linear(most float64, label func(float64) string) (scale, []tick) {
 	step := roundUp(most / 4)
 	if step <= 0 {
@@ -69,7 +70,7 @@ func linear(most float64, label func(float64) string) (scale, []tick) {
 	return s, ticks
 }
 
-// roundUp is the least number of the form 1, 2 or 5 times a power of ten that is not below v.
+// roundUp returns the smallest number that is at least v and is 1, 2 or 5 times a power of ten.
 func roundUp(v float64) float64 {
 	if v <= 0 {
 		return 0
@@ -83,10 +84,11 @@ func roundUp(v float64) float64 {
 	return 10 * ten
 }
 
-// roundDown is the greatest such number that is not above v. Their inverses are such numbers too.
+// roundDown returns the largest number that is at most v and is 1, 2 or 5 times a power of ten. It can use roundUp,
+// because the reciprocal of such a number has the same form.
 func roundDown(v float64) float64 { return 1 / roundUp(1/v) }
 
-// logarithmic is a scale for microseconds that includes least and most, with its ticks.
+// logarithmic returns a logarithmic scale and its ticks, for latencies from least to most microseconds.
 func logarithmic(least, most float64) (scale, []tick) {
 	s := scale{low: roundDown(least), high: roundUp(most), log: true}
 	if s.high <= s.low {
@@ -102,7 +104,7 @@ func logarithmic(least, most float64) (scale, []tick) {
 	return s, ticks
 }
 
-// timeAxis is the scale of a time of the given length, with its ticks.
+// timeAxis returns a linear scale and its ticks, for times from 0 to length seconds.
 func timeAxis(length float64) (scale, []tick) {
 	s := scale{high: max(length, 1e-3)}
 	step := roundUp(s.high / 8)
@@ -114,7 +116,7 @@ func timeAxis(length float64) (scale, []tick) {
 	return s, ticks
 }
 
-// A pen draws a path.
+// A pen builds an SVG path from data points, using the scales x and y.
 type pen struct {
 	strings.Builder
 	x, y scale
@@ -129,7 +131,7 @@ func coordinate(v float64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.1f", chartSize*min(max(v, 0), 1)), ".0")
 }
 
-// line draws a line from the last point. After lift it only moves the pen there.
+// line draws a line from the previous point to (x, y). For the first point, and after lift, it only moves the pen.
 func (p *pen) line(x, y float64) {
 	cx, cy := p.point(x, y)
 	verb := "L"
@@ -139,7 +141,7 @@ func (p *pen) line(x, y float64) {
 	p.WriteString(verb + cx + " " + cy)
 }
 
-// bar draws a bar that stands on the x axis.
+// bar draws a bar of height y that covers the x range between from and to.
 func (p *pen) bar(from, to, y float64) {
 	x1, cy := p.point(from, y)
 	x2, _ := p.point(to, y)

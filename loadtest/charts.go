@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// minGapShown is the shortest gap without a good answer, in seconds, that charts show.
+// minGapShown is the shortest period without a successful response, in seconds, that the charts highlight.
 const minGapShown = 2 * float64(Interval) / 1e9
 
-// rateChart is throughput over time, with the longest gap marked.
+// rateChart returns the chart of throughput over time. It highlights the longest period without a successful response.
 func rateChart(r *Result, slices []slice) chart {
 	c := chart{Name: "rate", Title: "Answers a second"}
 	var most float64
@@ -32,7 +32,8 @@ func rateChart(r *Result, slices []slice) chart {
 	return c
 }
 
-// overTime gives a chart the time axis and marks the longest gap there, with its length in words if named is set.
+// overTime gives c a time axis and returns its scale. It highlights the longest period without a successful response,
+// and labels the period with its length if named is set.
 func (c *chart) overTime(r *Result, named bool) (x scale) {
 	c.OverTime = true
 	x, c.X = timeAxis(r.Seconds)
@@ -60,7 +61,7 @@ func gapBands(r *Result, x scale) []band {
 	return []band{b}
 }
 
-// errorChart is errors over time.
+// errorChart returns the chart of errors over time.
 func errorChart(r *Result, slices []slice) chart {
 	c := chart{Name: "errors", Title: "Errors"}
 	var most uint64
@@ -85,7 +86,7 @@ func errorChart(r *Result, slices []slice) chart {
 	return c
 }
 
-// latencyChart is latency over time. Where there were no answers, the lines are broken.
+// latencyChart returns the chart of latency over time. Its lines have breaks where there were no successful responses.
 func latencyChart(r *Result, slices []slice) chart {
 	c := chart{Name: "latency", Title: "Latency over time", Note: "logarithmic"}
 	least, most := math.Inf(1), 0.0
@@ -126,10 +127,11 @@ func latencyChart(r *Result, slices []slice) chart {
 	return c
 }
 
-// binsPerDecade is the number of bars of distributionChart between 1 and 10 µs, 10 and 100 µs and so on.
+// binsPerDecade is the number of bars per power of ten in the latency distribution chart, for example between 10 and
+// 100 µs.
 const binsPerDecade = 20
 
-// distributionChart is how many answers took how long.
+// distributionChart returns a histogram of the latencies of all successful responses.
 func distributionChart(r *Result) chart {
 	c := chart{Name: "spread", Title: "How many answers took how long", Note: "share of all answers"}
 	h := r.Total.Histogram
@@ -146,7 +148,7 @@ func distributionChart(r *Result) chart {
 		if d.Count == 0 {
 			continue
 		}
-		// Values that the histogram does not tell apart are spread evenly.
+		// Spread the count of an HDR histogram bucket evenly over the bins that the bucket overlaps.
 		from, to := at(micros(d.From)), at(micros(d.To+1))
 		for i := int(from); i < n && float64(i) < to; i++ {
 			part := min(to, float64(i+1)) - max(from, float64(i))
@@ -162,7 +164,7 @@ func distributionChart(r *Result) chart {
 	bars := pen{x: scale{high: float64(n)}, y: y}
 	for i, v := range bins {
 		if v > 0 {
-			bars.bar(float64(i), float64(i+1), max(v, y.high/150)) // even the smallest bar can be seen
+			bars.bar(float64(i), float64(i+1), max(v, y.high/150)) // keep small bars visible
 		}
 	}
 	c.Lines = []shape{{Class: "bars", Path: bars.String()}}
@@ -180,7 +182,7 @@ func distributionChart(r *Result) chart {
 	return c
 }
 
-// tailChart is latency by percentile. The axis gives each further nine (p90, p99, p99.9) the same room.
+// tailChart returns the chart of latency by percentile. On its x axis, p90, p99, p99.9 and so on are evenly spaced.
 func tailChart(r *Result) chart {
 	c := chart{Name: "tail", Title: "Latency by percentile", Note: "logarithmic"}
 	h := r.Total.Histogram
@@ -212,7 +214,7 @@ func tailChart(r *Result) chart {
 	return c
 }
 
-// percentile is the label of the percentile with that many nines.
+// percentile returns the label of the percentile with the given number of nines, such as "p99.9" for 3.
 func percentile(nines int) string {
 	switch nines {
 	case 0:
@@ -225,7 +227,7 @@ func percentile(nines int) string {
 	return "p99." + strings.Repeat("9", nines-2)
 }
 
-// short is a number with at most four digits.
+// compactNumber formats v with at most four significant digits, and the suffix k or M for large values.
 func compactNumber(v float64) string {
 	switch {
 	case v >= 1e6:
@@ -236,11 +238,11 @@ func compactNumber(v float64) string {
 	return fmt.Sprintf("%.4g", v)
 }
 
-// A hover is what the page shows about the time under the pointer.
+// A hover holds the tooltips that the HTML report shows when the pointer is over a time chart.
 type hover struct {
 	Seconds float64    `json:"seconds"`
 	To      []float64  `json:"to"`
-	Text    [][]string `json:"text"` // lines of text for each slice
+	Text    [][]string `json:"text"` // Text holds the tooltip lines for each time slice.
 }
 
 func newHover(r *Result, slices []slice) hover {

@@ -8,18 +8,20 @@ import (
 	mathrand "math/rand/v2"
 )
 
-// idLen is the length of all ids: that of a TLS session id.
+// idLen is the length in bytes of generated session IDs. It equals the length of a TLS session ID.
 const idLen = 32
 
-// A corpus makes sessions of numbers. The id and the data of a session follow from its number and the corpus's seed, so
-// no session need be remembered. Data are pieces of one random text, and must not be written to.
+// A corpus generates test sessions. It derives a session's ID and data from the session's number and the corpus's seed,
+// so nothing needs to be stored per session. All data values are slices of one shared random buffer, and must not be
+// modified.
 type corpus struct {
 	seed     uint64
 	min, max int
 	text     []byte
 }
 
-// newCorpus makes a corpus with a random seed, for data of min to max bytes, where most are possible.
+// newCorpus returns a corpus with a random seed, whose data sizes range from min to max bytes. It returns an error if
+// the range is empty or is not within 1 to most.
 func newCorpus(min, max, most int) (*corpus, error) {
 	if min < 1 || max < min || max > most {
 		return nil, fmt.Errorf("data sizes %d to %d: they must be from 1 to %d, and in that order", min, max, most)
@@ -30,13 +32,13 @@ func newCorpus(min, max, most int) (*corpus, error) {
 	_, _ = mathrand.NewChaCha8(seed).Read(c.text)
 	for i, b := range c.text {
 		if b < 3 {
-			c.text[i] = 3 // smaller bytes, as an answer of one byte, are a status
+			c.text[i] = 3 // a one-byte response below 3 would be read as a status code
 		}
 	}
 	return c, nil
 }
 
-// id appends the id of session n.
+// id appends the ID of session number n to dst and returns the result.
 func (c *corpus) id(dst []byte, n uint64) []byte {
 	for i := range uint64(idLen / 8) {
 		dst = binary.BigEndian.AppendUint64(dst, splitmix64(c.seed^splitmix64(n*4+i)))
@@ -44,7 +46,7 @@ func (c *corpus) id(dst []byte, n uint64) []byte {
 	return dst
 }
 
-// data is the data of session n.
+// data returns the data of session number n. The caller must not modify it.
 func (c *corpus) data(n uint64) []byte {
 	r := splitmix64(c.seed + splitmix64(n))
 	start := int(r >> 48)
@@ -52,7 +54,7 @@ func (c *corpus) data(n uint64) []byte {
 	return c.text[start : start+size]
 }
 
-// mix is the mixing function of splitmix64: every bit of x affects every bit of the result.
+// splitmix64 is the mixing function of the SplitMix64 generator. Every bit of x affects every bit of the result.
 func splitmix64(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -60,7 +62,7 @@ func splitmix64(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// shortID is the form of an id in reports.
+// shortID returns the first four bytes of a session ID in hex, for use in reports.
 func shortID(id []byte) string {
 	if len(id) > 4 {
 		return hex.EncodeToString(id[:4]) + "…"
@@ -68,7 +70,7 @@ func shortID(id []byte) string {
 	return hex.EncodeToString(id)
 }
 
-// differ says how got differs from want, without showing either; "" if it does not.
+// describeDiff describes how got differs from want without revealing their contents. It returns "" if they are equal.
 func describeDiff(got, want []byte) string {
 	n := min(len(got), len(want))
 	for i := range n {

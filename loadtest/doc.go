@@ -1,12 +1,12 @@
-// Package loadtest drives servers of the distcache protocol, in three ways:
+// Package loadtest generates load on servers of the distcache protocol. It has three tools:
 //
-//   - [RunBarrage] checks answers: random operations on sessions of its own, each answer held against what must be so.
-//   - [RunBench] measures: throughput and latency under a mix of operations, on many connections.
-//   - A [Ledger] keeps account of what servers have acknowledged while they are being killed, and verifies
-//     afterwards that they have kept their word.
+//   - [RunBarrage] checks correctness. It runs random operations and compares every response with a model.
+//   - [RunBench] measures throughput and latency for a mix of operations on many connections.
+//   - A [Ledger] checks durability. It records the writes that servers acknowledge while they are being killed, and
+//     verifies afterwards that none was lost.
 //
-// All three make ids and data that no other run has, so several may go on against the same servers. Session data is
-// in no report: lengths and offsets only.
+// Every run generates its own session IDs and data, so several runs can use the same servers concurrently. Reports
+// never contain session data, only lengths and offsets.
 package loadtest
 
 import (
@@ -15,9 +15,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Store is what a barrage checks: a server, through a client, or anything that behaves as one.
+// A Store is the target of a load test: a client of a server, or any other implementation of [store.Store].
 type Store = store.Store
 
-// DefaultRequestTimeout is how long one request may take, including a new connection for it. It is above a server's own
-// limit, so that a server without a leader has time to answer DISCONNECTED.
+// DefaultRequestTimeout is the default time limit of one request, including the time to connect. It is longer than a
+// server's own request timeout, so that a server without a leader has time to respond DISCONNECTED.
 const DefaultRequestTimeout = 5 * time.Second

@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// A gap measures the longest time without a good answer. Any number of goroutines may use it.
+// A gapTracker measures the longest period without a successful response. It is safe for concurrent use.
 type gapTracker struct {
 	origin time.Time
-	last   atomic.Int64 // the last good answer, in ns since the origin
+	last   atomic.Int64 // last is the time of the last successful response, in nanoseconds since origin.
 
 	longest atomic.Int64
 	mu      sync.Mutex
-	from    int64 // when the longest gap began, in ns since the origin
+	from    int64 // from is when the longest gap began, in nanoseconds since origin.
 }
 
-// start begins to measure. The time before does not count.
+// start begins a measurement at the current time.
 func (g *gapTracker) start() {
 	g.origin = time.Now()
 	g.last.Store(0)
 }
 
-// good records a good answer at a time since the origin.
+// recordSuccess records a successful response that arrived at the offset at from the start of the measurement.
 func (g *gapTracker) recordSuccess(at time.Duration) {
 	for {
 		last := g.last.Load()
@@ -36,7 +36,7 @@ func (g *gapTracker) recordSuccess(at time.Duration) {
 	}
 }
 
-// end adds the time since the last good answer.
+// end finishes a measurement, and counts the time since the last successful response as a gap.
 func (g *gapTracker) end() { g.recordGap(g.last.Load(), int64(time.Since(g.origin))) }
 
 func (g *gapTracker) recordGap(from, to int64) {
@@ -51,7 +51,7 @@ func (g *gapTracker) recordGap(from, to int64) {
 	}
 }
 
-// found returns the longest gap, and when it began, in seconds.
+// result returns the length of the longest gap between successful responses, and when that gap began, both in seconds.
 func (g *gapTracker) result() (longest, from float64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

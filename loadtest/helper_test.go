@@ -21,11 +21,12 @@ func newMemory(t *testing.T) *store.Memory {
 	return m
 }
 
-// serve runs a server over the store until the test ends or stop is called, at the given address or at a free one.
+// serve runs a server for store until the test ends or stop is called. It listens on the HOST:PORT at, or on a free
+// port if at is empty.
 func serve(t *testing.T, store Store, at string) (address wire.Address, stop func()) {
 	t.Helper()
 	if at == "" {
-		free, err := procs.FreeAddresses(1) // stays ours while nobody listens there
+		free, err := procs.FreeAddresses(1) // the port stays reserved while the server is stopped
 		testutil.OK(t, err)
 		at = free[0]
 	}
@@ -36,7 +37,8 @@ func serve(t *testing.T, store Store, at string) (address wire.Address, stop fun
 	return testutil.At(t, l), func() { _ = s.Close() }
 }
 
-// measured runs a benchmark until enough is true of its result. The benchmark's own duration does not count.
+// runBenchUntil runs a benchmark until enough returns true for its intermediate result, and returns the final result.
+// It ignores cfg.Duration.
 func runBenchUntil(t *testing.T, cfg BenchConfig, enough func(*Result) bool) *Result {
 	t.Helper()
 	cfg.Duration = time.Hour
@@ -66,29 +68,30 @@ func runBenchUntil(t *testing.T, cfg BenchConfig, enough func(*Result) bool) *Re
 	return r
 }
 
-// allOpsSucceeded tells whether there are good answers to each kind of request.
+// allOpsSucceeded reports whether r has successful responses for all four session operations.
 func allOpsSucceeded(r *Result) bool {
 	return len(r.Ops) == 4 && !slices.ContainsFunc(r.Ops, func(o OpResult) bool { return o.Good == 0 })
 }
 
-// A badStore is a right store, except that it does one thing wrong at every nth opportunity.
+// A badStore wraps a correct Store and injects the faults that its boolean fields select. Most faults occur once per
+// b.every opportunities.
 type badStore struct {
 	Store
 	every int64
 	count atomic.Int64
 
-	lose      bool // ADD says OK and stores nothing
-	resurrect bool // REMOVE says OK and removes nothing
-	alter     bool // GET changes a byte
-	cut       bool // GET leaves the last byte out
-	duplicate bool // ADD of a session that is there says OK
-	replace   bool // ADD of a session that is there replaces it, and says MATCHING_SESSION
-	deny      bool // ADD of a new session adds it, and says MATCHING_SESSION
-	forget    bool // GET finds nothing
-	absent    bool // HAVE finds a session that is not there
-	early     bool // sessions live half their time
-	immortal  bool // sessions live an hour longer
-	fail      bool // requests are answered DISCONNECTED, every other one after it has been carried out
+	lose      bool // lose makes ADD return OK without storing the session.
+	resurrect bool // resurrect makes REMOVE return OK without removing the session.
+	alter     bool // alter makes GET change the last byte of the data.
+	cut       bool // cut makes GET drop the last byte of the data.
+	duplicate bool // duplicate makes an ADD of an existing session return OK.
+	replace   bool // replace makes an ADD overwrite an existing session but return MATCHING_SESSION.
+	deny      bool // deny makes an ADD store a new session but return MATCHING_SESSION.
+	forget    bool // forget makes GET report an existing session as absent.
+	absent    bool // absent makes HAVE report an absent session as present.
+	early     bool // early halves every session timeout.
+	immortal  bool // immortal adds an hour to every session timeout.
+	fail      bool // fail makes ADD and REMOVE return DISCONNECTED. Half of the failed requests are still executed.
 }
 
 func (b *badStore) shouldFail() bool { return b.count.Add(1)%b.every == 0 }

@@ -12,71 +12,81 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// A LedgerConfig says how a Ledger writes. Only Addresses are required; elsewhere the zero value means the default.
+// A LedgerConfig configures a [Ledger]. Only Addresses is required. In the other fields, the zero value selects the
+// default.
 type LedgerConfig struct {
-	// Addresses are those of the servers, which answer as one: what one has acknowledged, the others know. Writers are
-	// spread over them. A writer whose server does not answer goes on to the next.
+	// Addresses lists the servers. They must share one data set, so that a write acknowledged by one server is visible
+	// on all. Writers are distributed across the servers, and fail over to the next when their server does not respond.
 	Addresses []wire.Address
-	// Writers is how many writers there are, each with sessions of its own. Default: 4 for each address.
+	// Writers is the number of concurrent writers, each with its own sessions. The default is 4 per address.
 	Writers int
-	// Pause is how long a writer waits between its requests. Default: not at all.
+	// Pause is how long a writer waits between requests. The default is no pause.
 	Pause time.Duration
-	// DataMin and DataMax are the least and the greatest size of a session's data, in bytes. Default: 100 and 1000.
+	// DataMin and DataMax are the minimum and maximum size of a session's data, in bytes. The defaults are 100 and
+	// 1000.
 	DataMin, DataMax int
-	// Timeout is the timeout of sessions. Near its expiry a session may be there or not. Default: an hour.
+	// Timeout is the session timeout. Close to its expiry, a session may be either present or absent. The default is
+	// one hour.
 	Timeout time.Duration
-	// RequestTimeout is the longest wait for one answer. Default: DefaultRequestTimeout.
+	// RequestTimeout limits the wait for one response. The default is DefaultRequestTimeout.
 	RequestTimeout time.Duration
-	// StaleReads says that servers may answer reads from an older state. Run then checks no reads.
+	// StaleReads indicates that servers may return stale data. If it is set, Run sends no reads.
 	StaleReads bool
-	// Seed makes writers choose the same operations again. Ids and data always differ. Default: a random seed.
+	// Seed seeds the writers' choice of operations. Session IDs and data differ for every Ledger regardless. The
+	// default is a random seed.
 	Seed uint64
 }
 
-// The percentages of operations that are about an earlier session. All others are an ADD of a new session.
+// These are the percentages of a Ledger's operations that use an existing session. All other operations add a new
+// session.
 const (
 	percentRemove       = 15
-	percentDuplicateAdd = 5 // an ADD of a session that is there
+	percentDuplicateAdd = 5 // an ADD of a session that already exists
 	percentGet          = 10
 )
 
-// The states of a session, as far as a Ledger knows.
+// A state is what a Ledger knows about whether a session exists.
 type state uint8
 
 const (
-	unsent       state = iota // no ADD of it was sent, or it was refused
-	maybeAdded                // its ADD was sent and not answered
-	added                     // its ADD was acknowledged
-	maybeRemoved              // it was added, and its REMOVE was sent and not answered
-	removed                   // its REMOVE was acknowledged
+	unsent       state = iota // the ADD was never sent, or was refused
+	maybeAdded                // the ADD was sent, but its outcome is unknown
+	added                     // the ADD was acknowledged
+	maybeRemoved              // the session was added, and the outcome of its REMOVE is unknown
+	removed                   // the REMOVE was acknowledged
 )
 
-// An entry is what a ledger knows of a session. The session's id and data follow from the entry's number.
+// An entry is a Ledger's knowledge of one session. The session's ID and data are derived from the entry's index.
 type entry struct {
 	state state
-	added int64 // when its ADD was sent, unix ms
+	added int64 // added is when the ADD was sent, in Unix milliseconds.
 }
 
-// A Ledger writes to servers and keeps account of every answer, so that it can tell whether servers that were killed,
-// cut off or restarted have kept what they acknowledged:
+// A Ledger writes sessions and records every response, so that it can verify that servers kept their acknowledged
+// writes after being killed, partitioned or restarted:
 //
 //	l, err := loadtest.NewLedger(loadtest.LedgerConfig{Addresses: nodes})
 //	...
 //	go func() { done <- l.Run(ctx) }()
-//	// kill and restart nodes; then end ctx
-//	if err := <-done; err != nil { ... }             // a wrong answer on the way
+//	// Kill and restart nodes, then cancel ctx.
+//	if err := <-done; err != nil { ... } // a response was wrong
 //	for _, node := range nodes {
-//		if err := l.Verify(ctx, node); err != nil { ... } // something lost, changed or come back
+//		if err := l.Verify(verifyCtx, node); err != nil { ... } // a session was lost, changed or resurrected
 //	}
 //
-// An acknowledged ADD must be there, with its data, until it expires or is removed. What an acknowledged REMOVE removed
-// must stay away. An ADD of a session that is there must be answered MATCHING_SESSION. The first ADD of a new session
-// must not be answered so, and the first REMOVE of a session that is there must not be answered NOTOK, however servers
-// carry requests over a failure. A request that was answered DISCONNECTED, or not at all, may have been carried out, or
-// may still be. In any case, data that is there must be right. Servers at their limit of sessions drop some, so their
-// limit must be above what the ledger adds.
+// A Ledger checks these rules:
 //
-// All methods may be called at once, but only one Run at a time.
+//  1. After an acknowledged ADD, the session exists until it expires or is removed.
+//  2. After an acknowledged REMOVE, the session stays absent.
+//  3. An ADD of an existing session returns MATCHING_SESSION.
+//  4. The first ADD of a new session never returns MATCHING_SESSION, and the first REMOVE of an existing session never
+//     returns NOTOK, even if servers retry the request after a failure.
+//  5. A session that exists has the data that was added.
+//
+// A request that gets DISCONNECTED or no response may have been executed, or may be executed later. Servers evict
+// sessions when they are full, so their session limit must exceed the number of sessions that the Ledger adds.
+//
+// A Ledger is safe for concurrent use, but only one call of Run may be active at a time.
 type Ledger struct {
 	cfg    LedgerConfig
 	corpus *corpus
@@ -88,17 +98,17 @@ type Ledger struct {
 	wrong   []string
 }
 
-// Counts are the counts of a Ledger's requests so far.
+// Counts holds statistics on the requests that a [Ledger] has made.
 type Counts struct {
-	Added        uint64 // ADDs acknowledged
-	Removed      uint64 // REMOVEs acknowledged
-	Unknown      uint64 // requests sent whose fate is unknown
-	NotSent      uint64 // requests that found no server
-	Disconnected uint64 // of the unknown ones, requests answered DISCONNECTED
-	Checked      uint64 // right answers to GETs, and to ADDs of sessions that are there
+	Added        uint64 // Added counts acknowledged ADDs.
+	Removed      uint64 // Removed counts acknowledged REMOVEs.
+	Unknown      uint64 // Unknown counts writes that were sent but whose outcome is unknown.
+	NotSent      uint64 // NotSent counts writes that reached no server.
+	Disconnected uint64 // Disconnected counts the Unknown writes that got DISCONNECTED.
+	Checked      uint64 // Checked counts correct responses to GETs and to duplicate ADDs.
 }
 
-// NewLedger makes a Ledger. It connects to nothing.
+// NewLedger validates cfg and returns a Ledger. It does not connect to any server.
 func NewLedger(cfg LedgerConfig) (*Ledger, error) {
 	if len(cfg.Addresses) == 0 {
 		return nil, errors.New("a ledger needs the address of a server")
@@ -121,21 +131,21 @@ func NewLedger(cfg LedgerConfig) (*Ledger, error) {
 	return l, nil
 }
 
-// Counts returns the counts so far.
+// Counts returns a snapshot of the Ledger's request statistics.
 func (l *Ledger) Counts() Counts {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.counts
 }
 
-// LongestGap is the longest time, while Run was running and since the last ResetGap, in which no request of any writer
-// was answered. A gap that has not ended does not count until Run returns.
+// LongestGap returns the longest period during Run, since the last ResetGap, in which no writer received a response. A
+// gap that is still open is counted only when it ends or Run returns.
 func (l *Ledger) LongestGap() time.Duration { return time.Duration(l.gap.longest.Load()) }
 
-// ResetGap forgets the longest gap so far, so that the gap of the next failure can be measured.
+// ResetGap resets LongestGap to zero, so that the outage caused by the next failure can be measured.
 func (l *Ledger) ResetGap() { l.gap.longest.Store(0) }
 
-// newEntry adds an entry for a new session.
+// newEntry appends an entry for a new session and returns its index.
 func (l *Ledger) newEntry() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -156,17 +166,17 @@ func (l *Ledger) set(n int, e entry, count func(*Counts)) {
 	count(&l.counts)
 }
 
-// certain tells whether a session in state added must be there at the given time.
+// mustExist reports whether the added session e must still exist at time at, because it is not yet close to its expiry.
 func (l *Ledger) mustExist(e entry, at time.Time) bool {
 	return at.Before(time.UnixMilli(e.added).Add(l.cfg.Timeout - DefaultMargin))
 }
 
-// expired tells whether a session in state added must be gone at the given time.
+// expired reports whether the added session e must have expired by time at.
 func (l *Ledger) expired(e entry, at time.Time) bool {
 	return at.After(time.UnixMilli(e.added).Add(l.cfg.RequestTimeout + l.cfg.Timeout + DefaultMargin))
 }
 
-// A fate is what became of a request.
+// An outcome says whether a request got a response, was never sent, or may or may not have been executed.
 type outcome int
 
 const (
@@ -175,7 +185,8 @@ const (
 	unknown
 )
 
-// outcomeOf is the fate of a request with this error. Statuses other than Disconnected are answers.
+// outcomeOf returns the outcome of a request that returned err. Every protocol status except Disconnected counts as a
+// response.
 func outcomeOf(err error) outcome {
 	var status wire.Status
 	switch {

@@ -19,7 +19,7 @@ func newLedger(t *testing.T, addresses ...wire.Address) *Ledger {
 	return l
 }
 
-// runLedger runs a ledger until done is true, or an answer is wrong.
+// runLedger runs l until done returns true for its counts or a response is wrong, and returns the result of Run.
 func runLedger(t *testing.T, l *Ledger, done func(Counts) bool) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
@@ -57,7 +57,7 @@ func TestLedgerOnCorrectServers(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	// The end of Run interrupts some requests.
+	// Stopping Run interrupts the requests in flight, so a few unknown outcomes are expected.
 	if c := l.Counts(); c.Unknown > 8 || c.NotSent > 8 || l.LongestGap() <= 0 {
 		t.Errorf("%+v, gap %v", c, l.LongestGap())
 	}
@@ -82,7 +82,8 @@ func TestLedgerCatchesWrongServers(t *testing.T) {
 	}
 }
 
-// Verify finds what goes wrong after Run. Where either answer may be right, it finds no error.
+// TestVerify checks that Verify detects sessions that were lost, changed or resurrected after Run, and that it accepts
+// either state for a session whose last request had an unknown outcome.
 func TestVerify(t *testing.T) {
 	m := newMemory(t)
 	bad := &badStore{Store: m, every: 10, fail: true}
@@ -137,7 +138,7 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// Servers die and come back. Their store stays, so nothing that they acknowledged is lost.
+// TestLedgerAcrossRestarts checks that a Ledger reports no violation when servers stop and restart without losing data.
 func TestLedgerAcrossRestarts(t *testing.T) {
 	m := newMemory(t)
 	a, stopA := serve(t, m, "")

@@ -10,13 +10,13 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Mix is the weight of each operation in a benchmark, by [wire.Op.Index].
+// A Mix holds the relative weight of each operation in a benchmark, indexed by [wire.Op.Index].
 type Mix [wire.ClientOps]int
 
-// maxWeight keeps the sum of the weights small.
+// maxWeight limits each weight in a Mix, so that the sum of the weights cannot overflow.
 const maxWeight = 1_000_000
 
-// ParseMix reads a mix such as "add=10,get=90".
+// ParseMix parses a list of operations and their weights, such as "add=10,get=90".
 func ParseMix(s string) (Mix, error) {
 	var m Mix
 	for part := range strings.SplitSeq(s, ",") {
@@ -52,11 +52,12 @@ func (m Mix) total() int {
 	return sum
 }
 
-// reads tells whether the mix needs preloaded sessions, and state whether it needs preloaded records.
+// reads reports whether the mix includes GET or HAVE, which need preloaded sessions. Likewise, state reports whether it
+// needs preloaded records.
 func (m Mix) reads() bool { return m[wire.OpGet]+m[wire.OpHave] > 0 }
 func (m Mix) state() bool { return m[store.Load]+m[store.Put]+m[store.Erase] > 0 }
 
-// MaxData is the most data that all operations of the mix can carry.
+// MaxData returns the largest data size, in bytes, that every operation in the mix supports.
 func (m Mix) MaxData() int {
 	if m.reads() || m[wire.OpAdd] > 0 {
 		return wire.MaxAddData
@@ -64,7 +65,7 @@ func (m Mix) MaxData() int {
 	return wire.MaxValue
 }
 
-// pick chooses an operation by a random number.
+// pick uses the random number r to choose an operation, with a probability proportional to its weight.
 func (m Mix) pick(r uint64) wire.Op {
 	n := int(r % uint64(m.total()))
 	for op, weight := range m {
@@ -76,7 +77,7 @@ func (m Mix) pick(r uint64) wire.Op {
 	return wire.OpGet
 }
 
-// String is the mix as ParseMix takes it.
+// String returns the mix in the form that ParseMix accepts.
 func (m Mix) String() string {
 	var parts []string
 	for op, n := range m {

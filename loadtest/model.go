@@ -9,40 +9,42 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A model is what a checker knows about one of its sessions or records. Nobody else uses it.
+// A model is the expected state of one session or record. Only the worker that owns the model accesses that session or
+// record.
 type model struct {
-	id             []byte
-	present        bool        // after the last answer
-	noExpiry       bool        // it does not expire
-	record         wire.Record // of a session the value only; the version stays known when the record is gone
-	number         uint64      // the operation that stored it
-	earliestExpiry time.Time   // it lives at least until then: its timeout counted from the request
-	latestExpiry   time.Time   // and at most until then: its timeout counted from the answer
+	id       []byte
+	present  bool // present is whether the item existed after the last response.
+	noExpiry bool // noExpiry is set if the item never expires.
+	// record is the last content stored, and is kept after a deletion. Sessions use only its Value.
+	record         wire.Record
+	number         uint64    // number is the sequence number of the operation that stored the item.
+	earliestExpiry time.Time // earliestExpiry is the time of the request plus the item's timeout.
+	latestExpiry   time.Time // latestExpiry is the time of the response plus the item's timeout.
 }
 
-// An exchange is a request and its answer.
+// An exchange is a request and its response, with the times when they were sent and received.
 type exchange struct {
 	number         uint64
 	sent, received time.Time
 	*store.Request
 	result  store.Result
-	timeout time.Duration // of an Add or a Put, as the server has it
+	timeout time.Duration // timeout is the TTL of an Add or a Put, after the server's minimum is applied.
 	margin  time.Duration
 }
 
-// A WrongAnswer is a wrong answer, or none.
+// A WrongAnswer is the error that [RunBarrage] returns when a response is wrong or missing.
 type WrongAnswer struct {
-	Number        uint64 // of the operation, from 1
+	Number        uint64 // Number is the operation's sequence number, starting at 1.
 	Worker        int
 	Op            wire.Op
-	ID            string // the first bytes in hex
+	ID            string // ID holds the first bytes of the session ID or record key, in hex.
 	Expected, Got string
-	Err           error // what the store returned
-	Outlived      bool  // the session is there past its timeout
-	Refused       bool  // the server does not store what it could, as on a full disk
+	Err           error // Err is the error that the store returned, if any.
+	Outlived      bool  // Outlived is set if the session still existed after its timeout.
+	Refused       bool  // Refused is set if the server refused a valid write, for example because its disk is full.
 }
 
-// Error is the report for people.
+// Error describes the operation and what was wrong with its response.
 func (w *WrongAnswer) Error() string {
 	what := "session"
 	if w.Op.Class() == wire.ClassState {
@@ -64,7 +66,8 @@ func (w *WrongAnswer) Error() string {
 // Unwrap returns the store's error.
 func (w *WrongAnswer) Unwrap() error { return w.Err }
 
-// right are the answers that are right if there is such a session or record, and if there is none.
+// validResponses returns the correct result of the request x in two cases: if the session or record exists, and if it
+// does not.
 func (m *model) validResponses(x *exchange) (there, absent error) {
 	switch x.Op {
 	case store.Add:
@@ -78,13 +81,13 @@ func (m *model) validResponses(x *exchange) (there, absent error) {
 	return x.If.Check(m.record.Version), wire.NotOK
 }
 
-// judge checks an answer against the model, and then updates the model. Near its expiry a session may be there or not;
-// otherwise only one answer is right.
+// check compares the response in x with the model. If the response is correct, check updates the model and returns nil.
+// Close to its expiry, a session may be either present or absent. At other times only one response is correct.
 func (m *model) check(x exchange) *WrongAnswer {
 	mayBeThere := m.present && (m.noExpiry || !x.sent.After(m.latestExpiry.Add(x.margin)))
 	mayBeAbsent := !m.present || !m.noExpiry && !x.received.Before(m.earliestExpiry.Add(-x.margin))
 	there, absent := m.validResponses(&x)
-	// yes: the answer is that of a session that is there; no: of one that is not.
+	// yes is set if the response is correct for an existing session, and no if it is correct for an absent session.
 	yes, no := errors.Is(x.result.Err, there), errors.Is(x.result.Err, absent)
 	switch {
 	case yes && mayBeThere:
@@ -111,7 +114,8 @@ func (m *model) check(x exchange) *WrongAnswer {
 	return nil
 }
 
-// differ says what is wrong with what an answer without an error holds; "" if nothing is.
+// describeMismatch describes how the data, version, flags or TTL of a successful response differ from the model. It
+// returns "" if they match.
 func (m *model) describeMismatch(x *exchange) string {
 	r, want := &x.result, &m.record
 	switch x.Op {
@@ -140,7 +144,7 @@ func (m *model) describeMismatch(x *exchange) string {
 	return ""
 }
 
-// expected says which answers would have been right.
+// expected describes, for an error message, which responses to x would have been correct and why.
 func (m *model) expected(x exchange, mayBeThere, mayBeAbsent bool) string {
 	yes, no := m.validResponses(&x)
 	there, absent := responseName(yes), responseName(no)
@@ -166,7 +170,7 @@ func (m *model) expected(x exchange, mayBeThere, mayBeAbsent bool) string {
 	return fmt.Sprintf("%s: it was removed, has expired, or was never added", absent)
 }
 
-// got says what the answer was.
+// describeResponse describes the response in x for an error message, without revealing its data.
 func describeResponse(x exchange) string {
 	var status wire.Status
 	switch err := x.result.Err; {

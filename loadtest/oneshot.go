@@ -13,24 +13,25 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A oneShot opens a connection for each request and closes it after the answer, as clients of a local proxy do. After a
-// failure the next request goes to the next address. One goroutine may use it at a time.
+// A oneShot is a client that opens a connection for each request and closes it after the response, as the clients of a
+// local proxy do. After a failure, it sends the next request to the next address. It is not safe for concurrent use.
 type oneShot struct {
 	addresses []wire.Address
-	at        int // index of the address in use, modulo their number
+	at        int // at is the index of the current address, modulo len(addresses).
 	reader    *wire.Reader
 	payload   []byte
 	out       []byte
 	response  wire.Message
 }
 
-// newOneShot is a store whose requests go through a oneShot.
+// newOneShot returns a Store that opens a new connection for each request. It starts with the address at index at,
+// modulo len(addresses).
 func newOneShot(addresses []wire.Address, at int) Store {
 	s := &oneShot{addresses: addresses, at: at, reader: wire.NewReader(nil, wire.Responses.WithState())}
 	return store.Func(s.execute)
 }
 
-// ask carries out a request. The data of the result are valid until the next request.
+// execute sends r and decodes the response. The data in the result is valid until the next request.
 func (s *oneShot) execute(ctx context.Context, r *store.Request) (result store.Result) {
 	op, payload, err := client.Encode(s.payload[:0], r)
 	if err == nil {
@@ -46,7 +47,8 @@ func (s *oneShot) execute(ctx context.Context, r *store.Request) (result store.R
 	return result
 }
 
-// do makes one request. The answer's payload is valid until the next request.
+// do sends one request on a new connection and returns the payload of the response, which is valid until the next
+// request.
 func (s *oneShot) do(ctx context.Context, op wire.Op, payload []byte) (answer []byte, err error) {
 	defer func() {
 		if err != nil {
@@ -83,7 +85,8 @@ func (s *oneShot) do(ctx context.Context, op wire.Op, payload []byte) (answer []
 	return s.response.Payload, nil
 }
 
-// clientError turns a connection's error into one of package client's.
+// clientError wraps the connection error err in the errors of package client. sentinel is client.ErrNotSent or
+// client.ErrLost. A timeout is reported as client.ErrTimeout.
 func clientError(sentinel, err error) error {
 	var timeout interface{ Timeout() bool }
 	switch {
@@ -97,7 +100,7 @@ func clientError(sentinel, err error) error {
 	return fmt.Errorf("%w: %w", sentinel, err)
 }
 
-// A closedError is io.EOF in the place of an answer.
+// A closedError wraps the io.EOF returned when a server closes the connection instead of responding.
 type closedError struct{ error }
 
 func (closedError) Error() string   { return "closed by the server without an answer" }

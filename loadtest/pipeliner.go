@@ -8,12 +8,12 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// A pipeliner is a worker with one connection and several requests under way. It has no goroutine for each request: the
-// goroutine that reads an answer sends the next request.
+// A pipeliner is a benchmark worker that keeps several requests in flight on one connection. It needs no goroutine per
+// request, because the goroutine that reads a response also sends the next request.
 type pipeliner struct {
 	b     *Bench
 	rec   *recorder
-	first int // index of the first address to connect to
+	first int // first is the index of the first address to connect to.
 
 	mu    sync.Mutex
 	conn  *client.Conn
@@ -21,7 +21,7 @@ type pipeliner struct {
 	ended bool
 }
 
-// A slot is one of the requests that a pipeliner has under way.
+// A slot holds the state of one of a pipeliner's concurrent requests.
 type slot struct {
 	*stream
 	uid  uint32
@@ -40,7 +40,7 @@ func newPipeliner(b *Bench, n int) *pipeliner {
 	return w
 }
 
-// run connects again and again until ctx is done.
+// run sends requests until ctx is done. Whenever the connection fails, it backs off and connects to the next address.
 func (w *pipeliner) run(ctx context.Context) {
 	var wait backoff
 	for address := w.first; ctx.Err() == nil; address = (address + 1) % len(w.b.Addresses) {
@@ -61,7 +61,7 @@ func (w *pipeliner) run(ctx context.Context) {
 		since := w.b.elapsed()
 		w.driveSlots(ctx, conn)
 		w.mu.Lock()
-		w.ended = ctx.Err() != nil // then requests under way do not count
+		w.ended = ctx.Err() != nil // at the end of the run, do not count requests in flight as errors
 		w.mu.Unlock()
 		_ = conn.Close()
 		if w.b.elapsed()-since > time.Second {
@@ -71,10 +71,11 @@ func (w *pipeliner) run(ctx context.Context) {
 	}
 }
 
-// idleSlotInterval is how long a slot rests after a failure, at most.
+// idleSlotInterval is how often a pipeliner restarts the slots that are idle after a failed request.
 const idleSlotInterval = 10 * time.Millisecond
 
-// tend starts the requests of slots that rest, and gives up requests that take too long, until the connection is lost.
+// driveSlots periodically sends requests for idle slots and cancels requests that have timed out. It returns when conn
+// is lost or ctx is done.
 func (w *pipeliner) driveSlots(ctx context.Context, conn *client.Conn) {
 	tick := time.NewTicker(idleSlotInterval)
 	defer tick.Stop()
@@ -102,15 +103,15 @@ func (w *pipeliner) driveSlots(ctx context.Context, conn *client.Conn) {
 	}
 }
 
-// send starts a slot's next request. The caller holds mu.
+// send sends the next request of slot s. The caller must hold w.mu.
 func (w *pipeliner) send(s *slot) {
 	op, payload := s.pickAndEncode()
 	uid, err := w.conn.Start(op, payload, s.done)
 	s.uid, s.busy = uid, err == nil
 }
 
-// answered handles the answer to a slot's request. After a failure the slot rests until the next tick, so that a server
-// that can't answer is not asked all the time.
+// handleResponse records the response to the request of slot s, and sends the slot's next request. After a failure the
+// slot instead stays idle for up to idleSlotInterval, so that a failing server is not flooded.
 func (w *pipeliner) handleResponse(s *slot, answer []byte, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

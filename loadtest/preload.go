@@ -13,15 +13,15 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// preloaders is how many requests of a preload are under way at each address, or over all stores of Open together.
+// preloaders is the number of concurrent preload requests per address, or in total if BenchConfig.Open is used.
 const preloaders = 64
 
-// Session returns the id and data of a preloaded session, counted from 0.
+// Session returns the ID and data of preloaded session number n. Numbers start at 0.
 func (b *Bench) Session(n int) (id, data []byte) {
 	return b.corpus.id(nil, uint64(n)), b.corpus.data(uint64(n))
 }
 
-// preload adds the sessions and the records that the mix is about.
+// preload stores the sessions and records that the benchmark's operations need.
 func (b *Bench) preload(ctx context.Context) error {
 	if b.Say != nil {
 		what := "sessions"
@@ -48,7 +48,7 @@ func (b *Bench) preload(ctx context.Context) error {
 	})
 }
 
-// Keep removes the preloaded sessions, except the first few.
+// Keep keeps the preloaded sessions numbered 0 to few-1, and removes the rest from the servers.
 func (b *Bench) Keep(ctx context.Context, few int) error {
 	err := b.forEachPreloaded(ctx, few, "removing", func(s Store, n int) error {
 		id, _ := b.Session(n)
@@ -58,7 +58,8 @@ func (b *Bench) Keep(ctx context.Context, few int) error {
 	return err
 }
 
-// each calls do for all preloaded sessions from number from on, many at a time.
+// forEachPreloaded calls do concurrently for each session number n with from <= n < b.Sessions, and stops at the first
+// error. what names the activity in the error message.
 func (b *Bench) forEachPreloaded(ctx context.Context, from int, what string, do func(s Store, n int) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -87,13 +88,14 @@ func (b *Bench) forEachPreloaded(ctx context.Context, from int, what string, do 
 	return context.Cause(ctx)
 }
 
-// A preloadStore is a store with its address, in words for errors.
+// A preloadStore is a Store used for preloading. The field at describes its address for error messages.
 type preloadStore struct {
 	Store
 	at string
 }
 
-// preloadStores are the stores that preload uses: a client for each address, or what Open gives.
+// preloadStores returns the stores used for preloading: the stores from b.Open if it is set, and otherwise one client
+// per reachable address.
 func (b *Bench) preloadStores() (stores []preloadStore, err error) {
 	if b.Open != nil {
 		for i := range preloaders {
@@ -115,8 +117,8 @@ func (b *Bench) preloadStores() (stores []preloadStore, err error) {
 	return stores, nil
 }
 
-// again makes a request a second time if the fate of the first is unknown. The answer done to the second means that the
-// first was carried out.
+// retryOnce calls ask, and calls it a second time if the outcome of the first request is unknown. If the retry returns
+// the status done, the first request had been executed, and retryOnce returns nil.
 func retryOnce(done wire.Status, ask func() error) error {
 	err := ask()
 	if errors.Is(err, wire.Disconnected) || errors.Is(err, client.ErrLost) || errors.Is(err, client.ErrTimeout) {

@@ -9,30 +9,32 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// The range of histograms, in nanoseconds. They have a precision of 3 digits, and of 2 in the time series.
+// These are the limits of the latency histograms, in nanoseconds. The histograms keep 3 significant digits, or 2 in the
+// time series.
 const (
 	minLatency = int64(time.Microsecond)
 	maxLatency = int64(time.Minute)
 )
 
-// maxErrors is how many kinds of error are counted separately, and maxErrorText how many bytes of each are kept.
+// maxErrors is how many distinct error messages are counted separately. Each message is truncated to maxErrorText
+// bytes.
 const (
 	maxErrors    = 20
 	maxErrorText = 200
 )
 
-// Interval is the width of a Point of the time series.
+// Interval is the period that each [Point] of a benchmark's time series covers.
 const Interval = 100 * time.Millisecond
 
-// A recorder records a benchmark's answers. Workers are spread over several recorders, so that they don't wait for each
-// other's locks.
+// A recorder collects the latencies and errors of a benchmark. Workers are sharded across several recorders to reduce
+// lock contention.
 type recorder struct {
 	mu             sync.Mutex
-	latency        [wire.ClientOps]*hdrhistogram.Histogram // of good answers
-	missed         [wire.ClientOps]uint64                  // good answers that say that the session is not there
+	latency        [wire.ClientOps]*hdrhistogram.Histogram // latency holds the latencies of successful responses.
+	missed         [wire.ClientOps]uint64                  // missed counts "not found" responses.
 	errors         map[string]uint64
 	failed         [wire.ClientOps]uint64
-	interval       *hdrhistogram.Histogram // good answers since the last Point
+	interval       *hdrhistogram.Histogram // interval holds the latencies recorded since the last Point.
 	intervalErrors uint64
 }
 
@@ -63,7 +65,7 @@ func (r *recorder) bad(op wire.Op, what string) {
 	r.mu.Unlock()
 }
 
-// count counts an error. The caller holds mu.
+// count counts one error with the message what. The caller must hold r.mu.
 func (r *recorder) count(what string) {
 	what = what[:min(len(what), maxErrorText)]
 	if _, known := r.errors[what]; !known && len(r.errors) >= maxErrors {
@@ -72,7 +74,7 @@ func (r *recorder) count(what string) {
 	r.errors[what]++
 }
 
-// trouble counts an error that belongs to no request: a connection that could not be opened.
+// connError counts an error that belongs to no request, such as a failure to connect.
 func (r *recorder) connError(what string) {
 	r.mu.Lock()
 	r.count(what)
@@ -80,12 +82,12 @@ func (r *recorder) connError(what string) {
 	r.mu.Unlock()
 }
 
-// A series makes the Points of the time series from several recorders.
+// A series builds a benchmark's time series by merging the statistics of several recorders.
 type series struct {
 	recorders []*recorder
 	merged    *hdrhistogram.Histogram
-	recent    *hdrhistogram.Histogram // since the last Live
-	bad       uint64                  // all errors so far
+	recent    *hdrhistogram.Histogram // recent holds the latencies since the last call of live.
+	bad       uint64                  // bad counts all errors so far.
 	points    []Point
 }
 
@@ -94,7 +96,8 @@ func newSeries(recorders []*recorder) *series {
 		recent: hdrhistogram.New(minLatency, maxLatency, 2)}
 }
 
-// take makes the Point that ends at the given time since the start.
+// addPoint appends a Point with the responses recorded since the previous Point. at is the time since the benchmark
+// started.
 func (s *series) addPoint(at time.Duration) {
 	s.merged.Reset()
 	var bad uint64
@@ -115,7 +118,8 @@ func (s *series) addPoint(at time.Duration) {
 	s.points = append(s.points, p)
 }
 
-// live sums up what was recorded since the last call.
+// live returns the statistics recorded since its previous call. at is the time since the benchmark started, and since
+// is the time since the previous call.
 func (s *series) live(at, since time.Duration) Live {
 	l := Live{At: at, Rate: float64(s.recent.TotalCount()) / since.Seconds(), Errors: s.bad}
 	if s.recent.TotalCount() > 0 {

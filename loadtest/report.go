@@ -18,7 +18,7 @@ var reportTemplate = template.Must(template.New("report").Funcs(template.FuncMap
 	"odd": func(i int) bool { return i%2 == 1 },
 }).Parse(reportHTML))
 
-// A report is the data of the page.
+// A report holds the data for the HTML report template.
 type report struct {
 	Result   *Result
 	Title    string
@@ -27,15 +27,15 @@ type report struct {
 	Rate     chart
 	Errors   chart
 	Latency  chart
-	Spread   chart // how many answers took how long
-	Tail     chart // by percentile
+	Spread   chart // Spread is the latency histogram.
+	Tail     chart // Tail shows latency by percentile.
 	Hover    hover
 	Rows     [][]string
 	Kinds    []pair
 	Config   []pair
 }
 
-// A tile is a named figure.
+// A tile is a headline statistic at the top of the HTML report.
 type tile struct {
 	Name, Value, Note string
 	Bad               bool
@@ -43,7 +43,7 @@ type tile struct {
 
 type pair struct{ Name, Value string }
 
-// row is a row of the summary. number formats counts.
+// row returns the cells of o's row in the summary table. It formats counts with number.
 func (o *OpResult) row(number func(uint64) string) []string {
 	cells := []string{o.Op, number(o.Good), number(o.Missed), number(o.Errors), number(uint64(o.PerSecond + 0.5))}
 	for _, us := range []float64{o.Latency.P50, o.Latency.P90, o.Latency.P99, o.Latency.P999, o.Latency.Max} {
@@ -52,7 +52,7 @@ func (o *OpResult) row(number func(uint64) string) []string {
 	return cells
 }
 
-// Report writes the result as an HTML page that needs no other files. madeBy names the program that made the load.
+// Report writes the result to w as a self-contained HTML page. madeBy names the program that generated the load.
 func (r *Result) Report(w io.Writer, title, madeBy string) error {
 	p := report{Result: r, Title: title + ": " + r.Mix}
 	p.Subtitle = fmt.Sprintf("%s on %s, %s", r.Mix, strings.Join(r.Addresses, ", "),
@@ -123,7 +123,7 @@ func sizeRange(least, most int) string {
 	return groupDigits(uint64(least)) + " to " + groupDigits(uint64(most)) + " bytes"
 }
 
-// grouped is a number with its digits in groups of three.
+// groupDigits formats n with a narrow no-break space between groups of three digits.
 func groupDigits(n uint64) string {
 	s := fmt.Sprint(n)
 	for i := len(s) - 3; i > 0; i -= 3 {

@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// sample is the result of a run of three seconds, with a failover of half a second.
+// sample returns the result of a made-up three-second benchmark that includes a half-second outage.
 func sample() *Result {
 	r := &Result{Mix: "add=10,get=90", Addresses: []string{"IP:127.0.0.1:9001", "UNIX:/tmp/<script>"},
 		Workers: 8, Pipeline: 16, Persistent: true, DataMin: 300, DataMax: 2000, Sessions: 10000, SessionTimeout: 600,
@@ -50,7 +50,7 @@ func TestSummary(t *testing.T) {
 	testutil.Golden(t, "summary.txt", out.String())
 }
 
-// The page needs no other files, and text from outside does not become markup.
+// TestReport checks that the HTML report is self-contained, escapes untrusted text, and draws its charts.
 func TestReport(t *testing.T) {
 	empty := &Result{}
 	empty.fill(nil, 0)
@@ -86,7 +86,7 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// In the gap the throughput is zero, and the lines of latency are broken.
+// TestGapIsDrawn checks that during an outage the charts show zero throughput and a break in the latency lines.
 func TestGapIsDrawn(t *testing.T) {
 	r := sample()
 	s := newSlices(r.Series)
@@ -100,7 +100,7 @@ func TestGapIsDrawn(t *testing.T) {
 	}
 }
 
-// The gap's label stands where there is room for it.
+// TestGapLabel checks that the label of an outage in a chart is placed on the side that has enough space.
 func TestGapLabel(t *testing.T) {
 	for from, want := range map[float64]string{0: "", 4: "", 8: "left"} {
 		b := gapBands(&Result{LongestGap: 1, LongestGapFrom: from}, scale{high: 10})
@@ -141,7 +141,7 @@ func TestSlices(t *testing.T) {
 	if x := s[0]; x.P50 != 10 || x.P99 != 2 || x.Max != 4 || x.Good != 1 || x.Errors != 3 {
 		t.Errorf("three points make %+v", x)
 	}
-	// A tick that came late makes a long point and a short one.
+	// A late tick produces a long point followed by a short point, and the two must be merged.
 	s = newSlices([]Point{{At: 0.1}, {At: 0.29}, {At: 0.3}, {At: 0.4}})
 	if len(s) != 3 || s[1].At != 0.3 {
 		t.Errorf("got %+v", s)
@@ -180,7 +180,8 @@ func TestScales(t *testing.T) {
 	}
 }
 
-// The texts and kinds of errors that are kept are bounded, whatever servers send.
+// TestErrorsAreBounded checks that a recorder limits both the number and the length of the distinct error messages that
+// it keeps.
 func TestErrorsAreBounded(t *testing.T) {
 	r := newRecorder()
 	for i := range 3 * maxErrors {

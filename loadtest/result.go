@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Result is what a benchmark has measured. A good answer is an answer to the question, which includes that a session
-// is not there; everything else is an error. Latencies are those of good answers, in microseconds.
+// A Result holds the measurements of a benchmark. A response counts as good if the request succeeded or the session was
+// not found. Every other outcome counts as an error. Latencies cover good responses only, and are in microseconds.
 type Result struct {
 	Mix        string   `json:"mix"`
 	Addresses  []string `json:"addresses"`
@@ -24,7 +24,7 @@ type Result struct {
 	Persistent bool     `json:"persistent"`
 	DataMin    int      `json:"data_min"`
 	DataMax    int      `json:"data_max"`
-	Sessions   int      `json:"sessions"` // preloaded, and records
+	Sessions   int      `json:"sessions"` // Sessions is the number of preloaded sessions or records.
 	// SessionTimeout is the timeout of added sessions, in seconds.
 	SessionTimeout float64 `json:"session_timeout"`
 
@@ -32,26 +32,27 @@ type Result struct {
 	Seconds float64           `json:"seconds"`
 	Total   OpResult          `json:"total"`
 	Ops     []OpResult        `json:"operations"`
-	Errors  map[string]uint64 `json:"errors"` // by status or kind
-	// LongestGap is the longest time without a good answer, and LongestGapFrom when it began, in seconds.
+	Errors  map[string]uint64 `json:"errors"` // Errors counts errors by status name or kind.
+	// LongestGap is the longest period without a successful response. LongestGapFrom is when that period began,
+	// relative to the start. Both are in seconds.
 	LongestGap     float64 `json:"longest_gap"`
 	LongestGapFrom float64 `json:"longest_gap_from"`
 	Series         []Point `json:"series"`
 }
 
-// An OpResult is the result of one operation, or of all together.
+// An OpResult holds the benchmark statistics of one type of operation, or of all types combined.
 type OpResult struct {
 	Op        string  `json:"operation"`
 	Good      uint64  `json:"good"`
-	Missed    uint64  `json:"missed"` // good answers that the session is not there
+	Missed    uint64  `json:"missed"` // Missed counts the Good responses that were "not found".
 	Errors    uint64  `json:"errors"`
 	PerSecond float64 `json:"per_second"`
 	Latency   Latency `json:"latency_us"`
-	// Histogram holds every latency, in nanoseconds.
+	// Histogram holds the latencies of all successful responses, in nanoseconds.
 	Histogram *hdrhistogram.Histogram `json:"-"`
 }
 
-// A Latency is a distribution's percentiles, in microseconds.
+// A Latency holds the percentiles of a latency distribution, in microseconds.
 type Latency struct {
 	P50  float64 `json:"p50"`
 	P90  float64 `json:"p90"`
@@ -60,9 +61,9 @@ type Latency struct {
 	Max  float64 `json:"max"`
 }
 
-// A Point is the result of one Interval.
+// A Point holds the statistics of one [Interval] of a benchmark.
 type Point struct {
-	At     float64 `json:"at"` // its end, in seconds since the start
+	At     float64 `json:"at"` // At is the end of the interval, in seconds since the benchmark started.
 	Good   uint64  `json:"good"`
 	Errors uint64  `json:"errors"`
 	P50    float64 `json:"p50_us"`
@@ -70,12 +71,12 @@ type Point struct {
 	Max    float64 `json:"max_us"`
 }
 
-// A Live is the recent result of a benchmark that is under way.
+// A Live holds the most recent statistics of a running benchmark.
 type Live struct {
-	At       time.Duration // since the start
-	Rate     float64       // good answers a second
+	At       time.Duration // At is the time since the benchmark started.
+	Rate     float64       // Rate is the number of successful responses per second.
 	P50, P99 time.Duration
-	Errors   uint64 // since the start
+	Errors   uint64 // Errors counts all errors since the benchmark started.
 }
 
 func (r *Result) fill(recorders []*recorder, elapsed time.Duration) {
@@ -119,7 +120,7 @@ func (o *OpResult) sumUp(seconds float64) {
 	o.Latency = Latency{P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: micros(o.Histogram.Max())}
 }
 
-// Print writes the result for people.
+// Print writes a human-readable summary of the result to w.
 func (r *Result) Print(w io.Writer) error {
 	workers := "workers"
 	if r.Workers == 1 {
@@ -149,7 +150,7 @@ func (r *Result) Print(w io.Writer) error {
 
 func decimal(n uint64) string { return fmt.Sprint(n) }
 
-// rows are the operations, and their sum if there is more than one.
+// rows returns the rows of the summary table: one per operation, plus the total unless there is exactly one operation.
 func (r *Result) rows() []OpResult {
 	if len(r.Ops) == 1 {
 		return r.Ops
@@ -157,7 +158,7 @@ func (r *Result) rows() []OpResult {
 	return append(slices.Clone(r.Ops), r.Total)
 }
 
-// connections describes the workers' connections.
+// connections describes, for the summary, how the workers used their connections.
 func (r *Result) connections() string {
 	switch {
 	case !r.Persistent:
@@ -168,7 +169,7 @@ func (r *Result) connections() string {
 	return fmt.Sprintf("%d requests in flight on each connection", r.Pipeline)
 }
 
-// shown is one of the latencies for people, "-" if there was no good answer.
+// formatLatency formats a latency of us microseconds. It returns "-" if o had no successful responses.
 func (o *OpResult) formatLatency(us float64) string {
 	if o.Good == 0 {
 		return "-"
@@ -176,7 +177,7 @@ func (o *OpResult) formatLatency(us float64) string {
 	return formatMicros(us)
 }
 
-// shown is a number of microseconds with three digits and a unit.
+// formatMicros formats a duration of us microseconds in µs, ms or s, with about three significant digits.
 func formatMicros(us float64) string {
 	switch {
 	case us < 999.5:

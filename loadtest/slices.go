@@ -2,13 +2,13 @@ package loadtest
 
 import "slices"
 
-// maxSlices is the most points of a chart over time: more can't be told apart on a screen.
+// maxSlices is the maximum number of points in a time chart. More points cannot be distinguished on a screen.
 const maxSlices = 400
 
-// A slice is a stretch of a benchmark, from From to At: one Point, or several that follow each other. Then P50 is the
-// mean of their medians, and P99 and Max are the highest of theirs.
+// A slice summarizes the period of a benchmark from From to At by merging one or more consecutive Points. Its P50 is
+// the weighted mean of their medians. Its P99 and Max are the highest among the Points.
 type slice struct {
-	From float64 // seconds since the start
+	From float64 // From is the start of the period, in seconds since the benchmark started.
 	Point
 }
 
@@ -16,8 +16,8 @@ func (s *slice) rate() float64 { return float64(s.Good) / (s.At - s.From) }
 
 func pointsPerSlice(series []Point) int { return (len(series) + maxSlices - 1) / maxSlices }
 
-// newSlices makes at most maxSlices slices of a series. A slice that is much shorter than the rest, as the last may be,
-// is joined to the one before.
+// newSlices downsamples series to at most maxSlices slices. A slice that is less than half the usual length, as the
+// last slice may be, is merged into the previous slice.
 func newSlices(series []Point) []slice {
 	per := max(1, pointsPerSlice(series))
 	least := float64(per) * Interval.Seconds() / 2
@@ -39,7 +39,7 @@ func newSlices(series []Point) []slice {
 	return out
 }
 
-// absorb adds the Point that follows.
+// absorb merges p, the Point that follows s in time, into s.
 func (s *slice) absorb(p Point) {
 	if good := s.Good + p.Good; good > 0 {
 		s.P50 = (s.P50*float64(s.Good) + p.P50*float64(p.Good)) / float64(good)

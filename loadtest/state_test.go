@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// stateConfig is barrageConfig for records. Each STORE takes a moment. change may answer a request in the place of the store.
+// stateConfig returns a BarrageConfig that checks records in m. Each STORE sleeps for 10 ms, so that fake time
+// advances. Every request goes through change, which calls do to execute it and may alter the request or the result.
 func stateConfig(m *store.Memory, change func(r *store.Request, do func() store.Result) store.Result) BarrageConfig {
 	cfg := barrageConfig(store.Func(func(ctx context.Context, r *store.Request) store.Result {
 		if r.Op == store.Put {

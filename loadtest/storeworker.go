@@ -10,15 +10,15 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// An asker is a worker with a store. It has one request under way at a time.
+// A storeWorker is a benchmark worker that sends requests to a Store, one at a time.
 type storeWorker struct {
 	*stream
 	store  Store
-	period time.Duration // between its requests; 0: each follows the answer to the last
-	due    time.Duration // when the next request is to be made, since the start
+	period time.Duration // period is the time between requests. Zero means no rate limit.
+	due    time.Duration // due is when the next request should be sent, relative to the start of the run.
 }
 
-// startStoreWorkers starts workers with the stores that open gives them.
+// startStoreWorkers starts b.Workers goroutines in wg. Each sends requests to the store that open returns for it.
 func (b *Bench) startStoreWorkers(ctx context.Context, wg *sync.WaitGroup, open func(worker int) (Store, error)) error {
 	var workers []*storeWorker
 	for i := range b.Workers {
@@ -48,8 +48,8 @@ func closeStore(s Store) {
 	}
 }
 
-// run makes requests until ctx is done. It waits for the request that is then under way, so that the next run finds the
-// servers at rest.
+// run sends requests until ctx is done. It waits for the request in flight to finish, so that the servers are idle when
+// the next benchmark starts.
 func (w *storeWorker) run(ctx context.Context) {
 	defer closeStore(w.store)
 	var wait backoff
@@ -78,7 +78,7 @@ func (w *storeWorker) run(ctx context.Context) {
 	}
 }
 
-// ask makes the request that was picked.
+// execute sends the request that pick has chosen, and checks the response.
 func (w *storeWorker) execute() error {
 	ctx, cancel := context.WithTimeout(context.Background(), w.b.RequestTimeout)
 	defer cancel()
@@ -86,7 +86,8 @@ func (w *storeWorker) execute() error {
 	return w.check(&r)
 }
 
-// request calls the store's method for an operation, with those of id, data and timeout that the method needs.
+// request executes op on s and returns the data of the response. It ignores any of id, data and timeout that op does
+// not use.
 func request(ctx context.Context, s Store, op wire.Op, id, data []byte, timeout time.Duration) ([]byte, error) {
 	r := store.Do(ctx, s, &store.Request{Op: store.Op(op), ID: id, Data: data, Timeout: timeout})
 	return r.Data, r.Err

@@ -11,17 +11,17 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A stream is a sequence of requests, one after the other: it chooses operations, writes their payloads and checks the
-// answers.
+// A stream is a sequence of benchmark requests, of which one is in flight at a time. It chooses the operations, encodes
+// the requests and checks the responses.
 type stream struct {
 	b       *Bench
 	rec     *recorder
 	rng     uint64
-	next    uint64 // the number of the next new session
-	added   fifo   // sessions that the stream has added and not removed
+	next    uint64 // next is the number of the next session to add.
+	added   fifo   // added holds the sessions that this stream has added and not yet removed.
 	op      wire.Op
-	session uint64        // of the request, or the record
-	sent    time.Duration // when the request was made, since the start
+	session uint64        // session is the number of the current request's session or record.
+	sent    time.Duration // sent is when the current request was sent, relative to the start of the run.
 	req     store.Request
 	id      [wire.MaxID]byte
 	payload []byte
@@ -34,7 +34,7 @@ func newStream(b *Bench, n int) *stream {
 		rng: splitmix64(b.corpus.seed ^ number), next: (number + 1) << 40}
 }
 
-// pick chooses the next request, to be made now.
+// pick chooses the operation and the session of the next request, and records the current time as its send time.
 func (s *stream) pick() {
 	s.rng = splitmix64(s.rng)
 	s.op = s.b.Mix.pick(s.rng >> 8)
@@ -55,22 +55,23 @@ func (s *stream) pick() {
 	s.sent = s.b.elapsed()
 }
 
-// request is the one that was picked, until the next.
+// request returns the request that pick has chosen. The result is valid until the next call.
 func (s *stream) request() *store.Request {
 	c := s.b.corpus
 	s.req = store.Request{Op: store.Op(s.op.Index()), ID: c.id(s.id[:0], s.session), Data: c.data(s.session),
-		Timeout: max(s.b.Timeout, time.Millisecond)} // none would be for ever
+		Timeout: max(s.b.Timeout, time.Millisecond)} // zero would mean no expiry
 	return &s.req
 }
 
-// choose picks the next request, and encodes it.
+// pickAndEncode chooses the next request and returns its operation and encoded payload.
 func (s *stream) pickAndEncode() (wire.Op, []byte) {
 	s.pick()
-	_, s.payload, _ = client.Encode(s.payload[:0], s.request()) // sizes and timeouts are in range
+	_, s.payload, _ = client.Encode(s.payload[:0], s.request()) // cannot fail: sizes and timeouts were validated
 	return s.op, s.payload
 }
 
-// judge records an answer, and tells whether it was good.
+// recordResponse decodes, checks and records the response to the current request. It reports whether the request
+// succeeded.
 func (s *stream) recordResponse(answer []byte, err error) bool {
 	if err == nil {
 		var r store.Result
@@ -81,7 +82,8 @@ func (s *stream) recordResponse(answer []byte, err error) bool {
 	return s.recordResult(s.b.elapsed(), err)
 }
 
-// take records the result of the request at a time since the start.
+// recordResult records that the current request finished with err, at the offset at from the start of the run. It
+// reports whether the request succeeded. "Not found" counts as a success.
 func (s *stream) recordResult(at time.Duration, err error) bool {
 	missed := err == wire.NotOK && s.op != wire.OpAdd
 	if err != nil && !missed {
@@ -98,7 +100,7 @@ func (s *stream) recordResult(at time.Duration, err error) bool {
 
 var errWrongData = errors.New("wrong data")
 
-// check returns the error of a result, or errWrongData.
+// check returns errWrongData if r is a successful read with unexpected data, and r.Err otherwise.
 func (s *stream) check(r *store.Result) error {
 	reads := s.op == wire.OpGet || s.op == wire.OpLoad
 	if reads && r.Err == nil && !bytes.Equal(r.Data, s.b.corpus.data(s.session)) {
@@ -107,7 +109,7 @@ func (s *stream) check(r *store.Result) error {
 	return r.Err
 }
 
-// kind is the name under which an error is counted.
+// errorKind returns the name under which err is counted in Result.Errors.
 func errorKind(err error) string {
 	var status wire.Status
 	switch {
@@ -125,7 +127,7 @@ func errorKind(err error) string {
 	return err.Error()
 }
 
-// A fifo holds the last numbers pushed, up to maxFifo.
+// A fifo is a queue of session numbers. When it holds maxFifo numbers, push drops the oldest.
 type fifo []uint64
 
 const maxFifo = 1024
@@ -142,7 +144,7 @@ func (f *fifo) pop() (n uint64, ok bool) {
 	return n, true
 }
 
-// A backoff is the pause after the last failure.
+// A backoff implements exponential backoff. Its value is the most recent delay, and zero resets it.
 type backoff time.Duration
 
 const (
@@ -150,13 +152,13 @@ const (
 	maxBackoff = backoff(100 * time.Millisecond)
 )
 
-// longer is the pause to make now: longer than the last.
+// next doubles the delay, keeps it between minBackoff and maxBackoff, and returns it.
 func (d *backoff) next() time.Duration {
 	*d = min(max(2**d, minBackoff), maxBackoff)
 	return time.Duration(*d)
 }
 
-// sleep makes the next pause, which ends when ctx is done.
+// sleep waits for the next backoff delay, or until ctx is done.
 func (d *backoff) sleep(ctx context.Context) { pause(ctx, d.next()) }
 
 // pause waits for d, or until ctx is done.

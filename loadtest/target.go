@@ -10,21 +10,22 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// probeTimeout is how long each server may take, before the start, to accept a connection.
+// probeTimeout is how long each server may take to accept a connection in the reachability check before a run.
 const probeTimeout = 3 * time.Second
 
-// newClient makes a client of a server. It does not connect yet. It does not care who listens on a unix socket: nothing
-// that it sends is secret.
+// newClient returns a client for the server at a, without connecting. The client does not check who owns a Unix socket,
+// because the test data is not secret.
 func newClient(a wire.Address, timeout time.Duration) (*client.Client, error) {
 	return client.New(a.String(), client.WithDialer(a.Dial),
 		client.WithTimeout(timeout), client.WithDialTimeout(timeout))
 }
 
-// accepting connects to every address once, and returns those that accept the connection. It is an error if none does.
+// reachableAddresses connects to each address once, and returns the addresses that accepted the connection. It returns
+// an error if none did.
 func reachableAddresses(ctx context.Context, addresses []wire.Address) (up []wire.Address, err error) {
 	var errs []error
 	for _, a := range addresses {
-		if a.Network() == "fd" { // can be dialled only once
+		if a.Network() == "fd" { // an inherited file descriptor can be dialed only once
 			up = append(up, a)
 			continue
 		}

@@ -12,13 +12,14 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// Violations is the error for servers that broke their word to a Ledger.
+// Violations is the error that a [Ledger] returns when servers lost or changed an acknowledged write, or gave another
+// wrong response.
 type Violations struct {
 	Total int
-	First []string // a description of the first few
+	First []string // First describes the first few violations.
 }
 
-// maxShown is how many violations are described.
+// maxShown is the maximum number of violations that a Violations error describes.
 const maxShown = 10
 
 func violations(all []string) error {
@@ -41,15 +42,16 @@ func (v *Violations) Error() string {
 }
 
 const (
-	// verifiers is how many requests of a Verify are under way at once.
+	// verifiers is the number of concurrent requests that Verify sends.
 	verifiers = 64
-	// maxDuplicateAdds is about how many sessions Verify adds a second time.
+	// maxDuplicateAdds is roughly how many sessions Verify adds a second time, to check that the server refuses
+	// duplicates.
 	maxDuplicateAdds = 200
 )
 
-// Verify asks one server about every session of the ledger. It may be called when Run has returned. If sessions are not
-// as they must be, the error is a *Violations. While the server does not answer, Verify asks again; when ctx is done,
-// that is another error.
+// Verify checks every session of the ledger on the server at address. Call it after Run has returned. It returns a
+// *Violations error if any session is in the wrong state. Verify retries requests that get no response, and returns a
+// different error if ctx is done before it finishes.
 func (l *Ledger) Verify(ctx context.Context, address wire.Address) error {
 	c, err := newClient(address, l.cfg.RequestTimeout)
 	if err != nil {
@@ -79,7 +81,7 @@ func (l *Ledger) Verify(ctx context.Context, address wire.Address) error {
 		done, len(v.entries), address, ctx.Err(), v.last)
 }
 
-// A verification is a Verify under way.
+// A verification holds the state of one call of Ledger.Verify.
 type verification struct {
 	*Ledger
 	client         *client.Client
@@ -90,7 +92,7 @@ type verification struct {
 
 	mu    sync.Mutex
 	found []string
-	last  error // the last request that was not answered
+	last  error // last is the error of the most recent request that got no response.
 }
 
 func (v *verification) run(ctx context.Context) {
@@ -105,7 +107,8 @@ func (v *verification) run(ctx context.Context) {
 	}
 }
 
-// one verifies one session, and tells whether that was possible.
+// verifySession checks session number n and records any violation. It reports whether the server responded, so that the
+// check was completed.
 func (v *verification) verifySession(ctx context.Context, n int) bool {
 	e := v.entries[n]
 	data, err := v.requestWithRetry(ctx, wire.OpGet, n)
@@ -127,7 +130,7 @@ func (v *verification) verifySession(ctx context.Context, n int) bool {
 	return true
 }
 
-// ask makes a request about session n until it is answered or ctx is done.
+// requestWithRetry sends the operation op for session number n, and retries until the server responds or ctx is done.
 func (v *verification) requestWithRetry(ctx context.Context, op wire.Op, n int) ([]byte, error) {
 	id, data := v.corpus.id(nil, uint64(n)), v.corpus.data(uint64(n))
 	var wait backoff

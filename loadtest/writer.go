@@ -12,8 +12,9 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// Run writes until ctx is done, and then returns nil. After a wrong answer it returns at once, with a *Violations. A
-// missing answer is no error. Run may be called again, and goes on with the same ledger.
+// Run writes sessions until ctx is done, and then returns nil. If a response is wrong, Run returns a *Violations error
+// immediately. A missing response is not an error. Run may be called again, and continues with the sessions already
+// recorded.
 func (l *Ledger) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -41,19 +42,19 @@ func (l *Ledger) Run(ctx context.Context) error {
 	return violations(l.wrong)
 }
 
-// A writer writes sessions that nobody else uses while it runs.
+// A writer is one worker of Ledger.Run. No other writer uses its sessions.
 type writer struct {
 	*Ledger
 	stop    context.CancelFunc
 	clients []*client.Client
-	at      int // index of the client in use, modulo their number
+	at      int // at is the index of the current client, modulo len(clients).
 	rng     *rand.Rand
-	present []int // entries that are in state added
-	gone    []int // some of the entries that are in state removed
+	present []int // present holds the numbers of this writer's sessions that exist.
+	gone    []int // gone holds the numbers of up to maxGone sessions that this writer has removed.
 	wait    backoff
 }
 
-// maxGone is how many removed sessions a writer remembers, to ask for them.
+// maxGone is how many removed sessions a writer remembers, in order to check that they stay absent.
 const maxGone = 256
 
 func (w *writer) run(ctx context.Context) {
@@ -134,7 +135,7 @@ func (w *writer) remove(ctx context.Context) {
 	}
 }
 
-// addDuplicate adds a session that is there, which must fail.
+// addDuplicate adds an existing session again, and checks that the server refuses it.
 func (w *writer) addDuplicate(ctx context.Context) {
 	n := w.present[w.rng.IntN(len(w.present))]
 	if !w.mustExist(w.entry(n), time.Now().Add(w.cfg.RequestTimeout)) {
@@ -152,7 +153,8 @@ func (w *writer) addDuplicate(ctx context.Context) {
 	}
 }
 
-// wrongSecondAdd says what is wrong with the answer to an ADD of a session that is there, if anything.
+// wrongSecondAdd describes what is wrong with err as the response to an ADD of an existing session. It returns "" if
+// the response is correct.
 func wrongSecondAdd(err error) string {
 	if errors.Is(err, wire.MatchingSession) {
 		return ""
@@ -160,7 +162,7 @@ func wrongSecondAdd(err error) string {
 	return "a second ADD of an acknowledged session is answered " + responseName(err) + ", not MATCHING_SESSION"
 }
 
-// get asks for a session that is there, or for one that was removed.
+// get reads a random existing or removed session, and checks the response.
 func (w *writer) get(ctx context.Context) {
 	if w.cfg.StaleReads {
 		return
@@ -172,7 +174,7 @@ func (w *writer) get(ctx context.Context) {
 	n := from[w.rng.IntN(len(from))]
 	data, err := w.call(ctx, wire.OpGet, n)
 	if outcomeOf(err) != responded {
-		return // a GET changes nothing, so its fate does not matter
+		return // a GET changes nothing, so a missing response can be ignored
 	}
 	if wrong := w.wrongGet(n, w.entry(n), data, err); wrong != "" {
 		w.violation(n, "%s", wrong)
@@ -181,7 +183,8 @@ func (w *writer) get(ctx context.Context) {
 	w.count(func(c *Counts) { c.Checked++ })
 }
 
-// wrongGet says what is wrong with the answer to a GET, if anything.
+// wrongGet describes what is wrong with data and err as the response to a GET of session number n, whose ledger entry
+// is e. It returns "" if the response is correct.
 func (l *Ledger) wrongGet(n int, e entry, data []byte, err error) string {
 	there := err == nil
 	switch {
@@ -203,8 +206,8 @@ func (l *Ledger) wrongGet(n int, e entry, data []byte, err error) string {
 	return ""
 }
 
-// call makes a request about session n to the current server. If there is no answer, the next request goes to the next
-// server.
+// call sends the operation op for session number n to the current server. If there is no response, call backs off, and
+// the next request goes to the next server.
 func (w *writer) call(ctx context.Context, op wire.Op, n int) ([]byte, error) {
 	id, data := w.corpus.id(nil, uint64(n)), w.corpus.data(uint64(n))
 	data, err := request(ctx, w.clients[w.at%len(w.clients)], op, id, data, w.cfg.Timeout)
@@ -237,7 +240,7 @@ func countUnknown(err error) func(*Counts) {
 	}
 }
 
-// violation records a wrong answer and ends the run.
+// violation records a wrong response for session number n, and stops the run.
 func (w *writer) violation(n int, format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -246,7 +249,7 @@ func (w *writer) violation(n int, format string, args ...any) {
 	w.stop()
 }
 
-// responseName is the name of an answer.
+// responseName returns the name of the status or error kind of err, which is OK if err is nil.
 func responseName(err error) string {
 	if err == nil {
 		return wire.OK.Name()

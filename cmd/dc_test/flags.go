@@ -28,7 +28,7 @@ sessions, and if not, why. That needs no distcache on them.
 
 ADDR is IP:HOST:PORT, TLS:HOST:PORT with -certs, UNIX:PATH or FD:N.`
 
-// options are dc_test's flags.
+// options holds the values of dc_test's flags.
 type options struct {
 	connect    []wire.Address
 	sessions   uint64
@@ -57,16 +57,16 @@ type options struct {
 	resumeName string
 }
 
-// sizes are a range of data sizes.
+// A sizeRange is an inclusive range of data sizes in bytes. It is the value of the -size flag.
 type sizeRange struct{ min, max uint64 }
 
-// The bounds of what flags take.
+// These are the upper limits of -sessions, and of -timeout plus -timevar.
 const (
 	maxSessions = 100_000_000
 	maxSeconds  = uint64(wire.MaxTimeout / time.Second)
 )
 
-// What differs with -bench.
+// These are the defaults of -sessions, -workers and -timeout when -bench is given.
 const (
 	benchSessions = 10_000
 	benchWorkers  = 8
@@ -164,7 +164,7 @@ func (s *sizeRange) set(text string) error {
 	return nil
 }
 
-// finish checks what no flag can by itself, and fills in what depends on others.
+// finish validates combinations of flags, and fills in the defaults that depend on other flags.
 func (o *options) finish(set *config.Set) error {
 	if len(o.resume) > 0 {
 		return checkResumeFlags(set)
@@ -216,7 +216,7 @@ func (o *options) finish(set *config.Set) error {
 	return nil
 }
 
-// unless sets what was not given.
+// setDefault sets *p to v unless the user has set the named flag.
 func setDefault[T any](set *config.Set, name string, p *T, v T) {
 	if !set.Given(name) {
 		*p = v

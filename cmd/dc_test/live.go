@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/loadtest"
 )
 
-// A liveLine is a line on a terminal that each report overwrites. It is nil if the output is no terminal.
+// A liveLine is a terminal status line that each progress update overwrites. It is nil if the output is not a terminal.
 type liveLine struct {
 	out   io.Writer
 	total time.Duration
@@ -24,7 +24,7 @@ func newLiveLine(w io.Writer, total time.Duration) *liveLine {
 	return nil
 }
 
-// clearLine moves to the start of the line and erases it.
+// clearLine is the escape sequence that moves the cursor to the start of the line and erases the line.
 const clearLine = "\r\x1b[K"
 
 func (l *liveLine) show(v loadtest.Live) {

@@ -1,5 +1,6 @@
-// Command dc_test checks servers of the distcache protocol, or with -bench measures them. It is package loadtest with
-// flags: flags.go has the settings.
+// Command dc_test checks that a server of the distcache protocol responds correctly. With -bench it measures throughput
+// and latency, and with -resume it tests TLS session resumption. It is a command-line interface to the packages
+// loadtest and resumecheck.
 package main
 
 import (

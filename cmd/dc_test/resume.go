@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/internal/tls/resumecheck"
 )
 
-// checkResumeFlags refuses flags that mean nothing beside -resume.
+// checkResumeFlags returns a usage error if the command line has a flag that does not apply to -resume.
 func checkResumeFlags(set *config.Set) error {
 	for _, name := range []string{"connect", "bench", "state", "ops", "workers", "sessions", "persistent", "duration",
 		"mix", "size", "pipeline", "report", "certs"} {
@@ -29,7 +29,8 @@ func checkResumeFlags(set *config.Set) error {
 
 var errNotResumed = errors.New("not every server resumes what another began")
 
-// resumption shows whether TLS servers resume each other's sessions.
+// checkResumption implements -resume. It prints which TLS servers resume each other's sessions, and returns
+// errNotResumed unless all do.
 func checkResumption(ctx context.Context, o *options, out io.Writer) error {
 	name := o.resumeName
 	var servers []*resumecheck.Server
@@ -66,8 +67,8 @@ func checkResumption(ctx context.Context, o *options, out io.Writer) error {
 	return nil
 }
 
-// showResumption prints a table for each way of resuming, a row for each server that began a session, and a line for
-// each cause.
+// showResumption prints one table per resumption mechanism, with a row for the server that issued a session and a
+// column for the server asked to resume it. It then prints one line per cause of failure.
 func showResumption(out io.Writer, servers []*resumecheck.Server, results []resumecheck.Result) error {
 	tw := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	var causes []*cause
@@ -111,7 +112,7 @@ func showResumption(out io.Writer, servers []*resumecheck.Server, results []resu
 	return tw.Flush()
 }
 
-// A cause is why sessions are not resumed: in which ways, and which servers have to do with it.
+// A cause is one reason why sessions were not resumed, with the resumption mechanisms and the servers that it affects.
 type cause struct {
 	text           string
 	kinds, servers []string

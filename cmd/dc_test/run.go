@@ -76,8 +76,8 @@ func check(ctx context.Context, o *options, stdout io.Writer) error {
 	return err
 }
 
-// explain has an error of connections name the cause if that is an address with TLS in the place of one without, or the
-// other way round.
+// explain returns a clearer error if err was caused by connecting to a TLS server in plaintext, or the reverse.
+// Otherwise it returns err.
 func (o *options) explain(ctx context.Context, err error) error {
 	for _, a := range o.connect {
 		if better := tlsprobe.Explain(ctx, a, err); better != err {
@@ -87,7 +87,8 @@ func (o *options) explain(ctx context.Context, err error) error {
 	return err
 }
 
-// noSuccessError is the error when no request succeeded.
+// noSuccessError returns the error for a benchmark in which no request succeeded. It includes the cause if only one of
+// an address and its server uses TLS.
 func (o *options) noSuccessError(ctx context.Context) error {
 	err := errors.New("no request succeeded")
 	for _, a := range o.connect {
@@ -98,7 +99,7 @@ func (o *options) noSuccessError(ctx context.Context) error {
 	return err
 }
 
-// runBench is replaced by tests.
+// runBench is a variable so that tests can replace it.
 var runBench = loadtest.RunBench
 
 func bench(ctx context.Context, o *options, stdout, stderr io.Writer) error {
@@ -118,7 +119,7 @@ func bench(ctx context.Context, o *options, stdout, stderr io.Writer) error {
 		cfg.PreloadTimeout = max(o.timeout, time.Millisecond)
 	}
 	var report *atomicfile.File
-	if o.report != "" { // a load may take an hour, and must not end with a report that can't be written
+	if o.report != "" { // create the file first, so that a bad path fails before a long benchmark
 		var err error
 		if report, err = atomicfile.Create(o.report, 0o644); err != nil {
 			return fmt.Errorf("-report: %w", err)

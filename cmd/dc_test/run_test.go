@@ -21,11 +21,11 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// answers counts the answers of all servers that serve has started.
+// responses counts the responses sent by all servers that serve has started.
 var responses atomic.Int64
 
-// benchByCount makes the benchmarks of a test end after a number of answers instead of after -duration, in which a busy
-// machine may not answer at all.
+// benchByCount makes the test's benchmarks stop after 1000 responses instead of after -duration. A busy machine may not
+// respond at all within a short duration.
 func benchByCount(t *testing.T) {
 	t.Cleanup(func() { runBench = loadtest.RunBench })
 	runBench = func(ctx context.Context, cfg loadtest.BenchConfig) (*loadtest.Result, error) {
@@ -47,7 +47,7 @@ func benchByCount(t *testing.T) {
 	}
 }
 
-// serve runs a server on a unix socket until the test ends.
+// serve runs a server for store on a Unix socket until the test ends, and returns its address.
 func serve(t *testing.T, store store.Store) (address string) {
 	t.Helper()
 	s, err := server.New(server.Config{Store: store, Limits: server.Limits{RequestTimeout: testutil.Timeout},
@@ -58,7 +58,7 @@ func serve(t *testing.T, store store.Store) (address string) {
 	return testutil.At(t, l).String()
 }
 
-// call runs dc_test and returns what came of it.
+// runCommand runs dc_test in-process with args, and returns its exit status and output.
 func runCommand(ctx context.Context, args ...string) (status int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	err := run(ctx, args, &out, &errs)
@@ -89,7 +89,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// forgetful loses what it is told to keep.
+// A forgetfulStore acknowledges every Add without storing the session.
 type forgetfulStore struct{ *store.Memory }
 
 func (forgetfulStore) Add(context.Context, []byte, []byte, time.Duration) error { return nil }
@@ -125,7 +125,7 @@ func TestBench(t *testing.T) {
 	}
 }
 
-// noting notes the longest and the shortest timeout that it is asked for.
+// A timeoutRecorder is a store that records the longest and the shortest timeout passed to Add.
 type timeoutRecorder struct {
 	*store.Memory
 	mu                sync.Mutex
@@ -142,7 +142,8 @@ func (n *timeoutRecorder) Add(ctx context.Context, id, data []byte, timeout time
 	return n.Memory.Add(ctx, id, data, timeout)
 }
 
-// A timeout that is asked for is that of the preloaded sessions too; unless one is, these outlive the benchmark.
+// TestBenchTimeout checks that an explicit -timeout also applies to preloaded sessions, and that by default they
+// outlive the benchmark.
 func TestBenchTimeout(t *testing.T) {
 	benchByCount(t)
 	for _, try := range []struct {
@@ -157,7 +158,7 @@ func TestBenchTimeout(t *testing.T) {
 		n := &timeoutRecorder{Memory: newMemory(t)}
 		args := []string{"-bench", "-connect", serve(t, n), "-duration", "150ms", "-sessions", "20"}
 		status, out, errs := runCommand(t.Context(), append(args, try.args...)...)
-		n.mu.Lock() // of a request that was under way at the end
+		n.mu.Lock() // a request may still be in flight
 		if n.shortest != try.shortest || n.longest != try.longest {
 			t.Errorf("%q: timeouts from %v to %v, want %v to %v (status %d)\n%s%s",
 				try.args, n.shortest, n.longest, try.shortest, try.longest, status, out, errs)
@@ -174,7 +175,8 @@ func TestBenchWithoutServer(t *testing.T) {
 	}
 }
 
-// A report is there when the load is over, whole, readable by all, and alone.
+// TestReport checks that -report replaces the target of a symbolic link with a complete page that has the default
+// permissions, and leaves no temporary file behind.
 func TestReport(t *testing.T) {
 	benchByCount(t)
 	address, dir := serve(t, newMemory(t)), t.TempDir()
@@ -209,7 +211,7 @@ func umask() os.FileMode {
 	return os.FileMode(mask)
 }
 
-// That a report can't be written is known before there is any load.
+// TestReportThatCannotBeWritten checks that an unwritable -report path fails before the benchmark sends any request.
 func TestReportThatCannotBeWritten(t *testing.T) {
 	m := newMemory(t)
 	address, dir := serve(t, m), t.TempDir()
@@ -232,7 +234,7 @@ func TestReportThatCannotBeWritten(t *testing.T) {
 	}
 }
 
-// What was measured until then is not lost.
+// TestInterruptedBench checks that an interrupted benchmark still prints its results and writes its report.
 func TestInterruptedBench(t *testing.T) {
 	m := newMemory(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -246,20 +248,21 @@ func TestInterruptedBench(t *testing.T) {
 	}
 }
 
-// interrupting calls a function when it has some sessions.
+// An interruptingStore calls enough on every Add once it holds 100 sessions.
 type interruptingStore struct {
 	*store.Memory
 	enough func()
 }
 
 func (i interruptingStore) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
-	if i.Len() >= 100 { // several may come at once
+	if i.Len() >= 100 { // concurrent Adds may skip past exactly 100
 		i.enough()
 	}
 	return i.Memory.Add(ctx, id, data, timeout)
 }
 
-// A server that keeps sessions longer than it was asked to is told about with what may be the reason.
+// TestRaisedTimeouts checks that dc_test suggests -mintimeout when a server keeps sessions longer than requested, and
+// passes once the flag is given.
 func TestRaisedTimeouts(t *testing.T) {
 	address := serve(t, minTimeoutStore{newMemory(t)})
 	status, _, errs := runCommand(t.Context(), "-connect", address, "-timeout", "0", "-timevar", "0", "-sessions", "3000",
@@ -274,7 +277,7 @@ func TestRaisedTimeouts(t *testing.T) {
 	}
 }
 
-// keeping raises timeouts to an hour.
+// A minTimeoutStore raises every session timeout to at least one hour.
 type minTimeoutStore struct{ *store.Memory }
 
 func (k minTimeoutStore) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
@@ -299,7 +302,8 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// A mistake names the flag, and what it takes.
+// TestUsageErrors checks that invalid arguments cause exit status 2, with an error that names the flag and the values
+// it accepts.
 func TestUsageErrors(t *testing.T) {
 	for args, says := range map[string]string{
 		"":                                     "-connect takes an address",
@@ -344,7 +348,8 @@ func TestUsageErrors(t *testing.T) {
 	}
 }
 
-// What the environment has for checking does not keep -bench from working, nor the other way about.
+// TestEnvironmentOfTheOtherMode checks that environment variables for check mode do not cause a usage error with
+// -bench, and vice versa.
 func TestEnvironmentOfTheOtherMode(t *testing.T) {
 	t.Setenv("DC_TEST_CONNECT", "UNIX:/nobody/listens")
 	t.Setenv("DC_TEST_OPS", "1")

@@ -1,9 +1,10 @@
-// Package caddy has the Caddy servers of a fleet resume each other's TLS sessions. It is a module for Caddy, which
-// takes its session ticket keys from a distcache cluster, where they are changed for all servers at once:
+// Package caddy is a Caddy module that lets a fleet of Caddy servers resume each other's TLS sessions. It takes the
+// session ticket keys from a distcache cluster, which rotates them for all servers at once. Build Caddy with the
+// module:
 //
 //	xcaddy build --with github.com/distcache/distcache/contrib/caddy
 //
-// "dc_admin tickets create web" makes a set of keys, and this part of Caddy's JSON configuration uses it:
+// Create a key set with "dc_admin tickets create web", and add this to Caddy's JSON configuration:
 //
 //	"apps": {"tls": {"session_tickets": {"key_source": {
 //		"provider": "distcache", "cache": "UNIX:/run/distcache/tickets", "set": "web"
@@ -26,19 +27,19 @@ import (
 
 func init() { caddy.RegisterModule(new(TicketKeys)) }
 
-// TicketKeys are the session ticket keys that a distcache cluster keeps for a fleet.
+// TicketKeys is a Caddy module that provides TLS session ticket keys from a distcache cluster.
 type TicketKeys struct {
-	// Where dc_client or dc_server listens, such as UNIX:/run/distcache/scache, the default. A dc_client with
-	// -private-tickets, which the package's settings have, refuses to give out the keys.
+	// Cache is the address of dc_client or dc_server. The default is UNIX:/run/distcache/scache. A dc_client that runs
+	// with -private-tickets, as it does in the packaged configuration, refuses to serve the keys.
 	Cache string `json:"cache,omitempty"`
-	// The name of the set of keys.
+	// Set is the name of the key set, as given to "dc_admin tickets create".
 	Set string `json:"set"`
 
 	log  *slog.Logger
-	keys *followed
+	keys *sharedKeys
 }
 
-// DefaultCache is where the package's dc_client listens.
+// DefaultCache is the address on which dc_client listens in the packaged configuration.
 const DefaultCache = "UNIX:/run/distcache/scache"
 
 var (
@@ -69,17 +70,18 @@ func (t *TicketKeys) Validate() error {
 	return nil
 }
 
-// followed are the keys of a set, and the connection on which they come.
-type followed struct {
+// A sharedKeys holds the keys of one key set, and the client that keeps them up to date.
+type sharedKeys struct {
 	*tlsresume.Keys
 	cache *client.Client
 }
 
 // Destruct implements [caddy.Destructor].
-func (f *followed) Destruct() error { return errors.Join(f.Close(), f.cache.Close()) }
+func (f *sharedKeys) Destruct() error { return errors.Join(f.Close(), f.cache.Close()) }
 
-// sets are the sets in use. The configurations of before and after a reload share them, so that the keys stay when the
-// cluster does not answer just then, and go on changing when the new configuration is refused.
+// sets holds the key sets in use, and shares them between the Caddy configurations before and after a reload. The keys
+// therefore survive a reload while the cluster is unreachable, and keep rotating if Caddy rejects the new
+// configuration.
 var sets = caddy.NewUsagePool()
 
 func (t *TicketKeys) name() string { return t.Set + " " + t.Cache }
@@ -91,26 +93,27 @@ func (t *TicketKeys) Initialize(*caddytls.SessionTicketService) ([][32]byte, err
 		if err != nil {
 			return nil, fmt.Errorf("cache: %w", err)
 		}
-		return &followed{tlsresume.Follow(cache, t.Set, t.log), cache}, nil
+		return &sharedKeys{tlsresume.Follow(cache, t.Set, t.log), cache}, nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	t.keys = f.(*followed)
+	t.keys = f.(*sharedKeys)
 	return t.keys.Current(), nil
 }
 
-// lookEvery is how often the keys are compared. New ones are known for far longer before any server uses them.
-const lookEvery = time.Second
+// pollInterval is how often Next checks whether the keys have changed. The delay is harmless, because a new key is
+// distributed long before any server encrypts with it.
+const pollInterval = time.Second
 
 // Next implements [caddytls.STEKProvider].
 func (t *TicketKeys) Next(done <-chan struct{}) <-chan [][32]byte {
 	changes := make(chan [][32]byte)
 	go func() {
 		defer sets.Delete(t.name())
-		ticks := time.NewTicker(lookEvery)
+		ticks := time.NewTicker(pollInterval)
 		defer ticks.Stop()
-		var last [][32]byte // what Initialize has returned may be old by now
+		var last [][32]byte // nil at first, because the keys may have changed since Initialize
 		for {
 			if now := t.keys.Current(); !slices.Equal(now, last) {
 				select {

@@ -28,7 +28,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// certificate makes one for the name test, and its PEM texts.
+// certificate returns a self-signed certificate for the host name "test", and the certificate and its key in PEM form.
 func certificate(t *testing.T) (cert tls.Certificate, certPEM, keyPEM string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -44,7 +44,8 @@ func certificate(t *testing.T) (cert tls.Certificate, certPEM, keyPEM string) {
 		string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER}))
 }
 
-// configuration is Caddy's, for a server at an address whose ticket keys are those of a set.
+// configuration returns a Caddy JSON configuration for an HTTPS server on the address at. The server takes its ticket
+// keys from the key set named set, at the distcache address cache.
 func configuration(t *testing.T, dir, at, cache, set, certPEM, keyPEM string) []byte {
 	t.Helper()
 	type object = map[string]any
@@ -71,7 +72,7 @@ func configuration(t *testing.T, dir, at, cache, set, certPEM, keyPEM string) []
 	return b
 }
 
-// resumes tells whether a session that was negotiated at one address is resumed at another.
+// resumes reports whether a TLS session negotiated with the server at from is resumed by the server at to.
 func resumes(t *testing.T, from, to string) bool {
 	t.Helper()
 	cfg := &tls.Config{ServerName: "test", InsecureSkipVerify: true,
@@ -102,7 +103,7 @@ func TestCaddyResumes(t *testing.T) {
 	testutil.OK(t, err)
 	testutil.Serve(t, l, s)
 
-	// Another server of the fleet, which says the same as Caddy.
+	// Start a second HTTPS server with the same keys. Like Caddy, it responds "true" if the session was resumed.
 	cert, certPEM, keyPEM := certificate(t)
 	keys := tlsresume.Follow(memory, "web", nil)
 	defer keys.Close()
@@ -131,7 +132,7 @@ func TestCaddyResumes(t *testing.T) {
 	}
 	both("after the start")
 
-	// A configuration that can't be loaded, since its port is taken: the old one goes on, and so do its keys.
+	// Load a configuration that fails because its port is in use. The old configuration and its keys must keep working.
 	taken := testutil.Listen(t, "tcp")
 	refused := configuration(t, dir, taken.Addr().String(), socket, "web", certPEM, keyPEM)
 	if caddy.Load(refused, true) == nil {

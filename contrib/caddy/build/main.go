@@ -1,4 +1,4 @@
-// This program is Caddy with all its standard modules and the one of this folder's parent:
+// This program is Caddy with its standard modules and the distcache ticket key module. To build and run it:
 //
 //	make caddy && bin/caddy run --config caddy.json
 package main

@@ -1,3 +1,3 @@
-// Package resumecheck finds out whether TLS servers resume each other's sessions, and if not, what the likeliest cause is.
-// It connects as any client does, and needs nothing on the servers.
+// Package resumecheck tests whether TLS servers resume each other's sessions, and if they do not, finds the most likely
+// cause. It connects as an ordinary TLS client, so nothing needs to be installed on the servers.
 package resumecheck

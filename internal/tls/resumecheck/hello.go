@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// Go's client never offers the ID of a TLS 1.2 session. So its own ClientHello is sent once more, by hand, with the ID
-// in it. The server's answer is in plaintext up to where a resumed handshake differs from a full one: the first has no
-// certificate.
+// Go's TLS client never resumes a TLS 1.2 session by ID. To test this kind of resumption, this file records Go's
+// ClientHello, inserts the session ID, and replays the message. The server's response is plaintext up to the point
+// where the two outcomes differ: a full handshake contains a Certificate message, and a resumed handshake does not.
 
-// A recorder keeps the beginnings of what goes over a connection.
+// A recordingConn is a net.Conn that keeps the first maxRecorded bytes sent and received.
 type recordingConn struct {
 	net.Conn
 	sent, received []byte
@@ -33,7 +33,7 @@ func (r *recordingConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// What begins a record, and messages of the handshake.
+// These constants are the header sizes, offsets and type codes of TLS records and handshake messages.
 const (
 	recordHeader    = 5 // type, version, length
 	messageHeader   = 4 // type, length
@@ -45,7 +45,7 @@ const (
 	typeCertificate = 11
 )
 
-// clientHello is the message that was sent first.
+// clientHello returns the ClientHello message that was sent on the connection, without its record header.
 func (r *recordingConn) clientHello() []byte {
 	if len(r.sent) < recordHeader {
 		return nil
@@ -54,7 +54,7 @@ func (r *recordingConn) clientHello() []byte {
 	return bytes.Clone(r.sent[recordHeader:min(len(r.sent), recordHeader+n)])
 }
 
-// serverID is the session's ID in the ServerHello.
+// serverID returns the session ID from the ServerHello that was received on the connection.
 func (r *recordingConn) serverID() []byte {
 	if len(r.received) < recordHeader {
 		return nil
@@ -62,7 +62,7 @@ func (r *recordingConn) serverID() []byte {
 	return helloID(r.received[recordHeader:])
 }
 
-// helloID is the session's ID in a ClientHello or a ServerHello.
+// helloID returns the session ID in a ClientHello or ServerHello message, or nil if the message is truncated.
 func helloID(hello []byte) []byte {
 	if len(hello) <= sessionIDOffset || len(hello) < sessionIDOffset+1+int(hello[sessionIDOffset]) {
 		return nil
@@ -72,7 +72,7 @@ func helloID(hello []byte) []byte {
 
 var errHello = errors.New("the handshake is not as it should be")
 
-// withID gives a record with a ClientHello that offers another ID.
+// withID returns a TLS record that contains the ClientHello message hello, with its session ID replaced by id.
 func withID(hello, id []byte) ([]byte, error) {
 	if len(hello) <= sessionIDOffset || len(hello) < sessionIDOffset+1+int(hello[sessionIDOffset]) {
 		return nil, errHello
@@ -88,7 +88,7 @@ func withID(hello, id []byte) ([]byte, error) {
 	return b, nil
 }
 
-// resumesID offers the ID of a session, and tells whether the server goes on from there.
+// resumesID offers the TLS 1.2 session ID of x to the server s, and reports whether s resumes the session.
 func resumesID(ctx context.Context, s *Server, x *Session) (bool, error) {
 	hello, err := withID(x.hello, x.id)
 	if err != nil {
@@ -105,7 +105,7 @@ func resumesID(ctx context.Context, s *Server, x *Session) (bool, error) {
 	if _, err := c.Write(hello); err != nil {
 		return false, err
 	}
-	// The messages may be in one record or in several.
+	// The handshake messages may arrive in one TLS record or in several.
 	var messages []byte
 	for {
 		var header [recordHeader]byte
@@ -117,7 +117,7 @@ func resumesID(ctx context.Context, s *Server, x *Session) (bool, error) {
 			return false, err
 		}
 		if header[0] != typeHandshake {
-			// Behind the ServerHello a resumed handshake goes on with a change of the keys.
+			// In a resumed handshake, the ServerHello echoes the session ID and is followed by ChangeCipherSpec.
 			return header[0] != typeAlert && bytes.Equal(helloID(messages), x.id), nil
 		}
 		messages = append(messages, body...)

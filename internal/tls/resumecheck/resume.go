@@ -12,44 +12,45 @@ import (
 	"time"
 )
 
-// A Kind is a way in which TLS resumes sessions.
+// A Kind is a TLS session resumption mechanism.
 type Kind int
 
-// The kinds.
+// These are the resumption mechanisms that are tested.
 const (
-	ID12     Kind = iota // TLS 1.2, by the ID of a session that the server keeps
-	Ticket12             // TLS 1.2, by a ticket
-	Ticket13             // TLS 1.3, by a ticket
+	ID12     Kind = iota // ID12 is TLS 1.2 resumption by session ID, from a server-side cache.
+	Ticket12             // Ticket12 is TLS 1.2 resumption by session ticket.
+	Ticket13             // Ticket13 is TLS 1.3 resumption by session ticket.
 )
 
-// Kinds are all kinds.
+// Kinds lists every resumption mechanism.
 var Kinds = [...]Kind{ID12, Ticket12, Ticket13}
 
 func (k Kind) String() string {
 	return [...]string{"TLS 1.2 ids", "TLS 1.2 tickets", "TLS 1.3 tickets"}[k]
 }
 
-// MarshalText gives the kind's name.
+// MarshalText implements encoding.TextMarshaler. It returns the same text as String.
 func (k Kind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
-// patience bounds one connection.
+// connTimeout limits the time to connect to a server and complete a handshake.
 const connTimeout = 5 * time.Second
 
-// storeDelay is how long a server is given to store a session.
+// storeDelay is how long to wait for a server to store a new session before offering the session's ID a second time.
 const storeDelay = 200 * time.Millisecond
 
-// ticketTimeout bounds the wait for a ticket after the handshake.
+// ticketTimeout limits the wait for a session ticket after the handshake.
 const ticketTimeout = 2 * time.Second
 
-// A Server is one that is asked.
+// A Server is a TLS server under test.
 type Server struct {
-	Address      string // HOST:PORT, as it was given
-	Name         string // for SNI; may be empty
-	resolved     string // one IP address of it
-	hadHandshake bool   // a handshake has succeeded
+	Address      string // Address is the HOST:PORT given by the user.
+	Name         string // Name is the server name to send with SNI. It may be empty.
+	resolved     string // resolved is the IP:PORT used for all connections to this server.
+	hadHandshake bool   // hadHandshake is set once a handshake with this server has succeeded.
 }
 
-// find settles on one address of a name: another may be another machine.
+// resolve looks up s.Address once and pins its first IP address, because other addresses of the same name may belong to
+// other machines.
 func (s *Server) resolve(ctx context.Context) error {
 	if s.resolved != "" {
 		return nil
@@ -66,23 +67,25 @@ func (s *Server) resolve(ctx context.Context) error {
 	return nil
 }
 
-// A Session is what a server gave, and what belongs to it.
+// A Session holds the data needed to resume a TLS session that a server has issued.
 type Session struct {
 	kind   Kind
-	state  *tls.ClientSessionState // of a ticket
+	state  *tls.ClientSessionState // state is set for resumption by ticket.
 	ticket []byte
-	id     []byte // of ID12
-	hello  []byte // the ClientHello, without its record's header
+	id     []byte // id is set for resumption by session ID.
+	hello  []byte // hello is the original ClientHello, without its record header.
 	leaf   *x509.Certificate
 }
 
-// KeyName is what most servers write at the start of each ticket: the name of its key.
+// KeyName returns the first 16 bytes of the session ticket, where most servers put the name of the key that encrypted
+// it.
 func (s *Session) KeyName() []byte { return s.ticket[:min(16, len(s.ticket))] }
 
-// ErrNoSession says that a server gave neither a ticket nor an ID.
+// ErrNoSession is returned when a server issues neither a session ticket nor a session ID.
 var ErrNoSession = errors.New("the server gave nothing to resume with")
 
-// Begin makes a new session at a server. A server that gives none is ErrNoSession.
+// NewSession performs a full handshake with s and returns a session of the given kind. It returns ErrNoSession if the
+// server issues no resumable session.
 func NewSession(ctx context.Context, s *Server, kind Kind) (*Session, error) {
 	got := &Session{kind: kind}
 	cache := &singleSessionCache{received: make(chan *tls.ClientSessionState, 1)}
@@ -105,19 +108,19 @@ func NewSession(ctx context.Context, s *Server, kind Kind) (*Session, error) {
 	if got.ticket, _, err = got.state.ResumptionState(); err != nil {
 		return got, err
 	}
-	if len(got.ticket) <= 32 { // the ID of a session in the server's own cache
+	if len(got.ticket) <= 32 { // such a short ticket is only a reference into the server's own session cache
 		return got, ErrNoSession
 	}
 	return got, nil
 }
 
-// Resumes tells whether a server resumes a session.
+// Resumes reports whether the server s resumes the session x.
 func Resumes(ctx context.Context, s *Server, x *Session) (bool, error) {
 	if x.kind == ID12 {
 		if resumed, err := resumesID(ctx, s, x); err != nil || resumed {
 			return resumed, err
 		}
-		// OpenSSL ends the handshake before it stores the session.
+		// Wait and retry, because OpenSSL stores a session only after the handshake has finished.
 		select {
 		case <-ctx.Done():
 			return false, ctx.Err()
@@ -133,7 +136,7 @@ func Resumes(ctx context.Context, s *Server, x *Session) (bool, error) {
 	return conn.ConnectionState().DidResume, nil
 }
 
-// connect makes a connection on which a session can be resumed only in the way of its kind.
+// connect opens a TLS connection to s on which only the resumption mechanism kind is enabled.
 func connect(ctx context.Context, s *Server, kind Kind, cache tls.ClientSessionCache) (*recordingConn, *tls.Conn, error) {
 	if err := s.resolve(ctx); err != nil {
 		return nil, nil, err
@@ -147,7 +150,8 @@ func connect(ctx context.Context, s *Server, kind Kind, cache tls.ClientSessionC
 	wire := &recordingConn{Conn: raw}
 	cfg := &tls.Config{
 		ServerName: s.Name,
-		// No secret is sent, and a certificate that others don't trust resumes as well.
+		// Skipping verification is safe, because no secret is sent. Servers with untrusted certificates can be tested
+		// too.
 		InsecureSkipVerify: true,
 		MinVersion:         tls.VersionTLS12,
 		MaxVersion:         tls.VersionTLS12,
@@ -168,12 +172,14 @@ func connect(ctx context.Context, s *Server, kind Kind, cache tls.ClientSessionC
 	return wire, conn, nil
 }
 
-// A handshakeError is a handshake that a server did not finish, such as one of a version that it does not speak.
+// A handshakeError reports that a server did not complete the handshake, for example because it does not support the
+// TLS version.
 type handshakeError struct{ error }
 
 func (e handshakeError) Unwrap() error { return e.error }
 
-// A catcher is a session cache for one connection.
+// A singleSessionCache is a tls.ClientSessionCache for one connection. It offers at most one session, and captures the
+// first session that the server issues.
 type singleSessionCache struct {
 	offered  *tls.ClientSessionState
 	received chan *tls.ClientSessionState
@@ -190,8 +196,9 @@ func (c *singleSessionCache) Put(_ string, s *tls.ClientSessionState) {
 	}
 }
 
-// wait gives the session that comes with the handshake, or after it. TLS 1.3 brings it with the first data, which some
-// servers only send when they are asked for a page.
+// wait returns the session that the server issues during or after the handshake, or nil if there is none. TLS 1.3
+// tickets arrive after the handshake, and some servers send them only with a response, so wait sends an HTTP request if
+// necessary.
 func (c *singleSessionCache) wait(conn *tls.Conn) *tls.ClientSessionState {
 	select {
 	case s := <-c.received:
@@ -223,17 +230,17 @@ func (c *singleSessionCache) wait(conn *tls.Conn) *tls.ClientSessionState {
 	}
 }
 
-// A Result is whether a server resumes what another has begun.
+// A Result records whether the server At resumed a session that the server From had issued.
 type Result struct {
 	Kind    Kind   `json:"kind"`
 	From    string `json:"from"`
 	At      string `json:"at"`
 	Resumed bool   `json:"resumed"`
-	Cause   string `json:"cause,omitempty"` // the likeliest, if not
-	began   bool   // the first server made a connection of this kind
+	Cause   string `json:"cause,omitempty"` // Cause is the most likely reason why the session was not resumed.
+	began   bool   // began is set if the handshake with From succeeded.
 }
 
-// The causes.
+// These are the usual values of [Result.Cause].
 const (
 	TicketsOff        = "tickets off"
 	NoIDs             = "it keeps no sessions"
@@ -245,7 +252,7 @@ const (
 	IDsNotShared      = "its session cache is not shared"
 )
 
-// Ask has each server resume what each other has begun, and its own first.
+// CheckAll tests every resumption mechanism on every ordered pair of servers, including each server paired with itself.
 func CheckAll(ctx context.Context, servers []*Server) (results []Result, err error) {
 	for _, s := range servers {
 		if err := s.resolve(ctx); err != nil {
@@ -299,7 +306,9 @@ func checkPair(ctx context.Context, kind Kind, from, at *Server) (Result, error)
 	return r, nil
 }
 
-// without says why there was no handshake. Servers that choose their certificate by the name refuse who names none.
+// describeHandshakeFailure returns the Result.Cause for a failed handshake with s. It suggests -resume-name if no name
+// was sent and no handshake has succeeded, because servers that select their certificate by SNI refuse clients that
+// send no name.
 func (s *Server) describeHandshakeFailure(refused handshakeError) string {
 	text := "no handshake: " + refused.Error()
 	if s.Name == "" && !s.hadHandshake {
@@ -308,7 +317,8 @@ func (s *Server) describeHandshakeFailure(refused handshakeError) string {
 	return text
 }
 
-// cause is the likeliest reason for which a server did not resume a session.
+// likelyCause returns the most likely reason why the server at did not resume the session x, which the server from had
+// issued.
 func likelyCause(ctx context.Context, x *Session, from, at *Server) string {
 	switch {
 	case x.kind == ID12:
@@ -335,8 +345,8 @@ func likelyCause(ctx context.Context, x *Session, from, at *Server) string {
 	return NotShared
 }
 
-// Everywhere tells whether each server resumes what another began. By tickets is enough: few fleets share session IDs.
-// A version of TLS that no server speaks doesn't count.
+// AllResume reports whether results show that every server resumes the sessions of every other server. Resumption by
+// ticket is sufficient, because few deployments share session IDs. A TLS version that no server supports is ignored.
 func AllResume(results []Result) bool {
 	var began [len(Kinds)]bool
 	for _, r := range results {
@@ -352,7 +362,7 @@ func AllResume(results []Result) bool {
 	if given {
 		return !refused
 	}
-	for _, r := range results { // no tickets: then by IDs
+	for _, r := range results { // no ticket was resumed, so session IDs decide
 		if r.Kind == ID12 && !r.Resumed {
 			return false
 		}

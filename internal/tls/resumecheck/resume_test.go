@@ -17,7 +17,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// serve runs a TLS server with a key for its tickets; nil: it gives none.
+// serve runs a TLS server that encrypts session tickets with key, or issues no tickets if key is nil. change, if not
+// nil, modifies the server's configuration.
 func serve(t *testing.T, key *[32]byte, change func(*tls.Config)) *Server {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -106,7 +107,8 @@ func TestTickets(t *testing.T) {
 	}
 }
 
-// Servers that speak only one version of TLS have nothing to resume of the other.
+// TestOneVersion checks that AllResume ignores a TLS version that no server supports, but not a version that only some
+// servers support.
 func TestOneVersion(t *testing.T) {
 	t.Parallel()
 	one, other := [32]byte{1}, [32]byte{2}
@@ -131,7 +133,8 @@ func TestOneVersion(t *testing.T) {
 	}
 }
 
-// TestOfferedID has the ClientHello of Go's client offer an ID, and reads it as a server does.
+// TestOfferedID checks that withID inserts a session ID into Go's ClientHello, and that a TLS server can still parse
+// the message.
 func TestOfferedID(t *testing.T) {
 	t.Parallel()
 	client, server := net.Pipe()
@@ -181,7 +184,8 @@ func TestDamagedHello(t *testing.T) {
 	}
 }
 
-// A server that stores a session after the handshake resumes it when it is asked again.
+// TestStoredLate checks that Resumes retries, so that it succeeds with a server that stores a session only after the
+// handshake.
 func TestStoredLate(t *testing.T) {
 	t.Parallel()
 	l := testutil.Listen(t, "tcp")
@@ -195,7 +199,7 @@ func TestStoredLate(t *testing.T) {
 			}
 			id, next := bytes.Repeat([]byte{8}, 32), []byte{typeHandshake, 3, 3, 0, 4, typeCertificate, 0, 0, 0}
 			if known {
-				id, next = offered, []byte{20, 3, 3, 0, 1, 1} // a change of the keys
+				id, next = offered, []byte{20, 3, 3, 0, 1, 1} // ChangeCipherSpec
 			}
 			hello := append(append(append([]byte{typeServerHello, 0, 0, 70, 3, 3}, make([]byte, 32)...), 32), id...)
 			hello = append(hello, 0xc0, 0x2f, 0)

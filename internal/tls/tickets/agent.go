@@ -17,60 +17,64 @@ import (
 )
 
 const (
-	startupGracePeriod = 5 * time.Minute // files from before the start stay, as long as the store does not answer
+	// startupGracePeriod is how long a new agent keeps existing key files while the store is unreachable.
+	startupGracePeriod = 5 * time.Minute
 	reportInterval     = 5 * time.Minute
 	reportTTL          = 3 * reportInterval
-	minRetryDelay      = 10 * time.Second // after a failure, doubled each time
-	maxRetryDelay      = 10 * time.Minute
+	// minRetryDelay is the delay after a first failure. It doubles each time a command fails again.
+	minRetryDelay = 10 * time.Second
+	maxRetryDelay = 10 * time.Minute
 )
 
-// Options are what an [Agent] works with.
+// Options configure an [Agent].
 type Options struct {
-	Store    store.Records // nil until it is known: see [Agent.Run]
+	Store    store.Records // Store holds the key sets. It may be nil until [Agent.Begin] or [Agent.Run] sets it.
 	Targets  []Target
-	Commands []string // run one after the other after files have changed
+	Commands []string // Commands are shell commands that run in order after key files have changed.
 	Owner    Owner
 	Logger   *slog.Logger
 
-	now func() time.Time // for tests
+	now func() time.Time // now replaces time.Now in tests.
 }
 
-// A Status is what an agent says of one target. It has no keys.
+// A Status describes the key files of one [Target]. It contains no secrets.
 type Status struct {
 	Set     string    `json:"set"`
 	Format  string    `json:"format"`
 	File    string    `json:"file"`
-	Shared  bool      `json:"shared"`          // or the keys are this machine's own
-	Key     string    `json:"key,omitempty"`   // the ID of the key that encrypts
-	Since   time.Time `json:"since,omitzero"`  // when the files changed last
-	Problem string    `json:"error,omitempty"` // why they are not as they should be
+	Shared  bool      `json:"shared"`          // Shared is false if the keys are random keys local to this machine.
+	Key     string    `json:"key,omitempty"`   // Key is the ID of the current encryption key.
+	Since   time.Time `json:"since,omitzero"`  // Since is when the key files last changed.
+	Problem string    `json:"error,omitempty"` // Problem is why the keys could not be delivered, or empty.
 }
 
-// An Agent brings sets of ticket keys to the servers on its machine. Make one with [New], call Prepare and Begin before
-// servers start, then Run.
+// An Agent delivers session ticket keys to the TLS servers on its machine. Create one with [New], call Prepare and
+// Begin before the servers start, and then call Run.
 type Agent struct {
 	opts Options
-	sets []*followedSet // in the order of the targets
+	sets []*followedSet // sets holds one entry per key set, in the order of the targets.
 
 	started         time.Time
-	commandsPending bool          // the commands have to run
-	retryDelay      time.Duration // after their last failure; 0: there was none
-	retryAt         time.Time     // for the commands
+	commandsPending bool          // commandsPending is set while opts.Commands need to run.
+	retryDelay      time.Duration // retryDelay is the backoff after the last failed command, or 0.
+	retryAt         time.Time     // retryAt is the earliest time to run the commands again.
 
-	mu          sync.Mutex
-	status      []Status // one for each target
-	commandErr  string   // why a command failed; empty: none has
-	redactedErr string   // the same without the command's text, which may contain a password and so stays on this machine
+	mu         sync.Mutex
+	status     []Status // status has one entry per target.
+	commandErr string   // commandErr is the failed command and its error, or empty.
+	// redactedErr is commandErr without the command line, which may contain a password and must not leave this machine.
+	redactedErr string
 }
 
-// A following is a set of which the cluster is told who has its keys.
+// A followedSet is a key set that an Agent polls, together with the state of the status reports that the Agent
+// publishes about it.
 type followedSet struct {
 	*Follower
-	nextReport time.Time // the next one
-	lastReport string    // what was in the last
+	nextReport time.Time // nextReport is when the next report is due, even if nothing has changed.
+	lastReport string    // lastReport holds the key IDs and errors of the last report, to detect changes.
 }
 
-// New makes an agent.
+// New returns an Agent for opts.Targets.
 func New(opts Options) *Agent {
 	if opts.now == nil {
 		opts.now = time.Now
@@ -95,8 +99,9 @@ func (a *Agent) findSet(set string) *followedSet {
 	return nil
 }
 
-// Prepare writes random keys where files are missing: most servers do not start without them, and a file system in
-// memory is empty after a boot. It also schedules the commands if they have not succeeded with the present files.
+// Prepare writes random keys to any missing key files, because most servers do not start without the files, and an
+// in-memory file system is empty after a boot. It also schedules the reload commands if they have not yet succeeded
+// with the current files.
 func (a *Agent) Prepare() error {
 	now := a.opts.now()
 	for i := range a.opts.Targets {
@@ -116,13 +121,14 @@ func (a *Agent) Prepare() error {
 	return nil
 }
 
-// Begin asks for the sets once, so that servers which start afterwards have shared keys from their first ticket on.
+// Begin fetches the key sets from s once and writes the key files, so that servers started afterwards use shared keys
+// from their first ticket.
 func (a *Agent) Begin(ctx context.Context, s store.Records) {
 	a.opts.Store = s
 	a.poll(ctx)
 }
 
-// Run follows the sets until ctx is done.
+// Run polls the key sets in s and keeps the key files up to date, until ctx is done.
 func (a *Agent) Run(ctx context.Context, s store.Records) {
 	a.opts.Store = s
 	timer := time.NewTimer(0)
@@ -137,7 +143,8 @@ func (a *Agent) Run(ctx context.Context, s store.Records) {
 	}
 }
 
-// look asks for the sets and writes files, if either is due, and returns when something is due next.
+// poll fetches the key sets that are due for polling and updates the key files. It returns when it should be called
+// next.
 func (a *Agent) poll(ctx context.Context) (next time.Time) {
 	next = a.opts.now().Add(time.Minute)
 	for _, f := range a.sets {
@@ -149,7 +156,8 @@ func (a *Agent) poll(ctx context.Context) (next time.Time) {
 	return next
 }
 
-// step does what is due, and returns when something is due next.
+// step polls the key sets, runs the reload commands and publishes status reports, each only if it is due. It returns
+// when it should be called next.
 func (a *Agent) step(ctx context.Context) (next time.Time) {
 	next = a.poll(ctx)
 	if a.commandsPending && !a.opts.now().Before(a.retryAt) {
@@ -164,13 +172,14 @@ func (a *Agent) step(ctx context.Context) (next time.Time) {
 	return next
 }
 
-// bring writes a target's files, if they have to change, and returns when they do next.
+// updateTarget rewrites the key files of target i if they are out of date, and returns when they next need an update.
 func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 	t, now := &a.opts.Targets[i], a.opts.now()
 	f := a.findSet(t.Set)
 	r, shared, next := f.Ring(now)
 	if !shared && !f.known && now.Sub(a.started) < startupGracePeriod && !t.missing(r, now) {
-		return earlier(next, a.started.Add(startupGracePeriod)) // what another agent has written may be shared
+		// Keep the existing files: they may hold shared keys from a previous run.
+		return earlier(next, a.started.Add(startupGracePeriod))
 	}
 	changed, err := t.write(r, now, a.opts.Owner)
 	if err == nil && t.Socket != "" {
@@ -202,7 +211,8 @@ func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 	return next
 }
 
-// runCommands runs the commands that make servers read their files. All run again when one has failed.
+// runCommands runs the commands that make the TLS servers reload their key files. If any command fails, all of them are
+// retried after a backoff.
 func (a *Agent) runCommands(ctx context.Context) {
 	problem, failure := "", ""
 	for _, command := range a.opts.Commands {
@@ -223,14 +233,16 @@ func (a *Agent) runCommands(ctx context.Context) {
 	a.mu.Unlock()
 }
 
-// Status tells how the targets are, and why a command failed last; empty if none did.
+// Status returns the status of each target, and the error of the last run of the reload commands, which is empty if
+// they succeeded.
 func (a *Agent) Status() (targets []Status, command string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return append([]Status{}, a.status...), a.commandErr
 }
 
-// tell leaves word in the cluster of which key this machine's servers have, for "dc_admin tickets".
+// publishReport stores a [Report] in the cluster that says which key of the set f this machine's servers have.
+// "dc_admin tickets" shows the reports. An unchanged report is rewritten about once per reportInterval.
 func (a *Agent) publishReport(ctx context.Context, f *followedSet) {
 	now := a.opts.now()
 	if f.set == nil || f.lastErr != nil {

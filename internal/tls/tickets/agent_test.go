@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A machine is an agent with a directory of its own.
+// A machine is an Agent under test, with its own directory for key files and its own log.
 type machine struct {
 	*Agent
 	dir string
@@ -45,7 +45,7 @@ func (m *machine) read(t *testing.T, name string) []byte {
 	return b
 }
 
-// until has agents work until a time.
+// runUntil advances the fake clock *now to end, and steps the agents of machines whenever one of them has work due.
 func runUntil(t *testing.T, now *time.Time, end time.Time, machines ...*machine) {
 	t.Helper()
 	for now.Before(end) {
@@ -105,7 +105,7 @@ func TestAgentRecreatesLostSet(t *testing.T) {
 	a := newMachine(t, s, &now, "web=raw:keys")
 	runUntil(t, &now, now.Add(time.Minute), a)
 	shared := a.read(t, "keys")
-	_, err = Rotate(t.Context(), s, "web", true) // the agent's keys have leaked, and it has not seen the new ones
+	_, err = Rotate(t.Context(), s, "web", true) // simulate a key leak: replace all keys before the agent polls again
 	testutil.OK(t, err)
 	testutil.OK(t, s.Erase(t.Context(), setKey("web"), wire.Condition{}))
 	runUntil(t, &now, now.Add(2*time.Minute), a)
@@ -133,7 +133,7 @@ func TestAgentRecreatesLostSet(t *testing.T) {
 	}
 }
 
-// A broken store answers nothing while it is broken.
+// A flakyStore is a store whose Load fails with wire.Disconnected while down is set.
 type flakyStore struct {
 	store.Records
 	down bool
@@ -185,7 +185,8 @@ func TestKeysExpireWhileStoreIsDown(t *testing.T) {
 	}
 }
 
-// TestNewAgentKeepsFiles has an agent start anew while the store does not answer: what its servers have may be shared.
+// TestNewAgentKeepsFiles checks that an agent that restarts while the store is down keeps the existing key files, which
+// may hold shared keys, and replaces them only after startupGracePeriod.
 func TestNewAgentKeepsFiles(t *testing.T) {
 	memory := store.NewMemory(0)
 	defer memory.Close()
@@ -260,7 +261,7 @@ func TestFailedCommandIsReportedAndSurvivesRestart(t *testing.T) {
 	restart(3, "")
 	restart(3, "")
 
-	// An agent is stopped after it has written new keys, and before it runs the command.
+	// Simulate an agent that stops after it writes new keys but before it runs the command.
 	_, err = Rotate(t.Context(), s, "web", true)
 	testutil.OK(t, err)
 	New(a.opts).Begin(t.Context(), s)

@@ -7,15 +7,15 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// These limit one round of AwaitSet. A current node lists all sets in one step. A node of an earlier release has to
-// scan the clients' records too, so the scan continues in the next round.
+// These constants limit the work of one search by AwaitSet. A current node lists all key sets in one scan step. A node
+// of an older release also has to scan the clients' records, so an unfinished scan continues in the next search.
 const (
 	searchSteps = 4
-	searchCount = 1000 // records per step
+	searchCount = 1000 // records per scan step
 )
 
-// AwaitSet searches s for a set of ticket keys at every interval. It returns true when it finds one, and false when ctx
-// is done.
+// AwaitSet searches s for any set of ticket keys, once per interval. It returns true when it finds a set, and false
+// when ctx is done.
 func AwaitSet(ctx context.Context, s store.Keyspace, interval time.Duration) bool {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
@@ -30,7 +30,8 @@ func AwaitSet(ctx context.Context, s store.Keyspace, interval time.Duration) boo
 	return true
 }
 
-// search continues a scan at cursor, and reports whether it has found a set. An error ends the round.
+// search scans s for up to searchSteps steps, starting at *cursor and advancing it, and reports whether it found a key
+// set. It returns false on an error.
 func search(ctx context.Context, s store.Keyspace, cursor *uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
@@ -40,7 +41,7 @@ func search(ctx context.Context, s store.Keyspace, cursor *uint64) bool {
 			return false
 		}
 		for _, f := range found {
-			if _, _, err := Load(ctx, s, f.Key[len(setPrefix):]); err == nil { // a deleted set still has a record
+			if _, _, err := Load(ctx, s, f.Key[len(setPrefix):]); err == nil { // skip the tombstones of deleted sets
 				return true
 			}
 		}

@@ -11,17 +11,17 @@ import (
 	"unicode"
 )
 
-// commandTimeout bounds one run of a command.
+// commandTimeout limits how long one reload command may run.
 const commandTimeout = 30 * time.Second
 
-// runCommand runs a command in a shell. The error has the last line that it wrote on standard error.
+// runCommand runs command with /bin/sh. If the command fails, the error includes the last line of its standard error.
 func runCommand(ctx context.Context, command string) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
 	stderr := &tailBuffer{limit: 4096}
 	cmd.Stderr = stderr
-	cmd.WaitDelay = time.Second // for what it has left behind, which may hold standard error
+	cmd.WaitDelay = time.Second // do not wait for background processes that keep standard error open
 	setProcessGroup(cmd)
 	err := cmd.Run()
 	switch {
@@ -36,7 +36,7 @@ func runCommand(ctx context.Context, command string) error {
 	return err
 }
 
-// A tail keeps the end of what is written to it.
+// A tailBuffer is an io.Writer that keeps only the last limit bytes written to it.
 type tailBuffer struct {
 	buf   bytes.Buffer
 	limit int
@@ -50,7 +50,8 @@ func (t *tailBuffer) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// last is the last line, shortened, without what could control a terminal.
+// lastLine returns the last line written, truncated to 200 characters. Unprintable characters are replaced, so that
+// they cannot control a terminal.
 func (t *tailBuffer) lastLine() string {
 	text := strings.TrimSpace(t.buf.String())
 	line := []rune(text[strings.LastIndexByte(text, '\n')+1:])

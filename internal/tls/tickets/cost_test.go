@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A counting store counts requests, and the bytes of keys and values.
+// A countingStore counts reads, writes, and the bytes of keys and values transferred.
 type countingStore struct {
 	store.Records
 	loads, stores, bytes atomic.Int64
@@ -32,8 +32,8 @@ func (c *countingStore) Put(ctx context.Context, key []byte, r wire.Record, cond
 	return c.Records.Put(ctx, key, r, cond)
 }
 
-// TestCostOfAFleet has a thousand agents follow a set for an hour, in the middle of which its key changes, by a clock
-// of their own. They write no files.
+// TestCostOfAFleet checks that a thousand agents put little load on the store during one simulated hour that includes a
+// key rotation. The agents write no files.
 func TestCostOfAFleet(t *testing.T) {
 	const agents, long = 1000, time.Hour
 	memory := store.NewMemory(0)

@@ -1,11 +1,15 @@
-// Package tickets shares the keys with which TLS servers seal session tickets, so that each server of a fleet resumes
-// what another negotiated.
+// Package tickets distributes and rotates TLS session ticket keys, so that every server in a fleet can resume the
+// sessions that the other servers negotiated.
 //
-// A [Set] is a record in the cluster: secrets, each with the time from which servers encrypt with it and the time until
-// which they decrypt. There is always one that will encrypt next, so every server knows a key long before the first
-// ticket is sealed with it. An [Agent] runs inside each dc_client. It follows the set, writes what the servers on its
-// machine read, and makes the next key when that is due: by compare-and-set, so that any number of agents agree.
+// A [Set] is a list of secrets, stored as one record in the cluster. An [Agent] runs inside each dc_client. It polls
+// the set, writes key files for the TLS servers on its machine, and adds the next key when one is due.
 //
-// Programs never resume each other's tickets. So the keys of each format are derived from the secret with the format's
-// name, and the file of one program tells nothing of another's keys.
+// Key rotation maintains these invariants:
+//
+//  1. Each key has a time when servers start to encrypt with it, and a time when they stop decrypting with it.
+//  2. A set always contains the key that will encrypt next, so every server has a key long before the first ticket is
+//     encrypted with it.
+//  3. A set changes only by compare-and-swap, so any number of agents agree on its keys.
+//  4. The keys of each file format are derived from the secret and the format's name. Different server programs never
+//     resume each other's tickets anyway, and one program's key file reveals nothing about another's.
 package tickets

@@ -11,36 +11,37 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// What a follower does while it has no set.
+// These intervals apply while a Follower has no shared key set.
 const (
-	localRotation          = 8 * time.Hour // for random keys of its own
+	localRotation          = 8 * time.Hour // localRotation is how often the Follower's random local keys rotate.
 	localTicketLifetime    = 24 * time.Hour
-	missingSetPollInterval = 15 * time.Second // how often it looks whether there is a set by now
-	minPollRetryDelay      = time.Second      // until it asks the store again that does not answer, at first
+	missingSetPollInterval = 15 * time.Second // missingSetPollInterval is how often to check whether the set exists.
+	minPollRetryDelay      = time.Second      // minPollRetryDelay is the initial backoff after the store fails.
 )
 
-const storeTimeout = 5 * time.Second // for one answer of the store
+const storeTimeout = 5 * time.Second // storeTimeout limits each access to the store.
 
-// A Follower knows a set as it is in the cluster, and makes its next key when that is due. Make one with [Follow]. One
-// goroutine uses it.
+// A Follower keeps a local copy of a key set that is stored in the cluster, and rotates the set when a new key is due.
+// Create one with [Follow]. It is not safe for concurrent use.
 type Follower struct {
 	name          string
 	log           *slog.Logger
-	set           *Set   // the shared one; nil: there is none, or it is not known
-	version       uint64 // of its record
-	local         *Set   // random keys, as long as there is no shared set
-	known         bool   // the store has answered
-	lastErr       error  // with the store
+	set           *Set   // set is the shared key set, or nil if it does not exist or has not been fetched.
+	version       uint64 // version is the version of the record that stores set.
+	local         *Set   // local holds the random keys used while there is no usable shared set.
+	known         bool   // known is set once the store has responded.
+	lastErr       error  // lastErr is the error of the last poll, or nil.
 	nextPoll      time.Time
-	retryDelay    time.Duration // after a failure
-	missingLogged bool          // the log says that there is no set
+	retryDelay    time.Duration // retryDelay is the current backoff after failed polls.
+	missingLogged bool          // missingLogged is set once the absence of the set has been logged.
 }
 
-// Follow makes a Follower of the set with that name.
+// Follow returns a Follower for the key set with the given name.
 func Follow(name string, log *slog.Logger) *Follower { return &Follower{name: name, log: log} }
 
-// Ring gives the keys of a time, and when they change next. They are shared, unless there is no set or its time is
-// over: then those that encrypt are random ones, which only this Follower has.
+// Ring returns the keys to use at time now, and the time when they next change. shared is false if there is no shared
+// set, or if none of its keys may still encrypt. In that case the encryption keys are random keys that only this
+// Follower has.
 func (f *Follower) Ring(now time.Time) (r Ring, shared bool, next time.Time) {
 	if f.set == nil {
 		r = f.localRing(now)
@@ -55,7 +56,7 @@ func (f *Follower) Ring(now time.Time) (r Ring, shared bool, next time.Time) {
 	return r, shared, next
 }
 
-// random gives the ring of keys that only this machine has.
+// localRing returns the random keys that only this Follower has, creating or rotating them as necessary.
 func (f *Follower) localRing(now time.Time) Ring {
 	if f.local == nil {
 		f.local = NewSet(localRotation, localTicketLifetime, now)
@@ -65,7 +66,8 @@ func (f *Follower) localRing(now time.Time) Ring {
 	return r
 }
 
-// Look asks the store for the set, and rotates its keys, if either is due. It returns when it should be called next.
+// Poll fetches the key set from s if a poll is due, and rotates the set if it needs a new key. It returns when it
+// should be called next.
 func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (next time.Time) {
 	if now.Before(f.nextPoll) {
 		return f.nextPoll
@@ -80,7 +82,7 @@ func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (ne
 			}
 			return old.Rotate(now), nil
 		})
-		version = 0 // it is read again
+		version = 0 // force the next poll to fetch the whole set
 	}
 	if errors.Is(err, ErrNoSet) {
 		set, version, err = nil, 0, nil
@@ -105,11 +107,11 @@ func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (ne
 	f.missingLogged, f.known, f.lastErr, f.retryDelay = set == nil, true, nil, 0
 	f.set, f.version = set, version
 	look := f.pollInterval()
-	f.nextPoll = now.Add(look - rand.N(look/10+1)) // so that a thousand agents don't ask together
+	f.nextPoll = now.Add(look - rand.N(look/10+1)) // add jitter, so that agents do not all poll at once
 	return f.nextPoll
 }
 
-// look is how often the store is asked.
+// pollInterval returns how often the Follower polls the store.
 func (f *Follower) pollInterval() time.Duration {
 	if f.set == nil {
 		return missingSetPollInterval
@@ -117,8 +119,9 @@ func (f *Follower) pollInterval() time.Duration {
 	return f.set.PollInterval()
 }
 
-// read asks for the set, which is sent only if it has changed. A set that has gone without having been deleted is
-// created again with new keys: the keys that this Follower knows may have been dropped after a leak.
+// read returns the key set and the version of its record, and transfers the set only if the version has changed. If the
+// set has disappeared without being deleted, read creates it again. It uses new keys, because the keys that this
+// Follower knows may have been revoked after a leak.
 func (f *Follower) read(ctx context.Context, s store.Records, now time.Time) (*Set, uint64, error) {
 	if f.set != nil && f.version != 0 {
 		r, err := s.Load(ctx, setKey(f.name), false)
@@ -143,7 +146,7 @@ func (f *Follower) read(ctx context.Context, s store.Records, now time.Time) (*S
 	return set, version, err
 }
 
-// reason is an error of the store for people.
+// explainStoreError replaces common store errors with messages for an operator, and returns other errors unchanged.
 func explainStoreError(err error) error {
 	if errors.Is(err, wire.Disconnected) {
 		return errors.New("no server answers")

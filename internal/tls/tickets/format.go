@@ -10,21 +10,22 @@ import (
 	"time"
 )
 
-// A Format is what one kind of server reads.
+// A Format is the ticket key file format of one TLS server program, such as nginx.
 type Format struct {
-	Name    string
-	About   string // for people: what the files are
-	MaxKeys int    // how many keys such a server has at a time, the one that it encrypts with among them; 0: any number
+	Name  string
+	About string // About describes the files in help texts.
+	// MaxKeys is how many keys the server holds at once, including the encryption key. Zero means no limit.
+	MaxKeys int
 	render  func(r Ring, now time.Time) []keyFile
 }
 
-// A content is what belongs into one file. The suffix is that of the file's name.
+// A keyFile is the content of one ticket key file. Its path is the target's File followed by suffix.
 type keyFile struct {
 	suffix string
 	data   []byte
 }
 
-// Formats are all formats, by name.
+// Formats lists the supported key file formats, sorted by name.
 var Formats = []Format{
 	{"apache", "48 bytes, for SSLSessionTicketKeyFile", 1, currentKeyOnly("apache", 48)},
 	{"dnsdist", "80 bytes a key, for ticketKeyFile", dnsdistMaxKeys, func(r Ring, _ time.Time) []keyFile {
@@ -50,7 +51,7 @@ var Formats = []Format{
 		}},
 }
 
-// FindFormat returns the format of a name.
+// FindFormat returns the format with the given name, ignoring case.
 func FindFormat(name string) (*Format, error) {
 	for i := range Formats {
 		if Formats[i].Name == strings.ToLower(name) {
@@ -60,7 +61,7 @@ func FindFormat(name string) (*Format, error) {
 	return nil, fmt.Errorf("there is no format %q: give one of %s", name, strings.Join(FormatNames(), ", "))
 }
 
-// FormatNames are the names of all formats.
+// FormatNames returns the names of all supported formats.
 func FormatNames() (names []string) {
 	for _, f := range Formats {
 		names = append(names, f.Name)
@@ -68,19 +69,19 @@ func FormatNames() (names []string) {
 	return names
 }
 
-// Holds is how long a server of this format can resume a ticket of a set: a ticket's whole life, unless the server has
-// too few keys for that.
+// ResumableFor returns how long a server that uses format f is guaranteed to resume a ticket from the key set s. This
+// is the full ticket lifetime, unless the server holds too few old keys.
 func (f *Format) ResumableFor(s *Set) time.Duration {
 	switch f.MaxKeys {
 	case 0:
 		return s.Life
 	case 1:
-		return 0 // only until the next rotation, which may be right after
+		return 0 // a ticket lasts only until the next rotation, which may be immediate
 	}
-	return min(s.Life, time.Duration(f.MaxKeys-2)*s.Every) // one of them is the next key
+	return min(s.Life, time.Duration(f.MaxKeys-2)*s.Every) // the current and the next key take two slots
 }
 
-// decrypting are all keys but the one that encrypts.
+// decrypting returns the keys that are used only for decryption: the old keys and the next key.
 func (r Ring) decrypting() []Key {
 	keys := slices.Clone(r.Old)
 	if r.Next.ID != r.Current.ID {
@@ -99,19 +100,20 @@ func concatKeys(keys []Key, format string, size int) []byte {
 	return b
 }
 
-// current writes the key that encrypts.
+// currentKeyOnly returns a render function that produces one file with only the current encryption key, size bytes
+// long.
 func currentKeyOnly(format string, size int) func(Ring, time.Time) []keyFile {
 	return func(r Ring, _ time.Time) []keyFile { return singleFile(r.Current.derive(format, size)) }
 }
 
-// files writes each key to a file of its own: the one that encrypts, the next, and those of the past. The server's
-// settings name as many of them as its set may need, which is not known at a boot without the cluster. So all are
-// always there.
+// filePerKey returns a render function that produces a separate file for the current key, the next key and each old
+// key. It always produces MaxOld files for old keys. The server's configuration names as many files as its key set
+// needs, and that number is unknown if the machine boots while the cluster is down.
 func filePerKey(format string, size int) func(Ring, time.Time) []keyFile {
 	return func(r Ring, _ time.Time) []keyFile {
 		out := []keyFile{{"", r.Current.derive(format, size)}, {".next", r.Next.derive(format, size)}}
 		for i := range MaxOld {
-			k := r.Current // until there is an older one
+			k := r.Current // placeholder until there are enough old keys
 			if i < len(r.Old) {
 				k = r.Old[i]
 			}
@@ -121,11 +123,11 @@ func filePerKey(format string, size int) func(Ring, time.Time) []keyFile {
 	}
 }
 
-// dnsdistMaxKeys is how many keys dnsdist has, unless its numberOfTicketsKeys is another.
+// dnsdistMaxKeys is how many ticket keys dnsdist holds by default (its numberOfTicketsKeys setting).
 const dnsdistMaxKeys = 5
 
-// dnsdistKeys are the keys as dnsdist reads them: each pushes its oldest one out, and the last encrypts. There are
-// always enough to push out all that it had.
+// dnsdistKeys returns the keys of r in the order in which dnsdist must load them. Each loaded key evicts dnsdist's
+// oldest key, and the last key encrypts. The list is padded to dnsdistMaxKeys, so that it evicts all previous keys.
 func dnsdistKeys(r Ring) []Key {
 	keys := append([]Key{r.Current, r.Next}, r.Old...)
 	for len(keys) < dnsdistMaxKeys {
@@ -135,7 +137,8 @@ func dnsdistKeys(r Ring) []Key {
 	return keys
 }
 
-// haproxyLines are the keys as haproxy has them: the last but one encrypts, and only the last three count.
+// haproxyLines returns the previous, current and next key in base64, as the lines of an HAProxy key file. HAProxy uses
+// only the last three keys of a file, and encrypts with the second to last.
 func haproxyLines(r Ring) (lines []string) {
 	before := r.Current
 	if len(r.Old) > 0 {
@@ -147,7 +150,8 @@ func haproxyLines(r Ring) (lines []string) {
 	return lines
 }
 
-// h2o writes all keys with their times, by which h2o chooses.
+// h2o renders the YAML key file for H2O. The file lists every key with its validity period, which H2O uses to select a
+// key.
 func h2o(r Ring, _ time.Time) []keyFile {
 	var b strings.Builder
 	for _, k := range append([]Key{r.Current}, r.decrypting()...) {
@@ -159,10 +163,12 @@ func h2o(r Ring, _ time.Time) []keyFile {
 	return singleFile([]byte(b.String()))
 }
 
-// ahead is how long before it encrypts a key is in lighttpd's file, which has one key and is read once in 64 s.
+// lighttpdLeadTime is how long before a key starts to encrypt it is written to lighttpd's key file. The file holds only
+// one key, and lighttpd reads it once every 64 seconds.
 const lighttpdLeadTime = 150 * time.Second
 
-// lighttpd writes the key that encrypts, and shortly before its time the next one. lighttpd remembers the last three.
+// lighttpd renders lighttpd's key file, which holds one key: the current key, or the next key shortly before it takes
+// effect. lighttpd remembers the last three keys that it has read.
 func lighttpd(r Ring, now time.Time) []keyFile {
 	k := r.Current
 	if left := r.Next.From.Sub(now); left <= min(lighttpdLeadTime, r.Next.From.Sub(r.Current.From)/2) {
@@ -174,8 +180,8 @@ func lighttpd(r Ring, now time.Time) []keyFile {
 	return singleFile(append(b, k.derive("lighttpd", 80)...))
 }
 
-// envoy writes what a file-based secret discovery service reads. Envoy parses a file as YAML or as JSON depending on
-// its name, and JSON is valid in both cases.
+// envoy renders a key file for Envoy's file-based secret discovery service (SDS). Envoy parses the file as YAML or as
+// JSON depending on its name, and JSON is valid in both cases.
 func envoy(r Ring, _ time.Time) []keyFile {
 	var keys []string
 	for _, k := range append([]Key{r.Current}, r.decrypting()...) {
@@ -193,7 +199,8 @@ const envoyResource = `{"resources": [{
 }]}
 `
 
-// Go gives the keys as Go's SetSessionTicketKeys takes them. They are those of the format raw.
+// Go returns the keys in the form that tls.Config.SetSessionTicketKeys takes. They are the same keys as in the "raw"
+// file format.
 func (r Ring) Go() (keys [][32]byte) {
 	for _, k := range append([]Key{r.Current}, r.decrypting()...) {
 		keys = append(keys, [32]byte(k.derive("raw", 32)))

@@ -31,7 +31,8 @@ func TestEnvoyFileIsJSON(t *testing.T) {
 	}
 }
 
-// TestDnsdistKeys loads files as dnsdist does: each key is pushed onto the ones before, and the oldest of five go.
+// TestDnsdistKeys checks that dnsdist ends up with the right keys after each rotation, and with no old key after all
+// keys are replaced. It models dnsdist as a list of the five most recently loaded keys.
 func TestDnsdistKeys(t *testing.T) {
 	var has []string
 	load := func(s *Set, now time.Time) Ring {
@@ -46,7 +47,7 @@ func TestDnsdistKeys(t *testing.T) {
 		return r
 	}
 	now := epoch
-	s := NewSet(time.Hour, 5*time.Hour, now) // has more keys than dnsdist
+	s := NewSet(time.Hour, 5*time.Hour, now) // this set needs more keys than dnsdist holds
 	for range 10 {
 		r := load(s, now)
 		want := append([]Key{r.Current, r.Next}, r.Old...)

@@ -11,11 +11,12 @@ import (
 	"time"
 )
 
-// socketTimeout bounds one command on haproxy's socket.
+// socketTimeout limits one command on HAProxy's admin socket.
 const socketTimeout = 5 * time.Second
 
-// teach has a running haproxy take the keys of a ring that it lacks. Each key that it is told pushes its oldest one
-// out, a known one too. So it is asked first what it has.
+// pushHAProxyKeys sends a running HAProxy the keys of r that it does not have yet, and returns how many it sent. Every
+// key sent evicts HAProxy's oldest key, even if it is a duplicate, so pushHAProxyKeys first asks which keys HAProxy
+// has.
 func pushHAProxyKeys(ctx context.Context, socket, file string, r Ring) (pushed int, err error) {
 	has, err := haproxyCommand(ctx, socket, "show tls-keys "+file)
 	if err != nil {
@@ -25,7 +26,7 @@ func pushHAProxyKeys(ctx context.Context, socket, file string, r Ring) (pushed i
 		return 0, fmt.Errorf("haproxy at %s has no keys of %s: its tls-ticket-keys must name that file", socket, file)
 	}
 	lines := haproxyLines(r)
-	// What comes behind the newest key that it has is new to it; without any, all are.
+	// Send only the keys after the newest key that HAProxy already has. If it has none of them, send all.
 	newest := -1
 	for i, line := range lines {
 		if slices.ContainsFunc(has, func(l string) bool { return strings.HasSuffix(l, " "+line) }) {
@@ -45,7 +46,8 @@ func pushHAProxyKeys(ctx context.Context, socket, file string, r Ring) (pushed i
 	return pushed, nil
 }
 
-// ask gives haproxy a command. Its answer may have keys: it goes nowhere else.
+// haproxyCommand sends command to HAProxy's admin socket and returns the lines of the response. The response may
+// contain secret keys, so it must not appear in logs or errors.
 func haproxyCommand(ctx context.Context, socket, command string) (lines []string, err error) {
 	c, err := (&net.Dialer{Timeout: socketTimeout}).DialContext(ctx, "unix", socket)
 	if err != nil {

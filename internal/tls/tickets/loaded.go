@@ -6,30 +6,30 @@ import (
 	"os"
 )
 
-// After the commands have succeeded, an agent writes a digest of each target's files to a stamp file next to them. An
-// agent that starts and finds no matching stamp runs the commands: its predecessor has failed to run them, or was
-// stopped after it wrote the keys.
+// After the reload commands succeed, an agent writes a digest of each target's key files to a file next to them. An
+// agent that finds no matching digest at startup runs the commands, because in the previous run they either failed or
+// were never run after the keys were written.
 
-// digestSuffix is appended to the name of a target's file to name its stamp file.
+// digestSuffix is appended to a target's file name to name the file that records which keys the server has loaded.
 const digestSuffix = ".loaded"
 
-// stamp returns the digest of the target's files as they are now. Unreadable files count as empty.
+// digest returns the SHA-256 digest of the target's current key files, in hex. Unreadable files count as empty.
 func (a *Agent) digest(t *Target) []byte {
 	now, sum := a.opts.now(), sha256.New()
-	for _, c := range t.Format.render(a.findSet(t.Set).localRing(now), now) { // for the names only
+	for _, c := range t.Format.render(a.findSet(t.Set).localRing(now), now) { // only the file names are used
 		data, _ := os.ReadFile(t.File + c.suffix)
 		sum.Write(data)
 	}
 	return fmt.Appendf(nil, "%x\n", sum.Sum(nil))
 }
 
-// loaded reports whether the commands have succeeded since the target's files last changed.
+// loaded reports whether the reload commands have succeeded since the target's key files last changed.
 func (a *Agent) loaded(t *Target) bool {
 	stamp, err := os.ReadFile(t.File + digestSuffix)
 	return err == nil && string(stamp) == string(a.digest(t))
 }
 
-// markLoaded records that the commands have succeeded with the current files.
+// markLoaded records on disk that the reload commands have succeeded with the current key files.
 func (a *Agent) markLoaded() {
 	for i := range a.opts.Targets {
 		t := &a.opts.Targets[i]

@@ -2,7 +2,8 @@ package tickets
 
 import "golang.org/x/sys/unix"
 
-// inMemory tells whether a directory is on a file system that no disk keeps. It is true where that can't be told.
+// inMemory reports whether dir is on an in-memory file system (tmpfs or ramfs). It also returns true if the file system
+// type cannot be determined.
 func inMemory(dir string) bool {
 	var st unix.Statfs_t
 	err := unix.Statfs(dir, &st)

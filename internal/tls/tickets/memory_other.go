@@ -2,5 +2,5 @@
 
 package tickets
 
-// inMemory can't be told here.
+// inMemory always returns true, because the file system type is not checked on this platform.
 func inMemory(string) bool { return true }

@@ -4,5 +4,5 @@ package tickets
 
 import "os/exec"
 
-// alone does nothing: there are no process groups.
+// setProcessGroup does nothing, because this platform has no process groups.
 func setProcessGroup(*exec.Cmd) {}

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// alone gives a command a process group of its own, all of which ends when its time is over.
+// setProcessGroup makes cmd run in its own process group, and kills the whole group when cmd's context is done.
 func setProcessGroup(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

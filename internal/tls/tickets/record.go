@@ -12,22 +12,22 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// The keys of the records.
+// These are the key prefixes of the records that store key sets and agents' status reports.
 const (
 	setPrefix    = store.OwnPrefix + "tickets\x00"
 	reportPrefix = store.OwnPrefix + "ticket-agent\x00"
 )
 
 var (
-	// ErrNoSet says that there is no set of a name.
+	// ErrNoSet is returned when no key set has the given name.
 	ErrNoSet = errors.New("there is no such set of ticket keys")
-	// ErrExists says that there is one already.
+	// ErrExists is returned when a key set with the given name already exists.
 	ErrExists = errors.New("there is a set of ticket keys of that name")
 )
 
 var nameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
-// CheckName refuses names that a set can't have.
+// CheckName returns an error if name is not a valid name for a key set.
 func CheckName(name string) error {
 	if !nameForm.MatchString(name) {
 		return fmt.Errorf("the name of a set of ticket keys is 1 to 64 letters, digits, dots, dashes and "+
@@ -39,7 +39,8 @@ func CheckName(name string) error {
 
 func setKey(name string) []byte { return []byte(setPrefix + name) }
 
-// Load reads a set; ErrNoSet if there is none, or it was deleted. The version changes with the set.
+// Load returns the named key set and the version of its record, which changes whenever the set does. It returns
+// ErrNoSet if the set does not exist or was deleted.
 func Load(ctx context.Context, s store.Records, name string) (*Set, uint64, error) {
 	r, err := s.Load(ctx, setKey(name), true)
 	if errors.Is(err, wire.NotOK) {
@@ -54,11 +55,12 @@ func Load(ctx context.Context, s store.Records, name string) (*Set, uint64, erro
 	return set, r.Version, err
 }
 
-// errUnchanged ends a change that changes nothing.
+// errUnchanged aborts the update in Change when the key set does not need to be written.
 var errUnchanged = errors.New("nothing to change")
 
-// Change replaces a set by what change makes of it, which is called again when somebody else was quicker. The old set
-// is nil if there is none; deleted tells whether there was one.
+// Change atomically replaces the named key set with the result of change, and returns the new set. It uses
+// compare-and-swap, and calls change again after a conflict. If the set does not exist, old is nil, and deleted reports
+// whether the set was explicitly deleted.
 func Change(ctx context.Context, s store.Records, name string,
 	change func(old *Set, deleted bool) (*Set, error)) (set *Set, err error) {
 	_, err = store.Update(ctx, s, setKey(name), func(r *wire.Record) (*wire.Record, error) {
@@ -86,7 +88,8 @@ func Change(ctx context.Context, s store.Records, name string,
 	return set, err
 }
 
-// Create makes a new set.
+// Create stores a new key set. every is the key rotation interval, and life is the ticket lifetime. Create returns
+// ErrExists if the name is taken.
 func Create(ctx context.Context, s store.Records, name string, every, life time.Duration) (*Set, error) {
 	if err := errors.Join(CheckName(name), CheckTimes(every, life)); err != nil {
 		return nil, err
@@ -99,8 +102,8 @@ func Create(ctx context.Context, s store.Records, name string, every, life time.
 	})
 }
 
-// Rotate has the next key encrypt as soon as all agents can have it. With dropOld there are new keys at once instead,
-// and no ticket resumes that was made before.
+// Rotate makes the next key of the named set start to encrypt as soon as all agents can have fetched it. If dropOld is
+// set, Rotate instead replaces all keys immediately, which invalidates every existing ticket.
 func Rotate(ctx context.Context, s store.Records, name string, dropOld bool) (*Set, error) {
 	return Change(ctx, s, name, func(old *Set, _ bool) (*Set, error) {
 		switch {
@@ -113,11 +116,11 @@ func Rotate(ctx context.Context, s store.Records, name string, dropOld bool) (*S
 	})
 }
 
-// tombstoneTTL is how long it is remembered that a set was deleted. Agents create a set again that is only missing,
-// so that the restore of an older backup does not end the resumption of a fleet permanently.
+// tombstoneTTL is how long the cluster remembers that a key set was deleted. Agents re-create a set that is missing
+// without a tombstone, so that restoring an older backup does not permanently stop session resumption.
 const tombstoneTTL = 30 * 24 * time.Hour
 
-// Delete deletes a set. Agents give their servers random keys of their own from then on.
+// Delete replaces the named key set with a tombstone. Agents then give their servers random local keys.
 func Delete(ctx context.Context, s store.Records, name string) error {
 	_, err := store.Update(ctx, s, setKey(name), func(r *wire.Record) (*wire.Record, error) {
 		if r == nil {
@@ -125,39 +128,40 @@ func Delete(ctx context.Context, s store.Records, name string) error {
 		}
 		if set, err := decode(r.Value); err == nil && set == nil {
 			return nil, ErrNoSet
-		} // whatever can't be read may go
+		} // A record that cannot be decoded may be deleted too.
 		return &wire.Record{Value: (&Set{}).encode(), Timeout: tombstoneTTL}, nil
 	})
 	return err
 }
 
-// A Report is what an agent says of a set's files on its machine.
+// A Report is an agent's status report on the key files of one key set on its machine.
 type Report struct {
 	Host  string    `json:"host"`
 	At    time.Time `json:"at"`
 	Files []Status  `json:"files"`
 }
 
-// encode gives the value of a report's record.
+// encode returns the report as JSON, the form in which it is stored.
 func (r *Report) encode() []byte {
 	b, err := json.Marshal(r)
 	if err != nil {
-		panic(err) // it has texts and times only
+		panic(err) // unreachable: a Report can always be marshaled
 	}
 	return b
 }
 
-// A Lister is a store whose records can be listed by the beginning of their keys.
+// A Lister is a record store that can also list keys by prefix.
 type Lister interface {
 	store.Records
-	// RecordKeys gives the keys that begin with a prefix, in no order and at most so many.
+	// RecordKeys returns the keys that begin with prefix, in no particular order. The last argument limits their
+	// number.
 	RecordKeys(ctx context.Context, prefix []byte, most int) ([][]byte, error)
 }
 
-// MaxReports is the most agents that [Reports] tells of.
+// MaxReports is the maximum number of agent reports that [Reports] returns.
 const MaxReports = 10_000
 
-// Names are the names of all sets, in no order.
+// Names returns the names of up to 1000 key sets, including recently deleted sets, in no particular order.
 func Names(ctx context.Context, s Lister) (names []string, err error) {
 	keys, err := s.RecordKeys(ctx, []byte(setPrefix), 1000)
 	for _, key := range keys {
@@ -166,7 +170,7 @@ func Names(ctx context.Context, s Lister) (names []string, err error) {
 	return names, err
 }
 
-// Reports are what the agents that follow a set have said within the last minutes.
+// Reports returns the status reports that agents have published for the named key set within the last 15 minutes.
 func Reports(ctx context.Context, s Lister, name string) (reports []Report, err error) {
 	keys, err := s.RecordKeys(ctx, []byte(reportPrefix+name+"\x00"), MaxReports)
 	if err != nil {

@@ -14,36 +14,37 @@ import (
 	"time"
 )
 
-// The bounds of a set's times.
+// These constants limit the rotation interval (Every) and the ticket lifetime (Life) of a key set.
 const (
 	MinEvery = 10 * time.Second
 	MaxEvery = 30 * 24 * time.Hour
-	MaxLife  = 7 * 24 * time.Hour // as long as TLS 1.3 allows
+	MaxLife  = 7 * 24 * time.Hour // the longest ticket lifetime that TLS 1.3 allows
 
-	// MaxOld is the most keys of the past that a set may need: a server looks through all of them for an unknown
-	// ticket.
+	// MaxOld is the maximum number of old keys that a key set may need. The number is limited because a server searches
+	// all of its keys for every unknown ticket.
 	MaxOld = 16
 )
 
-// A Set is the keys that the servers of a fleet share. It does not change: methods return another one.
+// A Set holds the session ticket keys that a fleet of TLS servers shares. A Set is immutable: its methods return a new
+// Set.
 type Set struct {
-	Every time.Duration // a key encrypts for so long
-	Life  time.Duration // of a ticket: a key decrypts for so long after it encrypted
-	Keys  []Key         // by From; the last encrypts next
+	Every time.Duration // Every is the rotation interval: how long each key is used for encryption.
+	Life  time.Duration // Life is the ticket lifetime: how long a key still decrypts after it stops encrypting.
+	Keys  []Key         // Keys is sorted by From. The last key is the next one to encrypt.
 }
 
-// A Key is a secret from which each format's key is derived.
+// A Key is a secret from which the ticket key of each file format is derived.
 type Key struct {
-	ID     string // names the key for people, and tells nothing of the secret
+	ID     string // ID identifies the key in logs and reports. It reveals nothing about the secret.
 	secret [32]byte
-	From   time.Time // servers encrypt with it from then on, until the next key's From
-	Until  time.Time // they decrypt with it until then
+	From   time.Time // From is when servers start to encrypt with the key. They stop at the next key's From.
+	Until  time.Time // Until is when servers stop decrypting with the key.
 }
 
-// ErrLater says that a set was written by a later version of distcache.
+// ErrLater is returned for a key set that was written by a newer version of distcache.
 var ErrLater = errors.New("the set of ticket keys was written by a later version of distcache")
 
-// CheckTimes refuses times that a set can't have.
+// CheckTimes returns an error unless every is a valid rotation interval and life is a valid ticket lifetime for it.
 func CheckTimes(every, life time.Duration) error {
 	switch {
 	case every < MinEvery || every > MaxEvery:
@@ -58,25 +59,28 @@ func CheckTimes(every, life time.Duration) error {
 	return nil
 }
 
-// NewSet makes a set with a key that encrypts at once, and the next. The caller has checked the times.
+// NewSet returns a key set with two keys: one that encrypts from now on, and its successor. The caller must have
+// validated every and life with [CheckTimes].
 func NewSet(every, life time.Duration, now time.Time) *Set {
 	return (&Set{Every: every, Life: life}).Rotate(now)
 }
 
-// old is how many keys of the past a set has at most, while their tickets live.
+// oldKeysNeeded returns how many old keys are needed to decrypt all unexpired tickets, given the rotation interval
+// every and the ticket lifetime life.
 func oldKeysNeeded(every, life time.Duration) int { return int((life + every - 1) / every) }
 
-// Spread is how long a new key takes until every agent that works has it: three of their looks.
+// PropagationTime returns how long it takes a new key to reach every healthy agent: three poll intervals.
 func (s *Set) PropagationTime() time.Duration { return 3 * s.PollInterval() }
 
-// Look is how often agents look for a change.
+// PollInterval returns how often agents poll the set for changes: a 30th of the rotation interval, clamped to between
+// one second and one minute.
 func (s *Set) PollInterval() time.Duration { return min(max(s.Every/30, time.Second), time.Minute) }
 
-// Rotate returns the set as it should be at a time: without the keys whose time is over, and with one that encrypts
-// next. It returns s itself when nothing is due.
+// Rotate returns the set brought up to date at time now: it drops expired keys, and adds a next key if there is none.
+// It returns s itself if nothing needs to change.
 func (s *Set) Rotate(now time.Time) *Set {
 	keys := slices.DeleteFunc(slices.Clone(s.Keys), func(k Key) bool { return !now.Before(k.Until) })
-	if n := len(keys); n == 0 || !now.Before(keys[n-1].From.Add(s.Every)) { // no agent was there for so long
+	if n := len(keys); n == 0 || !now.Before(keys[n-1].From.Add(s.Every)) { // no key may encrypt now
 		keys = append(keys, s.newKey(now))
 	}
 	if last := keys[len(keys)-1]; !now.Before(last.From) {
@@ -88,7 +92,7 @@ func (s *Set) Rotate(now time.Time) *Set {
 	return &Set{s.Every, s.Life, keys}
 }
 
-// Hasten returns a set whose next key encrypts as soon as all agents can have it.
+// RotateEarly returns a copy of the set whose next key starts to encrypt as soon as all agents can have fetched it.
 func (s *Set) RotateEarly(now time.Time) *Set {
 	keys := slices.Clone(s.Rotate(now).Keys)
 	next := keys[len(keys)-1]
@@ -97,7 +101,8 @@ func (s *Set) RotateEarly(now time.Time) *Set {
 	return &Set{s.Every, s.Life, s.appendKey(keys[:len(keys)-1], next)}
 }
 
-// Renew returns a set of new keys only: what was sealed with the old ones resumes nowhere.
+// Renew returns a set with the same intervals and entirely new keys. Tickets encrypted with the old keys can no longer
+// be resumed.
 func (s *Set) Renew(now time.Time) *Set { return NewSet(s.Every, s.Life, now) }
 
 func (s *Set) newKey(from time.Time) Key {
@@ -109,13 +114,15 @@ func (s *Set) newKey(from time.Time) Key {
 	return k
 }
 
-// follow appends a key, until whose time the one before it encrypts.
+// appendKey appends k to keys, and makes the previous key expire one ticket lifetime after k starts to encrypt. It
+// drops the oldest keys beyond maxSetKeys.
 func (s *Set) appendKey(keys []Key, k Key) []Key {
 	keys[len(keys)-1].Until = k.From.Add(s.Life)
 	return append(keys[max(0, len(keys)-maxSetKeys+1):], k)
 }
 
-// maxSetKeys are in a set at most. Only whoever hastens one key after the other comes that far, and ends old ones early.
+// maxSetKeys is the maximum number of keys in a set. Only repeated early rotations exceed it, and the oldest keys are
+// then dropped before they expire.
 const maxSetKeys = MaxOld + 2
 
 func later(a, b time.Time) time.Time {
@@ -132,14 +139,15 @@ func earlier(a, b time.Time) time.Time {
 	return b
 }
 
-// A Ring is what a server needs of a set at one moment.
+// A Ring holds the ticket keys that a TLS server needs at one point in time.
 type Ring struct {
-	Current Key   // encrypts
-	Next    Key   // encrypts after it
-	Old     []Key // decrypt only, the newest first
+	Current Key   // Current is the encryption key.
+	Next    Key   // Next is the key that will replace Current.
+	Old     []Key // Old holds earlier keys that only decrypt, newest first.
 }
 
-// At returns the ring of a time. It is false when no key may encrypt then: the set should have been rotated.
+// At returns the keys to use at time now. ok is false if no key may encrypt at that time, which means that the set is
+// overdue for rotation.
 func (s *Set) At(now time.Time) (r Ring, ok bool) {
 	i := len(s.Keys) - 1
 	for i >= 0 && s.Keys[i].From.After(now) {
@@ -151,7 +159,7 @@ func (s *Set) At(now time.Time) (r Ring, ok bool) {
 	return Ring{Current: s.Keys[i], Next: s.Keys[min(i+1, len(s.Keys)-1)], Old: s.decrypting(i, now)}, true
 }
 
-// decrypting are the first n keys but for those whose time is over, the newest first.
+// decrypting returns the unexpired keys among the first n keys of s, newest first.
 func (s *Set) decrypting(n int, now time.Time) (keys []Key) {
 	for _, k := range slices.Backward(s.Keys[:n]) {
 		if now.Before(k.Until) {
@@ -161,7 +169,8 @@ func (s *Set) decrypting(n int, now time.Time) (keys []Key) {
 	return keys
 }
 
-// Changes is the next time at which the ring changes by itself, or the set is due for a new key.
+// NextChange returns the next time after now when a key starts to encrypt or expires, but no later than one rotation
+// interval from now.
 func (s *Set) NextChange(now time.Time) time.Time {
 	at := now.Add(s.Every)
 	for _, k := range s.Keys {
@@ -174,36 +183,37 @@ func (s *Set) NextChange(now time.Time) time.Time {
 	return at
 }
 
-// bytes derives a key of a format from the secret.
+// derive returns an n-byte ticket key for the named format, derived from k's secret with HKDF.
 func (k *Key) derive(format string, n int) []byte {
 	b, err := hkdf.Key(sha256.New, k.secret[:], nil, "distcache ticket key 1 "+format, n)
 	if err != nil {
-		panic(err) // only for lengths that no format has
+		panic(err) // unreachable: no format needs a key too long for HKDF
 	}
 	return b
 }
 
-// Format prints the key's ID, whatever the verb: its secret is in no log and no error.
+// Format implements fmt.Formatter. It prints only the key's ID for every verb, so that the secret never appears in a
+// log or an error.
 func (k Key) Format(s fmt.State, _ rune) { _, _ = io.WriteString(s, k.ID) }
 
-// setVersion is the version of the form in which sets are stored.
+// setVersion is the version of the JSON format in which key sets are stored.
 const setVersion = 1
 
 type storedSet struct {
 	Version int         `json:"version"`
 	Every   int64       `json:"every_ms"`
 	Life    int64       `json:"life_ms"`
-	Keys    []storedKey `json:"keys"` // none: the set was deleted
+	Keys    []storedKey `json:"keys"` // Keys is empty in the tombstone of a deleted set.
 }
 
 type storedKey struct {
 	ID     string `json:"id"`
 	Secret []byte `json:"secret"`
-	From   int64  `json:"from_ms"` // unix time
+	From   int64  `json:"from_ms"` // From and Until are Unix times in milliseconds.
 	Until  int64  `json:"until_ms"`
 }
 
-// encode gives the value of the set's record.
+// encode returns the set as JSON, the form in which it is stored.
 func (s *Set) encode() []byte {
 	out := storedSet{Version: setVersion, Every: s.Every.Milliseconds(), Life: s.Life.Milliseconds()}
 	for _, k := range s.Keys {
@@ -211,15 +221,16 @@ func (s *Set) encode() []byte {
 	}
 	b, err := json.Marshal(out)
 	if err != nil {
-		panic(err) // it has numbers and bytes only
+		panic(err) // unreachable: a storedSet can always be marshaled
 	}
 	return b
 }
 
-// errCorrupt has no text of the JSON library's, which could quote what it read.
+// errCorrupt is returned for a record that is not a valid key set. It deliberately omits the JSON decoder's error,
+// which could quote secret data.
 var errCorrupt = errors.New("the record is no set of ticket keys")
 
-// decode reads the value of a set's record. The set is nil if it was deleted.
+// decode parses a stored key set. It returns nil and no error for the tombstone of a deleted set.
 func decode(b []byte) (*Set, error) {
 	var in storedSet
 	switch err := json.Unmarshal(b, &in); {

@@ -11,8 +11,8 @@ import (
 
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// TestEveryTicketResumes has agents look at a set at random times, some of them away for long, and holds each ticket
-// that was sealed at one machine against the keys of all others that are there.
+// TestEveryTicketResumes checks that a ticket issued by any machine can be decrypted by every machine throughout its
+// lifetime, even when machines miss polls and keys are rotated early at random.
 func TestEveryTicketResumes(t *testing.T) {
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -20,7 +20,7 @@ func TestEveryTicketResumes(t *testing.T) {
 			every := time.Duration(1+r.IntN(20)) * time.Hour
 			life := min(time.Duration(1+r.IntN(int(4*every/time.Hour)))*time.Hour, MaxLife)
 			shared := NewSet(every, life, epoch)
-			machines := make([]*Set, 5) // what each has seen last
+			machines := make([]*Set, 5) // each machine's last copy of the set
 			type ticket struct {
 				key  string
 				made time.Time
@@ -29,7 +29,7 @@ func TestEveryTicketResumes(t *testing.T) {
 			now := epoch
 			for range 400 {
 				now = now.Add(shared.PollInterval())
-				away := r.IntN(len(machines) + 3) // this one does not look now
+				away := r.IntN(len(machines) + 3) // the machine, if any, that misses this poll
 				for i := range machines {
 					if i != away || machines[i] == nil {
 						shared = shared.Rotate(now)
@@ -80,7 +80,7 @@ func ringHasKey(r Ring, id string) bool {
 func TestSetAfterAPause(t *testing.T) {
 	s := NewSet(time.Hour, 2*time.Hour, epoch)
 	first := s.Keys[0].ID
-	now := epoch.Add(150 * time.Minute) // both keys have encrypted for their hour
+	now := epoch.Add(150 * time.Minute) // the encryption periods of both keys have ended
 	if _, ok := s.At(now); ok {
 		t.Error("a key encrypts after its time")
 	}
@@ -105,7 +105,7 @@ func TestRenewForgetsOldKeys(t *testing.T) {
 func TestCheckTimes(t *testing.T) {
 	for _, c := range []struct {
 		every, life time.Duration
-		says        string // empty: they do
+		says        string // says is part of the expected error, or empty if the values are valid.
 	}{
 		{8 * time.Hour, 24 * time.Hour, ""},
 		{time.Second, time.Second, "every 1s"},

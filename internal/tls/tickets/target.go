@@ -11,15 +11,15 @@ import (
 	"github.com/distcache/distcache/internal/base/atomicfile"
 )
 
-// A Target is what the servers of one kind on this machine read.
+// A Target says which key set to write to which file, and in which format, for one TLS server program on this machine.
 type Target struct {
 	Set    string
 	Format *Format
-	File   string // for some formats there are others beside it
-	Socket string // haproxy's, which is told new keys; may be empty
+	File   string // File is the path of the key file. Some formats write more files, named with suffixes.
+	Socket string // Socket, if not empty, is the HAProxy admin socket to which new keys are sent.
 }
 
-// ParseTarget reads NAME=FORMAT:FILE, and for haproxy NAME=haproxy:FILE@SOCKET.
+// ParseTarget parses a target of the form NAME=FORMAT:FILE, or NAME=haproxy:FILE@SOCKET.
 func ParseTarget(text string) (t Target, err error) {
 	name, rest, ok := strings.Cut(strings.TrimSpace(text), "=")
 	format, file, ok2 := strings.Cut(rest, ":")
@@ -48,7 +48,7 @@ func ParseTarget(text string) (t Target, err error) {
 	return t, nil
 }
 
-// String is the target as ParseTarget takes it.
+// String returns the target in the form that ParseTarget accepts.
 func (t Target) String() string {
 	s := t.Set + "=" + t.Format.Name + ":" + t.File
 	if t.Socket != "" {
@@ -57,13 +57,13 @@ func (t Target) String() string {
 	return s
 }
 
-// An Owner is whose the files are.
+// An Owner specifies the owner, group and permissions of key files.
 type Owner struct {
-	UID, GID int // -1: this process's
+	UID, GID int // A UID or GID of -1 means that of this process.
 	Mode     fs.FileMode
 }
 
-// missing tells whether one of the target's files is not there, or empty.
+// missing reports whether any of the target's key files is missing or empty.
 func (t *Target) missing(r Ring, now time.Time) bool {
 	for _, c := range t.Format.render(r, now) {
 		if info, err := os.Stat(t.File + c.suffix); err != nil || info.Size() == 0 {
@@ -73,8 +73,8 @@ func (t *Target) missing(r Ring, now time.Time) bool {
 	return false
 }
 
-// write replaces the files that are not as they should be, each as a whole, and tells whether there were any. The file
-// that says which key encrypts is the last, so that its keys are known by then.
+// write atomically replaces each of the target's key files that is out of date, and reports whether any file changed.
+// The file with the encryption key is written last, so that the other keys are already in place.
 func (t *Target) write(r Ring, now time.Time, o Owner) (changed bool, err error) {
 	contents := t.Format.render(r, now)
 	for i := range contents {
@@ -92,7 +92,8 @@ func (t *Target) write(r Ring, now time.Time, o Owner) (changed bool, err error)
 	return changed, nil
 }
 
-// replace writes a file as a whole. Its time is a second after that of the one before at least: h2o goes by it.
+// replaceFile atomically replaces the file at path with data. It advances the modification time by at least one second,
+// because H2O uses that time to detect changes.
 func replaceFile(path string, data []byte, o Owner) error {
 	at := time.Now()
 	if info, err := os.Stat(path); err == nil {

@@ -25,10 +25,10 @@ import (
 
 const (
 	caLifetime = 10 * 365 * 24 * time.Hour
-	// backdated is how long before it is made a certificate is valid, for machines whose clocks are behind.
+	// clockSkewAllowance is how far a new certificate is backdated, so that machines with slow clocks accept it.
 	clockSkewAllowance = 10 * time.Minute
 
-	// DefaultLife and MaxLife are for how long a certificate is valid.
+	// DefaultLife and MaxLife are the default and the maximum validity period of an issued certificate.
 	DefaultLife = 365 * 24 * time.Hour
 	MaxLife     = 825 * 24 * time.Hour
 
@@ -36,7 +36,7 @@ const (
 	caKey  = "ca-key.pem"
 )
 
-// InitCA makes a CA for a cluster in a directory, which it makes too. It overwrites nothing.
+// InitCA creates a certificate authority for cluster in dir, creating dir if necessary. It never overwrites a file.
 func InitCA(dir, cluster string, now time.Time) error {
 	if !nodename.Valid(cluster) {
 		return fmt.Errorf("a cluster's name is %s, not %q", nodename.Rule, cluster)
@@ -74,16 +74,17 @@ func InitCA(dir, cluster string, now time.Time) error {
 
 const caOrganization = "distcache CA"
 
-// A Request is for a certificate.
+// A Request describes the certificate that [NewCert] should issue.
 type Request struct {
 	Role  Role
 	Name  string
-	Hosts []string      // DNS names and IP addresses at which clients reach the holder
-	Life  time.Duration // 0: DefaultLife
-	Force bool          // replace the files that are there
+	Hosts []string      // Hosts lists the DNS names and IP addresses that clients connect to.
+	Life  time.Duration // Life is the validity period. Zero means DefaultLife.
+	Force bool          // Force allows existing files to be replaced.
 }
 
-// NewCert makes DIR/NAME with a certificate by the CA in DIR, its key, and the CA's certificate.
+// NewCert issues a certificate signed by the CA in dir. It writes the certificate, its private key and the CA
+// certificate to the subdirectory r.Name of dir, and returns the path of that subdirectory.
 func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 	if !nodename.Valid(r.Name) {
 		return "", fmt.Errorf("a name is %s, not %q", nodename.Rule, r.Name)
@@ -114,7 +115,7 @@ func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	t.URIs = append(t.URIs, id.URI())
-	if r.Role.serves() { // a machine with dc_client may listen as well
+	if r.Role.serves() { // the client role is included because dc_client may also listen with TLS
 		t.ExtKeyUsage = append(t.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	}
 	for _, h := range r.Hosts {
@@ -143,7 +144,8 @@ func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 	return writeCert(filepath.Join(dir, r.Name), r.Force, der, key, caCertificate.Raw)
 }
 
-// writeCert writes the three files. A program that runs reads them when all three fit together.
+// writeCert writes the private key, the CA certificate and the certificate der to dir, and returns dir. The files are
+// replaced one at a time, which is safe because a running program loads them only once all three match.
 func writeCert(dir string, force bool, der []byte, key *ecdsa.PrivateKey, ca []byte) (string, error) {
 	f := Dir(dir)
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -197,7 +199,7 @@ func readCA(dir string) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	return c, k, nil
 }
 
-// Info is what a certificate says.
+// Info describes a certificate.
 type Info struct {
 	Identity            Identity
 	Hosts               []string
@@ -237,7 +239,7 @@ func (i Info) Warnings(previous Info) (warnings []string) {
 	return warnings
 }
 
-// Reach is the hosts, as a phrase.
+// HostList returns the certificate's hosts separated by commas, or "no host" if it has none.
 func (i Info) HostList() string {
 	if len(i.Hosts) == 0 {
 		return "no host"
@@ -245,7 +247,7 @@ func (i Info) HostList() string {
 	return strings.Join(i.Hosts, ", ")
 }
 
-// Show reads the certificate in a directory that NewCert made.
+// Show returns information about the certificate in dir, a directory created by [NewCert].
 func Show(dir string) (Info, error) {
 	f := Dir(dir)
 	der, err := readPEM(f.Cert, "CERTIFICATE")
@@ -263,7 +265,7 @@ func Show(dir string) (Info, error) {
 	return Info{id, hosts(c), c.NotBefore.UTC(), c.NotAfter.UTC(), fmt.Sprintf("%x", c.SerialNumber), c}, nil
 }
 
-// hosts are what a certificate's holder is reached by.
+// hosts returns the DNS names and IP addresses that c is valid for.
 func hosts(c *x509.Certificate) []string {
 	list := append([]string{}, c.DNSNames...)
 	for _, ip := range c.IPAddresses {
@@ -284,7 +286,8 @@ func writeKey(path string, key *ecdsa.PrivateKey, force bool) error {
 	return writePEM(path, "PRIVATE KEY", der, 0o600, force)
 }
 
-// writePEM writes a file, whole or not at all. It replaces a file only with force, and by one of the same owner.
+// writePEM atomically writes der to path as a PEM block of type kind. It replaces an existing file only if force is
+// set, and then preserves the file's owner.
 func writePEM(path, kind string, der []byte, mode fs.FileMode, force bool) error {
 	old, err := os.Stat(path)
 	if err == nil && !force {

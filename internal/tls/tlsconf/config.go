@@ -11,21 +11,21 @@ import (
 	"time"
 )
 
-// Versions for MinVersion. 1.3 is the default.
+// TLS12 and TLS13 are the values allowed for MinVersion. The default is TLS13.
 const (
 	TLS12 = tls.VersionTLS12
 	TLS13 = tls.VersionTLS13
 )
 
-// ServerOptions are whom a server takes.
+// ServerOptions specify which clients a TLS server accepts.
 type ServerOptions struct {
-	MinVersion uint16   // 0: TLS13
-	Roles      []Role   // with a CA: a client needs a certificate with one of these roles
-	Names      []string // not empty: and one of these names
-	Denied     []string // and none of these
+	MinVersion uint16   // MinVersion is the oldest TLS version accepted. Zero means TLS13.
+	Roles      []Role   // Roles lists the client roles accepted. It applies only if a CA is configured.
+	Names      []string // Names, if not empty, lists the only client names accepted.
+	Denied     []string // Denied lists client names that are always refused.
 }
 
-// A RefusedError says that a peer's certificate is valid, but not that of somebody with whom this party talks.
+// A RefusedError reports that a peer's certificate is valid but has the wrong cluster, role or name.
 type RefusedError struct {
 	Peer    Identity
 	Problem string
@@ -35,17 +35,17 @@ func (e *RefusedError) Error() string {
 	return "the certificate of " + e.Peer.String() + " " + e.Problem
 }
 
-// A DeniedError says that a peer was shut out by name. Its certificate is valid.
+// A DeniedError reports that a peer's certificate is valid but its name is on the deny list.
 type DeniedError struct{ Peer Identity }
 
 func (e *DeniedError) Error() string {
 	return "the certificate of " + e.Peer.String() + " is shut out here"
 }
 
-// Denied is the name of the peer.
+// Denied returns the name of the denied peer.
 func (e *DeniedError) Denied() string { return e.Peer.Name }
 
-// Server makes the configuration of a server.
+// Server returns a TLS server configuration that uses the most recently loaded certificates for each handshake.
 func (s *Source) Server(opts ServerOptions) *tls.Config {
 	if opts.MinVersion == 0 {
 		opts.MinVersion = TLS13
@@ -60,7 +60,8 @@ func (s *Source) Server(opts ServerOptions) *tls.Config {
 			c := &tls.Config{MinVersion: opts.MinVersion, Certificates: []tls.Certificate{*m.cert}, Time: s.now,
 				SessionTicketsDisabled: true}
 			if m.pool != nil {
-				// crypto/tls has no bound on a chain that it verifies itself: see affordable.
+				// Verify the chain here, because crypto/tls does not limit the cost of verification. See
+				// checkChainCost.
 				c.ClientAuth, c.ClientCAs = tls.RequireAnyClientCert, m.pool
 				c.VerifyConnection = func(cs tls.ConnectionState) error {
 					if err := m.verify(cs, x509.ExtKeyUsageClientAuth, s.now()); err != nil {
@@ -79,19 +80,19 @@ func (s *Source) Server(opts ServerOptions) *tls.Config {
 	}
 }
 
-// ClientOptions are whom a client expects.
+// ClientOptions specify which servers a TLS client accepts.
 type ClientOptions struct {
-	MinVersion uint16 // 0: TLS13
-	// Host is what the server's certificate must be for, a DNS name or an IP address. If it is empty, the certificate's
-	// role and name are what counts, and its hosts do not.
+	MinVersion uint16 // MinVersion is the oldest TLS version accepted. Zero means TLS13.
+	// Host is the DNS name or IP address that the server's certificate must be valid for. If Host is empty, the
+	// certificate's hosts are ignored, and the server is identified by its role and name only.
 	Host  string
-	Roles []Role // one of which the server needs
-	Name  string // not empty: the server's name
+	Roles []Role // Roles lists the server roles accepted.
+	Name  string // Name, if not empty, is the name that the server must have.
 
-	Denied []string // names that the server may not have
+	Denied []string // Denied lists server names that are always refused.
 }
 
-// Client makes the configuration of a client. The CA is needed.
+// Client returns a TLS client configuration. Handshakes fail unless s has a CA certificate.
 func (s *Source) Client(opts ClientOptions) *tls.Config {
 	if opts.MinVersion == 0 {
 		opts.MinVersion = TLS13
@@ -104,7 +105,7 @@ func (s *Source) Client(opts ClientOptions) *tls.Config {
 		MinVersion: opts.MinVersion,
 		ServerName: opts.Host,
 		Time:       s.now,
-		// The chain is verified below, against the CA of the moment.
+		// VerifyConnection below verifies the chain instead, against the most recently loaded CA.
 		InsecureSkipVerify: true,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			if c := s.current.Load().cert; c != nil {
@@ -130,7 +131,7 @@ func (s *Source) Client(opts ClientOptions) *tls.Config {
 	}
 }
 
-// verify verifies the certificates that a peer has sent.
+// verify checks that the peer's certificate chain in cs leads to the CA and is valid for use at time now.
 func (m *credentials) verify(cs tls.ConnectionState, use x509.ExtKeyUsage, now time.Time) error {
 	if _, err := verify(m.pool, cs.PeerCertificates, use, now); err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: cs.PeerCertificates, Err: err}
@@ -138,8 +139,8 @@ func (m *credentials) verify(cs tls.ConnectionState, use x509.ExtKeyUsage, now t
 	return nil
 }
 
-// allows tells whether a verified certificate is of this party's cluster, and has one of these roles and names,
-// and none of those denied.
+// authorize checks the identity in the verified peer certificate c. The peer must belong to the local cluster, have one
+// of roles, have one of names (unless names is empty), and not be listed in denied.
 func (m *credentials) authorize(c *x509.Certificate, roles []Role, names, denied []string) error {
 	id, err := IdentityOf(c)
 	switch {
@@ -165,7 +166,8 @@ func joinRoles(roles []Role) string {
 	return strings.Join(words, " or ")
 }
 
-// PeerOf is who is at the other end of a connection after its handshake: the zero value if the peer has no certificate.
+// PeerOf returns the identity of the peer of c, whose handshake must be complete. It returns the zero Identity if c is
+// not a TLS connection or the peer sent no certificate.
 func PeerOf(c net.Conn) Identity {
 	t, ok := c.(*tls.Conn)
 	if !ok {
@@ -179,19 +181,21 @@ func PeerOf(c net.Conn) Identity {
 	return id
 }
 
-// Nodes is the security between the nodes of a cluster: both ends have a certificate of the role node, and know each
-// other by the names in them.
+// Nodes provides mutual TLS between the nodes of a cluster. Both ends must present a certificate with the role node,
+// and are identified by the name in that certificate.
 type Nodes struct {
 	*Source
-	Denied []string // names of nodes to which there are no connections, either way
+	Denied []string // Denied lists nodes that are refused, both as clients and as servers.
 }
 
-// Server makes the handshake on an accepted connection and gives the other node's name.
+// Server performs the server handshake on the accepted connection c. It returns the TLS connection and the name of the
+// other node.
 func (n Nodes) Server(ctx context.Context, c net.Conn) (net.Conn, string, error) {
 	return handshake(ctx, tls.Server(c, n.Source.Server(ServerOptions{Roles: []Role{Node}, Denied: n.Denied})))
 }
 
-// Client makes the handshake on a connection to the node with a name, or to any node if the name is empty.
+// Client performs the client handshake on c, and requires the other node to be named want unless want is empty. It
+// returns the TLS connection and the name of the other node.
 func (n Nodes) Client(ctx context.Context, c net.Conn, want string) (net.Conn, string, error) {
 	opts := ClientOptions{Roles: []Role{Node}, Name: want, Denied: n.Denied}
 	t := tls.Client(c, n.Source.Client(opts))
@@ -202,7 +206,7 @@ func (n Nodes) Client(ctx context.Context, c net.Conn, want string) (net.Conn, s
 	return secured, name, err
 }
 
-// Certificate is whose certificate a node has, and when it expires.
+// Certificate returns the identity and the expiry time of the local node's certificate.
 func (n Nodes) Certificate() (identity string, expires time.Time) {
 	return n.Identity().String(), n.NotAfter().UTC()
 }

@@ -12,7 +12,7 @@ import (
 
 // A peerConn is a connection whose peer was verified against the CA. It is verified again when the CA changes.
 type peerConn struct {
-	raw   net.Conn // the connection beneath TLS, whose Close never waits for the peer
+	raw   net.Conn // raw is the connection beneath TLS. Closing it never waits for the peer.
 	chain []*x509.Certificate
 	use   x509.ExtKeyUsage
 }
@@ -45,24 +45,25 @@ func (p *peerConns) list() []*peerConn {
 	return slices.Collect(maps.Keys(p.set))
 }
 
-// track registers c for as long as owner is reachable. The owner is the TLS connection, or a value that only the TLS
-// connection refers to. verified is the material that c's peer was verified against, or nil if that is unknown.
+// track registers c, so that it is verified again when the CA changes, until owner is garbage collected. owner is the
+// TLS connection, or a value that only the TLS connection refers to. verified is the credentials that c's peer was
+// verified against, or nil if they are unknown.
 func track[T any](s *Source, owner *T, c *peerConn, verified *credentials) {
 	s.conns.add(c)
 	runtime.AddCleanup(owner, s.conns.remove, c)
-	// A reload between the verification and add has missed c.
+	// If the CA was reloaded after the handshake but before c was registered, the reload did not check c. Check it now.
 	if m := s.current.Load(); m != verified {
 		s.closeIfUntrusted(m, c)
 	}
 }
 
-// Track arranges for a connection to be closed when a new CA no longer vouches for its server. Call it after the
-// handshake of a connection configured by [Source.Client]. [Source.Server] tracks its connections by itself.
+// Track arranges for c to be closed if a reloaded CA no longer trusts its server. Call Track after the handshake of a
+// connection configured by [Source.Client]. [Source.Server] tracks its connections automatically.
 func (s *Source) Track(c *tls.Conn) {
 	track(s, c, &peerConn{c.NetConn(), c.ConnectionState().PeerCertificates, x509.ExtKeyUsageServerAuth}, nil)
 }
 
-// closeUntrusted closes the connections whose peers m's CA does not vouch for.
+// closeUntrusted closes every tracked connection whose peer is not trusted by the CA in m.
 func (s *Source) closeUntrusted(m *credentials) {
 	closed := 0
 	for _, c := range s.conns.list() {
@@ -75,7 +76,7 @@ func (s *Source) closeUntrusted(m *credentials) {
 	}
 }
 
-// closeIfUntrusted closes c unless m's CA vouches for its peer. It reports whether it closed an open connection.
+// closeIfUntrusted closes c unless the CA in m trusts its peer. It reports whether it closed an open connection.
 func (s *Source) closeIfUntrusted(m *credentials, c *peerConn) bool {
 	if _, err := verify(m.pool, c.chain, c.use, s.now()); err == nil {
 		return false

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// An explained error has a sentence, and the error that is explained.
+// An explainedError replaces the message of a TLS error with a readable explanation, and wraps the original error.
 type explainedError struct {
 	text string
 	err  error
@@ -22,8 +22,9 @@ type explainedError struct {
 func (e *explainedError) Error() string { return e.text }
 func (e *explainedError) Unwrap() error { return e.err }
 
-// Explain makes one sentence of an error of a handshake, or of the first read after it, since a server that refuses a
-// certificate says so only then. Errors that have nothing to do with TLS stay as they are.
+// Explain wraps a TLS error in an error with a one-sentence explanation. Use it on the errors of the handshake and of
+// the first read, because a client learns only on its first read that the server refused its certificate. Errors
+// unrelated to TLS are returned unchanged.
 func Explain(err error) error {
 	if text := explain(err); text != "" {
 		return &explainedError{text, err}
@@ -31,7 +32,7 @@ func Explain(err error) error {
 	return err
 }
 
-// Handshake makes a connection's handshake. An error is explained.
+// Handshake performs the TLS handshake on c. On failure it returns an error with a readable explanation.
 func Handshake(ctx context.Context, c *tls.Conn) error {
 	err := c.HandshakeContext(ctx)
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
@@ -40,7 +41,7 @@ func Handshake(ctx context.Context, c *tls.Conn) error {
 	return Explain(err)
 }
 
-// IsExplained tells whether an error, or what it wraps, was explained.
+// IsExplained reports whether err is, or wraps, an error that [Explain] or [Handshake] has explained.
 func IsExplained(err error) bool { return errors.As(err, new(*explainedError)) }
 
 func explain(err error) string {
@@ -60,7 +61,7 @@ func explain(err error) string {
 	case errors.As(err, &unknown):
 		return "the peer's certificate is of another CA"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		// This is said of certificates that are not valid yet, too.
+		// crypto/x509 also reports Expired for a certificate that is not valid yet.
 		if c := invalid.Cert; c != nil && time.Now().Before(c.NotBefore) {
 			return fmt.Sprintf("the peer's certificate is not valid before %s", c.NotBefore.UTC().Format(time.RFC3339))
 		} else if c != nil {
@@ -72,7 +73,7 @@ func explain(err error) string {
 	case errors.As(err, &host):
 		return "the peer's certificate is not for " + host.Host + ", but for " +
 			Info{Hosts: hosts(host.Certificate)}.HostList()
-	case errors.As(err, &op) && op.Op == "remote error": // an alert, of a type that crypto/tls keeps for itself
+	case errors.As(err, &op) && op.Op == "remote error": // a TLS alert; crypto/tls does not export its type
 		return explainAlert(op.Err.Error())
 	// crypto/tls has no type for this error.
 	case err != nil && strings.Contains(err.Error(), "client didn't provide a certificate"):
@@ -81,7 +82,7 @@ func explain(err error) string {
 	return ""
 }
 
-// Alerts by which a peer says what was wrong with this end (RFC 8446, section 6).
+// These are the TLS alert codes with which a peer says why it aborted the handshake (RFC 8446, section 6).
 const (
 	alertHandshakeFailure    = 40
 	alertBadCertificate      = 42

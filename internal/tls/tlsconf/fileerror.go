@@ -18,10 +18,10 @@ import (
 	"github.com/distcache/distcache/internal/base/textfile"
 )
 
-// A FileError is a file with a secret or a certificate that can't be used, and what to do about it.
+// A FileError reports an unusable certificate or secret file, together with advice on how to fix it.
 type FileError struct {
 	Err    error
-	Remedy string // in sentences
+	Remedy string // Remedy tells the operator what to do, in complete sentences.
 }
 
 func (e *FileError) Error() string { return e.Err.Error() }
@@ -31,7 +31,7 @@ func withRemedy(err error, format string, args ...any) error {
 	return &FileError{err, fmt.Sprintf(format, args...)}
 }
 
-// Cure is what to do about an error of this package, as far as it says that.
+// Remedy returns the advice attached to err, or "" if err does not wrap a [FileError].
 func Remedy(err error) string {
 	var bad *FileError
 	if errors.As(err, &bad) {
@@ -40,8 +40,9 @@ func Remedy(err error) string {
 	return ""
 }
 
-// Private refuses a file with a secret that others could have read. what is the secret: "a private key". uid is whom
-// this process will run as; 0: as whom it runs now.
+// CheckPrivate returns an error if the owner or permissions of the secret file at path let other users read it. what
+// describes the secret in the error message, for example "a private key". uid is the user that this process will run
+// as; 0 means the current user.
 func CheckPrivate(path, what string, uid int) error {
 	fi, err := os.Stat(path)
 	if err != nil {
@@ -60,8 +61,9 @@ func CheckPrivate(path, what string, uid int) error {
 	return nil
 }
 
-// maxKeyMode is the most that a private key's mode may allow. A user may read a key of root's as a member of its group:
-// that is how a secret of Kubernetes reaches a container whose user is not root.
+// maxKeyMode returns the most permissive mode allowed for a private key file that belongs to owner and is read by user.
+// A root-owned key may be group-readable if user is not root, because Kubernetes mounts secrets that way in non-root
+// containers.
 func maxKeyMode(owner, user int) os.FileMode {
 	if owner == 0 && user != 0 {
 		return 0o640
@@ -69,7 +71,8 @@ func maxKeyMode(owner, user int) os.FileMode {
 	return 0o600
 }
 
-// UserName is what chown takes for a user. uid is as for [Private].
+// UserName returns the name of user uid for use in a chown command, or the numeric ID if the user has no name. A uid of
+// 0 means the current user.
 func UserName(uid int) string {
 	id := strconv.Itoa(cmp.Or(uid, os.Geteuid()))
 	if u, err := user.LookupId(id); err == nil {
@@ -78,7 +81,8 @@ func UserName(uid int) string {
 	return id
 }
 
-// Unreadable adds to the error of opening a file what would make it readable. uid is as for [Private].
+// ExplainOpenError adds advice to err, the error from opening path, if the file is missing or access was denied. uid is
+// the user that this process will run as; 0 means the current user.
 func ExplainOpenError(err error, path string, uid int) error {
 	dir := filepath.Dir(path)
 	who := UserName(uid)
@@ -88,7 +92,7 @@ func ExplainOpenError(err error, path string, uid int) error {
 	case !errors.Is(err, fs.ErrPermission):
 		return err
 	}
-	blocked := path // what this user may not enter or read
+	blocked := path // the file or ancestor directory that denies access
 	for _, e := os.Stat(blocked); errors.Is(e, fs.ErrPermission) && blocked != filepath.Dir(blocked); _, e = os.Stat(blocked) {
 		blocked = filepath.Dir(blocked)
 	}
@@ -104,13 +108,13 @@ func ExplainOpenError(err error, path string, uid int) error {
 		who, dir)
 }
 
-// hasStandardName tells whether a file is named like one in a directory that the CA has made.
+// hasStandardName reports whether the file at path is named cert.pem, key.pem or ca.pem.
 func hasStandardName(path string) bool {
 	f := Dir(filepath.Dir(path))
 	return path == f.Cert || path == f.Key || path == f.CA
 }
 
-// missing says what to do about a file that is not there.
+// missingFileRemedy returns advice for an operator whose file at path does not exist.
 func missingFileRemedy(path string) string {
 	dir := filepath.Dir(path)
 	_, noDir := os.Stat(dir)
@@ -136,13 +140,14 @@ func missingFileRemedy(path string) string {
 		"three to %s.", dir)
 }
 
-// readText reads a PEM file, however it was copied.
+// readText reads a PEM file, and undoes the changes that copying and pasting can introduce, such as indentation or a
+// different text encoding.
 func readText(path string, uid int) ([]byte, error) {
 	b, err := textfile.Load(path)
 	if err != nil {
 		return nil, ExplainOpenError(err, path, uid)
 	}
-	if len(b) > 2 && b[0] == 0x30 && b[1] >= 0x80 { // ASN.1: a sequence
+	if len(b) > 2 && b[0] == 0x30 && b[1] >= 0x80 { // the start of an ASN.1 SEQUENCE
 		return nil, withRemedy(fmt.Errorf("%s is in the binary form, DER, and PEM is needed", path),
 			`"openssl x509 -inform DER -in %s -out FILE" converts a certificate, "openssl pkey" a key.`, path)
 	}
@@ -154,7 +159,8 @@ func readText(path string, uid int) ([]byte, error) {
 	return textfile.Trim(clean), nil
 }
 
-// misfit says why a certificate and a key can't be used together.
+// keyPairError diagnoses why tls.X509KeyPair failed with err for the PEM data cert and key, and returns an error with
+// advice.
 func keyPairError(f Files, cert, key []byte, err error) error {
 	certified, _ := pem.Decode(cert)
 	secret, _ := pem.Decode(key)
@@ -177,7 +183,7 @@ func keyPairError(f Files, cert, key []byte, err error) error {
 		"The two are made together, and one of them was replaced alone: copy both again.")
 }
 
-// parses tells whether a private key is one, in any of the forms that crypto/tls takes.
+// isPrivateKey reports whether der is a private key in one of the encodings that crypto/tls accepts.
 func isPrivateKey(der []byte) bool {
 	_, err8 := x509.ParsePKCS8PrivateKey(der)
 	_, err1 := x509.ParsePKCS1PrivateKey(der)
@@ -185,14 +191,15 @@ func isPrivateKey(der []byte) bool {
 	return err8 == nil || err1 == nil || errEC == nil
 }
 
-// expired is the error for a certificate whose time is over.
+// expiredError returns the error for the expired certificate c, with advice on how to renew it.
 func expiredError(c *x509.Certificate) error {
 	err := fmt.Errorf("the certificate has expired on %s", c.NotAfter.UTC().Format(time.RFC3339))
 	id, _ := IdentityOf(c)
 	return withRemedy(err, "%s makes another: copy its three files to the place of these.", id.issueCommand(hosts(c)...))
 }
 
-// command is how dc_admin makes a certificate.
+// issueCommand returns a phrase for error messages that quotes the dc_admin command to issue a certificate for i and
+// hosts.
 func (i Identity) issueCommand(hosts ...string) string {
 	words := append([]string{`"dc_admin certs new -force CA`, string(i.Role), i.Name}, hosts...)
 	return strings.Join(words, " ") + `", where CA is the CA's directory,`

@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/textfiletest"
 )
 
-// Certificates and keys are read however they were copied.
+// TestCopiedFiles checks that PEM files still load after copying and pasting has changed their white space or encoding.
 func TestCopiedFiles(t *testing.T) {
 	f := issueCert(t, newCA(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
 	clean := map[string][]string{}
@@ -26,7 +26,7 @@ func TestCopiedFiles(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 8))
 	for range 50 {
 		for path, lines := range clean {
-			if rng.IntN(2) == 0 { // out of a file of settings
+			if rng.IntN(2) == 0 { // indent the lines, as if they were copied from a configuration file
 				lines = strings.Split("  "+strings.Join(lines, "\n  "), "\n")
 			}
 			testutil.OK(t, os.WriteFile(path, textfiletest.Dress(rng, lines), 0o600))
@@ -38,7 +38,7 @@ func TestCopiedFiles(t *testing.T) {
 	}
 }
 
-// Each thing that can be wrong with the files has a cure of its own.
+// TestRemedies checks that each kind of problem with the certificate files produces its own error and advice.
 func TestRemedies(t *testing.T) {
 	dir, now := newCA(t, "prod"), time.Now()
 	good := issueCert(t, dir, Request{Role: Node, Name: "n1", Hosts: []string{"10.0.0.1"}}, now)
@@ -96,7 +96,8 @@ func TestRemedies(t *testing.T) {
 	}
 }
 
-// Files that were copied by root can't be read by the service's user, who is told how they could.
+// TestRemedyForUnreadableFiles checks that the error for an unreadable certificate directory suggests a chown command.
+// This happens when root copies the files for a service user.
 func TestRemedyForUnreadableFiles(t *testing.T) {
 	if os.Geteuid() == 0 {
 		t.Skip("root reads everything: run this test as another user")

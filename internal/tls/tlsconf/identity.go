@@ -9,22 +9,22 @@ import (
 	"github.com/distcache/distcache/internal/base/nodename"
 )
 
-// A Role is what a certificate's holder may do.
+// A Role determines what the holder of a certificate is allowed to do.
 type Role string
 
-// The roles.
+// These are the roles that a certificate can have.
 const (
-	Node    Role = "node"    // a member of a cluster; may do all that the others may
-	Client  Role = "client"  // a web server's machine: uses the cache
-	Admin   Role = "admin"   // does what dc_admin does
-	Monitor Role = "monitor" // reads what dc_admin shows, and metrics
+	Node    Role = "node"    // Node is a cluster member. It has the permissions of all other roles.
+	Client  Role = "client"  // Client is an application host, such as a web server, that uses the cache.
+	Admin   Role = "admin"   // Admin may run every dc_admin command.
+	Monitor Role = "monitor" // Monitor may read metrics and run the read-only dc_admin commands.
 )
 
-// Roles are all roles.
+// Roles lists every valid role.
 var Roles = []Role{Node, Client, Admin, Monitor}
 
-// An Identity is who a certificate's holder is. It stands in the certificate as the URI distcache://CLUSTER/ROLE/NAME,
-// a subject alternative name.
+// An Identity identifies the holder of a certificate. It is stored in the certificate as a subject alternative name:
+// the URI distcache://CLUSTER/ROLE/NAME.
 type Identity struct {
 	Cluster string
 	Role    Role
@@ -37,12 +37,12 @@ func (i Identity) String() string {
 	return scheme + "://" + i.Cluster + "/" + string(i.Role) + "/" + i.Name
 }
 
-// URI is the identity as a certificate has it.
+// URI returns the identity as the URI that is stored in a certificate.
 func (i Identity) URI() *url.URL {
 	return &url.URL{Scheme: scheme, Host: i.Cluster, Path: "/" + string(i.Role) + "/" + i.Name}
 }
 
-// ParseIdentity reads an identity in the form of String, and nothing that only resembles it.
+// ParseIdentity parses distcache://CLUSTER/ROLE/NAME. It accepts only the exact form that [Identity.String] produces.
 func ParseIdentity(s string) (Identity, error) {
 	rest, ok := strings.CutPrefix(s, scheme+"://")
 	parts := strings.Split(rest, "/")
@@ -68,7 +68,7 @@ func (r Role) check() error {
 	return fmt.Errorf("a role is node, client, admin or monitor, not %.100q", string(r))
 }
 
-// IdentityOf is the identity in a certificate, which must have exactly one.
+// IdentityOf returns the identity in c. It returns an error unless c contains exactly one distcache:// URI.
 func IdentityOf(c *x509.Certificate) (Identity, error) {
 	var found []*url.URL
 	for _, u := range c.URIs {

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// owner is the user whom a file belongs to.
+// owner returns the user ID of the file's owner. known is false if fi does not contain it.
 func owner(fi fs.FileInfo) (uid int, known bool) {
 	st, ok := fi.Sys().(*syscall.Stat_t)
 	if !ok {
@@ -17,7 +17,8 @@ func owner(fi fs.FileInfo) (uid int, known bool) {
 	return int(st.Uid), true
 }
 
-// keepOwner gives f to whom the file that it replaces belongs to: root may renew the certificate of a server's user.
+// keepOwner gives f the owner and group of old, the file that f replaces, if this process runs as root. Root can
+// therefore renew a certificate without making it unreadable to the server's user.
 func keepOwner(f *os.File, old fs.FileInfo) error {
 	st, ok := old.Sys().(*syscall.Stat_t)
 	if !ok || os.Geteuid() != 0 {
@@ -26,7 +27,7 @@ func keepOwner(f *os.File, old fs.FileInfo) error {
 	return f.Chown(int(st.Uid), int(st.Gid))
 }
 
-// inode is the number of a file, which changes when the file is replaced.
+// inode returns the file's inode number, which changes when the file is replaced, or 0 if it is unknown.
 func inode(fi fs.FileInfo) uint64 {
 	if st, ok := fi.Sys().(*syscall.Stat_t); ok {
 		return uint64(st.Ino)

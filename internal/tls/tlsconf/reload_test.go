@@ -42,8 +42,8 @@ func TestLockoutIsRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		use     func(*Source) error
 		edit    func(*x509.Certificate)
-		want    string // empty if the certificate is accepted
-		atStart bool   // a start refuses it too
+		want    string // want is part of the expected error, or empty if the certificate is accepted.
+		atStart bool   // atStart is set if the certificate is also refused at startup.
 	}{
 		"node, server only":   {node, only(x509.ExtKeyUsageServerAuth), "clientAuth", true},
 		"node, client only":   {node, only(x509.ExtKeyUsageClientAuth), "serverAuth", true},
@@ -115,7 +115,7 @@ func TestExpiredCAIssuesNothing(t *testing.T) {
 	}
 }
 
-// A closeRecorder notes that it was closed.
+// A closeRecorder is a net.Conn that records whether Close was called.
 type closeRecorder struct {
 	net.Conn
 	closed bool
@@ -126,8 +126,8 @@ func (c *closeRecorder) Close() error {
 	return c.Conn.Close()
 }
 
-// connectNodes makes a handshake over a pipe. It returns the TLS connections and the connections beneath them, each
-// with the server's end first.
+// connectNodes performs a node-to-node TLS handshake over a pipe. It returns the TLS connections and the connections
+// beneath them. In both arrays, the server's end comes first.
 func connectNodes(t *testing.T, server, client *Source) (secured [2]net.Conn, raw [2]*closeRecorder) {
 	t.Helper()
 	a, b := net.Pipe()
@@ -145,7 +145,8 @@ func connectNodes(t *testing.T, server, client *Source) (secured [2]net.Conn, ra
 	return secured, raw
 }
 
-// Either end keeps a connection while ca.pem has the CA of its peer, and closes it when that CA is removed.
+// TestReplacedCAClosesConnections checks that both a client and a server keep a connection open while ca.pem contains
+// the peer's CA, and close it when that CA is removed.
 func TestReplacedCAClosesConnections(t *testing.T) {
 	for end, name := range []string{"server", "client"} {
 		t.Run(name, func(t *testing.T) {

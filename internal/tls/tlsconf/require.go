@@ -9,11 +9,12 @@ import (
 	"strings"
 )
 
-// A requirement is a condition that a program's own certificate must meet for one of its uses. It checks next, which
-// is about to replace current. At startup, both are the same.
+// A requirement is a check that a program's own certificate must pass. It is called with the credentials in use
+// (current) and the credentials about to replace them (next). At startup, current and next are the same.
 type requirement func(current, next *credentials) error
 
-// require checks the certificate in use, and makes every later reload check the new certificate too.
+// require applies r to the certificate in use. If the check passes, every later reload applies r to the new certificate
+// too.
 func (s *Source) require(r requirement) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -25,8 +26,8 @@ func (s *Source) require(r requirement) error {
 	return nil
 }
 
-// checkReplacement returns an error if replacing the certificate in use by next would lock anybody out. The caller
-// holds s.mu.
+// checkReplacement returns an error if replacing the credentials in use with next would prevent peers or clients from
+// connecting. The caller must hold s.mu.
 func (s *Source) checkReplacement(next *credentials) error {
 	current := s.current.Load()
 	if next.identity.Cluster != current.identity.Cluster {
@@ -56,7 +57,8 @@ func permits(c *x509.Certificate, use x509.ExtKeyUsage) bool {
 		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
 }
 
-// checkUsage returns an error if peers would refuse the certificate for a usage. They check the whole chain.
+// checkUsage returns an error if peers would refuse m's certificate for the extended key usage use. Like a peer, it
+// checks the whole chain.
 func (m *credentials) checkUsage(use x509.ExtKeyUsage) error {
 	const remedy = `Ask the CA for a certificate with the extended key usages serverAuth and clientAuth, or make one ` +
 		`with "dc_admin certs new".`
@@ -123,7 +125,8 @@ func (s *Source) CanServe() error {
 		if err := next.checkUsage(x509.ExtKeyUsageServerAuth); err != nil {
 			return err
 		}
-		// An expired certificate locks out every client, so fewer hosts are an improvement.
+		// Refuse to drop a host, unless the old certificate has expired: an expired certificate already locks out every
+		// client.
 		old := current.cert.Leaf
 		if lost := uncovered(next.cert.Leaf, hosts(old)); len(lost) > 0 && !next.readAt.After(old.NotAfter) {
 			return withRemedy(fmt.Errorf("the new certificate is not valid for %s, where clients may connect",
@@ -145,8 +148,8 @@ func uncovered(c *x509.Certificate, list []string) []string {
 }
 
 // CheckHost returns an error if clients that connect to a listener on host would refuse the certificate. An empty host
-// means all interfaces. A listener on an IP address may be reached by any DNS name of the certificate, and the reverse,
-// so that is not an error.
+// means all interfaces. It is not an error if host is an IP address and the certificate has DNS names, or the reverse,
+// because the names may resolve to the address.
 func (s *Source) CheckHost(host string) error {
 	m := s.current.Load()
 	leaf := m.cert.Leaf

@@ -1,13 +1,17 @@
-// Package tlsconf has what TLS needs in every program: certificates with roles, loaded and loaded again when their
-// files change, configurations for both ends of a connection, sentences for what goes wrong, and a small CA.
+// Package tlsconf provides the TLS support shared by all distcache programs: certificates with roles, automatic
+// reloading, client and server configurations, readable handshake errors, and a small certificate authority (CA).
 //
-// A certificate says who its holder is by a URI, distcache://CLUSTER/ROLE/NAME: see [Identity]. [Load] reads a
-// certificate, its key and the CA's certificate, and gives a [Source]. [Source.Server] and [Source.Client] make
-// configurations that look the files' content up for each handshake, so that new files count for new connections. Open
-// connections are closed only if a new CA no longer vouches for their peers. A reload refuses a certificate that would
-// lock peers out. [Explain] makes one sentence of an error of a handshake.
+// A certificate identifies its holder with the URI distcache://CLUSTER/ROLE/NAME; see [Identity]. [Load] reads a
+// certificate, its private key and the CA certificate into a [Source], from which [Source.Server] and [Source.Client]
+// build TLS configurations. [Explain] turns a handshake error into one readable sentence.
 //
-// Connections are never resumed: each handshake proves the certificates that are in use.
+// Hot reloading maintains these invariants:
+//
+//  1. Every handshake uses the most recently loaded files.
+//  2. A reload refuses unusable files, and certificates that would lock peers out. The previous certificate stays in
+//     use.
+//  3. A reload closes an open connection only if the new CA no longer trusts its peer.
+//  4. TLS sessions are never resumed, so every handshake verifies the certificates that are currently in use.
 package tlsconf
 
 import (
@@ -26,27 +30,28 @@ import (
 	"time"
 )
 
-// Files are the PEM files of one party. A server needs Cert and Key, and CA to ask clients for certificates; a client
-// needs CA, and Cert and Key where the server asks.
+// Files holds the paths of a program's PEM files. A server needs Cert and Key, plus CA if it verifies client
+// certificates. A client needs CA, plus Cert and Key if the server requires a client certificate.
 type Files struct {
 	Cert, Key, CA string
-	User          int // whom this process will run as; 0: as whom it runs now
+	User          int // User is the user ID that this process will run as. Zero means the current user.
 }
 
-// Dir names the files in a directory that the CA has made.
+// Dir returns the paths of cert.pem, key.pem and ca.pem in dir, a directory created by [NewCert].
 func Dir(dir string) Files {
 	return Files{filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), filepath.Join(dir, "ca.pem"), 0}
 }
 
-// material is what the files had when they were read.
+// credentials holds the parsed contents of the certificate, key and CA files at the time they were read.
 type credentials struct {
-	cert     *tls.Certificate // nil without
-	identity Identity         // of cert
-	pool     *x509.CertPool   // nil without
-	readAt   time.Time        // the time at which cert was verified
+	cert     *tls.Certificate // cert is nil if no certificate is configured.
+	identity Identity         // identity is the identity in cert.
+	pool     *x509.CertPool   // pool holds the CA certificates. It is nil if no CA is configured.
+	readAt   time.Time        // readAt is when cert was verified.
 }
 
-// A Source is the certificates of one party, as the files have them now. Any number of goroutines may use it.
+// A Source holds a program's certificate, private key and CA certificate, and can reload them from disk. It is safe for
+// concurrent use.
 type Source struct {
 	files   Files
 	log     *slog.Logger
@@ -54,20 +59,21 @@ type Source struct {
 	current atomic.Pointer[credentials]
 	conns   peerConns
 
-	reloadErr atomic.Pointer[string] // why the files are not in use; nil if they are
+	reloadErr atomic.Pointer[string] // reloadErr is why the files on disk were refused, or nil if they are in use.
 
-	mu       sync.Mutex    // of loading
-	required []requirement // what a reloaded certificate must meet
-	// seen has the files' stamps at the last reload. It is empty until the files were read as the user that this
-	// process runs as.
+	mu       sync.Mutex    // mu serializes reloads and guards the fields below.
+	required []requirement // required lists the checks that a reloaded certificate must pass.
+	// loadedStat is the result of Files.statSummary at the last successful reload. It is empty until the first reload,
+	// so that the files are read once more as the user that the process finally runs as.
 	loadedStat        string
-	failedStat        string    // the stamps with which loading failed last
-	failureLogged     bool      // that loading fails with these stamps
-	lastExpiryWarning time.Time // when it was last said that the certificate is about to expire
+	failedStat        string    // failedStat is the result of Files.statSummary at the last failed reload.
+	failureLogged     bool      // failureLogged is set once the reload failure for failedStat has been logged.
+	lastExpiryWarning time.Time // lastExpiryWarning is when the certificate's approaching expiry was last logged.
 }
 
-// Load reads the files. An error names the file that can't be used. A certificate whose time has not come is taken,
-// with a warning: many machines start with a clock that is behind, and set it when there is a network.
+// Load reads the files in f and returns a Source. An error names the file that is unusable. A certificate that is not
+// valid yet is accepted with a warning, because many machines boot with a slow clock and correct it once the network is
+// up.
 func Load(f Files, log *slog.Logger) (*Source, error) { return load(f, log, time.Now) }
 
 func load(f Files, log *slog.Logger, now func() time.Time) (*Source, error) {
@@ -84,7 +90,8 @@ func load(f Files, log *slog.Logger, now func() time.Time) (*Source, error) {
 	return s, nil
 }
 
-// stamps change when the files do.
+// statSummary returns a string of the files' sizes, modification times and inode numbers, which is used to detect
+// changes.
 func (f Files) statSummary() string {
 	var b bytes.Buffer
 	for _, path := range []string{f.Cert, f.Key, f.CA} {
@@ -143,7 +150,7 @@ func (f Files) read(now time.Time) (*credentials, error) {
 	return m, nil
 }
 
-// pair reads the certificate and its key.
+// loadKeyPair reads and parses the certificate and its private key.
 func (f Files) loadKeyPair() (tls.Certificate, error) {
 	cert, err := readText(f.Cert, f.User)
 	if err != nil {
@@ -161,7 +168,7 @@ func (f Files) loadKeyPair() (tls.Certificate, error) {
 	return pair, nil
 }
 
-// notYetValidError is the error for a certificate whose time has not come.
+// A notYetValidError reports a certificate whose validity period has not started.
 type notYetValidError struct{ from time.Time }
 
 func (e notYetValidError) Error() string {
@@ -188,15 +195,16 @@ func certificates(c tls.Certificate) []*x509.Certificate {
 	return list
 }
 
-// Bounds on the certificates of a peer.
+// These constants limit the certificate chain that a peer may send.
 const (
-	maxChain       = 4 // the peer's own, and three between that and the CA's
+	maxChain       = 4 // the peer's certificate plus three intermediates
 	maxRSABits     = 4096
 	maxRSAExponent = 65537
 )
 
-// affordable refuses certificates that take long to verify. Anybody can send a hundred that seem to be of the CA, with
-// keys as large as crypto/tls takes: to find out that they are not takes a third of a second of the processor.
+// checkChainCost refuses certificate chains that are expensive to verify, to prevent denial of service. Without it,
+// anyone could send a hundred forged certificates with the largest keys that crypto/tls accepts, and rejecting them
+// would take a third of a second of CPU time.
 func checkChainCost(certs []*x509.Certificate) error {
 	if len(certs) > maxChain {
 		return fmt.Errorf("there are %d certificates, and %d are the most", len(certs), maxChain)
@@ -210,7 +218,8 @@ func checkChainCost(certs []*x509.Certificate) error {
 	return nil
 }
 
-// verify builds a chain from the first certificate to the pool.
+// verify checks that certs[0] chains to a CA in pool, using the rest of certs as intermediates, and returns the valid
+// chains.
 func verify(pool *x509.CertPool, certs []*x509.Certificate, use x509.ExtKeyUsage, now time.Time) ([][]*x509.Certificate,
 	error) {
 	if err := checkChainCost(certs); err != nil {
@@ -224,10 +233,10 @@ func verify(pool *x509.CertPool, certs []*x509.Certificate, use x509.ExtKeyUsage
 		Roots: pool, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{use}})
 }
 
-// Identity is this party's own, the zero value without a certificate.
+// Identity returns the identity in the loaded certificate, or the zero Identity if there is no certificate.
 func (s *Source) Identity() Identity { return s.current.Load().identity }
 
-// NotAfter is when this party's certificate expires, the zero time without one.
+// NotAfter returns when the loaded certificate expires, or the zero time if there is no certificate.
 func (s *Source) NotAfter() time.Time {
 	if c := s.current.Load().cert; c != nil {
 		return c.Leaf.NotAfter
@@ -235,7 +244,7 @@ func (s *Source) NotAfter() time.Time {
 	return time.Time{}
 }
 
-// NotBefore returns when this party's certificate became valid, or the zero time without a certificate.
+// NotBefore returns when the loaded certificate becomes valid, or the zero time if there is no certificate.
 func (s *Source) NotBefore() time.Time {
 	if c := s.current.Load().cert; c != nil {
 		return c.Leaf.NotBefore
@@ -243,7 +252,7 @@ func (s *Source) NotBefore() time.Time {
 	return time.Time{}
 }
 
-// LifetimeDays returns the whole validity period of this party's certificate, in days.
+// LifetimeDays returns the length of the loaded certificate's validity period, in days.
 func (s *Source) LifetimeDays() float64 { return s.NotAfter().Sub(s.NotBefore()).Hours() / 24 }
 
 // ReloadError returns why the files on disk were refused, or "" if they are in use.
@@ -254,17 +263,18 @@ func (s *Source) ReloadError() string {
 	return ""
 }
 
-// DaysLeft is for how many days this party's certificate is valid.
+// DaysLeft returns the number of days until the loaded certificate expires.
 func (s *Source) DaysLeft() float64 { return s.NotAfter().Sub(s.now()).Hours() / 24 }
 
-// Reload reads the files again. If they are not as they must be, what was read before stays in use.
+// Reload reads the files again. If they are unusable, it returns an error and the previous certificates stay in use.
 func (s *Source) Reload() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.reload(s.files.statSummary())
 }
 
-// reload is called with mu held.
+// reload reads and checks the files, and starts using them. stat is their current statSummary. The caller must hold
+// s.mu.
 func (s *Source) reload(stat string) error {
 	m, err := s.files.read(s.now())
 	if err == nil {
@@ -285,18 +295,18 @@ func (s *Source) reload(stat string) error {
 	return nil
 }
 
-// pollInterval is how often Watch looks at the files.
+// pollInterval is how often Watch checks whether the certificate files have changed.
 const pollInterval = 2 * time.Second
 
-// WarningPeriod returns how long before its expiry a certificate is warned about: a quarter of its lifetime, and at
-// most 14 days. Automatic CAs renew when a third is left or earlier, so a warning means that a renewal has failed. A
-// zero notBefore gives 14 days. docs/alerts.yml has the same rule.
+// WarningPeriod returns how long before a certificate expires the warnings begin: a quarter of its lifetime, but at
+// most 14 days. Automated CAs renew when a third or more of the lifetime remains, so a warning means that a renewal has
+// failed. A zero notBefore gives 14 days. docs/alerts.yml uses the same rule.
 func WarningPeriod(notBefore, notAfter time.Time) time.Duration {
 	return min(notAfter.Sub(notBefore)/4, 14*24*time.Hour)
 }
 
-// Watch reads the files again when they have changed, until ctx ends, and warns when the certificate is about to
-// expire.
+// Watch reloads the files whenever they change, and logs a warning when the certificate is about to expire. It returns
+// when ctx is done.
 func (s *Source) Watch(ctx context.Context) {
 	t := time.NewTicker(pollInterval)
 	defer t.Stop()
@@ -310,9 +320,10 @@ func (s *Source) Watch(ctx context.Context) {
 	}
 }
 
-// look reads the files again if they have changed, and each time while they can't be used: their owner and mode may be
-// set right, or the certificate's time may come. Whoever replaces three files does one after the other, so files are
-// read twice before there is a warning, and there is one.
+// poll reloads the files if they have changed, and warns if the certificate is about to expire. After a failed reload
+// it retries on every call, because the files' owner or mode may have been fixed, or the certificate may have become
+// valid. The three files are not replaced atomically, so a failure is logged only when the same files fail a second
+// time, and only once.
 func (s *Source) poll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -49,7 +49,7 @@ func FuzzParseIdentity(f *testing.F) {
 	})
 }
 
-// ca makes a CA in a new directory.
+// newCA creates a CA for cluster in a temporary directory, and returns the directory.
 func newCA(t testing.TB, cluster string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -57,7 +57,7 @@ func newCA(t testing.TB, cluster string) string {
 	return dir
 }
 
-// made makes a certificate, as of now.
+// issueCert issues a certificate at time now from the CA in dir, and returns the paths of its files.
 func issueCert(t testing.TB, dir string, r Request, now time.Time) Files {
 	t.Helper()
 	at, err := NewCert(dir, r, now)
@@ -65,7 +65,7 @@ func issueCert(t testing.TB, dir string, r Request, now time.Time) Files {
 	return Dir(at)
 }
 
-// source makes a certificate and loads it, whatever its time.
+// newSource issues a certificate at time now and loads it, even if the certificate is not valid at the real time.
 func newSource(t testing.TB, dir string, r Request, now time.Time) *Source {
 	t.Helper()
 	s, err := load(issueCert(t, dir, r, now), slog.New(slog.DiscardHandler), func() time.Time { return now })
@@ -74,7 +74,8 @@ func newSource(t testing.TB, dir string, r Request, now time.Time) *Source {
 	return s
 }
 
-// meet makes a handshake, exchanges a byte each way, and gives what either end says of it.
+// exchange connects a client to a server over loopback TCP, performs the handshake and echoes a short message. server
+// and client wrap the two ends of the connection. exchange returns the error seen at each end.
 func exchange(t *testing.T, server, client func(net.Conn) net.Conn) (atServer, atClient error) {
 	t.Helper()
 	l := testutil.Listen(t, "tcp", "127.0.0.1:0")
@@ -120,7 +121,8 @@ func exchange(t *testing.T, server, client func(net.Conn) net.Conn) (atServer, a
 
 const testMessage = "hello, you"
 
-// extend has a party send more certificates: these, or its own again.
+// extendChain appends more copies of der to the certificate chain that s sends. If der is nil, it appends copies of s's
+// own certificate.
 func extendChain(s *Source, more int, der []byte) {
 	c := s.current.Load().cert
 	if der == nil {
@@ -131,7 +133,7 @@ func extendChain(s *Source, more int, der []byte) {
 	}
 }
 
-// largeKeyCert is a certificate with a key that takes long to work with.
+// largeKeyCert returns a DER certificate with a 4104-bit RSA key, which exceeds maxRSABits.
 func largeKeyCert(t *testing.T) []byte {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -143,10 +145,11 @@ func largeKeyCert(t *testing.T) []byte {
 	return der
 }
 
-// plain is an end without TLS, which closes when it does not understand what it gets.
+// plaintextConn returns c unchanged. It stands for a client or server that does not use TLS.
 func plaintextConn(c net.Conn) net.Conn { return c }
 
-// Whoever should not talk to each other does not, and both ends say why in a sentence.
+// TestHandshakes checks which combinations of client and server certificates may connect, and that both ends explain a
+// refusal in a readable sentence.
 func TestHandshakes(t *testing.T) {
 	dir, other, second := newCA(t, "prod"), newCA(t, "prod"), newCA(t, "test")
 	now := time.Now()
@@ -161,7 +164,7 @@ func TestHandshakes(t *testing.T) {
 	foreign := newSource(t, second, Request{Role: Node, Name: "n1", Hosts: here}, now)
 	foreign.current.Load().pool = n1.current.Load().pool
 	elsewhere := newSource(t, dir, Request{Role: Node, Name: "n1", Force: true}, now)
-	elsewhere.current.Load().identity.Cluster = "test" // as if one CA served two clusters
+	elsewhere.current.Load().identity.Cluster = "test" // simulate one CA that serves two clusters
 	long := newSource(t, dir, Request{Role: Node, Name: "long", Hosts: here}, now)
 	extendChain(long, 4, nil)
 	large := newSource(t, dir, Request{Role: Node, Name: "large", Hosts: here}, now)
@@ -181,7 +184,7 @@ func TestHandshakes(t *testing.T) {
 	for _, c := range []struct {
 		name           string
 		server, client func(net.Conn) net.Conn
-		atServer       string // empty: none
+		atServer       string // atServer is part of the server's expected error, or empty for success.
 		atClient       string
 	}{
 		{"a client at a server", server(n1, users), client(web, host), "", ""},
@@ -265,7 +268,7 @@ func TestHandshakes(t *testing.T) {
 	}
 }
 
-// What a program must not start with is an error that names the file.
+// TestLoadRefuses checks that loading unusable certificate files fails with an error that names the file.
 func TestLoadRefuses(t *testing.T) {
 	dir, other := newCA(t, "prod"), newCA(t, "other")
 	now := time.Now()
@@ -299,8 +302,8 @@ func TestLoadRefuses(t *testing.T) {
 	}
 }
 
-// A machine that starts with a clock that is behind has its certificate as soon as the clock is set. Other faults of
-// the files are found before.
+// TestLoadBeforeTheClockIsSet checks that a certificate loads with a warning on a machine whose clock is still behind,
+// and that other problems with the files are detected even then.
 func TestLoadBeforeTheClockIsSet(t *testing.T) {
 	dir, clock := newCA(t, "prod"), time.Unix(0, 0)
 	now := func() time.Time { return clock }
@@ -320,8 +323,9 @@ func TestLoadBeforeTheClockIsSet(t *testing.T) {
 	}
 }
 
-// New files count for the next handshake, and connections go on. Files that can't be used change nothing, and are
-// warned about once, but not while they are being replaced.
+// TestReload checks that polling picks up a renewed certificate, and that unusable files leave the old certificate in
+// use. Unusable files and an approaching expiry must each be logged exactly once. The first failure must not be logged,
+// because the files may be in the middle of being replaced.
 func TestReload(t *testing.T) {
 	dir := newCA(t, "prod")
 	now := time.Now()
@@ -331,7 +335,7 @@ func TestReload(t *testing.T) {
 	testutil.OK(t, err)
 	serial := func() string { return fmt.Sprint(s.current.Load().cert.Leaf.SerialNumber) }
 	first := serial()
-	s.poll() // reads them as the user whom the program runs as now
+	s.poll() // the first poll always reloads the files
 	before := log.String()
 	s.poll()
 	if serial() != first || log.String() != before {
@@ -371,15 +375,15 @@ func TestReload(t *testing.T) {
 	}
 }
 
-// Files that can't be used are tried again until they can, although their content does not change, and warned about
-// once.
+// TestReloadRetriesUnchangedFiles checks that unusable files are retried until they load, even though their content
+// does not change, and that the failure is logged only once.
 func TestReloadRetriesUnchangedFiles(t *testing.T) {
 	dir := newCA(t, "prod")
 	now := time.Now()
 	request := Request{Role: Node, Name: "n1", Force: true}
 	for _, c := range []struct {
 		name string
-		from time.Time // when the new certificate is made
+		from time.Time // from is when the new certificate is issued.
 		key  os.FileMode
 		mend func(*Source, Files) error
 	}{
@@ -410,7 +414,8 @@ func TestReloadRetriesUnchangedFiles(t *testing.T) {
 	}
 }
 
-// A key may belong to root, or to the user whom the program will run as.
+// TestKeyOfAnotherUser checks that a private key must belong to root or to the user that the program will run as, and
+// that a renewal preserves the key's owner.
 func TestKeyOfAnotherUser(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give files away: run this test as root")
@@ -433,8 +438,8 @@ func TestKeyOfAnotherUser(t *testing.T) {
 	}
 }
 
-// After the CA has been replaced, whoever has a certificate of the old one is refused, although it was connected
-// before.
+// TestReplacedCARefusesOldCertificates checks that after the server's CA is replaced, a client with a certificate from
+// the old CA is refused, even if it has connected before and could resume its TLS session.
 func TestReplacedCARefusesOldCertificates(t *testing.T) {
 	dir := newCA(t, "prod")
 	now := time.Now()
@@ -508,7 +513,8 @@ func TestCA(t *testing.T) {
 	}
 }
 
-// A key of root's may be its group's to read for a process that is not root's, and no other key may.
+// TestKeyMode checks that a private key may be group-readable only if root owns it and the process does not run as
+// root.
 func TestKeyMode(t *testing.T) {
 	for _, try := range []struct {
 		owner, self int

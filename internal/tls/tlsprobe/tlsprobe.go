@@ -1,5 +1,5 @@
-// Package tlsprobe finds out whether a connection failed because one end speaks TLS and the other does not. All that
-// either end sees of that is a connection that was closed.
+// Package tlsprobe detects whether a connection failed because one end uses TLS and the other does not. Without a
+// probe, each end sees only that the connection was closed.
 package tlsprobe
 
 import (
@@ -16,12 +16,12 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// timeout bounds a question to a server.
+// probeTimeout limits the total time spent probing one address.
 const probeTimeout = time.Second
 
-// Explain returns err, the error of a connection to an address. If the server closed the connection, Explain connects
-// again, and if the address is one with TLS and the server speaks none, or the other way round, the error says that
-// and wraps err.
+// Explain improves err, the error from a connection to the address at. If the server closed the connection, Explain
+// probes the server. If only one of the address and the server uses TLS, it returns an error that says so and wraps
+// err. Otherwise it returns err.
 func Explain(ctx context.Context, at wire.Address, err error) error {
 	if !IsConnClosed(err) {
 		return err
@@ -32,13 +32,13 @@ func Explain(ctx context.Context, at wire.Address, err error) error {
 	return err
 }
 
-// An explained error reads like why, and is err to programs.
+// An explainedError has the message of why, but unwraps to err.
 type explainedError struct{ why, err error }
 
 func (e *explainedError) Error() string { return e.why.Error() }
 func (e *explainedError) Unwrap() error { return e.err }
 
-// IsConnClosed tells whether an error is that the peer closed the connection.
+// IsConnClosed reports whether err means that the peer closed the connection.
 func IsConnClosed(err error) bool {
 	for _, end := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE} {
 		if errors.Is(err, end) {
@@ -48,8 +48,8 @@ func IsConnClosed(err error) bool {
 	return false
 }
 
-// Mismatch connects to an address, and returns an error that names the right one if the address is one with TLS and the
-// server speaks none, or the other way round. Otherwise, and if that can't be found out, it returns nil.
+// Mismatch probes the server at the address at. If only one of the address and the server uses TLS, it returns an error
+// that gives the correct address. It returns nil if they agree or the probe is inconclusive.
 func Mismatch(ctx context.Context, at wire.Address) error {
 	if at.Network() != "tcp" {
 		return nil
@@ -67,7 +67,7 @@ func Mismatch(ctx context.Context, at wire.Address) error {
 	if err != nil {
 		return nil
 	}
-	first, ok := firstResponseByte(ctx, plain, sendClientHello) // to which a server of HTTP answers
+	first, ok := firstResponseByte(ctx, plain, sendClientHello) // an HTTP server also responds to a ClientHello
 	if !ok {
 		first, ok = firstResponseByte(ctx, plain, sendPing)
 	}
@@ -77,21 +77,22 @@ func Mismatch(ctx context.Context, at wire.Address) error {
 	return nil
 }
 
-// isTLS tells whether a server that begins its answer with this byte speaks TLS: it is an alert or a handshake.
+// isTLS reports whether first, the first byte of a server's response, starts a TLS alert or handshake record.
 func isTLS(first byte) bool { return first == 21 || first == 22 }
 
-// ping asks as a client of distcache does.
+// sendPing sends a distcache HAVE request on c and reads the first byte of the response.
 func sendPing(_ context.Context, c net.Conn) {
 	_, _ = c.Write(wire.AppendMessage(nil, &wire.Message{UID: 1, Op: wire.OpHave}))
 	_, _ = c.Read(make([]byte, 1))
 }
 
-// hello begins a handshake, which ends with the first bytes of the answer.
+// sendClientHello starts a TLS handshake on c, which makes the server send the first bytes of a response.
 func sendClientHello(ctx context.Context, c net.Conn) {
 	_ = tls.Client(c, &tls.Config{ServerName: "localhost"}).HandshakeContext(ctx)
 }
 
-// answer is the first byte that a server answers to what ask sends; false if it answers nothing.
+// firstResponseByte connects to at, calls send on the connection, and returns the first byte that the server sends
+// back. ok is false if the server sends nothing.
 func firstResponseByte(ctx context.Context, at wire.Address, send func(context.Context, net.Conn)) (first byte, ok bool) {
 	c, err := at.Dial(ctx)
 	if err != nil {
@@ -106,7 +107,7 @@ func firstResponseByte(ctx context.Context, at wire.Address, send func(context.C
 	return p.first, p.ok
 }
 
-// peeked is a connection of which only the first byte is read.
+// A peekConn is a net.Conn whose Read records the first byte received and then returns io.EOF.
 type peekConn struct {
 	net.Conn
 	first byte

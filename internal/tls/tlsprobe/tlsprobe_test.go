@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// serve starts a server on a listener, and returns HOST:PORT.
+// serve runs a distcache server on l until the test ends, and returns its HOST:PORT.
 func serve(t *testing.T, l net.Listener) string {
 	t.Helper()
 	s, err := server.New(server.Config{Store: store.NewMemory(10)})
@@ -54,7 +54,7 @@ func TestExplain(t *testing.T) {
 	for _, test := range []struct {
 		at   string
 		err  error
-		says string // empty: the error as it is
+		says string // says is the expected explanation, or empty if the error must be unchanged.
 	}{
 		{"IP:" + withTLS, io.EOF, "the server speaks TLS: its address is TLS:" + withTLS},
 		{"TLS:" + plain, syscall.ECONNRESET, "the server does not speak TLS: its address is IP:" + plain},
