@@ -15,27 +15,27 @@ import (
 )
 
 const (
-	// preloaders is how many callers preload sessions.
+	// preloaders is the number of concurrent workers that preload sessions.
 	preloaders = 64
-	// warmUp: a work runs for this part (a quarter) of its time before it is measured.
+	// warmUpDivisor sets the length of the unmeasured warm-up: the measured duration divided by this number.
 	warmUp = 4
 )
 
-// findings are what a bench has found.
+// results holds everything that a benchmark run has measured.
 type findings struct {
 	samples samples
-	syncs   samples  // from the pass that counts syncs
-	noSyncs string   // why there are none
-	trouble []string // errors besides those of requests
+	syncs   samples  // samples from the pass that counts fsync calls
+	noSyncs string   // the reason why fsync calls were not counted, if they were not
+	trouble []string // errors other than failed requests
 }
 
-// A bench runs all rounds and keeps their findings.
+// A bench runs all rounds of the benchmark and collects the results.
 type bench struct {
 	o        *options
 	entrants []entrant
 	dir      string
 	say      func(string, ...any)
-	strace   string // path of the program; "" when not installed
+	strace   string // path of strace, or "" if it is not installed
 	findings
 }
 
@@ -43,7 +43,8 @@ func newBench(o *options, entrants []entrant, dir string, say func(string, ...an
 	return &bench{o: o, entrants: entrants, dir: dir, say: say, strace: findStrace()}
 }
 
-// run runs everything. It reports what could not be done in a round, goes on, and returns an error in the end.
+// run executes all rounds and then counts fsync calls. If a contestant fails in a round, run logs the failure,
+// continues, and returns an error at the end.
 func (b *bench) run(ctx context.Context) error {
 	if b.o.fronts {
 		b.noSyncs = "not counted with -fronts"
@@ -82,8 +83,8 @@ func (b *bench) fail(format string, args ...any) {
 	b.say("%s", what)
 }
 
-// turn starts a contestant's servers and does works on them, one after another. The servers run under strace if its
-// path is given.
+// runEntrant starts the servers of e and runs the workloads against them in order. If strace is not empty, the servers
+// run under the strace binary at that path.
 func (b *bench) turn(ctx context.Context, round int, e entrant, works []work, strace string) (done samples, err error) {
 	dir := filepath.Join(b.dir, e.name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -115,7 +116,8 @@ func (b *bench) turn(ctx context.Context, round int, e entrant, works []work, st
 	return done, nil
 }
 
-// part has a team do its part of a work. Before the first of a size, its sessions are preloaded.
+// runWorkload measures workload w against participant t. It first preloads sessions if this is t's first workload with
+// that session size.
 func (b *bench) part(ctx context.Context, t *team, w work) (*measurement, error) {
 	if t.loads[w.size] == nil {
 		reads := func(other work) bool { return other.size == w.size && other.reads() }
@@ -135,7 +137,8 @@ func errorNote(t tally) string {
 	return fmt.Sprintf(", %d ERRORS", t.total())
 }
 
-// load makes the load of sessions of a size ready for a farm, and preloads them if reads is set.
+// load creates a load generator for sessions of the given size in bytes. If reads is true, it preloads sessions into
+// the servers of f.
 func (b *bench) load(ctx context.Context, f *farm, size int, reads bool) (*loadtest.Bench, error) {
 	clients, err := f.connect(preloaders)
 	if err != nil {
@@ -151,16 +154,16 @@ func (b *bench) load(ctx context.Context, f *farm, size int, reads bool) (*loadt
 	return loadtest.NewBench(ctx, cfg)
 }
 
-// A measurement is the result of a work. Errors count from the work's beginning, everything else from the end of the
-// warm-up.
+// A measurement is the result of running one workload. Errors include the warm-up, and all other values exclude it.
 type measurement struct {
 	*loadtest.Result
 	errors      tally
-	used        *usage // nil when not known
-	usedUnknown error  // why not
+	used        *usage // nil if the resource usage is unknown
+	usedUnknown error  // the reason why the resource usage is unknown
 }
 
-// work does one work. It reads what has been used before and after the time that is measured.
+// measure warms up and then measures workload w against the servers of f. It reads the resource usage before and after
+// the measured period.
 func (b *bench) work(ctx context.Context, f *farm, w work, lb *loadtest.Bench) (*measurement, error) {
 	clients, err := f.connect(w.callers)
 	if err != nil {
@@ -189,7 +192,7 @@ func (b *bench) work(ctx context.Context, f *farm, w work, lb *loadtest.Bench) (
 	return m, f.check()
 }
 
-// A tally counts errors by what they say.
+// errorCounts maps each error message to the number of times it occurred.
 type tally map[string]uint64
 
 func (t tally) plus(other tally) tally {
@@ -206,7 +209,7 @@ func (t tally) total() (sum uint64) {
 	return sum
 }
 
-// countSyncs does the works that write once more, with the servers under strace.
+// countSyncs reruns the write workloads with the servers under strace, to count their fsync calls.
 func (b *bench) countSyncs(ctx context.Context) error {
 	switch {
 	case !b.o.syncs:

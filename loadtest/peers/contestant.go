@@ -10,36 +10,35 @@ import (
 	"github.com/distcache/distcache/loadtest"
 )
 
-// nodes is how many servers each contestant has.
+// nodes is the number of servers in a clustered contestant.
 const nodes = 3
 
-// Time limits.
 const (
-	requestTimeout = 5 * time.Second  // of a request: longer than any server's own
-	readyTimeout   = 30 * time.Second // of servers, to be ready after their start
+	requestTimeout = 5 * time.Second  // per request; longer than any server's own timeout
+	readyTimeout   = 30 * time.Second // for servers to become ready after they start
 )
 
-// idLen is the length of the ids that loadtest makes: that of a TLS session id.
+// idLen is the length in bytes of the session IDs that package loadtest generates. It matches a TLS session ID.
 const idLen = 32
 
-// sessionTimeout is the timeout of sessions, for contestants that have timeouts.
+// sessionTimeout is the TTL of stored sessions, on servers that are given a TTL.
 const sessionTimeout = time.Hour
 
-// A kind is a contestant that can be measured.
+// A kind describes one server configuration that can be benchmarked.
 type kind struct {
-	name    string // in flags and tables
+	name    string // the name in flags and tables
 	about   string // the description in the report
-	program string // the server
-	debian  string // the package that has the program; "" for dc_server
+	program string // the name of the server binary
+	debian  string // the Debian package that provides the binary; "" for dc_server
 	version string // the flag that prints the program's version
 	new     func(program, dir string) (contestant, error)
-	beside  []string // those that this one is compared with
-	fronts  bool     // it competes with -fronts
-	farm    string   // kinds with the same have the same servers; "": it has its own
-	speaks  protocol // of a dc_server's, which the callers speak
+	beside  []string // names of the kinds that the report compares this kind with
+	fronts  bool     // whether the kind is measured with -fronts
+	farm    string   // kinds with the same nonempty value share their servers
+	speaks  protocol // the protocol that workers use to talk to dc_server
 }
 
-// kinds are all contestants, in the order of the report.
+// kinds lists all server configurations, in the order of the report.
 var kinds = []kind{
 	{name: "bolt", about: "three dc_server, as they come", program: "dc_server", version: "-version",
 		new: newDistcache("bolt"), beside: []string{"etcd", "redis"}},
@@ -76,39 +75,41 @@ var kinds = []kind{
 		"reads from the master", program: "redis-server", debian: "redis-server", version: "--version", new: newRedis},
 }
 
-// competes tells whether the kind takes part in a run with or without -fronts. etcd does in both.
+// competes reports whether k is measured when the -fronts flag has the given value. etcd is measured in both modes.
 func (k kind) competes(fronts bool) bool { return k.fronts == fronts || k.name == "etcd" }
 
-// ours tells whether the contestant is distcache.
+// ours reports whether k is a configuration of distcache.
 func (k kind) ours() bool { return k.debian == "" }
 
-// A contestant is a set of servers, which are not started yet, and the way to ask them.
+// A contestant is a set of servers to benchmark, not yet started, with the functions to connect to them.
 type contestant struct {
-	servers []*procs.Process // each with a directory of its name
-	// ready returns nil when all servers are fit to be measured, or why they are not. It is called until then. By
-	// default, every node must answer that it lacks a session: a node needs a leader for that.
+	servers []*procs.Process // each server uses a directory named after it
+	// ready returns nil once all servers are ready to be measured, and is polled until then. If ready is nil, every
+	// node must instead respond "not found" to a lookup, which requires a leader.
 	ready func(ctx context.Context) error
-	// connect opens the connections that the callers share, in the order of the nodes.
+	// connect opens the connections for the given number of workers, in node order.
 	connect func(callers int) ([]client, error)
-	// addresses of the servers, for each protocol that they speak, by its flag. nil: connect is all there is.
+	// addresses maps the dc_server flag of each protocol to the servers' addresses for that protocol. It is nil if the
+	// servers can be reached only through connect.
 	addresses map[string][]string
 }
 
-// nodeName is the name of node i, and of the directory for its files.
+// nodeName returns the name of the node with index i, which is also the name of its data directory.
 func nodeName(i int) string { return fmt.Sprintf("n%d", i+1) }
 
-// A client is a connection to one node of a contestant, which callers share. No call takes much longer than
+// A client is a connection to one server, shared by concurrent workers. No call blocks for much longer than
 // requestTimeout.
 type client interface {
-	// add stores a new session. It returns nil only if the server has said that it is stored.
+	// add stores a new session. It returns nil only if the server confirmed the write.
 	add(ctx context.Context, id, data []byte) error
 	// get reads a session's data, or returns errMissing.
 	get(ctx context.Context, id []byte) ([]byte, error)
-	// Close is called when no call is under way any more.
+	// Close closes the connection. No calls may be in flight.
 	Close() error
 }
 
-// connector opens connections that callers share: as many as needed, but at most perNode to each node.
+// connector returns a function that opens shared connections for a number of workers. It opens enough to give each
+// worker its own, but at most perNode per node.
 func connector(perNode int, connect func(node, callers int) (client, error)) func(callers int) ([]client, error) {
 	return func(callers int) (list []client, err error) {
 		for i := range nodes * min(perNode, (callers+nodes-1)/nodes) {
@@ -129,7 +130,7 @@ func closeAll(list []client) {
 	}
 }
 
-// askAll asks each node for a session that does not exist.
+// askAll looks up a nonexistent session on every node, and returns an error unless each responds "not found".
 func (c *contestant) askAll(ctx context.Context) error {
 	clients, err := c.connect(nodes)
 	if err != nil {
@@ -144,15 +145,16 @@ func (c *contestant) askAll(ctx context.Context) error {
 	return nil
 }
 
-// A caller is the store of one of loadtest's workers. It stays with one client, or goes round all of them, request by
-// request.
+// A worker implements loadtest.Store for one load-generating goroutine. It either sticks to one client or uses all
+// clients round-robin.
 type caller struct {
 	clients []client
-	at      int // index of the client for the next request, modulo their number
-	step    int // 1: go round the clients
+	at      int // index of the next client to use, modulo len(clients)
+	step    int // 1 for round-robin, 0 to stick to one client
 }
 
-// callersOf makes a work's callers, which share clients. Callers that are fewer than nodes go round.
+// workersOf returns a function that creates the workers that share clients. If there are fewer workers than nodes, each
+// worker uses the clients round-robin.
 func callersOf(clients []client, callers int) func(int) (loadtest.Store, error) {
 	step := 0
 	if callers < nodes {
@@ -161,7 +163,7 @@ func callersOf(clients []client, callers int) func(int) (loadtest.Store, error) 
 	return func(i int) (loadtest.Store, error) { return &caller{clients, i, step}, nil }
 }
 
-// next is the client for the next request.
+// next returns the client to use for the next request.
 func (c *caller) next() client {
 	now := c.clients[c.at%len(c.clients)]
 	c.at += c.step
@@ -178,13 +180,13 @@ func (c *caller) Get(ctx context.Context, id []byte) ([]byte, error) {
 	return c.next().get(ctx, id)
 }
 
-// Remove is not measured.
+// Remove implements loadtest.Store. It always fails, because the benchmark does not measure removals.
 func (c *caller) Remove(context.Context, []byte) error { return errors.ErrUnsupported }
 
-// Have is not measured.
+// Have implements loadtest.Store. It always fails, because the benchmark does not measure existence checks.
 func (c *caller) Have(context.Context, []byte) error { return errors.ErrUnsupported }
 
-// Errors for answers that are wrong.
+// These errors indicate an incorrect response from a server.
 var (
 	errMissing = errors.New("no session where there must be one")
 	errExists  = errors.New("a session where there can be none")

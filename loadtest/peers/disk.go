@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readDisk reads how many bytes have been written to the disk of a file. That is known on Linux only, and not for file
-// systems that are on no disk, or on several.
+// readDisk returns the total bytes written to the block device that holds path. It works only on Linux, and only for
+// file systems on exactly one device.
 func readDisk(path string) (uint64, error) {
 	var info syscall.Stat_t
 	if err := syscall.Stat(path, &info); err != nil {
@@ -25,10 +25,10 @@ func readDisk(path string) (uint64, error) {
 	return parseDisk(string(stat))
 }
 
-// sector is the unit of /sys/dev/block/*/stat, whatever the disk's own sectors are.
+// sector is the unit of /sys/dev/block/*/stat in bytes, regardless of the disk's real sector size.
 const sector = 512
 
-// parseDisk finds the bytes written in the text of /sys/dev/block/*/stat.
+// parseDisk returns the number of bytes written, given the contents of /sys/dev/block/*/stat.
 func parseDisk(text string) (uint64, error) {
 	fields := strings.Fields(text)
 	if len(fields) < 7 {

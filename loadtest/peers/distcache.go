@@ -9,11 +9,11 @@ import (
 	wireclient "github.com/distcache/distcache/wire/client"
 )
 
-// distcacheConns is the number of connections to each node, which all callers share.
+// distcacheConns is the number of connections per dc_server node. All workers share them.
 const distcacheConns = 1
 
-// newDistcache makes clusters of dc_server with that kind of Raft log. They have no limit of sessions, since the other
-// contestants have none.
+// newDistcache returns a constructor for a dc_server cluster with the given Raft log backend. The session limit is
+// disabled, because the other contestants have none.
 func newDistcache(log string) func(program, dir string) (contestant, error) {
 	return func(program, dir string) (c contestant, err error) {
 		cfg := procs.Config{Program: []string{program}, Dir: dir}

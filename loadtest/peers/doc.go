@@ -1,68 +1,68 @@
-// Peers gives distcache, etcd and redis the same work, side by side on one machine, and compares them. `make
-// bench-peers` runs it. It is a module of its own, so that the clients of etcd and redis are no dependencies of
-// distcache.
+// Peers benchmarks distcache, etcd and Redis side by side on one machine. Run it with "make bench-peers". It is a
+// separate module, so that distcache does not depend on the etcd and Redis clients.
 //
-// # What competes
+// # Contestants
 //
-// Four contestants (contestant.go) have three nodes each, on the loopback, with fresh directories on the same disk:
+// Each of the four default contestants (contestant.go) has three nodes on the loopback interface, with fresh
+// directories on the same disk:
 //
-//   - bolt: three dc_server as they come, their log in bbolt
+//   - bolt: three dc_server nodes with default settings, which keep the Raft log in bbolt
 //   - wal: the same with -raft-log wal
-//   - etcd: three nodes with etcd's own settings
-//   - redis: a master that appends every write to its file and syncs that (appendfsync always), and two replicas with
-//     the same settings, which it does not wait for
+//   - etcd: three nodes with default settings
+//   - redis: a master that fsyncs every write (appendfsync always), and two asynchronous replicas with the same
+//     settings
 //
-// With -fronts it is about what programs get that speak to memcached and Redis. There compete:
+// With -fronts, the benchmark measures the memcached and Redis front ends instead. The contestants are then:
 //
-//   - one dc_server and three, by distcache's own protocol (own1, own3), by memcached's text protocol (mc1, mc3) and by
-//     that of Redis (resp1, resp3; resp3-wal with -raft-log wal)
-//   - memcached; redis-server that keeps all in memory (redis-mem) and that syncs every write (redis-sync); three etcd
+//   - one and three dc_server nodes, using the distcache protocol (own1, own3), the memcached text protocol (mc1, mc3)
+//     and the Redis protocol (resp1, resp3, and resp3-wal with -raft-log wal)
+//   - memcached, redis-server without persistence (redis-mem), redis-server that fsyncs every write (redis-sync), and
+//     three etcd nodes
 //
-// etcd, redis-server and memcached come from the system (Debian's packages etcd-server, redis-server and memcached).
-// A contestant that is not installed is left out, with a message.
+// etcd, redis-server and memcached must be installed on the system (Debian packages etcd-server, redis-server and
+// memcached). A missing contestant is skipped with a message.
 //
-// # What is asked of them
+// # Workloads
 //
-// A work (work.go) is an operation and a number of callers, such as add64, and the size of the data if it is not that
-// of -size: add64:200. A caller is a goroutine with one request under way at a time. Every session has a random id of
-// 32 bytes and random data.
+// A workload (workload.go) is an operation and a number of workers, such as add64. A suffix overrides -size, as in
+// add64:200. A worker is a goroutine with one request in flight at a time. Every session has a random 32-byte ID and
+// random data.
 //
-//   - add stores a new session. distcache: ADD with a timeout of an hour. etcd: a transaction that puts the key if it
-//     was never created, without a lease. redis: SET NX with a timeout of an hour, to the master. An answer that does
-//     not say "stored" is an error.
-//   - get reads one of the sessions that were put there beforehand, picked at random. distcache: GET, which is
-//     linearizable. etcd: a linearizable range of one key. redis: GET from the master; it is not linearizable when
-//     masters change. An answer other than what was stored is an error.
+//   - add stores a new session. distcache uses ADD with a TTL of one hour. etcd uses a transaction that puts the key,
+//     without a lease, if it does not exist. Redis uses SET NX with a TTL of one hour. Any response other than "stored"
+//     is an error.
+//   - get reads a random preloaded session. distcache uses GET, and etcd uses a range request for one key; both are
+//     linearizable. Redis uses GET, which is not linearizable across a failover. A response that differs from the
+//     stored data is an error.
 //
-// Callers are spread evenly over the three nodes, and stay with a node. When there are fewer callers than nodes, they
-// go round the nodes, request by request, so that it does not matter which node leads. With redis all requests go to
-// the master.
+// Workers are spread evenly over the three nodes, and each worker stays with its node. If there are fewer workers than
+// nodes, they use the nodes round-robin, so that it does not matter which node is the leader. With Redis, all requests
+// go to the master.
 //
-// Each contestant is asked by its Go client, used in the way that was fastest with many callers on two cores:
+// Each contestant is driven by its own Go client, in the configuration that was fastest with many workers on two cores:
 //
-//   - distcache: wire/client, one Client and so one connection for each node, shared by the callers
-//   - etcd: clientv3, two clients and so two connections for each node, shared by the callers
-//   - redis: go-redis, writes by a pool with a connection for each caller, reads of several callers by its AutoPipeline
+//   - distcache: wire/client, with one shared connection per node
+//   - etcd: clientv3, with two shared connections per node
+//   - redis: go-redis, with one pooled connection per worker for writes, and AutoPipeline for concurrent reads
 //
-// With -fronts each caller has a connection, as the processes of a web server have, and a plain client that writes a
-// request and reads its answer (plain.go). The client is the same for all that speak a protocol, so that the load costs
-// the same beside each of them. Add is a SET with a timeout of an hour there, get a GET. Only etcd has its own client.
+// With -fronts, each worker has its own connection, like a web server process, and uses a minimal synchronous client
+// (plain.go). All servers of a protocol get the same client, so the client's cost is equal. There, add is a SET with a
+// TTL of one hour, and get is a GET. Only etcd keeps its own client.
 //
-// # How it is measured
+// # Method
 //
-// In a round every contestant has a turn, and each round begins with another contestant. In a turn the servers are
-// started, sessions are preloaded, the works are done one after another, the servers are stopped and their files
-// removed. So noise of the machine meets all alike. Ratios are of figures from the same round, about a minute apart.
-// The report shows the median, least and greatest ratio of the rounds.
+// Each round runs every contestant once, and starts with a different contestant, so that machine noise affects all
+// equally. A run starts the servers, preloads sessions, executes the workloads in order, stops the servers, and deletes
+// their files. Ratios compare results from the same round, taken about a minute apart. The report shows the median,
+// minimum and maximum ratio over the rounds.
 //
-// With -fronts all servers run all the time. Each work is done by one contestant after the other, again and again, for
-// a moment each (-duration 150ms is enough): ratios are of figures seconds apart, and other work on the machine meets
-// all alike. Every second round goes the other way round.
+// With -fronts, all servers stay up throughout. The contestants take short turns at each workload (-duration 150ms is
+// enough), so ratios compare results taken seconds apart. Every second round reverses the order.
 //
-// A work runs unmeasured for a quarter of its time. Then it is measured: answers and their latencies, the processor
-// time of servers and callers (usage.go), and how much any process writes to the disk, which should have no other use.
-// Errors count from the beginning.
+// Each workload first warms up for a quarter of its duration. The benchmark then measures throughput, latency, the CPU
+// time of servers and workers (usage.go), and the bytes that all processes write to the disk, which should be otherwise
+// idle. Errors during the warm-up count too.
 //
-// After the rounds, a pass that is not timed counts how often the servers sync the disk. There they run under strace
-// (syncs.go), which stops them only at the system calls that sync.
+// After the rounds, an untimed pass counts the servers' fsync calls. In this pass the servers run under strace
+// (syncs.go), which stops them only at sync system calls.
 package main

@@ -12,13 +12,13 @@ import (
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
-// etcdQuota is how large an etcd database may become, in bytes. Longer runs soon reach etcd's default of 2 GiB.
+// etcdQuota is the maximum size of an etcd database, in bytes. Longer runs quickly exceed etcd's default of 2 GiB.
 const etcdQuota = 8 << 30
 
-// etcdConns is the number of connections to each node, which all callers share.
+// etcdConns is the number of connections per etcd node. All workers share them.
 const etcdConns = 2
 
-// newEtcd makes a cluster of etcd.
+// newEtcd configures a three-node etcd cluster with its data under dir.
 func newEtcd(program, dir string) (c contestant, err error) {
 	free, err := procs.FreeAddresses(2 * nodes)
 	if err != nil {

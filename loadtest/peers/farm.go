@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// A farm is the running servers of a contestant.
+// A serverGroup is the set of running server processes of one contestant.
 type farm struct {
 	contestant
 	name   string
 	dir    string
-	strace string // the program under which the servers run; "" for none
+	strace string // path of strace if the servers run under it, otherwise ""
 	usage  func(*farm) (usage, error)
 }
 
-// startFarm starts servers in dir, which must be empty, and waits until they are ready.
+// startServers starts the servers of e in dir, which must be empty, and waits until they are ready.
 func startFarm(ctx context.Context, e entrant, dir, strace string) (*farm, error) {
 	c, err := e.new(e.path, dir)
 	if err != nil {
@@ -75,7 +75,7 @@ func (f *farm) await(ctx context.Context) error {
 	}
 }
 
-// check returns an error when a server has ended by itself.
+// check returns an error if any server has exited unexpectedly.
 func (f *farm) check() error {
 	for _, p := range f.servers {
 		if err := p.Died(); err != nil {
@@ -85,7 +85,7 @@ func (f *farm) check() error {
 	return nil
 }
 
-// stop kills the servers: their files are not needed any more.
+// stop kills the servers. A clean shutdown is unnecessary, because their files are discarded.
 func (f *farm) stop() {
 	for _, p := range f.servers {
 		p.Kill()

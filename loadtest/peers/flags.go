@@ -17,7 +17,7 @@ Puts the same work on distcache, etcd and redis, each on three nodes on this mac
 how they compare. What goes on is told on standard error. dc_server is the one beside this program, or the
 one in $PATH; etcd, redis-server and memcached are left out when they are not installed.`
 
-// options are the values of the flags.
+// options holds the values of the command-line flags.
 type options struct {
 	rounds   uint64
 	duration time.Duration
@@ -30,11 +30,11 @@ type options struct {
 	syncs    bool
 }
 
-// Bounds of the flags' values.
+// These are the upper bounds of the flag values.
 const (
 	maxRounds   = 1000
 	maxSessions = 10_000_000
-	maxSize     = 30_000 // of the data in a session; with an id, distcache takes little more
+	maxSize     = 30_000 // bytes of data per session; close to distcache's limit
 )
 
 func newOptions() (*options, *config.Set) {
@@ -92,7 +92,7 @@ func (o *options) addKind(name string) error {
 	return nil
 }
 
-// finish checks the values together, and fills in what was not given.
+// finish validates the combination of flags and fills in the default workloads.
 func (o *options) finish() error {
 	switch {
 	case o.rounds == 0:
@@ -121,7 +121,7 @@ func (o *options) finish() error {
 	return nil
 }
 
-// wanted are the kinds that are to be measured, in the order of the report.
+// wanted returns the server configurations that the flags select, in the order of the report.
 func (o *options) wanted() []kind {
 	var list []kind
 	for _, k := range kinds {
@@ -132,12 +132,12 @@ func (o *options) wanted() []kind {
 	return list
 }
 
-// adds are the works that write.
+// adds returns the selected workloads that write.
 func (o *options) adds() []work {
 	return slices.DeleteFunc(slices.Clone(o.works), work.reads)
 }
 
-// estimate is about how long it takes with that many contestants.
+// estimate returns the approximate duration of the whole benchmark for the given number of contestants.
 func (o *options) estimate(entrants int) time.Duration {
 	const startAndStop = 5 * time.Second
 	part := o.duration + o.duration/warmUp

@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/loadtest"
 )
 
-// newNodes makes dc_servers that speak all protocols.
+// newNodes returns a constructor for a cluster of count dc_server nodes that serve the distcache, memcached and Redis
+// protocols.
 func newNodes(count int, flags ...string) func(program, dir string) (contestant, error) {
 	return func(program, dir string) (c contestant, err error) {
 		flags := append([]string{"-sessions", "0"}, flags...)
@@ -34,7 +35,8 @@ func newNodes(count int, flags ...string) func(program, dir string) (contestant,
 	}
 }
 
-// newAlone makes one server of another kind, with flags that command gives for its port and directory.
+// newStandalone returns a constructor for a single third-party server that speaks protocol p. command returns the
+// server's arguments for a port and a data directory.
 func newAlone(p protocol, command func(port, dir string) []string) func(program, dir string) (contestant, error) {
 	return func(program, dir string) (c contestant, err error) {
 		free, err := procs.FreeAddresses(1)
@@ -53,7 +55,7 @@ func newAlone(p protocol, command func(port, dir string) []string) func(program,
 func memcachedFlags(port, _ string) []string {
 	flags := []string{"-l", "127.0.0.1", "-p", port, "-U", "0", "-m", "1024", "-c", "20000"}
 	if os.Geteuid() == 0 {
-		flags = append(flags, "-u", "root") // which it asks to be told
+		flags = append(flags, "-u", "root") // memcached refuses to run as root without -u
 	}
 	return flags
 }
@@ -64,8 +66,8 @@ func redisFlags(more ...string) func(port, dir string) []string {
 	}
 }
 
-// together is run with -fronts. All servers run all the time, and each work is done by one contestant after the other,
-// for a moment each and again and again: what else the machine does meets all of them alike.
+// runInterleaved runs the benchmark in -fronts mode. All servers stay up, and the contestants take short turns at each
+// workload, so that background noise affects them equally.
 func (b *bench) together(ctx context.Context) error {
 	farms := make(map[string]*farm)
 	defer func() {
@@ -98,7 +100,7 @@ func (b *bench) together(ctx context.Context) error {
 		b.say("round %d of %d", round+1, b.o.rounds)
 		for _, w := range b.o.works {
 			for i := range teams {
-				if round%2 == 1 { // so that nobody always comes after the same one
+				if round%2 == 1 { // reverse the order, so that no contestant always follows the same one
 					i = len(teams) - 1 - i
 				}
 				m, err := b.part(ctx, teams[i], w)
@@ -112,7 +114,7 @@ func (b *bench) together(ctx context.Context) error {
 	return nil
 }
 
-// A team is a contestant that is ready, with its loads by the size of the sessions.
+// A participant is a running contestant together with its load generators, keyed by session size.
 type team struct {
 	*farm
 	loads map[int]*loadtest.Bench

@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// fakeStore has the sessions of made-up servers.
+// fakeStore simulates a cluster by keeping sessions in a map.
 type fakeStore struct {
 	mu       sync.Mutex
 	sessions map[string][]byte
@@ -19,7 +19,7 @@ type fakeStore struct {
 	forget   bool
 }
 
-// fakeClient is a connection to one node.
+// fakeClient is a connection to one node of a fakeStore.
 type fakeClient struct {
 	*fakeStore
 	node int
@@ -52,8 +52,8 @@ func (f *fakeStore) connect(callers int) ([]client, error) {
 	return connector(2, func(node, _ int) (client, error) { return fakeClient{f, node}, nil })(callers)
 }
 
-// Callers stay with a node, or go round the nodes when they are fewer. Usage is read at both ends of the measured time.
-// An answer other than what was stored is an error.
+// TestWork checks that a workload reaches all nodes, that resource usage is read before and after the measured period,
+// and that a missing session counts as an error.
 func TestWork(t *testing.T) {
 	f := &fakeStore{sessions: map[string][]byte{}, asked: map[int]int{}}
 	o, _ := newOptions()
@@ -86,7 +86,7 @@ func TestWork(t *testing.T) {
 	}
 }
 
-// A caller stays with its node, unless there are fewer callers than nodes.
+// TestWorkersOf checks that a worker sticks to one node, unless there are fewer workers than nodes.
 func TestCallersOf(t *testing.T) {
 	f := &fakeStore{sessions: map[string][]byte{}, asked: map[int]int{}}
 	for callers, want := range map[int]int{1: nodes, nodes - 1: nodes, nodes: 1, 2 * nodes: 1} {

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// describeMachine describes, in lines, the machine and the contestants.
+// describeMachine returns the report lines that describe the CPU, the disk and the version of each contestant.
 func describeMachine(ctx context.Context, dir string, entrants []entrant) []string {
 	lines := []string{processors(), disk(dir)}
 	for _, e := range entrants {
@@ -53,13 +53,13 @@ func disk(dir string) string {
 	return line
 }
 
-// readText is a file's text, "" if it can't be read.
+// readText returns the contents of a file, or "" if it cannot be read.
 func readText(path string) string {
 	b, _ := os.ReadFile(path)
 	return string(b)
 }
 
-// cpuModel finds the processor's name in the text of /proc/cpuinfo.
+// cpuModel returns the CPU model name, given the contents of /proc/cpuinfo.
 func cpuModel(text string) string {
 	for line := range strings.Lines(text) {
 		if key, value, found := strings.Cut(line, ":"); found && strings.TrimSpace(key) == "model name" {
@@ -69,8 +69,8 @@ func cpuModel(text string) string {
 	return ""
 }
 
-// mountOf finds the kind of file system that a path is in, and its device, in the text of /proc/self/mountinfo. Of
-// several mounts in one place the last counts.
+// mountOf returns the type and the device of the file system that holds path, given the contents of
+// /proc/self/mountinfo. If several mounts have the same mount point, the last one wins.
 func mountOf(text, path string) (kind, source string) {
 	longest := -1
 	for line := range strings.Lines(text) {

@@ -41,7 +41,7 @@ func TestCPUModel(t *testing.T) {
 	}
 }
 
-// The output of strace, with calls of several threads mixed.
+// TestCountSyncs checks that sync calls are counted correctly in strace output that interleaves several threads.
 func TestCountSyncs(t *testing.T) {
 	const lines = `4711  fdatasync(7)                  = 0
 4711 fsync(12 <unfinished ...>

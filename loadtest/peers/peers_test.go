@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// buildServer builds dc_server and puts it into $PATH.
+// buildServer builds dc_server and adds its directory to $PATH.
 func buildServer(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()
@@ -27,8 +27,8 @@ func buildServer(t *testing.T) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 }
 
-// Each contestant that is installed, from end to end: every answer is right, every figure is there, and no files are
-// left.
+// TestEndToEnd benchmarks each installed contestant briefly, and checks that every response is correct, that every
+// metric is reported, and that no files are left behind.
 func TestEndToEnd(t *testing.T) {
 	buildServer(t)
 	for _, k := range kinds {
@@ -70,8 +70,8 @@ func TestEndToEnd(t *testing.T) {
 	}
 }
 
-// figureRows are a contestant's rows in the tables of works, with the rate first. The disk's figure may be missing: the
-// file system of a container need not be on a disk.
+// figureRows returns the report's table rows for the named contestant, split into fields. The first field after the
+// name is the request rate. The disk column may have no value, because a container's file system need not be on a disk.
 func figureRows(report, name string) (rows [][]string) {
 	for line := range strings.Lines(report) {
 		if fields := strings.Fields(line); len(fields) >= 8 && fields[0] == name {
@@ -81,7 +81,8 @@ func figureRows(report, name string) (rows [][]string) {
 	return rows
 }
 
-// An interruption ends the program with the right exit status, and leaves no files.
+// TestInterrupted checks that an interrupted benchmark exits with status 130, reports its partial results, and leaves
+// no files behind.
 func TestInterrupted(t *testing.T) {
 	buildServer(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -102,7 +103,7 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-// A cancelWriter cancels when a certain word is written.
+// A cancelWriter is a buffer that calls cancel when a write contains the string at.
 type cancelWriter struct {
 	bytes.Buffer
 	at     string

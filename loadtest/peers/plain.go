@@ -15,25 +15,27 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A protocol is how a plain client asks, and reads the answers. Keys are ids in hexadecimal, where they are text.
+// A protocol holds the functions that encode requests and decode responses for one wire protocol. Text protocols use
+// the hex-encoded session ID as the key.
 type protocol struct {
-	flag       string // of dc_server, for an address where it speaks this; "" for distcache's own protocol
+	flag       string // the dc_server flag that enables the protocol; "" for distcache's own
 	appendAdd  func(dst, id, data []byte) []byte
 	readAdded  func(*bufio.Reader) error
 	appendGet  func(dst, id []byte) []byte
-	readResult func(*bufio.Reader) ([]byte, error) // or errMissing
+	readResult func(*bufio.Reader) ([]byte, error) // returns errMissing if the key is absent
 }
 
-// A plain client has one connection, writes a request and reads its answer. So it costs the same whoever answers.
+// A plain is a minimal synchronous client with one connection. Its own overhead is the same for every server, which
+// keeps comparisons fair.
 type plain struct {
 	protocol
-	mu   sync.Mutex // callers that are fewer than the nodes share connections
+	mu   sync.Mutex // workers share connections if there are fewer workers than nodes
 	conn net.Conn
 	in   *bufio.Reader
 	out  []byte
 }
 
-// plainly makes connections to servers: one for each caller, and at least one to each server.
+// plainConnector returns a function that opens one connection per worker, and at least one per server.
 func plainly(p protocol, servers []string) func(callers int) ([]client, error) {
 	return func(callers int) (list []client, err error) {
 		for i := range max(callers, len(servers)) {
@@ -50,7 +52,7 @@ func plainly(p protocol, servers []string) func(callers int) ([]client, error) {
 
 func (c *plain) Close() error { return c.conn.Close() }
 
-// send writes the request in c.out. The answer has as much time as the request.
+// send writes the request in c.out, and sets one deadline that covers both the request and its response.
 func (c *plain) send() error {
 	if err := c.conn.SetDeadline(time.Now().Add(requestTimeout)); err != nil {
 		return err
@@ -79,7 +81,7 @@ func (c *plain) get(_ context.Context, id []byte) ([]byte, error) {
 	return c.readResult(c.in)
 }
 
-// own is distcache's protocol.
+// nativeProtocol is distcache's own wire protocol.
 var own = protocol{
 	appendAdd: func(dst, id, data []byte) []byte {
 		payload := wire.AppendAdd(make([]byte, 0, len(id)+len(data)+8), id, data, sessionTimeout)
@@ -95,7 +97,8 @@ var own = protocol{
 	readResult: ownAnswer,
 }
 
-// ownAnswer reads what was found, or a status, which is a byte.
+// readNativeResponse reads one response of the distcache protocol and returns its payload. A one-byte payload is a
+// status code, and is converted to an error.
 func ownAnswer(r *bufio.Reader) ([]byte, error) {
 	for {
 		if _, err := r.Peek(r.Buffered() + 1); err != nil {
@@ -156,7 +159,7 @@ var memcachedText = protocol{
 	},
 }
 
-// redisProtocol is RESP.
+// redisProtocol is the Redis protocol, RESP.
 var redisProtocol = protocol{
 	flag: "-redis",
 	appendAdd: func(dst, id, data []byte) []byte {
@@ -180,7 +183,7 @@ var redisProtocol = protocol{
 	},
 }
 
-// readLine reads a line, which counts until the next is read.
+// readLine reads a nonempty line and strips the CRLF. The result is valid only until the next read from r.
 func readLine(r *bufio.Reader) ([]byte, error) {
 	line, err := r.ReadSlice('\n')
 	if err != nil {
@@ -192,7 +195,7 @@ func readLine(r *bufio.Reader) ([]byte, error) {
 	return line, nil
 }
 
-// expect reads a line, and makes an error of any but one.
+// expect reads a line and returns an error unless it equals want.
 func expect(r *bufio.Reader, want string) error {
 	line, err := readLine(r)
 	if err == nil && string(line) != want {
@@ -201,7 +204,7 @@ func expect(r *bufio.Reader, want string) error {
 	return err
 }
 
-// readValue reads a value of a size that is given as text, and the end of its line.
+// readValue reads a value and its trailing CRLF. size is the length of the value as a decimal string.
 func readValue(r *bufio.Reader, size []byte) ([]byte, error) {
 	n, err := strconv.ParseUint(string(size), 10, 24)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
-// newRedis makes a redis master, the first server, and its replicas. The master sends the first copy to replicas at
-// once: by default it waits 5 seconds for further replicas.
+// newRedis configures a Redis master, which is the first server, and its replicas. The master starts the initial
+// replication immediately; by default it would wait 5 seconds for more replicas.
 func newRedis(program, dir string) (c contestant, err error) {
 	free, err := procs.FreeAddresses(nodes)
 	if err != nil {
@@ -35,7 +35,7 @@ func newRedis(program, dir string) (c contestant, err error) {
 	return c, nil
 }
 
-// replicated asks the master whether its replicas are connected and in sync.
+// replicated returns an error unless the Redis master reports that all its replicas are online.
 func replicated(ctx context.Context, master string) error {
 	c := newRedisClient(master, 1)
 	defer c.Close()
@@ -49,7 +49,8 @@ func replicated(ctx context.Context, master string) error {
 	return nil
 }
 
-// newRedisClient makes a client that does not retry: the fate of the first try would be unknown.
+// newRedisClient returns a Redis client with retries disabled, because a retry would hide the unknown outcome of the
+// first attempt.
 func newRedisClient(master string, connections int) *redis.Client {
 	return redis.NewClient(&redis.Options{
 		Addr:                     master,
@@ -61,9 +62,9 @@ func newRedisClient(master string, connections int) *redis.Client {
 	})
 }
 
-// connectRedis makes one client, of the master. Reads of several callers share pipelines, which makes three times as
-// many of them. Writes don't: a pipeline would wait for the sync of the one before, while the server syncs once for all
-// that it has read from its connections.
+// connectRedis returns a single client for the master. Concurrent reads are pipelined, which triples their throughput.
+// Writes are not pipelined: each pipeline would wait for the previous one's fsync, whereas Redis uses one fsync for all
+// writes that arrive on separate connections.
 func connectRedis(master string, callers int) ([]client, error) {
 	c := redisClient{Client: newRedisClient(master, callers)}
 	c.reads = c.Client

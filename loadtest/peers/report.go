@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// A report is the findings of a run, for people.
+// A report formats the results of a benchmark run as human-readable text.
 type report struct {
 	options  *options
 	entrants []entrant
@@ -16,7 +16,7 @@ type report struct {
 	findings
 }
 
-// blocks are the report's parts, in order.
+// blocks returns the sections of the report, in order.
 func (r *report) blocks() []block {
 	list := []block{r.head()}
 	for _, w := range r.options.works {
@@ -43,7 +43,7 @@ func (r *report) head() block {
 	return b
 }
 
-// work is the table of one work.
+// workload returns the report section with the results of workload w.
 func (r *report) work(w work) block {
 	t := [][]string{{"", "ops/s", "p50 ms", "p99 ms", "servers' CPU µs/op", "load's CPU µs/op",
 		"disk bytes/op/node", "errors"}}
@@ -68,7 +68,8 @@ func rate(f figures) float64 { return f.rate }
 func p50(f figures) float64  { return f.p50 }
 func p99(f figures) float64  { return f.p99 }
 
-// compared is the table of ratios. It has no table if there is nothing to compare.
+// compared returns the report section with the ratios between contestants. The section is empty if there is nothing to
+// compare.
 func (r *report) compared() block {
 	t := [][]string{{"", "ours", "theirs", "rate", "p50", "p99"}}
 	for _, w := range r.options.works {
@@ -92,7 +93,7 @@ func (r *report) compared() block {
 		lines: []string{"made in each round: a rate of 2 is twice theirs, a latency of 0.5 half of theirs"}}
 }
 
-// synced is the table of syncs of the disk.
+// synced returns the report section with the number of fsync calls per request.
 func (r *report) synced() block {
 	b := block{title: "Syncs of the disk per answer"}
 	if r.noSyncs != "" {
@@ -124,7 +125,7 @@ func (r *report) syncCell(kind string, w work) string {
 	return "-"
 }
 
-// errors lists what went wrong.
+// errors returns the report section that lists all errors.
 func (r *report) errors() block {
 	b := block{title: "Errors", lines: slices.Clone(r.trouble)}
 	note := func(kind string, w work, when string, t tally) {
@@ -144,7 +145,7 @@ func (r *report) errors() block {
 	return b
 }
 
-// wide is a median with the extremes, in brackets.
+// formatSpread formats s as "median (minimum–maximum)".
 func wide(digits int, s spread) string {
 	if math.IsNaN(s.median) {
 		return "-"
@@ -152,8 +153,8 @@ func wide(digits int, s spread) string {
 	return fmt.Sprintf("%s (%s–%s)", number(digits, s.median), number(digits, s.least), number(digits, s.most))
 }
 
-// number is a figure with at least that many digits, and no more digits after the point than needed. With digits 0 it
-// is whole.
+// formatNumber formats n with at least the given number of significant digits, using as few decimals as possible. If
+// digits is 0, it rounds n to an integer.
 func number(digits int, n float64) string {
 	if math.IsNaN(n) {
 		return "-"

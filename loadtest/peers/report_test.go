@@ -7,7 +7,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// madeUp is a report of made-up figures. One contestant lacks a round, and another's usage is unknown.
+// fakeReport returns a report with invented results. It includes a contestant with a missing round and unknown resource
+// usage, and a round with only errors.
 func madeUp(t *testing.T) *report {
 	t.Helper()
 	o, _ := newOptions()
@@ -53,7 +54,7 @@ func TestReport(t *testing.T) {
 	testutil.Golden(t, "report.txt", out.String())
 }
 
-// A report on distcache alone, without syncs.
+// TestReportAlone checks the report for a run with only distcache and without fsync counts.
 func TestReportAlone(t *testing.T) {
 	r := madeUp(t)
 	r.entrants, r.syncs, r.trouble, r.noSyncs = r.entrants[:1], nil, nil, "not counted: no reason"

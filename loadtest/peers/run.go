@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/internal/app/config"
 )
 
-// run does what args ask for. The report goes to stdout, messages go to stderr.
+// run parses the command-line arguments and runs the benchmark. It writes the report to stdout and progress messages to
+// stderr.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	opts, set := newOptions()
 	if err := set.ParseFlags(args, stdout); err != nil {
@@ -49,17 +50,17 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return err
 }
 
-// An entrant is a kind that takes part in the run.
+// An entrant is a server configuration that was selected for this run and whose binary is installed.
 type entrant struct {
 	kind
-	path string // of the program
+	path string // path of the server binary
 }
 
-// findPrograms finds the kinds' programs, and reports those that are missing. It returns nil when other kinds than ours
-// were wanted and none of those is installed. Without dc_server there is an error.
+// findPrograms locates the server binary for each kind in list, and logs the missing ones. It returns nil if
+// third-party servers were requested and none is installed. It returns an error if dc_server is missing.
 func findPrograms(list []kind, find func(string) (string, error), say func(string, ...any)) ([]entrant, error) {
 	var entrants []entrant
-	var missing error // dc_server
+	var missing error // set if dc_server is not found
 	asked, found := 0, 0
 	for _, k := range list {
 		path, err := find(k.program)
@@ -83,7 +84,7 @@ func findPrograms(list []kind, find func(string) (string, error), say func(strin
 	return entrants, missing
 }
 
-// besideOrInPath finds a program in this program's directory, or in $PATH.
+// besideOrInPath looks for program in the directory of the current executable, and then in $PATH.
 func besideOrInPath(program string) (string, error) {
 	if self, err := os.Executable(); err == nil {
 		if path, err := exec.LookPath(filepath.Join(filepath.Dir(self), program)); err == nil {

@@ -57,8 +57,8 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// Programs that are not installed are left out, with a message. A message also says when nothing is left to compare
-// with.
+// TestFindPrograms checks that servers that are not installed are skipped with a message, and that no entrants are
+// returned if nothing is left to compare distcache with.
 func TestFindPrograms(t *testing.T) {
 	for _, c := range []struct{ only, installed, want, said string }{
 		{"", "etcd redis-server", "bolt wal etcd redis", ""},
@@ -97,7 +97,7 @@ func TestFindPrograms(t *testing.T) {
 	}
 }
 
-// It is no failure when there is nothing to compare with.
+// TestSkipped checks that the benchmark exits successfully if none of the other servers is installed.
 func TestSkipped(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	var out, errs bytes.Buffer

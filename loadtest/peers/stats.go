@@ -5,22 +5,22 @@ import (
 	"slices"
 )
 
-// unknown is a figure that could not be measured. Spreads leave it out.
+// unknown marks a value that could not be measured. Medians and extremes ignore such values.
 var unknown = math.NaN()
 
-// figures are the results of one work on one contestant in one round.
+// metrics holds the results of one workload against one contestant in one round.
 type figures struct {
-	rate     float64 // good answers a second
-	p50, p99 float64 // of their latencies, in milliseconds
-	servers  float64 // processor time of the servers for each answer, in microseconds
-	load     float64 // processor time of the load for each answer, in microseconds
-	disk     float64 // bytes written to the disk for each answer, on the average node
-	syncs    float64 // syncs of the disk for each answer, by all nodes together, if counted
-	busiest  float64 // syncs for each answer by the node with the most
+	rate     float64 // successful requests per second
+	p50, p99 float64 // latency percentiles, in milliseconds
+	servers  float64 // CPU time of the servers per request, in microseconds
+	load     float64 // CPU time of the load generator per request, in microseconds
+	disk     float64 // bytes written to disk per request, averaged over the nodes
+	syncs    float64 // fsync calls per request, summed over all nodes
+	busiest  float64 // fsync calls per request on the node that made the most
 	errors   tally
 }
 
-// A sample is figures, with the round, contestant and work that they belong to.
+// A sample is a set of metrics, labeled with its round, contestant and workload.
 type sample struct {
 	round int
 	kind  string
@@ -28,7 +28,7 @@ type sample struct {
 	figures
 }
 
-// newFigures makes figures of a measurement. Without answers, most figures are unknown.
+// newMetrics computes per-request metrics from m. If no request succeeded, most of the metrics are unknown (NaN).
 func newFigures(m *measurement) figures {
 	n := float64(m.Total.Good)
 	f := figures{rate: m.Total.PerSecond, p50: unknown, p99: unknown, servers: unknown, load: unknown, disk: unknown,
@@ -53,7 +53,7 @@ func newFigures(m *measurement) figures {
 	return f
 }
 
-// A spread is the median and the extremes of the rounds' figures. All are unknown when there are no figures.
+// A spread is the median, minimum and maximum of a metric over all rounds. All three are NaN if there are no values.
 type spread struct{ median, least, most float64 }
 
 func newSpread(list []float64) spread {
@@ -70,15 +70,15 @@ func newSpread(list []float64) spread {
 	return s
 }
 
-// samples are the samples of a run.
+// samples is the list of samples from a benchmark run.
 type samples []sample
 
-// of returns the samples of one kind and work.
+// of returns the samples for the named contestant and workload w.
 func (list samples) of(kind string, w work) samples {
 	return slices.DeleteFunc(slices.Clone(list), func(s sample) bool { return s.kind != kind || s.work != w })
 }
 
-// spread is the spread of one figure.
+// spread returns the median, minimum and maximum of the metric that figure extracts from each sample.
 func (list samples) spread(figure func(figures) float64) spread {
 	var values []float64
 	for _, s := range list {
@@ -87,7 +87,8 @@ func (list samples) spread(figure func(figures) float64) spread {
 	return newSpread(values)
 }
 
-// ratio is the spread of one kind's figure divided by another's in the same round.
+// ratio divides a metric of the contestant over by the same metric of the contestant under, round by round, and returns
+// the median, minimum and maximum of these ratios.
 func (list samples) ratio(over, under string, w work, figure func(figures) float64) spread {
 	var values []float64
 	for _, a := range list.of(over, w) {

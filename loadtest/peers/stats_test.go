@@ -27,7 +27,8 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// Ratios are made in each round that both contestants have; they are not ratios of medians.
+// TestRatio checks that ratios are computed per round, from the rounds in which both contestants have a result, and not
+// from the medians.
 func TestRatio(t *testing.T) {
 	add := work{op: opAdd, callers: 1}
 	var list samples
@@ -35,17 +36,17 @@ func TestRatio(t *testing.T) {
 		list = append(list, sample{round, "a", add, figures{rate: r[0]}}, sample{round, "b", add, figures{rate: r[1]}})
 	}
 	list = append(list,
-		sample{3, "a", add, figures{rate: 1e9}},                          // the other failed
+		sample{3, "a", add, figures{rate: 1e9}},                          // b failed in this round
 		sample{4, "a", add, figures{rate: 7}},                            //
-		sample{4, "b", add, figures{rate: 0}},                            // no answer at all
-		sample{0, "b", work{op: opGet, callers: 1}, figures{rate: 1e-9}}, // another work
+		sample{4, "b", add, figures{rate: 0}},                            // no successful requests
+		sample{0, "b", work{op: opGet, callers: 1}, figures{rate: 1e-9}}, // a different workload
 	)
 	if got, want := list.ratio("a", "b", add, rate), (spread{3, 1, 10}); got != want {
 		t.Errorf("%v instead of %v", got, want)
 	}
 }
 
-// measured is a measurement of that many good answers.
+// measured returns a measurement with the given number of successful requests.
 func measured(good uint64, used *usage) *measurement {
 	latency := loadtest.Latency{P50: 50e3, P99: 99e3}
 	total := loadtest.OpResult{Good: good, PerSecond: float64(good) / 2, Latency: latency}

@@ -7,14 +7,14 @@ import (
 	"text/tabwriter"
 )
 
-// A block is a part of the report: a title, lines of text and a table. Any of them may be missing.
+// A block is a section of the report: a title, lines of text and a table. Each of the three is optional.
 type block struct {
 	title string
 	lines []string
-	table [][]string // the first row has the names of the columns
+	table [][]string // the first row holds the column names
 }
 
-// render prints blocks.
+// render writes the report sections to w as plain text with aligned tables.
 func render(w io.Writer, blocks []block) error {
 	var out strings.Builder
 	for i, b := range blocks {

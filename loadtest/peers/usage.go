@@ -6,18 +6,19 @@ import (
 	"time"
 )
 
-// A usage is what servers and load have used. It does not count what each process writes: for the kernel (write_bytes
-// in /proc/PID/io), a page counts as the whole folio that it is cached in, which may be hundreds of pages.
+// A usage holds the resources that the servers and the load generator have consumed. Disk writes are counted per
+// device, not per process, because write_bytes in /proc/PID/io charges a whole folio, which can be hundreds of pages,
+// for each dirty page.
 type usage struct {
-	servers time.Duration // processor time of the servers, together
-	load    time.Duration // of this process
-	nodes   int           // servers
-	disk    *uint64       // bytes that all processes wrote to the disk of the servers' files; nil when not known
-	syncs   []uint64      // of the disk, by server; nil when not counted
+	servers time.Duration // total CPU time of the servers
+	load    time.Duration // CPU time of this process
+	nodes   int           // the number of servers
+	disk    *uint64       // bytes that all processes wrote to the servers' disk; nil if unknown
+	syncs   []uint64      // fsync calls per server; nil if not counted
 }
 
-// readUsage reads what a farm and this process have used. The error is errors.ErrUnsupported on systems that don't
-// tell.
+// readUsage returns the resource usage so far of the servers in f and of this process. It returns errors.ErrUnsupported
+// on systems that do not report usage.
 func readUsage(f *farm) (usage, error) {
 	u := usage{nodes: len(f.servers)}
 	for _, p := range f.servers {
@@ -45,7 +46,7 @@ func readUsage(f *farm) (usage, error) {
 	return u, nil
 }
 
-// since is the usage since an earlier reading.
+// since returns the difference between u and an earlier reading.
 func (u usage) since(earlier usage) *usage {
 	d := &usage{nodes: u.nodes, servers: u.servers - earlier.servers, load: u.load - earlier.load}
 	if u.disk != nil && earlier.disk != nil {

@@ -9,14 +9,14 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// maxCallers bounds the callers of a work: more callers would measure themselves.
+// maxWorkers limits the workers per workload. With more, the benchmark would mostly measure the load generator.
 const maxCallers = 10_000
 
-// A work is one operation, done by a number of callers at the same time.
+// A workload is one operation that a number of concurrent workers execute repeatedly.
 type work struct {
 	op      operation
 	callers int
-	size    int // bytes of data in a session; 0: as the options say
+	size    int // bytes of data per session; 0 means the value of -size
 }
 
 type operation string
@@ -26,14 +26,15 @@ const (
 	opGet operation = "get"
 )
 
-// defaultWorks are the works of a run that is given none. Reads come first: they read what was preloaded.
+// defaultWorkloads is the default value of -works. The read workloads come first, so that they see only the preloaded
+// sessions.
 const defaultWorks = "get1,get64,get256,add1,add64,add256"
 
-// frontWorks are those with -fronts.
+// frontWorkloads is the default value of -works when -fronts is set.
 const frontWorks = "get1:200,get64:200,get256:200,get1:1024,get64:1024,get256:1024," +
 	"add1:200,add64:200,add256:200,add1:1024,add64:1024,add256:1024"
 
-// parseWork reads a work's name, such as add64 or add64:200.
+// parseWorkload parses a workload name, such as add64 or add64:200.
 func parseWork(name string) (work, error) {
 	for _, op := range []operation{opAdd, opGet} {
 		rest, found := strings.CutPrefix(name, string(op))
@@ -52,7 +53,7 @@ func parseWork(name string) (work, error) {
 	return work{}, fmt.Errorf("not %q", name)
 }
 
-// count reads a number from 1 to most; 0 if it is none.
+// count parses digits as a number from 1 to maximum. It returns 0 if the number is invalid or out of range.
 func count(digits string, most int) int {
 	n, err := strconv.Atoi(digits)
 	if err != nil || n < 1 || n > most || digits[0] == '+' {
@@ -61,7 +62,7 @@ func count(digits string, most int) int {
 	return n
 }
 
-// The mixes of works: each has one operation.
+// addMix and getMix are operation mixes that consist only of writes and only of reads.
 var (
 	addMix = loadtest.Mix{wire.OpAdd: 1}
 	getMix = loadtest.Mix{wire.OpGet: 1}
@@ -84,7 +85,7 @@ func (w work) String() string {
 	return name
 }
 
-// about describes the work.
+// about returns a description of the workload for the report.
 func (w work) about() string {
 	verb := map[operation]string{opAdd: "add a session", opGet: "read a session"}[w.op]
 	if w.size > 0 {

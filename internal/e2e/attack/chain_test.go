@@ -17,8 +17,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// costly is a certificate that seems to be signed by one of n that come with it, which seem to be the CA's. To find out
-// that it is not takes an operation with a large key for each.
+// expensiveChain returns an invalid certificate chain that is expensive to verify. Its leaf appears to be signed by any
+// of n fake CA certificates, and ruling out each of them takes an operation with an 8192-bit RSA key.
 func expensiveChain(t *testing.T, n int) tls.Certificate {
 	t.Helper()
 	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -30,7 +30,7 @@ func expensiveChain(t *testing.T, n int) tls.Certificate {
 		NotAfter: time.Now().Add(time.Hour), BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
 	der, err := x509.CreateCertificate(rand.Reader, &ca, &ca, own.Public(), signer)
 	testutil.OK(t, err)
-	// The signature is as long as one by the large key.
+	// Give the leaf a signature of the right length for an 8192-bit key.
 	var leaf struct {
 		Body      asn1.RawValue
 		Algorithm pkix.AlgorithmIdentifier
@@ -55,7 +55,8 @@ func expensiveChain(t *testing.T, n int) tls.Certificate {
 	return sent
 }
 
-// A stranger's certificates take little of the processor.
+// TestCostlyCertificates checks that a node rejects a chain of 101 certificates because of its length, so that an
+// unauthenticated peer cannot make the node spend much CPU time on verification.
 func TestCostlyCertificates(t *testing.T) {
 	expectUnharmed(t, 64<<20)
 	victim, sent := cluster.servers[0], expensiveChain(t, 100)
@@ -67,7 +68,7 @@ func TestCostlyCertificates(t *testing.T) {
 	attackUntilLogged(t, victim, func() {
 		for range 20 {
 			c := tls.Client(dial(t, "tcp", victim.Peer), cfg)
-			_, _ = io.ReadAll(c) // it is refused
+			_, _ = io.ReadAll(c) // the node rejects the handshake
 			n++
 		}
 	}, "connection refused", "there are 101 certificates, and 4 are the most")

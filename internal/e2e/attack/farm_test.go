@@ -1,6 +1,6 @@
-// Package attack has no code of its own. Its tests attack the programs as they are built, over the network, with forged
-// bytes: as a stranger, with certificates of every role, and as a member that has gone mad. After each attack the
-// cluster must serve, know the same members and sessions as before, and have kept its memory.
+// Package attack contains only tests. They start a local cluster from the built binaries and send it forged network
+// traffic: without a certificate, with certificates of every role, and as a compromised member. After each attack the
+// cluster must still serve requests, have the same members and sessions, and have stayed within a memory bound.
 package attack
 
 import (
@@ -26,25 +26,25 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// A farm is three nodes and a proxy with certificates, as an operator starts them.
+// A testCluster is three dc_server processes and one dc_client proxy, all configured with TLS certificates.
 type testCluster struct {
 	bin, dir string
 	servers  []*procs.Server
-	tcp      []string // the nodes' admin listeners over IP
-	tls      []string // and over TLS
+	tcp      []string // addresses of the nodes' plaintext admin listeners
+	tls      []string // addresses of the nodes' TLS admin listeners
 	proxy    *procs.Process
-	socket   string // of the proxy
+	socket   string // path of the proxy's Unix socket
 }
 
-// defaultGCEnv has programs collect garbage as they do by default. With what "make test" sets they would take twice the
-// memory, and the tests bound that.
+// defaultGCEnv restores Go's default garbage collector setting for child processes. With the GOGC value that "make
+// test" sets, they would use twice the memory and exceed the tests' bounds.
 var defaultGCEnv = []string{"GOGC=100"}
 
-// our is the farm that all tests attack.
+// cluster is the cluster that all tests in this package share.
 var cluster = new(testCluster)
 
-// many is how often something is done: n times with "make attack", else a quarter of that, which is enough to reach the
-// bounds.
+// scaled returns a repetition count: n under "make attack", and otherwise n/4, which is still enough to reach the
+// servers' limits.
 func scaled(n int) int {
 	if os.Getenv("DISTCACHE_ATTACK") != "" {
 		return n
@@ -72,7 +72,7 @@ func (f *testCluster) stop() {
 	}
 }
 
-// start makes certificates and starts the processes.
+// start builds the programs in dir, creates certificates, and starts the nodes and the proxy.
 func (f *testCluster) start(dir string) (err error) {
 	f.dir = dir
 	if f.bin, err = testutil.Programs(filepath.Join(dir, "bin"), "dc_server", "dc_client", "dc_admin"); err != nil {
@@ -106,7 +106,7 @@ func (f *testCluster) start(dir string) (err error) {
 	return f.waitForSocket(f.socket)
 }
 
-// await waits until something listens at a socket.
+// waitForSocket waits until the Unix socket accepts connections.
 func (f *testCluster) waitForSocket(socket string) error {
 	t := time.NewTicker(10 * time.Millisecond)
 	defer t.Stop()
@@ -131,7 +131,8 @@ func (f *testCluster) startNodes() (err error) {
 	return err
 }
 
-// nodes are three nodes that are to be one cluster, and their admin listeners over IP and TLS. None of them runs.
+// newNodes configures the three nodes of a cluster without starting them. It also returns the addresses of their
+// plaintext and TLS admin listeners.
 func (f *testCluster) newNodes(dir string) (servers []*procs.Server, tcp, tls []string, err error) {
 	cfg := procs.Config{Program: []string{filepath.Join(f.bin, "dc_server")}, Dir: dir, Env: defaultGCEnv}
 	var members []string
@@ -154,12 +155,12 @@ func (f *testCluster) newNodes(dir string) (servers []*procs.Server, tcp, tls []
 		tcp, tls = append(tcp, free[0]), append(tls, free[1])
 		s.Flags("-cluster", strings.Join(members, ","), "-certs", filepath.Join(f.dir, "ca", s.Name),
 			"-admin", "IP:"+free[0], "-admin", "TLS:"+free[1],
-			"-heartbeat", "10s", "-timeout", "60s") // no elections or timeouts merely because the machine is busy
+			"-heartbeat", "10s", "-timeout", "60s") // avoid spurious elections and timeouts on a busy machine
 	}
 	return servers, tcp, tls, nil
 }
 
-// admin runs dc_admin in the farm's directory.
+// admin runs dc_admin in the cluster's directory and returns its output.
 func (f *testCluster) admin(args ...string) (string, error) {
 	cmd := exec.Command(filepath.Join(f.bin, "dc_admin"), args...)
 	cmd.Dir = f.dir
@@ -167,7 +168,7 @@ func (f *testCluster) admin(args ...string) (string, error) {
 	return string(out), err
 }
 
-// leads is the node that leads, and others are the others.
+// findLeader waits for a leader, and returns the leader and the remaining nodes.
 func (f *testCluster) findLeader(t *testing.T) (leader *procs.Server, others []*procs.Server) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
@@ -177,7 +178,7 @@ func (f *testCluster) findLeader(t *testing.T) (leader *procs.Server, others []*
 	return leader, slices.DeleteFunc(slices.Clone(f.servers), func(s *procs.Server) bool { return s == leader })
 }
 
-// id is the Raft server ID of a node.
+// serverID returns the Raft server ID of node s.
 func serverID(t *testing.T, s *procs.Server) string {
 	t.Helper()
 	st, err := s.Status(t.Context())
@@ -185,7 +186,7 @@ func serverID(t *testing.T, s *procs.Server) string {
 	return st.ID
 }
 
-// holds is the certificate of one party, made by the cluster's CA or another.
+// loadCert loads the certificate that was issued to name by the CA in the directory ca.
 func loadCert(t *testing.T, ca, name string) *tlsconf.Source {
 	t.Helper()
 	s, err := tlsconf.Load(tlsconf.Dir(filepath.Join(cluster.dir, ca, name)), slog.New(slog.DiscardHandler))
@@ -193,7 +194,7 @@ func loadCert(t *testing.T, ca, name string) *tlsconf.Source {
 	return s
 }
 
-// client connects to a node as a web server does.
+// client connects to node s over TLS with a client certificate, as a web server would.
 func (f *testCluster) client(t *testing.T, s *procs.Server) *client.Client {
 	t.Helper()
 	tls := &wire.TLS{Config: loadCert(t, "ca", "web1").Client(tlsconf.ClientOptions{Host: "127.0.0.1",
@@ -203,7 +204,7 @@ func (f *testCluster) client(t *testing.T, s *procs.Server) *client.Client {
 	return c
 }
 
-// A watch is what a cluster was like before an attack.
+// A baseline records the state of the cluster before an attack, for comparison afterwards.
 type baseline struct {
 	t       *testing.T
 	members string
@@ -212,21 +213,21 @@ type baseline struct {
 	planted []byte
 }
 
-// planted is what a session of a test has.
+// planted is the data of the session that each test stores before its attack. Attackers must never see it.
 var planted = []byte("a session that nobody may see")
 
-// before plants a session, and notes what the cluster is like. When the test ends, the cluster must be the same, and
-// no process may have had more than some bytes of memory above what it had.
+// expectUnharmed stores a session and records the state of the cluster. When the test ends, it checks that the state is
+// unchanged and that no process's peak memory grew by more than maxGrowth bytes.
 func expectUnharmed(t *testing.T, maxGrowth int64) *baseline {
 	t.Helper()
-	// The ID is unique, because the cluster outlives a test that -count repeats.
+	// The session ID must be unique, because "go test -count" repeats the test against the same cluster.
 	w := &baseline{t: t, members: memberList(t), planted: fmt.Appendf(nil, "planted %d", time.Now().UnixNano())}
 	c := cluster.client(t, cluster.servers[0])
 	defer c.Close()
 	testutil.OK(t, c.Add(t.Context(), w.planted, planted, time.Hour))
 	for _, p := range cluster.processes() {
 		w.pids = append(w.pids, p.Pid())
-		// The kernel counts the most memory anew from here.
+		// Reset the kernel's record of the process's peak memory (VmHWM).
 		testutil.OK(t, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", p.Pid()), []byte("5"), 0))
 		w.memory = append(w.memory, peakMemory(t, p))
 	}
@@ -241,7 +242,7 @@ func (f *testCluster) processes() (all []*procs.Process) {
 	return append(all, f.proxy)
 }
 
-// peak is the most memory that a process has had since before.
+// peakMemory returns the peak resident memory of p, in bytes, since expectUnharmed last reset the counter.
 func peakMemory(t *testing.T, p *procs.Process) int64 {
 	t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid()))
@@ -270,7 +271,8 @@ func memberList(t *testing.T) string {
 	return b.String()
 }
 
-// unharmed tells whether the cluster is what it was, and serves.
+// verify checks that the cluster still serves requests, that it has the same processes, members and planted session as
+// before the attack, and that no process grew by more than maxGrowth bytes.
 func (w *baseline) verify(maxGrowth int64) {
 	t := w.t
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
@@ -298,7 +300,7 @@ func (w *baseline) verify(maxGrowth int64) {
 		defer c.Close()
 		name := cluster.processes()[i].Name
 		n := 0
-		testutil.Until(t, func() error { // what an attack has left to be done may have to be done first
+		testutil.Until(t, func() error { // the cluster may first have to work off a backlog from the attack
 			n++
 			added := fmt.Appendf(nil, "%s after, %d of %s", t.Name(), n, name)
 			if err := c.Add(ctx, added, []byte("data"), time.Minute); err != nil {
@@ -321,8 +323,8 @@ func (w *baseline) verify(maxGrowth int64) {
 	}
 }
 
-// says makes an attack until the victim's log has a line with all these words. There may have been so many others like
-// it that the first was left out. The lines must not be many.
+// attackUntilLogged repeats attack until the log of s has a line that contains all the given words. Repeating is
+// necessary because the log is rate limited and may drop the first message. The test fails if more than 40 lines match.
 func attackUntilLogged(t *testing.T, s *procs.Server, attack func(), words ...string) {
 	t.Helper()
 	count := func() (n int) {
@@ -339,12 +341,12 @@ func attackUntilLogged(t *testing.T, s *procs.Server, attack func(), words ...st
 		}
 		return nil
 	})
-	if n := count(); n > 40 { // ten, and then one a second
+	if n := count(); n > 40 { // the log allows a burst of ten messages, then one per second
 		t.Errorf("%s says %q %d times", s.Name, words, n)
 	}
 }
 
-// dial connects to an address until the test ends.
+// dial opens a connection that is closed when the test ends.
 func dial(t *testing.T, network, at string) net.Conn {
 	t.Helper()
 	c, err := net.Dial(network, at)
@@ -353,7 +355,7 @@ func dial(t *testing.T, network, at string) net.Conn {
 	return c
 }
 
-// silent fails the test if a peer says anything before it closes the connection.
+// expectSilentClose fails the test unless the server closes c without sending any data.
 func expectSilentClose(t *testing.T, what string, c net.Conn) {
 	t.Helper()
 	testutil.OK(t, c.SetReadDeadline(time.Now().Add(testutil.Timeout)))

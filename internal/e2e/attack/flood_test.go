@@ -15,8 +15,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// flood opens connections from another machine's address, again and again, and keeps each for as long as the other end
-// lets it, until stop is called. It gives their number.
+// flood keeps opening connections to the address at from 127.0.0.2, which stands in for another machine, and holds up
+// to 800 of them open. The returned function stops the flood and returns the number of connections made.
 func flood(t *testing.T, at string) (stop func() int64) {
 	ctx, cancel := context.WithCancel(t.Context())
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
@@ -27,7 +27,7 @@ func flood(t *testing.T, at string) (stop func() int64) {
 			open := make([]net.Conn, 100)
 			for i := 0; ctx.Err() == nil; i = (i + 1) % len(open) {
 				if c := open[i]; c != nil {
-					_ = c.(*net.TCPConn).SetLinger(0) // no port is kept waiting
+					_ = c.(*net.TCPConn).SetLinger(0) // avoid leaving the port in TIME_WAIT
 					c.Close()
 				}
 				open[i] = nil
@@ -50,7 +50,7 @@ func flood(t *testing.T, at string) (stop func() int64) {
 	}
 }
 
-// Whoever opens connections to the peer port without end does not keep members out.
+// TestFloodOfConnections checks that members can still reach a node whose peer port is flooded with connections.
 func TestFloodOfConnections(t *testing.T) {
 	onlyWithMakeAttack(t)
 	expectUnharmed(t, 100<<20)
@@ -78,7 +78,8 @@ func TestFloodOfConnections(t *testing.T) {
 	}
 }
 
-// Whoever begins handshakes at the port for clients does not keep those out who have certificates.
+// TestHalfOpenHandshakes checks that clients with certificates can still connect while the client port is flooded with
+// connections that never complete a TLS handshake.
 func TestHalfOpenHandshakes(t *testing.T) {
 	free, err := procs.FreeAddresses(1)
 	testutil.OK(t, err)
@@ -105,7 +106,8 @@ func TestHalfOpenHandshakes(t *testing.T) {
 	}
 }
 
-// Members that ask and do not read the answers have them kept for a while only.
+// TestUnreadPeerResponses checks that the leader's memory stays bounded when peers send many requests and never read
+// the responses.
 func TestUnreadPeerResponses(t *testing.T) {
 	onlyWithMakeAttack(t)
 	expectUnharmed(t, 700<<20)
@@ -123,7 +125,7 @@ func TestUnreadPeerResponses(t *testing.T) {
 	for range scaled(32) {
 		for by, sent := range map[rogueNode][]byte{m: gets, outsider(t): hellos} {
 			c := by.dialPeerRPC(leader)
-			all.Go(func() { _, _ = c.c.Write(sent) }) // it may be cut off before it has sent all
+			all.Go(func() { _, _ = c.c.Write(sent) }) // the server may close the connection mid-write
 		}
 	}
 	all.Wait()

@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// web is an HTTP client that connects to one address.
+// httpClient returns an HTTP client that always connects to the address at, regardless of the URL.
 func httpClient(t *testing.T, network, at string, cfg *tls.Config) *http.Client {
 	tr := &http.Transport{DisableKeepAlives: true, TLSClientConfig: cfg,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -28,7 +28,8 @@ func httpClient(t *testing.T, network, at string, cfg *tls.Config) *http.Client 
 	return &http.Client{Transport: tr, Timeout: testutil.Timeout}
 }
 
-// Half-open and idle requests at an admin listener keep no health check waiting.
+// TestHalfOpenAdminRequests checks that an admin listener serves health checks despite many idle connections and
+// incomplete requests.
 func TestHalfOpenAdminRequests(t *testing.T) {
 	expectUnharmed(t, 64<<20)
 	victim := cluster.servers[0]
@@ -64,7 +65,7 @@ func TestHalfOpenAdminRequests(t *testing.T) {
 	}
 }
 
-// large adds a session of the largest size, and gives its id.
+// addLargestSession stores a session of the maximum size and returns its ID.
 func addLargestSession(t *testing.T, c *client.Client) []byte {
 	t.Helper()
 	id := []byte(t.Name())
@@ -72,7 +73,8 @@ func addLargestSession(t *testing.T, c *client.Client) []byte {
 	return id
 }
 
-// Clients that ask and never read have no answers kept for long, at a node and at the proxy.
+// TestClientsThatNeverRead checks that the memory of a node and of the proxy stays bounded when clients request large
+// values and do not read the responses.
 func TestClientsThatNeverRead(t *testing.T) {
 	onlyWithMakeAttack(t)
 	expectUnharmed(t, 900<<20)
@@ -95,7 +97,7 @@ func TestClientsThatNeverRead(t *testing.T) {
 		for range scaled(200) {
 			c := dial()
 			testutil.OK(t, c.SetDeadline(time.Now().Add(testutil.Timeout)))
-			_, _ = c.Write(all) // it may be cut off before it has sent all
+			_, _ = c.Write(all) // the server may close the connection mid-write
 			conns = append(conns, c)
 		}
 		answered := 0
@@ -108,7 +110,8 @@ func TestClientsThatNeverRead(t *testing.T) {
 	}
 }
 
-// Clients that begin large requests and stop have little of them kept.
+// TestIncompleteRequests checks that the proxy's memory stays bounded when many clients send all but the last byte of a
+// large request.
 func TestIncompleteRequests(t *testing.T) {
 	onlyWithMakeAttack(t)
 	expectUnharmed(t, 700<<20)
@@ -116,12 +119,12 @@ func TestIncompleteRequests(t *testing.T) {
 	for range scaled(1500) {
 		c := dial(t, "unix", cluster.socket)
 		testutil.OK(t, c.SetWriteDeadline(time.Now().Add(testutil.Timeout)))
-		_, _ = c.Write(store[:len(store)-1]) // it may be cut off before it has sent all
+		_, _ = c.Write(store[:len(store)-1]) // the proxy may close the connection mid-write
 	}
 }
 
-// The pages of other sites change nothing by way of an admin's browser: not with a name that leads to this machine, nor
-// with the certificate that the browser has.
+// TestCrossSiteRequests checks that a malicious web page cannot use an administrator's browser to call the admin API,
+// either by DNS rebinding or by a cross-origin request that carries the browser's client certificate.
 func TestCrossSiteRequests(t *testing.T) {
 	host, err := os.Hostname()
 	testutil.OK(t, err)

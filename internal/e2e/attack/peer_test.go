@@ -17,11 +17,11 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// answers are those that a peer port gives.
+// peerResponseRules describes the valid responses from a node's peer port.
 var peerResponseRules = wire.Rules{Response: true, Class: wire.ClassPeer, Ops: 32, MaxPayload: wire.MaxPayload +
 	wire.MaxFrameData}
 
-// A caller makes peer requests on a connection.
+// A peerClient sends node-to-node RPCs on one connection.
 type peerClient struct {
 	t    *testing.T
 	c    net.Conn
@@ -29,7 +29,7 @@ type peerClient struct {
 	next uint32
 }
 
-// call opens a connection for peer requests to a node.
+// dialPeerRPC opens a connection for node-to-node RPCs to the given node.
 func (m rogueNode) dialPeerRPC(to *procs.Server) *peerClient {
 	m.t.Helper()
 	c, err := m.dialTLS(to)
@@ -43,14 +43,14 @@ func (m rogueNode) dialPeerRPC(to *procs.Server) *peerClient {
 	return &peerClient{m.t, c, wire.NewReader(c, peerResponseRules), 0}
 }
 
-// send sends a request and does not wait for its answer.
+// send sends a request without waiting for the response.
 func (c *peerClient) send(op wire.Op, payload []byte) error {
 	c.next++
 	_, err := c.c.Write(wire.AppendMessage(nil, &wire.Message{UID: c.next, Op: op, Payload: payload}))
 	return err
 }
 
-// hear is the next answer: its code, and the rest.
+// receive reads the next response and returns its status code and body.
 func (c *peerClient) receive() (byte, string) {
 	c.t.Helper()
 	var m wire.Message
@@ -64,14 +64,15 @@ func (c *peerClient) roundTrip(op wire.Op, payload []byte) (byte, string) {
 	return c.receive()
 }
 
-// The kinds of operation, and a read that wants the data, as package raftstore has them.
+// These constants mirror raftstore's encoding: two kinds of log operation, and the read mode that returns the data.
 const (
 	remove      = 2
 	openSession = 3
 	asksData    = 2
 )
 
-// operation is one as the log has it: kind, client session, counter, how far back the window reaches, the id.
+// encodeOperation encodes an operation in the format of the Raft log: its kind, the client session, the request
+// counter, the size of the deduplication window, and the ID of the cache entry.
 func encodeOperation(kind byte, session, counter uint64, window uint32, id string) []byte {
 	b := binary.BigEndian.AppendUint64([]byte{kind}, session)
 	b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, counter), window)
@@ -85,7 +86,8 @@ func asJSON(t *testing.T, v map[string]any) []byte {
 	return b
 }
 
-// Whoever is no member has no request carried out, and hears nothing of the sessions and the nodes' state.
+// TestNonMemberRequests checks that a node with a valid certificate that is not a cluster member cannot execute
+// requests, and learns nothing about the stored sessions or the nodes' state.
 func TestNonMemberRequests(t *testing.T) {
 	w := expectUnharmed(t, 64<<20)
 	leader, others := cluster.findLeader(t)
@@ -115,7 +117,8 @@ func TestNonMemberRequests(t *testing.T) {
 	}
 }
 
-// Removals in the name of invented client sessions leave nothing behind, whatever window they announce.
+// TestInventedSessions checks that writes under made-up client sessions are not applied and do not exhaust memory,
+// however large a deduplication window they announce.
 func TestInventedSessions(t *testing.T) {
 	expectUnharmed(t, 300<<20)
 	leader, _ := cluster.findLeader(t)
@@ -153,12 +156,13 @@ func TestInventedSessions(t *testing.T) {
 	}
 }
 
-// Joins do not make the leader connect to whatever they name, nor say what is there, nor keep the membership's lock.
+// TestForgedJoins checks that a flood of forged join requests fails, does not make the leader connect to the address in
+// each request, and does not block a leadership transfer.
 func TestForgedJoins(t *testing.T) {
 	onlyWithMakeAttack(t)
 	expectUnharmed(t, 100<<20)
 	leader, others := cluster.findLeader(t)
-	inside := testutil.Listen(t, "tcp") // a service that the attacker can't reach itself
+	inside := testutil.Listen(t, "tcp") // stands in for a service that the attacker cannot reach directly
 	var calls atomic.Int64
 	go func() {
 		for {
@@ -167,14 +171,15 @@ func TestForgedJoins(t *testing.T) {
 				return
 			}
 			calls.Add(1)
-			defer c.Close() // and never answers
+			defer c.Close() // keep the connection open and never respond
 		}
 	}()
 	var asked sync.WaitGroup
 	for i := range scaled(180) {
 		m := rogueNode{t, "n9", fmt.Sprintf("n9/%08x", i)}
 		if i%2 == 0 {
-			m = rogueNode{t, others[0].Name, fmt.Sprintf("%s/%08x", others[0].Name, i)} // may join: it is a member's name
+			// A member's name is allowed to join.
+			m = rogueNode{t, others[0].Name, fmt.Sprintf("%s/%08x", others[0].Name, i)}
 		}
 		c := m.dialPeerRPC(leader)
 		testutil.OK(t, c.send(opJoin, asJSON(t, map[string]any{"id": m.id, "address": inside.Addr().String()})))
@@ -197,7 +202,8 @@ func TestForgedJoins(t *testing.T) {
 	}
 }
 
-// Whoever has a certificate of a node, and is not one of those that found a cluster, founds none with them.
+// TestOutsiderCannotBootstrap checks that a node with a valid certificate cannot take part in bootstrapping a cluster
+// unless it is in the -cluster list.
 func TestOutsiderCannotBootstrap(t *testing.T) {
 	servers, _, _, err := cluster.newNodes(t.TempDir())
 	testutil.OK(t, err)
@@ -234,7 +240,8 @@ func TestOutsiderCannotBootstrap(t *testing.T) {
 	}
 }
 
-// A member that has gone mad can't have the leader remove those that are well, which would end them.
+// TestRogueMemberCannotRemoveNodes checks that a compromised member cannot make the leader remove healthy nodes, which
+// would shut those nodes down.
 func TestRogueMemberCannotRemoveNodes(t *testing.T) {
 	expectUnharmed(t, 64<<20)
 	leader, others := cluster.findLeader(t)

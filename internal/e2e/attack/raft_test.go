@@ -17,17 +17,17 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A mad member has a certificate of a node, and says what it likes.
+// A rogueNode is an attacker that holds a valid node certificate and sends arbitrary messages.
 type rogueNode struct {
 	t    *testing.T
-	cert string // whose certificate
-	id   string // for whom it speaks
+	cert string // the name on the certificate that it presents
+	id   string // the Raft server ID that it claims
 }
 
-// greeting is that of a connection for Raft, to a node with an ID.
+// connHeader returns the header that opens a Raft connection to the node whose server ID is to.
 func (m rogueNode) connHeader(to string) []byte {
 	address := "127.0.0.1:1"
-	for _, s := range cluster.servers { // a member is refused at any other address than its own
+	for _, s := range cluster.servers { // a member is rejected unless it announces its real address
 		if s.Name == m.cert {
 			address = s.Peer
 		}
@@ -35,7 +35,7 @@ func (m rogueNode) connHeader(to string) []byte {
 	return []byte("R" + lengthPrefixed(m.id) + lengthPrefixed(address) + lengthPrefixed(to))
 }
 
-// secured connects to a node's peer port and makes the handshake.
+// dialTLS connects to a node's peer port and completes the TLS handshake.
 func (m rogueNode) dialTLS(to *procs.Server) (net.Conn, error) {
 	c, err := net.Dial("tcp", to.Peer)
 	if err != nil {
@@ -46,7 +46,7 @@ func (m rogueNode) dialTLS(to *procs.Server) (net.Conn, error) {
 	return s, s.HandshakeContext(m.t.Context())
 }
 
-// dial opens a connection for Raft.
+// dialRaft opens a Raft connection to the given node and sends the connection header.
 func (m rogueNode) dialRaft(to *procs.Server) net.Conn {
 	m.t.Helper()
 	c, err := m.dialTLS(to)
@@ -57,7 +57,7 @@ func (m rogueNode) dialRaft(to *procs.Server) net.Conn {
 	return c
 }
 
-// A stream is how Raft's own transport opens connections.
+// A streamLayer implements raft.StreamLayer, and dials by calling open.
 type streamLayer struct {
 	net.Listener
 	open func() (net.Conn, error)
@@ -82,7 +82,7 @@ func (m rogueNode) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(m.id), Addr: []byte(m.id)}
 }
 
-// member is a member that has gone mad, and those that have not.
+// rogueMember returns an attacker that impersonates one follower, and the other two nodes as its targets.
 func rogueMember(t *testing.T) (rogueNode, []*procs.Server) {
 	t.Helper()
 	_, others := cluster.findLeader(t)
@@ -96,10 +96,11 @@ func rogueMember(t *testing.T) (rogueNode, []*procs.Server) {
 	return rogueNode{t, m.Name, serverID(t, m)}, victims
 }
 
-// A node that has a certificate and is no member.
+// outsider returns an attacker that has a valid node certificate but is not a cluster member.
 func outsider(t *testing.T) rogueNode { return rogueNode{t, "n9", "n9/00000009"} }
 
-// Entries that can't be read, or that would replace what is committed, are not stored.
+// TestForgedRequests checks that nodes reject Raft requests that contain undecodable entries, would overwrite committed
+// entries, or come from a non-member.
 func TestForgedRequests(t *testing.T) {
 	expectUnharmed(t, 64<<20)
 	m, victims := rogueMember(t)
@@ -143,19 +144,21 @@ func TestForgedRequests(t *testing.T) {
 	}
 }
 
-// request begins a Raft request: its kind, and a map whose first field is the sender's ID.
+// request returns the start of a MessagePack-encoded Raft request: the RPC type, and a map whose first field is the
+// sender's ID.
 func (m rogueNode) request(kind byte) []byte {
 	b := append([]byte{kind, 0x83, 0xa2}, "ID"...)
 	return append(append(b, 0xc4, byte(len(m.id))), m.id...)
 }
 
-// field is a field of a request that announces a number of bytes.
+// field returns the name and header of a MessagePack binary field that announces n bytes of data.
 func field(name string, n uint32) []byte {
 	b := append([]byte{0xa0 | byte(len(name))}, name...)
 	return binary.BigEndian.AppendUint32(append(b, 0xc6), n)
 }
 
-// Fields of 512 MiB, and lengths of 4 GiB, are refused before there is memory for them.
+// TestHugeRequests checks that a node rejects Raft requests with fields of 512 MiB or 4 GiB before it allocates memory
+// for them.
 func TestHugeRequests(t *testing.T) {
 	expectUnharmed(t, 400<<20)
 	m, victims := rogueMember(t)
@@ -182,21 +185,22 @@ func TestHugeRequests(t *testing.T) {
 	attackUntilLogged(t, victim, func() {}, "connection dropped", "from="+m.id, "over 20971520 bytes")
 }
 
-// A snapshot is refused by its announced size.
+// TestHugeSnapshot checks that a node rejects a snapshot that announces an impossible size, and does not install a 2
+// GiB snapshot of zeros.
 func TestHugeSnapshot(t *testing.T) {
 	expectUnharmed(t, 100<<20)
 	m, victims := rogueMember(t)
 	for _, victim := range victims {
 		attackUntilLogged(t, victim, func() {
 			c := m.dialRaft(victim)
-			// 2^62 bytes, which no disk has
+			// Announce 2^62 bytes, more than any disk holds.
 			b := append(m.request(2), "\xa4Size\xcf\x40\x00\x00\x00\x00\x00\x00\x00"...)
 			if _, err := c.Write(b); err != nil {
 				t.Fatal(err)
 			}
 			expectSilentClose(t, "a snapshot of 2^62 bytes", c)
 		}, "connection dropped", "from="+m.id, "a snapshot of 4611686018427387904 bytes")
-		// 2 GiB, of a state that nobody has.
+		// Send a 2 GiB snapshot for a log index that does not exist yet.
 		st, err := victim.Status(t.Context())
 		testutil.OK(t, err)
 		conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(m.id),
@@ -228,7 +232,8 @@ func (c *countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Connections that begin and say nothing more keep no place that others need.
+// TestManyConnections checks that connections that stall at any stage of their setup do not use up a node's file
+// descriptors.
 func TestManyConnections(t *testing.T) {
 	onlyWithMakeAttack(t)
 	expectUnharmed(t, 150<<20)
@@ -237,7 +242,7 @@ func TestManyConnections(t *testing.T) {
 	to := serverID(t, victim)
 	open := func(what string, n int, f func() (net.Conn, error)) {
 		for range n {
-			_, _ = f() // it may have been closed to make room for the next
+			_, _ = f() // the node may already have closed it to stay within its limit
 		}
 		t.Logf("%d connections %s: %s has %d open files", n, what, victim.Name, countOpenFiles(t, victim))
 	}
@@ -250,7 +255,7 @@ func TestManyConnections(t *testing.T) {
 	}
 	open("that say nothing", scaled(1100), plain(""))
 	open("that stop after a type byte", scaled(1100), plain("R"))
-	// The beginning of a ClientHello of 512 bytes.
+	// These bytes are the start of a 512-byte ClientHello.
 	open("that stop within the handshake", scaled(1100), plain("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"))
 	for who, by := range map[string]rogueNode{"a member": m, "no member": outsider(t)} {
 		for what, sent := range map[string][]byte{
@@ -271,7 +276,7 @@ func TestManyConnections(t *testing.T) {
 	}
 }
 
-// descriptors is how many files a process has open.
+// countOpenFiles returns the number of file descriptors that s has open.
 func countOpenFiles(t *testing.T, s *procs.Server) int {
 	t.Helper()
 	list, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", s.Pid()))

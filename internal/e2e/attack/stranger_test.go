@@ -9,7 +9,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// blind connects with a certificate, whoever is there.
+// unverifiedTLS returns a TLS client configuration that presents the certificate in s and does not verify the server.
 func unverifiedTLS(s *tlsconf.Source) *tls.Config {
 	c := s.Client(tlsconf.ClientOptions{Roles: tlsconf.Roles})
 	c.VerifyConnection = nil
@@ -18,12 +18,13 @@ func unverifiedTLS(s *tlsconf.Source) *tls.Config {
 
 func lengthPrefixed(s string) string { return string(rune(len(s))) + s }
 
-// question is a peer request after its greeting, of a node with an ID for whichever node is there.
+// encodePeerRequest returns a connection header followed by one node-to-node request. The header names from as the
+// sender and leaves the recipient empty, which matches any node.
 func encodePeerRequest(from string, op wire.Op, payload string) []byte {
 	return wire.AppendMessage([]byte("p"+lengthPrefixed(from)+lengthPrefixed("")), &wire.Message{Op: op, Payload: []byte(payload)})
 }
 
-// Operations of peer requests; see package raftstore/internal/cluster/peerrpc.
+// These are the operation codes of node-to-node requests, as defined in raftstore/internal/cluster/peerrpc.
 var (
 	opWrite     = wire.ClassPeer.Op(0)
 	opRead      = wire.ClassPeer.Op(1)
@@ -35,7 +36,8 @@ var (
 	opBootstrap = wire.ClassPeer.Op(10)
 )
 
-// Whoever has no certificate of a node of this cluster hears nothing at a peer port.
+// TestUnauthorizedPeers checks that the peer port sends no data to anyone who lacks a matching node certificate from
+// this cluster's CA, and that the node logs the reason.
 func TestUnauthorizedPeers(t *testing.T) {
 	expectUnharmed(t, 64<<20)
 	victim := cluster.servers[0]
@@ -57,7 +59,7 @@ func TestUnauthorizedPeers(t *testing.T) {
 			if s.cfg != nil {
 				c = tls.Client(c, s.cfg)
 			}
-			_, _ = c.Write(encodePeerRequest("x1/00000001", opHello, "{}")) // it may be refused in the handshake
+			_, _ = c.Write(encodePeerRequest("x1/00000001", opHello, "{}")) // the handshake may already fail
 			expectSilentClose(t, s.name, c)
 		}, "remote=", s.said)
 	}

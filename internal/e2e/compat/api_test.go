@@ -21,14 +21,14 @@ const (
 	module  = "github.com/distcache/distcache"
 )
 
-// Programs written against a release compile with this build: nothing that its packages export is gone or changed.
+// TestAPI checks that no exported Go identifier of an earlier release has been removed or changed.
 func TestAPI(t *testing.T) {
 	t.Parallel()
 	compareWithReleases(t, apiFile, apiOf(t, testutil.SourcePath(".")))
 }
 
-// apiOf lists what the packages of a source tree export, a line for each name, as the files in Go's own api directory
-// do. Types of internal packages are listed where exported names lead to them.
+// apiOf lists the exported API of the source tree, one line per name, like the files in Go's own api directory. It
+// includes the internal types that are reachable from exported names.
 func apiOf(t *testing.T, source string) []string {
 	t.Helper()
 	cmd := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Name}} {{.Export}}", "./...")
@@ -62,15 +62,15 @@ func apiOf(t *testing.T, source string) []string {
 
 func internal(path string) bool { return strings.Contains(path+"/", "/internal/") }
 
-// An api collects what programs can name.
+// An api collects the declarations that other programs can use.
 type api struct {
 	known map[string]bool
-	seen  map[*types.TypeName]bool // of internal packages
+	seen  map[*types.TypeName]bool // internal types that have already been listed
 }
 
 func (a *api) add(format string, args ...any) { a.known[fmt.Sprintf(format, args...)] = true }
 
-// show gives a type with the packages' paths and without the names of parameters, which nobody relies on.
+// typeString formats t with package paths, and without parameter names, which do not affect compatibility.
 func (a *api) typeString(t types.Type) string {
 	return types.TypeString(unnamed(t), func(p *types.Package) string {
 		return strings.TrimPrefix(p.Path(), module+"/")
@@ -122,7 +122,7 @@ func (a *api) object(o types.Object) {
 	a.addInternalTypes(o.Type())
 }
 
-// named lists what a type is, its exported fields and its methods.
+// addNamedType records the definition of type t, its exported fields and its exported methods.
 func (a *api) addNamedType(name string, t types.Type) {
 	switch u := t.Underlying().(type) {
 	case *types.Struct:
@@ -136,7 +136,7 @@ func (a *api) addNamedType(name string, t types.Type) {
 				a.addInternalTypes(f.Type())
 			}
 		}
-	default: // with one method more, the types of others do not implement an interface
+	default: // an interface is one line, because adding a method breaks its implementations
 		a.add("type %s %s", name, a.typeString(u))
 	}
 	if types.IsInterface(t) {
@@ -155,7 +155,8 @@ func (a *api) addNamedType(name string, t types.Type) {
 	}
 }
 
-// reach lists the internal types in a type: programs can use them, whatever their packages are called.
+// addInternalTypes records the types from internal packages that occur in t. Other programs can use such types even
+// though they cannot import the packages.
 func (a *api) addInternalTypes(t types.Type) {
 	switch t := types.Unalias(t).(type) {
 	case *types.Named:

@@ -17,13 +17,13 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// contents are what a recorded node has, and what it must not have.
+// contents lists the data that a recorded node must have, and the data that it must not have.
 type contents struct {
 	Sessions []session `json:"sessions"`
 	Records  []record  `json:"records"`
 	Absent   struct {
-		Sessions []string `json:"sessions"` // IDs
-		Records  []string `json:"records"`  // keys
+		Sessions []string `json:"sessions"` // IDs of removed or expired sessions, in hex
+		Records  []string `json:"records"`  // keys of deleted records
 	} `json:"absent"`
 	Keyspace *keyspace `json:"keyspace,omitempty"` // nil for the first release
 }
@@ -40,7 +40,7 @@ type record struct {
 	SHA256  string `json:"sha256"`
 	Flags   uint32 `json:"flags"`
 	Version uint64 `json:"version"`
-	Lasts   bool   `json:"lasts"` // it never expires
+	Lasts   bool   `json:"lasts"` // whether the record has no TTL
 }
 
 func readContents(path string) (c contents, err error) {
@@ -59,7 +59,7 @@ func (c *contents) write(path string) error {
 	return os.WriteFile(path, b, 0o644)
 }
 
-// data are bytes that compress well, others for each name.
+// data returns size bytes of highly compressible data that are derived from name.
 func data(name string, size int) []byte {
 	sum := sha256.Sum256([]byte(name))
 	line := []byte(hex.EncodeToString(sum[:]))
@@ -76,7 +76,8 @@ func sumOf(b []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// must gives an error unless a request came to what it has to.
+// checkStatus returns nil if err is one of the wanted statuses, or if err is nil and no status is wanted. Otherwise it
+// returns an error that describes the mismatch.
 func checkStatus(what string, err error, want ...wire.Status) error {
 	for _, status := range want {
 		if errors.Is(err, status) {
@@ -97,7 +98,7 @@ func (c *contents) add(ctx context.Context, to store.Store, name string, idSize,
 	return checkStatus("ADD "+name, to.Add(ctx, id(name, idSize), value, week))
 }
 
-// begin adds the sessions that are in a backup, are flushed, and restored.
+// addInitialSessions stores the three sessions that the recorder later backs up, flushes and restores.
 func (c *contents) addInitialSessions(ctx context.Context, to store.Records) error {
 	for i := range 3 {
 		if err := c.add(ctx, to, fmt.Sprintf("r%d", i), 32, 100); err != nil {
@@ -107,9 +108,10 @@ func (c *contents) addInitialSessions(ctx context.Context, to store.Records) err
 	return nil
 }
 
-// fill makes requests of every kind, in every size that matters to a format.
+// fill sends requests of every kind to the store, using every size that affects a storage format, and notes the
+// expected result in c.
 func (c *contents) fill(ctx context.Context, to store.Records) error {
-	sizes := [][2]int{ // of the ID and the data
+	sizes := [][2]int{ // sizes of the ID and of the data, in bytes
 		{32, 1}, {32, 160}, {32, 200}, {16, 2000}, {64, 2048}, {1, 2049}, {32, 5000}, {32, wire.MaxAddData},
 	}
 	for i := range 20 {
@@ -133,7 +135,7 @@ func (c *contents) fill(ctx context.Context, to store.Records) error {
 	if err == nil {
 		err = c.fillRecords(ctx, to)
 	}
-	for err == nil && to.Have(ctx, gone[2]) == nil { // its removal is to be in the log
+	for err == nil && to.Have(ctx, gone[2]) == nil { // wait for the session to expire, so that the log has its removal
 		time.Sleep(10 * time.Millisecond)
 	}
 	return err
@@ -168,7 +170,8 @@ func (c *contents) fillRecords(ctx context.Context, to store.Records) error {
 	return errors.Join(checkStatus("STORE", err), checkStatus("ERASE", to.Erase(ctx, []byte("erased"), wire.Condition{})))
 }
 
-// missing says what of the contents a store does not have, or has and should not. Restored records have other versions.
+// verify returns an error that lists every difference between c and the store. If restored is true, it ignores record
+// versions, because restoring a backup changes them.
 func (c *contents) verify(ctx context.Context, in store.Records, restored bool) error {
 	var wrong []error
 	bad := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }

@@ -17,7 +17,7 @@ import (
 
 const contentsFile = "contents.json"
 
-// archives calls f, in parallel, for each recorded archive whose name begins so.
+// forEachArchive calls f in a parallel subtest for each recorded archive whose name starts with prefix.
 func forEachArchive(t *testing.T, prefix string, f func(t *testing.T, archive string)) {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join("testdata", "*", prefix+"*.tar.bz2"))
@@ -34,13 +34,13 @@ func forEachArchive(t *testing.T, prefix string, f func(t *testing.T, archive st
 	}
 }
 
-// A node is a recorded node that is opened.
+// A node is the configuration and the expected contents of a data directory that an earlier release wrote.
 type node struct {
 	raftstore.Config
 	held contents
 }
 
-// nodeIn is the recorded node of a name in an unpacked archive.
+// nodeIn returns the named node from the archive that was unpacked in dir.
 func nodeIn(t *testing.T, dir, name string) node {
 	t.Helper()
 	held, err := readContents(filepath.Join(dir, contentsFile))
@@ -57,13 +57,13 @@ func nodeIn(t *testing.T, dir, name string) node {
 	return n
 }
 
-// open opens a node, which is closed when the test ends.
+// open opens the node's store, and closes it when the test ends.
 func (n node) open(t *testing.T) *raftstore.Store {
 	t.Helper()
 	var s *raftstore.Store
 	testutil.Until(t, func() (err error) {
 		s, err = raftstore.Open(n.Config)
-		if err != nil && !errors.Is(err, raftstore.ErrInUse) { // a program that another test starts may hold it yet
+		if err != nil && !errors.Is(err, raftstore.ErrInUse) { // another test's child process may still hold the lock
 			t.Fatal(err)
 		}
 		return err
@@ -72,7 +72,7 @@ func (n node) open(t *testing.T) *raftstore.Store {
 	return s
 }
 
-// has makes sure that a store has all that was recorded.
+// mustBeIn fails the test unless s has exactly the recorded contents.
 func (c *contents) mustBeIn(t *testing.T, s *raftstore.Store, restored bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
@@ -88,14 +88,15 @@ func TestDataDirectories(t *testing.T) {
 		if _, err := os.Stat(filepath.Join(n.Dir, "snapshots", "meta.json")); err == nil {
 			return
 		}
-		// The whole log again, without the state file.
+		// Delete the state file, so that the node must replay its whole Raft log.
 		n = nodeIn(t, unpackRecorded(t, archive), "one")
 		testutil.OK(t, os.Remove(filepath.Join(n.Dir, "state.db")))
 		n.held.mustBeIn(t, n.open(t), false)
 	})
 }
 
-// The nodes of a cluster find each other at new addresses. n3 lacks the end of the log.
+// TestClusters checks that a cluster recorded by an earlier release starts at new addresses and serves its data on
+// every node, including n3, which lacks the end of the Raft log.
 func TestClusters(t *testing.T) {
 	t.Parallel()
 	forEachArchive(t, "three-", func(t *testing.T, archive string) {
@@ -109,7 +110,7 @@ func TestClusters(t *testing.T) {
 		for _, at := range list {
 			n := nodeIn(t, dir, at.Name)
 			n.Peer, n.Cluster = at.Address, list
-			s := n.open(t) // until all have been looked at
+			s := n.open(t) // the node stays open until all subtests have finished
 			t.Run(at.Name, func(t *testing.T) {
 				t.Parallel()
 				n.held.mustBeIn(t, s, false)
@@ -118,7 +119,8 @@ func TestClusters(t *testing.T) {
 	})
 }
 
-// One node of three, with either kind of log, has everything when the others are lost.
+// TestRecovery checks that all data can be recovered from a single node of a recorded three-node cluster, with either
+// Raft log backend.
 func TestRecovery(t *testing.T) {
 	t.Parallel()
 	forEachArchive(t, "three-", func(t *testing.T, archive string) {
@@ -149,14 +151,15 @@ func TestBackups(t *testing.T) {
 		testutil.OK(t, err)
 		_, err = s.Restore(t.Context(), backup, false)
 		testutil.OK(t, err)
-		if n.Seal != "" { // the epochs of sealed sessions are too far ahead of the clock
+		if n.Seal != "" { // sealed (encrypted) sessions use key epochs far ahead of the real clock
 			n.held.Sessions = nil
 		}
 		n.held.mustBeIn(t, s, true)
 	})
 }
 
-// A CA goes on making certificates, and those that it made are read.
+// TestCertificates checks that certificates from an earlier release can be read, and that its CA can still issue new
+// certificates.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
 	forEachArchive(t, "certs", func(t *testing.T, archive string) {

@@ -1,11 +1,11 @@
-// Package compat holds this build to what earlier releases promised: programs written against them compile and run,
-// what they have stored opens, and their nodes serve in one cluster with those of today. It has tests only.
+// Package compat tests backward compatibility with earlier releases: programs written against them still compile and
+// run, their stored data can be opened, and their nodes work in one cluster with current nodes. It contains only tests.
 //
-// testdata has a directory for each recorded release, named after its commit:
+// testdata has one directory per recorded release, named after its commit:
 //
-//	*.tar.bz2  data directories and backups, as contents_test.go and keyspace_test.go fill them
+//	*.tar.bz2  data directories and backups, filled by contents_test.go and keyspace_test.go
 //	names      flags, settings, routes, JSON fields, metrics and exit statuses
 //	api        the exported Go API
 //
-// "make record COMMIT=…" adds one. A release that changes no format and adds no names needs none.
+// Run "make record COMMIT=…" to add a release. This is not needed if the release changes no format and adds no names.
 package compat

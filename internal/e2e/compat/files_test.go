@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// unpack writes the files of a tar archive into a directory. What is only zeros takes no room.
+// unpack extracts a tar archive into dir. It writes sparse files, so that blocks of zeros use no disk space.
 func unpack(r io.Reader, dir string) error {
 	archive := tar.NewReader(r)
 	for {
@@ -59,7 +59,7 @@ func writeSparse(path string, r io.Reader, h *tar.Header) error {
 	return errors.Join(f.Truncate(h.Size), f.Close())
 }
 
-// recorded unpacks a recorded archive into a new directory.
+// unpackRecorded extracts a .tar.bz2 archive into a temporary directory and returns that directory.
 func unpackRecorded(t *testing.T, archive string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -70,7 +70,8 @@ func unpackRecorded(t *testing.T, archive string) (dir string) {
 	return dir
 }
 
-// sourceOf unpacks a commit of this repository into a new directory, and skips the test where the clone lacks it.
+// sourceOf extracts a commit of this repository into a temporary directory. It skips the test if the clone does not
+// have the commit.
 func sourceOf(t *testing.T, commit string) (dir string) {
 	t.Helper()
 	if out, err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
@@ -78,21 +79,23 @@ func sourceOf(t *testing.T, commit string) (dir string) {
 	}
 	dir = t.TempDir()
 	git := exec.Command("git", "archive", commit)
-	git.Dir, git.Stderr = testutil.SourcePath("."), os.Stderr // the whole tree, not this folder
+	git.Dir, git.Stderr = testutil.SourcePath("."), os.Stderr // archive the whole repository
 	out, err := git.StdoutPipe()
 	testutil.OK(t, err)
 	testutil.OK(t, git.Start())
 	testutil.OK(t, unpack(out, dir))
-	_, _ = io.Copy(io.Discard, out) // the padding
+	_, _ = io.Copy(io.Discard, out) // drain the padding after the archive
 	testutil.OK(t, git.Wait())
 	return dir
 }
 
-// build builds the programs of a source tree.
+// build compiles the commands in the source tree with the given version string, and returns the directory of the
+// binaries.
 func build(t *testing.T, source, version string, flags ...string) (bin string) {
 	t.Helper()
 	bin = t.TempDir()
-	// The first two releases have package config elsewhere. The linker ignores the variable that does not exist.
+	// The first two releases have package config at a different path, so set the version under both paths. The linker
+	// ignores the variable that does not exist.
 	ldflags := fmt.Sprintf("-w -X %[1]s/internal/app/config.release=%[2]s -X %[1]s/internal/config.release=%[2]s",
 		module, version)
 	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-o", bin + "/", "-ldflags", ldflags}, flags...)

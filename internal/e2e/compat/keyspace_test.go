@@ -14,16 +14,16 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// keyspace describes the recorded data that the first release does not have: records of every type and in several
-// databases, functions, and TLS ticket keys. The release writes them through its own front ends, so that the archives
-// have its encodings.
+// keyspace describes the recorded data that was introduced after the first release: Redis keys of every type in several
+// databases, Redis functions, and TLS ticket keys. The recorded release writes this data itself, so that the archives
+// use its encodings.
 type keyspace struct {
-	Records int     `json:"records"` // how many records hold all this
+	Records int     `json:"records"` // the number of stored records that hold this data
 	Queries []query `json:"queries"`
-	Tickets string  `json:"tickets"` // see ticketsDigest
+	Tickets string  `json:"tickets"` // the result of ticketsDigest
 }
 
-// A query is a Redis command, with the response of the release.
+// A query is a Redis command together with the response that the recorded release gave.
 type query struct {
 	Command  []string `json:"command"`
 	Response string   `json:"response"`
@@ -35,7 +35,8 @@ const ticketSet = "web"
 const library = `#!lua name=recorded
 redis.register_function('field', function(keys, args) return redis.call('HGET', keys[1], args[1]) end)`
 
-// keyspaceWrites create keyspaceRecords records. They include every kind of part that a commit can have.
+// keyspaceWrites returns the Redis commands that create the recorded data. Together they use every kind of change that
+// a transaction can commit.
 func keyspaceWrites() [][]string {
 	return append(splitCommands(
 		"HSET hash a 1 b two c 3.5", "HDEL hash a",
@@ -53,10 +54,11 @@ func keyspaceWrites() [][]string {
 	), []string{"FUNCTION", "LOAD", library})
 }
 
-// keyspaceRecords counts the keys of keyspaceWrites, the record of the functions, and the set of ticket keys.
+// keyspaceRecords is the number of records in the recorded keyspace: 12 keys from keyspaceWrites, one record for the
+// Redis functions, and one for the TLS ticket keys.
 const keyspaceRecords = 12 + 2
 
-// keyspaceQueries read everything that keyspaceWrites have left.
+// keyspaceQueries returns Redis commands that read back all the data that keyspaceWrites stores.
 func keyspaceQueries() [][]string {
 	return append(splitCommands(
 		"SELECT 1", "MGET a b emptied", "DBSIZE",
@@ -95,7 +97,8 @@ func fillKeyspace(ctx context.Context, conn *redisConn, s store.Records) (k *key
 	return k, err
 }
 
-// ticketsDigest returns a hash of the recorded set's times, and of the keys that servers derive from the set.
+// ticketsDigest returns a hash of the recorded TLS ticket key set. The hash covers the set's schedule and the keys that
+// servers derive from the set.
 func ticketsDigest(ctx context.Context, s store.Records) (string, error) {
 	set, _, err := tickets.Load(ctx, s, ticketSet)
 	if err != nil {
@@ -108,8 +111,8 @@ func ticketsDigest(ctx context.Context, s store.Records) (string, error) {
 	return sumOf(fmt.Append(nil, set.Every, set.Life, ring.Next.From.UnixMilli(), ring.Go())), nil
 }
 
-// check returns an error unless this build's Redis front end, on top of s, answers all queries as the release did, and
-// s has the same ticket keys.
+// check returns an error unless the current Redis server, backed by s, gives the recorded response to every query, and
+// s has the recorded TLS ticket keys.
 func (k *keyspace) check(ctx context.Context, s store.Records) (err error) {
 	server, err := resp.New(resp.Config{Store: s, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
 	if err != nil {

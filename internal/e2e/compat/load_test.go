@@ -19,7 +19,7 @@ const (
 	// requestTimeout is the timeout of nodes and proxies during an upgrade. It is generous, so that a slow machine does
 	// not make requests fail.
 	requestTimeout = 30 * time.Second
-	// silenceLimit is how long a proxy with that timeout waits for a silent node before it probes the node.
+	// silenceLimit is how long a proxy that uses requestTimeout waits for an unresponsive node before probing it.
 	silenceLimit = time.Second
 	// loadPause is each client's pause between requests. It bounds the amount of data on a fast machine.
 	loadPause = 2 * time.Millisecond
@@ -32,7 +32,7 @@ type load struct {
 	counters []*counterClient
 	stop     context.CancelFunc
 	ended    chan error // receives once from the ledger and once from each counter client
-	stalled  bool       // no request was answered for silenceLimit at some time
+	stalled  bool       // whether there was ever a gap of silenceLimit without a response
 }
 
 // startProxy starts the dc_client in bin, and returns its addresses for distcache's protocol and for Redis clients.
@@ -60,8 +60,9 @@ func (f *upgradeCluster) startProxy(name, bin string, flags []string) (listen wi
 	return testutil.Address(f.t, "IP:"+free[0]), free[1]
 }
 
-// startLoad starts clients that write sessions through a proxy of the earlier version. If that version has Redis
-// transactions, more clients run transactions through proxies of both versions.
+// startLoad starts clients that write sessions through a proxy of the older version. If that version supports Redis
+// transactions, it also runs transactions through an older and a newer proxy. The newer binaries are in the directory
+// after.
 func (f *upgradeCluster) startLoad(after string, proxyFlags []string) *load {
 	f.t.Helper()
 	l := &load{upgradeCluster: f}
@@ -84,7 +85,7 @@ func (f *upgradeCluster) startLoad(after string, proxyFlags []string) *load {
 	return l
 }
 
-// progress waits until every kind of client has had more writes acknowledged.
+// waitForProgress waits until every kind of client has had 20 more writes acknowledged.
 func (l *load) waitForProgress() {
 	l.t.Helper()
 	const writes = 20
@@ -119,7 +120,7 @@ func (l *load) step(what string, do func()) {
 func (l *load) finish() {
 	l.t.Helper()
 	var failures []string
-	if c := l.ledger.Counts(); c.Unknown+c.NotSent > 0 { // before the last requests are canceled
+	if c := l.ledger.Counts(); c.Unknown+c.NotSent > 0 { // read the counts before stop cancels the requests in flight
 		failures = append(failures, fmt.Sprintf("sessions: %+v", c))
 	}
 	for _, c := range l.counters {
@@ -128,8 +129,8 @@ func (l *load) finish() {
 				c.lastError.Load()))
 		}
 	}
-	// A proxy rightly gives up on a node that a stalled machine has silenced. The outcome of a write may then be
-	// unknown. The checks of the data allow for that, and still apply.
+	// If the machine stalls, a proxy correctly gives up on the unresponsive node, and the outcome of a write can be
+	// unknown. Tolerate failed requests in that case. The data checks below allow for unknown outcomes and still apply.
 	if list := strings.Join(failures, "; "); list != "" && l.stalled {
 		l.t.Logf("requests failed, and the machine stalled: %s", list)
 	} else if list != "" {

@@ -25,8 +25,8 @@ import (
 
 const namesFile = "names"
 
-// What scripts, settings files and monitoring rely on is all there: flags, settings, routes of the admin listener, JSON
-// fields, metrics and exit statuses. What is new is fine.
+// TestNames checks that every name from an earlier release that scripts, configuration files or monitoring may rely on
+// still exists: flags, settings, admin routes, JSON fields, metrics and exit statuses. New names are allowed.
 func TestNames(t *testing.T) {
 	t.Parallel()
 	bin, err := testutil.Programs(t.TempDir(), "dc_admin", "dc_client", "dc_server", "dc_snoop", "dc_test")
@@ -34,7 +34,7 @@ func TestNames(t *testing.T) {
 	compareWithReleases(t, namesFile, namesOf(t, bin, testutil.SourcePath(".")))
 }
 
-// compare reports the lines of a recorded file that are gone or changed.
+// compareWithReleases fails the test for each line that is in the named file of a recorded release but not in now.
 func compareWithReleases(t *testing.T, file string, now []string) {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join("testdata", "*", file))
@@ -53,8 +53,8 @@ func compareWithReleases(t *testing.T, file string, now []string) {
 	}
 }
 
-// commands are what scripts run. ID is a session that is there, DIR a directory for files. With -json the fields of the
-// output count, too.
+// commands lists the command lines whose exit statuses must stay stable. For commands with -json, the field names in
+// the output must stay stable too. ID is replaced by the ID of an existing session, and DIR by a temporary directory.
 var commands = []string{
 	"dc_admin nosuch", "dc_admin -nosuch status", "dc_admin -connect UNIX:DIR/nobody status",
 	"dc_admin status -json", "dc_admin members -json", "dc_admin check -json", "dc_admin check -ready",
@@ -85,7 +85,8 @@ var (
 	routeText   = regexp.MustCompile(`"((?:GET|POST) /[a-z0-9/-]+)"`)
 )
 
-// namesOf asks the programs in bin for all their names. The source says which routes there may be.
+// namesOf runs the programs in bin and returns their flags, settings, routes, JSON fields, metrics and exit statuses.
+// It searches the source tree for the routes to try.
 func namesOf(t *testing.T, bin, source string) []string {
 	t.Helper()
 	n := &nameCollector{t: t, bin: bin, dir: t.TempDir(), known: map[string]bool{}}
@@ -105,7 +106,7 @@ func namesOf(t *testing.T, bin, source string) []string {
 	return slices.Sorted(maps.Keys(n.known))
 }
 
-// A namer collects names.
+// A nameCollector runs the programs in bin and collects their user-visible names, such as flags and metrics.
 type nameCollector struct {
 	t     *testing.T
 	bin   string
@@ -116,7 +117,7 @@ type nameCollector struct {
 
 func (n *nameCollector) add(format string, args ...any) { n.known[fmt.Sprintf(format, args...)] = true }
 
-// run gives what a program prints, and its exit status.
+// run runs a program and returns its standard output and exit status.
 func (n *nameCollector) run(tool string, args ...string) (out string, status int) {
 	n.t.Helper()
 	cmd := exec.Command(filepath.Join(n.bin, tool), args...)
@@ -129,7 +130,7 @@ func (n *nameCollector) run(tool string, args ...string) (out string, status int
 	return string(b), cmd.ProcessState.ExitCode()
 }
 
-// valued adds the names that a pattern finds, and whether they take a value.
+// addMatches records each flag or setting that pattern finds in text, and whether it takes a value.
 func (n *nameCollector) addMatches(kind string, pattern *regexp.Regexp, text string) {
 	for _, m := range pattern.FindAllStringSubmatch(text, -1) {
 		if m[2] != "" {
@@ -144,7 +145,8 @@ func (n *nameCollector) flags(tool string, args ...string) {
 	n.addMatches(strings.TrimSuffix(tool+" "+strings.Join(args[1:], " "), " "), flagLine, text)
 }
 
-// serve looks at the names that a server and a proxy have while they serve.
+// addRuntimeNames starts a server and a proxy, and records their metrics, routes and JSON fields, and the exit status
+// of each entry in commands.
 func (n *nameCollector) addRuntimeNames(source string) {
 	t, ctx := n.t, n.t.Context()
 	t.Helper()
@@ -171,7 +173,7 @@ func (n *nameCollector) addRuntimeNames(source string) {
 
 	testutil.Eventually(t, "the status has the recent figures", func() bool {
 		st, err := s.Status(ctx)
-		return err == nil && (st.Recent != nil || st.ReadsLevel == 0) // the first release has neither
+		return err == nil && (st.Recent != nil || st.ReadsLevel == 0) // the first release reports neither field
 	})
 
 	node := filepath.Join(s.Dir, "admin.sock")
@@ -198,7 +200,7 @@ func (n *nameCollector) addRuntimeNames(source string) {
 	}
 }
 
-// routes adds what the admin listener answers.
+// addRoutes records the HTTP routes that the admin listener at socket serves.
 func (n *nameCollector) addRoutes(source, socket string) {
 	candidates := []string{"GET /healthz", "GET /readyz", "GET /metrics"}
 	testutil.OK(n.t, filepath.WalkDir(adminSource(source), func(path string, d fs.DirEntry,
@@ -218,7 +220,7 @@ func (n *nameCollector) addRoutes(source, socket string) {
 	defer c.CloseIdleConnections()
 	for _, route := range candidates {
 		method, path, _ := strings.Cut(route, " ")
-		// What a call does not understand, it refuses.
+		// Send an unknown field, so that the handler rejects the request instead of executing it.
 		req, err := http.NewRequest(method, "http://localhost"+path, strings.NewReader(`{"nosuch":1}`))
 		testutil.OK(n.t, err)
 		resp, err := c.Do(req)
@@ -230,7 +232,7 @@ func (n *nameCollector) addRoutes(source, socket string) {
 	}
 }
 
-// fields adds the names in a JSON text.
+// addJSONFields records the path of every field in the JSON text, labeled with the prefix of.
 func (n *nameCollector) addJSONFields(of, text string) {
 	d := json.NewDecoder(bytes.NewReader([]byte(text)))
 	for d.More() {

@@ -18,12 +18,12 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// TestRecord records a release: what the programs of the commit DISTCACHE_RECORD write, what their names are, and the
-// API of its packages.
+// TestRecord adds the release at commit $DISTCACHE_RECORD to testdata: the files that its programs write, their
+// user-visible names, and its Go API.
 //
-// The clocks of these programs are in the year 2100. Sessions live for a week at most, and the log's time does not go
-// back when a directory is opened where the clocks are behind: so the recorded sessions are there for as long as
-// anybody opens them before that year. Nothing else is changed in the programs.
+// The programs are patched to run with their clocks in the year 2100, and are otherwise unchanged. Sessions live for at
+// most a week, but log time never goes backward, even if a data directory is opened with an earlier clock. So the
+// recorded sessions do not expire before 2100.
 func TestRecord(t *testing.T) {
 	commit := os.Getenv("DISTCACHE_RECORD")
 	if commit == "" {
@@ -49,7 +49,7 @@ func TestRecord(t *testing.T) {
 	r.recordCertificates()
 }
 
-// setClocks has the programs of a source tree run in the year 2100.
+// setClocks patches the source tree so that its programs run with their clocks in the year 2100.
 func setClocks(t *testing.T, source string) {
 	ahead := int64(time.Until(time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)) / time.Second)
 	for file, change := range map[string][2]string{
@@ -68,14 +68,14 @@ func setClocks(t *testing.T, source string) {
 	}
 }
 
-// A recorder fills nodes and packs what they leave when they are killed.
+// A recorder runs the programs of one release, fills nodes with data, kills the nodes, and archives their files.
 type recorder struct {
 	t   *testing.T
 	bin string
-	to  string // where the archives go
+	to  string // the output directory for archives
 }
 
-// run runs a program in a directory.
+// run runs program in dir, and fails the test if the program fails.
 func (r recorder) run(dir, program string, args ...string) {
 	r.t.Helper()
 	cmd := exec.Command(program, args...)
@@ -103,7 +103,7 @@ func (r recorder) start(servers ...*procs.Server) {
 	testutil.OK(r.t, err)
 }
 
-// connect gives a client of a server, which may still start.
+// connect returns a client of s, retrying while the server starts up.
 func (r recorder) connect(s *procs.Server) *client.Client {
 	r.t.Helper()
 	var c *client.Client
@@ -119,8 +119,8 @@ func (r recorder) config(dir string) procs.Config {
 	return procs.Config{Program: []string{filepath.Join(r.bin, "dc_server")}, Dir: dir}
 }
 
-// newestLevel waits until a server is at the newest level that it reads, and returns that level. The first release
-// reports 0.
+// newestLevel waits until s reaches the highest cluster format level that it supports, and returns that level. The
+// first release reports 0.
 func (r recorder) newestLevel(s *procs.Server) int {
 	r.t.Helper()
 	var st raftstore.Status
@@ -133,7 +133,7 @@ func (r recorder) newestLevel(s *procs.Server) int {
 	return st.Level
 }
 
-// hasKeyspace reports whether a server's release has databases, types and transactions.
+// hasKeyspace reports whether the release that s runs supports Redis databases, data types and transactions.
 func (r recorder) hasKeyspace(s *procs.Server) bool { return r.newestLevel(s) > raftstore.FirstLevel }
 
 // redisFlags returns the flags that make a server listen for Redis clients, and that address.
@@ -144,7 +144,7 @@ func (r recorder) redisFlags() (flags []string, address string) {
 	return []string{"-redis", "IP:" + free[0]}, free[0]
 }
 
-// fill writes the rest of the contents through a server, whose Redis front end listens at redis.
+// fill writes the test data through server s and notes it in held. redis is the address of the server's Redis listener.
 func (r recorder) fill(held *contents, s *procs.Server, redis string) {
 	r.t.Helper()
 	ctx, c := r.t.Context(), r.connect(s)
@@ -160,7 +160,8 @@ func (r recorder) fill(held *contents, s *procs.Server, redis string) {
 	testutil.OK(r.t, err)
 }
 
-// key makes a seal key if there is to be one, and gives the flags for it.
+// sealFlags returns dc_server flags for the given encryption mode. Unless seal is "plain", it creates a seal key (the
+// key for encryption at rest) in the file dir/name.
 func (r recorder) sealFlags(dir, name, seal string) []string {
 	flags := []string{"-disk-reserve", "0"}
 	if seal == "plain" {
@@ -169,14 +170,14 @@ func (r recorder) sealFlags(dir, name, seal string) []string {
 	if _, err := os.Stat(filepath.Join(dir, "key")); err != nil {
 		r.admin(dir, "seal-key", "key")
 	}
-	if name != "key" { // the file is replaced while a node runs: each has its own
+	if name != "key" { // a running node rewrites its key file, so each node needs its own copy
 		testutil.CopyFile(r.t, filepath.Join(dir, "key"), filepath.Join(dir, name))
 	}
 	return append(flags, "-seal", filepath.Join(dir, name))
 }
 
-// one records a node alone, whose log has every kind of operation, and its backup. With a log of kind wal the node has
-// been compacted, so that there is a snapshot.
+// recordStandalone archives a standalone node whose Raft log contains every kind of operation. With the bolt log it
+// also archives a backup. With the wal log it first compacts the node, so that the archive includes a snapshot.
 func (r recorder) recordStandalone(log, seal string) {
 	ctx, dir := r.t.Context(), r.t.TempDir()
 	s, err := procs.NewServer(r.config(dir), "one")
@@ -204,7 +205,8 @@ func (r recorder) recordStandalone(log, seal string) {
 	}
 }
 
-// three records a cluster. The log of n2 is of the other kind, and n3 was away at the end.
+// recordCluster archives a three-node cluster. Node n2 uses the wal log and the others use bolt. Node n3 is killed
+// early, so it misses most writes.
 func (r recorder) recordCluster(seal string) {
 	ctx, dir := r.t.Context(), r.t.TempDir()
 	servers, err := procs.NewCluster(r.config(dir), 3)
@@ -234,7 +236,7 @@ func (r recorder) recordCluster(seal string) {
 	r.pack(dir, "three-"+seal, "key")
 }
 
-// certificates records what "dc_admin certs" makes.
+// recordCertificates archives a CA and a node certificate created by "dc_admin certs".
 func (r recorder) recordCertificates() {
 	dir := r.t.TempDir()
 	r.admin(dir, "certs", "init", "ca")
@@ -242,10 +244,10 @@ func (r recorder) recordCertificates() {
 	r.pack(dir, "certs")
 }
 
-// pack packs a directory, but for the files that are named, and those that no node needs.
+// pack archives dir as name.tar.bz2. It omits the files listed in without, and sockets, lock files and spare files.
 func (r recorder) pack(dir, name string, without ...string) {
 	r.t.Helper()
-	sparse := filepath.Join(r.t.TempDir(), "sparse") // tar looks for zeros only in files that have holes
+	sparse := filepath.Join(r.t.TempDir(), "sparse") // tar skips zeros only in files that already have holes
 	r.run(dir, "cp", "-r", "--sparse=always", ".", sparse)
 	args := []string{"-c", "--sparse", "--sort=name", "--owner=0", "--group=0", "--numeric-owner",
 		"--exclude=admin.sock", "--exclude=spare", "--exclude=lock"}

@@ -29,7 +29,8 @@ type redisError string
 
 func (e redisError) Error() string { return string(e) }
 
-// do sends a command and returns the response as text. An array is its elements in brackets, separated by spaces.
+// do sends a command and returns the response as text. An array is formatted as its elements in brackets, separated by
+// spaces.
 func (c *redisConn) do(args ...string) (string, error) {
 	if err := c.SetDeadline(time.Now().Add(testutil.Timeout)); err != nil {
 		return "", err
@@ -68,16 +69,16 @@ func (c *redisConn) read() (string, error) {
 	return "[" + strings.Join(elements, " ") + "]", err
 }
 
-// A counterClient increments a string, a hash field and the length of a list together, by MULTI and by script in turn.
-// Nobody else writes its keys. So the three results are equal if transactions are atomic, and they rise by one if each
-// transaction runs exactly once.
+// A counterClient runs transactions that increment three counters together: a string, a hash field and the length of a
+// list. It alternates between MULTI and a Lua script, and is the only writer of its keys. So the counters are equal if
+// transactions are atomic, and they grow by one if each transaction runs exactly once.
 type counterClient struct {
 	name    string // the prefix of its keys
 	address string
 
 	committed atomic.Int64 // transactions that were acknowledged
 	failed    atomic.Int64 // transactions that got an error response, and may or may not have run
-	lastError atomic.Value // the last of these responses
+	lastError atomic.Value // the most recent error response
 }
 
 const incrementScript = `return {redis.call('INCR', KEYS[1]), redis.call('HINCRBY', KEYS[2], 'n', 1),

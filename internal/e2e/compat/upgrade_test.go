@@ -19,14 +19,15 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// The commits of the releases.
+// These are the commits of the first and second releases.
 const (
 	first  = "6861b53"
 	second = "e655d4b5"
 )
 
-// A cluster becomes another version node by node, while clients write through dc_client: nothing is lost, and no
-// request fails. The next version is this one with the tag "next", which changes every format once all nodes run it.
+// TestUpgrades checks that a rolling upgrade loses no data and fails no request while clients write through dc_client.
+// It also upgrades to a simulated future version, built with the tag "next", which changes every format once all nodes
+// run it.
 func TestUpgrades(t *testing.T) {
 	if os.Getenv("DISTCACHE_UPGRADE") == "" {
 		t.Skip("make upgrade runs clusters of several versions")
@@ -38,7 +39,7 @@ func TestUpgrades(t *testing.T) {
 		t.Run("bolt", func(t *testing.T) { upgrade(t, before, now, "bolt", false) })
 		t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
 	})
-	t.Run("second to now", func(t *testing.T) { // the second release recognizes later formats
+	t.Run("second to now", func(t *testing.T) { // the second release recognizes newer formats
 		before := build(t, sourceOf(t, second), second)
 		t.Run("bolt", func(t *testing.T) {
 			checkDowngradeRefused(t, before, upgrade(t, before, now, "bolt", false, checkOldNodeCannotJoin))
@@ -57,15 +58,15 @@ func TestUpgrades(t *testing.T) {
 	})
 }
 
-// A fleet is a cluster whose nodes run one of two versions.
+// An upgradeCluster is a cluster in which each node runs either the older or the newer version.
 type upgradeCluster struct {
-	recorder    // of the earlier version, for its helpers
+	recorder    // provides helpers that run the older version's programs
 	ctx         context.Context
 	servers     []*procs.Server
-	newerBackup string // a backup by the later version
+	newerBackup string // path of a backup taken by the newer version
 }
 
-// configure gives the servers their flags, and returns their addresses for a proxy.
+// configure sets the servers' flags and returns the addresses that a proxy should connect to.
 func (f *upgradeCluster) configure(dir, log string, secure bool) (at []string) {
 	f.t.Helper()
 	var list []string
@@ -94,7 +95,7 @@ func (f *upgradeCluster) configure(dir, log string, secure bool) (at []string) {
 	return at
 }
 
-// become has a node go on with the programs in a directory, and waits until it is ready.
+// restartWith restarts node s with the dc_server binary in bin, and waits until the node is ready.
 func (f *upgradeCluster) restartWith(bin string, s *procs.Server) {
 	f.t.Helper()
 	testutil.OK(f.t, s.Stop())
@@ -116,7 +117,7 @@ func (f *upgradeCluster) startWith(bin string, s *procs.Server) {
 	})
 }
 
-// lead has each node lead until the clients have made progress.
+// rotateLeadership makes each node the leader in turn, and waits each time until the clients make progress.
 func (l *load) rotateLeadership() {
 	f := l.upgradeCluster
 	f.t.Helper()
@@ -137,7 +138,7 @@ func (l *load) rotateLeadership() {
 	}
 }
 
-// risen waits until all nodes are at the newest level that they read.
+// waitForNewestLevel waits until every node is at the highest cluster format level that it supports.
 func (f *upgradeCluster) waitForNewestLevel() {
 	f.t.Helper()
 	for _, s := range f.servers {
@@ -145,7 +146,8 @@ func (f *upgradeCluster) waitForNewestLevel() {
 	}
 }
 
-// checkOldNodeCannotJoin has a node of the earlier version ask a cluster that it can't read to take it in. Both ends say why not.
+// checkOldNodeCannotJoin checks that a node of the older version cannot join the upgraded cluster, and that both the
+// node and the cluster report the reason.
 func checkOldNodeCannotJoin(f *upgradeCluster) {
 	f.t.Helper()
 	s, err := procs.NewServer(f.config(f.t.TempDir()), "n4")
@@ -169,8 +171,8 @@ func checkOldNodeCannotJoin(f *upgradeCluster) {
 	})
 }
 
-// upgrade takes a cluster from one version to another, and does with it what follows. It returns the cluster, which is
-// stopped.
+// upgrade performs a rolling upgrade under load, from the binaries in the directory before to the binaries in after. It
+// then calls each function in then, stops the cluster, and returns it.
 func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(*upgradeCluster)) *upgradeCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
@@ -202,7 +204,8 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	})
 	l.step("n2 is upgraded", func() { f.restartWith(after, n2) })
 	l.step("each leads", l.rotateLeadership)
-	// n3 leads, and its version may not report the level with a read index. n1 must find out the level all the same.
+	// n3 is the leader and still runs the older version, which may not include the cluster format level in its read
+	// index responses. n1 must determine the level anyway.
 	var want error
 	if !f.hasKeyspace(n3) {
 		want = wire.UnknownRequest
@@ -230,8 +233,8 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	return f
 }
 
-// refused makes sure that the programs in bin, which are earlier than the files of a fleet, say so with exit status 3
-// and change nothing.
+// checkDowngradeRefused checks that the older programs in bin refuse to open the files of the upgraded cluster f. They
+// must explain why, exit with status 3, and leave the files unchanged.
 func checkDowngradeRefused(t *testing.T, bin string, f *upgradeCluster) {
 	t.Helper()
 	n1 := f.servers[0]
@@ -259,8 +262,8 @@ func checkDowngradeRefused(t *testing.T, bin string, f *upgradeCluster) {
 	try("recover", "dc_admin", "recover", "-data", n1.Dir)
 	try("backup -verify", "dc_admin", "backup", "-verify", f.newerBackup)
 
-	// Each file refuses by itself, should node.json not say it yet. Opening a log of kind bolt writes pages in it, and
-	// no entries.
+	// The state file and the Raft log must each be rejected on their own, even if node.json still names the old format.
+	// Ignore changes to raft.db from here on: opening a bolt log writes pages, though no entries.
 	opened = "raft.db"
 	path := filepath.Join(n1.Dir, "node.json")
 	b, err := os.ReadFile(path)
@@ -278,7 +281,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// filesOf lists the files of a directory with their sums, but for the lock, the socket and one more.
+// filesOf lists the regular files in dir with their sizes and checksums. It skips the lock file and the file named
+// except.
 func filesOf(t *testing.T, dir, except string) string {
 	t.Helper()
 	var b strings.Builder

@@ -18,7 +18,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// All that "make dist" makes has what docs/deploy.md says, for both architectures.
+// TestArchives checks that the archives and Debian packages from "make dist" contain what docs/deploy.md promises, for
+// amd64 and arm64.
 func TestArchives(t *testing.T) {
 	if os.Getenv(enableEnv) == "" {
 		t.Skip("it builds all tools: \"make dist-check\" runs it")
@@ -106,7 +107,7 @@ func TestArchives(t *testing.T) {
 	}
 }
 
-// unpack returns the files of an archive.
+// unpack returns the contents of the regular files in a tar archive, keyed by path.
 func unpack(t *testing.T, r io.Reader) map[string][]byte {
 	t.Helper()
 	files := make(map[string][]byte)

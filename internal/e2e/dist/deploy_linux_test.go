@@ -20,21 +20,21 @@ import (
 
 var deploy = testutil.SourcePath("docs/deploy") + "/"
 
-// A farm runs containers as docs/deploy describes them: each has a file system and an address of its own, and knows the
-// others by their names.
+// A deployment simulates the containers that docs/deploy describes. Each container has its own file system and IP
+// address, and can resolve the others by name.
 type deployment struct {
 	t     *testing.T
-	tools string // the directory of the programs
-	certs string // what "dc_admin certs" made
+	tools string // the directory of the binaries
+	certs string // the CA directory created by "dc_admin certs"
 	image struct {
 		entrypoint []string
 		env        map[string]string
 	}
 	all  []*container
-	next int // the end of the next address
+	next int // the last octet of the most recently assigned IP address
 }
 
-// A container is one of them.
+// A container is one simulated container of a deployment.
 type container struct {
 	*machine
 	names   []string
@@ -45,7 +45,7 @@ type container struct {
 	log     *testutil.Buffer
 }
 
-// newFarm builds the programs and reads the Containerfile.
+// newDeployment builds the programs and reads the entry point and environment from the Containerfile.
 func newDeployment(t *testing.T) *deployment {
 	t.Helper()
 	if os.Getenv(enableEnv) == "" {
@@ -55,7 +55,7 @@ func newDeployment(t *testing.T) *deployment {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can make networks")
 	}
-	newMachine(t) // or skip
+	newMachine(t) // skips the test if namespaces are unavailable
 	f := &deployment{t: t, tools: t.TempDir(), certs: filepath.Join(t.TempDir(), "ca")}
 	cmd := exec.Command("go", "build", "-trimpath", "-o", f.tools, testutil.SourcePath("cmd/..."))
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -89,7 +89,8 @@ func (f *deployment) admin(args ...string) {
 	}
 }
 
-// add makes a container. The first one's network is the one that connects all.
+// add creates the file system and network of container c. The first container hosts the bridge that connects all
+// containers.
 func (f *deployment) add(c *container) {
 	f.t.Helper()
 	c.machine = newMachine(f.t)
@@ -113,7 +114,7 @@ func (f *deployment) add(c *container) {
 	f.assignAddress(c)
 }
 
-// move gives a container a new address, which the others find by its names.
+// assignAddress gives c a new IP address and updates /etc/hosts in every container.
 func (f *deployment) assignAddress(c *container) {
 	f.t.Helper()
 	f.next++
@@ -129,7 +130,7 @@ func (f *deployment) assignAddress(c *container) {
 	}
 }
 
-// certify gives a container a certificate, in a directory below /certs.
+// certify issues a certificate and installs it in the directory dir of container c.
 func (f *deployment) certify(c *container, dir, role, name string, hosts ...string) {
 	f.t.Helper()
 	f.admin(append([]string{"certs", "new", f.certs, role, name}, hosts...)...)
@@ -137,12 +138,12 @@ func (f *deployment) certify(c *container, dir, role, name string, hosts ...stri
 	for _, file := range []string{"cert.pem", "key.pem", "ca.pem"} {
 		c.copyIn(filepath.Join(f.certs, name, file), dir+"/"+file)
 	}
-	// A secret in Kubernetes is root's, and its group's to read.
+	// Kubernetes mounts secrets as owned by root and readable by the pod's group.
 	c.run("chown", "-R", "root:65532", dir)
 	c.run("chmod", "440", dir+"/key.pem")
 }
 
-// inside is a command in a container, by the image's user.
+// commandIn returns a command that runs in container c as the image's user.
 func (f *deployment) commandIn(c *container, args ...string) *exec.Cmd {
 	cmd := c.machine.command(append([]string{"setpriv", "--reuid", "65532", "--regid", "65532", "--clear-groups"},
 		args...)...)
@@ -150,7 +151,7 @@ func (f *deployment) commandIn(c *container, args ...string) *exec.Cmd {
 	maps.Copy(env, c.env)
 	cmd.Env = []string{"PATH=/usr/bin"}
 	for name, val := range env {
-		// As Kubernetes expands them.
+		// Expand $(NAME) references as Kubernetes does.
 		val = variable.ReplaceAllStringFunc(val, func(v string) string { return env[v[2:len(v)-1]] })
 		cmd.Env = append(cmd.Env, name+"="+val)
 	}
@@ -173,7 +174,7 @@ func (f *deployment) start(c *container) {
 	})
 }
 
-// restart restarts a container at a new address.
+// restart stops container c and starts it again at a new IP address.
 func (f *deployment) restart(c *container) {
 	f.t.Helper()
 	testutil.OK(f.t, c.process.Process.Signal(syscall.SIGTERM))
@@ -184,7 +185,7 @@ func (f *deployment) restart(c *container) {
 	f.start(c)
 }
 
-// well waits until a command in a container succeeds.
+// waitForSuccess retries a command in container c until it succeeds.
 func (f *deployment) waitForSuccess(c *container, args ...string) {
 	f.t.Helper()
 	testutil.Until(f.t, func() error {
@@ -196,7 +197,8 @@ func (f *deployment) waitForSuccess(c *container, args ...string) {
 	})
 }
 
-// try starts all containers, the last of which is a proxy, and restarts each node at another address.
+// checkRollingRestart starts all containers and then restarts each node at a new address, checking the cluster's health
+// after each step. The last container must be the proxy.
 func (f *deployment) checkRollingRestart() {
 	f.t.Helper()
 	for _, c := range f.all {
@@ -244,7 +246,7 @@ func TestCompose(t *testing.T) {
 	}
 	read(t, "compose.yaml", &file)
 	f := newDeployment(t)
-	for _, name := range slices.Sorted(maps.Keys(file.Services)) { // the proxy is the last
+	for _, name := range slices.Sorted(maps.Keys(file.Services)) { // the proxy sorts last
 		s := file.Services[name]
 		if s.Entrypoint == nil {
 			s.Entrypoint = f.image.entrypoint

@@ -1,4 +1,4 @@
-// Package dist holds what "make dist" makes against what its users do with it.
+// Package dist tests the archives and packages that "make dist" builds, by installing and running them as users do.
 package dist
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// build makes a version for these architectures, and returns its directory.
+// build runs build.sh for the given version and architectures, and returns the output directory.
 func build(t *testing.T, version string, archs ...string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -30,7 +30,7 @@ func build(t *testing.T, version string, archs ...string) string {
 	return dir
 }
 
-// needs skips the test where a program is missing.
+// needs skips the test unless all the programs are installed.
 func needs(t *testing.T, programs ...string) {
 	t.Helper()
 	for _, p := range programs {
@@ -40,10 +40,10 @@ func needs(t *testing.T, programs ...string) {
 	}
 }
 
-// asked is set by "make dist-check", for tests that take minutes.
+// enableEnv is the environment variable that enables the slow tests. "make dist-check" sets it.
 const enableEnv = "DISTCACHE_DIST"
 
-// The Debian package as its users meet it: installed, configured, started, upgraded, removed, purged.
+// TestPackage checks the life cycle of the Debian package: install, configure, start, upgrade, remove and purge.
 func TestPackage(t *testing.T) {
 	if os.Getenv(enableEnv) == "" {
 		t.Skip("it builds all tools: \"make dist-check\" runs it")
@@ -54,12 +54,12 @@ func TestPackage(t *testing.T) {
 	}
 	m := newMachine(t)
 	m.copyIn(globOne(t, build(t, "1.2.3-rc1", runtime.GOARCH), "*.deb"), "/tmp/first.deb")
-	// The next version has other settings too.
+	// Build a newer package whose default configuration files differ.
 	m.expectOutput(`set -e; cd /tmp; dpkg-deb --raw-extract first.deb next; sed -i 's/~rc1$//' next/DEBIAN/control
 		echo '# new' >>next/etc/distcache/dc_server.conf; echo '# new' >>next/etc/distcache/dc_client.conf
 		dpkg-deb --root-owner-group -Znone --build next second.deb >/dev/null`, "")
 
-	m.expectOutput("rm -f /var/lib/man-db/auto-update", "") // else an index of all manual pages is made each time
+	m.expectOutput("rm -f /var/lib/man-db/auto-update", "") // otherwise each installation reindexes all man pages
 	if said := m.install("/tmp/first.deb"); !strings.Contains(said, "nothing runs yet") {
 		t.Errorf("after the installation it said %s", said)
 	}
@@ -81,7 +81,7 @@ func TestPackage(t *testing.T) {
 	m.expectOutput(session, "")
 	m.expectOutput("stat -c %U /var/lib/distcache/state.db", "distcache")
 
-	// An upgrade leaves what runs alone, and settings that were changed.
+	// An upgrade must not disturb the running service or overwrite edited configuration files.
 	m.install("/tmp/second.deb")
 	m.expectOutput("dpkg-query -W -f '${Version} ${Status}' distcache", "1.2.3 install ok installed")
 	m.expectOutput("grep -l '# new' /etc/distcache/*.conf", "/etc/distcache/dc_client.conf")
@@ -103,13 +103,13 @@ func TestPackage(t *testing.T) {
 	m.expectOutput("dpkg --audit", "")
 }
 
-// install installs a package, without waiting for a disk, and returns what is printed.
+// install installs a Debian package, with fsync disabled for speed, and returns dpkg's output.
 func (m *machine) install(deb string) string {
 	m.t.Helper()
 	return m.run("dpkg", "--force-unsafe-io", "--force-confold", "--install", deb)
 }
 
-// one is the only file that matches.
+// globOne returns the file in dir that matches pattern. It fails the test unless exactly one file matches.
 func globOne(t *testing.T, dir, pattern string) string {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join(dir, pattern))
@@ -119,7 +119,7 @@ func globOne(t *testing.T, dir, pattern string) string {
 	return list[0]
 }
 
-// want has a shell on the machine print something.
+// expectOutput runs a shell script on the machine and checks that it prints want.
 func (m *machine) expectOutput(script, want string) {
 	m.t.Helper()
 	out, _ := m.command("sh", "-c", script).CombinedOutput()
@@ -128,7 +128,8 @@ func (m *machine) expectOutput(script, want string) {
 	}
 }
 
-// unit is the command that a service's unit has, run as systemd would run it: by its user, with its directory.
+// unitCommand returns the ExecStart command of a systemd service, set up to run with the unit's user, group and state
+// directory.
 func (m *machine) unitCommand(service string) *exec.Cmd {
 	m.t.Helper()
 	at := "/usr/lib/systemd/system/" + service + ".service"
@@ -146,7 +147,7 @@ func (m *machine) unitCommand(service string) *exec.Cmd {
 	return cmd
 }
 
-// start starts a service, and returns what stops it.
+// start starts a service, waits until it is ready, and returns a function that stops it.
 func (m *machine) start(service string) (stop func()) {
 	m.t.Helper()
 	cmd := m.unitCommand(service)

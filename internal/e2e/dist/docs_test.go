@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Every relative link in the documentation of the archive and of the Debian package leads to a file that is shipped.
+// TestPackagedLinks checks that every relative link in the documentation of the archive and the Debian package points
+// to a file that is shipped.
 func TestPackagedLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^):#]+)[)#]`)
 	for _, guides := range []string{"docs", "."} {

@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Help fits into a terminal of 80 columns.
+// TestHelpWidth checks that the help text of every program fits in an 80-column terminal.
 func TestHelpWidth(t *testing.T) {
 	tools := []string{"dc_admin", "dc_client", "dc_server", "dc_snoop", "dc_test"}
 	bin, err := testutil.Programs(t.TempDir(), tools...)

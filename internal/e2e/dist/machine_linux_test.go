@@ -15,16 +15,17 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A machine is a copy of this one's file system (an overlay) with a network of its own, in which a test can install
-// things. Its processes are this machine's.
+// A machine is a sandbox in which a test can install packages. It has an overlay of the host's file system and its own
+// network namespace, but shares the host's process namespace.
 type machine struct {
 	t      *testing.T
 	root   string
-	pid    string // of the process that keeps the mounts
-	chroot string // the program, whatever PATH a command has
+	pid    string // the process that keeps the namespaces alive
+	chroot string // absolute path of chroot, so that it is found with any PATH
 }
 
-// enter is the command that keeps a machine's mounts until its standard input ends: $1 is where they go.
+// mountScript mounts a sandbox's file systems under the directory $1, and keeps running until its standard input is
+// closed.
 const mountScript = `set -e
 mount -t tmpfs none "$1"
 mkdir "$1/upper" "$1/work" "$1/root"
@@ -34,14 +35,14 @@ mount --bind /dev "$1/root/dev"
 echo mounted
 read end || :`
 
-// newMachine makes a machine, or skips the test where that is not possible.
+// newMachine creates a sandbox, or skips the test if the system does not allow that.
 func newMachine(t *testing.T) *machine {
 	t.Helper()
 	dir := t.TempDir()
-	// The mounts and the network are in namespaces of their own, and gone with the process.
+	// The mounts and the network live in new namespaces, which disappear when this process exits.
 	cmd := exec.Command("unshare", "--mount", "--net", "--propagation", "private", "sh", "-c", mountScript, "sh", dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	runtime.LockOSThread() // the parent that counts for Pdeathsig is the thread
+	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
 	t.Cleanup(runtime.UnlockOSThread)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
@@ -66,7 +67,7 @@ func newMachine(t *testing.T) *machine {
 	return &machine{t, filepath.Join(dir, "root"), strconv.Itoa(cmd.Process.Pid), chroot}
 }
 
-// command is a command on the machine.
+// command returns a command that runs inside the sandbox.
 func (m *machine) command(args ...string) *exec.Cmd {
 	ns := "/proc/" + m.pid + "/ns/"
 	cmd := exec.Command("nsenter", append([]string{"--mount=" + ns + "mnt", "--net=" + ns + "net", m.chroot, m.root},
@@ -75,7 +76,7 @@ func (m *machine) command(args ...string) *exec.Cmd {
 	return cmd
 }
 
-// run runs a command, which must succeed, and returns all that it prints.
+// run runs a command in the sandbox and returns its combined output. It fails the test if the command fails.
 func (m *machine) run(args ...string) string {
 	m.t.Helper()
 	out, err := m.command(args...).CombinedOutput()
@@ -85,7 +86,7 @@ func (m *machine) run(args ...string) string {
 	return string(out)
 }
 
-// take copies a file of this machine to the other.
+// copyIn copies the host file at path into the sandbox, under the name to.
 func (m *machine) copyIn(path, to string) {
 	m.t.Helper()
 	f, err := os.Open(path)

@@ -1,25 +1,25 @@
-// Package docscheck runs the commands of the guides, README.md and those in docs, and compares what they print with
-// what the guides show: "make docs-check". The guides themselves say what is run. There is no other list of it.
+// Package docscheck runs the commands in README.md and docs/*.md, and compares their output with the output that the
+// guides show. Run it with "make docs-check". The guides are the only list of commands.
 //
-// In a guide, what is indented by four spaces is one of these:
+// A block that is indented by four spaces is one of the following:
 //
-//   - A session: lines that begin with "$ " are commands, and the lines below each are all that it prints. [pattern]
-//     says what may differ.
-//   - What a daemon logs, if it begins with "level=" or with a program's name and a colon. Each line must come to be
-//     in the log of one daemon that was started before.
-//   - Anything else is an example, and not run, unless the comment <!-- $ --> stands before it. Then each line is a
-//     command, and what it prints is not compared.
+//   - A shell transcript. Lines that start with "$ " are commands, and the lines below each command are its complete
+//     output. [pattern] defines what may differ.
+//   - Daemon log output, if the block starts with "level=" or with a program name and a colon. All its lines must
+//     eventually appear in the log of one daemon that was started earlier.
+//   - An example, which is not run. If the comment <!-- $ --> precedes the block, each line is run as a command, and
+//     its output is ignored.
 //
-// A command must end with status 0, or with what the sentence before it says: "ends with status 3:". A daemon runs on
-// in the background. A command that only looks at something is repeated until it prints what the guide shows.
+// A command must exit with status 0, unless the preceding sentence names another status and ends with a colon, as in
+// "exits with status 3:". Daemons keep running in the background. A read-only command is retried until its output
+// matches.
 //
-// What the text tells a reader to do without giving the command stands in a comment, which nobody sees who reads the
-// page:
+// If the text tells the reader to do something without showing the command, put the command in an HTML comment:
 //
 //	<!-- $ rm -r d3 -->
 //
-// Such a command may also be "stop", "crash" or "again", with words from the command lines of daemons, such as their
-// directories: these are stopped, killed, or started by the same command again.
+// Such a command may also be "stop", "crash" or "again", followed by words that identify daemons by their command
+// lines, such as their data directories. These commands stop, kill or restart the daemons.
 package docscheck
 
 import (
@@ -28,13 +28,13 @@ import (
 	"strings"
 )
 
-// A step is a command of a guide, or what a daemon is said to log.
+// A step is one thing to check in a guide: either a command to run, or lines that a daemon must log.
 type step struct {
-	line    int      // where it begins, from 1
-	command string   // empty: a daemon has logged the output
-	output  []string // what the guide shows
-	shown   bool     // whether the guide shows what the command prints
-	status  int      // what it ends with
+	line    int      // the line of the guide where the step starts, counting from 1
+	command string   // empty if output is expected in a daemon's log
+	output  []string // the output that the guide shows
+	shown   bool     // whether the guide shows the command's output
+	status  int      // the expected exit status
 }
 
 const (
@@ -44,11 +44,11 @@ const (
 
 var (
 	logged = regexp.MustCompile(`^(level=|dc_\w+: )`)
-	// ends finds the status in the sentence that leads to what is indented below it.
+	// statusSentence extracts the expected exit status from the sentence that introduces an indented block.
 	statusSentence = regexp.MustCompile(`^.*\bstatus (\d+)\b[^.]*:$`)
 )
 
-// parse finds the steps of a guide.
+// parse extracts the steps from the Markdown text of a guide.
 func parse(guide string) []step {
 	p := parser{lines: strings.Split(guide, "\n")}
 	for p.at < len(p.lines) {
@@ -76,14 +76,14 @@ func parse(guide string) []step {
 
 type parser struct {
 	lines    []string
-	at       int    // the line that is next
-	text     string // the paragraph that is being read
-	before   string // the paragraph before what is next
-	commands bool   // what is indented next are commands without prompts
+	at       int    // index of the next line to read
+	text     string // the paragraph being read
+	before   string // the previous paragraph
+	commands bool   // whether the next indented block holds commands without prompts
 	steps    []step
 }
 
-// take returns the present line, and those after it as long as they are wanted.
+// take consumes and returns the current line, and the following lines for as long as wanted returns true.
 func (p *parser) take(wanted func(line string) bool) []string {
 	from := p.at
 	for p.at++; p.at < len(p.lines) && wanted(p.lines[p.at]); p.at++ {
@@ -91,7 +91,7 @@ func (p *parser) take(wanted func(line string) bool) []string {
 	return p.lines[from:p.at]
 }
 
-// comment reads a comment, and the commands in it.
+// comment consumes an HTML comment and adds a step for each command in it.
 func (p *parser) comment() {
 	first := p.at
 	for !strings.Contains(p.lines[p.at], "-->") && p.at < len(p.lines)-1 {
@@ -108,7 +108,7 @@ func (p *parser) comment() {
 	}
 }
 
-// block reads what is indented.
+// block consumes an indented block and adds its steps.
 func (p *parser) block() {
 	first := p.at
 	block := p.take(func(line string) bool { return line == "" || strings.HasPrefix(line, indent) })
@@ -155,7 +155,8 @@ func (p *parser) block() {
 	}
 }
 
-// command returns the command that begins at a line, and its last line.
+// command returns the command that starts at block[at], including backslash continuation lines, and the index of its
+// last line.
 func command(block []string, at int) (string, int) {
 	first := at
 	for strings.HasSuffix(block[at], `\`) && at < len(block)-1 {
@@ -164,7 +165,7 @@ func command(block []string, at int) (string, int) {
 	return strings.Join(block[first:at+1], "\n"), at
 }
 
-// trim leaves out empty lines at the end.
+// trim removes trailing empty lines.
 func trim(lines []string) []string {
 	for len(lines) > 0 && lines[len(lines)-1] == "" {
 		lines = lines[:len(lines)-1]

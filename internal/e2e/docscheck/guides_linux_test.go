@@ -12,10 +12,11 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// version is the one that the guides show.
+// version is the version number that appears in the guides' sample output.
 const version = "1.2.3"
 
-// Each guide that has commands to run, on a machine of its own.
+// TestGuides runs the commands of each guide in separate Linux namespaces, and checks that their output matches the
+// guide.
 func TestGuides(t *testing.T) {
 	if os.Getenv("DISTCACHE_DOCS") == "" {
 		t.Skip("it takes a minute or two: \"make docs-check\" runs it")
@@ -51,18 +52,18 @@ func TestGuides(t *testing.T) {
 	}
 }
 
-// A reader does what a guide says, and compares.
+// A guideRunner executes the steps of one guide and checks their results.
 type guideRunner struct {
 	*shell
 	guide string
-	step  step              // the present one
-	ids   map[string]string // the ids that were printed, by those which the guide has in their place
+	step  step              // the current step
+	ids   map[string]string // maps IDs in the guide to the IDs actually printed
 }
 
 var (
-	// looks finds the commands that change nothing.
+	// readOnlyCommand matches commands that have no side effects and can therefore be retried.
 	readOnlyCommand = regexp.MustCompile(`^curl |^\S+ (?:-connect \S+ )?(?:members|status|check|list|get|have)\b`)
-	// signals finds the commands that are carried out here.
+	// controlCommand matches the pseudo-commands that stop, kill or restart a daemon. The test executes these itself.
 	controlCommand = regexp.MustCompile(`^(?:stop|crash|again) `)
 )
 
@@ -95,7 +96,7 @@ func (r *guideRunner) runStep(s step) {
 	}
 }
 
-// compare runs a command that ends by itself.
+// compare runs a foreground command and checks its exit status and output against the current step.
 func (r *guideRunner) compare(command string) {
 	r.t.Helper()
 	var printed string
@@ -124,8 +125,8 @@ func (r *guideRunner) compare(command string) {
 	}
 }
 
-// find waits until the output of the present step is in the log of a daemon that is not settled, and until that has
-// ended if the step has a status.
+// waitForLog waits until a daemon has logged the lines of the current step. If the step has a nonzero exit status, the
+// daemon must also exit with that status. Daemons whose exit has already been handled are ignored.
 func (r *guideRunner) waitForLog() {
 	r.t.Helper()
 	found := pollUntil(func() bool {
@@ -150,7 +151,7 @@ func (r *guideRunner) waitForLog() {
 	}
 }
 
-// settle reports the daemons that have ended with an error of which the guide does not speak.
+// reportUnexpectedExits fails the test for each daemon that exited with an error that the guide does not mention.
 func (r *guideRunner) reportUnexpectedExits() {
 	r.t.Helper()
 	for _, d := range r.daemons {

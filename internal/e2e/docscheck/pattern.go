@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// kinds is what may be different each time, and what agrees with it then. Of two that begin at the same place the first
-// counts.
+// variableParts lists the parts of the output that may differ between runs. The regular expression shown finds such a
+// part in a guide, and like matches it in the actual output. If two entries match at the same position, the first wins.
 var variableParts = []struct{ shown, like string }{
 	{`…`, `.*`},
 	{` +`, ` +`},
 	{`\b\d{4}-\d\d-\d\dT[0-9:.]+Z\b`, `\d{4}-\d\d-\d\dT[0-9:.]+Z`},
-	{`\b\d+(?:\.\d+){2,}(?::\d+)?\b`, ""}, // addresses and versions stay as they are
+	{`\b\d+(?:\.\d+){2,}(?::\d+)?\b`, ""}, // addresses and versions must match exactly
 	{`\b[0-9a-f]{8,}\b`, `([0-9a-f]{8,})`},
 	{`\b\d+(?:\.\d+)? (?:bytes|[KMGT]iB)\b`, `\d+(?:\.\d+)? (?:bytes|[KMGT]iB)`},
 	{`\b(?:\d+(?:\.\d+)?(?:h|m|s|ms|µs))+\b`, `(?:\d+(?:\.\d+)?(?:h|m|s|ms|µs))+`},
@@ -19,7 +19,7 @@ var variableParts = []struct{ shown, like string }{
 	{`\b(?:leader|follower)\b`, `(?:leader|follower)`},
 }
 
-// varying has a group for each kind.
+// varying matches any entry of variableParts, with one capture group per entry.
 var varying = func() *regexp.Regexp {
 	var all []string
 	for _, k := range variableParts {
@@ -28,14 +28,14 @@ var varying = func() *regexp.Regexp {
 	return regexp.MustCompile(strings.Join(all, "|"))
 }()
 
-// pattern is what agrees with a line that a guide shows, and the ids in the line, for each of which it has a group.
-// These may differ:
+// pattern converts a line of output from a guide into a regular expression for the actual output. It also returns the
+// hexadecimal IDs in the line; the expression has one capture group per ID. The following may differ:
 //
-//   - numbers, durations, sizes and ids; but not 0, addresses, versions, and what is part of a name, such as n1
-//   - the width of gaps
-//   - who is leader and who is follower
+//   - numbers, durations, sizes and IDs, except for 0, addresses, versions, and digits within a name such as n1
+//   - the number of consecutive spaces
+//   - the words "leader" and "follower"
 //
-// An ellipsis stands for anything.
+// An ellipsis matches any text.
 func pattern(line string) (p string, ids []string) {
 	at := 0
 	for _, found := range varying.FindAllStringSubmatchIndex(line, -1) {
@@ -45,7 +45,7 @@ func pattern(line string) (p string, ids []string) {
 		for i, k := range variableParts {
 			switch {
 			case found[2+2*i] < 0:
-			case k.like == "" || shown == "0": // none is none
+			case k.like == "" || shown == "0": // zero must match exactly
 				p += regexp.QuoteMeta(shown)
 			default:
 				p += k.like
@@ -58,8 +58,8 @@ func pattern(line string) (p string, ids []string) {
 	return p + regexp.QuoteMeta(line[at:]), ids
 }
 
-// agree compares all that a command printed with what a guide shows, where an ellipsis alone stands for any lines. It
-// returns the ids that were printed, by those which the guide has in their place.
+// matchOutput reports whether the printed output of a command matches the lines shown in a guide. A line with only an
+// ellipsis matches any number of lines. The returned map translates each ID in the guide to the ID that was printed.
 func matchOutput(shown []string, printed string) (ids map[string]string, ok bool) {
 	all, known := `^`, []string{}
 	for _, line := range shown {
@@ -85,7 +85,7 @@ func matchOutput(shown []string, printed string) (ids map[string]string, ok bool
 	return ids, true
 }
 
-// logs tells whether a line that a guide shows is in a log, whose lines begin with the time.
+// logContains reports whether log has a line that matches the given line from a guide, ignoring the leading timestamp.
 func logContains(line, log string) bool {
 	p, _ := pattern(line)
 	return regexp.MustCompile(`(?m)^(?:time=\S+ )?` + p + `$`).MatchString(log)

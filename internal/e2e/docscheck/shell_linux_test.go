@@ -18,11 +18,11 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-const commandTimeout = 2 * time.Minute // how long a command may take
+const commandTimeout = 2 * time.Minute // the maximum run time of one command
 
-// machine gives the namespaces that bash is started in the addresses and directories of the guides; $1 is where these
-// are. Then it carries out the files whose names it reads, all in this shell. After each it prints the status, and
-// which process was last put into the background.
+// shellScript is the bash script that runs the commands of a guide. It first sets up the IP addresses and directories
+// that the guides use, keeping the directories under $1. It then reads file names from standard input and sources each
+// file. After each file it prints the exit status and the PID of the latest background process.
 const shellScript = `set -e
 mount --make-rprivate /
 for dir in etc run var/lib; do
@@ -41,29 +41,28 @@ while read -r step; do
 	echo $? $!
 done`
 
-// A shell carries out the commands of one guide as its reader does: one after the other, daemons in terminals of
-// their own.
+// A shell runs the commands of one guide in order in a single bash process. Daemons run in the background.
 type shell struct {
 	t         *testing.T
-	dir       string // for the commands' files and output
+	dir       string // holds the script and the output of each command
 	in        io.Writer
 	responses chan string
 	steps     int
-	daemons   []*daemon // the newest is the last
+	daemons   []*daemon // in the order in which they were started
 }
 
-// A daemon is one of which a guide has the command.
+// A daemon is a background process that was started by a command in a guide.
 type daemon struct {
 	command     string
 	pid         int
-	log         string // the file
+	log         string // path of the log file
 	exited      bool
 	status      int
-	exitHandled bool // it has ended as it should, or that is reported
+	exitHandled bool // whether the exit was expected or has already been reported
 }
 
-// newShell starts a shell, in which bin has the programs. It ends with the test, and whatever it has started ends
-// with it, for it is the first process of its namespace.
+// newShell starts a shell that has the directory bin in its PATH. The shell is killed when the test ends. It is PID 1
+// of its namespace, so all its child processes die with it.
 func newShell(t *testing.T, bin string) *shell {
 	t.Helper()
 	dir := t.TempDir()
@@ -97,7 +96,7 @@ func newShell(t *testing.T, bin string) *shell {
 	s := &shell{t: t, dir: dir, in: in, responses: make(chan string)}
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
-		for range s.responses { // until it is closed
+		for range s.responses { // drain the channel until it is closed
 		}
 		_ = cmd.Wait()
 	})
@@ -114,7 +113,7 @@ func newShell(t *testing.T, bin string) *shell {
 	return s
 }
 
-// run has a command carried out, and returns what it printed and its status.
+// run executes a command and returns its output and exit status.
 func (s *shell) run(command string) (printed string, status int) {
 	s.t.Helper()
 	output, status, _ := s.source(command)
@@ -124,8 +123,8 @@ func (s *shell) run(command string) (printed string, status int) {
 // waitNotice matches the line that dc_admin prints when a command is slow. Whether it appears depends on the machine.
 var waitNotice = regexp.MustCompile(`(?m)^dc_admin: still running after .*\n`)
 
-// source has the shell read a script. It returns the file with the output, the status, and the process that was last
-// put into the background.
+// source makes the shell execute script. It returns the path of the output file, the exit status, and the PID of the
+// latest background process.
 func (s *shell) source(script string) (output string, status, background int) {
 	s.t.Helper()
 	s.steps++
@@ -152,7 +151,7 @@ func (s *shell) read(file string) string {
 	return string(b)
 }
 
-// until repeats something until it is so, and tells whether that has come to be.
+// pollUntil calls f repeatedly until it returns true, and reports whether that happened before the timeout.
 func pollUntil(f func() bool) bool {
 	for deadline := time.Now().Add(testutil.Timeout); !f(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -163,13 +162,14 @@ func pollUntil(f func() bool) bool {
 }
 
 var (
-	// isDaemon finds the commands that don't end by themselves: with -check a daemon only looks at its settings.
+	// isDaemon matches commands that start a long-running process. It excludes a leading -check flag, with which a
+	// daemon only validates its configuration.
 	isDaemon = regexp.MustCompile(`^(?:bin/)?dc_(?:server|client|snoop) (?:[^-]|-[^c]|-c[^h])`)
-	// isUp finds the line with which a daemon is up, or says what is wrong.
+	// isUp matches a log line that shows that a daemon has started or has logged a warning.
 	isUp = regexp.MustCompile(`level=WARN|msg=(?:started|ready)\n`)
 )
 
-// start starts a daemon, and waits until it is up, has ended, or says what is wrong.
+// start runs a daemon in the background, and waits until it has started, logged a warning, or exited.
 func (s *shell) start(command string) {
 	s.t.Helper()
 	d := &daemon{command: command, log: filepath.Join(s.dir, fmt.Sprintf("%d.log", s.steps+1))}
@@ -181,7 +181,7 @@ func (s *shell) start(command string) {
 	}
 }
 
-// hasExited tells whether a daemon has ended, and notes its status.
+// hasExited reports whether daemon d has exited, and if so records its exit status in d.
 func (s *shell) hasExited(d *daemon) bool {
 	s.t.Helper()
 	if !d.exited {
@@ -193,7 +193,8 @@ func (s *shell) hasExited(d *daemon) bool {
 	return d.exited
 }
 
-// signal carries out "stop", "crash" and "again" for the newest daemon that has a word in its command.
+// signal applies verb to the most recently started daemon whose command line contains word. The verb is "stop"
+// (SIGTERM), "crash" (SIGKILL) or "again" (restart).
 func (s *shell) signal(verb, word string) {
 	s.t.Helper()
 	var d *daemon

@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// TestResumeDiagnosis has an operator ask pairs of nginx whether they resume each other's sessions.
+// TestResumeDiagnosis runs "dc_test -resume" against pairs of nginx servers, and checks that it correctly explains why
+// they do or do not resume each other's TLS sessions.
 func TestResumeDiagnosis(t *testing.T) {
 	needs(t, "nginx", "openssl")
 	t.Parallel()
@@ -51,7 +52,7 @@ func TestResumeDiagnosis(t *testing.T) {
 		var said string
 		testutil.Eventually(t, "both answer", func() bool {
 			ask := exec.CommandContext(t.Context(), filepath.Join(bin, "dc_test"), "-resume", first+","+second)
-			out, _ := ask.CombinedOutput() // it ends with 1 unless all resume
+			out, _ := ask.CombinedOutput() // exits with status 1 unless all servers resume
 			said = string(out)
 			return !strings.Contains(said, "refused\n")
 		})

@@ -12,16 +12,16 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A browser is a Chromium without a window, which takes commands of the DevTools protocol through a pipe.
+// A browser is a headless Chromium that is controlled through a pipe with the DevTools protocol.
 type browser struct {
 	t       *testing.T
 	in      io.Writer
 	out     *bufio.Reader
-	session string // of the page
-	lastID  int    // commands so far
+	session string // the DevTools session ID of the page
+	lastID  int    // the ID of the last command sent
 }
 
-// browse starts a browser, which runs until the test has ended and asks nobody but this machine.
+// startBrowser starts a headless Chromium that runs until the test ends and can reach only 127.0.0.1.
 func startBrowser(t *testing.T) *browser {
 	t.Helper()
 	theirIn, in, err := os.Pipe()
@@ -33,7 +33,7 @@ func startBrowser(t *testing.T) *browser {
 		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 		"--user-data-dir="+t.TempDir(), "--remote-debugging-pipe", "about:blank")
 	if os.Geteuid() == 0 {
-		cmd.Args = append(cmd.Args, "--no-sandbox") // it does not start as root otherwise
+		cmd.Args = append(cmd.Args, "--no-sandbox") // required when running as root
 	}
 	cmd.ExtraFiles = []*os.File{theirIn, theirOut}
 	testutil.OK(t, cmd.Start())
@@ -41,7 +41,7 @@ func startBrowser(t *testing.T) *browser {
 	theirOut.Close()
 	b := &browser{t: t, in: in, out: bufio.NewReader(out)}
 	t.Cleanup(func() {
-		in.Close() // which ends it
+		in.Close() // closing the pipe makes Chromium exit
 		_ = cmd.Wait()
 		out.Close()
 	})
@@ -52,7 +52,7 @@ func startBrowser(t *testing.T) *browser {
 	return b
 }
 
-// do has the browser carry out a command, and reads the result.
+// do sends a DevTools command and decodes its response into result.
 func (b *browser) do(method string, params map[string]any, result any) {
 	b.t.Helper()
 	b.lastID++
@@ -72,7 +72,7 @@ func (b *browser) do(method string, params map[string]any, result any) {
 		}
 		testutil.OK(b.t, json.Unmarshal(message[:len(message)-1], &answer))
 		switch {
-		case answer.ID != b.lastID: // an event
+		case answer.ID != b.lastID: // ignore events
 		case answer.Error != nil:
 			b.t.Fatalf("%s: %s", method, answer.Error)
 		default:
@@ -82,20 +82,20 @@ func (b *browser) do(method string, params map[string]any, result any) {
 	}
 }
 
-// open goes to an address.
+// open navigates the page to url.
 func (b *browser) open(url string) {
 	b.t.Helper()
 	b.do("Page.navigate", map[string]any{"url": url}, new(any))
 }
 
-// resize gives the page the size of a screen.
+// resize sets the size of the viewport, in pixels.
 func (b *browser) resize(width, height int) {
 	b.t.Helper()
 	b.do("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1,
 		"mobile": false}, new(any))
 }
 
-// says evaluates an expression in the page, to text.
+// eval evaluates a JavaScript expression in the page and returns the result as text.
 func (b *browser) eval(expression string) string {
 	b.t.Helper()
 	var answer struct{ Result struct{ Value any } }

@@ -1,5 +1,5 @@
-// Package interop has no code of its own. Its tests run programs that others have written, unmodified and as Debian has
-// them, with our programs in place of memcached, Redis and sessiond. docs/frontends.md has the settings that they use.
+// Package interop contains only tests. They run unmodified third-party programs, as packaged by Debian, with distcache
+// in place of memcached, Redis and sessiond. docs/frontends.md documents the settings that they use.
 package interop
 
 import (
@@ -18,10 +18,11 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// asked is set by "make interop". Without it the tests are skipped: they need much time, and may install packages.
+// enabled is true under "make interop". Otherwise the tests are skipped, because they are slow and may install
+// packages.
 var enabled = os.Getenv("DISTCACHE_INTEROP") != ""
 
-// scratch is a directory for files of all tests; bin is where our programs are.
+// scratch is a temporary directory that all tests share, and bin is the directory of the distcache binaries.
 var scratch, bin string
 
 func TestMain(m *testing.M) {
@@ -38,35 +39,37 @@ func TestMain(m *testing.M) {
 	}, func() {})
 }
 
-// A place is where a program finds memcached, Redis and sessiond, or what answers in their stead: HOST:PORT of each.
+// endpoints holds the HOST:PORT addresses at which a program reaches memcached, Redis and sessiond, or distcache in
+// their place.
 type endpoints struct{ memcached, redis, sessiond string }
 
-// freeEndpoints finds free ports.
+// freeEndpoints returns endpoints on unused loopback ports.
 func freeEndpoints(t *testing.T) endpoints {
 	t.Helper()
 	at, err := procs.FreeAddresses(2)
 	testutil.OK(t, err)
-	// procs.FreeAddresses keeps the UDP ports of those that it returns.
+	// Pick the UDP port separately, because procs.FreeAddresses keeps the UDP ports of its addresses bound.
 	c, err := net.ListenPacket("udp", "127.0.0.1:0")
 	testutil.OK(t, err)
 	defer c.Close()
 	return endpoints{at[0], at[1], c.LocalAddr().String()}
 }
 
-// flags have one of our programs serve at a place.
+// flags returns the flags that make dc_server or dc_client listen on these endpoints.
 func (p endpoints) flags() []string {
 	return []string{"-memcached", "IP:" + p.memcached, "-redis", "IP:" + p.redis, "-sessiond", "UDP:" + p.sessiond,
-		"-allow-flush"} // for memccapable
+		"-allow-flush"} // memccapable needs flush_all
 }
 
-// A farm is a cluster, and machines: dc_clients, each as it runs beside an instance of a program.
+// A testCluster is a set of dc_server nodes and dc_client proxies. Each proxy stands for one application server.
 type testCluster struct {
 	nodes   []*procs.Server
 	proxies []*procs.Process
-	places  []endpoints // of the machines
+	places  []endpoints // the endpoints of each proxy
 }
 
-// newFarm starts a farm, which runs until the test has ended. The settings are those of all its processes.
+// newTestCluster starts a cluster with the given number of nodes, and one proxy per machine. They run until the test
+// ends. The settings are passed as flags to every process.
 func newTestCluster(t *testing.T, nodes, machines int, settings ...string) *testCluster {
 	t.Helper()
 	f := &testCluster{}
@@ -96,13 +99,13 @@ func newTestCluster(t *testing.T, nodes, machines int, settings ...string) *test
 			filepath.Join(bin, "dc_client"), "-server", strings.Join(servers, ",")}, at.flags(), settings)}
 		testutil.OK(t, m.Start())
 		f.proxies, f.places = append(f.proxies, m), append(f.places, at)
-		servers = append(servers[1:], servers[0]) // each machine prefers another server
+		servers = append(servers[1:], servers[0]) // each proxy prefers a different node
 	}
 	f.ensureRunning(t)
 	return f
 }
 
-// whole has all nodes run, and waits until they have a leader and each machine is answered.
+// ensureRunning starts any stopped nodes, and waits until there is a leader and a write succeeds through every proxy.
 func (f *testCluster) ensureRunning(t *testing.T) {
 	t.Helper()
 	for _, n := range f.nodes {
@@ -118,7 +121,7 @@ func (f *testCluster) ensureRunning(t *testing.T) {
 	}
 }
 
-// leads waits for the leader.
+// waitForLeader waits until the cluster has a leader and returns it.
 func (f *testCluster) waitForLeader(t *testing.T) *procs.Server {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
@@ -128,7 +131,7 @@ func (f *testCluster) waitForLeader(t *testing.T) *procs.Server {
 	return leader
 }
 
-// flush deletes what programs have stored.
+// flush deletes all data from the cluster.
 func (f *testCluster) flush(t *testing.T) {
 	t.Helper()
 	c := f.waitForLeader(t).Admin()
@@ -141,7 +144,8 @@ func (f *testCluster) flush(t *testing.T) {
 	}
 }
 
-// settles waits until the cluster stores nothing more: some programs go on before their store has answered.
+// waitForWrites waits until the number of stored entries stops changing. This is needed because some programs write to
+// their cache asynchronously.
 func (f *testCluster) waitForWrites(t *testing.T) {
 	t.Helper()
 	last, same := -1, 0
@@ -154,7 +158,7 @@ func (f *testCluster) waitForWrites(t *testing.T) {
 	})
 }
 
-// freeze suspends processes, and returns what has them go on.
+// freeze suspends the processes with SIGSTOP, and returns a function that resumes them.
 func freeze(t *testing.T, all ...*procs.Process) (thaw func()) {
 	t.Helper()
 	for _, p := range all {
@@ -167,7 +171,7 @@ func freeze(t *testing.T, all ...*procs.Process) (thaw func()) {
 	}
 }
 
-// logs shows the end of each process's log.
+// dumpLogs writes the end of each process's log to the test log.
 func (f *testCluster) dumpLogs(t *testing.T) {
 	t.Helper()
 	show := func(name, log string) { t.Logf("%s:\n%s", name, log[max(0, len(log)-2000):]) }
@@ -179,7 +183,8 @@ func (f *testCluster) dumpLogs(t *testing.T) {
 	}
 }
 
-// say has a server that speaks Redis' protocol carry out a command, and returns the first line of its answer.
+// redisCommand sends an inline Redis command to the address at. It returns the first line of the reply, or the text of
+// the error.
 func redisCommand(at, command string) string {
 	c, err := net.Dial("tcp", at)
 	if err != nil {

@@ -19,16 +19,17 @@ import (
 	"github.com/distcache/distcache/internal/tls/resumecheck"
 )
 
-// A fleet is two machines, each with a dc_client that brings the keys of one set to a server of each kind.
+// A fleet simulates two machines that share TLS session ticket keys. On each machine, a dc_client delivers the keys to
+// one TLS server of each kind.
 type fleet struct {
-	period   time.Duration // how long a key encrypts; a ticket lives for twice as long
+	period   time.Duration // the key rotation period; a ticket is valid for twice as long
 	machines [2]*machine
 }
 
 type machine struct {
-	up      sync.RWMutex // held while it boots
+	up      sync.RWMutex // write-locked while the machine boots
 	agent   *procs.Process
-	dir     string // what it keeps in memory
+	dir     string // stands in for a tmpfs, and is emptied at each boot
 	servers []*tlsServer
 }
 
@@ -38,7 +39,8 @@ type tlsServer struct {
 	at *resumecheck.Server
 }
 
-// keysFile is the machine's file with the keys in the raw format, the one that encrypts first.
+// keysFile returns the path of the machine's ticket key file in raw format. The current encryption key comes first in
+// the file.
 func (m *machine) keysFile() string { return filepath.Join(m.dir, "raw") }
 
 func newFleet(t *testing.T, f *testCluster, set string, every time.Duration, kinds ...serverKind) *fleet {
@@ -69,7 +71,8 @@ func newFleet(t *testing.T, f *testCluster, set string, every time.Duration, kin
 	return fl
 }
 
-// place writes the configuration of a server, and gives the flags that have dc_client bring its keys.
+// configureServer writes the configuration file for a TLS server of kind k. It returns the server, not yet started, and
+// the dc_client flags that deliver the named ticket key set to it.
 func (m *machine) configureServer(t *testing.T, k serverKind, set string) (s *tlsServer, flags []string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -100,13 +103,14 @@ func (m *machine) configureServer(t *testing.T, k serverKind, set string) (s *tl
 	return s, flags
 }
 
-// boot starts a machine, as after its power was cut: what was in memory is gone.
+// boot simulates a reboot after a power failure: it stops the machine's processes, deletes its key files, and starts
+// the processes again.
 func (m *machine) boot(t *testing.T) {
 	t.Helper()
 	m.up.Lock()
 	defer m.up.Unlock()
 	for _, s := range m.servers {
-		_ = s.Stop() // a killed master would leave its workers
+		_ = s.Stop() // killing a master process would orphan its workers
 	}
 	m.agent.Kill()
 	old, err := filepath.Glob(m.dir + "/*")
@@ -144,8 +148,8 @@ func (m *machine) stop(t *testing.T) {
 	m.agent.Kill()
 }
 
-// rotates waits until the first machine's servers are to seal with another key, so many times, and then until all
-// machines know the next one, too.
+// waitForRotations waits until the first machine's ticket encryption key has changed the given number of times. After
+// each change it waits half a rotation period, so that all machines also learn the next key.
 func (fl *fleet) waitForRotations(t *testing.T, times int) {
 	t.Helper()
 	read := func() string {
@@ -160,7 +164,7 @@ func (fl *fleet) waitForRotations(t *testing.T, times int) {
 	}
 }
 
-// agree waits until the servers of both machines seal with the same keys.
+// waitForSameKeys waits until the servers on both machines encrypt session tickets with the same keys.
 func (fl *fleet) waitForSameKeys(t *testing.T) {
 	t.Helper()
 	for k, s := range fl.machines[0].servers {
@@ -180,15 +184,16 @@ func (fl *fleet) waitForSameKeys(t *testing.T) {
 	}
 }
 
-// slowRotations is how often the keys of lighttpd change, which takes two and a half minutes each time.
+// slowRotations returns the number of key rotations to test with lighttpd. The default is 1, because each rotation
+// takes two and a half minutes.
 func slowRotations(t *testing.T) int {
 	n, err := strconv.Atoi(cmp.Or(os.Getenv("DISTCACHE_INTEROP_ROTATIONS"), "1"))
 	testutil.OK(t, err)
 	return n
 }
 
-// TestFleet has the servers of two machines resume each other's sessions by tickets, while the cluster changes the keys
-// ten times, its leader is killed, a dc_client is frozen for two of the changes, and a machine boots anew.
+// TestFleet checks that TLS servers on two machines resume each other's session tickets across ten key rotations.
+// Meanwhile the cluster's leader is killed, one dc_client is suspended for two rotations, and one machine reboots.
 func TestFleet(t *testing.T) {
 	needs(t, "openssl")
 	t.Parallel()
@@ -227,10 +232,10 @@ func TestFleet(t *testing.T) {
 	for _, n := range f.nodes {
 		n.Kill()
 	}
-	fl.machines[1].boot(t) // with keys of its own
+	fl.machines[1].boot(t) // the cluster is down, so the machine generates its own keys
 	f.ensureRunning(t)
 	fl.waitForSameKeys(t)
 }
 
-// goServer is the program in testdata/server.
+// goServer returns the path of the binary built from testdata/server.
 func goServer() string { return filepath.Join(scratch, "server") }

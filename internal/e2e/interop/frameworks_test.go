@@ -14,16 +14,16 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A framework is a program that does on two machines what web frameworks do with databases, transactions, scripts and
-// collections. It finds out by itself whether that has worked.
+// A framework is a self-checking script that uses a web framework's Redis features (databases, transactions, scripts
+// and collections) through two proxies. The script fails if a result is wrong.
 type framework struct {
 	name    string
-	command []string // which is given the port of each machine's Redis
+	command []string // the Redis ports of the two proxies are appended as arguments
 	needs   []string
-	modules []string // of npm
+	modules []string // npm modules to install
 }
 
-// script is a framework with a script in testdata.
+// script returns a framework that runs the named file from testdata/frameworks.
 func script(name, interpreter string, needs ...string) framework {
 	command := []string{interpreter, filepath.Join("testdata", "frameworks", name)}
 	return framework{name: name, command: command, needs: append(needs, interpreter)}
@@ -46,11 +46,12 @@ func frameworks() []framework {
 	}
 }
 
-// TestFrameworks runs each script alone, and then all again and again while the leader is killed.
+// TestFrameworks runs each framework script once on its own, and then runs all scripts repeatedly while the leader is
+// killed.
 func TestFrameworks(t *testing.T) {
 	needs(t)
 	t.Parallel()
-	f := newTestCluster(t, 3, 2, "-timeout", "20s") // a busy machine may be long without a leader
+	f := newTestCluster(t, 3, 2, "-timeout", "20s") // an election can take long on a busy machine
 	var all []func(context.Context) error
 	for _, w := range frameworks() {
 		t.Run(w.name, func(t2 *testing.T) {
@@ -61,7 +62,7 @@ func TestFrameworks(t *testing.T) {
 		})
 	}
 	t.Run("with the leader killed", func(t *testing.T) {
-		var whole atomic.Bool // again, so that each script runs once more
+		var whole atomic.Bool // set when all nodes are back; each script then runs once more
 		var running sync.WaitGroup
 		for _, run := range all {
 			running.Go(func() {
@@ -81,7 +82,8 @@ func TestFrameworks(t *testing.T) {
 	})
 }
 
-// on is how to run the framework on the farm's machines. Without its modules the test is skipped.
+// runner installs the framework's npm modules and returns a function that runs its script against cluster f. If the
+// installation fails, runner skips the subtest skipped.
 func (w *framework) runner(t, skipped *testing.T, f *testCluster) func(context.Context) error {
 	modules := t.TempDir()
 	if w.modules != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// httpdConf is a configuration of Apache httpd. What matters is in the last lines; ServerName has a port, the same on
-// all machines, because httpd ties sessions to it.
+// httpdConf is a configuration template for Apache httpd. The session cache settings are in the last lines. ServerName
+// includes the same port on all machines, because httpd binds TLS sessions to the name and port.
 const httpdConf = `
 ServerRoot /usr/lib/apache2
 PidFile %[1]s/pid
@@ -48,10 +48,11 @@ func httpd(module string) program {
 	}
 }
 
-// original has the store behind a protocol's module, by the name that programs have for the module.
+// original maps the name of a cache module, as httpd and ProFTPD spell it, to the server that the module was written
+// for.
 var original = map[string]string{"memcache": "memcached", "redis": "redis"}
 
-// of is where a program's module of that name finds its store.
+// of returns the address that the named cache module, "memcache" or "redis", should connect to.
 func (p endpoints) of(module string) string {
 	if original[module] == "redis" {
 		return p.redis
@@ -59,8 +60,8 @@ func (p endpoints) of(module string) string {
 	return p.memcached
 }
 
-// configured makes an instance of a program whose last argument is a file with a configuration. conf returns that for a
-// directory and an address to listen at.
+// configured returns an instance of a program whose last argument is a configuration file. conf generates the file's
+// contents from a working directory and a listen address.
 func configured(t *testing.T, name string, command []string, conf func(dir, listen string) string) instance {
 	t.Helper()
 	dir := t.TempDir()

@@ -2,23 +2,25 @@ package interop
 
 import "time"
 
-// A kind of server resumes the tickets of others by keys that its machine's dc_client brings.
+// A serverKind describes how to run one TLS server program, such as nginx, with session ticket keys from dc_client.
 type serverKind struct {
 	name  string
-	needs string // a program or a file
-	// format is that of the file with its keys; a Go server has none.
+	needs string // a program or file that must be installed
+	// format is the format of the ticket key file. It is empty for the Go server, which needs no file.
 	format string
-	// conf is its configuration. Words in capitals stand for what (*machine).place fills in.
+	// conf is the template of the configuration file. configureServer replaces the uppercase placeholders.
 	conf    string
-	command []string // CONF is the file with the configuration
-	// run has it take the keys when its file has changed. Empty: it does so by itself.
+	command []string // CONF is replaced by the path of the configuration file
+	// reloadCommand is the shell command that makes the server reload its key file. It is empty if the server needs no
+	// such command.
 	reloadCommand string
-	socket        bool          // it is told the keys by a socket in its directory
-	pollInterval  time.Duration // how often it looks whether its file has changed
-	noKeyName     bool          // its tickets do not name their key
+	socket        bool          // whether the server receives new keys through a control socket
+	pollInterval  time.Duration // how often the server checks its key file for changes
+	noKeyName     bool          // whether the server's tickets omit the key name
 }
 
-// signalled has a server that has written its process ID read its keys. At a boot it is not there yet.
+// signalCommand returns a shell command that sends the named signal to the process in the file PID. The command does
+// nothing if that file does not exist yet, as during boot.
 func signalCommand(name string) string { return "test ! -e PID || kill -" + name + " $(cat PID)" }
 
 var serverKinds = []serverKind{
@@ -116,7 +118,7 @@ server.listen(PORT, "127.0.0.1", () => fs.writeFileSync("PID", String(process.pi
 		command: []string{"GOSERVER", "CACHE", "SET", "LISTEN", "CERTIFICATE", "PRIVATE"}},
 }
 
-// lighttpd looks for new keys once in 64 s. So it has machines of its own, whose keys change seldom.
+// lighttpd checks for new keys only every 64 seconds, so it is tested separately, with a longer rotation period.
 var lighttpd = serverKind{name: "lighttpd", needs: "/usr/lib/lighttpd/mod_openssl.so", format: "lighttpd",
 	pollInterval: 64 * time.Second, command: []string{"lighttpd", "-D", "-f", "CONF"}, conf: `
 server.document-root = "DIR"

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// library has a script in testdata do what users do with a library.
+// library returns a program that exercises a client library by running the script testdata/users-of-<name>.
 func library(name, store, interpreter, pkg string) program {
 	return program{name: name, needs: []string{interpreter, pkg}, store: store,
 		visits: scripts(name, store, func() []string {
@@ -19,7 +19,8 @@ func library(name, store, interpreter, pkg string) program {
 		})}
 }
 
-// scripts makes visits of users who run a command with an address, what they want to do, and a name.
+// scripts returns a function that creates a visit (a write followed by a lookup) based on an external command. The
+// command's arguments are the store's address, the action "leave" (write) or "find" (look up), and a user name.
 func scripts(name, store string, command func() []string) func(*testing.T, [2]string, [2]endpoints) []*visit {
 	return func(_ *testing.T, _ [2]string, places [2]endpoints) []*visit {
 		var users atomic.Int32
@@ -53,8 +54,8 @@ func scripts(name, store string, command func() []string) func(*testing.T, [2]st
 	}
 }
 
-// goLibrary has loadtest/peers/clients do the same with a library for Go. It is in another module, so that these
-// libraries are no dependencies of distcache.
+// goLibrary returns a program that exercises a Go client library by running loadtest/peers/clients. That command is in
+// a separate module, so that distcache does not depend on these libraries.
 func goLibrary(name, store string) program {
 	return program{name: name, needs: []string{goClients()}, store: store,
 		visits: scripts(name, store, func() []string { return []string{goClients(), name} })}

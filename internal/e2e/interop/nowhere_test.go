@@ -21,8 +21,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestTicketKeysDoNotLeak looks for the keys of tickets, and the secrets that they are made of, in all files of a
-// cluster, in the logs, and in what goes between its machines. They are in the files for servers only.
+// TestTicketKeysDoNotLeak checks that TLS ticket keys, and the secrets from which they are derived, do not appear in
+// the cluster's files, logs or network traffic. They may appear only in the key files written for TLS servers.
 func TestTicketKeysDoNotLeak(t *testing.T) {
 	needs(t, "dumpcap")
 	t.Parallel()
@@ -76,7 +76,7 @@ func TestTicketKeysDoNotLeak(t *testing.T) {
 	defer admin.Close()
 	testutil.Until(t, func() error { return admin.CreateTickets(t.Context(), "web", time.Hour, time.Hour) })
 
-	// The record of the set has its secrets.
+	// Read the secrets from the record that stores the key set.
 	c, err := caches.New(cache)
 	testutil.OK(t, err)
 	defer c.Close()
@@ -98,7 +98,7 @@ func TestTicketKeysDoNotLeak(t *testing.T) {
 		return strings.Contains(all[3].Log(), "shared=true")
 	})
 	testutil.OK(t, admin.RotateTickets(t.Context(), "web", false))
-	testutil.OK(t, leader.Stop()) // writes its state file
+	testutil.OK(t, leader.Stop()) // stopping flushes the state file
 
 	if len(secrets) < 4 {
 		t.Fatalf("there are only %d secrets", len(secrets))

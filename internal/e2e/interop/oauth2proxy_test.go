@@ -28,8 +28,8 @@ import (
 
 func oauth2ProxyPath() string { return filepath.Join(scratch, "oauth2-proxy") }
 
-// buildOAuth2Proxy takes minutes on a new machine, in which other tests go on. If its modules can't be fetched, the
-// program is left out.
+// buildOAuth2Proxy installs oauth2-proxy. This takes minutes with a cold cache, so it runs in parallel with other
+// tests. If the build fails, for example because modules cannot be downloaded, oauth2-proxy is not tested.
 func buildOAuth2Proxy(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "nice", "go", "install", "github.com/oauth2-proxy/oauth2-proxy/v7@v7.15.6")
 	cmd.Dir, cmd.Env = scratch, append(os.Environ(), "GOBIN="+scratch)
@@ -38,7 +38,8 @@ func buildOAuth2Proxy(t *testing.T) {
 	}
 }
 
-// oauth2Proxy keeps logins in Redis. Whoever finds that a login's token is a second old renews it, under a lock.
+// oauth2Proxy returns the test setup for oauth2-proxy, which stores logins in Redis. An instance refreshes a login's
+// token, under a Redis lock, once the token is one second old.
 func oauth2Proxy() program {
 	var idp *identityProvider
 	return program{
@@ -59,7 +60,7 @@ func oauth2Proxy() program {
 		},
 		visits: func(_ *testing.T, at [2]string, _ [2]endpoints) []*visit {
 			user := &http.Client{}
-			var first string // the token of the login
+			var first string // the access token from the initial login
 			return []*visit{{name: "oauth2-proxy",
 				write: func(ctx context.Context) (err error) {
 					user.Jar, _ = cookiejar.New(nil)
@@ -77,7 +78,7 @@ func oauth2Proxy() program {
 						if token == "" || token != first {
 							return token != "", err
 						}
-						time.Sleep(50 * time.Millisecond) // it is soon to be renewed
+						time.Sleep(50 * time.Millisecond) // wait for the token to be refreshed
 					}
 				},
 			}}
@@ -85,7 +86,8 @@ func oauth2Proxy() program {
 	}
 }
 
-// login opens a page, and returns the access token of the user's login. It is empty if the user is sent to log in.
+// login requests a page from oauth2-proxy and returns the user's access token. The token is empty if the user is
+// redirected to log in.
 func login(ctx context.Context, user *http.Client, at string) (token string, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at+"/", nil)
 	if err != nil {
@@ -106,7 +108,7 @@ func login(ctx context.Context, user *http.Client, at string) (token string, err
 	return "", fmt.Errorf("%s: %s", resp.Status, said)
 }
 
-// An identityProvider logs in whoever comes.
+// An identityProvider is a fake OpenID Connect provider that accepts every login.
 type identityProvider struct {
 	issuer string
 	key    *rsa.PrivateKey
@@ -148,7 +150,7 @@ func newIdentityProvider(t *testing.T) *identityProvider {
 	return p
 }
 
-// identity is a signed ID token.
+// identity returns a signed OpenID Connect ID token.
 func (p *identityProvider) identity(t *testing.T) string {
 	part := func(what map[string]any) string {
 		b, _ := json.Marshal(what)

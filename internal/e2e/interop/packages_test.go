@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// packages are the Debian packages that have what the tests need: programs, by their names, and files.
+// packages maps each program or file that the tests need to the Debian package that provides it.
 var packages = map[string]string{
 	"apache2":                                "apache2",
 	"dnsdist":                                "dnsdist",
@@ -52,8 +52,7 @@ var packages = map[string]string{
 	"/usr/share/doc/ruby-redis":              "ruby-redis",
 }
 
-// install installs the packages that are missing, if this is root on Debian. Tests of programs that are still missing
-// are skipped.
+// install installs missing packages when running as root on Debian. Tests skip any program that is still missing.
 func install() {
 	var missing []string
 	for file, name := range packages {
@@ -72,7 +71,8 @@ func install() {
 	}
 }
 
-// build builds the programs in Go that the tests run. What needs modules that can't be fetched is left out.
+// build compiles the Go helper programs that the tests run. A helper that fails to build, for example because its
+// modules cannot be downloaded, is left out.
 func build() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
@@ -92,7 +92,7 @@ func build() {
 	all.Wait()
 }
 
-// needs skips a test without "make interop", or without files that it needs.
+// needs skips the test unless it runs under "make interop" and all the given programs or files are installed.
 func needs(t *testing.T, files ...string) {
 	t.Helper()
 	if !enabled {

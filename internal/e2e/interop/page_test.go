@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// TestPage has a browser show the page of a node's admin listener, also when that node has died.
+// TestPage checks in a real browser that the admin web page shows the cluster's status, and keeps doing so after the
+// node that served the page dies.
 func TestPage(t *testing.T) {
 	needs(t, "chromium")
 	t.Parallel()
@@ -42,7 +43,7 @@ func TestPage(t *testing.T) {
 	}
 	see("as n1 sees it", `n\d leads, in term \d+`, `>n1</th>`, `>n2</th>`, `>n3</th>`, `<polyline class="c0"`,
 		`<polyline class="c1"`, `<polyline class="c2"`, `>The cluster is serving with 3 of 3 nodes\.<`)
-	// Where each row and column of the nodes' table is.
+	// layout is a JavaScript expression that returns the position of each header cell in the table of nodes.
 	const layout = `[...document.querySelectorAll("#nodes th")].map(th => {
 		const box = th.getBoundingClientRect();
 		return [th.textContent, box.x, box.y];

@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// counter is a page that counts in its session. A page that gets no session says so. PHP only warns of a session that
-// could not be written.
+// counter is a PHP script that increments and prints a counter in its session. It fails explicitly if the session
+// cannot be started or written, because PHP itself only warns about a failed write.
 const counter = `session_id($argv[1]); if (!session_start()) { echo "no session"; exit(1); }
 	$_SESSION["n"] = ($_SESSION["n"] ?? 0) + 1; $n = $_SESSION["n"]; error_clear_last();
 	if (!session_write_close() || error_get_last()) { echo "not written"; exit(1); } echo $n;`
@@ -33,7 +33,7 @@ var (
 	}
 )
 
-// A phpPage counts with some settings of PHP.
+// A phpPage runs the PHP counter script with a particular set of ini settings.
 type phpPage struct {
 	name     string
 	settings []string
@@ -41,7 +41,8 @@ type phpPage struct {
 
 func pageOf(name string, settings ...string) phpPage { return phpPage{name, settings} }
 
-// open opens the page on a machine, for a session, and returns what the session has counted.
+// open runs the counter script for the given PHP session against the store at the endpoints at, and returns the new
+// count.
 func (p phpPage) open(ctx context.Context, at endpoints, session string) (int, error) {
 	path := at.memcached
 	if strings.Contains(p.name, "redis") {
@@ -49,7 +50,7 @@ func (p phpPage) open(ctx context.Context, at endpoints, session string) (int, e
 	}
 	var args []string
 	for _, s := range append([]string{"session.use_cookies=0", "session.cache_limiter=", "display_errors=0",
-		"max_execution_time=10", // for so long a lock is held whose page did not hear that it has it
+		"max_execution_time=10", // also bounds how long a lock is held if its reply was lost
 		"session.save_path=" + path}, p.settings...) {
 		args = append(args, "-d", s)
 	}
@@ -63,12 +64,13 @@ func (p phpPage) open(ctx context.Context, at endpoints, session string) (int, e
 	return strconv.Atoi(strings.TrimSpace(string(out)))
 }
 
-// pages makes visits of users who open a page on one machine, and then on the other.
+// pages returns a function that creates one visit per PHP page. Each visit starts a session through one proxy and
+// continues it through the other.
 func pages(all ...phpPage) func(*testing.T, [2]string, [2]endpoints) []*visit {
 	return func(t *testing.T, _ [2]string, places [2]endpoints) (visits []*visit) {
 		for _, p := range all {
 			var sessions atomic.Int32
-			var known, unknown int // the count, and how many pages may have counted, too
+			var known, unknown int // the last confirmed count, and the failed runs that may have added to it
 			session := func() string { return fmt.Sprintf("%s%d", strings.Map(letters, p.name), sessions.Load()) }
 			v := &visit{
 				name: p.name, heavy: true,
@@ -82,7 +84,7 @@ func pages(all ...phpPage) func(*testing.T, [2]string, [2]endpoints) []*visit {
 					return err
 				},
 				lookup: func(ctx context.Context) (bool, error) {
-					if known == 0 { // the page has made a new session in place of the one that was gone
+					if known == 0 { // an earlier lookup found the session missing and created a new one
 						return false, nil
 					}
 					n, err := p.open(ctx, places[1], session())
@@ -110,8 +112,8 @@ func pages(all ...phpPage) func(*testing.T, [2]string, [2]endpoints) []*visit {
 	}
 }
 
-// crowd opens pages of one session on both machines at the same time. With locks, none misses what another counts.
-// There is more than one try, because on a busy machine a lock may expire under a page.
+// checkLocking increments one PHP session's counter concurrently through both proxies, and checks that session locking
+// prevents lost updates. It tries up to five times, because a lock can expire early on a busy machine.
 func (p phpPage) checkLocking(ctx context.Context, places [2]endpoints, name string) (err error) {
 	p.settings = append(slices.Clone(p.settings), "redis.session.lock_retries=1000")
 	for i := range 5 {
@@ -141,7 +143,7 @@ func (p phpPage) together(ctx context.Context, places [2]endpoints, session stri
 	return err
 }
 
-// letters leaves out what a session's id can't have.
+// letters is a strings.Map function that drops spaces and commas, which are invalid in a PHP session ID.
 func letters(r rune) rune {
 	if r == ' ' || r == ',' {
 		return -1

@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Postfix ties sessions to the name of the service in master.cf, so two instances on one machine can't have ports of
-// their own: they serve on unix sockets.
+// These are the path of Postfix's master daemon and its configuration templates. Postfix binds TLS sessions to the
+// service name in master.cf, so two instances cannot use different TCP ports. They listen on Unix sockets instead.
 const (
 	master = "/usr/lib/postfix/sbin/master"
 	mainCF = `
@@ -44,7 +44,7 @@ proxymap unix       - - n - - proxymap
 `
 )
 
-// postfix answers on the sockets of its directory.
+// postfix runs a Postfix SMTP server that listens on a Unix socket and caches TLS sessions in memcached.
 var postfix = program{
 	name: "Postfix", needs: []string{master}, root: true, store: "memcached",
 	start: func(t *testing.T, at endpoints) instance {
@@ -59,7 +59,7 @@ var postfix = program{
 		testutil.OK(t, err)
 		uid, err := strconv.Atoi(owner.Uid)
 		testutil.OK(t, err)
-		// "postfix check" makes these, and much else, which takes seconds.
+		// Create the directories by hand. "postfix check" would create them too, but takes several seconds.
 		testutil.OK(t, os.MkdirAll(filepath.Join(dir, "queue", "pid"), 0o755))
 		for _, own := range []string{"data", "queue/private", "queue/public"} {
 			testutil.OK(t, os.Mkdir(filepath.Join(dir, own), 0o755))

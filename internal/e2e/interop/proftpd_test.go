@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// proftpdConf is a configuration of ProFTPD. What matters is in the last lines.
+// proftpdConf is a configuration template for ProFTPD. The session cache settings are in the last lines.
 const proftpdConf = `
 ModulePath /usr/lib/proftpd
 LoadModule mod_tls.c

@@ -12,20 +12,23 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A program keeps in a store what all its instances share.
+// A program describes a third-party program whose instances share state through memcached, Redis or sessiond.
 type program struct {
 	name  string
 	needs []string
-	root  bool // starts only as root
-	// store is the original of the store that the program asks, empty if there is none to compare with.
+	root  bool // whether the program must run as root
+	// store names the real server, "memcached" or "redis", against which distcache is compared. It is empty if there is
+	// no comparison.
 	store string
-	// start makes an instance that finds its store at a place; nil if the program only runs while it is used.
+	// start prepares an instance of the program that uses the store at the given endpoints. It is nil for programs that
+	// are not daemons.
 	start func(t *testing.T, at endpoints) instance
-	// visits are what users do with two instances, or with two places.
+	// visits returns the user scenarios to run, given the addresses of two instances and the endpoints of their stores.
 	visits func(t *testing.T, instances [2]string, places [2]endpoints) []*visit
 }
 
-// An instance of a program listens at an address: HOST:PORT, or the path of a socket.
+// An instance is one process of a third-party program. It listens on the address at, which is HOST:PORT or the path of
+// a Unix socket.
 type instance struct {
 	procs.Process
 	at string
@@ -42,8 +45,8 @@ func programs() []program {
 		goLibrary("go-redis", "redis"), goLibrary("gomemcache", "memcached")}
 }
 
-// Every program runs twice with the stores of two machines. All users come at the same time: what happens to the
-// cluster happens to all of them.
+// TestPrograms runs two instances of each third-party program, each with its own proxy, and checks that they share
+// state through the cluster. All programs are exercised concurrently, so each injected failure affects them all.
 func TestPrograms(t *testing.T) {
 	needs(t, "openssl")
 	t.Parallel()
@@ -76,8 +79,8 @@ func TestPrograms(t *testing.T) {
 	measureFrozenWaits(t, our, ours, their, theirs)
 }
 
-// Stores are the originals that ours are compared with, by the names of their protocols. Those that are not installed
-// are missing.
+// stores holds the real memcached and Redis processes against which distcache is compared, keyed by protocol name.
+// Servers that are not installed are absent.
 type stores map[string]*procs.Process
 
 func (s stores) place() (p endpoints) {
@@ -105,11 +108,11 @@ func originals(t *testing.T) stores {
 	return all
 }
 
-// A crew is the instances that run until the test has ended.
+// An instanceGroup is a list of program instances that run until the test ends.
 type instanceGroup []*instance
 
-// open starts a program with its stores at two places, and returns what its users do. A program that does not start is
-// skipped: it does that without us.
+// open starts two instances of p, one for each element of places, and returns the user scenarios for them. If an
+// instance does not start, open skips the subtest skipped, because such a failure is unrelated to distcache.
 func (c *instanceGroup) open(t, skipped *testing.T, p program, places [2]endpoints) []*visit {
 	var at [2]string
 	if p.start == nil {
@@ -138,7 +141,7 @@ func (c *instanceGroup) open(t, skipped *testing.T, p program, places [2]endpoin
 	return p.visits(t, at, places)
 }
 
-// stop stops all at the same time, and shows their logs if the test has failed.
+// stop stops all instances concurrently, and prints their logs if the test has failed.
 func (c instanceGroup) stop(t *testing.T) {
 	var stopped sync.WaitGroup
 	for _, one := range c {
@@ -152,7 +155,7 @@ func (c instanceGroup) stop(t *testing.T) {
 	}
 }
 
-// network is tcp for HOST:PORT, and unix for the path of a socket.
+// network returns "unix" if at is an absolute path, and "tcp" otherwise.
 func network(at string) string {
 	if filepath.IsAbs(at) {
 		return "unix"
@@ -160,5 +163,5 @@ func network(at string) string {
 	return "tcp"
 }
 
-// port is the port of an address.
+// port returns the port of an address of the form 127.0.0.1:PORT.
 func port(at string) string { return strings.TrimPrefix(at, "127.0.0.1:") }

@@ -8,12 +8,12 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// nghttpxAt makes an instance of nghttpx with some more options.
+// nghttpxAt returns an instance of nghttpx with the given additional options.
 func nghttpxAt(t *testing.T, options ...string) instance {
 	t.Helper()
 	at, err := procs.FreeAddresses(2)
 	testutil.OK(t, err)
-	// Nobody is at the backend: nghttpx answers 502 or 503.
+	// Nothing listens on the backend address, so nghttpx responds with 502 or 503.
 	command := []string{"nghttpx", "--conf=/dev/null", "--frontend=" + comma(at[0]), "--backend=" + comma(at[1])}
 	command = append(append(command, options...), certificateKey(), certificateFile())
 	return instance{procs.Process{Name: "nghttpx", Command: command}, at[0]}
@@ -39,7 +39,8 @@ sessiond = %s
 options = NO_TICKET
 `
 
-// stunnel forwards to what speaks memcached's protocol.
+// stunnel runs stunnel with its TLS sessions in sessiond. It forwards connections to the memcached port, which serves
+// as an arbitrary backend.
 var stunnel = program{
 	name: "stunnel", needs: []string{"stunnel"},
 	start: func(t *testing.T, at endpoints) instance {
@@ -72,7 +73,8 @@ hosts:
         file.dir: /usr/share/doc/h2o
 `
 
-// h2oAt makes an instance of h2o whose sessions are in a cache, or whose tickets' keys are.
+// h2oAt returns an instance of h2o that uses memcached for TLS sessions (mode "cache") or for ticket keys (mode
+// "ticket").
 func h2oAt(t *testing.T, at endpoints, mode, protocol string) instance {
 	return configured(t, "h2o", []string{"h2o", "-c"}, func(_, listen string) string {
 		return fmt.Sprintf(h2oConf, port(listen), certificateFile(), certificateKey(), mode, mode, port(at.memcached),

@@ -15,8 +15,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// ticketsOf makes visits of clients that get a ticket from one instance of a server, and want to resume with it at the
-// other. That works if both have the same keys, which only the store can have brought them.
+// ticketsOf returns a function that creates visits in which a client gets a TLS session ticket from one server instance
+// and resumes at the other. Resumption succeeds only if the instances share ticket keys through the store.
 func ticketsOf(name string) func(*testing.T, [2]string, [2]endpoints) []*visit {
 	return func(t *testing.T, at [2]string, places [2]endpoints) []*visit {
 		all := tls(name, browsers...)(t, at, places)
@@ -27,15 +27,16 @@ func ticketsOf(name string) func(*testing.T, [2]string, [2]endpoints) []*visit {
 	}
 }
 
-// h2oTickets make their keys themselves: of two instances that do so at a time, one finds that the record has changed,
-// and takes the keys that are there.
+// h2oTickets runs h2o with its TLS ticket keys in memcached. h2o generates the keys itself. If two instances do so at
+// once, one of them sees that the record has changed and adopts the stored keys.
 var h2oTickets = program{
 	name: "h2o tickets", needs: []string{"h2o"},
 	start:  func(t *testing.T, at endpoints) instance { return h2oAt(t, at, "ticket", "BINARY") },
 	visits: ticketsOf("h2o tickets"),
 }
 
-// nghttpxTickets only read their keys. The commands in docs/frontends.md write them.
+// nghttpxTickets runs nghttpx with its TLS ticket keys in memcached. nghttpx only reads the keys; the script in
+// docs/frontends.md writes them.
 var nghttpxTickets = program{
 	name: "nghttpx tickets", needs: []string{"nghttpx", "redis-cli"},
 	start: func(t *testing.T, at endpoints) instance {
@@ -46,7 +47,7 @@ var nghttpxTickets = program{
 		all := ticketsOf("nghttpx tickets")(t, at, places)
 		for _, v := range all {
 			leave := v.write
-			v.write = func(ctx context.Context) error { // the second instance then opens the ticket with an older key
+			v.write = func(ctx context.Context) error { // rotate after each ticket, so that resuming needs an older key
 				if err := leave(ctx); err != nil {
 					return err
 				}
@@ -57,7 +58,8 @@ var nghttpxTickets = program{
 	},
 }
 
-// The script of the documentation never loses the older keys: when it can't read them, it writes nothing.
+// TestKeysAreKept checks that the key rotation script in docs/frontends.md never loses older keys: if it cannot read
+// them, it must write nothing.
 func TestKeysAreKept(t *testing.T) {
 	for _, tool := range []string{"redis-cli", "openssl"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -85,7 +87,7 @@ func TestKeysAreKept(t *testing.T) {
 	}
 }
 
-// unreadable is a store whose records can be replaced when they can't be read.
+// unreadable wraps a store so that reads fail while failing is set. Writes still succeed.
 type unreadable struct {
 	store.Records
 	failing atomic.Bool
@@ -98,7 +100,7 @@ func (u *unreadable) Load(ctx context.Context, key []byte, value bool) (wire.Rec
 	return u.Records.Load(ctx, key, value)
 }
 
-// rotate makes a new key for nghttpx with the commands of the documentation.
+// rotate adds a new ticket key for nghttpx by running the script in docs/frontends.md.
 func rotate(ctx context.Context, at endpoints) error {
 	docs, err := os.ReadFile(testutil.SourcePath("docs/frontends.md"))
 	if err != nil {

@@ -14,17 +14,17 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// host is the name for which the servers have a certificate.
+// host is the host name in the test servers' certificate.
 const host = "interop.test"
 
 var certifying sync.Mutex
 
-// The servers have one certificate.
+// certificateFile returns the path of the certificate that all test servers share.
 func certificateFile() string { return filepath.Join(scratch, "cert.pem") }
 func certificateKey() string  { return filepath.Join(scratch, "key.pem") }
 func bothFile() string        { return filepath.Join(scratch, "both.pem") }
 
-// makeCertificate makes it once for all tests.
+// makeCertificate creates the certificate that all test servers share, unless it already exists.
 func makeCertificate(t *testing.T) {
 	t.Helper()
 	certifying.Lock()
@@ -46,26 +46,27 @@ func newCertificate(t *testing.T, certificate, key string) {
 		"-days", "2", "-subj", "/CN="+host, "-keyout", key, "-out", certificate)
 }
 
-// comma is an address in the form HOST,PORT.
+// comma converts HOST:PORT to HOST,PORT, the form that nghttpx expects.
 func comma(at string) string { return strings.Replace(at, ":", ",", 1) }
 
-// A client is openssl s_client.
+// A client describes one way to run "openssl s_client".
 type client struct {
 	name    string
 	options []string
-	say     string // what it sends, so that the server answers; TLS 1.3 brings the session with that
+	say     string // a request to send; with TLS 1.3 the session arrives with the response
 }
 
-// page is a request for one.
+// page is a minimal HTTP request.
 const page = "GET / HTTP/1.0\r\n\r\n"
 
-// browsers resume with TLS 1.2 and 1.3, by whatever the server has given them.
+// browsers lists a TLS 1.2 client and a TLS 1.3 client. Both resume by whichever method the server offers.
 var browsers = []client{{"TLS 1.2", []string{"-tls1_2"}, page}, {"TLS 1.3", []string{"-tls1_3"}, page}}
 
-// withoutTicket has a session be resumed by its id, which only TLS 1.2 has.
+// withoutTicket is a client that resumes by session ID, which only TLS 1.2 supports.
 var withoutTicket = client{"TLS 1.2", []string{"-tls1_2", "-no_ticket"}, page}
 
-// tls makes visits of clients that get a session from one instance of a server, and want to resume it at the other.
+// tls returns a function that creates one visit per client. In each visit, the client gets a TLS session from one
+// server instance and resumes it at the other.
 func tls(name string, clients ...client) func(*testing.T, [2]string, [2]endpoints) []*visit {
 	return func(t *testing.T, at [2]string, _ [2]endpoints) (all []*visit) {
 		for _, c := range clients {
@@ -92,8 +93,8 @@ func tls(name string, clients ...client) func(*testing.T, [2]string, [2]endpoint
 	}
 }
 
-// handshake connects, and tells whether a session was resumed. The new session goes to the file out, that to be resumed
-// comes from the file in, unless they are empty.
+// handshake connects with "openssl s_client" and reports whether a TLS session was resumed. It loads the session to
+// resume from the file in, and saves the new session to the file out. Either name may be empty.
 func (c client) handshake(ctx context.Context, at, in, out string) (resumed bool, err error) {
 	args := append([]string{"s_client", "-connect", at, "-servername", host, "-ign_eof"}, c.options...)
 	if network(at) == "unix" {

@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// What deletes everything has a node of its own, and is tried at the node and through a dc_client. The answers count,
-// not how soon they come.
+// TestTools runs the command-line tools of memcached and Redis against dc_server, directly and through dc_client. It
+// uses its own node, because the tools flush all data. Timeouts are long, because only correctness is tested.
 func TestTools(t *testing.T) {
 	needs(t)
 	t.Parallel()
@@ -33,7 +33,7 @@ func TestTools(t *testing.T) {
 	}
 }
 
-// output runs a command, which has to succeed.
+// output runs a command and returns its combined output. It fails the test if the command fails.
 func output(t *testing.T, command ...string) string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), command[0], command[1:]...).CombinedOutput()
@@ -43,7 +43,8 @@ func output(t *testing.T, command ...string) string {
 	return string(out)
 }
 
-// memccapable has a test for each command of memcached's text and binary protocols.
+// memccapable runs libmemcached's conformance suite for the text and binary protocols, and checks that all 54 cases
+// pass.
 func memccapable(t *testing.T, at endpoints) {
 	needs(t, "memccapable")
 	out := output(t, "memccapable", "-h", "127.0.0.1", "-p", port(at.memcached))
@@ -52,7 +53,7 @@ func memccapable(t *testing.T, at endpoints) {
 	}
 }
 
-// libmemcached's tools copy a file to the store and back, and put some load on it.
+// libmemcached uses libmemcached's command-line tools to store and read back a file, and to generate some load.
 func libmemcached(t *testing.T, at endpoints) {
 	needs(t, "memccapable")
 	servers := "--servers=" + at.memcached
@@ -101,12 +102,12 @@ func redisBenchmark(t *testing.T, at endpoints) {
 	}
 }
 
-// conversations has the same said to ours and to the originals, byte for byte. The packages of the protocols have the
-// conversations, and docs/frontends.md the reason for each difference.
+// conversations replays the protocol packages' test conversations against distcache and against real memcached and
+// Redis, and compares the replies byte for byte. docs/frontends.md must explain each difference.
 func conversations(t *testing.T, at endpoints, client bool) {
 	docs, err := os.ReadFile(testutil.SourcePath("docs/frontends.md"))
 	testutil.OK(t, err)
-	// Without the original, ours is held to what it has answered before.
+	// If the real server is not installed, distcache is compared with its own recorded replies.
 	original := func(t *testing.T, program string, flags ...string) string {
 		return fronttest.Start(t, program, func(port string) []string { return append(flags, port) })
 	}
@@ -132,7 +133,7 @@ func conversations(t *testing.T, at endpoints, client bool) {
 		fronttest.Compare(t, testutil.SourcePath("wire/resp/testdata/commands.txt"), string(docs), theirs,
 			func(t *testing.T, c *fronttest.Conversation) string {
 				answer := ours(t, c)
-				if client && c.Name == "DBSIZE" { // a dc_client does not know how much its servers have
+				if client && c.Name == "DBSIZE" { // dc_client does not know how many keys its servers hold
 					return strings.NewReplacer(unknown+"\n+OK\n"+unknown, ":0\n+OK\n:1").Replace(answer)
 				}
 				return answer

@@ -12,22 +12,22 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A visit is what a user does with two instances of a program. A user leaves something at the first, and finds it at
-// the second, or does not find it.
+// A visit is a user scenario for two instances of a program: the user creates some state, such as a session, at the
+// first instance, and then looks it up at the second.
 type visit struct {
 	name       string
 	write      func(context.Context) error
 	lookup     func(context.Context) (bool, error)
-	keysOnly   bool // the store has only keys, which the instances remember
-	heavy      bool // a user is a process that needs much time to start: leave is not measured
+	keysOnly   bool // whether the store holds only ticket keys, which the instances cache
+	heavy      bool // whether each step starts a slow process; if so, write is not timed
 	concurrent func(context.Context) error
 }
 
-// each has all users do something at the same time.
+// forEachVisit runs a subtest named what, which calls do concurrently for all visits.
 func forEachVisit(t *testing.T, what string, visits []*visit, do func(*visit, context.Context) error) {
 	t.Helper()
 	t.Run(what, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout) // h2o looks for keys once a minute
+		ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout) // h2o polls for keys only once per minute
 		defer cancel()
 		var all sync.WaitGroup
 		for _, v := range visits {
@@ -43,7 +43,7 @@ func forEachVisit(t *testing.T, what string, visits []*visit, do func(*visit, co
 
 var errNotFound = errors.New("the other instance does not find it")
 
-// looks returns an error if the user does not find what was left.
+// expectFound returns an error unless the second instance finds the state that the user created at the first.
 func (v *visit) expectFound(ctx context.Context) error {
 	found, err := v.lookup(ctx)
 	if err == nil && !found {
@@ -52,7 +52,8 @@ func (v *visit) expectFound(ctx context.Context) error {
 	return err
 }
 
-// leaves leaves something, as often as is needed: a busy machine may be slower than a program's patience.
+// writeWithRetry calls v.write until it succeeds or ctx is done. Retries are needed because programs can time out on a
+// busy machine.
 func (v *visit) writeWithRetry(ctx context.Context) (err error) {
 	for ctx.Err() == nil {
 		if err = v.write(ctx); err == nil {
@@ -63,8 +64,8 @@ func (v *visit) writeWithRetry(ctx context.Context) (err error) {
 	return err
 }
 
-// goesOn leaves something, and looks for it until it is found. Some servers don't wait for their store: their user may
-// be sooner at the second instance than the session.
+// writeAndFind creates state at the first instance and looks it up at the second, retrying until it is found. Some
+// servers write to their store asynchronously, so the lookup can arrive before the write.
 func (v *visit) writeAndFind(ctx context.Context) (err error) {
 	for ctx.Err() == nil {
 		if err = v.writeWithRetry(ctx); err != nil {
@@ -79,7 +80,7 @@ func (v *visit) writeAndFind(ctx context.Context) (err error) {
 	return err
 }
 
-// crowds has many users come at the same time, if that is of interest.
+// runConcurrent runs the visit's concurrency check, if it has one.
 func (v *visit) runConcurrent(ctx context.Context) error {
 	if v.concurrent == nil {
 		return nil
@@ -87,8 +88,8 @@ func (v *visit) runConcurrent(ctx context.Context) error {
 	return v.concurrent(ctx)
 }
 
-// rounds has users leave something, something happen to the store, and users look. Those for whom it does not end as it
-// should have another try, because a program that does not wait for its store may have stored too late.
+// rounds writes the state of every visit, calls happens to disturb the cluster, and then checks each visit with ends. A
+// visit that fails is tried up to five times, because a program that writes asynchronously may have written too late.
 func rounds(t *testing.T, our *testCluster, visits []*visit, happens func(), ends func(*visit, context.Context) error) {
 	for range 5 {
 		forEachVisit(t, "leave", visits, (*visit).writeWithRetry)
@@ -115,7 +116,8 @@ func rounds(t *testing.T, our *testCluster, visits []*visit, happens func(), end
 	}
 }
 
-// survives checks that what was left is found when the leader has been killed. The first to look waits for a new one.
+// checkLeaderFailure checks that stored state is still found after the leader is killed. The first lookup may have to
+// wait for an election.
 func checkLeaderFailure(t *testing.T, our *testCluster, visits []*visit) {
 	rounds(t, our, visits, func() { our.waitForLeader(t).Kill() }, func(v *visit, ctx context.Context) error {
 		err := v.expectFound(ctx)
@@ -135,7 +137,8 @@ func checkLeaderFailure(t *testing.T, our *testCluster, visits []*visit) {
 	})
 }
 
-// forgets checks that nobody finds what the store has lost, which shows that it was the store's.
+// checkFlush checks that no state is found after the cluster is flushed, which proves that the programs really kept
+// their state in the cluster.
 func checkFlush(t *testing.T, our *testCluster, visits []*visit) {
 	visits = slices.DeleteFunc(slices.Clone(visits), func(v *visit) bool { return v.keysOnly })
 	rounds(t, our, visits, func() { our.flush(t) }, func(v *visit, ctx context.Context) error {

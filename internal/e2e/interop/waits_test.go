@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// longest is how long a user of a program waits at most, with a store that does not answer.
+// maxWait returns the longest time that a user may have to wait for a program whose store does not respond.
 func maxWait(t *testing.T) time.Duration {
 	t.Helper()
 	s := os.Getenv("DISTCACHE_INTEROP_WAIT")
@@ -26,12 +26,12 @@ func maxWait(t *testing.T) time.Duration {
 	return d
 }
 
-// waits measures how long users wait when all nodes are frozen, and how long when the original of the store is. Nothing
-// is asserted on it, but that our side ends a user's wait.
+// measureFrozenWaits logs how long users wait while all distcache nodes are suspended, and for comparison while real
+// memcached and Redis are suspended. It asserts only that the waits with distcache are shorter than maxWait.
 func measureFrozenWaits(t *testing.T, our *testCluster, ours []*visit, their stores, theirs []*visit) {
 	forEachVisit(t, "and all is well again", ours, (*visit).writeAndFind)
 	forEachVisit(t, "with the originals", theirs, (*visit).writeAndFind)
-	// What a server has asked the store for, it may still know: the last sessions have only been left.
+	// Write fresh sessions, because a server may have cached the sessions that it has already looked up.
 	forEachVisit(t, "leave", append(ours[:len(ours):len(ours)], theirs...), (*visit).writeWithRetry)
 	limit := maxWait(t)
 	var nodes, originals []*procs.Process
@@ -43,7 +43,8 @@ func measureFrozenWaits(t *testing.T, our *testCluster, ours []*visit, their sto
 	}
 	with := make(map[string]wait)
 	t.Run("with all nodes frozen", func(t *testing.T) {
-		for _, heavy := range []bool{false, true} { // to start those takes the others' time
+		// Run slow-starting clients separately, since they would delay the others.
+		for _, heavy := range []bool{false, true} {
 			some := slices.DeleteFunc(slices.Clone(ours), func(v *visit) bool { return v.heavy != heavy })
 			for name, w := range measure(t, some, limit, nodes) {
 				with[name] = w
@@ -66,7 +67,7 @@ func measureFrozenWaits(t *testing.T, our *testCluster, ours []*visit, their sto
 	t.Logf("how long users wait for a frozen cluster, and for the original:%s", table.String())
 }
 
-// A wait is how long a user waited, and what for.
+// A wait records how long a user waited, the time limit, and the outcome.
 type wait struct {
 	took  time.Duration
 	limit time.Duration
@@ -83,7 +84,7 @@ func (w wait) String() string {
 	return fmt.Sprintf("%.1f s", w.took.Seconds())
 }
 
-// measure has users come to programs whose stores are frozen, all at the same time.
+// measure suspends the processes in frozen, runs all visits concurrently, and returns how long each visit waited.
 func measure(t *testing.T, visits []*visit, limit time.Duration, frozen []*procs.Process) map[string]wait {
 	defer freeze(t, frozen...)()
 	found := make(map[string]wait)

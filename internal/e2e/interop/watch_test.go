@@ -18,8 +18,9 @@ import (
 	"github.com/distcache/distcache/internal/tls/tickets"
 )
 
-// A watch has all servers of a fleet make tickets each second, and tries each ticket at the other machine's server of
-// the same kind: at once, shortly before a server may forget its key, and when it must have.
+// A watch gets TLS session tickets from every server of a fleet once per second, and presents each ticket to the
+// matching server on the other machine three times: immediately, shortly before its key may expire, and after its key
+// must have expired.
 type watch struct {
 	fleet   *fleet
 	records []*ticketHistory
@@ -27,23 +28,23 @@ type watch struct {
 	stopped sync.WaitGroup
 }
 
-// A record is what became of the tickets of one kind of server.
+// A ticketHistory records the resumption results for one pair of TLS servers of the same kind.
 type ticketHistory struct {
 	pair        [2]*tlsServer
-	minLifetime time.Duration // a ticket resumes for so long at least
-	maxLifetime time.Duration // and for so long at most
+	minLifetime time.Duration // a ticket must be accepted for at least this long
+	maxLifetime time.Duration // a ticket must be rejected after this long
 
-	err    error // why the watch has ended before its time
+	err    error // the error that stopped the watch early, if any
 	keys   map[string]bool
 	held   []*heldTicket
 	tries  []attempt
-	differ []span // when the two sealed with different keys
+	differ []span // periods in which the two servers encrypted with different keys
 }
 
-// A held ticket is one that a client has.
+// A heldTicket is a TLS session ticket that the test keeps for later resumption attempts.
 type heldTicket struct {
 	*resumecheck.Session
-	from  int // the machine whose server made it
+	from  int // index of the machine that issued the ticket
 	made  time.Time
 	tried int
 }
@@ -56,7 +57,7 @@ type attempt struct {
 
 type span struct{ from, to time.Time }
 
-// slack is how late a busy machine may do what is due.
+// slack is the tolerance for scheduling delays on a busy machine.
 const slack = 4 * time.Second
 
 func (fl *fleet) watch(t *testing.T) *watch {
@@ -74,8 +75,8 @@ func (fl *fleet) watch(t *testing.T) *watch {
 		}
 		r.maxLifetime = r.minLifetime + fl.period
 		if s.pollInterval > 0 {
-			// lighttpd takes the next key well before it encrypts, so its three keys last for longer than holds says:
-			// until the time in the file at most.
+			// lighttpd loads the next key well before it encrypts with it, so its three keys stay valid for longer than
+			// minLifetime: at most until the expiry time in the key file.
 			r.maxLifetime = set.Life + fl.period
 		}
 		w.records = append(w.records, r)
@@ -92,7 +93,7 @@ func (fl *fleet) watch(t *testing.T) *watch {
 	return w
 }
 
-// round makes tickets, and tries those that are due.
+// round gets new tickets from both servers of r, and tries to resume with each held ticket that is due for an attempt.
 func (w *watch) round(ctx context.Context, r *ticketHistory) error {
 	for _, m := range w.fleet.machines {
 		m.up.RLock()
@@ -139,7 +140,8 @@ func (w *watch) round(ctx context.Context, r *ticketHistory) error {
 	return nil
 }
 
-// compare notes whether both servers seal with one key now.
+// compare records whether the two servers currently encrypt with the same key, by opening or closing a period in
+// r.differ.
 func (r *ticketHistory) compare(same bool) {
 	now := time.Now()
 	last := len(r.differ) - 1
@@ -152,25 +154,26 @@ func (r *ticketHistory) compare(same bool) {
 	}
 }
 
-// busy tells whether a server did not take a connection, as while it reads its files anew, or was too slow.
+// isTransient reports whether err means that a server timed out or did not accept a connection, as happens while it
+// reloads its configuration.
 func isTransient(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, syscall.ECONNREFUSED) ||
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF)
 }
 
-// Events are the times that explain why a ticket is refused. The second machine's dc_client was frozen when the keys
-// changed twice, which its servers did not learn.
+// freezeEvents records when the second machine's dc_client was suspended, which explains some rejected tickets. missed
+// holds the times of the two key rotations that the machine missed, and thawed is when dc_client was resumed.
 type freezeEvents struct {
 	missed [2]time.Time
 	thawed time.Time
 }
 
-// back is when the second machine knows all keys again.
+// recoveredAt returns the time by which the second machine must have all current keys again.
 func (e *freezeEvents) recoveredAt(r *ticketHistory) time.Time {
 	return e.thawed.Add(2*slack + r.pair[0].pollInterval)
 }
 
-// wants tells whether a ticket had to be resumed. It is nil if either may be.
+// wantResumed returns whether attempt x should have resumed its TLS session, or nil if either outcome is acceptable.
 func (e *freezeEvents) wantResumed(r *ticketHistory, x attempt) *bool {
 	yes, no := new(true), new(false)
 	frozen := !e.thawed.IsZero()
@@ -178,22 +181,23 @@ func (e *freezeEvents) wantResumed(r *ticketHistory, x attempt) *bool {
 	switch {
 	case age > r.maxLifetime+slack+r.pair[0].pollInterval:
 		if frozen && x.from == 0 && x.at.After(e.missed[0]) && x.at.Before(e.recoveredAt(r)) {
-			return nil // the second machine still has keys whose time is over
+			return nil // the second machine still has expired keys
 		}
 		return no
 	case age > r.minLifetime-slack:
 		return nil
 	case frozen && x.from == 0 && x.made.After(e.missed[1].Add(-slack)) && x.at.Before(e.recoveredAt(r)):
-		return nil // the second machine can't know the key
+		return nil // the second machine cannot have received the key
 	case frozen && x.from == 1 && x.made.After(e.missed[0].Add(-slack)) && x.made.Before(e.recoveredAt(r)) &&
 		(x.at.After(e.missed[0].Add(r.minLifetime-slack)) || x.made.After(e.missed[1].Add(-slack))):
-		return nil // the second machine sealed with a key whose time is over, or with one of its own
+		return nil // the second machine encrypted with an expired or locally generated key
 	}
 	return yes
 }
 
-// judge ends the watch. Each ticket must have been resumed while its key was to be known, and not later. The servers
-// must have had new keys, as there were so many, and both the same but for moments.
+// verify stops the watch and checks its results. Each ticket must have been accepted during its key's lifetime and
+// rejected afterwards. The servers must have used more than half of the expected number of keys, and may have used
+// different keys only briefly.
 func (w *watch) verify(t *testing.T, e freezeEvents, rotations int) {
 	t.Helper()
 	w.stop()
@@ -227,7 +231,7 @@ func (w *watch) verify(t *testing.T, e freezeEvents, rotations int) {
 		if longest > w.fleet.period*2/3 {
 			t.Errorf("%s: the servers sealed with different keys for %v", name, longest)
 		}
-		// On a busy machine some keys encrypt no ticket of ours.
+		// On a busy machine, the test may not get a ticket for every key.
 		if len(r.keys) <= rotations/2+1 || resumed == 0 && r.minLifetime > 0 {
 			t.Errorf("%s: %d keys, %d tickets resumed", name, len(r.keys), resumed)
 		}
@@ -236,7 +240,8 @@ func (w *watch) verify(t *testing.T, e freezeEvents, rotations int) {
 	t.Log(table.String())
 }
 
-// longest is for how long the two servers sealed with different keys, but for while one could not know better.
+// longestMismatch returns the longest period in which the two servers encrypted with different keys. It ignores periods
+// that overlap the suspension of the second machine's dc_client.
 func (r *ticketHistory) longestMismatch(e freezeEvents) (d time.Duration) {
 	for _, s := range r.differ {
 		if s.to.IsZero() {

@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// TestWireshark has tshark dissect conversations that dc_snoop's tests have too, and wants to read the same of them.
+// TestWireshark checks that the Wireshark dissector decodes recorded traffic into the same messages as dc_snoop.
 func TestWireshark(t *testing.T) {
 	needs(t, "tshark")
 	t.Parallel()
@@ -39,7 +39,7 @@ func TestWireshark(t *testing.T) {
 
 var message = regexp.MustCompile(`(ADD|GET|REMOVE|HAVE|LOAD|STORE|ERASE|CLEAR) +uid=[^;\n]*`)
 
-// messages are the messages that a text tells of, one a line, with a blank where there are several.
+// messages extracts the protocol message summaries from text, one per line, with runs of spaces collapsed.
 func messages(text string) string {
 	var all []string
 	for _, m := range message.FindAllString(text, -1) {
@@ -48,7 +48,7 @@ func messages(text string) string {
 	return strings.Join(all, "\n")
 }
 
-// capture makes a capture file of recorded bytes; the format of the records is in snoop/testdata/conversation.rec.
+// capture converts recorded traffic to a pcap file. snoop/testdata/conversation.rec describes the input format.
 func capture(t *testing.T, record string) []byte {
 	t.Helper()
 	const ethernet = 1
@@ -57,7 +57,7 @@ func capture(t *testing.T, record string) []byte {
 		file = binary.LittleEndian.AppendUint32(file, n)
 	}
 	micros := uint32(0)
-	sent := make(map[string]uint32) // bytes, by connection and direction
+	sent := make(map[string]uint32) // bytes sent so far, per connection and direction
 	for line := range strings.Lines(record) {
 		words := strings.Fields(line)
 		if len(words) == 0 || words[0] == "#" {
@@ -94,7 +94,7 @@ func capture(t *testing.T, record string) []byte {
 	return file
 }
 
-// packet is a frame of Ethernet with a segment of TCP on the loopback, without sums.
+// packet returns an Ethernet frame that holds a TCP segment between two loopback ports. Checksums are left zero.
 func packet(from, to uint16, seq, ack uint32, data []byte) []byte {
 	const ip, tcp = 20, 20
 	p := append(make([]byte, 12), 0x08, 0x00)

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// memcachedKey has a value of half the largest size, which gets return and appends extend.
+	// memcachedKey is the key of a test value of half the maximum size, which get commands return and append commands
+	// extend.
 	memcachedKey = "value"
 	opNoop       = 0x0a
 )
@@ -75,7 +76,8 @@ func binaryRequest(opcode byte, extras int, key string, size int) string {
 	return string(header) + key + strings.Repeat("y", size)
 }
 
-// readText reads responses up to that of mn, and returns the last server error.
+// readText reads memcached text responses up to the response to the no-op command "mn", and returns the last server
+// error.
 func readText(r *bufio.Reader, _ int) (refusal string, err error) {
 	for {
 		line, err := r.ReadString('\n')
@@ -98,7 +100,8 @@ func readText(r *bufio.Reader, _ int) (refusal string, err error) {
 	}
 }
 
-// readBinary reads responses up to that of the no-op, and returns the last server error.
+// readBinary reads memcached binary responses up to the response to the no-op request, and returns the last server
+// error.
 func readBinary(r *bufio.Reader, _ int) (refusal string, err error) {
 	for {
 		var header [24]byte

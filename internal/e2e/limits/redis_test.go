@@ -13,15 +13,16 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// redisCases has the largest inputs for each command, one case per line. A line may start with several command names,
-// separated by commas, and may have several commands, separated by " ; ". A line that starts with "!" needs more than
-// the limits allow, or is an error for another reason. These words are replaced:
+// redisCases lists the largest inputs for each Redis command, one case per line. A line may start with several command
+// names, separated by commas, and may contain several commands, separated by " ; ". A line that starts with "!" is
+// expected to fail, because it exceeds the limits or for another reason. These placeholders are replaced:
 //
-//	STRING LIST SET HASH ZSET STREAM TEXT   a key with the largest value of its type: see fixtures
+//	STRING LIST SET HASH ZSET STREAM TEXT   a key with the largest value of that type (see fixtures)
 //	OWN                                     a key that no other client uses
-//	BIG                                     an argument that fills the command
-//	N*WORD,WORD                             the words N times; % in a word is the number of the repetition
-//	LUA:NAME, DUMP:KEY                      a text of scripts, and the payload of a fixture
+//	BIG                                     an argument of nearly the maximum command size
+//	N*WORD,WORD                             the words repeated N times, with % replaced by the repetition number
+//	LUA:NAME                                the script scripts[NAME]
+//	DUMP:KEY                                the DUMP payload of a fixture
 const redisCases = `
 get,strlen,dump,type,ttl,pttl,expiretime,pexpiretime,bitcount,getdel,persist,getex STRING
 getrange,substr STRING 0 -1
@@ -182,7 +183,7 @@ var scripts = map[string]string{
 		"callback=function() return #string.rep('x', 2e7) end}",
 }
 
-// fixtures returns the largest value of each type, by the word that stands for its key.
+// fixtures returns the largest value of each Redis type, keyed by its placeholder in redisCases.
 var fixtures = sync.OnceValue(func() map[string]wire.Record {
 	members := func(kind wire.Type, n int, format string) wire.Record {
 		all := make([]collection.Element, n)
@@ -196,7 +197,7 @@ var fixtures = sync.OnceValue(func() map[string]wire.Record {
 	}
 	stream, group := new(collection.Stream), &collection.Group{Name: []byte("g")}
 	consumer, _ := group.Consumer([]byte("c"), true)
-	for i := range uint64(35000) { // about as many as RESTORE accepts
+	for i := range uint64(35000) { // about the most entries that RESTORE accepts
 		stream.Add(collection.ID{MS: i + 1}, [][]byte{[]byte("f"), []byte("v")})
 		group.Add(collection.ID{MS: i + 1}, consumer)
 	}
@@ -220,7 +221,8 @@ func payload(word string) string {
 	return string(b)
 }
 
-// keyOf returns the key of a fixture. The 1 lets SORT derive it from a list's element.
+// keyOf returns the Redis key for a fixture placeholder. The suffix "1" lets a SORT pattern derive the key from a list
+// element.
 func keyOf(word string) string { return strings.ToLower(word) + "1" }
 
 // redisLoads returns a load for each command of each line of redisCases.
@@ -238,7 +240,7 @@ func redisLoads() (all []load) {
 			all = append(all, l)
 		}
 	}
-	// Each command of this pipeline is small, but its arguments take much more memory than their bytes.
+	// Each command in this pipeline is small, but its parsed arguments use much more memory than their encoded size.
 	const pipelined = 500
 	return append(all, load{protocol: "redis", name: "pipeline", read: readRedis,
 		commands: slices.Repeat([]string{"sadd"}, pipelined),

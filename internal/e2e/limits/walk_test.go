@@ -23,7 +23,7 @@ const (
 	clients     = 100
 	// replyTime is how long a client may wait for its reply, including the time to send 100 requests of 4 MiB.
 	replyTime = 30 * time.Second
-	// ownKey stands for a key of the same length that is different for each client.
+	// ownKey is a placeholder in requests. Each client replaces it with its own key of the same length.
 	ownKey = "own___"
 )
 
@@ -31,21 +31,22 @@ const (
 type load struct {
 	protocol, name string
 	commands       []string // the names of the commands in the request
-	words          []string // of a Redis case
-	fails          bool     // even a single client gets an error
+	words          []string // the words of a Redis case, which name the fixtures it needs
+	fails          bool     // whether even a single client gets an error
 	request        func() string
 	// read reads the replies to n commands, and returns the error among them, if there is one.
 	read func(r *bufio.Reader, n int) (refusal string, err error)
 }
 
-// A target is a process that clients connect to, and the node behind it.
+// A target is the system under test: a dc_server, optionally with a dc_client in front of it.
 type target struct {
-	dir       string // of its sockets
+	dir       string // the directory of the Unix sockets
 	processes []*procs.Process
 }
 
-// TestWalk sends every case from one client, who must be served, and then from 100. All clients get a reply, not all
-// are refused, and no process exceeds its memory limit by more than half.
+// TestWalk sends every case first from one client, which must be served, and then from 100 concurrent clients. It
+// checks that all clients get a reply, that not all are rejected, and that no process exceeds its memory limit by more
+// than 50%.
 func TestWalk(t *testing.T) {
 	if os.Getenv("DISTCACHE_LIMITS") == "" {
 		t.Skip("run make limits")
@@ -92,7 +93,7 @@ func (at *target) send(l load, request ...string) (refusal string, err error) {
 	c.SetDeadline(time.Now().Add(replyTime))
 	var writer sync.WaitGroup
 	defer writer.Wait()
-	writer.Go(func() { // The reader notices a failure.
+	writer.Go(func() { // write errors are ignored here, because the read then fails too
 		for _, part := range request {
 			c.Write([]byte(part))
 		}
@@ -100,7 +101,7 @@ func (at *target) send(l load, request ...string) (refusal string, err error) {
 	return l.read(bufio.NewReaderSize(c, 64<<10), len(l.commands))
 }
 
-// prepare stores the values that l uses, in place of all others.
+// prepare flushes the server and stores the values that load l needs.
 func (at *target) prepare(t *testing.T, l load) {
 	commands := []string{fronttest.Command("FLUSHALL")}
 	for _, word := range fixtureWords {
@@ -117,7 +118,7 @@ func (at *target) prepare(t *testing.T, l load) {
 	if l.protocol == "memcached" {
 		commands = append(commands, fronttest.Command("SET", memcachedKey, strings.Repeat("x", 512<<10)))
 	}
-	testutil.Until(t, func() error { // The process may still be starting, or finishing the last case.
+	testutil.Until(t, func() error { // the process may still be starting, or finishing the previous case
 		for _, command := range commands {
 			refusal, err := at.send(load{protocol: "redis", commands: []string{""}, read: readRedis}, command)
 			if err != nil || refusal != "" {
@@ -171,7 +172,7 @@ func (at *target) walk(t *testing.T, l load) {
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 		t.Errorf("%d clients got no reply: %v", clients-served-busy-late, errs[i])
 	}
-	if busy == clients { // Whether the others finish within their timeout depends on the CPU.
+	if busy == clients { // timeouts are tolerated, because they depend on CPU speed
 		t.Error("all clients were refused")
 	}
 	for i, p := range at.processes {
@@ -182,7 +183,8 @@ func (at *target) walk(t *testing.T, l load) {
 	}
 }
 
-// awaitIdle waits until the processes have finished the commands that timed out in the last case.
+// awaitIdle waits until the processes stop using CPU, which means that they have finished any commands that timed out
+// in the previous case.
 func (at *target) awaitIdle(t *testing.T) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
