@@ -85,10 +85,11 @@ func TestBenchAgainstPeers(t *testing.T) {
 				cfg.Persistent, cfg.Pipeline, cfg.DataMax = persistent, 1, wire.MaxAddData
 				r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Total.Good > 0 || r.Errors[tt.error] > 0 })
 				if tt.error == "" && (r.Total.Good == 0 || len(r.Errors) > 0) {
-					t.Errorf("%d good, errors %v", r.Total.Good, r.Errors)
+					t.Errorf("unexpected result: %d successful responses, errors %v", r.Total.Good, r.Errors)
 				}
 				if tt.error != "" && (r.Total.Good > 0 || r.Errors[tt.error] == 0) {
-					t.Errorf("%d good, errors %v, want %q", r.Total.Good, r.Errors, tt.error)
+					t.Errorf("got %d successful responses and errors %v, want only %q",
+						r.Total.Good, r.Errors, tt.error)
 				}
 			})
 		}
@@ -102,6 +103,6 @@ func TestBenchRequestTimeout(t *testing.T) {
 	cfg.Pipeline, cfg.RequestTimeout = 1, 30*time.Millisecond
 	r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Errors["no answer in time"] >= 2 })
 	if r.Errors["no answer in time"] < 2 || r.Total.Good > 0 {
-		t.Errorf("%d good, errors %v", r.Total.Good, r.Errors)
+		t.Errorf("unexpected result: %d successful responses, errors %v", r.Total.Good, r.Errors)
 	}
 }

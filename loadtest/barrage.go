@@ -80,7 +80,7 @@ type BarrageResult struct {
 // String returns a human-readable summary of the counts.
 func (r BarrageResult) String() string {
 	rate := float64(r.Ops) / max(r.Elapsed.Seconds(), 1e-9)
-	s := fmt.Sprintf("%d operations in %v (%.0f a second)", r.Ops, r.Elapsed.Round(time.Millisecond), rate)
+	s := fmt.Sprintf("%d operations in %v (%.0f per second)", r.Ops, r.Elapsed.Round(time.Millisecond), rate)
 	words := [...][2]string{
 		store.Add: {"added", "refused"}, store.Get: {"found", "absent"},
 		store.Remove: {"removed", "absent"}, store.Have: {"there", "absent"},
@@ -106,11 +106,11 @@ func RunBarrage(ctx context.Context, cfg BarrageConfig) (BarrageResult, error) {
 		cfg.Margin = DefaultMargin
 	}
 	if cfg.Sessions < 1 {
-		return BarrageResult{}, fmt.Errorf("%d sessions: a barrage needs one at least", cfg.Sessions)
+		return BarrageResult{}, fmt.Errorf("the number of sessions must be at least 1, not %d", cfg.Sessions)
 	}
 	if cfg.TimeoutVar < 0 || cfg.Timeout < 0 || cfg.Timeout+cfg.TimeoutVar > wire.MaxTimeout {
 		return BarrageResult{}, fmt.Errorf(
-			"timeout %v and variation %v: they may not be negative, and together not over %v",
+			"timeout %v and variation %v: neither may be negative, and their sum must not exceed %v",
 			cfg.Timeout, cfg.TimeoutVar, wire.MaxTimeout)
 	}
 	b := &barrage{cfg: cfg}

@@ -49,7 +49,7 @@ func TestBarrageOnCorrectStore(t *testing.T) {
 		}
 		for op := range wire.Op(wire.UserOps) {
 			if r.Yes[op] == 0 || r.No[op] == 0 {
-				t.Errorf("%s was answered %d times one way and %d the other", op, r.Yes[op], r.No[op])
+				t.Errorf("%s had %d positive and %d negative responses, want both", op, r.Yes[op], r.No[op])
 			}
 		}
 		if lines := strings.Count(out.String(), " operations, "); lines != 4 {
@@ -72,11 +72,11 @@ func TestBarrageFindsWrongStores(t *testing.T) {
 				r, err := RunBarrage(t.Context(), barrageConfig(slowStore{bad}))
 				var wrong *WrongAnswer
 				if !errors.As(err, &wrong) {
-					t.Fatalf("nothing found in %d operations: %v", r.Ops, err)
+					t.Fatalf("the fault was not detected in %d operations: %v", r.Ops, err)
 				}
 				if wrong.Number == 0 || wrong.ID == "" || wrong.Expected == "" || wrong.Got == "" ||
 					wrong.Number != r.Ops+1 {
-					t.Errorf("incomplete after %d operations: %+v", r.Ops, wrong)
+					t.Errorf("incomplete WrongAnswer after %d operations: %+v", r.Ops, wrong)
 				}
 				t.Log(err)
 			})
@@ -106,10 +106,10 @@ func TestBarrageKnowsOfRaisedTimeouts(t *testing.T) {
 			_, err := RunBarrage(t.Context(), cfg)
 			var wrong *WrongAnswer
 			if errors.As(err, &wrong); (wrong == nil) != (tt.does == tt.told) || wrong == nil && err != nil {
-				t.Errorf("raises to %d, told %d: %v", tt.does, tt.told, err)
+				t.Errorf("store minimum %ds, MinTimeout %ds: unexpected result: %v", tt.does, tt.told, err)
 			}
 			if wrong != nil && wrong.Outlived != (tt.does > tt.told) {
-				t.Errorf("raises to %d, told %d: outlived is %v", tt.does, tt.told, wrong.Outlived)
+				t.Errorf("store minimum %ds, MinTimeout %ds: Outlived = %v", tt.does, tt.told, wrong.Outlived)
 			}
 		})
 	}
@@ -126,12 +126,12 @@ func TestReportKeepsSecrets(t *testing.T) {
 		cfg.DataMin = 100 // long enough not to appear in the error by chance
 		_, err := RunBarrage(t.Context(), cfg)
 		if err == nil {
-			t.Fatal("nothing found")
+			t.Fatal("the altered data was not detected")
 		}
 		report := err.Error()
 		for _, secret := range [][]byte{seen.data, seen.id} {
 			if strings.Contains(report, string(secret)) || strings.Contains(report, hex.EncodeToString(secret)) {
-				t.Error("the report has a secret in it")
+				t.Error("the error contains the session's ID or data")
 			}
 		}
 	})
@@ -160,7 +160,7 @@ func TestBarrageOverTheWire(t *testing.T) {
 			cfg := barrageConfig(nil)
 			cfg.Open, cfg.Ops, cfg.Workers, cfg.DataMax = open([]wire.Address{address}), 1000, 2, wire.MaxAddData
 			if r, err := RunBarrage(t.Context(), cfg); err != nil || r.Ops != 1000 {
-				t.Errorf("after %d operations: %v", r.Ops, err)
+				t.Errorf("got %d operations and error %v, want 1000 and no error", r.Ops, err)
 			}
 		})
 	}
@@ -173,7 +173,7 @@ func TestBarrageWithoutServer(t *testing.T) {
 		cfg.Open = open(nobody)
 		_, err := RunBarrage(t.Context(), cfg)
 		if err == nil || !strings.HasPrefix(err.Error(), "connect to IP:127.0.0.1:1: ") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want a connection error", name, err)
 		}
 	}
 }
@@ -188,8 +188,8 @@ func TestBarrageLosesServer(t *testing.T) {
 	cfg.Open = EachTime([]wire.Address{address})
 	_, err := RunBarrage(t.Context(), cfg)
 	var wrong *WrongAnswer
-	if !errors.As(err, &wrong) || !strings.HasPrefix(err.Error(), "no answer to operation ") {
-		t.Errorf("got %v", err)
+	if !errors.As(err, &wrong) || !strings.HasPrefix(err.Error(), "no response to operation ") {
+		t.Errorf("RunBarrage returned the wrong error: %v", err)
 	}
 }
 
@@ -211,7 +211,7 @@ func TestBarrageEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := RunBarrage(ctx, barrageConfig(newMemory(t))); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
+		t.Errorf("RunBarrage returned the wrong error: %v", err)
 	}
 }
 
@@ -227,7 +227,7 @@ func TestBarrageConfig(t *testing.T) {
 		cfg := barrageConfig(newMemory(t))
 		change(&cfg)
 		if _, err := RunBarrage(t.Context(), cfg); err == nil {
-			t.Errorf("%s: no error", name)
+			t.Errorf("%s: got no error, want one", name)
 		}
 	}
 }

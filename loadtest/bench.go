@@ -59,17 +59,17 @@ func (c *BenchConfig) check() error {
 	case len(c.Addresses) == 0 && c.Open == nil:
 		return errors.New("no address to connect to")
 	case c.Workers < 1 || c.Workers > MaxWorkers:
-		return fmt.Errorf("%d workers: there must be from 1 to %d", c.Workers, MaxWorkers)
+		return fmt.Errorf("invalid number of workers %d: must be 1 to %d", c.Workers, MaxWorkers)
 	case c.Pipeline < 1 || c.Pipeline > MaxPipeline:
-		return fmt.Errorf("%d requests in flight on a connection: it must be from 1 to %d", c.Pipeline, MaxPipeline)
+		return fmt.Errorf("invalid pipeline depth %d: must be 1 to %d", c.Pipeline, MaxPipeline)
 	case c.Pipeline > 1 && !c.Persistent:
-		return errors.New("several requests in flight need connections that are kept")
+		return errors.New("pipelining requires persistent connections")
 	case c.Rate < 0 || c.Rate > 0 && c.Open == nil:
-		return fmt.Errorf("a rate of %v: only workers with stores keep to one", c.Rate)
+		return fmt.Errorf("invalid rate %v: a rate must not be negative, and requires BenchConfig.Open", c.Rate)
 	case c.Duration <= 0:
-		return fmt.Errorf("a duration of %v", c.Duration)
+		return fmt.Errorf("the duration must be positive, not %v", c.Duration)
 	case (c.Mix.reads() || c.Mix.state()) && c.Sessions < 1:
-		return fmt.Errorf("%d sessions to read", c.Sessions)
+		return fmt.Errorf("this mix needs at least 1 preloaded session or record, not %d", c.Sessions)
 	case c.Timeout < 0 || c.Timeout > wire.MaxTimeout:
 		return fmt.Errorf("timeout %v: it must be from 0 to %v", c.Timeout, wire.MaxTimeout)
 	}

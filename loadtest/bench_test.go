@@ -39,29 +39,29 @@ func TestBench(t *testing.T) {
 			change(&cfg)
 			r := runBenchUntil(t, cfg, allOpsSucceeded)
 			if len(r.Errors) > 0 || r.Total.Errors > 0 || r.Total.Missed > 0 {
-				t.Errorf("errors: %v, missed %d", r.Errors, r.Total.Missed)
+				t.Errorf("got errors %v and %d misses, want none", r.Errors, r.Total.Missed)
 			}
 			var ops, points uint64
 			for _, o := range r.Ops {
 				ops += o.Good
 				l := o.Latency
 				if o.Good == 0 || l.P50 <= 0 || l.P50 > l.P90 || l.P90 > l.P99 || l.P99 > l.P999 || l.P999 > l.Max {
-					t.Errorf("%s: %+v", o.Op, o)
+					t.Errorf("%s: no responses, or percentiles out of order: %+v", o.Op, o)
 				}
 			}
 			for _, p := range r.Series {
 				points += p.Good
 			}
 			if len(r.Ops) != 4 || ops != r.Total.Good || points == 0 || points > ops {
-				t.Errorf("%d operations, %d answers, %d in all, %d in the series",
+				t.Errorf("inconsistent counts: %d operations with %d responses, %d in the total, %d in the series",
 					len(r.Ops), ops, r.Total.Good, points)
 			}
 			var out bytes.Buffer
 			if err := r.Print(&out); err != nil || !strings.Contains(out.String(), "no errors") {
-				t.Errorf("%v: %s", err, &out)
+				t.Errorf("Print: error %v, or the output reports errors: %s", err, &out)
 			}
 			if b, err := json.Marshal(r); err != nil || !strings.Contains(string(b), `"p99_9"`) {
-				t.Errorf("%v: %s", err, b)
+				t.Errorf("Marshal: error %v, or p99_9 is missing: %s", err, b)
 			}
 		})
 	}
@@ -76,7 +76,7 @@ func TestBenchRunsRepeatedly(t *testing.T) {
 	cfg.Open, cfg.Addresses, cfg.PreloadTimeout = Servers(cfg.Addresses), nil, time.Hour
 	b, err := NewBench(t.Context(), cfg)
 	if err != nil || m.Len() != cfg.Sessions {
-		t.Fatalf("%d sessions: %v", m.Len(), err)
+		t.Fatalf("got %d preloaded sessions and error %v, want %d", m.Len(), err, cfg.Sessions)
 	}
 	added := 0
 	for _, mix := range []string{"add=1,get=1", "get=1", "add=1"} {
@@ -90,16 +90,16 @@ func TestBenchRunsRepeatedly(t *testing.T) {
 			t.Errorf("%s: %+v, errors %v", mix, r.Total, r.Errors)
 		}
 		if mix == "get=1" && m.Len() != cfg.Sessions+added {
-			t.Errorf("%d sessions after %s", m.Len(), mix)
+			t.Errorf("the number of sessions changed to %d after %s", m.Len(), mix)
 		}
 		added = m.Len() - cfg.Sessions
 	}
 	if err := b.Keep(t.Context(), 7); err != nil || m.Len() != 7+added || b.Sessions != 7 {
-		t.Errorf("%d sessions are left: %v", m.Len(), err)
+		t.Errorf("Keep left %d sessions with error %v, want %d", m.Len(), err, 7+added)
 	}
 	id, data := b.Session(6)
 	if got, err := m.Get(t.Context(), id); err != nil || !bytes.Equal(got, data) {
-		t.Errorf("one of them is gone: %v", err)
+		t.Errorf("a kept session is missing or changed: %v", err)
 	}
 }
 
@@ -133,7 +133,8 @@ func TestBenchCountsWhatIsWrong(t *testing.T) {
 				return r.Errors[tt.error] > 0 && r.Total.Good > 0
 			})
 			if r.Errors[tt.error] == 0 || r.Total.Errors != r.Errors[tt.error] || r.Total.Good == 0 {
-				t.Errorf("%d good, %d errors, by kind %v", r.Total.Good, r.Total.Errors, r.Errors)
+				t.Errorf("unexpected result: %d successes, %d errors, by kind %v",
+					r.Total.Good, r.Total.Errors, r.Errors)
 			}
 		})
 	}
@@ -146,7 +147,7 @@ func TestBenchMisses(t *testing.T) {
 		return r.Total.Missed > 0 && r.Total.Missed < r.Total.Good
 	})
 	if r.Total.Missed == 0 || r.Total.Missed >= r.Total.Good || r.Total.Errors != 0 {
-		t.Errorf("%+v", r)
+		t.Errorf("unexpected result: %+v", r)
 	}
 }
 
@@ -185,7 +186,8 @@ func TestBenchOutlivesServer(t *testing.T) {
 			testutil.Eventually(t, "sessions again", func() bool { return m.Len() > before+100 })
 			cancel()
 			if r := <-out; r.Total.Good < 150 || r.LongestGap <= 0 || len(r.Errors) == 0 {
-				t.Errorf("%d good, longest gap %v s, errors %v", r.Total.Good, r.LongestGap, r.Errors)
+				t.Errorf("unexpected result: %d successes, longest gap %v s, errors %v",
+					r.Total.Good, r.LongestGap, r.Errors)
 			}
 		})
 	}
@@ -210,7 +212,7 @@ func TestOverTLS(t *testing.T) {
 			cfg.Persistent, cfg.Pipeline = persistent, 1
 			r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Total.Good > 0 })
 			if len(r.Errors) > 0 || r.Total.Good == 0 {
-				t.Errorf("%d good, errors %v", r.Total.Good, r.Errors)
+				t.Errorf("unexpected result: %d successes, errors %v", r.Total.Good, r.Errors)
 			}
 		})
 	}
@@ -226,7 +228,7 @@ func TestBenchWithOneServerDown(t *testing.T) {
 	cfg.Pipeline = 1
 	r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Total.Good > 0 && r.Errors["no connection"] > 0 })
 	if r.Total.Good == 0 || r.Total.Missed > 0 || r.Errors["no connection"] == 0 {
-		t.Errorf("%+v", r)
+		t.Errorf("unexpected result: %+v", r)
 	}
 }
 
@@ -234,7 +236,7 @@ func TestBenchThatCannotStart(t *testing.T) {
 	nobody := testutil.Address(t, "IP:127.0.0.1:1")
 	_, err := RunBench(t.Context(), benchConfig(t, "get=1", nobody))
 	if err == nil || !strings.Contains(err.Error(), "connect to IP:127.0.0.1:1") {
-		t.Errorf("without a server: %v", err)
+		t.Errorf("without a server: got %v, want a connection error", err)
 	}
 	for name, change := range map[string]func(*BenchConfig){
 		"no address":  func(c *BenchConfig) { c.Addresses = nil },
@@ -250,7 +252,7 @@ func TestBenchThatCannotStart(t *testing.T) {
 		cfg := benchConfig(t, "get=1", nobody)
 		change(&cfg)
 		if _, err := RunBench(t.Context(), cfg); err == nil || strings.Contains(err.Error(), "connect to IP:") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want a configuration error", name, err)
 		}
 	}
 }
@@ -281,23 +283,23 @@ func TestBenchOfRecords(t *testing.T) {
 func TestParseMix(t *testing.T) {
 	m, err := ParseMix("add=10, GET=90")
 	if err != nil || m.String() != "add=10,get=90" {
-		t.Errorf("%v, %v", m, err)
+		t.Errorf("ParseMix returned the wrong result: %v, %v", m, err)
 	}
 	if m, err := ParseMix("erase=1,load=2"); err != nil || m.String() != "load=2,erase=1" {
-		t.Errorf("%v, %v", m, err)
+		t.Errorf("ParseMix returned the wrong result: %v, %v", m, err)
 	}
 	var picked Mix
 	for r := range uint64(1000) {
 		picked[m.pick(r)]++
 	}
 	if picked != (Mix{100, 900}) {
-		t.Errorf("picked %v", picked)
+		t.Errorf("picked %v, want 100 ADDs and 900 GETs", picked)
 	}
 	for _, bad := range []string{
 		"", "add", "put=1", "clear=1", "add=-1", "add=x", "add=0", "get=90,remove=10", "add=9999999",
 	} {
 		if _, err := ParseMix(bad); err == nil {
-			t.Errorf("%q was taken", bad)
+			t.Errorf("ParseMix(%q) succeeded, want an error", bad)
 		}
 	}
 }
@@ -313,7 +315,7 @@ func TestFifo(t *testing.T) {
 		}
 	}
 	if _, ok := f.pop(); ok {
-		t.Error("popped from an empty one")
+		t.Error("pop succeeded on an empty queue")
 	}
 }
 
@@ -325,11 +327,11 @@ func TestCorpus(t *testing.T) {
 		ids[string(c.id(nil, n))] = true
 		sizes[len(c.data(n))] = true
 		if !bytes.Equal(c.data(n), c.data(n)) {
-			t.Error("data differ")
+			t.Error("data is not deterministic")
 		}
 	}
 	if len(ids) != 2000 || len(sizes) != 5 || !sizes[5] || !sizes[9] {
-		t.Errorf("%d ids, sizes %v", len(ids), sizes)
+		t.Errorf("got %d IDs and sizes %v, want 2000 IDs and sizes 5 to 9", len(ids), sizes)
 	}
 	other, _ := newCorpus(5, 9, 9)
 	if bytes.Equal(c.id(nil, 1), other.id(nil, 1)) {

@@ -11,7 +11,7 @@ const minGapShown = 2 * float64(Interval) / 1e9
 
 // rateChart returns the chart of throughput over time. It highlights the longest period without a successful response.
 func rateChart(r *Result, slices []slice) chart {
-	c := chart{Name: "rate", Title: "Answers a second"}
+	c := chart{Name: "rate", Title: "Responses per second"}
 	var most float64
 	for _, s := range slices {
 		most = max(most, s.rate())
@@ -51,7 +51,7 @@ func gapBands(r *Result, x scale) []band {
 		return nil
 	}
 	b := band{At: 100 * x.at(r.LongestGapFrom), Width: 100 * r.LongestGap / x.high,
-		Label: formatMicros(r.LongestGap*1e6) + " without a good answer"}
+		Label: formatMicros(r.LongestGap*1e6) + " without a successful response"}
 	switch after := 100 - b.At - b.Width; {
 	case b.Width > 50:
 		b.Side = "inside"
@@ -96,7 +96,7 @@ func latencyChart(r *Result, slices []slice) chart {
 		}
 	}
 	if most == 0 {
-		c.Empty = "No answers."
+		c.Empty = "No responses."
 		return c
 	}
 	x := c.overTime(r, false)
@@ -122,7 +122,7 @@ func latencyChart(r *Result, slices []slice) chart {
 		c.Lines = append(c.Lines, shape{Class: what.class, Path: p.String(), Legend: what.legend})
 	}
 	if pointsPerSlice(r.Series) > 1 {
-		c.Note += "; each step shows the highest p99 and maximum, and the mean of the medians, of shorter ones"
+		c.Note += "; each step shows the highest p99 and maximum, and the mean p50, of the intervals that it covers"
 	}
 	return c
 }
@@ -133,10 +133,10 @@ const binsPerDecade = 20
 
 // distributionChart returns a histogram of the latencies of all successful responses.
 func distributionChart(r *Result) chart {
-	c := chart{Name: "spread", Title: "How many answers took how long", Note: "share of all answers"}
+	c := chart{Name: "spread", Title: "Latency distribution", Note: "share of all responses"}
 	h := r.Total.Histogram
 	if h == nil || h.TotalCount() == 0 {
-		c.Empty = "No answers."
+		c.Empty = "No responses."
 		return c
 	}
 	var x, y scale
@@ -187,7 +187,7 @@ func tailChart(r *Result) chart {
 	c := chart{Name: "tail", Title: "Latency by percentile", Note: "logarithmic"}
 	h := r.Total.Histogram
 	if h == nil || h.TotalCount() == 0 {
-		c.Empty = "No answers."
+		c.Empty = "No responses."
 		return c
 	}
 	nines := min(max(math.Log10(float64(h.TotalCount())), 1), 6)
@@ -248,7 +248,7 @@ type hover struct {
 func newHover(r *Result, slices []slice) hover {
 	h := hover{Seconds: r.Seconds}
 	for _, s := range slices {
-		text := []string{fmt.Sprintf("%.1f s", s.At), groupDigits(uint64(s.rate()+0.5)) + " answers a second"}
+		text := []string{fmt.Sprintf("%.1f s", s.At), groupDigits(uint64(s.rate()+0.5)) + " per second"}
 		if s.Good > 0 {
 			text = append(text, "p50 "+formatMicros(s.P50), "p99 "+formatMicros(s.P99), "max "+formatMicros(s.Max))
 		}

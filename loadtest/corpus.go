@@ -24,7 +24,7 @@ type corpus struct {
 // the range is empty or is not within 1 to most.
 func newCorpus(min, max, most int) (*corpus, error) {
 	if min < 1 || max < min || max > most {
-		return nil, fmt.Errorf("data sizes %d to %d: they must be from 1 to %d, and in that order", min, max, most)
+		return nil, fmt.Errorf("invalid data size range %d to %d: must be ascending and within 1 to %d", min, max, most)
 	}
 	var seed [32]byte
 	_, _ = rand.Read(seed[:]) // never fails
@@ -75,11 +75,11 @@ func describeDiff(got, want []byte) string {
 	n := min(len(got), len(want))
 	for i := range n {
 		if got[i] != want[i] {
-			return fmt.Sprintf("%d bytes, other than they should be from byte %d on", len(got), i)
+			return fmt.Sprintf("%d bytes, with the first difference at offset %d", len(got), i)
 		}
 	}
 	if len(got) != len(want) {
-		return fmt.Sprintf("%d bytes instead of %d, right as far as they go", len(got), len(want))
+		return fmt.Sprintf("%d bytes instead of %d, with a matching prefix", len(got), len(want))
 	}
 	return ""
 }

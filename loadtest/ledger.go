@@ -120,7 +120,7 @@ func NewLedger(cfg LedgerConfig) (*Ledger, error) {
 	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, DefaultRequestTimeout)
 	cfg.Seed = cmp.Or(cfg.Seed, rand.Uint64())
 	if cfg.Timeout < time.Millisecond || cfg.Timeout > wire.MaxTimeout || cfg.Writers < 1 {
-		return nil, fmt.Errorf("a ledger of %d writers with sessions of %v", cfg.Writers, cfg.Timeout)
+		return nil, fmt.Errorf("invalid number of writers (%d) or session timeout (%v)", cfg.Writers, cfg.Timeout)
 	}
 	c, err := newCorpus(cfg.DataMin, cfg.DataMax, wire.MaxAddData)
 	if err != nil {

@@ -59,7 +59,7 @@ func TestLedgerOnCorrectServers(t *testing.T) {
 	}
 	// Stopping Run interrupts the requests in flight, so a few unknown outcomes are expected.
 	if c := l.Counts(); c.Unknown > 8 || c.NotSent > 8 || l.LongestGap() <= 0 {
-		t.Errorf("%+v, gap %v", c, l.LongestGap())
+		t.Errorf("got counts %+v and gap %v, want few failures and a positive gap", c, l.LongestGap())
 	}
 }
 
@@ -75,7 +75,7 @@ func TestLedgerCatchesWrongServers(t *testing.T) {
 			err := runLedger(t, l, func(c Counts) bool { return c.Added > 20000 })
 			var wrong *Violations
 			if !errors.As(err, &wrong) {
-				t.Fatalf("not caught: %v, %+v", err, l.Counts())
+				t.Fatalf("the fault was not detected: %v, %+v", err, l.Counts())
 			}
 			t.Log(err)
 		})
@@ -118,9 +118,9 @@ func TestVerify(t *testing.T) {
 		reason string
 	}{
 		{"lost", func() { _ = m.Remove(ctx, there) }, func() { put(there, data) }, "an acknowledged session is gone"},
-		{"changed", func() { put(there, data[1:]) }, func() { put(there, data) }, "other data"},
-		{"undone", func() { put(gone, data) }, func() { _ = m.Remove(ctx, gone) }, "REMOVE was acknowledged is there"},
-		{"garbled", func() { put(perhaps, data) }, func() { _ = m.Remove(ctx, perhaps) }, "other data"},
+		{"changed", func() { put(there, data[1:]) }, func() { put(there, data) }, "wrong data"},
+		{"undone", func() { put(gone, data) }, func() { _ = m.Remove(ctx, gone) }, "REMOVE was acknowledged"},
+		{"garbled", func() { put(perhaps, data) }, func() { _ = m.Remove(ctx, perhaps) }, "wrong data"},
 		{"perhaps gone", func() { _ = m.Remove(ctx, perhapsGone) }, func() {}, ""},
 		{"perhaps there", func() { put(perhapsGone, l.corpus.data(perhapsN)) }, func() {}, ""},
 		{"right again", func() {}, func() {}, ""},
@@ -130,7 +130,7 @@ func TestVerify(t *testing.T) {
 		var wrong *Violations
 		switch {
 		case tt.reason == "" && err != nil, tt.reason != "" && (!errors.As(err, &wrong) || wrong.Total != 1):
-			t.Errorf("%s: %v", tt.name, err)
+			t.Errorf("%s: unexpected Verify result: %v", tt.name, err)
 		case tt.reason != "" && !strings.Contains(err.Error(), tt.reason):
 			t.Errorf("%s: %v does not say %q", tt.name, err, tt.reason)
 		}
@@ -181,7 +181,7 @@ func TestVerifyWithoutServer(t *testing.T) {
 	err := l.Verify(ctx, a)
 	var wrong *Violations
 	if err == nil || errors.As(err, &wrong) || !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("without a server: %v", err)
+		t.Errorf("without a server: got %v, want context.DeadlineExceeded", err)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestExpiryInTheLedger(t *testing.T) {
 			err = nil
 		}
 		if wrong := l.wrongGet(0, ago(tt.age), data, err); (wrong != "") != tt.wrong {
-			t.Errorf("%v after its ADD, there: %v: %q", tt.age, tt.there, wrong)
+			t.Errorf("age %v, present %v: got violation %q, want one: %v", tt.age, tt.there, wrong, tt.wrong)
 		}
 	}
 }
@@ -222,7 +222,7 @@ func TestNewLedger(t *testing.T) {
 		"writers":    {Addresses: make([]wire.Address, 1), Writers: -1},
 	} {
 		if _, err := NewLedger(cfg); err == nil {
-			t.Errorf("%s: no error", name)
+			t.Errorf("%s: got no error, want one", name)
 		}
 	}
 }

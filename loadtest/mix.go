@@ -25,9 +25,9 @@ func ParseMix(s string) (Mix, error) {
 		n, err := strconv.Atoi(weight)
 		switch {
 		case !known || op == wire.OpClear:
-			return m, fmt.Errorf("%q is no operation: there are add, get, remove, have, load, store and erase", name)
+			return m, fmt.Errorf("unknown operation %q: use add, get, remove, have, load, store or erase", name)
 		case !found || err != nil || n < 0 || n > maxWeight:
-			return m, fmt.Errorf("%q: a weight is a whole number from 0 to %d, as in %s=10", part, maxWeight, name)
+			return m, fmt.Errorf("%q: a weight must be an integer from 0 to %d, as in %s=10", part, maxWeight, name)
 		}
 		m[op.Index()] = n
 	}
@@ -39,7 +39,7 @@ func (m Mix) check() error {
 	case m.total() == 0:
 		return errors.New("a mix needs an operation with a weight above 0")
 	case m[wire.OpRemove] > m[wire.OpAdd]:
-		return errors.New("removes take what adds have added: remove may not be above add")
+		return errors.New("the weight of remove must not exceed the weight of add, which creates the sessions")
 	}
 	return nil
 }

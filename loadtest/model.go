@@ -52,11 +52,11 @@ func (w *WrongAnswer) Error() string {
 	}
 	var status wire.Status
 	if w.Err != nil && !errors.As(w.Err, &status) {
-		return fmt.Sprintf("no answer to operation %d, %s of %s %s (worker %d): %v",
+		return fmt.Sprintf("no response to operation %d, %s of %s %s (worker %d): %v",
 			w.Number, w.Op, what, w.ID, w.Worker, w.Err)
 	}
 	if w.Refused {
-		return fmt.Sprintf("operation %d, %s of %s %s (worker %d), was refused: the server stores nothing new",
+		return fmt.Sprintf("operation %d, %s of %s %s (worker %d), was refused: the server is not accepting writes",
 			w.Number, w.Op, what, w.ID, w.Worker)
 	}
 	return fmt.Sprintf("wrong answer at operation %d: %s of %s %s (worker %d)\n  expected: %s\n  got:      %s",
@@ -93,8 +93,9 @@ func (m *model) check(x exchange) *WrongAnswer {
 	case yes && mayBeThere:
 	case no && mayBeAbsent:
 	default:
-		return &WrongAnswer{Expected: m.expected(x, mayBeThere, mayBeAbsent), Got: describeResponse(x), Outlived: yes && m.present,
-			Refused: (x.Op == store.Add || x.Op == store.Put) && errors.Is(x.result.Err, wire.NotOK)}
+		return &WrongAnswer{Expected: m.expected(x, mayBeThere, mayBeAbsent), Got: describeResponse(x),
+			Outlived: yes && m.present,
+			Refused:  (x.Op == store.Add || x.Op == store.Put) && errors.Is(x.result.Err, wire.NotOK)}
 	}
 	done := x.result.Err == nil
 	if d := m.describeMismatch(&x); done && d != "" {
@@ -181,5 +182,5 @@ func describeResponse(x exchange) string {
 	case errors.As(err, &status):
 		return status.Name() + " (" + status.Error() + ")"
 	}
-	return "no answer"
+	return "no response"
 }

@@ -80,7 +80,7 @@ func (s *oneShot) do(ctx context.Context, op wire.Op, payload []byte) (answer []
 		return nil, clientError(client.ErrLost, err)
 	}
 	if s.response.UID != uid || s.response.Op != op {
-		return nil, fmt.Errorf("%w: %w: the answer is to another request", client.ErrLost, wire.ErrCorrupt)
+		return nil, fmt.Errorf("%w: %w: the response does not match the request", client.ErrLost, wire.ErrCorrupt)
 	}
 	return s.response.Payload, nil
 }
@@ -103,5 +103,5 @@ func clientError(sentinel, err error) error {
 // A closedError wraps the io.EOF returned when a server closes the connection instead of responding.
 type closedError struct{ error }
 
-func (closedError) Error() string   { return "closed by the server without an answer" }
+func (closedError) Error() string   { return "closed by the server without a response" }
 func (e closedError) Unwrap() error { return e.error }

@@ -79,20 +79,20 @@ func (r *Result) tiles() []tile {
 	}
 	all := &r.Total
 	return []tile{
-		{Name: "Answers a second", Value: groupDigits(uint64(all.PerSecond + 0.5)),
+		{Name: "Responses per second", Value: groupDigits(uint64(all.PerSecond + 0.5)),
 			Note: fmt.Sprintf("%s in %.1f s", groupDigits(all.Good), r.Seconds)},
-		{Name: "p50", Value: all.formatLatency(all.Latency.P50), Note: "half were as fast"},
+		{Name: "p50", Value: all.formatLatency(all.Latency.P50), Note: "median latency"},
 		{Name: "p99", Value: all.formatLatency(all.Latency.P99), Note: "1 in 100 took longer"},
 		{Name: "p99.9", Value: all.formatLatency(all.Latency.P999), Note: "1 in 1000 took longer"},
 		{Name: "Longest gap", Value: formatMicros(r.LongestGap * 1e6),
-			Note: fmt.Sprintf("no good answer from %.2f s on", r.LongestGapFrom), Bad: r.LongestGap >= minGapShown},
+			Note: fmt.Sprintf("outage began at %.2f s", r.LongestGapFrom), Bad: r.LongestGap >= minGapShown},
 		{Name: "Errors", Value: groupDigits(errors), Note: errorsNote(errors, all.Good), Bad: errors > 0},
 	}
 }
 
 func errorsNote(errors, good uint64) string {
 	if errors == 0 {
-		return "every request was answered"
+		return "every request succeeded"
 	}
 	return fmt.Sprintf("%.3g %% of all requests", 100*float64(errors)/float64(errors+good))
 }
@@ -106,7 +106,7 @@ func (r *Result) config(madeBy string) []pair {
 		{"Session data", sizeRange(r.DataMin, r.DataMax)},
 	}
 	if r.Sessions > 0 {
-		c = append(c, pair{"Sessions to read", groupDigits(uint64(r.Sessions))})
+		c = append(c, pair{"Preloaded sessions", groupDigits(uint64(r.Sessions))})
 	}
 	return append(c,
 		pair{"Timeout of added sessions", fmt.Sprintf("%.10g s", r.SessionTimeout)},

@@ -72,7 +72,8 @@ func TestReport(t *testing.T) {
 			continue
 		}
 		for _, good := range []string{
-			"UNIX:/tmp/&lt;script&gt;", "520 ms without a good answer", "left:49.33%;width:17.33%", "DISCONNECTED",
+			"UNIX:/tmp/&lt;script&gt;", "520 ms without a successful response", "left:49.33%;width:17.33%",
+			"DISCONNECTED",
 			"300 to 2\u202f000 bytes",
 		} {
 			if !strings.Contains(page, good) {
@@ -81,7 +82,7 @@ func TestReport(t *testing.T) {
 		}
 		curve := regexp.MustCompile(`<path class="[a-z0-9 ]+" d="M[MLHVZ0-9. ]+"/>`)
 		if n := len(curve.FindAllString(page, -1)); n < 10 {
-			t.Errorf("%d curves are drawn", n)
+			t.Errorf("got %d curves, want at least 10", n)
 		}
 	}
 }
@@ -91,11 +92,11 @@ func TestGapIsDrawn(t *testing.T) {
 	r := sample()
 	s := newSlices(r.Series)
 	if rate := rateChart(r, s).Lines[1].Path; !strings.Contains(rate, "L500 1000L533.3 1000") {
-		t.Errorf("throughput: %s", rate)
+		t.Errorf("throughput does not drop to zero during the outage: %s", rate)
 	}
 	for _, line := range latencyChart(r, s).Lines {
 		if n := strings.Count(line.Path, "M"); n != 2 {
-			t.Errorf("%s is in %d pieces: %s", line.Legend, n, line.Path)
+			t.Errorf("%s has %d segments, want 2: %s", line.Legend, n, line.Path)
 		}
 	}
 }
@@ -105,15 +106,15 @@ func TestGapLabel(t *testing.T) {
 	for from, want := range map[float64]string{0: "", 4: "", 8: "left"} {
 		b := gapBands(&Result{LongestGap: 1, LongestGapFrom: from}, scale{high: 10})
 		if len(b) != 1 || b[0].Side != want {
-			t.Errorf("a gap from %v on: %+v, want %q", from, b, want)
+			t.Errorf("gap starting at %v: got %+v, want side %q", from, b, want)
 		}
 	}
 	b := gapBands(&Result{LongestGap: 9, LongestGapFrom: 0.5}, scale{high: 10})
 	if len(b) != 1 || b[0].Side != "inside" {
-		t.Errorf("a long gap: %+v", b)
+		t.Errorf("long gap: got %+v, want the label inside", b)
 	}
 	if b := gapBands(&Result{LongestGap: 0.1}, scale{high: 10}); len(b) != 0 {
-		t.Errorf("a short gap: %+v", b)
+		t.Errorf("short gap: got %+v, want no band", b)
 	}
 }
 
@@ -129,22 +130,22 @@ func TestSlices(t *testing.T) {
 	at := 0.0
 	for _, x := range s {
 		if x.From != at || x.At <= x.From {
-			t.Errorf("%+v follows %v", x, at)
+			t.Errorf("got slice %+v, want a non-empty slice that starts at %v", x, at)
 		}
 		at = x.At
 		good += x.Good
 		errors += x.Errors
 	}
 	if len(s) > maxSlices || at != 100.101 || good != 507 || errors != 1001 {
-		t.Errorf("%d slices up to %v, %d good, %d errors", len(s), at, good, errors)
+		t.Errorf("wrong totals: %d slices up to %v, %d good, %d errors", len(s), at, good, errors)
 	}
 	if x := s[0]; x.P50 != 10 || x.P99 != 2 || x.Max != 4 || x.Good != 1 || x.Errors != 3 {
-		t.Errorf("three points make %+v", x)
+		t.Errorf("the first three points were merged incorrectly: %+v", x)
 	}
 	// A late tick produces a long point followed by a short point, and the two must be merged.
 	s = newSlices([]Point{{At: 0.1}, {At: 0.29}, {At: 0.3}, {At: 0.4}})
 	if len(s) != 3 || s[1].At != 0.3 {
-		t.Errorf("got %+v", s)
+		t.Errorf("got %+v, want the short point merged into the previous slice", s)
 	}
 }
 
@@ -188,11 +189,11 @@ func TestErrorsAreBounded(t *testing.T) {
 		r.bad(wire.OpAdd, strings.Repeat(string(rune('a'+i)), 10*maxErrorText))
 	}
 	if len(r.errors) != maxErrors+1 || r.errors["other errors"] != 2*maxErrors || r.failed[wire.OpAdd] != 3*maxErrors {
-		t.Errorf("%d kinds: %v", len(r.errors), r.errors)
+		t.Errorf("wrong counts for %d kinds of error: %v", len(r.errors), r.errors)
 	}
 	for what := range r.errors {
 		if len(what) > maxErrorText {
-			t.Errorf("a text of %d bytes", len(what))
+			t.Errorf("got an error message of %d bytes, want at most %d", len(what), maxErrorText)
 		}
 	}
 }

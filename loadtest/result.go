@@ -135,7 +135,7 @@ func (r *Result) Print(w io.Writer) error {
 	if err := tw.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "\nlongest time without a good answer: %s, from %.1f s on\n",
+	fmt.Fprintf(w, "\nlongest time without a successful response: %s, starting at %.1f s\n",
 		formatMicros(r.LongestGap*1e6), r.LongestGapFrom)
 	if len(r.Errors) == 0 {
 		_, err := fmt.Fprintln(w, "no errors")
@@ -164,7 +164,7 @@ func (r *Result) connections() string {
 	case !r.Persistent:
 		return "a new connection for each request"
 	case r.Pipeline == 1:
-		return "one request at a time on a connection that is kept"
+		return "one request at a time on a persistent connection"
 	}
 	return fmt.Sprintf("%d requests in flight on each connection", r.Pipeline)
 }

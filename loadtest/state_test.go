@@ -36,11 +36,12 @@ func TestStateBarrage(t *testing.T) {
 		testutil.OK(t, err)
 		for _, op := range []store.Op{store.Load, store.Put, store.Erase} {
 			if r.Yes[op] == 0 || r.No[op] == 0 {
-				t.Errorf("%s was answered %d times one way and %d the other", wire.OpAt(int(op)), r.Yes[op], r.No[op])
+				t.Errorf("%s had %d positive and %d negative responses, want both",
+					wire.OpAt(int(op)), r.Yes[op], r.No[op])
 			}
 		}
 		if m.Len() > 0 {
-			t.Errorf("%d records are left", m.Len())
+			t.Errorf("%d records are left, want 0", m.Len())
 		}
 	})
 }
@@ -96,7 +97,7 @@ func TestStateBarrageFindsWrongStores(t *testing.T) {
 				_, err := RunBarrage(t.Context(), stateConfig(m, wrong))
 				var found *WrongAnswer
 				if !errors.As(err, &found) || !strings.Contains(err.Error(), " of record ") {
-					t.Fatalf("not found: %v", err)
+					t.Fatalf("the fault was not detected: %v", err)
 				}
 				t.Log(err)
 			})

@@ -77,7 +77,7 @@ func (l *Ledger) Verify(ctx context.Context, address wire.Address) error {
 	case v.last == nil:
 		return fmt.Errorf("only %d of %d sessions were verified at %s: %w", done, len(v.entries), address, ctx.Err())
 	}
-	return fmt.Errorf("only %d of %d sessions were verified at %s: %w; the last that went wrong: %w",
+	return fmt.Errorf("only %d of %d sessions were verified at %s: %w; last error: %w",
 		done, len(v.entries), address, ctx.Err(), v.last)
 }
 
@@ -116,7 +116,8 @@ func (v *verification) verifySession(ctx context.Context, n int) bool {
 		return false
 	}
 	wrong := v.wrongGet(n, e, data, err)
-	if wrong == "" && n%v.duplicateEvery == 0 && e.state == added && v.mustExist(e, time.Now().Add(v.cfg.RequestTimeout)) {
+	if wrong == "" && n%v.duplicateEvery == 0 && e.state == added &&
+		v.mustExist(e, time.Now().Add(v.cfg.RequestTimeout)) {
 		if _, err = v.requestWithRetry(ctx, wire.OpAdd, n); outcomeOf(err) != responded {
 			return false
 		}

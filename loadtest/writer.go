@@ -94,7 +94,7 @@ func (w *writer) add(ctx context.Context) {
 		w.set(n, e, countUnknown(err))
 	case responded:
 		if err != nil {
-			w.violation(n, "the first ADD of a new session is answered %s, not OK", responseName(err))
+			w.violation(n, "the first ADD of a new session returned %s, not OK", responseName(err))
 			return
 		}
 		e.state = added
@@ -121,9 +121,9 @@ func (w *writer) remove(ctx context.Context) {
 		switch {
 		case err == nil:
 		case !errors.Is(err, wire.NotOK):
-			w.violation(n, "REMOVE is answered %s", responseName(err))
+			w.violation(n, "REMOVE returned %s", responseName(err))
 		case w.mustExist(e, time.Now()):
-			w.violation(n, "an acknowledged session is gone: REMOVE is answered %s", responseName(err))
+			w.violation(n, "an acknowledged session is gone: REMOVE returned %s", responseName(err))
 		}
 		e.state = removed
 		w.set(n, e, func(c *Counts) { c.Removed++ })
@@ -159,7 +159,7 @@ func wrongSecondAdd(err error) string {
 	if errors.Is(err, wire.MatchingSession) {
 		return ""
 	}
-	return "a second ADD of an acknowledged session is answered " + responseName(err) + ", not MATCHING_SESSION"
+	return "a second ADD of an acknowledged session returned " + responseName(err) + ", not MATCHING_SESSION"
 }
 
 // get reads a random existing or removed session, and checks the response.
@@ -189,18 +189,18 @@ func (l *Ledger) wrongGet(n int, e entry, data []byte, err error) string {
 	there := err == nil
 	switch {
 	case !there && !errors.Is(err, wire.NotOK):
-		return "GET is answered " + responseName(err)
+		return "GET returned " + responseName(err)
 	case !there && e.state == added && l.mustExist(e, time.Now()):
 		return "an acknowledged session is gone"
 	case there && e.state == removed:
-		return "a session whose REMOVE was acknowledged is there"
+		return "a session still exists after its REMOVE was acknowledged"
 	case there && e.state == added && l.expired(e, time.Now()):
-		return "a session is there after it has expired"
+		return "a session still exists after its expiry"
 	case there && e.state == unsent:
-		return "a session is there that was never added"
+		return "a session exists that was never added"
 	case there:
 		if d := describeDiff(data, l.corpus.data(uint64(n))); d != "" {
-			return "a session has other data than was added: " + d
+			return "a session has the wrong data: " + d
 		}
 	}
 	return ""

@@ -17,14 +17,14 @@ const intro = `usage: dc_test -connect ADDR [flags]
        dc_test -connect ADDR -bench [flags]
        dc_test -resume HOST:PORT,HOST:PORT...
 
-Checks a dc_server or dc_client: random operations on sessions of its own, or with -state on records,
-each answer held against what must be so. The first wrong answer ends it, with a report and exit
+Checks a dc_server or dc_client by running random operations on test sessions (or records, with
+-state) and verifying every response. At the first wrong response it prints a report and exits with
 status 1.
 
 With -bench it measures throughput and latency instead.
 
-With -resume it finds out whether TLS servers, such as the web servers of a fleet, resume each other's
-sessions, and if not, why. That needs no distcache on them.
+With -resume it tests whether TLS servers, such as a fleet of web servers, resume each other's
+sessions, and explains any failures. The servers do not need to run distcache.
 
 ADDR is IP:HOST:PORT, TLS:HOST:PORT with -certs, UNIX:PATH or FD:N.`
 
@@ -80,9 +80,9 @@ func newOptions() (*options, *config.Set) {
 	}
 	o.mix[wire.OpAdd], o.mix[wire.OpGet] = 10, 90
 	set := config.New(program, intro)
-	set.Group("Where")
+	set.Group("Connections")
 	set.List("connect", "ADDR", "an address such as IP:127.0.0.1:9001 or UNIX:/tmp/scache",
-		"the server to test; with commas between them, or repeated, several, over which the workers are spread",
+		"the server to test; repeat the flag or use commas to spread the workers over several servers",
 		func(word string) error {
 			a, err := config.ParseAddress(word)
 			if err == nil {
@@ -91,61 +91,59 @@ func newOptions() (*options, *config.Set) {
 			o.connect = append(o.connect, a)
 			return err
 		})
-	set.Bool(&o.persistent, "persistent", "keep connections; without it every request has one of its own")
+	set.Bool(&o.persistent, "persistent", "reuse connections instead of opening one per request")
 	set.Count(&o.workers, loadtest.MaxWorkers, "workers",
-		fmt.Sprintf("how many work at the same time, each on sessions and a connection of its own, up to %d; with "+
-			"-bench %d unless given", loadtest.MaxWorkers, benchWorkers))
-	set.Group("Resumption of TLS sessions")
-	set.List("resume", "HOST:PORT", "HOST:PORT of each server, with commas between them",
-		"ask whether each of these TLS servers resumes what another began; the exit status is 1 if one of them does "+
-			"not",
+		fmt.Sprintf("number of concurrent workers, each with its own sessions and connection, up to %d; with "+
+			"-bench the default is %d", loadtest.MaxWorkers, benchWorkers))
+	set.Group("TLS session resumption")
+	set.List("resume", "HOST:PORT", "a comma-separated list of HOST:PORT",
+		"test whether these TLS servers resume each other's sessions; exit with status 1 if any does not",
 		func(word string) error {
 			hostPort, err := config.ParseHostPort(word, false)
 			o.resume = append(o.resume, hostPort)
 			return err
 		})
-	set.String(&o.resumeName, "resume-name", "NAME", "a host's name",
-		"the name to ask them for; by default the first HOST that is no IP address")
+	set.String(&o.resumeName, "resume-name", "NAME", "a host name",
+		"the server name (SNI) to send with -resume; by default the first HOST that is not an IP address")
 	set.Group("Sessions")
 	set.Count(&o.sessions, maxSessions, "sessions",
-		fmt.Sprintf("how many each worker plays with; with -bench, how many are put there to be read by all, %d "+
-			"unless given", benchSessions))
-	set.Bytes(&o.dataMin, wire.MaxValue, "datamin", "the fewest bytes of data in a session")
+		fmt.Sprintf("number of sessions per worker; with -bench, the total number of sessions preloaded for reads, "+
+			"by default %d", benchSessions))
+	set.Bytes(&o.dataMin, wire.MaxValue, "datamin", "minimum size of a session's data, in bytes")
 	set.Bytes(&o.dataMax, wire.MaxValue, "datamax",
-		fmt.Sprintf("the most bytes of data in a session, up to %d, or with -state in a record", wire.MaxAddData))
-	set.Seconds(&o.timeout, wire.MaxTimeout, "timeout", fmt.Sprintf("the time sessions live, in seconds; "+
-		"with -bench %.0f unless given, and for those put there to be read as much longer as -duration",
+		fmt.Sprintf("maximum size of a session's data in bytes, up to %d; records (-state) may be larger",
+			wire.MaxAddData))
+	set.Seconds(&o.timeout, wire.MaxTimeout, "timeout", fmt.Sprintf("session lifetime in seconds; "+
+		"with -bench the default is %.0f, plus -duration for preloaded sessions",
 		benchTimeout.Seconds()))
 	set.Seconds(&o.timeoutVar, wire.MaxTimeout, "timevar",
-		"by how many seconds that is longer or shorter, at random, but never below 0")
+		"vary -timeout at random by up to this many seconds in either direction, but never below 0")
 	set.Group("Checking")
-	set.Bool(&o.state, "state", "check shared state: LOAD, STORE and ERASE on all conditions, of records in the "+
-		"place of sessions; they are erased at the end")
+	set.Bool(&o.state, "state", "check records instead of sessions, using LOAD, STORE and ERASE with every kind of "+
+		"condition; the records are erased at the end")
 	set.Uint64(&o.ops, 1<<62, "ops",
-		"how many operations, all workers together; 0 stands for 10 times the square of -sessions")
-	set.Uint64(&o.progress, 1<<62, "progress", "print a line every so many operations; 0 for none")
+		"total number of operations across all workers; 0 means 10 times the square of -sessions")
+	set.Uint64(&o.progress, 1<<62, "progress", "number of operations between progress lines; 0 disables them")
 	set.Millis(&o.minTimeout, 0, wire.MaxTimeout, "mintimeout",
-		"what the server or proxy raises shorter timeouts to, if it was told to with its own -mintimeout: sessions "+
-			"must then live so long")
+		"the -mintimeout setting of the server or proxy under test; sessions must then live at least this long")
 	set.Group("Measuring")
-	set.Bool(&o.bench, "bench", "measure instead of checking")
-	set.Duration(&o.duration, "duration", "for how long")
+	set.Bool(&o.bench, "bench", "measure throughput and latency instead of checking responses")
+	set.Duration(&o.duration, "duration", "how long to run the benchmark")
 	set.Func("mix", "MIX", "operations with their weights, such as add=10,get=90", o.mix.String(),
-		"how often to add, get, remove and have, where removes take what was added; and how often to load, store and "+
-			"erase, which are about as many records as -sessions says", func(text string) (err error) {
+		"relative weights of the operations: add, get, remove (of sessions added earlier) and have for sessions; "+
+			"load, store and erase for records, whose number is set by -sessions", func(text string) (err error) {
 			o.mix, err = loadtest.ParseMix(text)
 			return err
 		})
 	set.Func("size", "BYTES", fmt.Sprintf("a number of bytes from 1 to %d, or two as in 300-2000", wire.MaxValue),
-		"1024", fmt.Sprintf("the data in a session or a record: its size, or least and greatest size; sessions have "+
-			"up to %d", wire.MaxAddData), o.size.set)
+		"1024", fmt.Sprintf("size of the data in a session or record, or a range MIN-MAX; sessions are limited to "+
+			"%d bytes", wire.MaxAddData), o.size.set)
 	set.Count(&o.pipeline, loadtest.MaxPipeline, "pipeline",
-		fmt.Sprintf("requests in flight on each worker's connection, up to %d; above 1, connections are kept as with "+
-			"-persistent", loadtest.MaxPipeline))
+		fmt.Sprintf("requests in flight on each worker's connection, up to %d; more than 1 implies -persistent",
+			loadtest.MaxPipeline))
 	set.Bool(&o.json, "json", "print the result as JSON, with a time series in steps of "+loadtest.Interval.String())
 	set.String(&o.report, "report", "FILE", "the path of a file",
-		"write a page of HTML with throughput over time and the distribution of latencies drawn; it replaces a file "+
-			"that is there")
+		"write an HTML report with charts of throughput and latency; an existing file is replaced")
 	o.tls = set.TLS(false)
 	return o, set
 }
@@ -170,10 +168,10 @@ func (o *options) finish(set *config.Set) error {
 		return checkResumeFlags(set)
 	}
 	if set.Given("resume-name") {
-		return config.Usagef("-resume-name goes with -resume only")
+		return config.Usagef("-resume-name requires -resume")
 	}
 	if len(o.connect) == 0 {
-		return config.Usagef("which server? -connect takes an address such as IP:127.0.0.1:9001 or UNIX:/tmp/scache")
+		return config.Usagef("no server given: -connect takes an address such as IP:127.0.0.1:9001 or UNIX:/tmp/scache")
 	}
 	only := map[bool][]string{
 		true:  {"state", "ops", "progress", "datamin", "datamax", "timevar", "mintimeout"},
@@ -181,9 +179,9 @@ func (o *options) finish(set *config.Set) error {
 	}
 	for _, name := range only[o.bench] {
 		if set.OnCommandLine(name) && o.bench {
-			return config.Usagef("-%s is for checking, and does not go with -bench", name)
+			return config.Usagef("-%s cannot be used with -bench", name)
 		} else if set.OnCommandLine(name) {
-			return config.Usagef("-%s goes with -bench only", name)
+			return config.Usagef("-%s requires -bench", name)
 		}
 	}
 	if o.bench {
@@ -195,8 +193,8 @@ func (o *options) finish(set *config.Set) error {
 	}
 	for _, a := range o.connect {
 		if a.Network() == "fd" && (!o.persistent || o.workers != 1 || o.bench || len(o.connect) > 1) {
-			return config.Usagef("-connect %v is one connection, which can't be opened again: it goes with "+
-				"-persistent, without -bench, and with one worker", a)
+			return config.Usagef("-connect %v is one connection that cannot be reopened: use it with "+
+				"-persistent and one worker, and without -bench", a)
 		}
 	}
 	switch {
@@ -205,7 +203,7 @@ func (o *options) finish(set *config.Set) error {
 	case o.bench && o.size.max > uint64(o.mix.MaxData()):
 		return config.Usagef("-size takes at most %d with -mix %v", o.mix.MaxData(), o.mix)
 	case o.dataMax < o.dataMin:
-		return config.Usagef("-datamax takes a number not below -datamin, which is %d, not %d", o.dataMin, o.dataMax)
+		return config.Usagef("-datamax must be at least -datamin (%d), not %d", o.dataMin, o.dataMax)
 	case o.timeout+o.timeoutVar > wire.MaxTimeout:
 		return config.Usagef("-timeout and -timevar together take at most %d seconds, the protocol's longest timeout",
 			maxSeconds)

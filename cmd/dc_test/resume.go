@@ -21,13 +21,13 @@ func checkResumeFlags(set *config.Set) error {
 	for _, name := range []string{"connect", "bench", "state", "ops", "workers", "sessions", "persistent", "duration",
 		"mix", "size", "pipeline", "report", "certs"} {
 		if set.OnCommandLine(name) {
-			return config.Usagef("-%s does not go with -resume", name)
+			return config.Usagef("-%s cannot be used with -resume", name)
 		}
 	}
 	return nil
 }
 
-var errNotResumed = errors.New("not every server resumes what another began")
+var errNotResumed = errors.New("some servers do not resume each other's sessions")
 
 // checkResumption implements -resume. It prints which TLS servers resume each other's sessions, and returns
 // errNotResumed unless all do.

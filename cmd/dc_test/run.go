@@ -68,11 +68,11 @@ func check(ctx context.Context, o *options, stdout io.Writer) error {
 	case errors.As(err, &wrong) && wrong.Outlived:
 		return config.Hint(err, "If the server raises short timeouts (-mintimeout), give dc_test the same -mintimeout.")
 	case errors.As(err, &wrong) && wrong.Refused:
-		return config.Hint(err, "Its disk may be nearly full: \"dc_admin check\" says whether it is.")
+		return config.Hint(err, "The server's disk may be nearly full. Run \"dc_admin check\" to find out.")
 	case err != nil:
 		return o.explain(ctx, err)
 	}
-	_, err = fmt.Fprintln(stdout, "every answer was right")
+	_, err = fmt.Fprintln(stdout, "all responses were correct")
 	return err
 }
 

@@ -58,8 +58,8 @@ func serve(t *testing.T, store store.Store) (address string) {
 	return testutil.At(t, l).String()
 }
 
-// runCommand runs dc_test in-process with args, and returns its exit status and output.
-func runCommand(ctx context.Context, args ...string) (status int, stdout, stderr string) {
+// dcTest runs dc_test in-process with args, and returns its exit status and output.
+func dcTest(ctx context.Context, args ...string) (status int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	err := run(ctx, args, &out, &errs)
 	return config.Exit(program, err, &errs), out.String(), errs.String()
@@ -74,16 +74,16 @@ func newMemory(t *testing.T) *store.Memory {
 func TestCheck(t *testing.T) {
 	address := serve(t, newMemory(t))
 	for _, more := range []string{"", "-persistent -workers 3 -progress 100", "-state -progress 100 -datamax 100000"} {
-		status, out, errs := runCommand(t.Context(), append(strings.Fields(more), "-connect", address, "-ops", "500")...)
+		status, out, errs := dcTest(t.Context(), append(strings.Fields(more), "-connect", address, "-ops", "500")...)
 		if status != 0 || !strings.Contains(out, "500 operations in") ||
-			!strings.HasSuffix(out, "every answer was right\n") {
+			!strings.HasSuffix(out, "all responses were correct\n") {
 			t.Errorf("%q: status %d\n%s%s", more, status, out, errs)
 		}
 		if n := strings.Count(out, " operations, "); more != "" && n != 5 {
 			t.Errorf("%d lines of progress, want 5\n%s", n, out)
 		}
 	}
-	status, out, _ := runCommand(t.Context(), "-connect", address, "-sessions", "5")
+	status, out, _ := dcTest(t.Context(), "-connect", address, "-sessions", "5")
 	if status != 0 || !strings.Contains(out, "250 operations in") {
 		t.Errorf("the default number of operations: status %d\n%s", status, out)
 	}
@@ -95,33 +95,33 @@ type forgetfulStore struct{ *store.Memory }
 func (forgetfulStore) Add(context.Context, []byte, []byte, time.Duration) error { return nil }
 
 func TestWrongServer(t *testing.T) {
-	status, _, errs := runCommand(t.Context(), "-connect", serve(t, forgetfulStore{newMemory(t)}))
+	status, _, errs := dcTest(t.Context(), "-connect", serve(t, forgetfulStore{newMemory(t)}))
 	if status != 1 || !strings.Contains(errs, "wrong answer at operation") || !strings.Contains(errs, "expected:") {
-		t.Errorf("status %d\n%s", status, errs)
+		t.Errorf("unexpected result: status %d\n%s", status, errs)
 	}
 }
 
 func TestBench(t *testing.T) {
 	benchByCount(t)
 	address := serve(t, newMemory(t))
-	status, out, errs := runCommand(t.Context(), "-bench", "-connect", address+","+address, "-workers", "2", "-pipeline", "3",
-		"-duration", "150ms", "-sessions", "20", "-size", "10-100")
+	status, out, errs := dcTest(t.Context(), "-bench", "-connect", address+","+address, "-workers", "2",
+		"-pipeline", "3", "-duration", "150ms", "-sessions", "20", "-size", "10-100")
 	if status != 0 || !strings.Contains(out, "no errors") || !strings.Contains(out, "p99.9") {
-		t.Errorf("status %d\n%s%s", status, out, errs)
+		t.Errorf("unexpected result: status %d\n%s%s", status, out, errs)
 	}
 	if errs != "preloading 20 sessions\n" {
-		t.Errorf("on stderr, which is no terminal: %q", errs)
+		t.Errorf("got stderr %q, want only the preloading message", errs)
 	}
-	status, out, errs = runCommand(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-sessions", "20",
+	status, out, errs = dcTest(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-sessions", "20",
 		"-mix", "load=70,store=25,erase=5", "-size", "1-40000", "-workers", "2")
 	if status != 0 || !strings.Contains(out, "no errors") || errs != "preloading 20 records\n" {
-		t.Errorf("status %d\n%s%s", status, out, errs)
+		t.Errorf("unexpected result: status %d\n%s%s", status, out, errs)
 	}
-	status, out, _ = runCommand(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-mix", "add=1", "-json")
+	status, out, _ = dcTest(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-mix", "add=1", "-json")
 	var r loadtest.Result
 	if err := json.Unmarshal([]byte(out), &r); err != nil || status != 0 || r.Total.Good == 0 || len(r.Series) == 0 ||
 		r.Persistent {
-		t.Errorf("status %d, %v\n%s", status, err, out)
+		t.Errorf("unexpected result: status %d, %v\n%s", status, err, out)
 	}
 }
 
@@ -157,7 +157,7 @@ func TestBenchTimeout(t *testing.T) {
 	} {
 		n := &timeoutRecorder{Memory: newMemory(t)}
 		args := []string{"-bench", "-connect", serve(t, n), "-duration", "150ms", "-sessions", "20"}
-		status, out, errs := runCommand(t.Context(), append(args, try.args...)...)
+		status, out, errs := dcTest(t.Context(), append(args, try.args...)...)
 		n.mu.Lock() // a request may still be in flight
 		if n.shortest != try.shortest || n.longest != try.longest {
 			t.Errorf("%q: timeouts from %v to %v, want %v to %v (status %d)\n%s%s",
@@ -168,10 +168,10 @@ func TestBenchTimeout(t *testing.T) {
 }
 
 func TestBenchWithoutServer(t *testing.T) {
-	status, out, errs := runCommand(t.Context(), "-bench", "-connect", "UNIX:/nobody/listens", "-duration", "50ms", "-mix",
+	status, out, errs := dcTest(t.Context(), "-bench", "-connect", "UNIX:/nobody/listens", "-duration", "50ms", "-mix",
 		"add=1")
 	if status != 1 || !strings.Contains(errs, "connect to UNIX:/nobody/listens") {
-		t.Errorf("status %d\n%s%s", status, out, errs)
+		t.Errorf("unexpected result: status %d\n%s%s", status, out, errs)
 	}
 }
 
@@ -184,24 +184,24 @@ func TestReport(t *testing.T) {
 	testutil.OK(t, os.WriteFile(path, []byte("an old one"), 0o600))
 	link := filepath.Join(t.TempDir(), "link")
 	testutil.OK(t, os.Symlink(path, link))
-	status, out, errs := runCommand(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-mix", "add=1",
+	status, out, errs := dcTest(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-mix", "add=1",
 		"-report",
 		link)
 	if status != 0 || !strings.Contains(out, "no errors") {
-		t.Errorf("status %d\n%s%s", status, out, errs)
+		t.Errorf("unexpected result: status %d\n%s%s", status, out, errs)
 	}
 	page, err := os.ReadFile(path)
 	if err != nil || !bytes.HasPrefix(page, []byte("<!DOCTYPE html>")) || !bytes.HasSuffix(page, []byte("</html>\n")) {
-		t.Errorf("%v: %d bytes", err, len(page))
+		t.Errorf("the report is not a complete HTML page: error %v, %d bytes", err, len(page))
 	}
 	if info, err := os.Lstat(link); err != nil || info.Mode().Type() != os.ModeSymlink {
-		t.Errorf("the link has become %v, %v", info.Mode(), err)
+		t.Errorf("the symbolic link was replaced: mode %v, error %v", info.Mode(), err)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode() != 0o644&^umask() {
-		t.Errorf("mode %v, %v", info.Mode(), err)
+		t.Errorf("got mode %v, error %v; want 0644 less the umask", info.Mode(), err)
 	}
 	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 {
-		t.Errorf("%d files in the directory, %v", len(files), err)
+		t.Errorf("got %d files in the directory, error %v; want only the report", len(files), err)
 	}
 }
 
@@ -216,13 +216,13 @@ func TestReportThatCannotBeWritten(t *testing.T) {
 	m := newMemory(t)
 	address, dir := serve(t, m), t.TempDir()
 	for path, says := range map[string]string{
-		"/nobody/is/here.html":         "a file can't be made in /nobody/is: no such file or directory",
+		"/nobody/is/here.html":         "cannot create a file in /nobody/is: no such file or directory",
 		dir:                            "not a regular file",
 		"/dev/null":                    "not a regular file",
 		filepath.Join("/dev/null/x"):   "not a directory",
 		filepath.Join(dir, "\x00.htm"): "invalid argument",
 	} {
-		status, out, errs := runCommand(t.Context(), "-bench", "-connect", address, "-duration", "1h", "-mix", "add=1",
+		status, out, errs := dcTest(t.Context(), "-bench", "-connect", address, "-duration", "1h", "-mix", "add=1",
 			"-report",
 			path)
 		if status != 1 || out != "" || !strings.HasPrefix(errs, "dc_test: -report: ") || !strings.Contains(errs, says) {
@@ -230,7 +230,7 @@ func TestReportThatCannotBeWritten(t *testing.T) {
 		}
 	}
 	if m.Len() > 0 {
-		t.Errorf("%d sessions were added", m.Len())
+		t.Errorf("%d sessions were added, want 0", m.Len())
 	}
 }
 
@@ -241,10 +241,10 @@ func TestInterruptedBench(t *testing.T) {
 	defer cancel()
 	path := filepath.Join(t.TempDir(), "report.html")
 	address := serve(t, interruptingStore{m, cancel})
-	status, out, errs := runCommand(ctx, "-bench", "-connect", address, "-duration", "1h", "-mix", "add=1", "-report", path)
+	status, out, errs := dcTest(ctx, "-bench", "-connect", address, "-duration", "1h", "-mix", "add=1", "-report", path)
 	if _, err := os.Stat(path); err != nil || status != 130 || !strings.Contains(out, "no errors") ||
 		errs != "dc_test: interrupted\n" {
-		t.Errorf("status %d, %v\n%s%s", status, err, out, errs)
+		t.Errorf("unexpected result: status %d, %v\n%s%s", status, err, out, errs)
 	}
 }
 
@@ -265,15 +265,15 @@ func (i interruptingStore) Add(ctx context.Context, id, data []byte, timeout tim
 // passes once the flag is given.
 func TestRaisedTimeouts(t *testing.T) {
 	address := serve(t, minTimeoutStore{newMemory(t)})
-	status, _, errs := runCommand(t.Context(), "-connect", address, "-timeout", "0", "-timevar", "0", "-sessions", "3000",
+	status, _, errs := dcTest(t.Context(), "-connect", address, "-timeout", "0", "-timevar", "0", "-sessions", "3000",
 		"-ops", "10000000", "-persistent")
 	if status != 1 || !strings.Contains(errs, "-mintimeout") {
-		t.Errorf("status %d\n%s", status, errs)
+		t.Errorf("unexpected result: status %d\n%s", status, errs)
 	}
-	status, out, errs := runCommand(t.Context(), "-connect", address, "-timeout", "0", "-timevar", "0", "-ops", "1000",
+	status, out, errs := dcTest(t.Context(), "-connect", address, "-timeout", "0", "-timevar", "0", "-ops", "1000",
 		"-mintimeout", "3600000")
 	if status != 0 {
-		t.Errorf("status %d\n%s%s", status, out, errs)
+		t.Errorf("unexpected result: status %d\n%s%s", status, out, errs)
 	}
 }
 
@@ -287,15 +287,15 @@ func (k minTimeoutStore) Add(ctx context.Context, id, data []byte, timeout time.
 func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	status, _, errs := runCommand(ctx, "-connect", serve(t, newMemory(t)))
+	status, _, errs := dcTest(ctx, "-connect", serve(t, newMemory(t)))
 	if status != 130 || errs != "dc_test: interrupted\n" {
-		t.Errorf("status %d\n%s", status, errs)
+		t.Errorf("unexpected result: status %d\n%s", status, errs)
 	}
 }
 
 func TestUsage(t *testing.T) {
 	for _, flag := range []string{"-h", "-help", "-?"} {
-		status, out, errs := runCommand(t.Context(), flag)
+		status, out, errs := dcTest(t.Context(), flag)
 		if status != 0 || !strings.HasPrefix(out, "usage: dc_test -connect ADDR") || errs != "" {
 			t.Errorf("%s: status %d\n%s%s", flag, status, out, errs)
 		}
@@ -308,31 +308,31 @@ func TestUsageErrors(t *testing.T) {
 	for args, says := range map[string]string{
 		"":                                     "-connect takes an address",
 		"-connect x":                           "-connect takes an address",
-		"-connect IP:9001":                     "it names no host to connect to; it is for listening",
+		"-connect IP:9001":                     "it names no host to connect to",
 		"-sessions x":                          "-sessions takes a whole number",
 		"-sessions 0":                          "-sessions takes a whole number from 1 to 100000000",
 		"-workers 0":                           "-workers takes a whole number from 1 to 10000",
 		"-datamin 0":                           "-datamin takes a whole number from 1 to 1048576",
-		"-datamax 49":                          "-datamax takes a number not below -datamin, which is 50, not 49",
+		"-datamax 49":                          "-datamax must be at least -datamin (50), not 49",
 		"-datamax 32729":                       "-datamax takes at most 32728 without -state",
 		"-bench -size 32729":                   "-size takes at most 32728 with -mix add=10,get=90",
-		"-bench -state":                        "-state is for checking",
+		"-bench -state":                        "-state cannot be used with -bench",
 		"-timeout 604801":                      "-timeout takes a number of seconds from 0 to 604800",
 		"-timeout soon":                        "-timeout takes a number of seconds",
 		"-timeout 604800":                      "-timeout and -timevar together take at most 604800 seconds",
-		"-mix add=1":                           "-mix goes with -bench only",
-		"-report x":                            "-report goes with -bench only",
+		"-mix add=1":                           "-mix requires -bench",
+		"-report x":                            "-report requires -bench",
 		"-mintimeout -1":                       "-mintimeout takes a number of milliseconds",
-		"-bench -mintimeout 1":                 "-mintimeout is for checking",
-		"-bench -ops 1":                        "-ops is for checking",
+		"-bench -mintimeout 1":                 "-mintimeout cannot be used with -bench",
+		"-bench -ops 1":                        "-ops cannot be used with -bench",
 		"-bench -mix get=1,x=2":                "-mix takes operations with their weights",
 		"-bench -size 9-8":                     "-size takes a number of bytes",
 		"-bench -size 0":                       "-size takes a number of bytes",
 		"-bench -pipeline 0":                   "-pipeline takes a whole number from 1 to ",
 		"-bench -duration 0s":                  "-duration takes a duration above 0",
-		"-bench -mix remove=1":                 "remove may not be above add",
+		"-bench -mix remove=1":                 "remove must not exceed",
 		"-nosuch":                              "unknown flag -nosuch",
-		"-connect FD:3":                        "-connect FD:3 is one connection, which can't be opened again",
+		"-connect FD:3":                        "-connect FD:3 is one connection that cannot be reopened",
 		"-connect FD:3 -persistent -workers 2": "-connect FD:3 is one connection",
 		"-connect FD:3 -persistent -bench":     "-connect FD:3 is one connection",
 		"-connect FD:3 operand ":               `unexpected argument "operand"`,
@@ -341,7 +341,7 @@ func TestUsageErrors(t *testing.T) {
 		if !strings.Contains(args, "-connect") && args != "" {
 			fields = append(fields, "-connect", "UNIX:/nobody/listens")
 		}
-		status, _, errs := runCommand(t.Context(), fields...)
+		status, _, errs := dcTest(t.Context(), fields...)
 		if status != 2 || !strings.Contains(errs, says) {
 			t.Errorf("%q: status %d, want 2 and %q\n%s", args, status, says, errs)
 		}
@@ -355,7 +355,7 @@ func TestEnvironmentOfTheOtherMode(t *testing.T) {
 	t.Setenv("DC_TEST_OPS", "1")
 	t.Setenv("DC_TEST_MIX", "add=1")
 	for _, args := range [][]string{nil, {"-bench"}} {
-		if status, _, errs := runCommand(t.Context(), args...); status != 1 ||
+		if status, _, errs := dcTest(t.Context(), args...); status != 1 ||
 			!strings.HasPrefix(errs, "dc_test: connect to ") {
 			t.Errorf("%q: status %d\n%s", args, status, errs)
 		}
@@ -364,7 +364,7 @@ func TestEnvironmentOfTheOtherMode(t *testing.T) {
 
 func TestUnreachableServer(t *testing.T) {
 	for _, more := range []string{"-persistent", "-persistent=false", "-bench"} {
-		status, _, errs := runCommand(t.Context(), "-connect", "UNIX:/nobody/listens", more)
+		status, _, errs := dcTest(t.Context(), "-connect", "UNIX:/nobody/listens", more)
 		if status != 1 || !strings.HasPrefix(errs, "dc_test: connect to UNIX:/nobody/listens: ") {
 			t.Errorf("%s: status %d\n%s", more, status, errs)
 		}

@@ -65,7 +65,7 @@ func (t *TicketKeys) Provision(ctx caddy.Context) error {
 // Validate implements [caddy.Validator].
 func (t *TicketKeys) Validate() error {
 	if t.Set == "" {
-		return errors.New(`"set" must name a set of ticket keys: "dc_admin tickets create NAME" makes one`)
+		return errors.New(`"set" must name a set of ticket keys: create one with "dc_admin tickets create NAME"`)
 	}
 	return nil
 }

@@ -136,9 +136,9 @@ func TestCaddyResumes(t *testing.T) {
 	taken := testutil.Listen(t, "tcp")
 	refused := configuration(t, dir, taken.Addr().String(), socket, "web", certPEM, keyPEM)
 	if caddy.Load(refused, true) == nil {
-		t.Fatal("Caddy has taken a port that is in use")
+		t.Fatal("Caddy loaded a configuration whose port is in use")
 	}
-	both("after a load that has failed")
+	both("after a failed load")
 	first := keys.Current()[0]
 	testutil.Eventually(t, "another key encrypts", func() bool { return keys.Current()[0] != first })
 	testutil.Eventually(t, "Caddy has the new key", func() bool { return resumes(t, at, other.Addr().String()) })
@@ -146,12 +146,12 @@ func TestCaddyResumes(t *testing.T) {
 
 	testutil.OK(t, memory.Close())
 	testutil.OK(t, caddy.Load(cfg, true))
-	both("after a reload while the cache does not answer")
+	both("after a reload while the cache is down")
 }
 
 func TestNoSet(t *testing.T) {
 	err := new(TicketKeys).Validate()
 	if err == nil || !strings.Contains(err.Error(), "dc_admin tickets create") {
-		t.Errorf("without a name: %v", err)
+		t.Errorf("Validate without a set name: got %v, want a hint to create a set", err)
 	}
 }

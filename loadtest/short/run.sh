@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Short connections, as a client in C makes them, through dc_client to dc_server -memory, both from BIN:
+# Benchmarks one connection per request, as C clients use, through dc_client to dc_server -memory. Both programs are
+# taken from the directory BIN. Each CLIENTS argument is a number of concurrent clients to measure.
 #
-#     loadtest/short/run.sh [BIN [CALLERS...]]
+#     loadtest/short/run.sh [BIN [CLIENTS...]]
 #
-# ROUNDS (3) of SECONDS_EACH (3).
+# The environment variables ROUNDS and SECONDS_EACH set the number of rounds and the length of each run (default 3).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 bin=${1:-bin}
@@ -20,7 +21,7 @@ for _ in $(seq 100); do
 	sleep 0.05
 done
 for _ in $(seq "${ROUNDS:-3}"); do
-	for callers; do
-		"$dir/short" "$dir/client" "$callers" "${SECONDS_EACH:-3}"
+	for clients; do
+		"$dir/short" "$dir/client" "$clients" "${SECONDS_EACH:-3}"
 	done
 done

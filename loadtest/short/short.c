@@ -1,12 +1,12 @@
 /*
- * short: callers that ask as libdistcache's blocking client does by default: a connection to a unix socket for each
- * request, closed after the answer.
+ * short benchmarks the default behavior of libdistcache's blocking client, which opens a connection to a Unix socket
+ * for each request and closes it after the response.
  *
- *     short PATH CALLERS SECONDS [BYTES]
+ *     short PATH CLIENTS SECONDS [BYTES]
  *
- * adds one session of so many bytes, 1024 unless told, and has each caller, a process, get it over and over. It prints how
- * many answers came in a second, and the median and 99th percentile of the time that one takes. An answer that is not
- * the session is an error, which ends it with status 1.
+ * It adds one session of BYTES bytes (default 1024), and starts CLIENTS processes that read the session repeatedly.
+ * It prints the responses per second, and the median and 99th percentile latency. It exits with status 1 if a
+ * response does not contain the session's data.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -21,11 +21,11 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { header = 14, frame_most = 2048, id_size = 32, data_most = 16384, add = 0, get = 1, micros_most = 1000000 };
+enum { header = 14, max_frame = 2048, id_size = 32, max_data = 16384, add = 0, get = 1, max_micros = 1000000 };
 
-struct caller {
-	uint64_t answers;
-	uint32_t took[micros_most]; /* how many took so many microseconds */
+struct client {
+	uint64_t responses;
+	uint32_t took[max_micros]; /* latency histogram, indexed by microseconds */
 };
 
 static struct sockaddr_un where = {.sun_family = AF_UNIX};
@@ -43,12 +43,12 @@ static double seconds(void)
 	return t.tv_sec + t.tv_nsec / 1e9;
 }
 
-/* request makes a request's frames, and gives their size. */
+/* request encodes a request as frames in the buffer to, and returns their total size. */
 static size_t request(unsigned char *to, int op, const unsigned char *payload, size_t size)
 {
 	unsigned char *at = to;
 	do {
-		size_t n = size < frame_most ? size : frame_most;
+		size_t n = size < max_frame ? size : max_frame;
 		memset(at, 0, header);
 		at[1] = 0x11; /* the version */
 		at[8] = 1;    /* request_uid */
@@ -64,10 +64,10 @@ static size_t request(unsigned char *to, int op, const unsigned char *payload, s
 	return at - to;
 }
 
-/* answer reads an answer's payload, and gives its size. */
-static size_t answer(int s, unsigned char *to)
+/* read_response reads the payload of a response from the socket s into the buffer to, and returns its size. */
+static size_t read_response(int s, unsigned char *to)
 {
-	unsigned char in[2 * data_most];
+	unsigned char in[2 * max_data];
 	size_t have = 0, size = 0, frame = 0;
 	for (;;) {
 		ssize_t n = read(s, in + have, sizeof in - have);
@@ -94,32 +94,32 @@ static size_t ask(const unsigned char *frames, size_t size, unsigned char *to)
 		fail("connect");
 	if (write(s, frames, size) != (ssize_t)size)
 		fail("write");
-	size = answer(s, to);
+	size = read_response(s, to);
 	close(s);
 	return size;
 }
 
-static void call(struct caller *c, double until, const unsigned char *session, size_t size)
+static void call(struct client *c, double until, const unsigned char *session, size_t size)
 {
-	unsigned char frames[header + id_size], got[2 * data_most];
+	unsigned char frames[header + id_size], got[2 * max_data];
 	size_t n = request(frames, get, session, id_size);
 	for (double begun = seconds(), now; begun < until; begun = now) {
 		if (ask(frames, n, got) != size || memcmp(got, session + id_size, size)) {
-			fprintf(stderr, "the answer is not the session\n");
+			fprintf(stderr, "short: the response does not contain the session's data\n");
 			exit(1);
 		}
 		now = seconds();
 		double micros = (now - begun) * 1e6;
-		c->took[micros < micros_most ? (int)micros : micros_most - 1]++;
-		c->answers++;
+		c->took[micros < max_micros ? (int)micros : max_micros - 1]++;
+		c->responses++;
 	}
 }
 
-static int percentile(const uint64_t *took, uint64_t answers, double part)
+static int percentile(const uint64_t *took, uint64_t responses, double part)
 {
 	uint64_t sum = 0;
 	int i = 0;
-	while (i < micros_most - 1 && (sum += took[i]) < answers * part)
+	while (i < max_micros - 1 && (sum += took[i]) < responses * part)
 		i++;
 	return i;
 }
@@ -127,19 +127,19 @@ static int percentile(const uint64_t *took, uint64_t answers, double part)
 int main(int argc, char **argv)
 {
 	if (argc < 4) {
-		fprintf(stderr, "usage: short PATH CALLERS SECONDS [BYTES]\n");
+		fprintf(stderr, "usage: short PATH CLIENTS SECONDS [BYTES]\n");
 		return 2;
 	}
-	int callers = atoi(argv[2]);
+	int clients = atoi(argv[2]);
 	double time = atof(argv[3]);
 	int size = argc > 4 ? atoi(argv[4]) : 1024;
-	if (strlen(argv[1]) >= sizeof where.sun_path || callers < 1 || time <= 0 || size < 5 || size > data_most) {
-		fprintf(stderr, "short: a path that is too long, or a number that is out of range\n");
+	if (strlen(argv[1]) >= sizeof where.sun_path || clients < 1 || time <= 0 || size < 5 || size > max_data) {
+		fprintf(stderr, "short: the path is too long, or a number is out of range\n");
 		return 2;
 	}
 	strcpy(where.sun_path, argv[1]);
 
-	static unsigned char payload[8 + id_size + data_most], frames[2 * sizeof payload], got[2 * data_most];
+	static unsigned char payload[8 + id_size + max_data], frames[2 * sizeof payload], got[2 * max_data];
 	uint32_t timeout = htonl(3600 * 1000), length = htonl(id_size);
 	memcpy(payload, &timeout, 4);
 	memcpy(payload + 4, &length, 4);
@@ -151,11 +151,11 @@ int main(int argc, char **argv)
 		return 1;
 	}
 
-	struct caller *all = mmap(NULL, callers * sizeof *all, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	struct client *all = mmap(NULL, clients * sizeof *all, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (all == MAP_FAILED)
 		fail("mmap");
 	double begun = seconds();
-	for (int i = 0; i < callers; i++) {
+	for (int i = 0; i < clients; i++) {
 		pid_t child = fork();
 		if (child < 0)
 			fail("fork");
@@ -170,14 +170,14 @@ int main(int argc, char **argv)
 	double took = seconds() - begun;
 	if (bad)
 		return 1;
-	static uint64_t total[micros_most];
-	uint64_t answers = 0;
-	for (int i = 0; i < callers; i++) {
-		answers += all[i].answers;
-		for (int k = 0; k < micros_most; k++)
+	static uint64_t total[max_micros];
+	uint64_t responses = 0;
+	for (int i = 0; i < clients; i++) {
+		responses += all[i].responses;
+		for (int k = 0; k < max_micros; k++)
 			total[k] += all[i].took[k];
 	}
-	printf("%d callers: %.0f a second, p50 %.3f ms, p99 %.3f ms\n", callers, answers / took,
-		percentile(total, answers, .5) / 1e3, percentile(total, answers, .99) / 1e3);
+	printf("%d clients: %.0f per second, p50 %.3f ms, p99 %.3f ms\n", clients, responses / took,
+		percentile(total, responses, .5) / 1e3, percentile(total, responses, .99) / 1e3);
 	return 0;
 }

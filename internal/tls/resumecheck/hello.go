@@ -70,7 +70,7 @@ func helloID(hello []byte) []byte {
 	return bytes.Clone(hello[sessionIDOffset+1 : sessionIDOffset+1+int(hello[sessionIDOffset])])
 }
 
-var errHello = errors.New("the handshake is not as it should be")
+var errHello = errors.New("malformed TLS ClientHello")
 
 // withID returns a TLS record that contains the ClientHello message hello, with its session ID replaced by id.
 func withID(hello, id []byte) ([]byte, error) {

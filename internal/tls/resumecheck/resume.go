@@ -82,7 +82,7 @@ type Session struct {
 func (s *Session) KeyName() []byte { return s.ticket[:min(16, len(s.ticket))] }
 
 // ErrNoSession is returned when a server issues neither a session ticket nor a session ID.
-var ErrNoSession = errors.New("the server gave nothing to resume with")
+var ErrNoSession = errors.New("the server issued no session ticket or session ID")
 
 // NewSession performs a full handshake with s and returns a session of the given kind. It returns ErrNoSession if the
 // server issues no resumable session.
@@ -128,7 +128,8 @@ func Resumes(ctx context.Context, s *Server, x *Session) (bool, error) {
 		}
 		return resumesID(ctx, s, x)
 	}
-	_, conn, err := connect(ctx, s, x.kind, &singleSessionCache{offered: x.state, received: make(chan *tls.ClientSessionState, 1)})
+	_, conn, err := connect(ctx, s, x.kind,
+		&singleSessionCache{offered: x.state, received: make(chan *tls.ClientSessionState, 1)})
 	if err != nil {
 		return false, err
 	}
@@ -137,7 +138,8 @@ func Resumes(ctx context.Context, s *Server, x *Session) (bool, error) {
 }
 
 // connect opens a TLS connection to s on which only the resumption mechanism kind is enabled.
-func connect(ctx context.Context, s *Server, kind Kind, cache tls.ClientSessionCache) (*recordingConn, *tls.Conn, error) {
+func connect(ctx context.Context, s *Server, kind Kind,
+	cache tls.ClientSessionCache) (*recordingConn, *tls.Conn, error) {
 	if err := s.resolve(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -312,7 +314,7 @@ func checkPair(ctx context.Context, kind Kind, from, at *Server) (Result, error)
 func (s *Server) describeHandshakeFailure(refused handshakeError) string {
 	text := "no handshake: " + refused.Error()
 	if s.Name == "" && !s.hadHandshake {
-		text += " (asked for no name: -resume-name gives one)"
+		text += " (no server name was sent: set one with -resume-name)"
 	}
 	return text
 }

@@ -71,6 +71,7 @@ func TestTickets(t *testing.T) {
 	t.Parallel()
 	one, other := [32]byte{1}, [32]byte{2}
 	a := serve(t, &one, nil)
+	const notShared = "yes " + ProbablyNotShared + " " + ProbablyNotShared + " yes"
 	for name, c := range map[string]struct {
 		b    *Server
 		kind Kind
@@ -78,20 +79,20 @@ func TestTickets(t *testing.T) {
 	}{
 		"shared, 1.2":     {serve(t, &one, nil), Ticket12, "yes yes yes yes"},
 		"shared, 1.3":     {serve(t, &one, nil), Ticket13, "yes yes yes yes"},
-		"not shared, 1.2": {serve(t, &other, nil), Ticket12, "yes " + ProbablyNotShared + " " + ProbablyNotShared + " yes"},
-		"not shared, 1.3": {serve(t, &other, nil), Ticket13, "yes " + ProbablyNotShared + " " + ProbablyNotShared + " yes"},
+		"not shared, 1.2": {serve(t, &other, nil), Ticket12, notShared},
+		"not shared, 1.3": {serve(t, &other, nil), Ticket13, notShared},
 		"off":             {serve(t, nil, nil), Ticket12, "yes " + TicketsOff + " " + TicketsOff + " " + TicketsOff},
 		"no ids":          {serve(t, &one, nil), ID12, strings.TrimSpace(strings.Repeat(NoIDs+" ", 4))},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := strings.Join(resumptionCauses(t, a, c.b)[c.kind], " "); got != c.want {
-				t.Errorf("%q, not %q", got, c.want)
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}
 	old := serve(t, &one, func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 })
 	if got := resumptionCauses(t, old)[Ticket13]; len(got) != 1 || !strings.HasPrefix(got[0], "no handshake: ") {
-		t.Errorf("a server without TLS 1.3: %q", got)
+		t.Errorf("a server without TLS 1.3: got %q, want a handshake failure", got)
 	}
 	byName := serve(t, &one, func(c *tls.Config) {
 		c.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -103,7 +104,7 @@ func TestTickets(t *testing.T) {
 	})
 	byName.Name = ""
 	if got := resumptionCauses(t, byName)[Ticket13]; len(got) != 1 || !strings.Contains(got[0], "-resume-name") {
-		t.Errorf("without a name: %q", got)
+		t.Errorf("without a server name: got %q, want a hint about -resume-name", got)
 	}
 }
 
@@ -121,7 +122,7 @@ func TestOneVersion(t *testing.T) {
 			results, err := CheckAll(t.Context(), []*Server{a, serve(t, key, limit)})
 			testutil.OK(t, err)
 			if got := AllResume(results); got != want {
-				t.Errorf("TLS %s alone: %v, not %v: %+v", name, got, want, results)
+				t.Errorf("TLS %s only: got %v, want %v: %+v", name, got, want, results)
 			}
 		}
 	}
@@ -129,7 +130,7 @@ func TestOneVersion(t *testing.T) {
 	results, err := CheckAll(t.Context(), both)
 	testutil.OK(t, err)
 	if AllResume(results) {
-		t.Error("a server that lacks TLS 1.3 resumes what another began with it")
+		t.Error("AllResume = true, but one of the servers does not support TLS 1.3")
 	}
 }
 
@@ -149,7 +150,7 @@ func TestOfferedID(t *testing.T) {
 	record, err := withID(r.clientHello(), id)
 	testutil.OK(t, err)
 	if got := helloID(record[recordHeader:]); string(got) != string(id) {
-		t.Errorf("it offers %q", got)
+		t.Errorf("the ClientHello offers session ID %q, want %q", got, id)
 	}
 	seen := make(chan int, 1)
 	c, s := net.Pipe()
@@ -165,10 +166,10 @@ func TestOfferedID(t *testing.T) {
 	select {
 	case n := <-seen:
 		if n == 0 {
-			t.Error("what follows on the ID has moved")
+			t.Error("the cipher suites after the session ID were lost")
 		}
 	case <-time.After(testutil.Timeout):
-		t.Error("a server does not take the ClientHello")
+		t.Error("the server could not parse the ClientHello")
 	}
 }
 
@@ -179,7 +180,7 @@ func TestDamagedHello(t *testing.T) {
 			b[sessionIDOffset] = 200
 		}
 		if _, err := withID(b, nil); err != errHello || helloID(b) != nil {
-			t.Errorf("%d bytes: %v", n, err)
+			t.Errorf("ClientHello of %d bytes: got %v, want errHello and no session ID", n, err)
 		}
 	}
 }
@@ -211,6 +212,6 @@ func TestStoredLate(t *testing.T) {
 	x := &Session{kind: ID12, id: offered, hello: append(make([]byte, sessionIDOffset), 0, 0, 0)}
 	resumed, err := Resumes(t.Context(), &Server{resolved: l.Addr().String()}, x)
 	if !resumed || err != nil {
-		t.Errorf("resumed: %v, %v", resumed, err)
+		t.Errorf("Resumes = %v, %v; want true, nil", resumed, err)
 	}
 }

@@ -108,8 +108,8 @@ func (a *Agent) Prepare() error {
 		t := &a.opts.Targets[i]
 		f := a.findSet(t.Set)
 		if dir := filepath.Dir(t.File); !inMemory(dir) {
-			a.opts.Logger.Warn("keys of session tickets would be on a disk, which may keep them after their time: "+
-				"give a path below /run", "file", t.File)
+			a.opts.Logger.Warn("ticket key file is on disk, where keys can be recovered after they expire: "+
+				"use a path under /run", "file", t.File)
 		}
 		if r := f.localRing(now); t.missing(r, now) {
 			if _, err := t.write(r, now, a.opts.Owner); err != nil {
@@ -186,7 +186,7 @@ func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 		var pushed int
 		pushed, err = pushHAProxyKeys(ctx, t.Socket, t.File, r)
 		if pushed > 0 {
-			a.opts.Logger.Info("haproxy was told new ticket keys", "set", t.Set, "keys", pushed)
+			a.opts.Logger.Info("sent new ticket keys to haproxy", "set", t.Set, "keys", pushed)
 		}
 	}
 	if changed { // new keys do not wait for the backoff of an earlier failure
@@ -201,7 +201,7 @@ func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 			"shared", shared, "key", r.Current.ID)
 	}
 	if err != nil && s.Problem == "" {
-		a.opts.Logger.Error("ticket keys can't be brought to their server", "set", t.Set, "file", t.File, "error", err)
+		a.opts.Logger.Error("cannot deliver ticket keys to the server", "set", t.Set, "file", t.File, "error", err)
 	}
 	s.Shared, s.Key, s.Problem = shared, r.Current.ID, ""
 	if err != nil {
@@ -218,7 +218,7 @@ func (a *Agent) runCommands(ctx context.Context) {
 	for _, command := range a.opts.Commands {
 		if err := runCommand(ctx, command); err != nil {
 			problem, failure = fmt.Sprintf("%s: %v", command, err), err.Error()
-			a.opts.Logger.Error("the command that makes servers take new ticket keys failed; it is tried again",
+			a.opts.Logger.Error("ticket key reload command failed; will retry",
 				"command", command, "error", err)
 		}
 	}

@@ -67,7 +67,7 @@ func TestAgentsAgree(t *testing.T) {
 	a := newMachine(t, s, &now, "web=nginx:web.key", "web=haproxy:ha.keys")
 	own := a.read(t, "web.key")
 	if len(own) != 80 || bytes.Count(a.read(t, "ha.keys"), []byte("\n")) != 3 {
-		t.Fatal("there are no files before the store answers")
+		t.Fatal("Prepare did not write the initial key files")
 	}
 	set, err := Create(t.Context(), s, "web", time.Hour, 2*time.Hour)
 	testutil.OK(t, err)
@@ -88,7 +88,7 @@ func TestAgentsAgree(t *testing.T) {
 		next := a.read(t, "web.key.next")
 		runUntil(t, &now, now.Add(set.Every), a, b)
 		if !bytes.Equal(a.read(t, "web.key"), next) || string(a.read(t, "web.key.1")) != key {
-			t.Error("the next key is not the one that was to be it, or the old one has gone")
+			t.Error("after rotation, the next key is not current, or the previous key is missing")
 		}
 	}
 	if strings.Contains(a.log.String(), "level=ERROR") {
@@ -110,7 +110,7 @@ func TestAgentRecreatesLostSet(t *testing.T) {
 	testutil.OK(t, s.Erase(t.Context(), setKey("web"), wire.Condition{}))
 	runUntil(t, &now, now.Add(2*time.Minute), a)
 	if _, _, err := Load(t.Context(), s, "web"); err != nil {
-		t.Errorf("the set is not back: %v", err)
+		t.Errorf("the lost set was not re-created: %v", err)
 	}
 	if bytes.Contains(a.read(t, "keys"), shared[:32]) {
 		t.Error("the leaked keys are back")
@@ -120,16 +120,16 @@ func TestAgentRecreatesLostSet(t *testing.T) {
 	testutil.OK(t, Delete(t.Context(), s, "web"))
 	runUntil(t, &now, now.Add(3*time.Minute), a)
 	if _, _, err := Load(t.Context(), s, "web"); err != ErrNoSet {
-		t.Errorf("a set that was deleted: %v", err)
+		t.Errorf("Load of a deleted set: got %v, want ErrNoSet", err)
 	}
 	if bytes.Equal(a.read(t, "keys"), shared) {
 		t.Error("the keys of a set that was deleted are still used")
 	}
 	if status, _ := a.Status(); status[0].Shared {
-		t.Errorf("%+v", status)
+		t.Errorf("got status %+v, want local keys", status)
 	}
 	if err := Delete(t.Context(), s, "web"); err != ErrNoSet {
-		t.Errorf("deleted twice: %v", err)
+		t.Errorf("second Delete: got %v, want ErrNoSet", err)
 	}
 }
 
@@ -159,29 +159,29 @@ func TestKeysExpireWhileStoreIsDown(t *testing.T) {
 	s.down = true
 	runUntil(t, &now, now.Add(50*time.Minute), a)
 	if !bytes.Equal(a.read(t, "key"), first) {
-		t.Error("without the store the key did not stay for its time")
+		t.Error("store down: the key was replaced too early")
 	}
 	runUntil(t, &now, now.Add(time.Hour), a)
 	second := a.read(t, "key")
 	if bytes.Equal(second, first) {
-		t.Error("without the store the next key did not follow")
+		t.Error("store down: the next key did not take over")
 	}
 	raw := a.read(t, "all")[:32]
 	runUntil(t, &now, now.Add(time.Hour), a)
 	if third := a.read(t, "key"); bytes.Equal(third, second) || len(third) != 48 {
-		t.Error("without the store a key outlived its time")
+		t.Error("store down: a key was used past its rotation time")
 	}
 	if !bytes.Contains(a.read(t, "all"), raw) {
-		t.Error("without the store tickets ended before their time")
+		t.Error("store down: an old key was dropped before its tickets expired")
 	}
 	runUntil(t, &now, now.Add(time.Hour), a)
 	if bytes.Contains(a.read(t, "all"), raw) {
-		t.Error("without the store tickets outlived their time")
+		t.Error("store down: an old key was kept after its tickets expired")
 	}
 	s.down = false
 	runUntil(t, &now, now.Add(2*time.Minute), a)
 	if status, _ := a.Status(); !status[0].Shared {
-		t.Errorf("with the store again: %+v", status)
+		t.Errorf("after the store recovered: got status %+v, want shared keys", status)
 	}
 }
 
@@ -198,12 +198,12 @@ func TestNewAgentKeepsFiles(t *testing.T) {
 	testutil.OK(t, again.Prepare())
 	again.step(t.Context())
 	if !bytes.Equal(a.read(t, "key"), before) {
-		t.Error("the file changed at once")
+		t.Error("the key file was replaced during the grace period")
 	}
 	now = now.Add(startupGracePeriod)
 	again.step(t.Context())
 	if bytes.Equal(a.read(t, "key"), before) {
-		t.Error("a key of which nobody knows the time stays for ever")
+		t.Error("a key of unknown age was kept after the grace period")
 	}
 }
 
@@ -219,15 +219,15 @@ func TestCommands(t *testing.T) {
 	now = now.Add(time.Minute)
 	a.step(t.Context())
 	if _, problem := a.Status(); !strings.HasSuffix(problem, "exit status 3: no such unit") {
-		t.Errorf("a command that fails: %q", problem)
+		t.Errorf("got command error %q, want the exit status and the last line of stderr", problem)
 	}
 	testutil.OK(t, os.WriteFile(ran+".ok", nil, 0o600))
 	runUntil(t, &now, now.Add(5*time.Minute), a)
 	if _, problem := a.Status(); problem != "" {
-		t.Errorf("it was not tried again: %s", problem)
+		t.Errorf("the failed command was not retried: %s", problem)
 	}
 	if n := len(a.read(t, "ran")) / 2; n != 2 {
-		t.Errorf("it ran %d times, and not until it did", n)
+		t.Errorf("the command ran %d times, want 2", n)
 	}
 }
 
@@ -302,15 +302,15 @@ func TestParseTarget(t *testing.T) {
 	for text, want := range map[string]string{
 		"web=nginx:/run/k":              "web=nginx:/run/k",
 		" web=HAProxy:/run/k@/run/ha.s": "web=haproxy:/run/k@/run/ha.s",
-		"web=nginx:k":                   "takes the whole path",
-		"web=iis:/run/k":                `there is no format "iis"`,
+		"web=nginx:k":                   "takes an absolute path",
+		"web=iis:/run/k":                `unknown format "iis"`,
 		"web":                           "takes NAME=FORMAT:FILE",
 		"a b=nginx:/run/k":              "the name of a set",
 		"web=nginx:/run/":               "takes the path of a file",
 	} {
 		got, err := ParseTarget(text)
 		if err == nil && got.String() != want || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, %v", text, got, err)
+			t.Errorf("ParseTarget(%q) = %v, %v; want %q", text, got, err, want)
 		}
 	}
 }

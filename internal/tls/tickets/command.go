@@ -28,7 +28,7 @@ func runCommand(ctx context.Context, command string) error {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay):
 		return nil
 	case ctx.Err() == context.DeadlineExceeded:
-		return fmt.Errorf("it did not end within %v", commandTimeout)
+		return fmt.Errorf("timed out after %v", commandTimeout)
 	}
 	if line := stderr.lastLine(); line != "" {
 		return fmt.Errorf("%w: %s", err, line)

@@ -62,10 +62,10 @@ func TestCostOfAFleet(t *testing.T) {
 			a.publishReport(t.Context(), f)
 		}
 	}
-	t.Logf("%.1f reads, %.1f writes and %.0f bytes a second", perSecond(&c.loads, long), perSecond(&c.stores, long),
+	t.Logf("%.1f reads, %.1f writes and %.0f bytes per second", perSecond(&c.loads, long), perSecond(&c.stores, long),
 		perSecond(&c.bytes, long))
 	if perSecond(&c.loads, long) > 20 || perSecond(&c.stores, long) > 5 || perSecond(&c.bytes, long) > 4000 {
-		t.Errorf("%d reads, %d writes, %d bytes", c.loads.Load(), c.stores.Load(), c.bytes.Load())
+		t.Errorf("too much load: %d reads, %d writes, %d bytes", c.loads.Load(), c.stores.Load(), c.bytes.Load())
 	}
 }
 

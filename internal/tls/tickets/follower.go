@@ -89,8 +89,8 @@ func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (ne
 	}
 	if err != nil {
 		if f.lastErr == nil {
-			f.log.Warn("the keys of session tickets can't be looked after: the servers keep those that they have, as "+
-				"long as their time is not over", "set", f.name, "error", explainStoreError(err))
+			f.log.Warn("cannot refresh ticket keys; servers keep their current keys until the keys expire",
+				"set", f.name, "error", explainStoreError(err))
 		}
 		f.lastErr = err
 		f.retryDelay = min(max(2*f.retryDelay, minPollRetryDelay), f.pollInterval())
@@ -98,11 +98,11 @@ func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (ne
 		return f.nextPoll
 	}
 	if f.lastErr != nil {
-		f.log.Info("the keys of session tickets are looked after again", "set", f.name)
+		f.log.Info("refreshing ticket keys works again", "set", f.name)
 	}
 	if lacked := set == nil; lacked != f.missingLogged && lacked {
-		f.log.Warn("there is no such set of ticket keys: the servers get random ones, and resume only their own "+
-			"tickets; \"dc_admin tickets create\" makes a set", "set", f.name)
+		f.log.Warn("there is no such set of ticket keys: servers get random keys and resume only their own "+
+			"tickets; create the set with \"dc_admin tickets create\"", "set", f.name)
 	}
 	f.missingLogged, f.known, f.lastErr, f.retryDelay = set == nil, true, nil, 0
 	f.set, f.version = set, version
@@ -149,7 +149,7 @@ func (f *Follower) read(ctx context.Context, s store.Records, now time.Time) (*S
 // explainStoreError replaces common store errors with messages for an operator, and returns other errors unchanged.
 func explainStoreError(err error) error {
 	if errors.Is(err, wire.Disconnected) {
-		return errors.New("no server answers")
+		return errors.New("no server responds")
 	}
 	if errors.Is(err, wire.IDRange) {
 		return errors.New("the proxy runs with -private-tickets: connect to a node, or to a proxy without that flag")

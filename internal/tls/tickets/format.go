@@ -28,10 +28,10 @@ type keyFile struct {
 // Formats lists the supported key file formats, sorted by name.
 var Formats = []Format{
 	{"apache", "48 bytes, for SSLSessionTicketKeyFile", 1, currentKeyOnly("apache", 48)},
-	{"dnsdist", "80 bytes a key, for ticketKeyFile", dnsdistMaxKeys, func(r Ring, _ time.Time) []keyFile {
+	{"dnsdist", "80 bytes per key, for ticketKeyFile", dnsdistMaxKeys, func(r Ring, _ time.Time) []keyFile {
 		return singleFile(concatKeys(dnsdistKeys(r), "dnsdist", 80))
 	}},
-	{"envoy", "a resource of SDS in JSON, for session_ticket_keys_sds_secret_config", 0, envoy},
+	{"envoy", "an SDS resource in JSON, for session_ticket_keys_sds_secret_config", 0, envoy},
 	{"h2o", "YAML, for ssl-session-resumption", 0, h2o},
 	{"haproxy", "three lines, for tls-ticket-keys", 3, func(r Ring, _ time.Time) []keyFile {
 		var b strings.Builder
@@ -44,7 +44,7 @@ var Formats = []Format{
 	{"nghttpx", "48 bytes, for tls-ticket-key-file; a file for each key", 0, filePerKey("nghttpx", 48)},
 	{"nginx", "80 bytes, for ssl_session_ticket_key; a file for each key", 0, filePerKey("nginx", 80)},
 	{"node", "48 bytes, for ticketKeys and setTicketKeys", 1, currentKeyOnly("node", 48)},
-	{"raw", "32 bytes a key, the first encrypts, as Go's SetSessionTicketKeys takes them", 0,
+	{"raw", "32 bytes per key, the encryption key first, for Go's SetSessionTicketKeys", 0,
 		func(r Ring, _ time.Time) []keyFile {
 			keys := append([]Key{r.Current}, r.decrypting()...)
 			return singleFile(concatKeys(keys, "raw", 32))
@@ -58,7 +58,7 @@ func FindFormat(name string) (*Format, error) {
 			return &Formats[i], nil
 		}
 	}
-	return nil, fmt.Errorf("there is no format %q: give one of %s", name, strings.Join(FormatNames(), ", "))
+	return nil, fmt.Errorf("unknown format %q: use one of %s", name, strings.Join(FormatNames(), ", "))
 }
 
 // FormatNames returns the names of all supported formats.

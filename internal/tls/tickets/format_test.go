@@ -53,7 +53,7 @@ func TestDnsdistKeys(t *testing.T) {
 		want := append([]Key{r.Current, r.Next}, r.Old...)
 		for _, k := range want[:min(len(want), dnsdistMaxKeys)] {
 			if !slices.Contains(has, k.ID) || has[0] != r.Current.ID {
-				t.Fatalf("dnsdist has %v, the set %v", has, want)
+				t.Fatalf("dnsdist has keys %v, want the first five of %v", has, want)
 			}
 		}
 		now = now.Add(s.Every)
@@ -62,6 +62,6 @@ func TestDnsdistKeys(t *testing.T) {
 	old := slices.Clone(has)
 	load(s.Renew(now), now)
 	if slices.ContainsFunc(has, func(id string) bool { return slices.Contains(old, id) }) {
-		t.Errorf("after a leak dnsdist has %v, and had %v before", has, old)
+		t.Errorf("after Renew, dnsdist has keys %v, want none of %v", has, old)
 	}
 }

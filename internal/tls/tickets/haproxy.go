@@ -23,7 +23,7 @@ func pushHAProxyKeys(ctx context.Context, socket, file string, r Ring) (pushed i
 		return 0, err
 	}
 	if len(has) == 0 {
-		return 0, fmt.Errorf("haproxy at %s has no keys of %s: its tls-ticket-keys must name that file", socket, file)
+		return 0, fmt.Errorf("haproxy at %s has no keys from %s: its tls-ticket-keys must name that file", socket, file)
 	}
 	lines := haproxyLines(r)
 	// Send only the keys after the newest key that HAProxy already has. If it has none of them, send all.
@@ -39,7 +39,7 @@ func pushHAProxyKeys(ctx context.Context, socket, file string, r Ring) (pushed i
 			return pushed, err
 		}
 		if !slices.ContainsFunc(answer, func(l string) bool { return strings.Contains(l, "updated") }) {
-			return pushed, errors.New("haproxy did not take the key: its socket needs \"level admin\"")
+			return pushed, errors.New("haproxy rejected the key: its socket needs \"level admin\"")
 		}
 		pushed++
 	}

@@ -22,7 +22,7 @@ var (
 	// ErrNoSet is returned when no key set has the given name.
 	ErrNoSet = errors.New("there is no such set of ticket keys")
 	// ErrExists is returned when a key set with the given name already exists.
-	ErrExists = errors.New("there is a set of ticket keys of that name")
+	ErrExists = errors.New("a set of ticket keys with that name already exists")
 )
 
 var nameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
@@ -30,7 +30,7 @@ var nameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 // CheckName returns an error if name is not a valid name for a key set.
 func CheckName(name string) error {
 	if !nameForm.MatchString(name) {
-		return fmt.Errorf("the name of a set of ticket keys is 1 to 64 letters, digits, dots, dashes and "+
+		return fmt.Errorf("the name of a set of ticket keys must be 1 to 64 letters, digits, dots, dashes and "+
 			"underscores, not %q",
 			name)
 	}

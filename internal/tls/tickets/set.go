@@ -42,18 +42,17 @@ type Key struct {
 }
 
 // ErrLater is returned for a key set that was written by a newer version of distcache.
-var ErrLater = errors.New("the set of ticket keys was written by a later version of distcache")
+var ErrLater = errors.New("the set of ticket keys was written by a newer version of distcache")
 
 // CheckTimes returns an error unless every is a valid rotation interval and life is a valid ticket lifetime for it.
 func CheckTimes(every, life time.Duration) error {
 	switch {
 	case every < MinEvery || every > MaxEvery:
-		return fmt.Errorf("keys change every %v to %v, not every %v", MinEvery, MaxEvery, every)
+		return fmt.Errorf("the rotation interval must be %v to %v, not %v", MinEvery, MaxEvery, every)
 	case life < time.Second || life > MaxLife:
-		return fmt.Errorf("a ticket lives for 1s to %v, not for %v", MaxLife, life)
+		return fmt.Errorf("the ticket lifetime must be 1s to %v, not %v", MaxLife, life)
 	case oldKeysNeeded(every, life) > MaxOld:
-		return fmt.Errorf("with a new key every %v, tickets that live for %v need %d old keys; servers are given %d "+
-			"at most",
+		return fmt.Errorf("with a new key every %v, tickets that live for %v need %d old keys, but the limit is %d",
 			every, life, oldKeysNeeded(every, life), MaxOld)
 	}
 	return nil
@@ -228,7 +227,7 @@ func (s *Set) encode() []byte {
 
 // errCorrupt is returned for a record that is not a valid key set. It deliberately omits the JSON decoder's error,
 // which could quote secret data.
-var errCorrupt = errors.New("the record is no set of ticket keys")
+var errCorrupt = errors.New("the stored set of ticket keys is corrupt")
 
 // decode parses a stored key set. It returns nil and no error for the tombstone of a deleted set.
 func decode(b []byte) (*Set, error) {

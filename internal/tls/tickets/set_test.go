@@ -82,12 +82,12 @@ func TestSetAfterAPause(t *testing.T) {
 	first := s.Keys[0].ID
 	now := epoch.Add(150 * time.Minute) // the encryption periods of both keys have ended
 	if _, ok := s.At(now); ok {
-		t.Error("a key encrypts after its time")
+		t.Error("a key still encrypts after its rotation time")
 	}
 	s = s.Rotate(now)
 	r, ok := s.At(now)
 	if !ok || r.Current.ID == first || !ringHasKey(r, first) || !r.Next.From.After(now) {
-		t.Errorf("after the pause %+v, %v", r, ok)
+		t.Errorf("after the pause, At = %+v, %v; want new current and next keys, and the old key kept", r, ok)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestRenewForgetsOldKeys(t *testing.T) {
 	r, _ := n.At(epoch.Add(time.Minute))
 	for _, k := range s.Keys {
 		if ringHasKey(r, k.ID) {
-			t.Errorf("%v is still there", k)
+			t.Errorf("key %v survived Renew", k)
 		}
 	}
 }
@@ -108,13 +108,13 @@ func TestCheckTimes(t *testing.T) {
 		says        string // says is part of the expected error, or empty if the values are valid.
 	}{
 		{8 * time.Hour, 24 * time.Hour, ""},
-		{time.Second, time.Second, "every 1s"},
-		{time.Hour, 8 * 24 * time.Hour, "not for 192h"},
+		{time.Second, time.Second, "not 1s"},
+		{time.Hour, 8 * 24 * time.Hour, "not 192h"},
 		{time.Hour, 24 * time.Hour, "need 24 old keys"},
 	} {
 		err := CheckTimes(c.every, c.life)
 		if c.says == "" && err != nil || c.says != "" && (err == nil || !strings.Contains(err.Error(), c.says)) {
-			t.Errorf("%v, %v: %v", c.every, c.life, err)
+			t.Errorf("CheckTimes(%v, %v) = %v, want %q", c.every, c.life, err, c.says)
 		}
 	}
 }
@@ -123,18 +123,18 @@ func TestStoredSet(t *testing.T) {
 	s := NewSet(8*time.Hour, 24*time.Hour, epoch)
 	again, err := decode(s.encode())
 	if err != nil || !bytes.Equal(again.encode(), s.encode()) {
-		t.Errorf("%v, %v", again, err)
+		t.Errorf("decode = %v, %v; want the encoded set", again, err)
 	}
 	if deleted, err := decode((&Set{}).encode()); deleted != nil || err != nil {
-		t.Errorf("a deleted set is %v, %v", deleted, err)
+		t.Errorf("decode of a tombstone = %v, %v; want nil, nil", deleted, err)
 	}
 	for text, want := range map[string]error{
-		`{"version":2,"keys":"as nobody knows yet"}`: ErrLater,
-		`{"version":1,"every_ms":1,"keys":[{}]}`:     errCorrupt,
-		`hello`:                                      errCorrupt,
+		`{"version":2,"keys":"a future format"}`: ErrLater,
+		`{"version":1,"every_ms":1,"keys":[{}]}`: errCorrupt,
+		`hello`:                                  errCorrupt,
 	} {
 		if _, err := decode([]byte(text)); err != want {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("decode(%s): got %v, want %v", text, err, want)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func ParseTarget(text string) (t Target, err error) {
 	}
 	for _, path := range []string{t.File, t.Socket} {
 		if path != "" && !filepath.IsAbs(path) {
-			return t, fmt.Errorf("takes the whole path of a file, which begins with /, not %q", path)
+			return t, fmt.Errorf("takes an absolute path, not %q", path)
 		}
 	}
 	if t.File == "" || strings.HasSuffix(t.File, "/") {
@@ -106,7 +106,7 @@ func replaceFile(path string, data []byte, o Owner) error {
 	defer f.Close()
 	if o.UID >= 0 || o.GID >= 0 {
 		if err := f.Chown(o.UID, o.GID); err != nil {
-			return fmt.Errorf("%s can't be given to its owner: %w", path, err)
+			return fmt.Errorf("cannot change the owner of %s: %w", path, err)
 		}
 	}
 	if err := f.Chmod(o.Mode); err != nil {

@@ -39,7 +39,7 @@ const (
 // InitCA creates a certificate authority for cluster in dir, creating dir if necessary. It never overwrites a file.
 func InitCA(dir, cluster string, now time.Time) error {
 	if !nodename.Valid(cluster) {
-		return fmt.Errorf("a cluster's name is %s, not %q", nodename.Rule, cluster)
+		return fmt.Errorf("the cluster name must be %s, not %q", nodename.Rule, cluster)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -87,7 +87,7 @@ type Request struct {
 // certificate to the subdirectory r.Name of dir, and returns the path of that subdirectory.
 func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 	if !nodename.Valid(r.Name) {
-		return "", fmt.Errorf("a name is %s, not %q", nodename.Rule, r.Name)
+		return "", fmt.Errorf("the name must be %s, not %q", nodename.Rule, r.Name)
 	}
 	if err := r.Role.check(); err != nil {
 		return "", err
@@ -96,14 +96,14 @@ func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 		r.Life = DefaultLife
 	}
 	if r.Life < time.Hour || r.Life > MaxLife {
-		return "", fmt.Errorf("a certificate is valid for an hour to %d days, not %v", int(MaxLife.Hours()/24), r.Life)
+		return "", fmt.Errorf("the validity period must be 1 hour to %d days, not %v", int(MaxLife.Hours()/24), r.Life)
 	}
 	caCertificate, signer, err := readCA(dir)
 	if err != nil {
 		return "", err
 	}
 	if now.After(caCertificate.NotAfter) {
-		return "", fmt.Errorf("the CA in %s expired on %s: make a new one with \"dc_admin certs init\"", dir,
+		return "", fmt.Errorf("the CA in %s expired on %s: create a new CA with \"dc_admin certs init\"", dir,
 			caCertificate.NotAfter.UTC().Format(time.DateOnly))
 	}
 	id := Identity{caCertificate.Subject.CommonName, r.Role, r.Name}
@@ -124,7 +124,7 @@ func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 		} else if validHost(h) {
 			t.DNSNames = append(t.DNSNames, h)
 		} else {
-			return "", fmt.Errorf("a host is a DNS name or an IP address without port, not %q", h)
+			return "", fmt.Errorf("a host must be a DNS name or an IP address without a port, not %q", h)
 		}
 	}
 	if t.NotAfter.After(caCertificate.NotAfter) {
@@ -183,7 +183,7 @@ func readCA(dir string) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 		return nil, nil, fmt.Errorf("%s: %w", f.Cert, err)
 	}
 	if !c.IsCA || !nodename.Valid(c.Subject.CommonName) {
-		return nil, nil, fmt.Errorf("%s is not a CA's certificate whose subject is a cluster's name", f.Cert)
+		return nil, nil, fmt.Errorf("%s is not a CA certificate with a cluster name as its subject", f.Cert)
 	}
 	if der, err = readPEM(f.Key, "PRIVATE KEY"); err != nil {
 		return nil, nil, err

@@ -39,7 +39,7 @@ func (e *RefusedError) Error() string {
 type DeniedError struct{ Peer Identity }
 
 func (e *DeniedError) Error() string {
-	return "the certificate of " + e.Peer.String() + " is shut out here"
+	return "the certificate of " + e.Peer.String() + " is on the deny list"
 }
 
 // Denied returns the name of the denied peer.
@@ -147,11 +147,11 @@ func (m *credentials) authorize(c *x509.Certificate, roles []Role, names, denied
 	case err != nil:
 		return err
 	case m.cert != nil && id.Cluster != m.identity.Cluster:
-		return &RefusedError{id, "is another cluster's: this one is " + m.identity.Cluster}
+		return &RefusedError{id, "belongs to another cluster: this cluster is " + m.identity.Cluster}
 	case !slices.Contains(roles, id.Role):
-		return &RefusedError{id, "has another role than is needed here: " + joinRoles(roles)}
+		return &RefusedError{id, "has the wrong role: expected " + joinRoles(roles)}
 	case len(names) > 0 && !slices.Contains(names, id.Name):
-		return &RefusedError{id, "has another name than is needed here: " + strings.Join(names, ", ")}
+		return &RefusedError{id, "has the wrong name: expected " + strings.Join(names, ", ")}
 	case slices.Contains(denied, id.Name):
 		return &DeniedError{id}
 	}

@@ -72,7 +72,7 @@ func (s *Source) closeUntrusted(m *credentials) {
 		}
 	}
 	if closed > 0 {
-		s.log.Warn("closed connections whose certificates the new CA does not vouch for", "connections", closed)
+		s.log.Warn("closed connections whose certificates the new CA does not trust", "connections", closed)
 	}
 }
 

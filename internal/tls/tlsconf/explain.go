@@ -59,17 +59,17 @@ func explain(err error) string {
 	case errors.As(err, &record):
 		return "the peer does not speak TLS"
 	case errors.As(err, &unknown):
-		return "the peer's certificate is of another CA"
+		return "the peer's certificate was issued by an unknown CA"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		// crypto/x509 also reports Expired for a certificate that is not valid yet.
 		if c := invalid.Cert; c != nil && time.Now().Before(c.NotBefore) {
 			return fmt.Sprintf("the peer's certificate is not valid before %s", c.NotBefore.UTC().Format(time.RFC3339))
 		} else if c != nil {
-			return fmt.Sprintf("the peer's certificate has expired on %s", c.NotAfter.UTC().Format(time.RFC3339))
+			return fmt.Sprintf("the peer's certificate expired on %s", c.NotAfter.UTC().Format(time.RFC3339))
 		}
 		return "the peer's certificate has expired"
 	case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
-		return "the peer's certificate is not made for this end of a connection"
+		return "the peer's certificate lacks the required extended key usage (serverAuth or clientAuth)"
 	case errors.As(err, &host):
 		return "the peer's certificate is not for " + host.Host + ", but for " +
 			Info{Hosts: hosts(host.Certificate)}.HostList()
@@ -96,15 +96,15 @@ func explainAlert(text string) string {
 	is := func(a tls.AlertError) bool { return text == a.Error() }
 	switch {
 	case is(alertBadCertificate):
-		return "the peer refuses this side's certificate; its log says why"
+		return "the peer refused our certificate; see the peer's log for the reason"
 	case is(alertCertificateExpired):
-		return "the peer says that this side's certificate is not valid now"
+		return "the peer reports that our certificate is expired or not valid yet"
 	case is(alertUnknownCA):
-		return "the peer says that this side's certificate is of another CA"
+		return "the peer reports that our certificate was issued by an unknown CA"
 	case is(alertCertificateRequired):
-		return "the peer wants a certificate, and this side has none"
+		return "the peer requires a client certificate, but none is configured"
 	case is(alertProtocolVersion), is(alertHandshakeFailure):
-		return "the peer wants another version of TLS"
+		return "the peer requires a different TLS version"
 	}
-	return "the peer ended the handshake: " + text
+	return "the peer aborted the handshake: " + text
 }

@@ -51,12 +51,15 @@ func CheckPrivate(path, what string, uid int) error {
 	uid = cmp.Or(uid, os.Geteuid())
 	of, known := owner(fi)
 	if mode := fi.Mode().Perm(); mode&^maxKeyMode(of, uid) != 0 {
-		return withRemedy(fmt.Errorf("%s can be read or changed by others (mode %04o): %s needs mode 0600", path, mode, what),
-			`"chmod 600 %s" shuts them out.`, path)
+		return withRemedy(fmt.Errorf("%s can be read or changed by others (mode %04o): %s needs mode 0600",
+			path, mode, what),
+			`Run "chmod 600 %s".`, path)
 	}
 	if known && of != 0 && of != uid {
-		return withRemedy(fmt.Errorf("%s belongs to user %d: %s needs to be root's, or user %d's, who runs this program",
-			path, of, what, uid), `"chown %s %s", as root, gives it to that user.`, UserName(uid), path)
+		return withRemedy(
+			fmt.Errorf("%s belongs to user %d: %s must belong to root or to user %d, who runs this program",
+				path, of, what, uid),
+			`Run "chown %s %s" as root.`, UserName(uid), path)
 	}
 	return nil
 }
@@ -93,18 +96,20 @@ func ExplainOpenError(err error, path string, uid int) error {
 		return err
 	}
 	blocked := path // the file or ancestor directory that denies access
-	for _, e := os.Stat(blocked); errors.Is(e, fs.ErrPermission) && blocked != filepath.Dir(blocked); _, e = os.Stat(blocked) {
+	_, statErr := os.Stat(blocked)
+	for errors.Is(statErr, fs.ErrPermission) && blocked != filepath.Dir(blocked) {
 		blocked = filepath.Dir(blocked)
+		_, statErr = os.Stat(blocked)
 	}
 	switch {
 	case blocked != path && blocked != dir:
-		return withRemedy(err, "This program runs as the user %s, who may not enter %s. Copy the files to a directory "+
-			`outside it, and let "chown -R %[1]s", as root, give them to that user.`, who, blocked)
+		return withRemedy(err, "This program runs as the user %s, who cannot access %s. Copy the files to a directory "+
+			`outside it, and run "chown -R %[1]s" on that directory as root.`, who, blocked)
 	case blocked == path && !hasStandardName(path):
-		return withRemedy(err, `This program runs as the user %s: "chown %[1]s %s", as root, lets it read the file.`,
+		return withRemedy(err, `This program runs as the user %s. Run "chown %[1]s %s" as root.`,
 			who, path)
 	}
-	return withRemedy(err, `This program runs as the user %s: "chown -R %[1]s %s", as root, lets it read the files there.`,
+	return withRemedy(err, `This program runs as the user %s. Run "chown -R %[1]s %s" as root.`,
 		who, dir)
 }
 
@@ -121,22 +126,22 @@ func missingFileRemedy(path string) string {
 	_, noCA := os.Stat(filepath.Join(dir, caKey))
 	switch {
 	case !hasStandardName(path):
-		return fmt.Sprintf("Make %s first, or give the path of the file that is meant.", path)
+		return fmt.Sprintf("Create %s first, or correct the path.", path)
 	case noDir != nil:
-		return fmt.Sprintf(`There is no directory %s. "dc_admin certs new" makes one: copy it to this machine.`, dir)
+		return fmt.Sprintf(`There is no directory %s. Create it with "dc_admin certs new" and copy it here.`, dir)
 	case noCA == nil:
 		made, _ := filepath.Glob(filepath.Join(dir, "*", filepath.Base(Dir("").Cert)))
 		for i := range made {
 			made[i] = filepath.Dir(made[i])
 		}
 		if len(made) > 0 {
-			return fmt.Sprintf("%s is the CA's own directory. The certificates that it made are in %s: one of these "+
-				"is meant.", dir, strings.Join(made[:min(len(made), 5)], ", "))
+			return fmt.Sprintf("%s is the CA's own directory. Use one of the certificate directories in it: %s.",
+				dir, strings.Join(made[:min(len(made), 5)], ", "))
 		}
-		return fmt.Sprintf(`%s is the CA's own directory: "dc_admin certs new %[1]s ROLE NAME HOST" makes a `+
+		return fmt.Sprintf(`%s is the CA's own directory. Run "dc_admin certs new %[1]s ROLE NAME HOST" to create a `+
 			"certificate in %[1]s/NAME.", dir)
 	}
-	return fmt.Sprintf(`cert.pem, key.pem and ca.pem belong together, as "dc_admin certs new" makes them: copy all `+
+	return fmt.Sprintf(`"dc_admin certs new" creates cert.pem, key.pem and ca.pem as a set. Copy all `+
 		"three to %s.", dir)
 }
 
@@ -148,8 +153,9 @@ func readText(path string, uid int) ([]byte, error) {
 		return nil, ExplainOpenError(err, path, uid)
 	}
 	if len(b) > 2 && b[0] == 0x30 && b[1] >= 0x80 { // the start of an ASN.1 SEQUENCE
-		return nil, withRemedy(fmt.Errorf("%s is in the binary form, DER, and PEM is needed", path),
-			`"openssl x509 -inform DER -in %s -out FILE" converts a certificate, "openssl pkey" a key.`, path)
+		return nil, withRemedy(fmt.Errorf("%s is in binary DER format, but PEM is required", path),
+			`Convert a certificate with "openssl x509 -inform DER -in %s -out FILE", or a key with "openssl pkey".`,
+			path)
 	}
 	defer clear(b)
 	clean, err := textfile.Decode(b)
@@ -164,23 +170,23 @@ func readText(path string, uid int) ([]byte, error) {
 func keyPairError(f Files, cert, key []byte, err error) error {
 	certified, _ := pem.Decode(cert)
 	secret, _ := pem.Decode(key)
-	const again = `Copy the files again that "dc_admin certs new" has made.`
+	const again = `Copy the files again from the directory that "dc_admin certs new" created.`
 	switch {
 	case certified == nil || !bytes.Contains(cert, []byte("-----BEGIN CERTIFICATE-----")):
 		return withRemedy(fmt.Errorf("%s has no certificate: %w", f.Cert, err), again)
 	case secret == nil || !bytes.Contains(key, []byte("PRIVATE KEY-----")):
 		return withRemedy(fmt.Errorf("%s has no private key: %w", f.Key, err), again)
 	case bytes.Contains(key, []byte("ENCRYPTED")):
-		return withRemedy(fmt.Errorf("%s is encrypted with a passphrase, which a service can't type", f.Key),
-			`"openssl pkey -in %s -out FILE" writes it without one.`, f.Key)
+		return withRemedy(fmt.Errorf("%s is encrypted with a passphrase, which is not supported", f.Key),
+			`Remove the passphrase with "openssl pkey -in %s -out FILE".`, f.Key)
 	case !isPrivateKey(secret.Bytes):
-		return withRemedy(fmt.Errorf("%s is damaged: %w", f.Key, err), again)
+		return withRemedy(fmt.Errorf("%s is corrupt: %w", f.Key, err), again)
 	}
 	if _, bad := x509.ParseCertificate(certified.Bytes); bad != nil {
-		return withRemedy(fmt.Errorf("%s is damaged: %w", f.Cert, bad), again)
+		return withRemedy(fmt.Errorf("%s is corrupt: %w", f.Cert, bad), again)
 	}
 	return withRemedy(fmt.Errorf("%s is not the key of the certificate %s", f.Key, f.Cert),
-		"The two are made together, and one of them was replaced alone: copy both again.")
+		"Only one of the two files was replaced: copy both again.")
 }
 
 // isPrivateKey reports whether der is a private key in one of the encodings that crypto/tls accepts.
@@ -193,9 +199,9 @@ func isPrivateKey(der []byte) bool {
 
 // expiredError returns the error for the expired certificate c, with advice on how to renew it.
 func expiredError(c *x509.Certificate) error {
-	err := fmt.Errorf("the certificate has expired on %s", c.NotAfter.UTC().Format(time.RFC3339))
+	err := fmt.Errorf("the certificate expired on %s", c.NotAfter.UTC().Format(time.RFC3339))
 	id, _ := IdentityOf(c)
-	return withRemedy(err, "%s makes another: copy its three files to the place of these.", id.issueCommand(hosts(c)...))
+	return withRemedy(err, "Run %s and install the three new files.", id.issueCommand(hosts(c)...))
 }
 
 // issueCommand returns a phrase for error messages that quotes the dc_admin command to issue a certificate for i and

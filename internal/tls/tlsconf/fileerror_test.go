@@ -61,8 +61,8 @@ func TestRemedies(t *testing.T) {
 		at        time.Time
 		err, cure string
 	}{
-		"the CA's directory": {Dir(dir), now, "key.pem", "is the CA's own directory. The certificates that it " +
-			"made are in"},
+		"the CA's directory": {Dir(dir), now, "key.pem", "is the CA's own directory. Use one of the " +
+			"certificate directories"},
 		"no directory": {Dir("/nowhere/certs"), now, "/nowhere/certs/ca.pem", "There is no directory " +
 			"/nowhere/certs"},
 		"one is missing": {with(func(f *Files) { f.CA = filepath.Join(dir, "n1", "..", "m", "gone", "ca.pem") }), now,
@@ -84,14 +84,14 @@ func TestRemedies(t *testing.T) {
 	} {
 		_, err := load(c.files, slog.New(slog.DiscardHandler), func() time.Time { return c.at })
 		if err == nil || !strings.Contains(err.Error(), c.err) || !strings.Contains(Remedy(err), c.cure) {
-			t.Errorf("%s: %v\n%s\nwant %s\n%s", name, err, Remedy(err), c.err, c.cure)
+			t.Errorf("%s: got error %v with remedy %q, want %q with remedy %q", name, err, Remedy(err), c.err, c.cure)
 		}
 	}
 	s, err := Load(monitor, slog.New(slog.DiscardHandler))
 	testutil.OK(t, err)
 	for _, err := range []error{s.CanServe(), (Nodes{Source: s}).Check("m")} {
 		if !strings.Contains(Remedy(err), `certs new -force CA node m HOST"`) {
-			t.Errorf("%v: %s", err, Remedy(err))
+			t.Errorf("error %v has remedy %q, want a command that issues a node certificate", err, Remedy(err))
 		}
 	}
 }
@@ -108,6 +108,6 @@ func TestRemedyForUnreadableFiles(t *testing.T) {
 	testutil.OK(t, os.Chmod(dir, 0))
 	_, err := Load(f, slog.New(slog.DiscardHandler))
 	if want := `"chown -R ` + UserName(0) + " " + dir + `"`; !strings.Contains(Remedy(err), want) {
-		t.Errorf("%v: %s, want %s", err, Remedy(err), want)
+		t.Errorf("error %v has remedy %q, want %s", err, Remedy(err), want)
 	}
 }

@@ -51,7 +51,7 @@ func ParseIdentity(s string) (Identity, error) {
 	}
 	i := Identity{parts[0], Role(parts[1]), parts[2]}
 	if !nodename.Valid(i.Cluster) || !nodename.Valid(i.Name) {
-		return Identity{}, fmt.Errorf("%.200q: a cluster and a name are %s", s, nodename.Rule)
+		return Identity{}, fmt.Errorf("%.200q: the cluster and the name must each be %s", s, nodename.Rule)
 	}
 	if err := i.Role.check(); err != nil {
 		return Identity{}, err
@@ -65,7 +65,7 @@ func (r Role) check() error {
 			return nil
 		}
 	}
-	return fmt.Errorf("a role is node, client, admin or monitor, not %.100q", string(r))
+	return fmt.Errorf("the role must be node, client, admin or monitor, not %.100q", string(r))
 }
 
 // IdentityOf returns the identity in c. It returns an error unless c contains exactly one distcache:// URI.
@@ -77,8 +77,8 @@ func IdentityOf(c *x509.Certificate) (Identity, error) {
 		}
 	}
 	if len(found) != 1 {
-		return Identity{}, fmt.Errorf("the certificate has %d names of the form distcache://CLUSTER/ROLE/NAME, and "+
-			"needs one", len(found))
+		return Identity{}, fmt.Errorf("the certificate has %d names of the form distcache://CLUSTER/ROLE/NAME, but "+
+			"needs exactly one", len(found))
 	}
 	return ParseIdentity(found[0].String())
 }

@@ -55,7 +55,7 @@ func TestLockoutIsRefused(t *testing.T) {
 		"proxy, client only":  {connect, only(x509.ExtKeyUsageClientAuth), "", false},
 		"proxy, monitor":      {connect, as(Identity{"prod", Monitor, "n1"}), "role monitor", false},
 		"server, client only": {serve, only(x509.ExtKeyUsageClientAuth), "serverAuth", true},
-		"server, admin":       {serve, as(Identity{"prod", Admin, "n1"}), "no client takes", false},
+		"server, admin":       {serve, as(Identity{"prod", Admin, "n1"}), "clients refuse", false},
 		"server, host lost":   {serve, func(c *x509.Certificate) { c.IPAddresses = nil }, "for 10.0.0.1", false},
 		"server, wildcard":    {serve, func(c *x509.Certificate) { c.DNSNames[0] = "*.example" }, "", false},
 	} {
@@ -67,18 +67,19 @@ func TestLockoutIsRefused(t *testing.T) {
 			reissue(t, dir, s.files, c.edit)
 			s.poll()
 			s.poll()
-			if kept := s.current.Load() == before; kept != (c.want != "") || !strings.Contains(s.ReloadError(), c.want) {
+			if kept := s.current.Load() == before; kept != (c.want != "") ||
+				!strings.Contains(s.ReloadError(), c.want) {
 				t.Errorf("old certificate kept: %v, error %q, want %q", kept, s.ReloadError(), c.want)
 			}
 			fresh, err := Load(s.files, s.log)
 			testutil.OK(t, err)
 			if err := c.use(fresh); (err != nil) != c.atStart {
-				t.Errorf("at start: %v", err)
+				t.Errorf("at startup: got error %v, want an error: %v", err, c.atStart)
 			}
 			issueCert(t, dir, request, time.Now())
 			s.poll()
 			if why := s.ReloadError(); why != "" {
-				t.Errorf("after a correct renewal: %s", why)
+				t.Errorf("reload failed after a correct renewal: %s", why)
 			}
 		})
 	}
@@ -103,7 +104,7 @@ func TestCheckHost(t *testing.T) {
 	} {
 		s := newSource(t, dir, Request{Role: Node, Name: "n1", Hosts: strings.Fields(c.hosts), Force: true}, time.Now())
 		if err := s.CheckHost(c.listener); (err == nil) != c.ok {
-			t.Errorf("%+v: %v", c, err)
+			t.Errorf("%+v: unexpected CheckHost result: %v", c, err)
 		}
 	}
 }
@@ -111,7 +112,7 @@ func TestCheckHost(t *testing.T) {
 func TestExpiredCAIssuesNothing(t *testing.T) {
 	_, err := NewCert(newCA(t, "prod"), Request{Role: Client, Name: "web"}, time.Now().Add(caLifetime))
 	if err == nil || !strings.Contains(err.Error(), "expired on") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error about the expired CA", err)
 	}
 }
 
@@ -202,7 +203,7 @@ func TestExpiryWarningFollowsLifetime(t *testing.T) {
 		s.log, s.now = slog.New(slog.NewTextHandler(log, nil)), func() time.Time { return now.Add(c.life - c.left) }
 		s.poll()
 		if strings.Contains(log.String(), "about to expire") != c.warns {
-			t.Errorf("%+v: %s", c, log)
+			t.Errorf("%+v: expiry warning is missing or unexpected; log: %s", c, log)
 		}
 	}
 }

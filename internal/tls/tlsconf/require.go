@@ -36,7 +36,8 @@ func (s *Source) checkReplacement(next *credentials) error {
 	}
 	if next.identity.Role == Monitor && current.identity.Role != Monitor {
 		return withRemedy(errors.New("the new certificate has the role monitor, which may only read metrics"),
-			"%s makes one with the right role.", current.identity.issueCommand(hosts(current.cert.Leaf)...))
+			"Run %s to issue a certificate with the right role.",
+			current.identity.issueCommand(hosts(current.cert.Leaf)...))
 	}
 	for _, r := range s.required {
 		if err := r(current, next); err != nil {
@@ -84,14 +85,14 @@ func (n Nodes) Check(name string) error {
 		switch {
 		case m.cert == nil || m.pool == nil:
 			return withRemedy(errors.New("nodes need a certificate, its key, and the CA's certificate"),
-				"%s makes all three.", wanted.issueCommand("HOST"))
+				"Run %s to create all three.", wanted.issueCommand("HOST"))
 		case m.identity.Role != Node:
-			return withRemedy(fmt.Errorf("nodes need a certificate of the role node, not that of %s", m.identity),
-				"%s makes one.", wanted.issueCommand("HOST"))
+			return withRemedy(fmt.Errorf("nodes need a certificate with the role node, but this is %s", m.identity),
+				"Run %s to issue one.", wanted.issueCommand("HOST"))
 		case m.identity.Name != name:
-			return withRemedy(fmt.Errorf("the certificate is that of %s, and this node is called %s", m.identity, name),
-				"-node and the name in the certificate are the same: give -node %s, or this node its own "+
-					"certificate; %s makes one.", m.identity.Name, wanted.issueCommand("HOST"))
+			return withRemedy(fmt.Errorf("the certificate is for %s, but this node is called %s", m.identity, name),
+				"-node must match the name in the certificate. Use -node %s, or run %s to issue a certificate "+
+					"for this node.", m.identity.Name, wanted.issueCommand("HOST"))
 		}
 		if err := m.checkUsage(x509.ExtKeyUsageServerAuth); err != nil {
 			return err
@@ -118,8 +119,8 @@ func (s *Source) CanServe() error {
 		id := next.identity
 		hasUsage := permits(next.cert.Leaf, x509.ExtKeyUsageServerAuth)
 		if !id.Role.serves() && (current.identity.Role.serves() || !hasUsage) {
-			return withRemedy(fmt.Errorf("the certificate is that of %s, which no client takes for a server's", id),
-				"A server needs one of the role node, a proxy one of the role client: %s makes one.",
+			return withRemedy(fmt.Errorf("the certificate is for %s, and clients refuse a server with that role", id),
+				"A server needs the role node, and a proxy the role client. Run %s to issue a server certificate.",
 				Identity{id.Cluster, Node, id.Name}.issueCommand("HOST"))
 		}
 		if err := next.checkUsage(x509.ExtKeyUsageServerAuth); err != nil {
@@ -131,7 +132,8 @@ func (s *Source) CanServe() error {
 		if lost := uncovered(next.cert.Leaf, hosts(old)); len(lost) > 0 && !next.readAt.After(old.NotAfter) {
 			return withRemedy(fmt.Errorf("the new certificate is not valid for %s, where clients may connect",
 				strings.Join(lost, ", ")),
-				"%s makes one for the same hosts. To drop a host, restart this program.", id.issueCommand(hosts(old)...))
+				"Run %s to issue one for the same hosts. To drop a host, restart this program.",
+				id.issueCommand(hosts(old)...))
 		}
 		return nil
 	})
@@ -161,10 +163,10 @@ func (s *Source) CheckHost(host string) error {
 	switch {
 	case len(all) == 0:
 		return withRemedy(errors.New("the certificate names no host, so clients that verify the host refuse it"),
-			"%s makes one for the HOST that clients connect to.", m.identity.issueCommand("HOST"))
+			"Run %s with the HOST that clients connect to.", m.identity.issueCommand("HOST"))
 	case host != "" && otherKind == 0 && leaf.VerifyHostname(host) != nil:
 		return withRemedy(fmt.Errorf("the certificate is valid for %s, not for %s", strings.Join(all, ", "), host),
-			"%s makes one that includes it.", m.identity.issueCommand(append(all, host)...))
+			"Run %s to issue a certificate that includes this host.", m.identity.issueCommand(append(all, host)...))
 	}
 	return nil
 }

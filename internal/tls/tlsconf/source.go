@@ -117,14 +117,15 @@ func (f Files) read(now time.Time) (*credentials, error) {
 		}
 		m.pool = x509.NewCertPool()
 		if !m.pool.AppendCertsFromPEM(pem) {
-			return nil, withRemedy(fmt.Errorf("%s has no certificate", f.CA), "Copy the CA's certificate, ca.pem, again.")
+			return nil, withRemedy(fmt.Errorf("%s has no certificate", f.CA),
+				"Copy the CA's certificate, ca.pem, again.")
 		}
 	}
 	if f.Cert == "" && f.Key == "" {
 		return m, nil
 	}
 	if f.Cert == "" || f.Key == "" {
-		return nil, errors.New("a certificate and its key are needed together")
+		return nil, errors.New("a certificate and its private key must be configured together")
 	}
 	if err := CheckPrivate(f.Key, "a private key", f.User); err != nil {
 		return nil, err
@@ -135,7 +136,7 @@ func (f Files) read(now time.Time) (*credentials, error) {
 	}
 	if m.identity, err = IdentityOf(cert.Leaf); err != nil {
 		return nil, withRemedy(fmt.Errorf("%s: %w", f.Cert, err),
-			`Certificates that "dc_admin certs new" makes have one; another CA has to put it in.`)
+			`Use "dc_admin certs new", or ask your CA to add the URI as a subject alternative name.`)
 	}
 	if err := checkValidityPeriod(cert.Leaf, now); err != nil {
 		return nil, fmt.Errorf("%s: %w", f.Cert, err)
@@ -207,11 +208,11 @@ const (
 // would take a third of a second of CPU time.
 func checkChainCost(certs []*x509.Certificate) error {
 	if len(certs) > maxChain {
-		return fmt.Errorf("there are %d certificates, and %d are the most", len(certs), maxChain)
+		return fmt.Errorf("the chain has %d certificates, but the limit is %d", len(certs), maxChain)
 	}
 	for _, c := range certs {
 		if k, ok := c.PublicKey.(*rsa.PublicKey); ok && (k.N.BitLen() > maxRSABits || k.E > maxRSAExponent) {
-			return fmt.Errorf("there is an RSA key of %d bits with the exponent %d, and %d and %d are the most",
+			return fmt.Errorf("the chain has an RSA key of %d bits with exponent %d, but the limits are %d and %d",
 				k.N.BitLen(), k.E, maxRSABits, maxRSAExponent)
 		}
 	}
@@ -336,12 +337,13 @@ func (s *Source) poll() {
 		case !s.failureLogged:
 			s.failureLogged = true
 			s.reloadErr.Store(new(err.Error()))
-			s.log.Warn("the certificate's files can't be used as they are; the certificate before stays in use",
+			s.log.Warn("cannot load the changed certificate files; keeping the current certificate",
 				"error", err, "cure", Remedy(err))
 		}
 	}
 	now, period := s.now(), WarningPeriod(s.NotBefore(), s.NotAfter())
-	if s.current.Load().cert != nil && s.NotAfter().Sub(now) < period && now.Sub(s.lastExpiryWarning) > min(period, 24*time.Hour) {
+	if s.current.Load().cert != nil && s.NotAfter().Sub(now) < period &&
+		now.Sub(s.lastExpiryWarning) > min(period, 24*time.Hour) {
 		s.lastExpiryWarning = now
 		s.log.Warn("the certificate is about to expire", "identity", s.Identity(), "days", int(s.DaysLeft()), "expires",
 			s.NotAfter().UTC().Format(time.RFC3339))

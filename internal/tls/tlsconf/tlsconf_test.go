@@ -25,7 +25,7 @@ import (
 func TestParseIdentity(t *testing.T) {
 	id, err := ParseIdentity("distcache://prod/node/n1")
 	if err != nil || id != (Identity{"prod", Node, "n1"}) || id.String() != "distcache://prod/node/n1" {
-		t.Errorf("%v, %v", id, err)
+		t.Errorf("ParseIdentity = %v, %v; want distcache://prod/node/n1", id, err)
 	}
 	for _, s := range []string{"", "distcache://", "distcache://prod/node", "distcache://prod/node/",
 		"distcache://prod//n1",
@@ -35,7 +35,7 @@ func TestParseIdentity(t *testing.T) {
 		"https://prod/node/n1", "distcache://prod/node/n%31", "distcache://prod/node/n 1", "distcache://prod/node/n1\n",
 		"distcache://prod/node/" + strings.Repeat("n", 65)} {
 		if id, err := ParseIdentity(s); err == nil {
-			t.Errorf("%q is taken for %v", s, id)
+			t.Errorf("ParseIdentity(%q) = %v, want an error", s, id)
 		}
 	}
 }
@@ -44,7 +44,7 @@ func FuzzParseIdentity(f *testing.F) {
 	f.Add("distcache://prod/node/n1")
 	f.Fuzz(func(t *testing.T, s string) {
 		if id, err := ParseIdentity(s); err == nil && (id.String() != s || id.URI().String() != s) {
-			t.Errorf("%q is read as %v", s, id)
+			t.Errorf("ParseIdentity(%q) = %v, which does not round-trip", s, id)
 		}
 	})
 }
@@ -199,52 +199,52 @@ func TestHandshakes(t *testing.T) {
 		{"a server for a list of names", server(n1, ServerOptions{Roles: users.Roles, Names: []string{"web1"}}),
 			client(web, host), "", ""},
 		{"not on the list", server(n1, ServerOptions{Roles: users.Roles, Names: []string{"web2"}}), client(web, host),
-			"distcache://prod/client/web1 has another name than is needed here: web2", "refuses this side's " +
-				"certificate"},
+			"distcache://prod/client/web1 has the wrong name: expected web2", "refused our certificate"},
 		{"no certificate", server(n1, users), client(none, host), "the peer has no certificate",
-			"wants a certificate, and this side has none"},
-		{"wrong role", server(n1, nodes), client(web, named("n1")), "web1 has another role than is needed here: node",
-			"refuses this side's certificate"},
-		{"not even a monitor", server(n1, users), client(monitor, host), "monitor/m has another role",
-			"refuses this side's certificate"},
-		{"another CA's client", server(n1, nodes), client(stranger, named("n1")), "refuses this side's certificate",
-			"of another CA"},
-		{"another cluster's client", server(n1, nodes), client(foreign, named("n1")), "refuses this side's certificate",
-			"another cluster's"},
+			"requires a client certificate"},
+		{"wrong role", server(n1, nodes), client(web, named("n1")), "web1 has the wrong role: expected node",
+			"refused our certificate"},
+		{"not even a monitor", server(n1, users), client(monitor, host), "monitor/m has the wrong role",
+			"refused our certificate"},
+		{"another CA's client", server(n1, nodes), client(stranger, named("n1")), "refused our certificate",
+			"unknown CA"},
+		{"another cluster's client", server(n1, nodes), client(foreign, named("n1")), "refused our certificate",
+			"another cluster"},
 		{"another cluster's client, of the same CA", server(elsewhere, nodes), client(n2, named("n1")),
-			"another cluster's", "refuses this side's certificate"},
-		{"another cluster's server", server(foreign, nodes), client(n2, named("n1")), "refuses this side's certificate",
-			"of another CA"},
-		{"another name", server(n1, nodes), client(n2, named("n3")), "refuses this side's certificate",
-			"n1 has another name than is needed here: n3"},
-		{"a client as a server", server(web, nodes), client(n2, named("web1")), "refuses this side's certificate",
-			"another role"},
+			"another cluster", "refused our certificate"},
+		{"another cluster's server", server(foreign, nodes), client(n2, named("n1")), "refused our certificate",
+			"unknown CA"},
+		{"another name", server(n1, nodes), client(n2, named("n3")), "refused our certificate",
+			"n1 has the wrong name: expected n3"},
+		{"a client as a server", server(web, nodes), client(n2, named("web1")), "refused our certificate",
+			"wrong role"},
 		{"another host", server(n1, users), client(web, ClientOptions{Host: "x.example", Roles: []Role{Node}}),
-			"refuses this side's certificate",
+			"refused our certificate",
 			"is not for x.example, but for cache.example, 127.0.0.1"},
-		{"an expired client", server(n1, nodes), client(old, named("n1")), "has expired on",
-			"refuses this side's certificate"},
-		{"an expired server", server(old, nodes), client(n2, named("old")), "refuses this side's certificate",
-			"has expired on"},
-		{"a client of tomorrow", server(n1, nodes), client(early, named("n1")), "not valid before",
-			"refuses this side's certificate"},
-		{"a server of tomorrow", server(early, nodes), client(n2, named("early")), "refuses this side's certificate",
+		{"an expired client", server(n1, nodes), client(old, named("n1")), "expired on",
+			"refused our certificate"},
+		{"an expired server", server(old, nodes), client(n2, named("old")), "refused our certificate",
+			"expired on"},
+		{"client certificate not valid yet", server(n1, nodes), client(early, named("n1")), "not valid before",
+			"refused our certificate"},
+		{"server certificate not valid yet", server(early, nodes), client(n2, named("early")),
+			"refused our certificate",
 			"not valid before"},
 		{"a client with a long chain", server(n1, nodes), client(long, named("n1")),
-			"5 certificates, and 4 are the most",
-			"refuses this side's certificate"},
+			"5 certificates, but the limit is 4",
+			"refused our certificate"},
 		{"a server with a long chain", server(long, nodes), client(n2, named("long")),
-			"refuses this side's certificate",
-			"5 certificates, and 4 are the most"},
+			"refused our certificate",
+			"5 certificates, but the limit is 4"},
 		{"a client with a large key", server(n1, nodes), client(large, named("n1")), "an RSA key of 4104 bits",
-			"refuses this side's certificate"},
+			"refused our certificate"},
 		{"plain bytes at a TLS server", server(n1, users), plaintextConn, "does not speak TLS", ""},
-		{"TLS at a plain server", plaintextConn, client(web, host), "", "may not speak TLS there"},
+		{"TLS at a plain server", plaintextConn, client(web, host), "", "may not speak TLS"},
 		{"too old a version", server(n1, users), func(c net.Conn) net.Conn {
 			cfg := web.Client(host)
 			cfg.MinVersion, cfg.MaxVersion = TLS12, TLS12
 			return tls.Client(c, cfg)
-		}, "client offered only unsupported versions", "wants another version of TLS"},
+		}, "client offered only unsupported versions", "requires a different TLS version"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			atServer, atClient := exchange(t, c.server, c.client)
@@ -257,11 +257,11 @@ func TestHandshakes(t *testing.T) {
 				case c.name == "plain bytes at a TLS server" && e.at == "client", c.name == "TLS at a plain server" &&
 					e.at == "server":
 				case e.want == "" && e.err != nil:
-					t.Errorf("the %s says: %v", e.at, Explain(e.err))
+					t.Errorf("%s: got error %v, want none", e.at, Explain(e.err))
 				case e.want != "" && (e.err == nil || !strings.Contains(Explain(e.err).Error(), e.want)):
-					t.Errorf("the %s says: %v\nwant: %s", e.at, Explain(e.err), e.want)
+					t.Errorf("%s: got error %v, want %q", e.at, Explain(e.err), e.want)
 				case e.err != nil && !errors.Is(Explain(e.err), e.err):
-					t.Errorf("the error of the %s is lost: %v", e.at, e.err)
+					t.Errorf("%s: Explain does not wrap the original error %v", e.at, e.err)
 				}
 			}
 		})
@@ -296,7 +296,7 @@ func TestLoadRefuses(t *testing.T) {
 		_, err := load(c.files, slog.New(slog.DiscardHandler), func() time.Time { return c.at })
 		for _, w := range c.want {
 			if err == nil || !strings.Contains(err.Error(), w) {
-				t.Errorf("%s: %v; want %s", c.name, err, w)
+				t.Errorf("%s: got error %v, want %q", c.name, err, w)
 			}
 		}
 	}
@@ -311,7 +311,7 @@ func TestLoadBeforeTheClockIsSet(t *testing.T) {
 	f := issueCert(t, dir, Request{Role: Node, Name: "n1"}, time.Now())
 	s, err := load(f, slog.New(slog.NewTextHandler(log, nil)), now)
 	if err != nil || s.Identity().Name != "n1" || !strings.Contains(log.String(), "not valid before") {
-		t.Fatalf("%v, %s", err, log)
+		t.Fatalf("got error %v and log %q, want success with a warning", err, log)
 	}
 	clock = time.Now()
 	testutil.OK(t, s.Reload())
@@ -319,7 +319,7 @@ func TestLoadBeforeTheClockIsSet(t *testing.T) {
 	f.CA = filepath.Join(newCA(t, "other"), "ca.pem")
 	_, err = load(f, slog.New(slog.DiscardHandler), now)
 	if err == nil || !strings.Contains(err.Error(), "not signed") {
-		t.Errorf("of another CA: %v", err)
+		t.Errorf("with the wrong CA: got %v, want a signature error", err)
 	}
 }
 
@@ -339,7 +339,7 @@ func TestReload(t *testing.T) {
 	before := log.String()
 	s.poll()
 	if serial() != first || log.String() != before {
-		t.Errorf("nothing has changed, and %s", log)
+		t.Errorf("unchanged files were reloaded: %s", log)
 	}
 	issueCert(t, dir, Request{Role: Node, Name: "n1", Force: true}, now)
 	s.poll()
@@ -350,28 +350,28 @@ func TestReload(t *testing.T) {
 	testutil.OK(t, os.WriteFile(f.Cert, []byte("rubbish"), 0o644))
 	s.poll()
 	if strings.Contains(log.String(), "WARN") {
-		t.Errorf("warned at once: %s", log)
+		t.Errorf("got a warning after the first failed reload, want none yet: %s", log)
 	}
 	for range 3 {
 		s.poll()
 	}
 	if n := strings.Count(log.String(), "WARN"); n != 1 || serial() != second {
-		t.Errorf("%d warnings: %s", n, log)
+		t.Errorf("got %d warnings, want 1 and the old certificate: %s", n, log)
 	}
 	if err := s.Reload(); err == nil || serial() != second {
-		t.Errorf("when told to: %v", err)
+		t.Errorf("Reload of invalid files: got %v, want an error and the old certificate", err)
 	}
 	issueCert(t, dir, Request{Role: Node, Name: "n1", Force: true}, now)
 	s.poll()
 	if serial() == second {
-		t.Errorf("the certificate that was mended is not in use: %s", log)
+		t.Errorf("the repaired certificate is not in use: %s", log)
 	}
 	s.now = func() time.Time { return now.Add(DefaultLife - 3*24*time.Hour - time.Minute) }
 	for range 3 {
 		s.poll()
 	}
 	if n := strings.Count(log.String(), "about to expire"); n != 1 || !strings.Contains(log.String(), "days=3") {
-		t.Errorf("%d warnings of expiry: %s", n, log)
+		t.Errorf("got %d expiry warnings, want 1 with days=3: %s", n, log)
 	}
 }
 
@@ -388,7 +388,7 @@ func TestReloadRetriesUnchangedFiles(t *testing.T) {
 		mend func(*Source, Files) error
 	}{
 		{"a key with the wrong mode", now, 0o644, func(_ *Source, f Files) error { return os.Chmod(f.Key, 0o600) }},
-		{"a certificate of later", now.Add(time.Hour), 0o600, func(s *Source, _ Files) error {
+		{"not valid yet", now.Add(time.Hour), 0o600, func(s *Source, _ Files) error {
 			s.now = func() time.Time { return now.Add(time.Hour) }
 			return nil
 		}},
@@ -404,12 +404,12 @@ func TestReloadRetriesUnchangedFiles(t *testing.T) {
 			s.poll()
 		}
 		if n := strings.Count(log.String(), "WARN"); n != 1 || s.current.Load() != first {
-			t.Errorf("%s: %d warnings: %s", c.name, n, log)
+			t.Errorf("%s: got %d warnings, want 1 and the old certificate: %s", c.name, n, log)
 		}
 		testutil.OK(t, c.mend(s, f))
 		s.poll()
 		if s.current.Load() == first {
-			t.Errorf("%s: not in use when that has changed: %s", c.name, log)
+			t.Errorf("%s: the certificate was not loaded after the problem was fixed: %s", c.name, log)
 		}
 	}
 }
@@ -418,7 +418,7 @@ func TestReloadRetriesUnchangedFiles(t *testing.T) {
 // that a renewal preserves the key's owner.
 func TestKeyOfAnotherUser(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("only root can give files away: run this test as root")
+		t.Skip("only root can change a file's owner: run this test as root")
 	}
 	const user, stranger = 65534, 65533
 	dir := newCA(t, "prod")
@@ -427,14 +427,14 @@ func TestKeyOfAnotherUser(t *testing.T) {
 	for _, owner := range []int{0, user, stranger} {
 		testutil.OK(t, os.Chown(f.Key, owner, owner))
 		if _, err := Load(f, slog.New(slog.DiscardHandler)); (err == nil) != (owner != stranger) {
-			t.Errorf("a key of user %d: %v", owner, err)
+			t.Errorf("key owned by user %d: unexpected Load result: %v", owner, err)
 		}
 	}
 	issueCert(t, dir, Request{Role: Node, Name: "n1", Force: true}, time.Now())
 	if fi, err := os.Stat(f.Key); err != nil {
 		t.Error(err)
 	} else if uid, _ := owner(fi); uid != stranger {
-		t.Errorf("a key is user %d's after its renewal", uid)
+		t.Errorf("the renewal changed the key's owner to user %d", uid)
 	}
 }
 
@@ -465,7 +465,7 @@ func TestReplacedCARefusesOldCertificates(t *testing.T) {
 	}
 	testutil.OK(t, server.Reload())
 	if s, c := both(); s == nil || c == nil {
-		t.Errorf("the old CA's certificate is still good: %v, %v", s, c)
+		t.Errorf("a certificate from the old CA is still accepted: %v, %v", s, c)
 	}
 }
 
@@ -474,7 +474,7 @@ func TestCA(t *testing.T) {
 	for path, mode := range map[string]os.FileMode{"ca-key.pem": 0o600, "ca.pem": 0o644} {
 		fi, err := os.Stat(filepath.Join(dir, path))
 		if err != nil || fi.Mode() != mode {
-			t.Errorf("%s: %v, %v", path, fi.Mode(), err)
+			t.Errorf("%s: got mode %v, error %v; want mode %v", path, fi.Mode(), err, mode)
 		}
 	}
 	if err := InitCA(dir, "prod", time.Now()); err == nil {
@@ -488,28 +488,28 @@ func TestCA(t *testing.T) {
 	testutil.OK(t, err)
 	if id, err := IdentityOf(c); err != nil || id.String() != "distcache://prod/client/web1" ||
 		strings.Join(hosts(c), ", ") != "web1.example, 10.0.0.1" {
-		t.Errorf("%v for %s, %v", id, hosts(c), err)
+		t.Errorf("got identity %v, hosts %s, error %v; want the requested identity and hosts", id, hosts(c), err)
 	}
 	for path, mode := range map[string]os.FileMode{filepath.Dir(f.Key): os.ModeDir | 0o700, f.Key: 0o600,
 		f.Cert: 0o644} {
 		if fi, err := os.Stat(path); err != nil || fi.Mode() != mode {
-			t.Errorf("%s: %v, %v", path, fi.Mode(), err)
+			t.Errorf("%s: got mode %v, error %v; want mode %v", path, fi.Mode(), err, mode)
 		}
 	}
 	for what, r := range map[string]Request{
 		"file already exists": {Role: Client, Name: "web1"},
-		"a name is":           {Role: Client, Name: "../x"},
-		"a role is":           {Role: "root", Name: "x"},
-		"a host is":           {Role: Node, Name: "x", Hosts: []string{"host:1"}},
-		"an hour to 825 days": {Role: Node, Name: "x", Life: 1000 * 24 * time.Hour},
+		"the name must be":    {Role: Client, Name: "../x"},
+		"the role must be":    {Role: "root", Name: "x"},
+		"a host must be":      {Role: Node, Name: "x", Hosts: []string{"host:1"}},
+		"1 hour to 825 days":  {Role: Node, Name: "x", Life: 1000 * 24 * time.Hour},
 	} {
 		if _, err := NewCert(dir, r, time.Now()); err == nil || !strings.Contains(err.Error(), what) {
-			t.Errorf("%+v: %v; want %s", r, err, what)
+			t.Errorf("%+v: got error %v, want %q", r, err, what)
 		}
 	}
 	if _, err := NewCert(t.TempDir(), Request{Role: Node, Name: "x"}, time.Now()); err == nil ||
 		!strings.Contains(err.Error(), "there is no CA") {
-		t.Errorf("without a CA: %v", err)
+		t.Errorf("NewCert without a CA: got %v, want an error about the missing CA", err)
 	}
 }
 
@@ -521,7 +521,7 @@ func TestKeyMode(t *testing.T) {
 		want        os.FileMode
 	}{{0, 0, 0o600}, {0, 65532, 0o640}, {65532, 65532, 0o600}, {7, 0, 0o600}} {
 		if got := maxKeyMode(try.owner, try.self); got != try.want {
-			t.Errorf("owner %d, read by %d: %o, want %o", try.owner, try.self, got, try.want)
+			t.Errorf("owner %d, read by %d: got mode %o, want %o", try.owner, try.self, got, try.want)
 		}
 	}
 }

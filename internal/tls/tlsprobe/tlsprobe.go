@@ -93,7 +93,8 @@ func sendClientHello(ctx context.Context, c net.Conn) {
 
 // firstResponseByte connects to at, calls send on the connection, and returns the first byte that the server sends
 // back. ok is false if the server sends nothing.
-func firstResponseByte(ctx context.Context, at wire.Address, send func(context.Context, net.Conn)) (first byte, ok bool) {
+func firstResponseByte(ctx context.Context, at wire.Address,
+	send func(context.Context, net.Conn)) (first byte, ok bool) {
 	c, err := at.Dial(ctx)
 	if err != nil {
 		return 0, false

@@ -67,10 +67,10 @@ func TestExplain(t *testing.T) {
 	} {
 		got := Explain(t.Context(), testutil.Address(t, test.at), test.err)
 		if !errors.Is(got, test.err) {
-			t.Errorf("%s: %v is no %v", test.at, got, test.err)
+			t.Errorf("%s: %v does not wrap %v", test.at, got, test.err)
 		}
 		if test.says == "" && got != test.err || !strings.HasSuffix(got.Error(), test.says) {
-			t.Errorf("%s: %v", test.at, got)
+			t.Errorf("%s: got %v, want the explanation %q", test.at, got, test.says)
 		}
 	}
 }
