@@ -26,52 +26,53 @@ const sessionTimeout = time.Hour
 
 // A kind describes one server configuration that can be benchmarked.
 type kind struct {
-	name    string // the name in flags and tables
-	about   string // the description in the report
-	program string // the name of the server binary
-	debian  string // the Debian package that provides the binary; "" for dc_server
-	version string // the flag that prints the program's version
-	new     func(program, dir string) (contestant, error)
-	beside  []string // names of the kinds that the report compares this kind with
-	fronts  bool     // whether the kind is measured with -fronts
-	farm    string   // kinds with the same nonempty value share their servers
-	speaks  protocol // the protocol that workers use to talk to dc_server
+	name         string // the name in flags and tables
+	about        string // the description in the report
+	program      string // the name of the server binary
+	debian       string // the Debian package that provides the binary; "" for dc_server
+	version      string // the flag that prints the program's version
+	new          func(program, dir string) (contestant, error)
+	comparedWith []string // names of the kinds that the report compares this kind with
+	fronts       bool     // whether the kind is measured with -fronts
+	group        string   // kinds with the same nonempty value share their servers
+	speaks       protocol // the protocol that workers use to talk to dc_server
 }
 
 // kinds lists all server configurations, in the order of the report.
 var kinds = []kind{
-	{name: "bolt", about: "three dc_server, as they come", program: "dc_server", version: "-version",
-		new: newDistcache("bolt"), beside: []string{"etcd", "redis"}},
+	{name: "bolt", about: "three dc_server, default settings", program: "dc_server", version: "-version",
+		new: newDistcache("bolt"), comparedWith: []string{"etcd", "redis"}},
 	{name: "wal", about: "three dc_server -raft-log wal", program: "dc_server", version: "-version",
-		new: newDistcache("wal"), beside: []string{"etcd", "redis"}},
-	{name: "own1", about: "one dc_server, by distcache's own protocol", program: "dc_server", version: "-version",
-		new: newNodes(1), fronts: true, farm: "one", speaks: own},
-	{name: "mc1", about: "the same, by memcached's text protocol", program: "dc_server", version: "-version",
-		new: newNodes(1), fronts: true, farm: "one", speaks: memcachedText, beside: []string{"own1", "memcached"}},
-	{name: "resp1", about: "the same, by Redis' protocol", program: "dc_server", version: "-version",
-		new: newNodes(1), fronts: true, farm: "one", speaks: redisProtocol,
-		beside: []string{"own1", "redis-mem", "redis-sync"}},
-	{name: "own3", about: "three dc_server, by distcache's own protocol", program: "dc_server", version: "-version",
-		new: newNodes(nodes), fronts: true, farm: "three", speaks: own},
-	{name: "mc3", about: "the same, by memcached's text protocol", program: "dc_server", version: "-version",
-		new: newNodes(nodes), fronts: true, farm: "three", speaks: memcachedText,
-		beside: []string{"own3", "redis-sync", "etcd"}},
-	{name: "resp3", about: "the same, by Redis' protocol", program: "dc_server", version: "-version",
-		new: newNodes(nodes), fronts: true, farm: "three", speaks: redisProtocol,
-		beside: []string{"own3", "redis-sync", "etcd"}},
-	{name: "resp3-wal", about: "three dc_server -raft-log wal, by Redis' protocol", program: "dc_server",
+		new: newDistcache("wal"), comparedWith: []string{"etcd", "redis"}},
+	{name: "own1", about: "one dc_server, distcache protocol", program: "dc_server", version: "-version",
+		new: newNodes(1), fronts: true, group: "one", speaks: nativeProtocol},
+	{name: "mc1", about: "the same, memcached text protocol", program: "dc_server", version: "-version",
+		new: newNodes(1), fronts: true, group: "one", speaks: memcachedText,
+		comparedWith: []string{"own1", "memcached"}},
+	{name: "resp1", about: "the same, Redis protocol", program: "dc_server", version: "-version",
+		new: newNodes(1), fronts: true, group: "one", speaks: redisProtocol,
+		comparedWith: []string{"own1", "redis-mem", "redis-sync"}},
+	{name: "own3", about: "three dc_server, distcache protocol", program: "dc_server", version: "-version",
+		new: newNodes(nodes), fronts: true, group: "three", speaks: nativeProtocol},
+	{name: "mc3", about: "the same, memcached text protocol", program: "dc_server", version: "-version",
+		new: newNodes(nodes), fronts: true, group: "three", speaks: memcachedText,
+		comparedWith: []string{"own3", "redis-sync", "etcd"}},
+	{name: "resp3", about: "the same, Redis protocol", program: "dc_server", version: "-version",
+		new: newNodes(nodes), fronts: true, group: "three", speaks: redisProtocol,
+		comparedWith: []string{"own3", "redis-sync", "etcd"}},
+	{name: "resp3-wal", about: "three dc_server -raft-log wal, Redis protocol", program: "dc_server",
 		version: "-version", new: newNodes(nodes, "-raft-log", "wal"), fronts: true, speaks: redisProtocol,
-		beside: []string{"redis-sync"}},
+		comparedWith: []string{"redis-sync"}},
 	{name: "memcached", about: "one memcached", program: "memcached", debian: "memcached", version: "-V",
-		new: newAlone(memcachedText, memcachedFlags), fronts: true},
-	{name: "redis-mem", about: "one redis-server that writes nothing to the disk", program: "redis-server",
-		debian: "redis-server", version: "--version", new: newAlone(redisProtocol, redisFlags()), fronts: true},
+		new: newStandalone(memcachedText, memcachedFlags), fronts: true},
+	{name: "redis-mem", about: "one redis-server without persistence", program: "redis-server",
+		debian: "redis-server", version: "--version", new: newStandalone(redisProtocol, redisFlags()), fronts: true},
 	{name: "redis-sync", about: "one redis-server with appendfsync always", program: "redis-server",
 		debian: "redis-server", version: "--version", fronts: true,
-		new: newAlone(redisProtocol, redisFlags("--appendonly", "yes", "--appendfsync", "always"))},
-	{name: "etcd", about: "three etcd, as they come; keys without leases",
+		new: newStandalone(redisProtocol, redisFlags("--appendonly", "yes", "--appendfsync", "always"))},
+	{name: "etcd", about: "three etcd, default settings; keys without leases",
 		program: "etcd", debian: "etcd-server", version: "--version", new: newEtcd, fronts: true},
-	{name: "redis", about: "redis-server with appendfsync always and two replicas that the master does not wait for; " +
+	{name: "redis", about: "redis-server with appendfsync always and two asynchronous replicas; " +
 		"reads from the master", program: "redis-server", debian: "redis-server", version: "--version", new: newRedis},
 }
 
@@ -88,7 +89,7 @@ type contestant struct {
 	// node must instead respond "not found" to a lookup, which requires a leader.
 	ready func(ctx context.Context) error
 	// connect opens the connections for the given number of workers, in node order.
-	connect func(callers int) ([]client, error)
+	connect func(workers int) ([]client, error)
 	// addresses maps the dc_server flag of each protocol to the servers' addresses for that protocol. It is nil if the
 	// servers can be reached only through connect.
 	addresses map[string][]string
@@ -110,10 +111,10 @@ type client interface {
 
 // connector returns a function that opens shared connections for a number of workers. It opens enough to give each
 // worker its own, but at most perNode per node.
-func connector(perNode int, connect func(node, callers int) (client, error)) func(callers int) ([]client, error) {
-	return func(callers int) (list []client, err error) {
-		for i := range nodes * min(perNode, (callers+nodes-1)/nodes) {
-			c, err := connect(i%nodes, callers)
+func connector(perNode int, connect func(node, workers int) (client, error)) func(workers int) ([]client, error) {
+	return func(workers int) (list []client, err error) {
+		for i := range nodes * min(perNode, (workers+nodes-1)/nodes) {
+			c, err := connect(i%nodes, workers)
 			if err != nil {
 				closeAll(list)
 				return nil, err
@@ -147,7 +148,7 @@ func (c *contestant) askAll(ctx context.Context) error {
 
 // A worker implements loadtest.Store for one load-generating goroutine. It either sticks to one client or uses all
 // clients round-robin.
-type caller struct {
+type worker struct {
 	clients []client
 	at      int // index of the next client to use, modulo len(clients)
 	step    int // 1 for round-robin, 0 to stick to one client
@@ -155,39 +156,39 @@ type caller struct {
 
 // workersOf returns a function that creates the workers that share clients. If there are fewer workers than nodes, each
 // worker uses the clients round-robin.
-func callersOf(clients []client, callers int) func(int) (loadtest.Store, error) {
+func workersOf(clients []client, workers int) func(int) (loadtest.Store, error) {
 	step := 0
-	if callers < nodes {
+	if workers < nodes {
 		step = 1
 	}
-	return func(i int) (loadtest.Store, error) { return &caller{clients, i, step}, nil }
+	return func(i int) (loadtest.Store, error) { return &worker{clients, i, step}, nil }
 }
 
 // next returns the client to use for the next request.
-func (c *caller) next() client {
+func (c *worker) next() client {
 	now := c.clients[c.at%len(c.clients)]
 	c.at += c.step
 	return now
 }
 
 // Add implements loadtest.Store.
-func (c *caller) Add(ctx context.Context, id, data []byte, _ time.Duration) error {
+func (c *worker) Add(ctx context.Context, id, data []byte, _ time.Duration) error {
 	return c.next().add(ctx, id, data)
 }
 
 // Get implements loadtest.Store.
-func (c *caller) Get(ctx context.Context, id []byte) ([]byte, error) {
+func (c *worker) Get(ctx context.Context, id []byte) ([]byte, error) {
 	return c.next().get(ctx, id)
 }
 
 // Remove implements loadtest.Store. It always fails, because the benchmark does not measure removals.
-func (c *caller) Remove(context.Context, []byte) error { return errors.ErrUnsupported }
+func (c *worker) Remove(context.Context, []byte) error { return errors.ErrUnsupported }
 
 // Have implements loadtest.Store. It always fails, because the benchmark does not measure existence checks.
-func (c *caller) Have(context.Context, []byte) error { return errors.ErrUnsupported }
+func (c *worker) Have(context.Context, []byte) error { return errors.ErrUnsupported }
 
 // These errors indicate an incorrect response from a server.
 var (
-	errMissing = errors.New("no session where there must be one")
-	errExists  = errors.New("a session where there can be none")
+	errMissing = errors.New("stored session not found")
+	errExists  = errors.New("new session already exists")
 )

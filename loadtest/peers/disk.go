@@ -32,7 +32,7 @@ const sector = 512
 func parseDisk(text string) (uint64, error) {
 	fields := strings.Fields(text)
 	if len(fields) < 7 {
-		return 0, fmt.Errorf("a disk's statistics have %d fields", len(fields))
+		return 0, fmt.Errorf("disk statistics have %d fields, want at least 7", len(fields))
 	}
 	n, err := strconv.ParseUint(fields[6], 10, 64)
 	return n * sector, err

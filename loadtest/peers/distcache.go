@@ -21,9 +21,9 @@ func newDistcache(log string) func(program, dir string) (contestant, error) {
 		for _, s := range cluster {
 			c.servers = append(c.servers, &s.Process)
 		}
-		c.connect = connector(distcacheConns, func(node, callers int) (client, error) {
+		c.connect = connector(distcacheConns, func(node, workers int) (client, error) {
 			c, err := wireclient.Dial(cluster[node].Listen.String(),
-				wireclient.WithTimeout(requestTimeout), wireclient.WithMaxInFlight(callers))
+				wireclient.WithTimeout(requestTimeout), wireclient.WithMaxInFlight(workers))
 			return distcacheClient{c}, err
 		})
 		return c, err

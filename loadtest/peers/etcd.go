@@ -48,26 +48,26 @@ type etcdClient struct{ *clientv3.Client }
 
 func (c etcdClient) add(ctx context.Context, id, data []byte) error {
 	key := string(id)
-	answer, err := c.Txn(ctx).
+	response, err := c.Txn(ctx).
 		If(clientv3.Compare(clientv3.CreateRevision(key), "=", 0)).
 		Then(clientv3.OpPut(key, string(data))).
 		Commit()
 	switch {
 	case err != nil:
 		return err
-	case !answer.Succeeded:
+	case !response.Succeeded:
 		return errExists
 	}
 	return nil
 }
 
 func (c etcdClient) get(ctx context.Context, id []byte) ([]byte, error) {
-	answer, err := c.Get(ctx, string(id))
+	response, err := c.Get(ctx, string(id))
 	switch {
 	case err != nil:
 		return nil, err
-	case len(answer.Kvs) == 0:
+	case len(response.Kvs) == 0:
 		return nil, errMissing
 	}
-	return answer.Kvs[0].Value, nil
+	return response.Kvs[0].Value, nil
 }

@@ -13,21 +13,21 @@ const program = "peers"
 
 const intro = `usage: peers [flags]
 
-Puts the same work on distcache, etcd and redis, each on three nodes on this machine, in turns, and prints
-how they compare. What goes on is told on standard error. dc_server is the one beside this program, or the
-one in $PATH; etcd, redis-server and memcached are left out when they are not installed.`
+Runs the same workloads against distcache, etcd and Redis in turn, each with three nodes on this machine, and
+prints a comparison. Progress goes to standard error. dc_server is taken from this program's directory or
+from $PATH. etcd, redis-server and memcached are skipped if they are not installed.`
 
 // options holds the values of the command-line flags.
 type options struct {
-	rounds   uint64
-	duration time.Duration
-	size     uint64
-	sessions uint64
-	works    []work
-	only     []string
-	fronts   bool
-	dir      string
-	syncs    bool
+	rounds    uint64
+	duration  time.Duration
+	size      uint64
+	sessions  uint64
+	workloads []workload
+	only      []string
+	fronts    bool
+	dir       string
+	syncs     bool
 }
 
 // These are the upper bounds of the flag values.
@@ -40,25 +40,26 @@ const (
 func newOptions() (*options, *config.Set) {
 	o := &options{rounds: 5, duration: 2 * time.Second, size: 1024, sessions: 10_000, syncs: true}
 	set := config.New(program, intro)
-	set.Group("What")
-	set.Bool(&o.fronts, "fronts", "compare what dc_server answers to programs that speak to memcached and Redis, from "+
-		"one node and from three, with memcached, redis-server and etcd")
+	set.Group("Workloads")
+	set.Bool(&o.fronts, "fronts", "compare dc_server's memcached and Redis front ends, on "+
+		"one node and on three, with memcached, redis-server and etcd")
 	set.List("works", "WORK,…",
-		"add or get with a number of callers, such as add64, or with a size too, such as add64:200; or several with "+
-			"commas between them",
-		"what is done, in this order: "+defaultWorks+" unless given, with -fronts "+frontWorks, o.addWork)
-	set.List("only", "NAME,…", kindNames()+", or several of them with commas between them",
-		"which are measured; unless given, "+competitors(false)+", or with -fronts "+competitors(true), o.addKind)
-	set.Uint64(&o.size, maxSize, "size", "bytes of data in a session, for works that don't say it")
-	set.Uint64(&o.sessions, maxSessions, "sessions", "how many sessions are put there to be read, if any are read")
-	set.Group("How")
-	set.Uint64(&o.rounds, maxRounds, "rounds", "how often all of it is done")
-	set.Duration(&o.duration, "duration", "for how long each work is measured, each time")
-	set.Bool(&o.syncs, "syncs", "count how often the servers sync the disk, in a pass of its own under strace; "+
-		"-syncs=false leaves it out (default true)")
+		"add or get followed by a number of workers and an optional size, such as add64 or add64:200, or a "+
+			"comma-separated list of these",
+		"workloads to run, in order; the default is "+defaultWorkloads+", or with -fronts "+frontWorkloads,
+		o.addWorkload)
+	set.List("only", "NAME,…", kindNames()+", or a comma-separated list of these",
+		"servers to measure; the default is "+competitors(false)+", or with -fronts "+competitors(true), o.addKind)
+	set.Uint64(&o.size, maxSize, "size", "bytes of data per session, for workloads without a size")
+	set.Uint64(&o.sessions, maxSessions, "sessions", "number of sessions to preload for the read workloads")
+	set.Group("Measurement")
+	set.Uint64(&o.rounds, maxRounds, "rounds", "number of rounds")
+	set.Duration(&o.duration, "duration", "measurement time per workload and round")
+	set.Bool(&o.syncs, "syncs", "count the servers' fsync calls in a separate pass under strace; "+
+		"-syncs=false skips this pass (default true)")
 	set.String(&o.dir, "dir", "DIR", "the path of a directory",
-		"where the servers' files go, in a directory that is made and removed; by default where temporary files go. "+
-			"It should be on the kind of disk that is of interest")
+		"parent of the temporary directory for the servers' files; the default is the system's temporary directory. "+
+			"Put it on the disk that you want to measure")
 	return o, set
 }
 
@@ -76,10 +77,10 @@ func namesOf(which func(kind) bool) string {
 	return strings.Join(names, ", ")
 }
 
-func (o *options) addWork(name string) error {
-	w, err := parseWork(name)
-	if err == nil && !slices.Contains(o.works, w) {
-		o.works = append(o.works, w)
+func (o *options) addWorkload(name string) error {
+	w, err := parseWorkload(name)
+	if err == nil && !slices.Contains(o.workloads, w) {
+		o.workloads = append(o.workloads, w)
 	}
 	return err
 }
@@ -104,16 +105,16 @@ func (o *options) finish() error {
 	}
 	for _, k := range kinds {
 		if slices.Contains(o.only, k.name) && !k.competes(o.fronts) {
-			return config.Usagef("-only %s does not go with -fronts=%t", k.name, o.fronts)
+			return config.Usagef("-only %s cannot be used with -fronts=%t", k.name, o.fronts)
 		}
 	}
-	if len(o.works) == 0 {
-		works := defaultWorks
+	if len(o.workloads) == 0 {
+		workloads := defaultWorkloads
 		if o.fronts {
-			works = frontWorks
+			workloads = frontWorkloads
 		}
-		for _, name := range config.Words(works) {
-			if err := o.addWork(name); err != nil {
+		for _, name := range config.Words(workloads) {
+			if err := o.addWorkload(name); err != nil {
 				return err
 			}
 		}
@@ -133,17 +134,17 @@ func (o *options) wanted() []kind {
 }
 
 // adds returns the selected workloads that write.
-func (o *options) adds() []work {
-	return slices.DeleteFunc(slices.Clone(o.works), work.reads)
+func (o *options) adds() []workload {
+	return slices.DeleteFunc(slices.Clone(o.workloads), workload.reads)
 }
 
 // estimate returns the approximate duration of the whole benchmark for the given number of contestants.
 func (o *options) estimate(entrants int) time.Duration {
 	const startAndStop = 5 * time.Second
-	part := o.duration + o.duration/warmUp
-	all := time.Duration(o.rounds) * (startAndStop + time.Duration(len(o.works))*part)
+	perWorkload := o.duration + o.duration/warmUpDivisor
+	all := time.Duration(o.rounds) * (startAndStop + time.Duration(len(o.workloads))*perWorkload)
 	if o.syncs {
-		all += startAndStop + time.Duration(len(o.adds()))*part
+		all += startAndStop + time.Duration(len(o.adds()))*perWorkload
 	}
 	return time.Duration(entrants) * all
 }

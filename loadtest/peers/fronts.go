@@ -26,18 +26,19 @@ func newNodes(count int, flags ...string) func(program, dir string) (contestant,
 		}
 		c.addresses = map[string][]string{memcachedText.flag: free[:count], redisProtocol.flag: free[count:]}
 		for i, s := range cluster {
-			c.addresses[own.flag] = append(c.addresses[own.flag], strings.TrimPrefix(s.Listen.String(), "IP:"))
+			c.addresses[nativeProtocol.flag] = append(c.addresses[nativeProtocol.flag],
+				strings.TrimPrefix(s.Listen.String(), "IP:"))
 			s.Command = append(s.Command, memcachedText.flag, "IP:"+free[i], redisProtocol.flag, "IP:"+free[count+i])
 			c.servers = append(c.servers, &s.Process)
 		}
-		c.connect = plainly(own, c.addresses[own.flag])
+		c.connect = plainConnector(nativeProtocol, c.addresses[nativeProtocol.flag])
 		return c, nil
 	}
 }
 
 // newStandalone returns a constructor for a single third-party server that speaks protocol p. command returns the
 // server's arguments for a port and a data directory.
-func newAlone(p protocol, command func(port, dir string) []string) func(program, dir string) (contestant, error) {
+func newStandalone(p protocol, command func(port, dir string) []string) func(program, dir string) (contestant, error) {
 	return func(program, dir string) (c contestant, err error) {
 		free, err := procs.FreeAddresses(1)
 		if err != nil {
@@ -47,7 +48,7 @@ func newAlone(p protocol, command func(port, dir string) []string) func(program,
 		name := nodeName(0)
 		c.servers = []*procs.Process{{Name: name,
 			Command: append([]string{program}, command(port, filepath.Join(dir, name))...)}}
-		c.connect = plainly(p, free)
+		c.connect = plainConnector(p, free)
 		return c, nil
 	}
 }
@@ -68,22 +69,22 @@ func redisFlags(more ...string) func(port, dir string) []string {
 
 // runInterleaved runs the benchmark in -fronts mode. All servers stay up, and the contestants take short turns at each
 // workload, so that background noise affects them equally.
-func (b *bench) together(ctx context.Context) error {
-	farms := make(map[string]*farm)
+func (b *bench) runInterleaved(ctx context.Context) error {
+	farms := make(map[string]*serverGroup)
 	defer func() {
 		for _, f := range farms {
 			f.stop()
 		}
 	}()
-	teams := make([]*team, len(b.entrants))
+	participants := make([]*participant, len(b.entrants))
 	for i, e := range b.entrants {
-		name := cmp.Or(e.farm, e.name)
+		name := cmp.Or(e.group, e.name)
 		f := farms[name]
 		if f == nil {
 			dir := filepath.Join(b.dir, name)
 			err := os.Mkdir(dir, 0o700)
 			if err == nil {
-				f, err = startFarm(ctx, e, dir, "")
+				f, err = startServers(ctx, e, dir, "")
 			}
 			if err != nil {
 				return err
@@ -92,22 +93,22 @@ func (b *bench) together(ctx context.Context) error {
 		}
 		mine := *f
 		if mine.name = e.name; f.addresses != nil {
-			mine.connect = plainly(e.speaks, f.addresses[e.speaks.flag])
+			mine.connect = plainConnector(e.speaks, f.addresses[e.speaks.flag])
 		}
-		teams[i] = &team{&mine, make(map[int]*loadtest.Bench)}
+		participants[i] = &participant{&mine, make(map[int]*loadtest.Bench)}
 	}
 	for round := range int(b.o.rounds) {
-		b.say("round %d of %d", round+1, b.o.rounds)
-		for _, w := range b.o.works {
-			for i := range teams {
+		b.logf("round %d of %d", round+1, b.o.rounds)
+		for _, w := range b.o.workloads {
+			for i := range participants {
 				if round%2 == 1 { // reverse the order, so that no contestant always follows the same one
-					i = len(teams) - 1 - i
+					i = len(participants) - 1 - i
 				}
-				m, err := b.part(ctx, teams[i], w)
+				m, err := b.runWorkload(ctx, participants[i], w)
 				if err != nil {
 					return err
 				}
-				b.samples = append(b.samples, sample{round, teams[i].name, w, newFigures(m)})
+				b.samples = append(b.samples, sample{round, participants[i].name, w, newMetrics(m)})
 			}
 		}
 	}
@@ -115,7 +116,7 @@ func (b *bench) together(ctx context.Context) error {
 }
 
 // A participant is a running contestant together with its load generators, keyed by session size.
-type team struct {
-	*farm
+type participant struct {
+	*serverGroup
 	loads map[int]*loadtest.Bench
 }

@@ -48,8 +48,8 @@ func (f fakeClient) get(_ context.Context, id []byte) ([]byte, error) {
 
 func (f fakeClient) Close() error { return nil }
 
-func (f *fakeStore) connect(callers int) ([]client, error) {
-	return connector(2, func(node, _ int) (client, error) { return fakeClient{f, node}, nil })(callers)
+func (f *fakeStore) connect(workers int) ([]client, error) {
+	return connector(2, func(node, _ int) (client, error) { return fakeClient{f, node}, nil })(workers)
 }
 
 // TestWork checks that a workload reaches all nodes, that resource usage is read before and after the measured period,
@@ -58,20 +58,20 @@ func TestWork(t *testing.T) {
 	f := &fakeStore{sessions: map[string][]byte{}, asked: map[int]int{}}
 	o, _ := newOptions()
 	o.sessions, o.size, o.duration = 10, 100, 40*time.Millisecond
-	b, on := newBench(o, nil, "", t.Logf), &farm{contestant: contestant{connect: f.connect}}
+	b, on := newBench(o, nil, "", t.Logf), &serverGroup{contestant: contestant{connect: f.connect}}
 	lb, err := b.load(t.Context(), on, 1024, true)
 	if err != nil || len(f.sessions) != 10 {
 		t.Fatalf("%d sessions: %v", len(f.sessions), err)
 	}
 	reads := uint64(0)
-	on.usage = func(*farm) (usage, error) {
+	on.usage = func(*serverGroup) (usage, error) {
 		reads++
 		return usage{servers: time.Duration(reads * reads), syncs: []uint64{reads}}, nil
 	}
-	for _, w := range []work{{opGet, 1, 0}, {opAdd, 2, 0}, {opAdd, 1, 0}, {opGet, 7, 0}} {
+	for _, w := range []workload{{opGet, 1, 0}, {opAdd, 2, 0}, {opAdd, 1, 0}, {opGet, 7, 0}} {
 		clear(f.asked)
 		reads = 0
-		m, err := b.work(t.Context(), on, w, lb)
+		m, err := b.measure(t.Context(), on, w, lb)
 		testutil.OK(t, err)
 		if m.Total.Good == 0 || len(m.errors) > 0 || len(f.asked) != nodes ||
 			m.used.servers != 3 || m.used.syncs[0] != 1 {
@@ -79,25 +79,25 @@ func TestWork(t *testing.T) {
 		}
 	}
 	f.forget = true
-	on.usage = func(*farm) (usage, error) { return usage{}, errors.ErrUnsupported }
-	m, err := b.work(t.Context(), on, work{op: opGet, callers: 3}, lb)
-	if err != nil || m.Total.Good != 0 || m.errors[errMissing.Error()] == 0 || m.used != nil || m.usedUnknown == nil {
-		t.Errorf("of what is forgotten: %+v, %v", m, err)
+	on.usage = func(*serverGroup) (usage, error) { return usage{}, errors.ErrUnsupported }
+	m, err := b.measure(t.Context(), on, workload{op: opGet, workers: 3}, lb)
+	if err != nil || m.Total.Good != 0 || m.errors[errMissing.Error()] == 0 || m.used != nil || m.usageErr == nil {
+		t.Errorf("reading lost sessions: got %+v, %v, want only errors", m, err)
 	}
 }
 
 // TestWorkersOf checks that a worker sticks to one node, unless there are fewer workers than nodes.
-func TestCallersOf(t *testing.T) {
+func TestWorkersOf(t *testing.T) {
 	f := &fakeStore{sessions: map[string][]byte{}, asked: map[int]int{}}
-	for callers, want := range map[int]int{1: nodes, nodes - 1: nodes, nodes: 1, 2 * nodes: 1} {
+	for workers, want := range map[int]int{1: nodes, nodes - 1: nodes, nodes: 1, 2 * nodes: 1} {
 		clear(f.asked)
-		clients, _ := f.connect(callers)
-		c, _ := callersOf(clients, callers)(0)
+		clients, _ := f.connect(workers)
+		c, _ := workersOf(clients, workers)(0)
 		for range 2 * nodes {
 			_, _ = c.Get(t.Context(), []byte("id"))
 		}
 		if len(f.asked) != want {
-			t.Errorf("one of %d asks %d nodes", callers, len(f.asked))
+			t.Errorf("one of %d workers used %d nodes, want %d", workers, len(f.asked), want)
 		}
 	}
 }

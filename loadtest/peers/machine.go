@@ -24,7 +24,7 @@ func describeMachine(ctx context.Context, dir string, entrants []entrant) []stri
 }
 
 func processors() string {
-	line := fmt.Sprintf("%d processors", runtime.NumCPU())
+	line := fmt.Sprintf("%d CPUs", runtime.NumCPU())
 	if model := cpuModel(readText("/proc/cpuinfo")); model != "" {
 		line += ", " + model
 	}
@@ -48,7 +48,7 @@ func disk(dir string) string {
 		line += ", " + kind + " on " + source
 	}
 	if kind == "tmpfs" {
-		line += ": NOT A DISK, syncing it costs nothing; -dir names another place"
+		line += ": NOT A DISK, so fsync costs nothing; use -dir to choose another directory"
 	}
 	return line
 }

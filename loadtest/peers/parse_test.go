@@ -9,7 +9,7 @@ func TestParseDisk(t *testing.T) {
 	}
 	for _, bad := range []string{"", "1 2 3 4 5 6 x"} {
 		if _, err := parseDisk(bad); err == nil {
-			t.Errorf("%q is taken", bad)
+			t.Errorf("parseDisk(%q) succeeded, want an error", bad)
 		}
 	}
 }
@@ -27,17 +27,17 @@ bad line
 	} {
 		kind, source := mountOf(mounts, path)
 		if got := kind + " " + source; got != want {
-			t.Errorf("%s: %s instead of %s", path, got, want)
+			t.Errorf("%s: got %s, want %s", path, got, want)
 		}
 	}
 	if kind, _ := mountOf("", "/tmp"); kind != "" {
-		t.Errorf("without mounts: %s", kind)
+		t.Errorf("without mounts: got %s, want no file system", kind)
 	}
 }
 
 func TestCPUModel(t *testing.T) {
 	if got := cpuModel("processor\t: 0\nmodel name\t: A CPU: fast\nmodel name\t: B\n"); got != "A CPU: fast" {
-		t.Errorf("%q", got)
+		t.Errorf("got %q, want the first model name", got)
 	}
 }
 
@@ -54,6 +54,6 @@ func TestCountSyncs(t *testing.T) {
 strace: fsync( of nothing
 `
 	if got := countSyncs([]byte(lines)); got != 5 {
-		t.Errorf("%d", got)
+		t.Errorf("got %d sync calls, want 5", got)
 	}
 }

@@ -49,7 +49,7 @@ func TestEndToEnd(t *testing.T) {
 				t.Fatalf("%v\n%s", err, errs.String())
 			}
 			for _, want := range []string{
-				"get5: 5 callers", "add1: 1 caller,", "none: every answer was right", began,
+				"get5: 5 workers", "add1: 1 worker,", "none: every response was correct", began,
 			} {
 				if !strings.Contains(out.String()+errs.String(), want) {
 					t.Errorf("%q is missing", want)
@@ -57,11 +57,11 @@ func TestEndToEnd(t *testing.T) {
 			}
 			for _, row := range figureRows(out.String(), k.name) {
 				if runtime.GOOS == "linux" && row[1] != "0" && slices.Contains(row[:9], "-") {
-					t.Errorf("a figure is missing: %s", row)
+					t.Errorf("a value is missing: %s", row)
 				}
 			}
 			if left, _ := os.ReadDir(dir); len(left) > 0 {
-				t.Errorf("%v is left", left)
+				t.Errorf("files left behind: %v", left)
 			}
 			if t.Failed() {
 				t.Logf("%s%s", out.String(), errs.String())
@@ -95,11 +95,11 @@ func TestInterrupted(t *testing.T) {
 	if status := config.Exit(program, err, &out); status != 130 {
 		t.Errorf("status %d: %v\n%s", status, err, errs.String())
 	}
-	if !strings.Contains(out.String(), "get2: 2 callers") {
-		t.Errorf("what was found is not told:\n%s", out.String())
+	if !strings.Contains(out.String(), "get2: 2 workers") {
+		t.Errorf("partial results are missing from the output:\n%s", out.String())
 	}
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
-		t.Errorf("%v is left", left)
+		t.Errorf("files left behind: %v", left)
 	}
 }
 

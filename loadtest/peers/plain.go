@@ -36,9 +36,9 @@ type plain struct {
 }
 
 // plainConnector returns a function that opens one connection per worker, and at least one per server.
-func plainly(p protocol, servers []string) func(callers int) ([]client, error) {
-	return func(callers int) (list []client, err error) {
-		for i := range max(callers, len(servers)) {
+func plainConnector(p protocol, servers []string) func(workers int) ([]client, error) {
+	return func(workers int) (list []client, err error) {
+		for i := range max(workers, len(servers)) {
 			conn, err := net.DialTimeout("tcp", servers[i%len(servers)], requestTimeout)
 			if err != nil {
 				closeAll(list)
@@ -82,24 +82,24 @@ func (c *plain) get(_ context.Context, id []byte) ([]byte, error) {
 }
 
 // nativeProtocol is distcache's own wire protocol.
-var own = protocol{
+var nativeProtocol = protocol{
 	appendAdd: func(dst, id, data []byte) []byte {
 		payload := wire.AppendAdd(make([]byte, 0, len(id)+len(data)+8), id, data, sessionTimeout)
 		return wire.AppendMessage(dst, &wire.Message{Op: wire.OpAdd, Payload: payload})
 	},
 	readAdded: func(r *bufio.Reader) error {
-		_, err := ownAnswer(r)
+		_, err := readNativeResponse(r)
 		return err
 	},
 	appendGet: func(dst, id []byte) []byte {
 		return wire.AppendMessage(dst, &wire.Message{Op: wire.OpGet, Payload: id})
 	},
-	readResult: ownAnswer,
+	readResult: readNativeResponse,
 }
 
 // readNativeResponse reads one response of the distcache protocol and returns its payload. A one-byte payload is a
 // status code, and is converted to an error.
-func ownAnswer(r *bufio.Reader) ([]byte, error) {
+func readNativeResponse(r *bufio.Reader) ([]byte, error) {
 	for {
 		if _, err := r.Peek(r.Buffered() + 1); err != nil {
 			return nil, err
@@ -116,11 +116,11 @@ func ownAnswer(r *bufio.Reader) ([]byte, error) {
 		if taken == 0 {
 			continue
 		}
-		answer := bytes.Clone(m.Payload)
-		if _, err := r.Discard(taken); err != nil || len(answer) != 1 {
-			return answer, err
+		response := bytes.Clone(m.Payload)
+		if _, err := r.Discard(taken); err != nil || len(response) != 1 {
+			return response, err
 		}
-		switch status := wire.Status(answer[0]); status {
+		switch status := wire.Status(response[0]); status {
 		case wire.NotOK:
 			return nil, errMissing
 		case wire.MatchingSession:
@@ -199,7 +199,7 @@ func readLine(r *bufio.Reader) ([]byte, error) {
 func expect(r *bufio.Reader, want string) error {
 	line, err := readLine(r)
 	if err == nil && string(line) != want {
-		err = fmt.Errorf("answer %.80q", line)
+		err = fmt.Errorf("unexpected response %.80q", line)
 	}
 	return err
 }
@@ -208,7 +208,7 @@ func expect(r *bufio.Reader, want string) error {
 func readValue(r *bufio.Reader, size []byte) ([]byte, error) {
 	n, err := strconv.ParseUint(string(size), 10, 24)
 	if err != nil {
-		return nil, fmt.Errorf("answer %.80q", size)
+		return nil, fmt.Errorf("unexpected response %.80q", size)
 	}
 	data := make([]byte, n+2)
 	_, err = io.ReadFull(r, data)

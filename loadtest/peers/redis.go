@@ -31,7 +31,7 @@ func newRedis(program, dir string) (c contestant, err error) {
 		c.servers = append(c.servers, &procs.Process{Name: nodeName(i), Command: command})
 	}
 	c.ready = func(ctx context.Context) error { return replicated(ctx, free[0]) }
-	c.connect = func(callers int) ([]client, error) { return connectRedis(free[0], callers) }
+	c.connect = func(workers int) ([]client, error) { return connectRedis(free[0], workers) }
 	return c, nil
 }
 
@@ -65,16 +65,16 @@ func newRedisClient(master string, connections int) *redis.Client {
 // connectRedis returns a single client for the master. Concurrent reads are pipelined, which triples their throughput.
 // Writes are not pipelined: each pipeline would wait for the previous one's fsync, whereas Redis uses one fsync for all
 // writes that arrive on separate connections.
-func connectRedis(master string, callers int) ([]client, error) {
-	c := redisClient{Client: newRedisClient(master, callers)}
+func connectRedis(master string, workers int) ([]client, error) {
+	c := redisClient{Client: newRedisClient(master, workers)}
 	c.reads = c.Client
-	if callers > 1 {
-		together, err := c.AutoPipeline()
+	if workers > 1 {
+		pipelined, err := c.AutoPipeline()
 		if err != nil {
 			_ = c.Close()
 			return nil, err
 		}
-		c.reads = together
+		c.reads = pipelined
 	}
 	return []client{c}, nil
 }

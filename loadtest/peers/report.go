@@ -13,14 +13,14 @@ type report struct {
 	options  *options
 	entrants []entrant
 	machine  []string
-	findings
+	results
 }
 
 // blocks returns the sections of the report, in order.
 func (r *report) blocks() []block {
 	list := []block{r.head()}
-	for _, w := range r.options.works {
-		list = append(list, r.work(w))
+	for _, w := range r.options.workloads {
+		list = append(list, r.workload(w))
 	}
 	if b := r.compared(); b.table != nil {
 		list = append(list, b)
@@ -31,20 +31,20 @@ func (r *report) blocks() []block {
 func (r *report) head() block {
 	o := r.options
 	lines := append(slices.Clone(r.machine),
-		fmt.Sprintf("rounds: %d; each work measured for %v after %v unmeasured; "+
-			"sessions of %d bytes, %d of them there to be read",
-			o.rounds, o.duration, o.duration/warmUp, o.size, o.sessions),
-		"a figure is the median of the rounds, beside it the least and the most; "+
-			"disk bytes are all that the machine wrote to that disk")
-	b := block{lines: lines, title: "distcache beside others: the same work on three nodes each, one machine, in turns"}
+		fmt.Sprintf("rounds: %d; each workload measured for %v after a warm-up of %v; "+
+			"sessions of %d bytes, %d preloaded for reads",
+			o.rounds, o.duration, o.duration/warmUpDivisor, o.size, o.sessions),
+		"values are the median (minimum–maximum) of the rounds; "+
+			"disk bytes include all writes to that disk by any process")
+	b := block{lines: lines, title: "distcache compared: same workloads, three nodes each, one machine, in turns"}
 	if o.fronts {
-		b.title = "distcache's front ends beside others: the same work, one machine, in turns"
+		b.title = "distcache's front ends compared: same workloads, one machine, in turns"
 	}
 	return b
 }
 
 // workload returns the report section with the results of workload w.
-func (r *report) work(w work) block {
+func (r *report) workload(w workload) block {
 	t := [][]string{{"", "ops/s", "p50 ms", "p99 ms", "servers' CPU µs/op", "load's CPU µs/op",
 		"disk bytes/op/node", "errors"}}
 	for _, e := range r.entrants {
@@ -53,33 +53,35 @@ func (r *report) work(w work) block {
 		for _, s := range list {
 			errors += s.errors.total()
 		}
-		figure := func(f func(figures) float64, digits int) string { return number(digits, list.spread(f).median) }
+		figure := func(f func(metrics) float64, digits int) string {
+			return formatNumber(digits, list.spread(f).median)
+		}
 		t = append(t, []string{e.name,
-			wide(0, list.spread(rate)), wide(3, list.spread(p50)), wide(3, list.spread(p99)),
-			figure(func(f figures) float64 { return f.servers }, 0),
-			figure(func(f figures) float64 { return f.load }, 0),
-			figure(func(f figures) float64 { return f.disk }, 0),
+			formatSpread(0, list.spread(rate)), formatSpread(3, list.spread(p50)), formatSpread(3, list.spread(p99)),
+			figure(func(f metrics) float64 { return f.servers }, 0),
+			figure(func(f metrics) float64 { return f.load }, 0),
+			figure(func(f metrics) float64 { return f.disk }, 0),
 			fmt.Sprint(errors)})
 	}
 	return block{title: w.String() + ": " + w.about(), table: t}
 }
 
-func rate(f figures) float64 { return f.rate }
-func p50(f figures) float64  { return f.p50 }
-func p99(f figures) float64  { return f.p99 }
+func rate(f metrics) float64 { return f.rate }
+func p50(f metrics) float64  { return f.p50 }
+func p99(f metrics) float64  { return f.p99 }
 
 // compared returns the report section with the ratios between contestants. The section is empty if there is nothing to
 // compare.
 func (r *report) compared() block {
 	t := [][]string{{"", "ours", "theirs", "rate", "p50", "p99"}}
-	for _, w := range r.options.works {
+	for _, w := range r.options.workloads {
 		for _, theirs := range r.entrants {
 			for _, ours := range r.entrants {
-				if !slices.Contains(ours.beside, theirs.name) {
+				if !slices.Contains(ours.comparedWith, theirs.name) {
 					continue
 				}
-				ratio := func(f func(figures) float64) string {
-					return wide(3, r.samples.ratio(ours.name, theirs.name, w, f))
+				ratio := func(f func(metrics) float64) string {
+					return formatSpread(3, r.samples.ratio(ours.name, theirs.name, w, f))
 				}
 				t = append(t, []string{w.String(), ours.name, theirs.name,
 					ratio(rate), ratio(p50), ratio(p99)})
@@ -90,18 +92,18 @@ func (r *report) compared() block {
 		return block{}
 	}
 	return block{title: "Ours divided by theirs", table: t,
-		lines: []string{"made in each round: a rate of 2 is twice theirs, a latency of 0.5 half of theirs"}}
+		lines: []string{"ratios are computed per round: a rate of 2 is twice theirs, a latency of 0.5 half of theirs"}}
 }
 
 // synced returns the report section with the number of fsync calls per request.
 func (r *report) synced() block {
-	b := block{title: "Syncs of the disk per answer"}
+	b := block{title: "Fsync calls per request"}
 	if r.noSyncs != "" {
 		b.lines = []string{r.noSyncs}
 		return b
 	}
-	b.lines = []string{"by all nodes together, in brackets by the node with the most; " +
-		"counted apart, the servers under strace"}
+	b.lines = []string{"total of all nodes, with the busiest node in parentheses; " +
+		"counted in a separate pass under strace"}
 	adds := r.options.adds()
 	header := []string{""}
 	for _, w := range adds {
@@ -118,44 +120,45 @@ func (r *report) synced() block {
 	return b
 }
 
-func (r *report) syncCell(kind string, w work) string {
+func (r *report) syncCell(kind string, w workload) string {
 	for _, s := range r.syncs.of(kind, w) {
-		return fmt.Sprintf("%s (%s)", number(3, s.syncs), number(3, s.busiest))
+		return fmt.Sprintf("%s (%s)", formatNumber(3, s.syncs), formatNumber(3, s.busiest))
 	}
 	return "-"
 }
 
 // errors returns the report section that lists all errors.
 func (r *report) errors() block {
-	b := block{title: "Errors", lines: slices.Clone(r.trouble)}
-	note := func(kind string, w work, when string, t tally) {
+	b := block{title: "Errors", lines: slices.Clone(r.failures)}
+	note := func(kind string, w workload, when string, t errorCounts) {
 		for _, what := range slices.Sorted(maps.Keys(t)) {
 			b.lines = append(b.lines, fmt.Sprintf("%s, %s, %s: %d times: %s", kind, w, when, t[what], what))
 		}
 	}
 	for _, s := range r.samples {
-		note(s.kind, s.work, fmt.Sprintf("round %d", s.round+1), s.errors)
+		note(s.kind, s.workload, fmt.Sprintf("round %d", s.round+1), s.errors)
 	}
 	for _, s := range r.syncs {
-		note(s.kind, s.work, "syncs", s.errors)
+		note(s.kind, s.workload, "syncs", s.errors)
 	}
 	if b.lines == nil {
-		b.lines = []string{"none: every answer was right"}
+		b.lines = []string{"none: every response was correct"}
 	}
 	return b
 }
 
 // formatSpread formats s as "median (minimum–maximum)".
-func wide(digits int, s spread) string {
+func formatSpread(digits int, s spread) string {
 	if math.IsNaN(s.median) {
 		return "-"
 	}
-	return fmt.Sprintf("%s (%s–%s)", number(digits, s.median), number(digits, s.least), number(digits, s.most))
+	return fmt.Sprintf("%s (%s–%s)",
+		formatNumber(digits, s.median), formatNumber(digits, s.minimum), formatNumber(digits, s.maximum))
 }
 
 // formatNumber formats n with at least the given number of significant digits, using as few decimals as possible. If
 // digits is 0, it rounds n to an integer.
-func number(digits int, n float64) string {
+func formatNumber(digits int, n float64) string {
 	if math.IsNaN(n) {
 		return "-"
 	}

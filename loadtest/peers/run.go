@@ -21,13 +21,13 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err := opts.finish(); err != nil {
 		return err
 	}
-	say := func(format string, args ...any) { fmt.Fprintf(stderr, format+"\n", args...) }
-	entrants, err := findPrograms(opts.wanted(), besideOrInPath, say)
+	logf := func(format string, args ...any) { fmt.Fprintf(stderr, format+"\n", args...) }
+	entrants, err := findPrograms(opts.wanted(), besideOrInPath, logf)
 	if err != nil {
 		return err
 	}
 	if entrants == nil {
-		_, err := fmt.Fprintln(stdout, "skipped: nothing to compare distcache with is installed")
+		_, err := fmt.Fprintln(stdout, "skipped: none of the servers to compare with is installed")
 		return err
 	}
 	dir, err := os.MkdirTemp(opts.dir, "distcache-peers-")
@@ -37,11 +37,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	defer os.RemoveAll(dir)
 	r := &report{options: opts, entrants: entrants, machine: describeMachine(ctx, dir, entrants)}
 	for _, line := range r.machine {
-		say("%s", line)
+		logf("%s", line)
 	}
-	b := newBench(opts, entrants, dir, say)
+	b := newBench(opts, entrants, dir, logf)
 	err = b.run(ctx)
-	r.findings = b.findings
+	r.results = b.results
 	if len(b.samples) > 0 {
 		if err := render(stdout, r.blocks()); err != nil {
 			return err
@@ -58,7 +58,7 @@ type entrant struct {
 
 // findPrograms locates the server binary for each kind in list, and logs the missing ones. It returns nil if
 // third-party servers were requested and none is installed. It returns an error if dc_server is missing.
-func findPrograms(list []kind, find func(string) (string, error), say func(string, ...any)) ([]entrant, error) {
+func findPrograms(list []kind, find func(string) (string, error), logf func(string, ...any)) ([]entrant, error) {
 	var entrants []entrant
 	var missing error // set if dc_server is not found
 	asked, found := 0, 0
@@ -68,7 +68,7 @@ func findPrograms(list []kind, find func(string) (string, error), say func(strin
 		case k.ours() && err != nil:
 			missing = config.Hint(err, "\"make bench-peers\" builds dc_server and runs this program.")
 		case err != nil:
-			say("%s is left out: there is no %s in $PATH (Debian has it in the package %s)",
+			logf("skipping %s: %s is not in $PATH (install the Debian package %s)",
 				k.name, k.program, k.debian)
 			asked++
 			continue

@@ -19,7 +19,7 @@ func TestFlags(t *testing.T) {
 		"-works put3":       `not "put3"`,
 		"-works add+1":      `not "add+1"`,
 		"-works add99999":   `not "add99999"`,
-		"-only mc1":         "-only mc1 does not go with -fronts=false",
+		"-only mc1":         "-only mc1 cannot be used with -fronts=false",
 		"-works add1:":      `not "add1:"`,
 		"-works add1:0":     `not "add1:0"`,
 		"-works add1:40000": `not "add1:40000"`,
@@ -46,14 +46,14 @@ func TestDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	testutil.OK(t, o.finish())
-	if got := strings.Trim(strings.ReplaceAll(fmt.Sprint(o.works), " ", ","), "[]"); got != defaultWorks {
-		t.Errorf("works %s", got)
+	if got := strings.Trim(strings.ReplaceAll(fmt.Sprint(o.workloads), " ", ","), "[]"); got != defaultWorkloads {
+		t.Errorf("got workloads %s, want the defaults", got)
 	}
 	if n := len(o.wanted()); n != len(kinds) {
-		t.Errorf("%d are measured", n)
+		t.Errorf("got %d contestants, want %d", n, len(kinds))
 	}
 	if len(o.adds()) != 3 {
-		t.Errorf("adds %v", o.adds())
+		t.Errorf("got write workloads %v, want 3", o.adds())
 	}
 }
 
@@ -84,15 +84,15 @@ func TestFindPrograms(t *testing.T) {
 			names = append(names, e.name)
 		}
 		if got := strings.Join(names, " "); got != c.want {
-			t.Errorf("%q of %q: %q instead of %q", c.only, c.installed, got, c.want)
+			t.Errorf("-only %q, installed %q: got %q, want %q", c.only, c.installed, got, c.want)
 		}
 		for i, p := range strings.Fields(c.said) {
 			if i >= len(said) || !strings.Contains(said[i], "package "+p) {
-				t.Errorf("%q of %q: said %q", c.only, c.installed, said)
+				t.Errorf("-only %q, installed %q: unexpected messages %q", c.only, c.installed, said)
 			}
 		}
 		if len(said) != len(strings.Fields(c.said)) {
-			t.Errorf("%q of %q: said %q", c.only, c.installed, said)
+			t.Errorf("-only %q, installed %q: unexpected messages %q", c.only, c.installed, said)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 var unknown = math.NaN()
 
 // metrics holds the results of one workload against one contestant in one round.
-type figures struct {
+type metrics struct {
 	rate     float64 // successful requests per second
 	p50, p99 float64 // latency percentiles, in milliseconds
 	servers  float64 // CPU time of the servers per request, in microseconds
@@ -17,21 +17,21 @@ type figures struct {
 	disk     float64 // bytes written to disk per request, averaged over the nodes
 	syncs    float64 // fsync calls per request, summed over all nodes
 	busiest  float64 // fsync calls per request on the node that made the most
-	errors   tally
+	errors   errorCounts
 }
 
 // A sample is a set of metrics, labeled with its round, contestant and workload.
 type sample struct {
-	round int
-	kind  string
-	work  work
-	figures
+	round    int
+	kind     string
+	workload workload
+	metrics
 }
 
 // newMetrics computes per-request metrics from m. If no request succeeded, most of the metrics are unknown (NaN).
-func newFigures(m *measurement) figures {
+func newMetrics(m *measurement) metrics {
 	n := float64(m.Total.Good)
-	f := figures{rate: m.Total.PerSecond, p50: unknown, p99: unknown, servers: unknown, load: unknown, disk: unknown,
+	f := metrics{rate: m.Total.PerSecond, p50: unknown, p99: unknown, servers: unknown, load: unknown, disk: unknown,
 		syncs: unknown, busiest: unknown, errors: m.errors}
 	if n == 0 {
 		return f
@@ -54,7 +54,7 @@ func newFigures(m *measurement) figures {
 }
 
 // A spread is the median, minimum and maximum of a metric over all rounds. All three are NaN if there are no values.
-type spread struct{ median, least, most float64 }
+type spread struct{ median, minimum, maximum float64 }
 
 func newSpread(list []float64) spread {
 	list = slices.DeleteFunc(slices.Clone(list), math.IsNaN)
@@ -63,7 +63,7 @@ func newSpread(list []float64) spread {
 	}
 	slices.Sort(list)
 	mid := len(list) / 2
-	s := spread{median: list[mid], least: list[0], most: list[len(list)-1]}
+	s := spread{median: list[mid], minimum: list[0], maximum: list[len(list)-1]}
 	if len(list)%2 == 0 {
 		s.median = (list[mid-1] + list[mid]) / 2
 	}
@@ -74,27 +74,27 @@ func newSpread(list []float64) spread {
 type samples []sample
 
 // of returns the samples for the named contestant and workload w.
-func (list samples) of(kind string, w work) samples {
-	return slices.DeleteFunc(slices.Clone(list), func(s sample) bool { return s.kind != kind || s.work != w })
+func (list samples) of(kind string, w workload) samples {
+	return slices.DeleteFunc(slices.Clone(list), func(s sample) bool { return s.kind != kind || s.workload != w })
 }
 
 // spread returns the median, minimum and maximum of the metric that figure extracts from each sample.
-func (list samples) spread(figure func(figures) float64) spread {
+func (list samples) spread(figure func(metrics) float64) spread {
 	var values []float64
 	for _, s := range list {
-		values = append(values, figure(s.figures))
+		values = append(values, figure(s.metrics))
 	}
 	return newSpread(values)
 }
 
 // ratio divides a metric of the contestant over by the same metric of the contestant under, round by round, and returns
 // the median, minimum and maximum of these ratios.
-func (list samples) ratio(over, under string, w work, figure func(figures) float64) spread {
+func (list samples) ratio(over, under string, w workload, figure func(metrics) float64) spread {
 	var values []float64
 	for _, a := range list.of(over, w) {
 		for _, b := range list.of(under, w) {
-			if d := figure(b.figures); a.round == b.round && d != 0 {
-				values = append(values, figure(a.figures)/d)
+			if d := figure(b.metrics); a.round == b.round && d != 0 {
+				values = append(values, figure(a.metrics)/d)
 			}
 		}
 	}

@@ -19,30 +19,30 @@ func TestSpread(t *testing.T) {
 		{[]float64{unknown, 2, unknown}, spread{2, 2, 2}},
 	} {
 		if got := newSpread(c.in); got != c.want {
-			t.Errorf("%v: %v instead of %v", c.in, got, c.want)
+			t.Errorf("%v: got %v, want %v", c.in, got, c.want)
 		}
 	}
-	if s := newSpread([]float64{unknown}); !math.IsNaN(s.median) || !math.IsNaN(s.least) || !math.IsNaN(s.most) {
-		t.Errorf("of nothing: %v", s)
+	if s := newSpread([]float64{unknown}); !math.IsNaN(s.median) || !math.IsNaN(s.minimum) || !math.IsNaN(s.maximum) {
+		t.Errorf("spread of no values: got %v, want NaN", s)
 	}
 }
 
 // TestRatio checks that ratios are computed per round, from the rounds in which both contestants have a result, and not
 // from the medians.
 func TestRatio(t *testing.T) {
-	add := work{op: opAdd, callers: 1}
+	add := workload{op: opAdd, workers: 1}
 	var list samples
 	for round, r := range [][2]float64{{100, 10}, {50, 50}, {30, 10}} {
-		list = append(list, sample{round, "a", add, figures{rate: r[0]}}, sample{round, "b", add, figures{rate: r[1]}})
+		list = append(list, sample{round, "a", add, metrics{rate: r[0]}}, sample{round, "b", add, metrics{rate: r[1]}})
 	}
 	list = append(list,
-		sample{3, "a", add, figures{rate: 1e9}},                          // b failed in this round
-		sample{4, "a", add, figures{rate: 7}},                            //
-		sample{4, "b", add, figures{rate: 0}},                            // no successful requests
-		sample{0, "b", work{op: opGet, callers: 1}, figures{rate: 1e-9}}, // a different workload
+		sample{3, "a", add, metrics{rate: 1e9}},                              // b failed in this round
+		sample{4, "a", add, metrics{rate: 7}},                                //
+		sample{4, "b", add, metrics{rate: 0}},                                // no successful requests
+		sample{0, "b", workload{op: opGet, workers: 1}, metrics{rate: 1e-9}}, // a different workload
 	)
 	if got, want := list.ratio("a", "b", add, rate), (spread{3, 1, 10}); got != want {
-		t.Errorf("%v instead of %v", got, want)
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
@@ -53,27 +53,27 @@ func measured(good uint64, used *usage) *measurement {
 	return &measurement{Result: &loadtest.Result{Total: total}, used: used}
 }
 
-func TestFigures(t *testing.T) {
+func TestMetrics(t *testing.T) {
 	disk := uint64(6000)
 	m := measured(100, &usage{servers: 50 * time.Millisecond, load: 10 * time.Millisecond, disk: &disk, nodes: nodes})
-	f := newFigures(m)
+	f := newMetrics(m)
 	if f.rate != 50 || f.p50 != 50 || f.p99 != 99 || f.servers != 500 || f.load != 100 || f.disk != 20 {
 		t.Errorf("%+v", f)
 	}
 	m.used.disk = nil
-	if f := newFigures(m); !math.IsNaN(f.disk) || f.load != 100 {
+	if f := newMetrics(m); !math.IsNaN(f.disk) || f.load != 100 {
 		t.Errorf("disk unknown: %+v", f)
 	}
-	if f := newFigures(measured(0, m.used)); f.rate != 0 || !math.IsNaN(f.p50) || !math.IsNaN(f.servers) {
-		t.Errorf("no answers: %+v", f)
+	if f := newMetrics(measured(0, m.used)); f.rate != 0 || !math.IsNaN(f.p50) || !math.IsNaN(f.servers) {
+		t.Errorf("no successful requests: got %+v", f)
 	}
 }
 
 func TestSyncs(t *testing.T) {
-	if f := newFigures(measured(10, &usage{syncs: []uint64{5, 20, 5}})); f.syncs != 3 || f.busiest != 2 {
+	if f := newMetrics(measured(10, &usage{syncs: []uint64{5, 20, 5}})); f.syncs != 3 || f.busiest != 2 {
 		t.Errorf("%+v", f)
 	}
-	if f := newFigures(measured(10, nil)); !math.IsNaN(f.syncs) || !math.IsNaN(f.busiest) {
+	if f := newMetrics(measured(10, nil)); !math.IsNaN(f.syncs) || !math.IsNaN(f.busiest) {
 		t.Errorf("unknown: %+v", f)
 	}
 }

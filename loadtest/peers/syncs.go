@@ -15,15 +15,15 @@ func findStrace() string {
 // tracer returns the command prefix that runs a node under strace, which logs one line per sync system call.
 // --seccomp-bpf lets the server run at full speed between those calls. -D keeps the server as this process's direct
 // child, so that signals and /proc lookups reach the server and not strace.
-func (f *farm) tracer(node string) []string {
+func (f *serverGroup) tracer(node string) []string {
 	return []string{f.strace, "-D", "-f", "--seccomp-bpf", "-qq", "-e", "trace=fsync,fdatasync,sync_file_range,syncfs",
 		"-e", "signal=none", "-o", f.traceOf(node)}
 }
 
-func (f *farm) traceOf(node string) string { return filepath.Join(f.dir, node+".syncs") }
+func (f *serverGroup) traceOf(node string) string { return filepath.Join(f.dir, node+".syncs") }
 
 // syncCall matches the start of a sync system call in strace's output. It does not match the second, "resumed" line
 // that strace prints for a slow call.
-var aSync = regexp.MustCompile(`(?m)^\d+ +(fsync|fdatasync|sync_file_range|syncfs)\(`)
+var syncCall = regexp.MustCompile(`(?m)^\d+ +(fsync|fdatasync|sync_file_range|syncfs)\(`)
 
-func countSyncs(lines []byte) uint64 { return uint64(len(aSync.FindAllIndex(lines, -1))) }
+func countSyncs(lines []byte) uint64 { return uint64(len(syncCall.FindAllIndex(lines, -1))) }

@@ -19,7 +19,7 @@ type usage struct {
 
 // readUsage returns the resource usage so far of the servers in f and of this process. It returns errors.ErrUnsupported
 // on systems that do not report usage.
-func readUsage(f *farm) (usage, error) {
+func readUsage(f *serverGroup) (usage, error) {
 	u := usage{nodes: len(f.servers)}
 	for _, p := range f.servers {
 		used, err := p.Usage()

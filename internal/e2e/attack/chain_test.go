@@ -71,8 +71,8 @@ func TestCostlyCertificates(t *testing.T) {
 			_, _ = io.ReadAll(c) // the node rejects the handshake
 			n++
 		}
-	}, "connection refused", "there are 101 certificates, and 4 are the most")
+	}, "connection refused", "the chain has 101 certificates, but the limit is 4")
 	is, err := victim.Usage()
 	testutil.OK(t, err)
-	t.Logf("%d handshakes took %v of the processor each", n, (is.CPU-was.CPU)/time.Duration(n))
+	t.Logf("%d handshakes used %v of CPU time each", n, (is.CPU-was.CPU)/time.Duration(n))
 }

@@ -72,9 +72,9 @@ func TestFloodOfConnections(t *testing.T) {
 			served++
 		}
 	}
-	t.Logf("%d of %d connections of a member were served, among %d others", served, calls, stop())
+	t.Logf("%d of %d connections of a member were served, during a flood of %d connections", served, calls, stop())
 	if served < calls {
-		t.Errorf("a member got through %d times of %d", served, calls)
+		t.Errorf("only %d of a member's %d connections were served", served, calls)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestHalfOpenHandshakes(t *testing.T) {
 	for range 20 {
 		c := tls.Client(dial(t, "tcp", free[0]), unverifiedTLS(loadCert(t, "ca", "web1")))
 		if err := c.HandshakeContext(t.Context()); err != nil {
-			t.Fatalf("a client does not get through: %v\n%s", err, p.Log())
+			t.Fatalf("handshake of a legitimate client failed: %v\n%s", err, p.Log())
 		}
 	}
 }

@@ -106,7 +106,7 @@ func TestClientsThatNeverRead(t *testing.T) {
 				answered++
 			}
 		}
-		t.Logf("%d of %d clients that ask %s for 16 MiB each were answered", answered, len(conns), who)
+		t.Logf("%d of %d clients that requested 16 MiB each from %s got a response", answered, len(conns), who)
 	}
 }
 
@@ -135,7 +135,8 @@ func TestCrossSiteRequests(t *testing.T) {
 		defer resp.Body.Close()
 		said, _ := io.ReadAll(resp.Body)
 		if resp.StatusCode != http.StatusForbidden {
-			t.Errorf("%s %s of %s%s: %s, %.100s", r.Method, r.URL, r.Host, r.Header["Origin"], resp.Status, said)
+			t.Errorf("%s %s, host %s, origin %s: got %s, %.100s, want 403",
+				r.Method, r.URL, r.Host, r.Header["Origin"], resp.Status, said)
 		}
 	}
 	for _, name := range []string{host + ".evil.example", "127.0.0.1.evil.example", "localhost.evil.example"} {

@@ -98,21 +98,21 @@ func TestNonMemberRequests(t *testing.T) {
 			op      wire.Op
 			payload []byte
 		}{
-			"a read":       {opRead, append(append(make([]byte, 9), asksData), w.planted...)},
-			"a removal":    {opWrite, encodeOperation(remove, 7, 1, 0, string(w.planted))},
-			"a session":    {opWrite, encodeOperation(openSession, 7, 0, 0, "")},
-			"a removal of": {opDrop, asJSON(t, map[string]any{"name": others[1].Name, "by": m.id})},
-			"a transfer":   {opTransfer, asJSON(t, map[string]any{"name": others[1].Name, "by": m.id})},
-			"a move": {opMove, asJSON(t, map[string]any{"id": serverID(t, others[1]), "address": "127.0.0.1:1",
+			"read":         {opRead, append(append(make([]byte, 9), asksData), w.planted...)},
+			"delete":       {opWrite, encodeOperation(remove, 7, 1, 0, string(w.planted))},
+			"open session": {opWrite, encodeOperation(openSession, 7, 0, 0, "")},
+			"remove node":  {opDrop, asJSON(t, map[string]any{"name": others[1].Name, "by": m.id})},
+			"transfer":     {opTransfer, asJSON(t, map[string]any{"name": others[1].Name, "by": m.id})},
+			"change address": {opMove, asJSON(t, map[string]any{"id": serverID(t, others[1]), "address": "127.0.0.1:1",
 				"by": m.id})},
-			"to join": {opJoin, asJSON(t, map[string]any{"id": m.id, "address": "127.0.0.1:1"})},
+			"join": {opJoin, asJSON(t, map[string]any{"id": m.id, "address": "127.0.0.1:1"})},
 		} {
 			if code, said := c.roundTrip(ask.op, ask.payload); code < 200 || strings.Contains(said, string(planted)) {
-				t.Errorf("%s of no member, at %s: %d, %q", what, victim.Name, code, said)
+				t.Errorf("%s request from a non-member to %s: got %d, %q, want an error", what, victim.Name, code, said)
 			}
 		}
 		if code, said := c.roundTrip(opHello, []byte("{}")); code != 0 || strings.Contains(said, `"sessions":1`) {
-			t.Errorf("%s tells no member its state: %d, %s", victim.Name, code, said)
+			t.Errorf("hello from a non-member to %s: got %d, %s, want 0 and no state", victim.Name, code, said)
 		}
 	}
 }
@@ -137,7 +137,7 @@ func TestInventedSessions(t *testing.T) {
 			}
 			codes[code]++
 		}
-		t.Logf("%d %s: answers %v", n, what, codes)
+		t.Logf("%d %s: response codes %v", n, what, codes)
 		return codes
 	}
 	removal := func(window uint32) func(uint64) []byte {
@@ -145,14 +145,14 @@ func TestInventedSessions(t *testing.T) {
 	}
 	all("removals with a window of 2^20", removal(1<<20))
 	if codes := all("removals with a window of 2^18", removal(1<<18-1)); codes[0] > 0 {
-		t.Errorf("%d removals of invented client sessions were carried out", codes[0])
+		t.Errorf("%d removals under invented client sessions were applied, want 0", codes[0])
 	}
 	codes := all("new client sessions", func(session uint64) []byte {
 		return encodeOperation(openSession, session, 0, 0, "")
 	})
-	all("removals of these", removal(1<<18-1))
+	all("removals under the new client sessions", removal(1<<18-1))
 	if codes[0] > 100 {
-		t.Errorf("%d client sessions were opened at once", codes[0])
+		t.Errorf("%d client sessions were opened in one burst, want at most 100", codes[0])
 	}
 }
 
@@ -186,19 +186,19 @@ func TestForgedJoins(t *testing.T) {
 		asked.Go(func() {
 			var a wire.Message
 			if err := c.r.Read(&a); err == nil && a.Payload[0] < 200 {
-				t.Errorf("%s joined: %q", m.id, a.Payload)
+				t.Errorf("forged join of %s succeeded: %q", m.id, a.Payload)
 			}
 		})
 	}
 	began := time.Now()
 	out, err := cluster.admin("-connect", "UNIX:"+leader.Dir+"/admin.sock", "transfer", others[1].Name)
 	if err != nil {
-		t.Errorf("a transfer meanwhile: %v: %s", err, out)
+		t.Errorf("leadership transfer during the attack failed: %v: %s", err, out)
 	}
 	t.Logf("dc_admin transfer took %v; the leader connected %d times", time.Since(began), calls.Load())
 	asked.Wait()
 	if n := calls.Load(); n > 20 {
-		t.Errorf("the joins had the leader connect %d times", n)
+		t.Errorf("forged joins made the leader connect %d times, want at most 20", n)
 	}
 }
 
@@ -227,9 +227,9 @@ func TestOutsiderCannotBootstrap(t *testing.T) {
 	attackUntilLogged(t, first, func() {
 		code, said := c.roundTrip(opBootstrap, asJSON(t, map[string]any{"id": m.id, "founding": hello.Founding}))
 		if code != 201 {
-			t.Errorf("the answer is %d, %q", code, said)
+			t.Errorf("bootstrap request: got %d, %q, want code 201", code, said)
 		}
-	}, "request refused: to found a cluster", "from="+m.id)
+	}, "bootstrap request refused", "from="+m.id)
 	for _, s := range servers[1:] {
 		start(s)
 	}
@@ -247,10 +247,11 @@ func TestRogueMemberCannotRemoveNodes(t *testing.T) {
 	leader, others := cluster.findLeader(t)
 	m := rogueNode{t, others[0].Name, serverID(t, others[0])}
 	c := m.dialPeerRPC(leader)
-	for victim, why := range map[*procs.Server]string{others[1]: " answers", leader: " is up, and leads"} {
+	for victim, why := range map[*procs.Server]string{others[1]: " is still reachable",
+		leader: " is running and is the leader"} {
 		code, said := c.roundTrip(opDrop, asJSON(t, map[string]any{"name": victim.Name, "by": m.id}))
 		if code != 201 || !strings.Contains(said, victim.Name+why) {
-			t.Errorf("%s had %s removed: %d, %q", m.id, victim.Name, code, said)
+			t.Errorf("request from %s to remove %s: got %d, %q, want a refusal", m.id, victim.Name, code, said)
 		}
 	}
 }

@@ -107,21 +107,21 @@ func TestForgedRequests(t *testing.T) {
 	for _, victim := range victims {
 		st, err := victim.Status(t.Context())
 		testutil.OK(t, err)
-		for who, by := range map[string]rogueNode{"a member": m, "no member": outsider(t)} {
+		for who, by := range map[string]rogueNode{"a member": m, "a non-member": outsider(t)} {
 			tr := by.transport(victim)
 			var resp raft.AppendEntriesResponse
 			for what, req := range map[string]*raft.AppendEntriesRequest{
-				"nonsense in place of the first entry": {RPCHeader: by.header(), Term: st.Term + 1000,
+				"garbage that replaces the first entry": {RPCHeader: by.header(), Term: st.Term + 1000,
 					Entries: []*raft.Log{{Index: 1, Term: st.Term + 1000, Data: []byte("nonsense")}}},
-				"an append that cuts off what is committed": {RPCHeader: by.header(), Term: st.Term + 1000,
+				"an append that truncates committed entries": {RPCHeader: by.header(), Term: st.Term + 1000,
 					Entries: []*raft.Log{{Index: 1, Term: st.Term + 1000, Type: raft.LogNoop}}},
-				"the greatest term": {RPCHeader: by.header(), Term: 1<<64 - 1},
-				"a configuration": {RPCHeader: by.header(), Term: st.Term, PrevLogEntry: st.LastIndex,
+				"the maximum term": {RPCHeader: by.header(), Term: 1<<64 - 1},
+				"an invalid configuration": {RPCHeader: by.header(), Term: st.Term, PrevLogEntry: st.LastIndex,
 					PrevLogTerm: st.Term, Entries: []*raft.Log{{Index: st.LastIndex + 1, Term: st.Term,
 						Type: raft.LogConfiguration, Data: []byte{0xc1}}}},
 			} {
 				if err := tr.AppendEntries("", "", req, &resp); err == nil {
-					t.Errorf("%s of %s: %s took it", what, who, victim.Name)
+					t.Errorf("%s from %s: %s accepted it, want an error", what, who, victim.Name)
 				}
 			}
 		}
@@ -131,15 +131,15 @@ func TestForgedRequests(t *testing.T) {
 		var vote raft.RequestVoteResponse
 		if err := tr.RequestVote("", "", &raft.RequestVoteRequest{RPCHeader: by.header(), Term: st.Term + 1,
 			LeadershipTransfer: true}, &vote); err == nil && vote.Granted {
-			t.Errorf("no member was given a vote by %s", victim.Name)
+			t.Errorf("%s granted its vote to a non-member", victim.Name)
 		}
 		if err := tr.AppendEntries("", "", &raft.AppendEntriesRequest{RPCHeader: by.header(), Term: st.Term + 1},
 			new(raft.AppendEntriesResponse)); err == nil {
-			t.Errorf("%s follows one that is no member", victim.Name)
+			t.Errorf("%s accepted a non-member as its leader", victim.Name)
 		}
 		if err := tr.TimeoutNow("", "", &raft.TimeoutNowRequest{RPCHeader: by.header()},
 			new(raft.TimeoutNowResponse)); err == nil {
-			t.Errorf("%s took over from its leader because no member said so", victim.Name)
+			t.Errorf("%s accepted TimeoutNow from a non-member", victim.Name)
 		}
 	}
 }
@@ -177,7 +177,7 @@ func TestHugeRequests(t *testing.T) {
 						return
 					}
 				}
-				t.Errorf("%s took 512 MiB of %s", victim.Name, by.cert)
+				t.Errorf("%s accepted a 512 MiB request from %s", victim.Name, by.cert)
 			})
 		}
 	}
@@ -211,7 +211,7 @@ func TestHugeSnapshot(t *testing.T) {
 		var resp raft.InstallSnapshotResponse
 		err = m.transport(victim).InstallSnapshot("", "", req, &resp, io.LimitReader(sent, 2<<30))
 		if err == nil && resp.Success {
-			t.Errorf("%s took a snapshot of zeros", victim.Name)
+			t.Errorf("%s installed a snapshot of zeros", victim.Name)
 		}
 		t.Logf("%s: %v, after %d MiB of a snapshot of 2 GiB", victim.Name, err, sent.n>>20)
 	}
@@ -253,11 +253,11 @@ func TestManyConnections(t *testing.T) {
 			return c, err
 		}
 	}
-	open("that say nothing", scaled(1100), plain(""))
+	open("that send nothing", scaled(1100), plain(""))
 	open("that stop after a type byte", scaled(1100), plain("R"))
 	// These bytes are the start of a 512-byte ClientHello.
 	open("that stop within the handshake", scaled(1100), plain("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"))
-	for who, by := range map[string]rogueNode{"a member": m, "no member": outsider(t)} {
+	for who, by := range map[string]rogueNode{"a member": m, "a non-member": outsider(t)} {
 		for what, sent := range map[string][]byte{
 			"the type byte":             {'R'},
 			"the beginning of requests": append(by.connHeader(to), by.request(0)[:4]...),
@@ -272,7 +272,7 @@ func TestManyConnections(t *testing.T) {
 		}
 	}
 	if n := countOpenFiles(t, victim); n > 400 {
-		t.Errorf("%s has %d open files", victim.Name, n)
+		t.Errorf("%s has %d open files, want at most 400", victim.Name, n)
 	}
 }
 

@@ -124,9 +124,10 @@ func (c *contents) fill(ctx context.Context, to store.Records) error {
 		}
 	}
 	gone := [][]byte{id("gone0", 32), id("gone1", 32), id("over", 32)}
-	err := checkStatus("ADD of an ID that is there", to.Add(ctx, id("s1", 32), []byte("x"), time.Second), wire.MatchingSession)
+	err := checkStatus("duplicate ADD", to.Add(ctx, id("s1", 32), []byte("x"), time.Second), wire.MatchingSession)
 	for _, id := range gone[:2] {
-		err = errors.Join(err, checkStatus("ADD", to.Add(ctx, id, []byte("x"), week)), checkStatus("REMOVE", to.Remove(ctx, id)))
+		err = errors.Join(err, checkStatus("ADD", to.Add(ctx, id, []byte("x"), week)),
+			checkStatus("REMOVE", to.Remove(ctx, id)))
 	}
 	err = errors.Join(err, checkStatus("ADD", to.Add(ctx, gone[2], []byte("x"), 100*time.Millisecond)))
 	for _, id := range gone {
@@ -167,7 +168,8 @@ func (c *contents) fillRecords(ctx context.Context, to store.Records) error {
 	}
 	_, err = to.Put(ctx, []byte("erased"), wire.Record{Value: []byte("x")}, wire.Condition{})
 	c.Absent.Records = []string{"cleared", "erased"}
-	return errors.Join(checkStatus("STORE", err), checkStatus("ERASE", to.Erase(ctx, []byte("erased"), wire.Condition{})))
+	return errors.Join(checkStatus("STORE", err),
+		checkStatus("ERASE", to.Erase(ctx, []byte("erased"), wire.Condition{})))
 }
 
 // verify returns an error that lists every difference between c and the store. If restored is true, it ignores record
@@ -178,13 +180,13 @@ func (c *contents) verify(ctx context.Context, in store.Records, restored bool) 
 	for _, s := range c.Sessions {
 		id, _ := hex.DecodeString(s.ID)
 		if got, err := in.Get(ctx, id); err != nil || sumOf(got) != s.SHA256 {
-			bad("session %.12s: %d bytes, %v", s.ID, len(got), err)
+			bad("session %.12s is missing or wrong: got %d bytes, %v", s.ID, len(got), err)
 		}
 	}
 	for _, s := range c.Absent.Sessions {
 		id, _ := hex.DecodeString(s)
 		if err := in.Have(ctx, id); !errors.Is(err, wire.NotOK) {
-			bad("session %.12s, which was removed: %v", s, err)
+			bad("removed session %.12s: got %v, want not found", s, err)
 		}
 	}
 	for _, r := range c.Records {
@@ -197,7 +199,7 @@ func (c *contents) verify(ctx context.Context, in store.Records, restored bool) 
 	}
 	for _, key := range c.Absent.Records {
 		if _, err := in.Load(ctx, []byte(key), false); !errors.Is(err, wire.NotOK) {
-			bad("record %s, which was erased: %v", key, err)
+			bad("deleted record %s: got %v, want not found", key, err)
 		}
 	}
 	if c.Keyspace != nil {

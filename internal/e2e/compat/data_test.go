@@ -23,7 +23,7 @@ func forEachArchive(t *testing.T, prefix string, f func(t *testing.T, archive st
 	list, err := filepath.Glob(filepath.Join("testdata", "*", prefix+"*.tar.bz2"))
 	testutil.OK(t, err)
 	if len(list) == 0 {
-		t.Fatalf("no archive is called %s", prefix)
+		t.Fatalf("no archive name starts with %s", prefix)
 	}
 	for _, archive := range list {
 		name, _ := filepath.Rel("testdata", archive)
@@ -144,7 +144,7 @@ func TestBackups(t *testing.T) {
 		info, err := raftstore.ReadBackup(backup, nil)
 		n := nodeIn(t, dir, "new")
 		if err != nil || int(info.Sessions) != n.held.items() {
-			t.Errorf("the backup has %+v, %v", info, err)
+			t.Errorf("ReadBackup: got %+v, %v, want all recorded items", info, err)
 		}
 		s := n.open(t)
 		_, err = backup.Seek(0, 0)

@@ -129,7 +129,7 @@ func (k *keyspace) check(ctx context.Context, s store.Records) (err error) {
 		}
 	}
 	if digest, failed := ticketsDigest(ctx, s); failed != nil || digest != k.Tickets {
-		err = errors.Join(err, fmt.Errorf("the ticket keys have changed or can't be read: %v", failed))
+		err = errors.Join(err, fmt.Errorf("the ticket keys have changed or cannot be read: %v", failed))
 	}
 	return err
 }

@@ -66,10 +66,10 @@ func (f *upgradeCluster) startProxy(name, bin string, flags []string) (listen wi
 func (f *upgradeCluster) startLoad(after string, proxyFlags []string) *load {
 	f.t.Helper()
 	l := &load{upgradeCluster: f}
-	listen, redis := f.startProxy("earlier proxy", f.bin, proxyFlags)
+	listen, redis := f.startProxy("older proxy", f.bin, proxyFlags)
 	if f.hasKeyspace(f.servers[0]) {
-		_, laterRedis := f.startProxy("later proxy", after, proxyFlags)
-		l.counters = []*counterClient{{name: "earlier", address: redis}, {name: "later", address: laterRedis}}
+		_, laterRedis := f.startProxy("newer proxy", after, proxyFlags)
+		l.counters = []*counterClient{{name: "older", address: redis}, {name: "newer", address: laterRedis}}
 	}
 	var err error
 	l.ledger, err = loadtest.NewLedger(loadtest.LedgerConfig{Addresses: []wire.Address{listen}, Writers: 4,

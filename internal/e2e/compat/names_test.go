@@ -47,7 +47,7 @@ func compareWithReleases(t *testing.T, file string, now []string) {
 		testutil.OK(t, err)
 		for line := range strings.Lines(string(before)) {
 			if line = strings.TrimSuffix(line, "\n"); !slices.Contains(now, line) {
-				t.Errorf("gone or changed since %s: %s", filepath.Base(filepath.Dir(path)), line)
+				t.Errorf("removed or changed since %s: %s", filepath.Base(filepath.Dir(path)), line)
 			}
 		}
 	}
@@ -171,7 +171,7 @@ func (n *nameCollector) addRuntimeNames(source string) {
 	held := contents{}
 	testutil.OK(t, held.fill(ctx, c))
 
-	testutil.Eventually(t, "the status has the recent figures", func() bool {
+	testutil.Eventually(t, "the status includes recent statistics", func() bool {
 		st, err := s.Status(ctx)
 		return err == nil && (st.Recent != nil || st.ReadsLevel == 0) // the first release reports neither field
 	})
@@ -238,7 +238,7 @@ func (n *nameCollector) addJSONFields(of, text string) {
 	for d.More() {
 		var value any
 		if err := d.Decode(&value); err != nil {
-			n.t.Errorf("%s prints %q: %v", of, text, err)
+			n.t.Errorf("%s printed invalid JSON %q: %v", of, text, err)
 			return
 		}
 		n.walk(of+": field ", value)

@@ -126,7 +126,7 @@ func (r recorder) newestLevel(s *procs.Server) int {
 	var st raftstore.Status
 	testutil.Until(r.t, func() (err error) {
 		if st, err = s.Status(r.t.Context()); err == nil && st.Level != st.ReadsLevel {
-			err = fmt.Errorf("%s is at level %d, which is held by %q", s.Name, st.Level, st.LevelHeld)
+			err = fmt.Errorf("%s is at level %d, held back by %q", s.Name, st.Level, st.LevelHeld)
 		}
 		return err
 	})

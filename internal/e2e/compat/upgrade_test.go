@@ -157,15 +157,15 @@ func checkOldNodeCannotJoin(f *upgradeCluster) {
 	defer s.Kill()
 	member, err := f.servers[0].Status(f.ctx)
 	testutil.OK(f.t, err)
-	why := fmt.Sprintf("this cluster is at level %d, and n4 reads %d", member.Level, member.Level-1)
+	why := fmt.Sprintf("this cluster is at level %d, but n4 supports only level %d", member.Level, member.Level-1)
 	testutil.Until(f.t, func() error {
 		st, err := s.Status(f.ctx)
 		told := false
 		for _, member := range f.servers {
-			told = told || strings.Contains(member.Log(), "it runs too early a version")
+			told = told || strings.Contains(member.Log(), "the node's version is too old")
 		}
 		if err == nil && (!told || !strings.Contains(st.Reason, why)) {
-			err = fmt.Errorf("the node says %q, and the leader does: %v", st.Reason, told)
+			err = fmt.Errorf("node's reason is %q; refusal logged by the cluster: %v", st.Reason, told)
 		}
 		return err
 	})
@@ -188,7 +188,7 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	defer func() {
 		for _, s := range f.servers {
 			if s.Kill(); t.Failed() {
-				t.Logf("%s said:\n%s", s.Name, s.Log())
+				t.Logf("log of %s:\n%s", s.Name, s.Log())
 			}
 		}
 	}()
@@ -196,14 +196,14 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	f.waitForNewestLevel()
 	l := f.startLoad(after, proxyFlags)
 	n1, n2, n3 := f.servers[0], f.servers[1], f.servers[2]
-	l.step("n1 is upgraded, goes back, and forth again", func() {
+	l.step("upgrade n1, roll it back, and upgrade it again", func() {
 		f.restartWith(after, n1)
 		l.rotateLeadership()
 		f.restartWith(before, n1)
 		f.restartWith(after, n1)
 	})
-	l.step("n2 is upgraded", func() { f.restartWith(after, n2) })
-	l.step("each leads", l.rotateLeadership)
+	l.step("upgrade n2", func() { f.restartWith(after, n2) })
+	l.step("rotate leadership", l.rotateLeadership)
 	// n3 is the leader and still runs the older version, which may not include the cluster format level in its read
 	// index responses. n1 must determine the level anyway.
 	var want error
@@ -211,22 +211,23 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 		want = wire.UnknownRequest
 	}
 	if _, err := f.connect(n1).Count(ctx); err != want {
-		t.Errorf("COUNT in a cluster of two versions: %v, want %v", err, want)
+		t.Errorf("COUNT in a mixed-version cluster: got %v, want %v", err, want)
 	}
-	l.step("n3 loses its disk, and joins as before", func() {
+	l.step("wipe n3 and rejoin it with the older version", func() {
 		testutil.OK(t, n3.Stop())
 		testutil.OK(t, os.RemoveAll(n3.Dir))
 		f.startWith(before, n3)
 	})
-	l.step("n3 is upgraded", func() { f.restartWith(after, n3) })
-	l.step("the level rises", f.waitForNewestLevel)
-	l.step("each leads", l.rotateLeadership)
+	l.step("upgrade n3", func() { f.restartWith(after, n3) })
+	l.step("wait for the cluster format level to rise", f.waitForNewestLevel)
+	l.step("rotate leadership", l.rotateLeadership)
 	l.finish()
 	for _, do := range then {
 		do(f)
 	}
 	f.newerBackup = filepath.Join(dir, "later.backup")
-	recorder{t: t, bin: after}.admin(dir, "-connect", "UNIX:"+filepath.Join(n1.Dir, "admin.sock"), "backup", f.newerBackup)
+	recorder{t: t, bin: after}.admin(dir, "-connect", "UNIX:"+filepath.Join(n1.Dir, "admin.sock"),
+		"backup", f.newerBackup)
 	for _, s := range f.servers {
 		testutil.OK(t, s.Stop())
 	}
@@ -247,7 +248,7 @@ func checkDowngradeRefused(t *testing.T, bin string, f *upgradeCluster) {
 		if status := cmd.ProcessState.ExitCode(); status != 3 || strings.Contains(string(out), "empty") ||
 			!strings.Contains(string(out), "written by a later version; start that one") ||
 			strings.Contains(string(out), "damaged") {
-			t.Errorf("%s, %s: exit status %d:\n%s", what, command[0], cmd.ProcessState.ExitCode(), out)
+			t.Errorf("%s, %s: got exit status %d, want 3 and a version error:\n%s", what, command[0], status, out)
 		}
 		lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 		t.Logf("%s: %s", what, lines[len(lines)-1])

@@ -22,7 +22,7 @@ import (
 // amd64 and arm64.
 func TestArchives(t *testing.T) {
 	if os.Getenv(enableEnv) == "" {
-		t.Skip("it builds all tools: \"make dist-check\" runs it")
+		t.Skip("this test builds all programs: run \"make dist-check\"")
 	}
 	const version = "1.2.3-rc1"
 	dir := build(t, version, "amd64", "arm64")
@@ -35,7 +35,7 @@ func TestArchives(t *testing.T) {
 	all, err := os.ReadDir(dir)
 	testutil.OK(t, err)
 	if n := bytes.Count(checked, []byte(": OK\n")); n != len(all)-1 {
-		t.Errorf("SHA256SUMS has %d of %d files", n, len(all)-1)
+		t.Errorf("SHA256SUMS lists %d files, want %d", n, len(all)-1)
 	}
 	sources, err := filepath.Glob(testutil.SourcePath("cmd/dc_*"))
 	testutil.OK(t, err)
@@ -52,7 +52,7 @@ func TestArchives(t *testing.T) {
 			"docs/alerts.yml", "docs/deploy.md", "deploy/Containerfile", "deploy/compose.yaml",
 			"deploy/kubernetes.yaml", "completion/bash", "completion/zsh"} {
 			if len(archive[top+"/"+name]) == 0 {
-				t.Errorf("%s: no %s, but %q", arch, name, slices.Sorted(maps.Keys(archive)))
+				t.Errorf("%s: archive lacks %s; it has %q", arch, name, slices.Sorted(maps.Keys(archive)))
 			}
 		}
 		var deb map[string][]byte
@@ -60,7 +60,7 @@ func TestArchives(t *testing.T) {
 			file := globOne(t, dir, "distcache_1.2.3~rc1_"+arch+".deb")
 			out, err := exec.Command("dpkg-deb", "--field", file, "Architecture").Output()
 			if strings.TrimSpace(string(out)) != arch {
-				t.Errorf("%s is for %s, %v", file, out, err)
+				t.Errorf("%s has the wrong architecture: got %s, %v", file, out, err)
 			}
 			out, err = exec.Command("dpkg-deb", "--fsys-tarfile", file).Output()
 			testutil.OK(t, err)
@@ -86,10 +86,10 @@ func TestArchives(t *testing.T) {
 				t.Errorf("%s: %s is for %v, static: %v", arch, name, e.Machine, static)
 			}
 			if !bytes.Contains(program, []byte(version)) {
-				t.Errorf("%s: %s does not know its version", arch, name)
+				t.Errorf("%s: %s does not contain the version string", arch, name)
 			}
 			if deb != nil && !bytes.Equal(deb["./usr/bin/"+name], program) {
-				t.Errorf("%s: the package has another %s than the archive", arch, name)
+				t.Errorf("%s: %s differs between the package and the archive", arch, name)
 			}
 			if archive[top+"/man/man1/"+name+".1"] == nil && archive[top+"/man/man8/"+name+".8"] == nil {
 				t.Errorf("%s: %s has no manual page", arch, name)

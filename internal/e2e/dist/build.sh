@@ -1,22 +1,23 @@
 #!/bin/sh
-# Builds what users install, into DIST: for each of ARCHS an archive and a Debian package, and SHA256SUMS. The same
-# commit, version and Go make the same bytes. "make dist" runs this, and sets GO, VERSION, DIST and ARCHS.
+# Builds the release files into DIST: an archive and a Debian package for each of ARCHS, and SHA256SUMS. The build is
+# reproducible for a given commit, version and Go toolchain. "make dist" runs this script and sets
+# GO, VERSION, DIST and ARCHS.
 set -eu
 umask 022
 export LC_ALL=C TZ=UTC
 cd "$(dirname "$0")/../../.."
 
 if [ -z "$VERSION" ]; then
-	echo "make dist: this is no git checkout: say which version it is, as in \"make dist VERSION=1.2.3\"" >&2
+	echo "make dist: not a git checkout: set the version, as in \"make dist VERSION=1.2.3\"" >&2
 	exit 2
 fi
 case $VERSION in
 *[!A-Za-z0-9.+~-]*)
-	echo "make dist: VERSION is letters, digits and \".+~-\", not \"$VERSION\"" >&2
+	echo "make dist: VERSION may contain only letters, digits and \".+~-\", not \"$VERSION\"" >&2
 	exit 2 ;;
 esac
 
-# The time of all files: the commit's, or without git that of the last change of the change log.
+# All files get the commit's timestamp, or without git the modification time of the changelog.
 if [ -z "${SOURCE_DATE_EPOCH:-}" ]; then
 	SOURCE_DATE_EPOCH=$(git log -1 --format=%ct 2>/dev/null || stat -c %Y CHANGELOG.md)
 fi
@@ -33,24 +34,24 @@ build() { # ARCH DIRECTORY
 		-ldflags "-s -w -X github.com/distcache/distcache/internal/app/config.release=$VERSION" ./cmd/...
 }
 
-# What a program prints about itself is printed by one that runs here. The settings are the same for each architecture.
+# Generate the configuration files and shell completions with a host build. They are the same on every architecture.
 build "$("$GO" env GOHOSTARCH)" "$stage/host"
 mkdir "$stage/etc" "$stage/completion"
 for daemon in dc_server dc_client; do
 	env -i STATE_DIRECTORY=/var/lib/distcache "$stage/host/$daemon" -settings >"$stage/etc/$daemon.conf"
 done
 
-# The units pass this directory on, but who runs "dc_server -check" in a shell has nobody to do that.
+# Set the data directory explicitly. systemd provides it to the service, but not to "dc_server -check" run from a shell.
 sed -i 's/^#data /data /' "$stage/etc/dc_server.conf"
-sed -i 's/^#listen /# Under systemd this has no effect: dc_client.socket says where.\n&/' "$stage/etc/dc_client.conf"
-# dc_client.socket is open to the web server's workers, which must not get at the ticket keys.
+sed -i 's/^#listen /# Under systemd this has no effect: see dc_client.socket.\n&/' "$stage/etc/dc_client.conf"
+# dc_client.socket is accessible to the web server's workers, which must not be able to read the ticket keys.
 sed -i 's/^#private-tickets.*/private-tickets true/' "$stage/etc/dc_client.conf"
 
 for shell in bash zsh; do
 	"$stage/host/dc_admin" completion $shell >"$stage/completion/$shell"
 done
 
-# date_all gives all files below a directory the one time.
+# date_all sets the modification time of all files under a directory to SOURCE_DATE_EPOCH.
 date_all() { find "$1" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +; }
 
 archive() { # ARCH
@@ -73,8 +74,8 @@ archive() { # ARCH
 	rm -rf "$top"
 }
 
-# debian_version prints VERSION as dpkg sorts it: v1.2.3-4-gabc is after 1.2.3, 1.2.3-rc1 before it, and a commit
-# without any tag before everything.
+# debian_version prints VERSION in a form that dpkg sorts correctly: v1.2.3-4-gabc sorts after 1.2.3, 1.2.3-rc1 sorts
+# before 1.2.3, and an untagged commit sorts before all releases.
 debian_version() {
 	v=$(echo "${VERSION#v}" | sed -E 's/-([0-9]+)-g/+\1.g/; s/-dirty$/+dirty/; s/-/~/g')
 	case $v in
@@ -83,7 +84,7 @@ debian_version() {
 	esac
 }
 
-# debian_changelog prints a change log in Debian's format, which refers to ours.
+# debian_changelog prints a changelog in Debian's format that refers to the project's own changelog.
 debian_changelog() {
 	cat <<-END
 	distcache ($(debian_version)) unstable; urgency=medium
@@ -141,7 +142,7 @@ for arch in $ARCHS; do
 	fi
 done
 if ! command -v dpkg-deb >/dev/null; then
-	echo "make dist: there are no Debian packages, as this machine has no dpkg-deb"
+	echo "make dist: skipping the Debian packages: dpkg-deb is not installed"
 fi
 cd "$DIST"
 sha256sum distcache* >SHA256SUMS

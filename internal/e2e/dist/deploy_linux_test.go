@@ -49,11 +49,11 @@ type container struct {
 func newDeployment(t *testing.T) *deployment {
 	t.Helper()
 	if os.Getenv(enableEnv) == "" {
-		t.Skip("it builds all tools: \"make dist-check\" runs it")
+		t.Skip("this test builds all programs: run \"make dist-check\"")
 	}
 	needs(t, "unshare", "nsenter", "setpriv", "ip")
 	if os.Geteuid() != 0 {
-		t.Skip("only root can make networks")
+		t.Skip("creating networks requires root")
 	}
 	newMachine(t) // skips the test if namespaces are unavailable
 	f := &deployment{t: t, tools: t.TempDir(), certs: filepath.Join(t.TempDir(), "ca")}
@@ -215,7 +215,8 @@ func (f *deployment) checkRollingRestart() {
 			f.waitForSuccess(proxy, "dc_admin", "check", "-ready", "-connect", "IP:"+c.address+":9100")
 			f.waitForSuccess(proxy, "bash", "-c", "</dev/tcp/"+c.address+"/6379")
 		}
-		f.waitForSuccess(proxy, "dc_test", "-connect", "UNIX:/run/distcache/scache", "-ops", "100", "-mintimeout", "300000")
+		f.waitForSuccess(proxy, "dc_test", "-connect", "UNIX:/run/distcache/scache", "-ops", "100",
+			"-mintimeout", "300000")
 	}
 	check()
 	for _, c := range nodes {

@@ -46,11 +46,11 @@ const enableEnv = "DISTCACHE_DIST"
 // TestPackage checks the life cycle of the Debian package: install, configure, start, upgrade, remove and purge.
 func TestPackage(t *testing.T) {
 	if os.Getenv(enableEnv) == "" {
-		t.Skip("it builds all tools: \"make dist-check\" runs it")
+		t.Skip("this test builds all programs: run \"make dist-check\"")
 	}
 	needs(t, "dpkg", "dpkg-deb", "unshare", "nsenter", "setpriv")
 	if os.Geteuid() != 0 {
-		t.Skip("only root can install packages")
+		t.Skip("installing packages requires root")
 	}
 	m := newMachine(t)
 	m.copyIn(globOne(t, build(t, "1.2.3-rc1", runtime.GOARCH), "*.deb"), "/tmp/first.deb")
@@ -60,8 +60,8 @@ func TestPackage(t *testing.T) {
 		dpkg-deb --root-owner-group -Znone --build next second.deb >/dev/null`, "")
 
 	m.expectOutput("rm -f /var/lib/man-db/auto-update", "") // otherwise each installation reindexes all man pages
-	if said := m.install("/tmp/first.deb"); !strings.Contains(said, "nothing runs yet") {
-		t.Errorf("after the installation it said %s", said)
+	if said := m.install("/tmp/first.deb"); !strings.Contains(said, "no service is running yet") {
+		t.Errorf("unexpected output from the installation: %s", said)
 	}
 	m.expectOutput("stat -c '%U:%G %a' /var/lib/distcache /var/log/distcache",
 		"distcache:distcache 700\ndistcache:distcache 750")
@@ -70,7 +70,7 @@ func TestPackage(t *testing.T) {
 	m.expectOutput("dpkg-query -W -f '${Conffiles}' distcache | awk '{ print $1 }' | xargs",
 		"/etc/distcache/dc_client.conf /etc/distcache/dc_server.conf /etc/logrotate.d/distcache")
 	if out, err := m.unitCommand("dc_server").CombinedOutput(); !strings.Contains(string(out), "-listen is needed") {
-		t.Errorf("without settings it says %s, %v", out, err)
+		t.Errorf("dc_server without settings: got %s, %v, want an error about -listen", out, err)
 	}
 
 	m.run("sed", "-i", "s|^#listen .*|listen UNIX:/var/lib/distcache/s|; s|^#node .*|node n1|",
@@ -97,9 +97,10 @@ func TestPackage(t *testing.T) {
 	m.expectOutput("test -s /var/lib/distcache/state.db && echo there", "there")
 
 	if said := m.run("dpkg", "--purge", "distcache"); !strings.Contains(said, "removing this machine's sessions") {
-		t.Errorf("at the purge it said %s", said)
+		t.Errorf("unexpected output from the purge: %s", said)
 	}
-	m.expectOutput("ls -d /etc/distcache /var/lib/distcache /var/log/distcache /etc/logrotate.d/distcache 2>/dev/null", "")
+	m.expectOutput(
+		"ls -d /etc/distcache /var/lib/distcache /var/log/distcache /etc/logrotate.d/distcache 2>/dev/null", "")
 	m.expectOutput("dpkg --audit", "")
 }
 
@@ -170,7 +171,7 @@ func (m *machine) start(service string) (stop func()) {
 	}
 	go io.Copy(io.Discard, r)
 	if ctx.Err() != nil || len(ended) > 0 {
-		m.t.Fatalf("%s does not become ready:\n%s", service, &said)
+		m.t.Fatalf("%s did not become ready:\n%s", service, &said)
 	}
 	return func() {
 		m.t.Helper()

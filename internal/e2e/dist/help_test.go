@@ -23,7 +23,7 @@ func TestHelpWidth(t *testing.T) {
 		lines := strings.Split(string(out), "\n")
 		for _, line := range lines {
 			if utf8.RuneCountInString(line) > 80 {
-				t.Errorf("%s %s: %s", tool, strings.Join(args, " "), line)
+				t.Errorf("%s %s: line exceeds 80 columns: %s", tool, strings.Join(args, " "), line)
 			}
 		}
 		return lines
@@ -39,6 +39,6 @@ func TestHelpWidth(t *testing.T) {
 		}
 	}
 	if commands < 20 {
-		t.Errorf("%d commands", commands)
+		t.Errorf("found %d dc_admin commands, want at least 20", commands)
 	}
 }

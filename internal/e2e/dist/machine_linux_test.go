@@ -60,7 +60,7 @@ func newMachine(t *testing.T) *machine {
 	if said, err := io.ReadAll(io.LimitReader(out, int64(len("mounted")))); string(said) != "mounted" {
 		in.Close()
 		_ = cmd.Wait()
-		t.Skipf("no file system of its own can be made here: %v, %s", err, &stderr)
+		t.Skipf("cannot mount an overlay file system: %v, %s", err, &stderr)
 	}
 	chroot, err := exec.LookPath("chroot")
 	testutil.OK(t, err)

@@ -58,7 +58,7 @@ A paragraph
 		{line: 28, command: "fourth \\\n    -flag"},
 	}
 	if len(got) != len(want) {
-		t.Errorf("%d steps, want %d", len(got), len(want))
+		t.Errorf("got %d steps, want %d", len(got), len(want))
 	}
 	for i := range min(len(got), len(want)) {
 		if got, want := fmt.Sprintf("%+v", got[i]), fmt.Sprintf("%+v", want[i]); got != want {
@@ -96,21 +96,21 @@ func TestMatchOutput(t *testing.T) {
 		{"in 59m56s", "in 59", false},
 	} {
 		if _, got := matchOutput(strings.Split(c.shown, "\n"), c.printed+"\n"); got != c.want {
-			t.Errorf("%q and %q: agree is %v", c.shown, c.printed, got)
+			t.Errorf("matchOutput(%q, %q) = %v, want %v", c.shown, c.printed, got, c.want)
 		}
 	}
 	if _, ok := matchOutput(nil, ""); !ok {
-		t.Error("nothing and nothing do not agree")
+		t.Error("empty output does not match empty expected output")
 	}
 	if _, ok := matchOutput(nil, "a warning\n"); ok {
-		t.Error("nothing agrees with a warning")
+		t.Error("a warning matches empty expected output")
 	}
 
 	ids, ok := matchOutput([]string{"id n1/5b1c77e0", "0261361c32b5b321 is one", "5b1c77e0 again"},
 		"id n1/00000001\n0000000000000002 is one\n00000001 again\n")
 	if want := map[string]string{"5b1c77e0": "00000001", "0261361c32b5b321": "0000000000000002"}; !ok ||
 		!reflect.DeepEqual(ids, want) {
-		t.Errorf("ids are %v, %v; want %v", ids, ok, want)
+		t.Errorf("got IDs %v, %v; want %v", ids, ok, want)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestLogContains(t *testing.T) {
 		`dc_server: no`:                                               true,
 	} {
 		if got := logContains(line, log); got != want {
-			t.Errorf("%s: in the log is %v", line, got)
+			t.Errorf("logContains(%q) = %v, want %v", line, got, want)
 		}
 	}
 }

@@ -19,7 +19,7 @@ const version = "1.2.3"
 // guide.
 func TestGuides(t *testing.T) {
 	if os.Getenv("DISTCACHE_DOCS") == "" {
-		t.Skip("it takes a minute or two: \"make docs-check\" runs it")
+		t.Skip("this test takes a minute or two: run \"make docs-check\"")
 	}
 	for _, tool := range []string{"bash", "curl", "ip", "mount"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -118,9 +118,9 @@ func (r *guideRunner) compare(command string) {
 	case status == 127 && !strings.Contains(tool, "dc_"):
 		fmt.Fprintf(r.t.Output(), "%s:%d: not compared: %s is not installed\n", r.guide, r.step.line, tool)
 	case !r.step.shown:
-		r.errorf("it ended with status %d, not %d, and printed\n%s", status, r.step.status, printed)
+		r.errorf("got exit status %d, want %d; output:\n%s", status, r.step.status, printed)
 	default:
-		r.errorf("it ended with status %d and printed\n%s\nThe guide has status %d and\n%s",
+		r.errorf("got exit status %d and output\n%s\nwant exit status %d and output\n%s",
 			status, printed, r.step.status, strings.Join(r.step.output, "\n"))
 	}
 }
@@ -146,7 +146,7 @@ func (r *guideRunner) waitForLog() {
 		return false
 	})
 	if !found {
-		r.errorf("no daemon has logged all of this, and ended so if a status is given: %d\n%s", r.step.status,
+		r.errorf("no daemon logged all these lines (and exited with status %d, if nonzero):\n%s", r.step.status,
 			strings.Join(r.step.output, "\n"))
 	}
 }
@@ -158,7 +158,8 @@ func (r *guideRunner) reportUnexpectedExits() {
 		if !d.exitHandled && r.hasExited(d) {
 			d.exitHandled = true
 			if d.status != 0 {
-				r.errorf("before it, this ended with status %d: %s\n%s", d.status, d.command, r.read(d.log))
+				r.errorf("before this step, a daemon exited unexpectedly with status %d: %s\n%s",
+					d.status, d.command, r.read(d.log))
 			}
 		}
 	}

@@ -89,7 +89,7 @@ func newShell(t *testing.T, bin string) *shell {
 	testutil.OK(t, err)
 	var why bytes.Buffer
 	cmd.Stderr = &why
-	const lacking = "namespaces with addresses and directories of the guides can't be made here; root may be able to: "
+	const lacking = "cannot create the namespaces that the guides need; try running as root: "
 	if err := cmd.Start(); err != nil {
 		t.Skip(lacking, err)
 	}
@@ -136,10 +136,10 @@ func (s *shell) source(script string) (output string, status, background int) {
 	select {
 	case answer := <-s.responses:
 		if n, _ := fmt.Sscan(answer, &status, &background); n == 0 {
-			s.t.Fatalf("the shell has ended at %s", script)
+			s.t.Fatalf("the shell exited while running %s", script)
 		}
 	case <-time.After(commandTimeout):
-		s.t.Fatalf("it has not ended after %v: %s\n%s", commandTimeout, script, s.read(file+".out"))
+		s.t.Fatalf("command timed out after %v: %s\n%s", commandTimeout, script, s.read(file+".out"))
 	}
 	return file + ".out", status, background
 }
@@ -177,7 +177,7 @@ func (s *shell) start(command string) {
 	_, _, d.pid = s.source(fmt.Sprintf("( exec %s\n) >%s 2>&1 &", command, d.log))
 	s.daemons = append(s.daemons, d)
 	if !pollUntil(func() bool { return isUp.MatchString(s.read(d.log)) || s.hasExited(d) }) {
-		s.t.Fatalf("it has not started after %v: %s\n%s", testutil.Timeout, command, s.read(d.log))
+		s.t.Fatalf("daemon did not start within %v: %s\n%s", testutil.Timeout, command, s.read(d.log))
 	}
 }
 
@@ -210,7 +210,7 @@ func (s *shell) signal(verb, word string) {
 	switch verb {
 	case "again":
 		if !pollUntil(func() bool { return s.hasExited(d) }) {
-			s.t.Fatalf("again %s: it has not ended", word)
+			s.t.Fatalf("again %s: the daemon is still running", word)
 		}
 		s.start(d.command)
 	case "crash":

@@ -127,7 +127,7 @@ func (m *machine) boot(t *testing.T) {
 		testutil.OK(t, s.Start())
 	}
 	for _, s := range m.servers {
-		testutil.Eventually(t, s.Name+" gives tickets", func() bool {
+		testutil.Eventually(t, s.Name+" issues tickets", func() bool {
 			testutil.OK(t, s.Died())
 			_, err := resumecheck.NewSession(t.Context(), s.at, resumecheck.Ticket13)
 			return err == nil
@@ -169,7 +169,7 @@ func (fl *fleet) waitForSameKeys(t *testing.T) {
 	t.Helper()
 	for k, s := range fl.machines[0].servers {
 		other := fl.machines[1].servers[k]
-		testutil.Eventually(t, "both servers of "+s.Name+" seal with one key", func() bool {
+		testutil.Eventually(t, "both servers of "+s.Name+" encrypt with the same key", func() bool {
 			x, err := resumecheck.NewSession(t.Context(), s.at, resumecheck.Ticket13)
 			if err != nil {
 				return false

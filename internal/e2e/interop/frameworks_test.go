@@ -91,7 +91,7 @@ func (w *framework) runner(t, skipped *testing.T, f *testCluster) func(context.C
 		defer cancel()
 		args := append([]string{"install", "--no-audit", "--no-fund", "--prefix", modules}, w.modules...)
 		if out, err := exec.CommandContext(ctx, "npm", args...).CombinedOutput(); err != nil {
-			skipped.Skipf("npm does not install its modules: %v\n%s", err, out[max(0, len(out)-300):])
+			skipped.Skipf("npm install failed: %v\n%s", err, out[max(0, len(out)-300):])
 		}
 	}
 	return func(ctx context.Context) error {

@@ -1,6 +1,6 @@
 #!/bin/sh
-# install.sh PACKAGE...: installs Debian packages, as root, and starts none of their services. Packages that can't be
-# fetched soon are left out: what is not limited in time is dpkg's own work.
+# install.sh PACKAGE...: installs Debian packages without starting their services. It must run as root. Packages
+# that cannot be downloaded in time are skipped. Only dpkg itself runs without a timeout.
 set -u
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C
 apt="apt-get -q -y -o Acquire::Retries=0 -o Acquire::http::Timeout=5 -o Acquire::https::Timeout=5

@@ -34,7 +34,7 @@ func buildOAuth2Proxy(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "nice", "go", "install", "github.com/oauth2-proxy/oauth2-proxy/v7@v7.15.6")
 	cmd.Dir, cmd.Env = scratch, append(os.Environ(), "GOBIN="+scratch)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Logf("oauth2-proxy can't be built: %v\n%s", err, out[max(0, len(out)-500):])
+		t.Logf("cannot build oauth2-proxy: %v\n%s", err, out[max(0, len(out)-500):])
 	}
 }
 
@@ -66,7 +66,7 @@ func oauth2Proxy() program {
 					user.Jar, _ = cookiejar.New(nil)
 					first, err = login(ctx, user, at[0])
 					if err == nil && first == "" {
-						err = errors.New("no login")
+						err = errors.New("login returned no token")
 					}
 					return err
 				},

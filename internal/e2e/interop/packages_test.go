@@ -67,7 +67,7 @@ func install() {
 	fmt.Println("installing", missing)
 	args := append([]string{"install.sh"}, slices.Compact(missing)...)
 	if out, err := exec.Command("sh", args...).CombinedOutput(); err != nil {
-		fmt.Printf("not everything could be installed: %v\n%s\n", err, out[max(0, len(out)-2000):])
+		fmt.Printf("some packages could not be installed: %v\n%s\n", err, out[max(0, len(out)-2000):])
 	}
 }
 
@@ -96,7 +96,7 @@ func build() {
 func needs(t *testing.T, files ...string) {
 	t.Helper()
 	if !enabled {
-		t.Skip("only with \"make interop\"")
+		t.Skip("run \"make interop\" to enable this test")
 	}
 	for _, f := range files {
 		if isInstalled(f) {

@@ -28,7 +28,7 @@ func TestPage(t *testing.T) {
 	see := func(want ...string) {
 		t.Helper()
 		var page string
-		testutil.Eventually(t, "the page says "+strings.Join(want, ", "), func() bool {
+		testutil.Eventually(t, "the page shows "+strings.Join(want, ", "), func() bool {
 			page = b.eval("document.documentElement.outerHTML")
 			for _, w := range want {
 				if !regexp.MustCompile(w).MatchString(page) {
@@ -38,10 +38,10 @@ func TestPage(t *testing.T) {
 			return true
 		})
 		if strings.Contains(page, "undefined") || strings.Contains(page, "NaN") {
-			t.Errorf("the page has a value that is none:\n%s", page)
+			t.Errorf("the page contains undefined or NaN:\n%s", page)
 		}
 	}
-	see("as n1 sees it", `n\d leads, in term \d+`, `>n1</th>`, `>n2</th>`, `>n3</th>`, `<polyline class="c0"`,
+	see("as seen by n1", `n\d is the leader, term \d+`, `>n1</th>`, `>n2</th>`, `>n3</th>`, `<polyline class="c0"`,
 		`<polyline class="c1"`, `<polyline class="c2"`, `>The cluster is serving with 3 of 3 nodes\.<`)
 	// layout is a JavaScript expression that returns the position of each header cell in the table of nodes.
 	const layout = `[...document.querySelectorAll("#nodes th")].map(th => {
@@ -51,12 +51,12 @@ func TestPage(t *testing.T) {
 	before := b.eval(layout)
 	b.resize(360, 740)
 	if b.eval("document.documentElement.scrollWidth <= innerWidth") != "true" {
-		t.Error("on a small screen the page has to be moved sideways")
+		t.Error("the page needs horizontal scrolling on a small screen")
 	}
 	b.resize(1280, 900)
 	f.nodes[0].Kill()
-	see("as n[23] sees it", `id="verdict"[^>]*>n1 is down\. The cluster is serving with 2 of 3 nodes\.`,
-		"<li>n1: no answer from it", `class="wrong"><th [^>]*>n1</th>`)
+	see("as seen by n[23]", `id="headline"[^>]*>n1 is down\. The cluster is serving with 2 of 3 nodes\.`,
+		"<li>n1: unreachable", `class="problem"><th [^>]*>n1</th>`)
 	if after := b.eval(layout); after != before {
 		t.Errorf("the table has moved from\n%s\nto\n%s", before, after)
 	}

@@ -59,7 +59,7 @@ func (p phpPage) open(ctx context.Context, at endpoints, session string) (int, e
 		return 0, ctx.Err()
 	}
 	if err != nil {
-		return 0, fmt.Errorf("the page ends with %w: %s", err, out[max(0, len(out)-30):])
+		return 0, fmt.Errorf("PHP script failed with %w: %s", err, out[max(0, len(out)-30):])
 	}
 	return strconv.Atoi(strings.TrimSpace(string(out)))
 }
@@ -78,7 +78,7 @@ func pages(all ...phpPage) func(*testing.T, [2]string, [2]endpoints) []*visit {
 					sessions.Add(1)
 					n, err := p.open(ctx, places[0], session())
 					if err == nil && n != 1 {
-						err = fmt.Errorf("a new session has %d", n)
+						err = fmt.Errorf("counter of a new session is %d, want 1", n)
 					}
 					known, unknown = n, 0
 					return err
@@ -96,7 +96,7 @@ func pages(all ...phpPage) func(*testing.T, [2]string, [2]endpoints) []*visit {
 						known = 0
 						return false, nil
 					case n <= known || n > known+1+unknown:
-						return false, fmt.Errorf("the session has %d after %d, and %d pages without an answer",
+						return false, fmt.Errorf("counter went to %d from %d, with %d failed requests in between",
 							n, known, unknown)
 					}
 					known, unknown = n, 0
@@ -138,7 +138,7 @@ func (p phpPage) together(ctx context.Context, places [2]endpoints, session stri
 	all.Wait()
 	n, err := p.open(ctx, places[0], session)
 	if err == nil && n <= int(answered.Load()) {
-		err = fmt.Errorf("%d of %d pages were answered, and the next one is number %d", answered.Load(), pages, n)
+		err = fmt.Errorf("lost update: %d of %d requests succeeded, but the next got %d", answered.Load(), pages, n)
 	}
 	return err
 }

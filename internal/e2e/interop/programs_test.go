@@ -61,7 +61,7 @@ func TestPrograms(t *testing.T) {
 		t.Run(p.name, func(t2 *testing.T) {
 			needs(t2, p.needs...)
 			if p.root && os.Geteuid() != 0 {
-				t2.Skip("it starts only as root")
+				t2.Skip("this program must run as root")
 			}
 			our, at := [2]endpoints(our.places), their.place()
 			opened := all.open(t, t2, p, our)
@@ -72,10 +72,10 @@ func TestPrograms(t *testing.T) {
 		})
 	}
 
-	forEachVisit(t, "what one instance has, the other finds", ours, (*visit).writeAndFind)
-	t.Run("with the leader killed in between", func(t *testing.T) { checkLeaderFailure(t, our, ours) })
-	t.Run("but not when the store has lost it", func(t *testing.T) { checkFlush(t, our, ours) })
-	forEachVisit(t, "many at a time", ours, (*visit).runConcurrent)
+	forEachVisit(t, "instances share state", ours, (*visit).writeAndFind)
+	t.Run("state survives a leader failure", func(t *testing.T) { checkLeaderFailure(t, our, ours) })
+	t.Run("state is gone after a flush", func(t *testing.T) { checkFlush(t, our, ours) })
+	forEachVisit(t, "concurrent users", ours, (*visit).runConcurrent)
 	measureFrozenWaits(t, our, ours, their, theirs)
 }
 
@@ -129,7 +129,7 @@ func (c *instanceGroup) open(t, skipped *testing.T, p program, places [2]endpoin
 	for _, one := range started {
 		testutil.Eventually(skipped, one.Name+" listens at "+one.at, func() bool {
 			if err := one.Died(); err != nil {
-				skipped.Skipf("it does not start: %v", err)
+				skipped.Skipf("the program did not start: %v", err)
 			}
 			c, err := net.Dial(network(one.at), one.at)
 			if err == nil {

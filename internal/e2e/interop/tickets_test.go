@@ -82,7 +82,7 @@ func TestKeysAreKept(t *testing.T) {
 		}
 		r, err := m.Load(t.Context(), []byte("nghttpx:tls-ticket-key"), true)
 		if err != nil || len(r.Value) != 4+want*50 {
-			t.Errorf("after run %d the record has %d bytes, not %d keys: %v", i, len(r.Value), want, err)
+			t.Errorf("after run %d: got a record of %d bytes, want %d keys: %v", i, len(r.Value), want, err)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func tls(name string, clients ...client) func(*testing.T, [2]string, [2]endpoint
 						return errors.New("a new session was resumed")
 					}
 					if info, err := os.Stat(session + ".new"); err != nil || info.Size() == 0 {
-						return fmt.Errorf("the server gave no session: %v", err)
+						return fmt.Errorf("the server issued no session: %v", err)
 					}
 					return os.Rename(session+".new", session)
 				},

@@ -49,7 +49,7 @@ func memccapable(t *testing.T, at endpoints) {
 	needs(t, "memccapable")
 	out := output(t, "memccapable", "-h", "127.0.0.1", "-p", port(at.memcached))
 	if passed := strings.Count(out, "[pass]"); passed != 54 {
-		t.Errorf("%d of 54 tests pass:\n%s", passed, out)
+		t.Errorf("%d of 54 tests passed:\n%s", passed, out)
 	}
 }
 
@@ -70,19 +70,19 @@ func libmemcached(t *testing.T, at endpoints) {
 		}
 		output(t, with("memccp", file)...)
 		if got := output(t, with("memccat", "file")...); strings.TrimSpace(got) != strings.TrimSpace(text) {
-			t.Errorf("memccat %s returns %d bytes of %d", protocol, len(got), len(text))
+			t.Errorf("memccat %s: got %d bytes, want %d", protocol, len(got), len(text))
 		}
 		output(t, with("memcexist", "file")...)
 		output(t, with("memctouch", "--expire=100", "file")...)
 		output(t, with("memcrm", "file")...)
 		if out, err := exec.Command("memcexist", with("", "file")[1:]...).CombinedOutput(); err == nil {
-			t.Errorf("memcexist finds what was removed: %s", out)
+			t.Errorf("memcexist found a removed key: %s", out)
 		}
 		for _, test := range []string{"set", "get", "mget"} {
 			out := output(t, with("memcslap", "--test="+test, "--concurrency=4", "--execute-number=50",
 				"--initial-load=100")...)
 			if !strings.Contains(out, "seconds to") && !strings.Contains(out, "Time") {
-				t.Errorf("memcslap %s %s says:\n%s", protocol, test, out)
+				t.Errorf("memcslap %s %s: unexpected output:\n%s", protocol, test, out)
 			}
 		}
 	}
@@ -98,7 +98,7 @@ func redisBenchmark(t *testing.T, at endpoints) {
 		}
 	}
 	if strings.Contains(out, "rror") {
-		t.Errorf("it complains:\n%s", out)
+		t.Errorf("redis-benchmark reported errors:\n%s", out)
 	}
 }
 

@@ -41,7 +41,7 @@ func forEachVisit(t *testing.T, what string, visits []*visit, do func(*visit, co
 	})
 }
 
-var errNotFound = errors.New("the other instance does not find it")
+var errNotFound = errors.New("not found at the second instance")
 
 // expectFound returns an error unless the second instance finds the state that the user created at the first.
 func (v *visit) expectFound(ctx context.Context) error {
@@ -99,7 +99,7 @@ func rounds(t *testing.T, our *testCluster, visits []*visit, happens func(), end
 		var again []*visit
 		forEachVisit(t, "find", visits, func(v *visit, ctx context.Context) error {
 			if err := ends(v, ctx); err != nil {
-				t.Logf("%s, at first: %v", v.name, err)
+				t.Logf("%s failed, will retry: %v", v.name, err)
 				mu.Lock()
 				defer mu.Unlock()
 				again = append(again, v)
@@ -112,7 +112,7 @@ func rounds(t *testing.T, our *testCluster, visits []*visit, happens func(), end
 		}
 	}
 	for _, v := range visits {
-		t.Errorf("%s: the same five times", v.name)
+		t.Errorf("%s: failed five times", v.name)
 	}
 }
 
@@ -146,7 +146,7 @@ func checkFlush(t *testing.T, our *testCluster, visits []*visit) {
 			found, err := v.lookup(ctx)
 			switch {
 			case found:
-				return errors.New("something else than the store has it")
+				return errors.New("found after a flush, so the state is kept outside the store")
 			case err == nil || ctx.Err() != nil:
 				return err
 			}

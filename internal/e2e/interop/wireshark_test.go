@@ -31,7 +31,7 @@ func TestWireshark(t *testing.T) {
 				"-X", "lua_script:"+testutil.SourcePath("docs/wireshark/distcache.lua"),
 				"-T", "fields", "-E", "aggregator=;", "-e", "distcache.summary")
 			if got, want := messages(got), messages(string(want)); got != want {
-				t.Errorf("tshark says\n%s\nand dc_snoop\n%s", got, want)
+				t.Errorf("tshark decoded\n%s\nwant, as dc_snoop decodes it,\n%s", got, want)
 			}
 		})
 	}

@@ -40,7 +40,7 @@ func TestEveryRedisCommandHasACase(t *testing.T) {
 		commands[i] = c.Line()
 	}
 	if !slices.Contains(commands, "xinfo|stream") {
-		t.Fatalf("not the whole table: %v", commands)
+		t.Fatalf("the command list is incomplete: %v", commands)
 	}
 	wantCases(t, redisLoads(), commands)
 }

@@ -1,10 +1,10 @@
-// Clients does what users do with libraries for Go. `make interop` runs it.
+// Clients exercises Go client libraries for Redis and memcached against a server. "make interop" runs it. Usage:
 //
 //	clients go-redis|gomemcache HOST:PORT leave|find USER
 //	clients redsync PORT PORT
 //
-// leave stores a user's session, a counter and many other records. find prints whether the session is found, "found" or
-// "gone", and checks the others. redsync has two machines want the same lock.
+// The action "leave" stores a user's session, a counter and many other keys. The action "find" prints "found" or "gone"
+// for the session, and checks the other keys. With redsync, clients of two servers compete for one lock.
 package main
 
 import (
@@ -15,10 +15,10 @@ import (
 	"strings"
 )
 
-// errWrong is an answer that a client can't have expected.
-var errWrong = errors.New("wrong answer")
+// errWrong reports that the server returned an incorrect result.
+var errWrong = errors.New("incorrect response")
 
-// A library stores what a user has, and looks for it.
+// A library writes a user's test data through one client library, and reads the data back.
 type library interface {
 	leave(ctx context.Context, user string) error
 	find(ctx context.Context, user string) (found bool, err error)
@@ -67,7 +67,7 @@ func run(ctx context.Context, args []string) error {
 
 const session = `{"basket":[1,2,3]}`
 
-// many are the keys of a user's other records, and their values.
+// many returns the additional keys that are stored for a user besides the session, and their values.
 func many(user string) (keys, values []string) {
 	for i := range 50 {
 		keys = append(keys, fmt.Sprintf("%s:%d", user, i))
@@ -76,7 +76,7 @@ func many(user string) (keys, values []string) {
 	return keys, values
 }
 
-// all returns the first error, or errWrong if something is not true.
+// all returns err if it is not nil, and otherwise errWrong if any of the conditions is false.
 func all(err error, true ...bool) error {
 	for i, ok := range true {
 		if err == nil && !ok {

@@ -12,7 +12,7 @@ type memcachedClient struct{ *memcache.Client }
 
 func newMemcached(at string) memcachedClient {
 	c := memcache.New(at)
-	c.Timeout = time.Minute // by default half a second, in which a cluster may not have a new leader
+	c.Timeout = time.Minute // the default of half a second is too short for a leader election
 	return memcachedClient{c}
 }
 
@@ -57,7 +57,7 @@ func (c memcachedClient) find(_ context.Context, user string) (bool, error) {
 			return false, all(nil, false)
 		}
 	}
-	// A lock, that a second one does not get, and a change by one who has read the record before another change.
+	// Check that a lock cannot be acquired twice, and that a compare-and-swap based on a stale read fails.
 	lock := &memcache.Item{Key: user + ":lock", Value: []byte("a"), Expiration: 60}
 	if err := c.Delete(lock.Key); err != nil && !errors.Is(err, memcache.ErrCacheMiss) {
 		return false, err

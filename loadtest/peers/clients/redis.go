@@ -53,7 +53,7 @@ func (c redisClient) find(ctx context.Context, user string) (bool, error) {
 			return false, all(nil, false)
 		}
 	}
-	// A lock, that a second one does not get.
+	// Check that a lock cannot be acquired twice.
 	lock := user + ":lock"
 	if err := c.Del(ctx, lock).Err(); err != nil {
 		return false, err
@@ -66,7 +66,7 @@ func (c redisClient) find(ctx context.Context, user string) (bool, error) {
 	if err := all(err, first, !second); err != nil {
 		return false, err
 	}
-	// A transaction on a record that nobody else changes.
+	// Run a WATCH transaction on a key that no other client changes.
 	return true, c.Watch(ctx, func(tx *redis.Tx) error {
 		n, err := tx.Get(ctx, user+":count").Int()
 		if err := all(err, n == 100); err != nil {

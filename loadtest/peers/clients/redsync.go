@@ -9,7 +9,7 @@ import (
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 )
 
-// lock has two machines want one lock of redsync.
+// lock checks that a redsync lock is mutually exclusive between clients of the servers here and there.
 func lock(ctx context.Context, here, there string) error {
 	var both [2]*redsync.Mutex
 	for i, at := range []string{here, there} {

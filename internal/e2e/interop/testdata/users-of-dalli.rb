@@ -1,4 +1,4 @@
-# users-of-dalli.rb HOST:PORT leave|find USER: what users do with Dalli. Prints whether the user's session was found.
+# users-of-dalli.rb HOST:PORT leave|find USER: exercises Dalli. Prints whether the user's session was found.
 require "dalli"
 
 at, what, user = ARGV

@@ -1,4 +1,4 @@
-# users-of-pymemcache.py HOST:PORT leave|find USER: what users do with pymemcache. Prints whether the user's session was found.
+# users-of-pymemcache.py HOST:PORT leave|find USER: exercises pymemcache. Prints whether the user's session was found.
 import sys
 from pymemcache.client.base import PooledClient
 from pymemcache.serde import pickle_serde

@@ -1,4 +1,4 @@
-# users-of-redis-py.py HOST:PORT leave|find USER: what users do with redis-py. Prints whether the user's session was found.
+# users-of-redis-py.py HOST:PORT leave|find USER: exercises redis-py. Prints whether the user's session was found.
 import json, sys
 import redis
 

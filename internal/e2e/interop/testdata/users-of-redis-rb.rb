@@ -1,4 +1,4 @@
-# users-of-redis-rb.rb HOST:PORT leave|find USER: what users do with redis-rb. Prints whether the user's session was found.
+# users-of-redis-rb.rb HOST:PORT leave|find USER: exercises redis-rb. Prints whether the user's session was found.
 require "json"
 require "redis"
 

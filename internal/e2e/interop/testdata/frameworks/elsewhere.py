@@ -1,4 +1,4 @@
-"""What clients send that can't be installed everywhere, on two machines: elsewhere.py PORT PORT
+"""Replays the commands of clients that are hard to install, through two proxies: elsewhere.py PORT PORT
 
 ASP.NET Core's RedisCache, Spring Session's RedisSessionRepository and Caddy's storage module for Redis."""
 import sys
@@ -15,7 +15,7 @@ def check(what, ok):
         sys.exit(what)
 
 
-# ASP.NET Core stores by a script. Each read renews the time of a session that ends when it is not used.
+# ASP.NET Core writes with a Lua script. Each read renews the TTL of a session with sliding expiration.
 store = here.register_script("""
     redis.call('HSET', KEYS[1], 'absexp', ARGV[1], 'sldexp', ARGV[2], 'data', ARGV[4])
     if ARGV[3] ~= '-1' then redis.call('EXPIRE', KEYS[1], ARGV[3]) end
@@ -39,7 +39,7 @@ check('the session has another ID', session['sessionAttr:user'] == 'ann' and ses
 check('the session keeps its time', 1700 < here.ttl(new) <= 1800 and not here.exists(old))
 here.delete(new)
 
-# Caddy's storage has a sorted set for each folder, and a lock that is renewed while a certificate is got.
+# Caddy's storage has a sorted set for each folder, and a lock that is renewed while a certificate is being obtained.
 folder, lock = 'caddy/' + uuid.uuid4().hex, 'caddy-lock/' + uuid.uuid4().hex
 take = "return redis.call('set', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])"
 renew = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('pexpire', KEYS[1], ARGV[2]) else return 0 end"

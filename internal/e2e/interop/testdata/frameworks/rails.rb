@@ -7,7 +7,7 @@ def check(what, ok)
   abort what unless ok
 end
 
-# Errors of the store are exceptions here: the cache would go on without a word.
+# Raise store errors as exceptions. By default the cache ignores them silently.
 here, there = ARGV.first(2).map do |port|
   ActiveSupport::Cache::RedisCacheStore.new(url: "redis://127.0.0.1:#{port}/9", namespace: 'app', read_timeout: 30,
                                             error_handler: ->(method:, exception:, **) { abort "#{method}: #{exception}" })

@@ -1,4 +1,4 @@
-// Server is a web server of a fleet as package tlsresume makes it:
+// Server is a TLS web server that shares session ticket keys with other servers through package tlsresume. Usage:
 //
 //	server CACHE SET HOST:PORT CERTIFICATE KEY
 package main

@@ -29,8 +29,8 @@ func maxWait(t *testing.T) time.Duration {
 // measureFrozenWaits logs how long users wait while all distcache nodes are suspended, and for comparison while real
 // memcached and Redis are suspended. It asserts only that the waits with distcache are shorter than maxWait.
 func measureFrozenWaits(t *testing.T, our *testCluster, ours []*visit, their stores, theirs []*visit) {
-	forEachVisit(t, "and all is well again", ours, (*visit).writeAndFind)
-	forEachVisit(t, "with the originals", theirs, (*visit).writeAndFind)
+	forEachVisit(t, "instances share state again", ours, (*visit).writeAndFind)
+	forEachVisit(t, "with real memcached and Redis", theirs, (*visit).writeAndFind)
 	// Write fresh sessions, because a server may have cached the sessions that it has already looked up.
 	forEachVisit(t, "leave", append(ours[:len(ours):len(ours)], theirs...), (*visit).writeWithRetry)
 	limit := maxWait(t)
@@ -49,7 +49,7 @@ func measureFrozenWaits(t *testing.T, our *testCluster, ours []*visit, their sto
 			for name, w := range measure(t, some, limit, nodes) {
 				with[name] = w
 				if w.took >= limit {
-					t.Errorf("%s: the user still waits after %v", name, limit)
+					t.Errorf("%s: the request is still blocked after %v", name, limit)
 				}
 			}
 			our.ensureRunning(t)
@@ -64,7 +64,7 @@ func measureFrozenWaits(t *testing.T, our *testCluster, ours []*visit, their sto
 			}
 		}
 	}
-	t.Logf("how long users wait for a frozen cluster, and for the original:%s", table.String())
+	t.Logf("wait times with distcache frozen, and with the real server frozen:%s", table.String())
 }
 
 // A wait records how long a user waited, the time limit, and the outcome.

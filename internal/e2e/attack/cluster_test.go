@@ -280,12 +280,12 @@ func (w *baseline) verify(maxGrowth int64) {
 	for i, p := range cluster.processes() {
 		testutil.OK(t, p.Died())
 		if p.Pid() != w.pids[i] {
-			t.Errorf("%s was started again", p.Name)
+			t.Errorf("%s was restarted", p.Name)
 		}
 		most := peakMemory(t, p)
-		t.Logf("%s: %d MiB before, %d MiB at most", p.Name, w.memory[i]>>20, most>>20)
+		t.Logf("%s: %d MiB before the attack, peak %d MiB", p.Name, w.memory[i]>>20, most>>20)
 		if most > w.memory[i]+maxGrowth {
-			t.Errorf("%s had %d MiB, from %d MiB", p.Name, most>>20, w.memory[i]>>20)
+			t.Errorf("%s used too much memory: peak %d MiB, up from %d MiB", p.Name, most>>20, w.memory[i]>>20)
 		}
 	}
 	clients := []*client.Client{}
@@ -308,18 +308,18 @@ func (w *baseline) verify(maxGrowth int64) {
 			}
 			for _, other := range clients {
 				if got, err := other.Get(ctx, added); err != nil || string(got) != "data" {
-					return fmt.Errorf("GET of what %s took: %q, %w", name, got, err)
+					return fmt.Errorf("GET of the session added through %s: got %q, %w", name, got, err)
 				}
 			}
 			return nil
 		})
 		if got, err := c.Get(ctx, w.planted); err != nil || string(got) != string(planted) {
-			t.Errorf("the session that was there: %q, %v", got, err)
+			t.Errorf("GET of the session stored before the attack: got %q, %v", got, err)
 		}
 	}
-	t.Logf("all answer %v after the attack", time.Since(began).Round(time.Millisecond))
+	t.Logf("all processes responded within %v after the attack", time.Since(began).Round(time.Millisecond))
 	if got := memberList(t); got != w.members {
-		t.Errorf("members are\n%s, and were\n%s", got, w.members)
+		t.Errorf("members changed: got\n%swant\n%s", got, w.members)
 	}
 }
 
@@ -337,12 +337,12 @@ func attackUntilLogged(t *testing.T, s *procs.Server, attack func(), words ...st
 	}
 	testutil.Until(t, func() error {
 		if attack(); count() == 0 {
-			return fmt.Errorf("%s does not say %q", s.Name, words)
+			return fmt.Errorf("%s has not logged %q", s.Name, words)
 		}
 		return nil
 	})
 	if n := count(); n > 40 { // the log allows a burst of ten messages, then one per second
-		t.Errorf("%s says %q %d times", s.Name, words, n)
+		t.Errorf("%s logged %q %d times, want at most 40", s.Name, words, n)
 	}
 }
 
@@ -361,7 +361,7 @@ func expectSilentClose(t *testing.T, what string, c net.Conn) {
 	testutil.OK(t, c.SetReadDeadline(time.Now().Add(testutil.Timeout)))
 	got, err := io.ReadAll(c)
 	if len(got) > 0 {
-		t.Errorf("%s: answered with %.200q", what, got)
+		t.Errorf("%s: got response %.200q, want none", what, got)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("%s: the connection was left open", what)

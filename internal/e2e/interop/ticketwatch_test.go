@@ -67,7 +67,8 @@ func (fl *fleet) watch(t *testing.T) *watch {
 	w.stop = stop
 	set := &tickets.Set{Every: fl.period, Life: 2 * fl.period}
 	for i, s := range fl.machines[0].servers {
-		r := &ticketHistory{pair: [2]*tlsServer{s, fl.machines[1].servers[i]}, keys: map[string]bool{}, minLifetime: set.Life}
+		r := &ticketHistory{pair: [2]*tlsServer{s, fl.machines[1].servers[i]}, keys: map[string]bool{},
+			minLifetime: set.Life}
 		if s.format != "" {
 			format, err := tickets.FindFormat(s.format)
 			testutil.OK(t, err)
@@ -119,7 +120,8 @@ func (w *watch) round(ctx context.Context, r *ticketHistory) error {
 			r.compare(bytes.Equal(names[0], names[1]))
 		}
 	}
-	ages := []time.Duration{0, r.minLifetime - slack - time.Second, r.maxLifetime + slack + r.pair[0].pollInterval + time.Second}
+	ages := []time.Duration{0, r.minLifetime - slack - time.Second,
+		r.maxLifetime + slack + r.pair[0].pollInterval + time.Second}
 	var still []*heldTicket
 	for _, x := range r.held {
 		if time.Since(x.made) >= ages[x.tried] {
@@ -204,7 +206,7 @@ func (w *watch) verify(t *testing.T, e freezeEvents, rotations int) {
 	w.stopped.Wait()
 	var table strings.Builder
 	out := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(out, "\nserver\tkeys\tresumed\trefused\tmay be either\ttwo keys at most for\t")
+	fmt.Fprintln(out, "\nserver\tkeys\tresumed\trefused\teither allowed\tlongest key mismatch\t")
 	for _, r := range w.records {
 		name := r.pair[0].name
 		if r.err != nil {
@@ -217,7 +219,7 @@ func (w *watch) verify(t *testing.T, e freezeEvents, rotations int) {
 			case want == nil:
 				either++
 			case *want != x.resumed:
-				t.Errorf("%s: a ticket of machine %d, made at %s, at %s: resumed %v", name, x.from+1,
+				t.Errorf("%s: ticket from machine %d, issued %s, tried %s: unexpected resumed=%v", name, x.from+1,
 					x.made.Format(time.TimeOnly), x.at.Format(time.TimeOnly), x.resumed)
 			case x.resumed:
 				resumed++
@@ -229,11 +231,11 @@ func (w *watch) verify(t *testing.T, e freezeEvents, rotations int) {
 		fmt.Fprintf(out, "%s\t%d\t%d\t%d\t%d\t%.1f s\t\n", name, len(r.keys), resumed, refused, either,
 			longest.Seconds())
 		if longest > w.fleet.period*2/3 {
-			t.Errorf("%s: the servers sealed with different keys for %v", name, longest)
+			t.Errorf("%s: the servers encrypted with different keys for %v", name, longest)
 		}
 		// On a busy machine, the test may not get a ticket for every key.
 		if len(r.keys) <= rotations/2+1 || resumed == 0 && r.minLifetime > 0 {
-			t.Errorf("%s: %d keys, %d tickets resumed", name, len(r.keys), resumed)
+			t.Errorf("%s: too few keys (%d) or resumed tickets (%d)", name, len(r.keys), resumed)
 		}
 	}
 	out.Flush()

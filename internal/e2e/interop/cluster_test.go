@@ -115,7 +115,7 @@ func (f *testCluster) ensureRunning(t *testing.T) {
 	}
 	f.waitForLeader(t)
 	for i, at := range f.places {
-		testutil.Eventually(t, f.proxies[i].Name+" is answered", func() bool {
+		testutil.Eventually(t, f.proxies[i].Name+" serves writes", func() bool {
 			return redisCommand(at.redis, "SET a 1") == "+OK"
 		})
 	}
@@ -149,7 +149,7 @@ func (f *testCluster) flush(t *testing.T) {
 func (f *testCluster) waitForWrites(t *testing.T) {
 	t.Helper()
 	last, same := -1, 0
-	testutil.Eventually(t, "nothing more is stored", func() bool {
+	testutil.Eventually(t, "the number of entries is stable", func() bool {
 		st, err := f.waitForLeader(t).Status(t.Context())
 		if same++; err != nil || st.Sessions != last {
 			last, same = st.Sessions, 0

@@ -50,7 +50,7 @@ func TestResumeDiagnosis(t *testing.T) {
 		start(machines[0], renew): "shared, but refused: other certificate",
 	} {
 		var said string
-		testutil.Eventually(t, "both answer", func() bool {
+		testutil.Eventually(t, "both servers respond", func() bool {
 			ask := exec.CommandContext(t.Context(), filepath.Join(bin, "dc_test"), "-resume", first+","+second)
 			out, _ := ask.CombinedOutput() // exits with status 1 unless all servers resume
 			said = string(out)
@@ -58,11 +58,11 @@ func TestResumeDiagnosis(t *testing.T) {
 		})
 		for _, sentence := range []string{"keys not shared", "shared, but refused: other certificate"} {
 			if strings.Contains(said, ": "+sentence+"\n") != (sentence == want) {
-				t.Errorf("not %q, but:\n%s", want, said)
+				t.Errorf("want diagnosis %q, got:\n%s", want, said)
 			}
 		}
 		if strings.Contains(said, "not every server resumes") != (want != "") {
-			t.Errorf("with %q:\n%s", want, said)
+			t.Errorf("wrong summary for diagnosis %q:\n%s", want, said)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func TestTicketKeysDoNotLeak(t *testing.T) {
 		strings.Join(ports, " or ")}}
 	testutil.OK(t, listener.Start())
 	t.Cleanup(listener.Kill)
-	testutil.Eventually(t, "dumpcap listens", func() bool { return exists(captured) })
+	testutil.Eventually(t, "dumpcap is capturing", func() bool { return exists(captured) })
 
 	all := []*procs.Process{}
 	for _, n := range nodes {
@@ -101,14 +101,14 @@ func TestTicketKeysDoNotLeak(t *testing.T) {
 	testutil.OK(t, leader.Stop()) // stopping flushes the state file
 
 	if len(secrets) < 4 {
-		t.Fatalf("there are only %d secrets", len(secrets))
+		t.Fatalf("got %d secrets, want at least 4", len(secrets))
 	}
 	look := func(where string, in []byte) {
 		for name, s := range secrets {
 			for form, text := range map[string]string{"": string(s), ", in hexadecimal": hex.EncodeToString(s),
 				", in base64": base64.StdEncoding.EncodeToString(s)} {
 				if bytes.Contains(in, []byte(text)) {
-					t.Errorf("%s has the %s%s", where, name, form)
+					t.Errorf("%s contains the %s%s", where, name, form)
 				}
 			}
 		}
@@ -129,8 +129,8 @@ func TestTicketKeysDoNotLeak(t *testing.T) {
 	testutil.OK(t, listener.Stop())
 	traffic, err := os.ReadFile(captured)
 	testutil.OK(t, err)
-	look("what went between the machines", traffic)
+	look("the network traffic", traffic)
 	if t.Logf("%d bytes of files, %d of traffic", size, len(traffic)); len(traffic) < 10_000 {
-		t.Error("that can't be all the traffic")
+		t.Error("captured under 10,000 bytes: the capture is incomplete")
 	}
 }

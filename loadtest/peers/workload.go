@@ -10,12 +10,12 @@ import (
 )
 
 // maxWorkers limits the workers per workload. With more, the benchmark would mostly measure the load generator.
-const maxCallers = 10_000
+const maxWorkers = 10_000
 
 // A workload is one operation that a number of concurrent workers execute repeatedly.
-type work struct {
+type workload struct {
 	op      operation
-	callers int
+	workers int
 	size    int // bytes of data per session; 0 means the value of -size
 }
 
@@ -28,35 +28,35 @@ const (
 
 // defaultWorkloads is the default value of -works. The read workloads come first, so that they see only the preloaded
 // sessions.
-const defaultWorks = "get1,get64,get256,add1,add64,add256"
+const defaultWorkloads = "get1,get64,get256,add1,add64,add256"
 
 // frontWorkloads is the default value of -works when -fronts is set.
-const frontWorks = "get1:200,get64:200,get256:200,get1:1024,get64:1024,get256:1024," +
+const frontWorkloads = "get1:200,get64:200,get256:200,get1:1024,get64:1024,get256:1024," +
 	"add1:200,add64:200,add256:200,add1:1024,add64:1024,add256:1024"
 
 // parseWorkload parses a workload name, such as add64 or add64:200.
-func parseWork(name string) (work, error) {
+func parseWorkload(name string) (workload, error) {
 	for _, op := range []operation{opAdd, opGet} {
 		rest, found := strings.CutPrefix(name, string(op))
 		if !found {
 			continue
 		}
-		callers, size, sized := strings.Cut(rest, ":")
-		w := work{op: op, callers: count(callers, maxCallers)}
+		workers, size, sized := strings.Cut(rest, ":")
+		w := workload{op: op, workers: count(workers, maxWorkers)}
 		if sized {
 			w.size = count(size, maxSize)
 		}
-		if w.callers > 0 && (w.size > 0 || !sized) {
+		if w.workers > 0 && (w.size > 0 || !sized) {
 			return w, nil
 		}
 	}
-	return work{}, fmt.Errorf("not %q", name)
+	return workload{}, fmt.Errorf("not %q", name)
 }
 
 // count parses digits as a number from 1 to maximum. It returns 0 if the number is invalid or out of range.
-func count(digits string, most int) int {
+func count(digits string, maximum int) int {
 	n, err := strconv.Atoi(digits)
-	if err != nil || n < 1 || n > most || digits[0] == '+' {
+	if err != nil || n < 1 || n > maximum || digits[0] == '+' {
 		return 0
 	}
 	return n
@@ -68,17 +68,17 @@ var (
 	getMix = loadtest.Mix{wire.OpGet: 1}
 )
 
-func (w work) reads() bool { return w.op == opGet }
+func (w workload) reads() bool { return w.op == opGet }
 
-func (w work) mix() loadtest.Mix {
+func (w workload) mix() loadtest.Mix {
 	if w.reads() {
 		return getMix
 	}
 	return addMix
 }
 
-func (w work) String() string {
-	name := fmt.Sprintf("%s%d", w.op, w.callers)
+func (w workload) String() string {
+	name := fmt.Sprintf("%s%d", w.op, w.workers)
 	if w.size > 0 {
 		name += fmt.Sprintf(":%d", w.size)
 	}
@@ -86,13 +86,13 @@ func (w work) String() string {
 }
 
 // about returns a description of the workload for the report.
-func (w work) about() string {
+func (w workload) about() string {
 	verb := map[operation]string{opAdd: "add a session", opGet: "read a session"}[w.op]
 	if w.size > 0 {
 		verb += fmt.Sprintf(" of %d bytes", w.size)
 	}
-	if w.callers == 1 {
-		return "1 caller, " + verb
+	if w.workers == 1 {
+		return "1 worker, " + verb
 	}
-	return fmt.Sprintf("%d callers, each: %s", w.callers, verb)
+	return fmt.Sprintf("%d workers, each: %s", w.workers, verb)
 }

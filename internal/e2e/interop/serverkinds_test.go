@@ -24,7 +24,8 @@ type serverKind struct {
 func signalCommand(name string) string { return "test ! -e PID || kill -" + name + " $(cat PID)" }
 
 var serverKinds = []serverKind{
-	{name: "nginx", needs: "nginx", format: "nginx", reloadCommand: signalCommand("HUP"), command: []string{"nginx", "-c", "CONF"},
+	{name: "nginx", needs: "nginx", format: "nginx", reloadCommand: signalCommand("HUP"),
+		command: []string{"nginx", "-c", "CONF"},
 		conf: `
 daemon off;
 pid PID;
@@ -79,7 +80,8 @@ SSLCertificateFile CERTIFICATE
 SSLCertificateKeyFile PRIVATE
 SSLSessionTicketKeyFile KEYS
 `},
-	{name: "h2o", needs: "h2o", format: "h2o", pollInterval: 10 * time.Second, command: []string{"h2o", "-c", "CONF"}, conf: `
+	{name: "h2o", needs: "h2o", format: "h2o", pollInterval: 10 * time.Second,
+		command: []string{"h2o", "-c", "CONF"}, conf: `
 user: root
 ssl-session-resumption: {mode: ticket, ticket-store: file, ticket-file: KEYS}
 listen: {host: 127.0.0.1, port: PORT, ssl: {certificate-file: CERTIFICATE, key-file: PRIVATE}}
@@ -105,7 +107,8 @@ controlSocket("OTHER")
 setKey("SECRET")
 addTLSLocal("LISTEN", "CERTIFICATE", "PRIVATE", {ticketKeyFile="KEYS", ticketsKeysRotationDelay=0})
 `},
-	{name: "Node.js", needs: "node", format: "node", reloadCommand: signalCommand("HUP"), command: []string{"node", "CONF"}, conf: `
+	{name: "Node.js", needs: "node", format: "node", reloadCommand: signalCommand("HUP"),
+		command: []string{"node", "CONF"}, conf: `
 const fs = require("fs");
 const server = require("https").createServer({
 	cert: fs.readFileSync("CERTIFICATE"), key: fs.readFileSync("PRIVATE"),

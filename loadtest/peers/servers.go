@@ -9,21 +9,21 @@ import (
 )
 
 // A serverGroup is the set of running server processes of one contestant.
-type farm struct {
+type serverGroup struct {
 	contestant
 	name   string
 	dir    string
 	strace string // path of strace if the servers run under it, otherwise ""
-	usage  func(*farm) (usage, error)
+	usage  func(*serverGroup) (usage, error)
 }
 
 // startServers starts the servers of e in dir, which must be empty, and waits until they are ready.
-func startFarm(ctx context.Context, e entrant, dir, strace string) (*farm, error) {
+func startServers(ctx context.Context, e entrant, dir, strace string) (*serverGroup, error) {
 	c, err := e.new(e.path, dir)
 	if err != nil {
 		return nil, err
 	}
-	f := &farm{contestant: c, name: e.name, dir: dir, strace: strace, usage: readUsage}
+	f := &serverGroup{contestant: c, name: e.name, dir: dir, strace: strace, usage: readUsage}
 	for _, p := range f.servers {
 		if strace != "" {
 			p.Command = append(f.tracer(p.Name), p.Command...)
@@ -46,7 +46,7 @@ func startFarm(ctx context.Context, e entrant, dir, strace string) (*farm, error
 }
 
 // await waits until the servers are ready.
-func (f *farm) await(ctx context.Context) error {
+func (f *serverGroup) await(ctx context.Context) error {
 	ready := f.ready
 	if ready == nil {
 		ready = f.askAll
@@ -69,14 +69,14 @@ func (f *farm) await(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-late:
-			return fmt.Errorf("%s did not become ready within %v: %w; its first node says:\n%s",
+			return fmt.Errorf("%s did not become ready within %v: %w; log of the first node:\n%s",
 				f.name, readyTimeout, err, f.servers[0].Log())
 		}
 	}
 }
 
 // check returns an error if any server has exited unexpectedly.
-func (f *farm) check() error {
+func (f *serverGroup) check() error {
 	for _, p := range f.servers {
 		if err := p.Died(); err != nil {
 			return fmt.Errorf("%s: %w", f.name, err)
@@ -86,7 +86,7 @@ func (f *farm) check() error {
 }
 
 // stop kills the servers. A clean shutdown is unnecessary, because their files are discarded.
-func (f *farm) stop() {
+func (f *serverGroup) stop() {
 	for _, p := range f.servers {
 		p.Kill()
 	}

@@ -21,7 +21,8 @@ func lengthPrefixed(s string) string { return string(rune(len(s))) + s }
 // encodePeerRequest returns a connection header followed by one node-to-node request. The header names from as the
 // sender and leaves the recipient empty, which matches any node.
 func encodePeerRequest(from string, op wire.Op, payload string) []byte {
-	return wire.AppendMessage([]byte("p"+lengthPrefixed(from)+lengthPrefixed("")), &wire.Message{Op: op, Payload: []byte(payload)})
+	return wire.AppendMessage([]byte("p"+lengthPrefixed(from)+lengthPrefixed("")),
+		&wire.Message{Op: op, Payload: []byte(payload)})
 }
 
 // These are the operation codes of node-to-node requests, as defined in raftstore/internal/cluster/peerrpc.
@@ -48,11 +49,12 @@ func TestUnauthorizedPeers(t *testing.T) {
 	}{
 		{"without TLS", nil, "does not speak TLS"},
 		{"without a certificate", &tls.Config{InsecureSkipVerify: true}, "has no certificate"},
-		{"with a client's certificate", unverifiedTLS(loadCert(t, "ca", "web1")), "client/web1 has another role"},
-		{"with an admin's certificate", unverifiedTLS(loadCert(t, "ca", "me")), "admin/me has another role"},
-		{"with a monitor's certificate", unverifiedTLS(loadCert(t, "ca", "watch")), "monitor/watch has another role"},
-		{"with another cluster's certificate", unverifiedTLS(loadCert(t, "other", "n2")), "of another CA"},
-		{"with another node's name", unverifiedTLS(loadCert(t, "ca", "n2")), "certificate is another node's"},
+		{"with a client's certificate", unverifiedTLS(loadCert(t, "ca", "web1")), "client/web1 has the wrong role"},
+		{"with an admin's certificate", unverifiedTLS(loadCert(t, "ca", "me")), "admin/me has the wrong role"},
+		{"with a monitor's certificate", unverifiedTLS(loadCert(t, "ca", "watch")), "monitor/watch has the wrong role"},
+		{"with a foreign certificate", unverifiedTLS(loadCert(t, "other", "n2")), "unknown CA"},
+		{"with another node's name", unverifiedTLS(loadCert(t, "ca", "n2")),
+			"certificate belongs to another node"},
 	} {
 		attackUntilLogged(t, victim, func() {
 			var c net.Conn = dial(t, "tcp", victim.Peer)
