@@ -1,5 +1,5 @@
-# Three nodes and a proxy on one machine, to try distcache; on three machines, each has one of the nodes. ../deploy.md says
-# how the image and the certificates in ./certs are made.
+# Three nodes and a proxy on one machine, for trying distcache. In production, run each node on a separate machine.
+# The deployment guide, deploy.md, explains how to build the image and create the certificates in ./certs.
 #
 #   docker compose up -d        or        podman-compose up -d
 
@@ -12,7 +12,7 @@ x-node: &node
   environment:
     DC_SERVER_LISTEN: TLS:9001
     DC_SERVER_REDIS: TLS:6379
-    DC_SERVER_ADMIN: IP:9100 # /metrics and the live page; read-only
+    DC_SERVER_ADMIN: IP:9100 # read-only; serves /metrics and the live page
     DC_SERVER_CERTS: /certs
     DC_SERVER_PEER: :7001
     DC_SERVER_CLUSTER: cache1=cache1:7001,cache2=cache2:7001,cache3=cache3:7001
@@ -33,8 +33,8 @@ services:
     command: [-node, cache3]
     volumes: ["cache3:/var/lib/distcache", "./certs/cache3:/certs:ro"]
 
-  # Web servers mount the volume "socket" too, and use UNIX:/run/distcache/scache. Redis clients use proxy:6379, which
-  # is unencrypted and open to every container on this network.
+  # To connect a web server, mount the volume "socket" in its container and use UNIX:/run/distcache/scache. Redis
+  # clients connect to proxy:6379. That port has no TLS or password, and every container on this network can reach it.
   proxy:
     image: distcache
     restart: unless-stopped

@@ -1,4 +1,5 @@
-# Three nodes of distcache in Kubernetes. ../deploy.md says how the image, and the secret with the certificates, are made.
+# A three-node distcache cluster for Kubernetes. The deployment guide, deploy.md, explains how to build the image,
+# create the Secret that holds the certificates, and scale the cluster.
 
 apiVersion: v1
 kind: Service
@@ -6,8 +7,8 @@ metadata:
   name: distcache
   labels: {app: distcache}
 spec:
-  clusterIP: None # each node has a name, and the service's name leads to all of them
-  publishNotReadyAddresses: true # nodes look for each other before any is ready
+  clusterIP: None # headless: each pod gets a DNS name, and the Service's name resolves to all pods
+  publishNotReadyAddresses: true # the nodes must resolve each other's names before they can become ready
   selector: {app: distcache}
   ports:
     - {name: clients, port: 9001}
@@ -20,7 +21,7 @@ kind: PodDisruptionBudget
 metadata:
   name: distcache
 spec:
-  maxUnavailable: 1 # two of three go on
+  maxUnavailable: 1 # keeps a quorum of two nodes out of three
   selector:
     matchLabels: {app: distcache}
 ---
@@ -31,7 +32,7 @@ metadata:
 spec:
   serviceName: distcache
   replicas: 3
-  podManagementPolicy: Parallel # a majority founds the cluster together
+  podManagementPolicy: Parallel # bootstrapping the cluster needs a majority of the pods running at the same time
   selector:
     matchLabels: {app: distcache}
   template:
@@ -46,7 +47,7 @@ spec:
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch # else each mount opens the data directory to the group
+        fsGroupChangePolicy: OnRootMismatch # otherwise every mount gives the group access to the data directory
         seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
@@ -65,7 +66,7 @@ spec:
                 fieldRef: {fieldPath: metadata.name}
             - {name: DC_SERVER_LISTEN, value: "TLS:9001"}
             - {name: DC_SERVER_REDIS, value: "TLS:6379"}
-            - {name: DC_SERVER_ADMIN, value: "IP:9100"} # /metrics and the live page; read-only
+            - {name: DC_SERVER_ADMIN, value: "IP:9100"} # read-only; serves /metrics and the live page
             - {name: DC_SERVER_CERTS, value: /certs/$(DC_SERVER_NODE)}
             - {name: DC_SERVER_PEER, value: ":7001"}
             - name: DC_SERVER_CLUSTER
@@ -78,7 +79,7 @@ spec:
             - {name: peers, containerPort: 7001}
             - {name: redis, containerPort: 6379}
             - {name: metrics, containerPort: 9100}
-          # A node opens its state before it answers, which takes time when it has millions of sessions.
+          # Allow 10 minutes for startup, because a node with millions of sessions is slow to open its state file.
           startupProbe:
             exec: {command: [/usr/bin/dc_admin, check, -alive]}
             periodSeconds: 2
