@@ -48,7 +48,8 @@ func testOpenRefusesUndecodableEntry(t *testing.T) {
 		// Open succeeds if the corrupted bytes are in a page that bbolt no longer uses.
 		if s, err := raftstore.Open(cfg); err == nil {
 			testutil.OK(t, s.Close())
-		} else if !errors.Is(err, raftstore.ErrDisk) || !strings.Contains(err.Error(), path+": log entry ") ||
+		} else if !errors.Is(err, raftstore.ErrDisk) ||
+			!strings.Contains(err.Error(), path+": cannot read log entry ") ||
 			!strings.Contains(err.Error(), "; empty "+cfg.Dir) {
 			t.Errorf("corruption at offset %d: got %v", at, err)
 		}

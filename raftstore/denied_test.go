@@ -46,7 +46,7 @@ func testDeniedNode(t *testing.T) {
 	}
 	for n, log := range logs {
 		testutil.Eventually(t, "the log of "+n.Config.Name+" tells of it", func() bool {
-			return strings.Contains(log.String(), "node/n3 is shut out here")
+			return strings.Contains(log.String(), "node/n3 is on the deny list")
 		})
 		if n := strings.Count(log.String(), "peer port: connection refused"); n > 1 {
 			t.Errorf("the refusal was logged %d times, want 1", n)

@@ -52,9 +52,9 @@ func testLevelRises(t *testing.T) {
 	n2.Start()
 	waitForLevel(t, c, level.Newest)
 	add(t, c.Leader().Store, 1)
-	recordGlobal := c.Running()
-	c.Stop(recordGlobal...)
-	for _, n := range recordGlobal { // node.json has the level, so that an older version refuses to start
+	all := c.Running()
+	c.Stop(all...)
+	for _, n := range all { // node.json has the level, so that an older version refuses to start
 		b, err := os.ReadFile(filepath.Join(n.Config.Dir, "node.json"))
 		if err != nil || !strings.Contains(string(b), fmt.Sprintf(`"format": %d`, level.Newest)) {
 			t.Errorf("node.json of %s: %s, %v", n.Config.Name, b, err)

@@ -25,7 +25,7 @@ func TestCheckDir(t *testing.T) {
 		"alike":             {[]string{"walnuts"}, "it has walnuts, and no node.json"},
 		"a node's":          {[]string{"node.json", "notes", "raft.db"}, ""},
 		"a node's, in part": {[]string{"state.db"}, ""}, // left for Open to diagnose
-		"documents":         {[]string{"a.md", "b.md"}, "is no node's: it has a.md, b.md, and no node.json"},
+		"documents":         {[]string{"a.md", "b.md"}, "is not a node's directory: it has a.md, b.md, and no node.json"},
 		"many":              {[]string{"a", "b", "c", "d", "e"}, "it has a, b, c, …, and no node.json"},
 		"among ours":        {[]string{"lock", "x"}, "it has x, and no node.json"},
 	} {

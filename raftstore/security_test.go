@@ -132,10 +132,10 @@ func testStrangersAtThePeerPort(t *testing.T) {
 			return tls.Client(c, &tls.Config{InsecureSkipVerify: true})
 		}, "has no certificate"},
 		{"with a client's certificate", secured(a.issue(tlsconf.Client, "x1")),
-			"client/x1 has another role than is needed here: node"},
+			"client/x1 has the wrong role: expected node"},
 		{"with an admin's certificate", secured(a.issue(tlsconf.Admin, "x1")),
-			"admin/x1 has another role than is needed here: node"},
-		{"with another cluster's certificate", blind(other.issue(tlsconf.Node, "n2")), "of another CA"},
+			"admin/x1 has the wrong role: expected node"},
+		{"with another cluster's certificate", blind(other.issue(tlsconf.Node, "n2")), "unknown CA"},
 		{"with another node's name", secured(a.issue(tlsconf.Node, "n2")), "certificate belongs to another node"},
 	} {
 		nc, err := testutil.NetworkOf(t).Dial(t.Context(), n1.Config.Peer)

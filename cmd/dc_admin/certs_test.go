@@ -51,11 +51,11 @@ func TestCertsUsageErrors(t *testing.T) {
 	for args, want := range map[string]string{
 		"certs init " + dir:                          "file already exists",
 		"certs new " + dir + " client web1":          "Use -force to replace it.",
-		"certs new " + dir + " boss web1":            `a role is node, client, admin or monitor, not "boss"`,
-		"certs new " + dir + " node ../n1":           "a name is",
+		"certs new " + dir + " boss web1":            `the role must be node, client, admin or monitor, not "boss"`,
+		"certs new " + dir + " node ../n1":           "the name must be",
 		"certs new " + dir + "/web1 node n1":         "there is no CA in",
 		"certs show " + dir:                          "cert.pem: no such file",
-		"certs new " + dir + " node n2 n2.example:1": "a host is a DNS name or an IP address without port",
+		"certs new " + dir + " node n2 n2.example:1": "a host must be a DNS name or an IP address without a port",
 	} {
 		if got := errorOutput(t, run(t.Context(), strings.Fields(args), nil, nil)); !strings.Contains(got, want) {
 			t.Errorf("%s: %s\nwant %s", args, got, want)

@@ -22,7 +22,7 @@ func TestRecover(t *testing.T) {
 		want string
 	}{
 		{[]string{"-members", "n1"}, `"n1" is not NAME=HOST:PORT`},
-		{[]string{"-members", "n1=h:1,n2=h:2"}, "refused: n1 has never heard of a member n2"},
+		{[]string{"-members", "n1=h:1,n2=h:2"}, "refused: n1 has no record of a member n2"},
 		{[]string{"-data", dir + "x"}, "there is no directory"},
 		{nil, "nothing was changed\nRun it again with -yes"},
 	} {

@@ -104,9 +104,9 @@ func TestTickets(t *testing.T) {
 		"tickets create":                takes,
 		"tickets a b":                   takes,
 		"tickets create a b":            takes,
-		"tickets create web -every 1s":  "keys change every 10s to 720h0m0s, not every 1s",
-		"tickets create web -life 200h": "a ticket lives for 1s to 168h0m0s, not for 200h0m0s",
-		"tickets create a/b": "the name of a set of ticket keys is 1 to 64 letters, digits, dots, dashes and " +
+		"tickets create web -every 1s":  "the rotation interval must be 10s to 720h0m0s, not 1s",
+		"tickets create web -life 200h": "the ticket lifetime must be 1s to 168h0m0s, not 200h0m0s",
+		"tickets create a/b": "the name of a set of ticket keys must be 1 to 64 letters, digits, dots, dashes and " +
 			`underscores, not "a/b"`,
 	})
 }

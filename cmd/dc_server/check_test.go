@@ -35,7 +35,7 @@ func TestCheckOnly(t *testing.T) {
 		"-listen IP:127.0.0.1:1 -data " + dir + "/new -seal " + keys + "/key": locked,
 		"-listen IP:127.0.0.1:1 -data " + dir + "/new":                        "configuration OK",
 		"-listen IP:127.0.0.1:1 -memory":                                      "configuration OK",
-		"-data new":                                                           "-listen is needed",
+		"-data new":                                                           "-listen is required",
 		"-listen IP:127.0.0.1:1 -data " + dir:                                 "a node's directory: it has notes",
 		"-listen IP:127.0.0.1:1 -data " + dir + "/new -seal /nowhere":         "-seal: ",
 		"-listen TLS:127.0.0.1:1 -memory -certs /nowhere":                     "/nowhere/ca.pem",

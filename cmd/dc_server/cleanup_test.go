@@ -44,7 +44,7 @@ func TestCleanup(t *testing.T) {
 	voters(2)
 	leader := waitLeader(t, ctx, servers[:2]...)
 	testutil.Eventually(t, "the log says that a node was removed", func() bool {
-		return strings.Contains(servers[0].Log()+servers[1].Log(), "was removed")
+		return strings.Contains(servers[0].Log()+servers[1].Log(), "removed a voter that was unreachable")
 	})
 	add(leader, "id")
 	// Both remaining voters are up, so the restarted node learns of its removal without waiting for a timeout.

@@ -146,7 +146,7 @@ func TestDaemonThatCannotStart(t *testing.T) {
 	}{
 		{[]string{"-memory", "-listen", "IP:" + l.Addr().String()}, 1, "dc_server: -listen IP:" + l.Addr().String()},
 		{[]string{"-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", "/proc/data"}, 1, "dc_server: data directory: "},
-		{[]string{"-memory"}, 2, "dc_server: -listen is needed"},
+		{[]string{"-memory"}, 2, "dc_server: -listen is required"},
 		{[]string{"-memory", "-listen", "IP:127.0.0.1:0", "-pidfile", "/nonexistent/pid"}, 1, "dc_server: -pidfile: "},
 		{[]string{"-memory", "-listen", "IP:127.0.0.1:0", "-user", "no-such-user"}, 2,
 			`there is no user "no-such-user"`},

@@ -16,7 +16,7 @@ import (
 )
 
 // The tests in this file check what a node logs when its disk fails, and which data survives. The table of failures in
-// the operations guide quotes these log messages.
+// the troubleshooting guide quotes these log messages.
 
 // startOnFaultyDisk starts a node on a disk with fault injection, adds faultSessions sessions, and waits until they are
 // flushed to the state file.

@@ -187,7 +187,7 @@ func (o *options) read(set *config.Set, args []string, stdout io.Writer) (*optio
 		return nil, err
 	}
 	if len(o.listen) == 0 && !o.front.Given() {
-		return nil, config.Usagef("-listen is needed: give an address for clients, such as -listen IP:127.0.0.1:9001 " +
+		return nil, config.Usagef("-listen is required: give an address for clients, such as -listen IP:127.0.0.1:9001 " +
 			"or -listen UNIX:/run/distcache.sock, or use -memcached, -redis or -sessiond")
 	}
 	if err := o.requireCerts(); err != nil {
@@ -248,7 +248,7 @@ func (o *options) addAdminSocket() error {
 	case err == nil:
 		o.admin = append(o.admin, at)
 	case len(o.admin) == 0:
-		return config.Usagef("-admin is needed: cannot create the admin socket in the data directory: %w", err)
+		return config.Usagef("-admin is required: cannot create the admin socket in the data directory: %w", err)
 	}
 	return nil
 }
@@ -318,7 +318,7 @@ func (o *options) resolveName(set *config.Set) error {
 		o.Name = before
 	}
 	if o.Name == "" {
-		return config.Usagef("-node is needed because this machine has no host name")
+		return config.Usagef("-node is required because this machine has no host name")
 	}
 	return nil
 }

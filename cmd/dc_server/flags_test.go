@@ -153,7 +153,7 @@ func TestBadFlags(t *testing.T) {
 	)
 	for args, want := range map[string]string{
 		ok + "-peer-deny n3": "-peer-deny needs -certs: without certificates a node can claim any name",
-		"": "-listen is needed: give an address for clients, such as -listen IP:127.0.0.1:9001 " +
+		"": "-listen is required: give an address for clients, such as -listen IP:127.0.0.1:9001 " +
 			"or -listen UNIX:/run/distcache.sock, or use -memcached, -redis or -sessiond",
 		ok + "word":        `unexpected argument "word": settings are given as -flag value`,
 		ok + "-colour red": "unknown flag -colour",
@@ -272,7 +272,7 @@ func TestAdminAddresses(t *testing.T) {
 func TestLongDataDirectory(t *testing.T) {
 	_, err := parse([]string{"-listen", "IP:9001", "-data", "/" + strings.Repeat("x", 200)}, io.Discard)
 	if err == nil || !strings.HasPrefix(err.Error(),
-		"-admin is needed: cannot create the admin socket in the data directory") {
+		"-admin is required: cannot create the admin socket in the data directory") {
 		t.Errorf("got %v", err)
 	}
 }

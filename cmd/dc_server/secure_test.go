@@ -74,7 +74,7 @@ func TestClientsOverTLS(t *testing.T) {
 		"web1,me,n1")
 	at := testutil.Address(t, "TLS:"+p.clients[0])
 	for name, want := range map[string]string{
-		"web1": "", "me": "", "n1": "", "web2": "refuses this side's certificate", "watch": "refuses this side's " +
+		"web1": "", "me": "", "n1": "", "web2": "refused our certificate", "watch": "refuses this side's " +
 			"certificate"} {
 		err := addAndGet(t, at.WithTLS(clientTLS(t, dir, name)))
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
@@ -85,14 +85,14 @@ func TestClientsOverTLS(t *testing.T) {
 	testutil.OK(t, err)
 	bare := &wire.TLS{Explain: tlsconf.Explain, Config: none.Client(tlsconf.ClientOptions{Roles: tlsconf.Roles})}
 	if err := addAndGet(t, at.WithTLS(bare)); err == nil ||
-		!strings.Contains(err.Error(), "wants a certificate, and this side has none") {
+		!strings.Contains(err.Error(), "requires a client certificate, but none is configured") {
 		t.Errorf("without a certificate: %v", err)
 	}
 	if err := addAndGet(t, testutil.Address(t, "IP:"+p.clients[0])); !errors.Is(err, client.ErrLost) {
 		t.Errorf("without TLS: %v", err)
 	}
-	for _, line := range []string{"client/web2 has another name than is needed here: web1, me, n1",
-		"monitor/watch has another role",
+	for _, line := range []string{"client/web2 has the wrong name: expected web1, me, n1",
+		"monitor/watch has the wrong role",
 		"the peer has no certificate", "the peer does not speak TLS"} {
 		testutil.Eventually(t, "the log says: "+line, func() bool { return strings.Contains(p.Log.String(), line) })
 	}
@@ -123,7 +123,7 @@ func TestAdminOverTLS(t *testing.T) {
 		t.Errorf("an admin's change: %v", err)
 	}
 	if _, err := as("web1").Status(t.Context()); err == nil ||
-		!strings.Contains(err.Error(), "refuses this side's certificate") {
+		!strings.Contains(err.Error(), "refused our certificate") {
 		t.Errorf("a client at the admin listener: %v", err)
 	}
 	web := http.Client{Transport: &http.Transport{TLSClientConfig: clientTLS(t, dir, "watch").Config}}

@@ -49,8 +49,8 @@ func TestDefaults(t *testing.T) {
 	if got := strings.Trim(strings.ReplaceAll(fmt.Sprint(o.workloads), " ", ","), "[]"); got != defaultWorkloads {
 		t.Errorf("got workloads %s, want the defaults", got)
 	}
-	if n := len(o.wanted()); n != len(kinds) {
-		t.Errorf("got %d contestants, want %d", n, len(kinds))
+	if n := len(o.wanted()); n != 4 { // distcache with each kind of Raft log, etcd and Redis
+		t.Errorf("got %d contestants, want 4", n)
 	}
 	if len(o.adds()) != 3 {
 		t.Errorf("got write workloads %v, want 3", o.adds())

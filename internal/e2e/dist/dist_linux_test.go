@@ -69,7 +69,7 @@ func TestPackage(t *testing.T) {
 	m.expectOutput("grep -hv '^#' /etc/distcache/*.conf | sort -u", "data /var/lib/distcache")
 	m.expectOutput("dpkg-query -W -f '${Conffiles}' distcache | awk '{ print $1 }' | xargs",
 		"/etc/distcache/dc_client.conf /etc/distcache/dc_server.conf /etc/logrotate.d/distcache")
-	if out, err := m.unitCommand("dc_server").CombinedOutput(); !strings.Contains(string(out), "-listen is needed") {
+	if out, err := m.unitCommand("dc_server").CombinedOutput(); !strings.Contains(string(out), "-listen is required") {
 		t.Errorf("dc_server without settings: got %s, %v, want an error about -listen", out, err)
 	}
 

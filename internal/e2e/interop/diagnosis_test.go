@@ -61,7 +61,7 @@ func TestResumeDiagnosis(t *testing.T) {
 				t.Errorf("want diagnosis %q, got:\n%s", want, said)
 			}
 		}
-		if strings.Contains(said, "not every server resumes") != (want != "") {
+		if strings.Contains(said, "some servers do not resume") != (want != "") {
 			t.Errorf("wrong summary for diagnosis %q:\n%s", want, said)
 		}
 	}
