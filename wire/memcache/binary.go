@@ -179,7 +179,8 @@ func (s *session) parseBinary(b []byte) (int, error) {
 	return value + int(size), nil
 }
 
-// readExtras decodes the extras section b of a binary request (expiry, flags or counter arguments) into the current op.
+// readExtras parses b, the "extras" section of a binary request, and stores the expiry, flags or counter arguments in
+// the current request.
 func (s *session) readExtras(b []byte) {
 	o := &s.current
 	if len(b) == 0 {
@@ -283,8 +284,8 @@ func (s *session) binaryStats(what string, reply binaryReply) {
 	s.conn.Answer(reply)
 }
 
-// A binaryReply is a binary protocol response without a key or extras. If status is an error, the body is the status's
-// message instead of value.
+// A binaryReply is a binary protocol response that has no key and no extras section. Its body is value on success, and
+// an error message otherwise.
 type binaryReply struct {
 	opcode byte
 	opaque uint32

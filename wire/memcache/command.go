@@ -101,8 +101,8 @@ func (sc *storeCommand) condition() wire.Condition {
 	return wire.Condition{If: wire.IfPresent}
 }
 
-// request translates the command to a single store request. one is false if that is not possible and the command needs
-// a transaction.
+// request translates the command to a single store request. The boolean result is false if the command needs a
+// transaction instead.
 func (sc *storeCommand) request() (r store.Request, one bool) {
 	r = store.Request{ID: sc.key}
 	switch sc.command {
@@ -150,8 +150,9 @@ func (sc *storeCommand) needsValue() bool {
 	return true
 }
 
-// run executes the command in the transaction tx. If the command could also be sent as a single store request, the
-// outcome is the same either way. record is the transaction's copy of the record that was read or written, or nil.
+// run executes the command in the transaction tx. It returns the command's outcome, and the transaction's copy of the
+// record that was read or written, if any. The outcome is the same as if the command had been sent as a single store
+// request.
 func (sc *storeCommand) run(tx *keyspace.Tx, name store.Name) (out outcome, record *wire.Record, err error) {
 	var old *wire.Record
 	switch {
@@ -224,8 +225,9 @@ func (out *outcome) join(a, b []byte, maxValue int) error {
 	return nil
 }
 
-// count applies an increment or decrement to out, or sets the initial value if created is true. The new value is stored
-// as plain decimal digits without padding, like the counters of the other protocols.
+// count applies an Increment or Decrement command to the counter in out. If created is true, the counter is new and
+// gets its initial value instead. The counter is stored as decimal digits without padding, as in distcache's other
+// protocols.
 func (sc *storeCommand) count(out *outcome, created bool) error {
 	if created {
 		out.number, out.Timeout = sc.initial, sc.initialTimeout

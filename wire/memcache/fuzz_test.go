@@ -25,16 +25,16 @@ func responses(t *testing.T, in []byte, piece int) []byte {
 
 var digits = regexp.MustCompile(`\d+`)
 
-// checkChunkingIndependent fails the test if the server responds differently when in arrives in chunks of piece+1 bytes
-// than when it arrives at once. It returns the responses to the unsplit input.
+// checkChunkingIndependent sends the input in to a server twice: once whole, and once in chunks of piece+1 bytes. It
+// fails the test if the responses differ, and returns the responses to the whole input.
 func checkChunkingIndependent(t *testing.T, in []byte, piece uint8) []byte {
 	if len(in) > 2000 {
-		t.Skip() // the handling of long lines legitimately depends on chunking
+		t.Skip() // Skip long inputs. The response to an overlong line may depend on how the line is split into chunks.
 	}
 	whole := responses(t, in, len(in)+1)
 	pieces := responses(t, in, int(piece)+1)
 	if bytes.Contains(bytes.ToLower(in), []byte("stat")) || bytes.IndexByte(in, 0x10) >= 0 {
-		return whole // statistics differ between runs
+		return whole // Do not compare the responses to a stats request, because statistics differ between runs.
 	}
 	// Ignore digits, because times and versions also differ between runs.
 	same := bytes.Equal(digits.ReplaceAll(whole, nil), digits.ReplaceAll(pieces, nil))

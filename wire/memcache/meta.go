@@ -31,8 +31,9 @@ const (
 	badOpaque   = staticReply("CLIENT_ERROR opaque token too long\r\n")
 )
 
-// meta handles the meta command whose name is "m" followed by letter. t holds the words of line, and b holds the input
-// after the line. meta returns the number of bytes of b consumed, or needMore.
+// meta handles a memcached meta command, such as "mg" or "ms". letter is the second letter of the command's name, t
+// holds the words of line, and b holds the input after the line. meta returns the number of bytes of b consumed, or
+// needMore.
 func (s *session) meta(letter byte, line []byte, t [][]byte, b []byte) int {
 	switch letter {
 	case 'n':
@@ -77,8 +78,10 @@ func (s *session) meta(letter byte, line []byte, t [][]byte, b []byte) int {
 	return s.value(int(size), b)
 }
 
-// refuseMeta rejects the meta command whose words are t with the response w. If a data block may follow, as with ms or
-// an unknown command, refuseMeta skips the block, or closes the connection if the block's size is uncertain.
+// refuseMeta sends the error response w for a meta command. t holds the command's words.
+//
+// A data block may follow an ms command or an unknown command. refuseMeta skips that block. If the block's size is
+// uncertain, refuseMeta closes the connection.
 func (s *session) refuseMeta(w staticReply, t [][]byte) {
 	s.current.quiet = false
 	size, ok := int64(unknownSize), false
@@ -90,7 +93,9 @@ func (s *session) refuseMeta(w staticReply, t [][]byte) {
 		return
 	}
 	for _, flag := range t[min(3, len(t)):] {
-		ok = ok && (flag[0] < '0' || flag[0] > '9') // a numeric flag suggests that the key contains a space
+		// Distrust the declared value size if a flag starts with a digit. The key then probably contains a space, which
+		// shifts the later words.
+		ok = ok && (flag[0] < '0' || flag[0] > '9')
 	}
 	if !ok || size < 0 || size > maxSize || string(t[0]) != "ms" {
 		size = unknownSize
@@ -128,7 +133,8 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 		seen[c] = true
 		wrong := badToken
 		switch c {
-		case 'k', 't', 'c', 'f', 'u', 'P', 'L': // flags that only affect the response, or are ignored
+		// These flags need no parsing here: they only affect the response, or are ignored.
+		case 'k', 't', 'c', 'f', 'u', 'P', 'L':
 		case 'v', 's':
 			keepValue = true
 		case 'q':
@@ -141,7 +147,8 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 		case 'T':
 			touch, o.updateTimeout = true, true
 			o.timeout, ok = parseTTL(f[1:])
-			o.initialTimeout = o.timeout // also the TTL of a record created by N, unless N comes later
+			// Use the same TTL if the command creates the record. A later N flag overrides this.
+			o.initialTimeout = o.timeout
 		case 'N':
 			if letter != 'a' {
 				return flagError(letter, badFlag)
@@ -195,8 +202,9 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 	return ""
 }
 
-// flagError returns the response to an invalid meta flag. As in memcached, mg and ms report the specific error refusal,
-// while md and ma report a generic error unless the opaque token is too long.
+// flagError returns the error response for an invalid flag of the meta command "m"+letter. As in memcached, mg and ms
+// respond with refusal, which describes the specific problem. md and ma respond with a generic error, unless the
+// problem is an opaque token that is too long.
 func flagError(letter byte, refusal staticReply) staticReply {
 	if letter == 'g' || letter == 's' || refusal == badOpaque {
 		return refusal

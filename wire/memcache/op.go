@@ -18,16 +18,17 @@ type op struct {
 	outcome
 	replyFormat
 	arrival  time.Time
-	lease    budget.Lease // memory leased from the budget's Work pool
+	lease    budget.Lease // lease is this request's share of the server's memory budget for executing commands.
 	requests *budget.Pool
-	admitted int          // bytes taken from the requests pool for the value
-	record   *wire.Record // record that the transaction read or wrote; its version is final only after the commit
+	admitted int // admitted is the number of bytes of memory reserved for the request's value.
+	// record is the record that the request's transaction read or wrote. Its version is final only after the commit.
+	record *wire.Record
 }
 
 // A replyFormat describes how to encode the response to a request. Only the fields for the request's protocol are set.
 type replyFormat struct {
-	// appendReply appends the response for the given outcome, which may differ from the op's own outcome. If the
-	// command has failed, the buffers that the op refers to may no longer be valid.
+	// appendReply appends the encoded response to a buffer. It must use the outcome argument rather than the op's own
+	// outcome. If the command has failed, the op's byte slices may no longer be valid.
 	appendReply func(*op, []byte, *outcome) []byte
 	quiet       bool // whether to suppress some responses: noreply, the flag q or a quiet opcode
 
@@ -72,8 +73,8 @@ func (s *session) dispatch() {
 	s.current = op{}
 }
 
-// admit waits until memory is available for o's value and for the store's copy of that value, and reports whether it
-// reserved the memory. Small values need no reservation.
+// admit reserves memory for two copies of o's value: the request's copy and the store's copy. It waits if necessary,
+// and reports whether it succeeded. Small values need no reservation.
 func (s *session) admit(o *op) bool {
 	size := 2 * len(o.value)
 	if size <= budget.Allowance {
@@ -98,8 +99,8 @@ func (o *op) OnResult(r store.Result) { o.set(o.outcomeOf(r)) }
 // Do executes the command in its own transaction. It implements [keyspace.Command].
 func (o *op) Do(ctx context.Context) { o.OnTxnDone(o.s.engine.Do(ctx, o.newTxn())) }
 
-// Txn returns a transaction that executes the command, or nil for a flush or an oversized set, which cannot be batched.
-// It implements [keyspace.Command].
+// Txn implements [keyspace.Command]. It returns a transaction that executes the command. It returns nil for commands
+// that cannot be batched: a flush, or a set whose value is too large.
 func (o *op) Txn() *keyspace.Txn {
 	if o.command == Flush || o.oversized {
 		return nil
@@ -113,7 +114,8 @@ func (o *op) newTxn() *keyspace.Txn {
 	w := &keyspace.Txn{Writes: o.Writes(), Brief: !o.needsValue(), Memory: &o.lease}
 	w.Run = func(tx *keyspace.Tx) (err error) {
 		o.outcome, o.record, err = o.run(tx, name)
-		// Charge the lease for the response even if another transaction in the batch has already read the value.
+		// Reserve memory for the response. Reading the value usually does so, but not if another transaction in the
+		// same batch has already read the value.
 		if size := 2 * o.Size(); err == nil && size > o.lease.Used() {
 			err = o.lease.Grow(size - o.lease.Used())
 		}
@@ -152,7 +154,8 @@ func (o *op) set(out outcome) {
 	case wire.OtherType:
 		out.err = wire.NotOK
 	case budget.ErrBusy, budget.ErrTooLarge, keyspace.ErrMemoryLimit, keyspace.ErrTooLarge:
-		out.err = store.ErrFull // the store was not modified
+		// Report exceeded memory and size limits as "out of memory". The store was not modified.
+		out.err = store.ErrFull
 	}
 	o.outcome = out
 }
@@ -172,7 +175,8 @@ func (o *op) Free() {
 	o.lease.Release()
 }
 
-// Own uses keep to copy the op's byte slices out of the connection's read buffer. It implements [keyspace.Command].
+// Own implements [keyspace.Command]. It calls keep to copy the request's data out of the connection's read buffer, so
+// that the buffer can be reused.
 func (o *op) Own(keep func(parts ...[]byte) []byte) (overhead int) {
 	kept := keep(o.key, o.value, o.rawKey, o.metaFlags)
 	for _, part := range []*[]byte{&o.key, &o.value, &o.rawKey, &o.metaFlags} {

@@ -39,8 +39,8 @@ func TestVersionFromASharedCommit(t *testing.T) {
 	})
 }
 
-// TestPipelineMatchesSingleCommands checks that a random pipeline receives the same responses whether its commands are
-// batched or executed one at a time. The key c initially holds a Redis list.
+// TestPipelineMatchesSingleCommands checks that random pipelined commands get the same responses whether they are
+// batched or executed one at a time. One of the keys initially holds a Redis list.
 func TestPipelineMatchesSingleCommands(t *testing.T) {
 	formats := []string{"set K 1 0 1\r\n1", "add K 2 0 1\r\n2", "replace K 3 0 1\r\nx", "append K 0 0 1\r\n4",
 		"prepend K 0 0 1\r\n5", "cas K 0 0 1 1\r\n6", "set K 0 -1 1\r\n7", "get K", "get a b c", "delete K", "incr K 1",

@@ -29,7 +29,7 @@ func TestOrder(t *testing.T) {
 		p.Want("VALUE a 0 1\r\nA\r\nVALUE b 0 1\r\nB\r\nVALUE a 0 1\r\nA\r\nEND\r\nVALUE b 0 1\r\nB\r\nEND\r\n")
 
 		p.Send("append a 0 0 1\r\n!\r\nget a\r\n")
-		s.Next(1)["a"].End <- nil // complete the read that the append starts with
+		s.Next(1)["a"].End <- nil // The append command first reads the old value. Let that read succeed.
 		put := s.Next(1)["a"]
 		if put.Op != store.Put {
 			t.Errorf("the get reached the store before the earlier append had finished")

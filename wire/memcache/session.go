@@ -45,7 +45,8 @@ func (s *session) Next(b []byte) (taken int, err error) {
 		switch c := b[0]; {
 		case c == binaryRequest:
 			s.parse = (*session).parseBinary
-		// Another protocol, whose client may never send a newline.
+		// No memcached request starts with these bytes. Close the connection now, because a client of another protocol
+		// may never send a newline.
 		case c == '*', c < ' ' && c != '\r' && c != '\n', c > '~':
 			s.closeErr = wrongProtocolError(serve.DetectProtocol(b))
 			return 0, s.closeErr
@@ -64,7 +65,8 @@ func (s *session) Next(b []byte) (taken int, err error) {
 	return taken, nil
 }
 
-// wrongProtocolError returns the error for a client that uses the protocol named other instead of memcached's.
+// wrongProtocolError returns the error for a client that does not speak the memcached protocol. other is the name of
+// the protocol that the client speaks.
 func wrongProtocolError(other string) error {
 	return serve.WrongProtocol("memcached's protocol", other)
 }

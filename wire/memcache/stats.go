@@ -104,7 +104,8 @@ func (s *Server) statsGroup(name string, f func(name, value string)) bool {
 		s.generalStats(f)
 	case "settings":
 		s.settings(f)
-	case "items": // memcached reports items per slab class, and there are no slabs here
+	// The group "items" is empty, because memcached reports it per slab class and this server has no slabs.
+	case "items":
 	case "slabs":
 		f("active_slabs", "0")
 		f("total_malloced", "0")

@@ -183,7 +183,9 @@ func (s *session) handleLine(line []byte, t [][]byte, b []byte) int {
 		}
 		o.quiet = false
 		_, ok := parseInt(t[args])
-		if ok && args >= 4 && !slices.Contains(valueless, name) { // a data block may follow, as in "SET k 0 0 5"
+		// The unknown command looks like a storage command, such as "SET k 0 0 5". Close the connection, because a data
+		// block may follow.
+		if ok && args >= 4 && !slices.Contains(valueless, name) {
 			s.refuse(unknown, unknownSize)
 		} else {
 			s.reply(unknown)
@@ -192,7 +194,8 @@ func (s *session) handleLine(line []byte, t [][]byte, b []byte) int {
 	return 0
 }
 
-// valueless lists the text commands that have no data block even though their line may end with a number.
+// valueless lists the text commands that end with a number but are not followed by a data block. In other commands, a
+// final number may be the size of a data block.
 var valueless = []string{"incr", "decr", "touch", "delete", "flush_all", "verbosity"}
 
 // unknownSize is passed to refuse when a data block may follow the command line but its size cannot be determined.
@@ -271,7 +274,8 @@ func (s *session) store(c Command, t [][]byte, b []byte) int {
 	}
 	switch {
 	case !ok || !ok2 || !ok3 || size < 0 || size > maxSize:
-		// The key may contain a space, which shifts all later fields, so the declared size cannot be trusted.
+		// Close the connection, because the declared value size cannot be trusted. The key may contain a space, which
+		// shifts all later fields.
 		s.refuse(badFormat, unknownSize)
 		return 0
 	case flags > math.MaxUint32 || !isKey(t[1]):

@@ -37,7 +37,8 @@ type call struct {
 	// memory points to the lease of the top-level command. Commands nested in a transaction or script share that lease.
 	memory  *budget.Lease
 	scratch int // bytes of scratch space that are charged to the memory budget
-	// copied is the size in bytes of the largest value for whose copies the command has reserved memory.
+	// copied is the size in bytes of the largest value that this write command has read. Memory for modifying a value
+	// of that size is already reserved.
 	copied  int
 	starved bool // starved is set if the command must wait for memory that other commands hold.
 
@@ -52,13 +53,16 @@ type call struct {
 	changed      []waitKey     // changed lists the modified keys on which other clients may be blocked.
 	afterReply   func()        // afterReply, if not nil, updates the connection's state once the command has succeeded.
 	requestBytes int           // bytes taken from the memory pool for pending requests
-	// scriptKeys lists the keys that earlier attempts of the script accessed, so that a retry can prefetch them.
+	// scriptKeys lists the keys that a Lua script has accessed so far. If the script is retried, these keys are
+	// prefetched.
 	scriptKeys []store.Name
-	scriptConn *clientConn // scriptConn is the stand-in connection for the commands that a script calls.
-	allowOOM   bool        // whether the running script may write although maxmemory is exceeded
+	// scriptConn is a placeholder connection on which a Lua script's commands run, in place of the client's connection.
+	scriptConn *clientConn
+	allowOOM   bool // whether the running script may write although maxmemory is exceeded
 	results    map[nestedResult]int
-	lookups    int       // number of record lookups so far, used to pace the timeout checks
-	argsBuf    [5][]byte // inline storage for args, which saves an allocation for short commands
+	// lookups counts the keys that the command has looked up. The request's deadline is checked on every 16th lookup.
+	lookups int
+	argsBuf [5][]byte // inline storage for args, which saves an allocation for short commands
 }
 
 // errType is the reply to a command whose key holds a value of the wrong type.
@@ -125,7 +129,7 @@ func (c *call) find(key []byte, value bool) (r *wire.Record, err error) {
 	if c.outcome = wire.OK; r == nil {
 		c.outcome = wire.NotOK
 	} else if size := len(r.Value); value && c.command.writes && size > c.copied {
-		// Reserve memory for the modified copies of the value.
+		// A write command copies the value in order to modify it, so reserve memory for two copies.
 		if err := c.reserve(2 * (size - c.copied)); err != nil {
 			return nil, err
 		}
@@ -220,7 +224,8 @@ func (c *call) execute() error {
 
 // handle reserves the scratch memory that every command needs, validates the keys, and calls the command's handler.
 func (c *call) handle() error {
-	if c.direct { // On the fast path, the key has been validated already.
+	// Skip the checks below for a command that runs as a single store request. Its key has already been validated.
+	if c.direct {
 		return c.command.do(c)
 	}
 	if c.command.do == nil {
@@ -239,8 +244,8 @@ func (c *call) handle() error {
 	return c.command.do(c)
 }
 
-// replyForError returns the error reply for a handler's error. The boolean is false if err is not a rejection of the
-// command but, for example, a store failure.
+// replyForError converts an error from a command handler to an error reply. The boolean result is false if err does not
+// reject the command, but reports another problem, such as a store failure.
 func replyForError(err error) (refused staticReply, is bool) {
 	switch {
 	case errors.As(err, &refused):
@@ -263,8 +268,8 @@ func (c *call) checkKeys() error {
 	return nil
 }
 
-// names appends the command's valid keys to names. The engine locks and prefetches these keys before it runs the
-// handler. A blind write adds no keys.
+// names appends the command's valid keys to names, so that they can be locked and prefetched before the command runs.
+// It appends nothing for a command that overwrites its keys without reading them.
 func (c *call) names(names []store.Name) []store.Name {
 	if c.command.blind != nil && c.command.blind(c.args) {
 		return names

@@ -402,7 +402,8 @@ func (f *bitFieldOp) apply(before int64) (n int64, ok bool) {
 	if f.op == 's' {
 		n = f.number
 		over, under = n > high, n < low
-		if !f.signed && n < 0 { // A negative value is reinterpreted as unsigned, so it overflows upwards.
+		// For an unsigned field, treat a negative value as a huge positive number, which exceeds the maximum.
+		if !f.signed && n < 0 {
 			over, under = true, false
 		}
 	} else {

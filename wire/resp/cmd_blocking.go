@@ -27,8 +27,8 @@ import (
 //
 // Inside a transaction these commands do not block. Scripts may call only XREAD and XREADGROUP, without BLOCK.
 
-// These values of command.blocks say which argument of a blocking command is its timeout. timeoutFirst and timeoutLast
-// mean the first and the last argument, in seconds.
+// These constants say where a blocking command has its timeout argument. timeoutFirst means the first argument, and
+// timeoutLast means the last argument. Both timeouts are in seconds.
 const (
 	timeoutFirst = 1 + iota
 	timeoutLast
@@ -183,8 +183,8 @@ type blockedCall struct {
 	waiter
 }
 
-// pollInterval is how often the first client blocked on a key retries its command, to notice writes made through other
-// nodes.
+// pollInterval is how often a blocked command such as BLPOP is retried, to notice writes made through other nodes. If
+// several clients are blocked on one key, only the longest-waiting client polls.
 const pollInterval = 100 * time.Millisecond
 
 // Do implements [serve.Request]. It retries the command until the command finds data, fails, times out or is unblocked.
@@ -198,7 +198,7 @@ func (w *blockedCall) Do(ctx context.Context) {
 		cancel()
 		tried := time.Now()
 		if again = w.err == nil && w.outcome == wire.NotOK; again {
-			w.Free() // A blocked client must not hold memory from the budget.
+			w.Free() // Release the command's memory before waiting, so that other commands can use it.
 		}
 		again = again && w.await(ctx, over.C, look.C)
 		w.blockedFor += time.Since(tried)
@@ -228,13 +228,15 @@ func (w *blockedCall) Do(ctx context.Context) {
 const unblockedByStop = staticReply("-UNBLOCKED force unblock from blocking operation, " +
 	"instance state changed (master -> replica?)\r\n")
 
-// unblockedByBacklog is the reply to a blocked client that has pipelined more input after the blocking command than the
-// server will buffer.
+// unblockedByBacklog is the error reply that ends a blocking command when the client keeps sending commands and
+// overflows the server's input buffer.
 const unblockedByBacklog = staticReply("-UNBLOCKED too much input is queued behind the blocking command\r\n")
 
-// await blocks until the command should be retried, and then returns true. It returns false if the timeout fires on
-// over, or if the client is unblocked or has lost its permissions. It also returns false if the client has
-// disconnected, because a popped element would be lost. look delivers the polling ticks.
+// await waits until the blocked command should be retried, and then returns true. The channel look delivers polling
+// ticks, and the channel over fires at the command's timeout.
+//
+// await returns false if the command times out, or if the client is unblocked or loses its permissions. It also returns
+// false if the client disconnects, because an element popped for that client would be lost.
 func (w *blockedCall) await(ctx context.Context, over, look <-chan time.Time) bool {
 	for {
 		again := false
@@ -282,7 +284,8 @@ type waiter struct {
 	clientID int64
 	waitKeys []waitKey
 	woken    chan struct{} // signals that the command should be retried; has capacity 1
-	// unblock receives the reply that CLIENT UNBLOCK chose, where "" means a timeout. It has capacity 1.
+	// unblock receives the reply to send when CLIENT UNBLOCK ends the wait. An empty reply means that the command
+	// behaves as if it had timed out. The channel has capacity 1.
 	unblock chan staticReply
 	refused staticReply // error reply that ended the wait, or "" for a timeout
 }
@@ -325,7 +328,8 @@ func (ws *waiters) remove(w *waiter) {
 			delete(ws.byKey, s)
 			delete(ws.seen, s)
 		}
-		// Reading a stream consumes nothing, so there is no need to wake the next client.
+		// Wake the next client blocked on this list or sorted set, because elements may remain. Streams need no such
+		// handover, because reading a stream removes nothing.
 		if s.Type != wire.TypeStream {
 			ws.wake(s)
 		}

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// A clientInfo holds the state of a connection that other connections can see, for example with CLIENT LIST. The owning
-// connection may read it without a lock, but must change the non-atomic fields inside clientRegistry.withLock.
+// A clientInfo holds the details of a connection that other clients can see, for example with CLIENT LIST. The
+// connection itself may read the fields without locking. It must use clientRegistry.withLock to change the non-atomic
+// fields.
 type clientInfo struct {
 	id     int64
 	opened time.Time

@@ -17,8 +17,8 @@ const (
 	notPositive    = staticReply("-ERR value is out of range, must be positive\r\n")
 )
 
-// on returns a command handler that opens the collection named by the first argument, checks that it has type kind, and
-// passes it to do.
+// on adapts do to a command handler. The handler opens the collection at the command's key, checks that its type is
+// kind, and passes the collection to do.
 func on(kind wire.Type, do func(*call, *openCollection) error) func(*call) error {
 	return func(c *call) error {
 		h, err := c.open(c.args[1], kind)
@@ -86,7 +86,7 @@ func (c *call) replace(key []byte, kind wire.Type, all []collection.Element) err
 	if !c.fitsCollection(kind, nil, size) {
 		return collectionFull
 	}
-	if kind == wire.TypeSortedSet { // collection.Make sorts a copy of the elements.
+	if kind == wire.TypeSortedSet { // Reserve memory for the copy of the elements that collection.Make sorts.
 		size += elementCost * len(all)
 	}
 	if err := c.reserve(size + collection.MaxOverhead*len(all)); err != nil {
@@ -143,8 +143,8 @@ func parseCount(arg []byte, refused staticReply) (int64, error) {
 	return 0, refused
 }
 
-// keysAt parses "numkeys key [key ...]" starting at args[at], and returns the keys and the remaining arguments. It
-// returns tooMany as the error if numkeys exceeds the number of arguments.
+// keysAt parses the arguments "numkeys key [key ...]", starting at args[at]. It returns the keys and the remaining
+// arguments. If there are fewer than numkeys keys, it returns the error reply tooMany.
 func keysAt(args [][]byte, at int, tooMany staticReply) (keys, rest [][]byte, err error) {
 	n, isNumber := integer(args[at])
 	args = args[at+1:]
@@ -302,8 +302,8 @@ func (c *call) random(kind wire.Type, with string) error {
 	return nil
 }
 
-// elements appends the elements to the reply as an array. If with is true, each element is followed by its value or
-// score. If nested is also true, each such pair is an array of its own.
+// elements appends the collection elements in all to the reply, as an array. The parameter with says whether to include
+// each element's value or score. The parameter nested says whether each such pair forms its own array.
 func (c *call) elements(kind wire.Type, all []collection.Element, with, nested bool) {
 	c.elementsHeader(len(all), with, nested)
 	for _, e := range all {

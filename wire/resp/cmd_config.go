@@ -40,7 +40,9 @@ func (s *Server) settings() map[string]string {
 	if own := uint64(s.maxMemory.Load()); own > 0 {
 		all["maxmemory"] = strconv.FormatUint(own, 10)
 	}
-	if s.engine.InMemory() { // Only the in-memory store offers this setting. Other stores have real replicas.
+	// Report min-replicas-to-write only for an in-memory store. The setting is simulated, and other stores have real
+	// replicas.
+	if s.engine.InMemory() {
 		all[minReplicas] = strconv.FormatInt(s.minReplicas.Load(), 10)
 	}
 	for name, value := range s.encodings {
@@ -73,8 +75,9 @@ func (cc *clientConn) configGet(args [][]byte) staticReply {
 	return staticReply(append(cc.appendMap(nil, found), all...))
 }
 
-// configSet executes CONFIG SET name value [name value ...]. Clients can change the thresholds in Server.encodings and,
-// with Config.AllowFlush, maxmemory and min-replicas-to-write. Any other setting can only be set to its current value.
+// configSet executes CONFIG SET name value [name value ...]. Clients can always change the settings in
+// Server.encodings. If Config.AllowFlush is set, they can also change maxmemory and min-replicas-to-write. Any other
+// setting can only be set to its current value.
 func (cc *clientConn) configSet(args [][]byte) staticReply {
 	if len(args)%2 != 0 {
 		return wrongArity("config|set")
@@ -111,8 +114,8 @@ func (cc *clientConn) configSet(args [][]byte) staticReply {
 	return ok
 }
 
-// outOfMemory is the reply to a write when the store is full, or uses more than the limit set with CONFIG SET
-// maxmemory. The store's own size limit, at which it evicts entries, is independent of maxmemory.
+// outOfMemory is the error reply to a write when the store is full or exceeds the limit set with CONFIG SET maxmemory.
+// That limit is separate from the size at which the store evicts entries.
 const outOfMemory = staticReply("-OOM command not allowed when used memory > 'maxmemory'.\r\n")
 
 // emptyMemory is the approximate memory use in bytes of a server with no records.

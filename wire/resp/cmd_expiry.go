@@ -23,8 +23,8 @@ type expiry struct {
 	number   []byte
 }
 
-// parse reports whether args starts with an EX, PX, EXAT or PXAT option and its value, and stores the option in t. The
-// same option may be repeated, but parse returns false if t already holds a different option.
+// parse parses an expiry option (EX, PX, EXAT or PXAT) and its value from the start of args into t. It reports whether
+// it succeeded. It fails if t already holds a different expiry option, but allows the same option to be repeated.
 func (t *expiry) parse(args [][]byte) bool {
 	if len(args) < 2 {
 		return false
@@ -43,8 +43,9 @@ func (t *expiry) parse(args [][]byte) bool {
 	return true
 }
 
-// ttl returns the time from now until the expiry, or alreadyExpired if the expiry has passed. isNumber is false if the
-// argument is not an integer. inRange is false in that case too, and if the time overflows.
+// ttl returns the time from now until the expiry, or alreadyExpired if the expiry has passed. isNumber reports whether
+// the client's argument is an integer. inRange reports whether it is an integer that converts to a time without
+// overflow.
 func (t *expiry) ttl(now time.Time) (left time.Duration, isNumber, inRange bool) {
 	n, ok := integer(t.number)
 	if !ok {
@@ -151,7 +152,8 @@ func (c *call) expire() error {
 	return c.setTTL(old, left)
 }
 
-// setTTL stores old again with the TTL left. A TTL of 0 means no expiry, and alreadyExpired deletes the key.
+// setTTL changes the TTL of the existing record old to the duration left. A duration of 0 means no expiry, and
+// alreadyExpired deletes the key.
 func (c *call) setTTL(old *wire.Record, left time.Duration) error {
 	if left == alreadyExpired {
 		return c.put(c.args[1], nil)

@@ -12,18 +12,18 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// functionsName names the reserved record that stores all Redis function libraries (FUNCTION LOAD), as a hash from
-// library name to source code. Because the libraries are one record, all nodes see a change atomically, and FCALL reads
-// them in the same transaction as its keys. A cluster that still has nodes of the first release cannot store hashes,
-// and refuses to load a library.
+// functionsName is the internal key under which all Redis function libraries (FUNCTION LOAD) are stored. Its value is a
+// hash from library name to source code.
+//
+// Using a single key lets all nodes see a change atomically, and lets FCALL read the libraries in the same transaction
+// as its other keys. Loading a library fails while any node runs distcache's first release, which cannot store hashes.
 var functionsName = store.Name{Key: internalkey.Functions}
 
 // maxLibraries limits the total source size of all function libraries, in bytes. The limit is small because every FCALL
 // reads all of them.
 const maxLibraries = 256 << 10
 
-// A functions value holds all function libraries in compiled form, for one version of the record that stores their
-// source.
+// functions holds the compiled form of all Redis function libraries, for one version of their stored source code.
 type functions struct {
 	version   uint64
 	libraries []*script.Library // sorted by name
@@ -132,15 +132,17 @@ func (c *call) storeFunctions(libraries []*script.Library) error {
 	return c.tx.Put(functionsName, &wire.Record{Type: wire.TypeHash, Value: value})
 }
 
-// keepFunctions returns the record that stores the function libraries, so that FLUSHDB and FLUSHALL can write it back.
-// It returns nil if there is none. The key joins the transaction's read set even if it is absent, so that a concurrent
-// FUNCTION LOAD is not flushed.
+// keepFunctions returns the record that stores the Redis function libraries, or nil if there is none. FLUSHDB and
+// FLUSHALL write this record back, so that functions survive a flush. The transaction depends on the record even if it
+// is absent, so a concurrent FUNCTION LOAD is not lost.
 func (c *call) keepFunctions() (*wire.Record, error) {
 	if err := c.tx.Fetch([]store.Name{functionsName}, true); err != nil {
 		return nil, err
 	}
-	// A store running the first release has no functions, and rejects a flush that depends on a read, so skip the read.
-	// Inside MULTI the rejection is useful: it makes the queued commands run one at a time, in order.
+	// Do not read the function libraries from a store that runs distcache's first release. Such a store has no
+	// functions, and would reject a flush that depends on a read.
+	//
+	// Inside MULTI, read them anyway. The store's rejection then makes the queued commands run one at a time, in order.
 	if !c.tx.Atomic() && c.transaction == nil {
 		return nil, nil
 	}

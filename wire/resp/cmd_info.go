@@ -87,7 +87,8 @@ var sections = []infoSection{
 			fmt.Sprint("total_error_replies:", failed))
 	}},
 	{"Replication", func(s *Server, _ *Stats, _ dbCounts) []string {
-		// Report a disconnected replica, which load balancers and clients know to avoid.
+		// While the store is unavailable, pose as a disconnected replica, so that load balancers and clients avoid this
+		// server.
 		if store.Ready(s.cfg.Store) != nil {
 			return []string{"role:slave", "master_link_status:down", "connected_slaves:0"}
 		}

@@ -43,8 +43,8 @@ func keyCommands() []*command {
 	}
 }
 
-// plainDelete makes r a delete request, and reports whether the command has exactly one key. It is the fast path
-// (command.request) of DEL and UNLINK.
+// plainDelete translates a DEL or UNLINK command to the single store request r. It reports whether that is possible,
+// which requires the command to have exactly one key.
 func (c *call) plainDelete(r *store.Request) bool {
 	r.Op = store.Erase
 	return len(c.args) == 2

@@ -2,8 +2,8 @@ package resp
 
 import "slices"
 
-// maxLCS is the maximum number of byte pairs that the LCS command compares. Reaching the limit takes about 50 ms and 32
-// MiB.
+// maxLCS is the maximum product of the lengths of the two strings that the LCS command compares. A comparison of that
+// size takes about 50 ms and 32 MiB.
 const maxLCS = 16 << 20
 
 // A match is a substring of size bytes that two strings have in common. a and b are its exclusive end offsets in the

@@ -209,8 +209,8 @@ func (c *call) push(h *openCollection) error {
 	return c.storeCollection(h, h.pushed(c.command.name[0] == 'r', c.args[2:]...))
 }
 
-// pushed returns the encoding of list h after pushing the elements in keys one by one, onto the tail if last is true
-// and onto the head otherwise.
+// pushed returns the encoded list that results from pushing the elements in keys onto list h, one by one. It pushes
+// onto the tail if last is true, and onto the head otherwise.
 func (h *openCollection) pushed(last bool, keys ...[]byte) []byte {
 	all := make([]collection.Element, len(keys))
 	for i, key := range keys {
@@ -312,7 +312,8 @@ func (c *call) lrem() error {
 	}
 	rank := int64(1)
 	if count < 0 {
-		// Negating math.MinInt64 overflows. It becomes 0 here, which removes all matches.
+		// Search from the end of the list. If count is math.MinInt64, negating it overflows, so use 0, which removes
+		// all matches.
 		rank, count = -1, max(0, -count)
 	}
 	places, err := c.positions(h, c.args[3], rank, count, 0)
@@ -380,7 +381,9 @@ func (c *call) lmove() error {
 		return err
 	}
 	if target.old != nil && string(source.key) == string(target.key) {
-		target.old = source.old // A rotation does not grow the list, so allow it at any size.
+		// The source and destination are the same list, so the move does not grow it. Compare against its size before
+		// the pop, so that the size limit cannot reject the move.
+		target.old = source.old
 	}
 	c.bulk(all[0].Key)
 	return c.storeCollection(target, target.pushed(toLast, all[0].Key))

@@ -82,8 +82,8 @@ func (c *call) scan() error {
 	return nil
 }
 
-// scanStep returns one page of keys of the selected database, and the cursor of the next page. Inside a transaction or
-// script, it also makes the commit fail and retry if keys are created or deleted concurrently.
+// scanStep returns one page of keys from the selected database, and the cursor for the next page. In a transaction or
+// script, the commit then conflicts, and is retried, if another client creates or deletes a key.
 func (c *call) scanStep(cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
 	if inScript := c.scriptConn != nil; inScript || c.transaction != nil {
 		return c.tx.Scan(c.db, cursor, count, prefix)
@@ -151,8 +151,8 @@ func (c *call) randomKey() error {
 			wrapped = true
 		}
 	}
-	// A key that was renamed between two scan requests may have been missed, so confirm with one atomic scan that the
-	// database is empty.
+	// If no key was found, confirm with one atomic scan that the database is empty. The separate scans above may have
+	// missed a key that was being renamed.
 	if len(all) == 0 {
 		err := c.reserve(maxScanCost)
 		if err != nil {

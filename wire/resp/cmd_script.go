@@ -54,7 +54,8 @@ func newScripts(memory int) *scripts {
 		known, _ := s.Load([]byte(text))
 		s.release[known.Sum] = known
 	}
-	s.Flush() // The built-in scripts must not count as loaded by clients.
+	// Remove the built-in scripts from the cache again, so that the cache holds only scripts that clients have loaded.
+	s.Flush()
 	return s
 }
 
@@ -148,8 +149,8 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	if flags&(script.Declared|script.NoWrites) == script.Declared && c.s.minReplicas.Load() > 0 {
 		return noReplicas
 	}
-	// This is a retry after a write conflict. Fetch all keys of the earlier attempts in one batch, which acquires their
-	// locks together.
+	// If the script is being retried after a write conflict, prefetch all keys that it accessed before. Fetching them
+	// in one batch also locks them together.
 	if len(c.scriptKeys) > 0 {
 		if err := c.tx.Fetch(c.scriptKeys, true); err != nil {
 			return err
@@ -161,7 +162,7 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		return noAuth
 	}
 	readOnly := !c.command.writes || flags&script.NoWrites != 0
-	if err := c.reserve(sizeOf(c.args)); err != nil { // memory for the script's copies of KEYS and ARGV
+	if err := c.reserve(sizeOf(c.args)); err != nil { // Reserve memory for the script's copies of KEYS and ARGV.
 		return err
 	}
 	var failed error
@@ -179,7 +180,7 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		},
 	})
 	switch {
-	case failed != nil: // A nested command hit a store error or must wait for memory.
+	case failed != nil: // A command that the script called hit a store error, or must wait for memory.
 		return failed
 	case err == overMemoryLimit:
 		return errorReply(script.ErrMemory.Error() + " script: " + name)
@@ -187,13 +188,15 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		return errorReply(err.Error() + " script: " + name)
 	}
 	c.out = out
-	c.releaseScratch(scratch) // The reply has been charged as scratch space so far. Charge it as a reply instead.
+	// Release the script's scratch memory, which includes its result. The next line accounts for the result as a reply.
+	c.releaseScratch(scratch)
 	c.fits(0)
 	return nil
 }
 
-// fromScript executes a command that a script issues with redis.call or redis.pcall, and returns the reply in the RESP
-// version d. It rejects commands that scripts may not call or that r does not permit, and writes if readOnly is set.
+// fromScript executes a command that a Lua script issues with redis.call or redis.pcall. It returns the reply, encoded
+// in the RESP version d. It rejects the command if scripts may not call it, or if the permissions r forbid it. If
+// readOnly is true, it also rejects writes.
 func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permissions) ([]byte, error) {
 	cmd, refused := c.s.find(args)
 	switch {
@@ -211,7 +214,8 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 		refused = "-ERR The user executing the script can't access at least one of the keys mentioned in the " +
 			"command arguments\r\n"
 	default:
-		// If the prefetch exceeds the memory limit, continue: the command then fails with its own error reply.
+		// Prefetch the command's keys. Ignore a memory limit error here, because executing the command produces the
+		// proper error reply.
 		if err := c.prefetch(cmd, args); err != nil && err != keyspace.ErrMemoryLimit {
 			return nil, err
 		}

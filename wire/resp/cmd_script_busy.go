@@ -17,10 +17,10 @@ const (
 // BUSY replies.
 const defaultBusyMillis = 5000
 
-// busyAfter returns how long a script may run before other clients get BUSY replies, or 0 if they never do. Locking out
-// other clients is as disruptive as deleting their data, so the feature requires Config.AllowFlush.
+// busyAfter returns how long a script may run before other clients get BUSY replies. It returns 0 if BUSY replies are
+// disabled. They require Config.AllowFlush, because locking out other clients is as disruptive as deleting their data.
 func (s *Server) busyAfter() time.Duration {
-	if !s.cfg.AllowFlush { // This is the common case. Keep it cheap, because every command calls busyAfter.
+	if !s.cfg.AllowFlush { // Return early in the common case, because this function runs for every command.
 		return 0
 	}
 	limit := s.encodings["lua-time-limit"].Load()

@@ -71,8 +71,8 @@ func (c *call) parseSort() (*sortOptions, error) {
 	return s, nil
 }
 
-// A derivedKey is the key, and optionally the hash field, obtained by substituting an element for the "*" in a BY or
-// GET pattern of SORT.
+// A derivedKey names a value that SORT looks up for a BY or GET pattern: a key and, optionally, a hash field. It is
+// built by replacing the pattern's "*" with an element.
 type derivedKey struct{ key, field []byte }
 
 func derive(pattern, element []byte) (d derivedKey, ok bool) {
@@ -90,7 +90,8 @@ func derive(pattern, element []byte) (d derivedKey, ok bool) {
 	return d, true
 }
 
-// derived returns the value that a BY or GET pattern of SORT refers to for element, or nil if there is no such value.
+// derived looks up a value for SORT's BY or GET option. It replaces the "*" in pattern with element, and returns the
+// value stored under the resulting name, or nil.
 func (c *call) derived(pattern, element []byte) ([]byte, error) {
 	if string(pattern) == "#" {
 		return element, nil
@@ -159,7 +160,8 @@ func (c *call) fetch(patterns [][]byte, elements [][]byte) error {
 // A sorter sorts values by their weights, in place.
 type sorter struct {
 	values [][]byte
-	// weights holds the sort keys if both ALPHA and BY are given. An entry is nil if its key does not exist.
+	// weights holds the strings to sort by, if SORT has both the ALPHA and BY options. An entry is nil if the key that
+	// BY refers to does not exist.
 	weights [][]byte
 	numbers []float64 // numeric sort keys, used unless ALPHA is given
 	descend bool
@@ -315,7 +317,7 @@ func (c *call) replySort(s *sortOptions, values [][]byte) error {
 			return tooLarge
 		}
 	}
-	size += size / 128 // Allow for length prefixes of more than one byte.
+	size += size / 128 // Add a margin for long elements, whose length prefix takes more than one byte.
 	if err := c.reserve(size); err != nil {
 		return err
 	}

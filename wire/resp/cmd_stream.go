@@ -45,7 +45,7 @@ type openStream struct {
 	key []byte
 	old *wire.Record
 
-	delivered bool // whether XREADGROUP has modified the stream, which must then be saved
+	delivered bool // delivered is true if XREADGROUP has modified the stream, so that the stream must be saved.
 }
 
 // stream returns the stream stored at key, or an empty stream if the key does not exist.
@@ -54,8 +54,8 @@ func (c *call) stream(key []byte) (*openStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	// groupsFactor is the memory needed per byte of encoded consumer groups. It covers the decoded groups and the
-	// slices of pending entries that commands build.
+	// groupsFactor is the number of bytes of memory to reserve for each byte of a stream's encoded consumer groups. It
+	// covers decoding the groups and listing their pending entries.
 	const groupsFactor = 12
 	if err := c.reserve(groupsFactor * collection.GroupsSize(valueOf(r))); err != nil {
 		return nil, err
@@ -79,7 +79,8 @@ func (c *call) save(h *openStream, wakes bool) error {
 	// Consumer commands such as XREADGROUP may grow the stream beyond the normal size limit, so that a full stream can
 	// be drained.
 	case c.command.frees && size <= wire.MaxLongValue:
-		// For a stream, Flags accumulates the bytes added by consumers. See wire.Record.
+		// Keep a running total of the bytes that consumer commands have added to the stream. The total is stored in the
+		// record's Flags field (see wire.Record).
 		next.Flags += uint32(max(0, size-len(valueOf(h.old))))
 	case !c.fitsCollection(wire.TypeStream, h.old, size):
 		return collectionFull
@@ -351,7 +352,8 @@ func (c *call) xadd() error {
 		return err
 	}
 	var id collection.ID
-	var timed, numbered bool // whether the client gave the ID's time and its sequence number
+	// An entry ID has the form "ms-seq". timed is true if the client chose ms, and numbered is true if it chose seq.
+	var timed, numbered bool
 	if len(args) > 0 && string(args[0]) != "*" {
 		ms, anyNumber := bytes.CutSuffix(args[0], []byte("-*"))
 		if id, err = parseID(ms, 0); err == nil && anyNumber && bytes.Contains(ms, []byte("-")) {

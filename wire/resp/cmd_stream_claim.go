@@ -89,7 +89,8 @@ func (c *call) xclaim() error {
 		case there && p == nil && cl.force:
 			consumer, _ := g.Consumer(cl.consumer, true)
 			p = g.Add(id, consumer)
-			// Use a delivery time far in the past, so that the entry satisfies any minimum idle time.
+			// Give the new pending entry a delivery time far in the past, so that it passes the command's min-idle-time
+			// check.
 			p.Delivered, p.Times = math.MinInt64/2, 1
 			fallthrough
 		case there && p != nil:
@@ -137,7 +138,9 @@ func (cl *claim) options(rest [][]byte, now int64) (last collection.ID, err erro
 		}
 	}
 	if cl.delivered < 0 || cl.delivered > now {
-		cl.delivered = now // Tolerate an impossible time, because the client's clock may differ from the server's.
+		// Replace a negative or future delivery time instead of rejecting it, because the client's clock may differ
+		// from the server's.
+		cl.delivered = now
 	}
 	return last, nil
 }
@@ -175,9 +178,9 @@ func (c *call) xautoclaim() error {
 	return c.claimFrom(s, g, &cl, from, count)
 }
 
-// claimFrom claims up to count pending entries for XAUTOCLAIM, starting at the ID from and examining at most 10*count
-// entries. It replies with the next cursor, the claimed entries, and the IDs of pending entries that have been deleted
-// from the stream.
+// claimFrom implements XAUTOCLAIM. It claims up to count pending entries, starting at the ID from, and examines at most
+// 10*count entries. The reply has three parts: the next cursor, the claimed entries, and the IDs of pending entries
+// that no longer exist in the stream.
 func (c *call) claimFrom(s *openStream, g *collection.Group, cl *claim, from collection.ID, count int64) error {
 	pending := g.Pending()
 	for len(pending) > 0 && pending[0].ID.Compare(from) < 0 {

@@ -21,7 +21,8 @@ type xreadOptions struct {
 	group, consumer []byte
 	noAck           bool
 
-	bytesLeft int  // bytes that XREADGROUP can still add to its commit
+	// bytesLeft is how many more bytes XREADGROUP may write before it reaches the size limit of one commit.
+	bytesLeft int
 	served    bool // whether XREADGROUP has already delivered from one of its streams
 }
 
@@ -116,7 +117,7 @@ func (c *call) xread() error {
 	case r.blocks && c.client == c.scriptConn: // The command was called from a script.
 		return errorReply(string(c.args[0]) + " command is not allowed with BLOCK option from scripts")
 	case c.waited && r.count == 0:
-		r.count = 1000 // the limit that Redis applies after a client has blocked
+		r.count = 1000 // Like Redis, return at most 1,000 entries to a client that has been blocked and gave no COUNT.
 	}
 	streams, parts, again := make(map[string]*openStream), make([]streamCursor, len(r.keys)), 0
 	for i, key := range r.keys {
@@ -127,7 +128,7 @@ func (c *call) xread() error {
 			}
 			streams[string(key)] = s
 		} else if again += s.Size(); again > maxReply {
-			// Reading the same large stream thousands of times would take minutes.
+			// Reject a command that names large streams repeatedly. Reading them thousands of times would take minutes.
 			return staticReply("-ERR these streams are too large: name each only once\r\n")
 		}
 		if parts[i], err = c.parseCursor(&r, i, s); err != nil {
@@ -163,7 +164,7 @@ func (c *call) xread() error {
 			}
 		}
 	}
-	c.outcome = wire.OK // The command is a hit even if the last key that it read was missing.
+	c.outcome = wire.OK // Count the command as a hit in the statistics, even if its last key was missing.
 	return nil
 }
 
@@ -232,7 +233,8 @@ func (c *call) reserveRead(r *xreadOptions, p *streamCursor) error {
 	if r.count > 0 {
 		n = min(n, r.count)
 	} else if n*streamItemCost > budget.Allowance {
-		// Count the entries exactly only if the estimate is large enough to be charged.
+		// Refine the estimate by excluding the entries before the read position. Small estimates skip this scan,
+		// because they are not charged to the memory budget.
 		n -= p.Before(after)
 	}
 	return c.reserve(int(n) * streamItemCost)
@@ -282,9 +284,11 @@ func (c *call) readCursor(r *xreadOptions, p *streamCursor) bool {
 	return true
 }
 
-// limitToFit returns as many of the entries as XREADGROUP can deliver without exceeding the size limit of a value or a
-// commit, and subtracts their cost from r.bytesLeft. The client gets the remaining entries with its next command. The
-// first stream always yields one entry, so that a completely full stream causes an error instead of looking empty.
+// limitToFit shortens entries so that delivering them with XREADGROUP does not exceed the size limit of a value or of a
+// commit. It subtracts their size from r.bytesLeft. The client gets the remaining entries with its next command.
+//
+// At least one entry is kept for the first stream that has entries. A completely full stream therefore causes an error
+// instead of appearing empty.
 func (r *xreadOptions) limitToFit(p *streamCursor, entries []collection.Entry, now int64) []collection.Entry {
 	size := collection.MaxReadOverhead + len(r.consumer)
 	if !p.delivered {

@@ -45,9 +45,11 @@ func TestStreamWait(t *testing.T) {
 		other.Want("+OK\r\n+OK\r\n$3\r\n1-0\r\n+OK\r\n+OK\r\n")
 		var clients []fronttest.Client
 		for i, ask := range []string{
-			// The first client to block waits for a later ID, and must not hold up the others.
+			// This client blocks first, but waits for an entry that is added later. It must not delay the other
+			// clients.
 			"XREAD BLOCK 0 STREAMS s 5",
-			// Stream s uses an explicit ID, so the result does not depend on when the server reads it.
+			// Give stream s an explicit ID instead of "$", so that the result does not depend on when the server
+			// handles the command.
 			"XREAD BLOCK 0 STREAMS none s $ 1-0",
 			"XREAD BLOCK 0 STREAMS s 1-0",
 			"XREADGROUP GROUP g c BLOCK 0 STREAMS s >",

@@ -182,8 +182,8 @@ func (c *call) parseSet() (s setOptions, err error) {
 	return s, err
 }
 
-// isBlindWrite reports whether a SET-like command is independent of the key's current state, because it has none of the
-// options NX, XX, GET and KEEPTTL.
+// isBlindWrite reports whether a SET-like command can overwrite its key without reading it first. That is the case if
+// it has none of the options NX, XX, GET and KEEPTTL.
 func isBlindWrite(args [][]byte) bool {
 	for _, arg := range args[min(len(args), 3):] {
 		if is(arg, "NX") || is(arg, "XX") || is(arg, "GET") || is(arg, "KEEPTTL") {
@@ -193,8 +193,8 @@ func isBlindWrite(args [][]byte) bool {
 	return true
 }
 
-// plainSet fills in r as a write request, and reports whether that single request is equivalent to the command. It is
-// the fast path (command.request) of SET and its variants.
+// plainSet translates SET, or a variant such as SETEX, to the single store request r. It reports whether that is
+// possible.
 func (c *call) plainSet(r *store.Request) bool {
 	s, err := c.parseSet()
 	r.Op, r.Data, r.Timeout, r.If.If = store.Put, s.value, s.timeout, s.cond
@@ -434,7 +434,8 @@ func addFloats(texts ...[]byte) (string, error) {
 		return "", infinite
 	}
 	if sum.MantExp(nil) < -floatBits {
-		sum.SetInt64(0) // All printed digits would be 0, and formatting such a tiny number takes milliseconds.
+		// Round a tiny sum to zero. It would print as 0 anyway, and formatting it would take milliseconds.
+		sum.SetInt64(0)
 	}
 	text := sum.Text('f', floatDigits)
 	text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")

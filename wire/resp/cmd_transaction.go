@@ -11,7 +11,9 @@ import (
 const (
 	maxQueued  = 32 << 20 // maximum bytes of memory for a transaction's queued commands and watched keys
 	queuedCost = 512      // bytes charged per queued command, in addition to its arguments
-	smallReply = 256      // replies in a transaction up to this many bytes are never rejected for their size
+	// smallReply is the size in bytes up to which a command's reply within a transaction is never rejected as too
+	// large.
+	smallReply = 256
 )
 
 // A queue holds the commands that a client has sent since MULTI.
@@ -20,7 +22,7 @@ type queue struct {
 	refused  bool // whether a command could not be queued, in which case EXEC discards the transaction
 }
 
-// A queued value is a command that waits for EXEC, with a copy of its arguments.
+// queued is a command that was sent after MULTI and waits for EXEC. It holds its own copy of the arguments.
 type queued struct {
 	*command
 	args [][]byte
@@ -106,8 +108,8 @@ type step struct {
 	dialect // RESP version for this step, which a queued HELLO can change
 }
 
-// prepareExec turns the queued commands into a transaction for EXEC, and returns "". If there is nothing to execute
-// because MULTI is missing or the transaction is aborted, it returns the reply to EXEC.
+// prepareExec builds the transaction that EXEC will run from the queued commands, and returns "". If there was no
+// MULTI, or the transaction has been aborted, it returns the reply to EXEC instead.
 func (cc *clientConn) prepareExec([][]byte) staticReply {
 	switch {
 	case cc.queue == nil:
@@ -131,7 +133,7 @@ func (cc *clientConn) prepareExec([][]byte) staticReply {
 		}
 		t.steps[i].staticReply = cc.runQueued(c)
 	}
-	// Hand the queue's memory to the call, which releases it after replying.
+	// Transfer the memory reserved for the queued commands to the EXEC call, which releases it after replying.
 	cc.current.requestBytes += cc.txMemory.Detach(math.MaxInt)
 	cc.current.transaction = t
 	return ""
@@ -159,7 +161,8 @@ func (c *call) exec() error {
 	for i := range t.steps {
 		st := &t.steps[i]
 		if sub.command, sub.args, sub.dialect = st.command, st.args, st.dialect; st.do == nil {
-			// The command has already run, so it cannot be rejected for the size of its reply.
+			// Charge the reply to the memory budget, but ignore the reply size limit. The command has already run, so
+			// it is too late to reject it.
 			sub.fits(len(st.staticReply))
 			if c.replyCharged = sub.replyCharged; sub.starved {
 				return budget.ErrBusy

@@ -83,17 +83,21 @@ type command struct {
 	// commands.
 	blocks int
 
-	// request, if not nil, is the fast path for a string in database 0. It fills in a single store request and reports
-	// whether that request is equivalent to the command. When the store has responded, the reply to a read is built by
-	// do. The reply to a write is built by stored, which is told whether the write's condition held.
+	// request, if not nil, lets a command on a string in database 0 run as a single store request, without a
+	// transaction. It fills in the store request, and reports whether that request is equivalent to the command.
+	//
+	// After the store has responded, the do field builds the reply to a read. The stored field builds the reply to a
+	// write, and is told whether the write's condition held.
 	request func(*call, *store.Request) bool
 	stored  func(*call, bool)
 
 	subcommands map[string]*command // subcommands by lower-case name, or nil if there are none
 
-	// run handles a command that concerns the connection or the server and does not access the store. If do is also
-	// set, run is called first, and do is called only if run returns an empty reply. Inside a transaction or script,
-	// such a command uses do alone. run must not retain args.
+	// run is the handler for a command that does not access the store, but only the connection or the server. run must
+	// not retain args.
+	//
+	// A command may have both a run and a do handler. In that case run is called first, and do is called only if run
+	// returns an empty reply. Inside a transaction or script, only do is called.
 	run func(n *clientConn, args [][]byte) staticReply
 
 	// scratch, if not nil, returns the bytes of memory that run needs beyond a few copies of the arguments.
@@ -179,7 +183,7 @@ func (c *command) finish(category string) {
 	c.stats = new(commandCounter)
 	c.singleRead = !c.writes && c.keys == oneKey && c.moreKeys == nil && !c.metaOnly && !c.undeclaredKeys
 	if c.categories = strings.Fields(c.acl); c.subcommands != nil && c.run == nil {
-		return // A pure container such as CONFIG has no categories; its subcommands have them.
+		return // A command such as CONFIG, which only groups subcommands, gets no ACL categories of its own.
 	}
 	c.categories = append(c.categories, category)
 	if c.blocks != 0 {

@@ -50,7 +50,7 @@ func TestCategories(t *testing.T) {
 		})
 		slices.Sort(want)
 		got := slices.DeleteFunc(list(ours, "ACL", "CAT", category), func(name string) bool {
-			// CLIENT SETINFO is newer than Redis 7.0.
+			// Ignore the HELP subcommands, and CLIENT SETINFO, which Redis 7.0 does not have.
 			return strings.HasSuffix(name, "|help") || name == "client|setinfo"
 		})
 		if !slices.Equal(got, want) {

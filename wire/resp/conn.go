@@ -23,12 +23,15 @@ type clientConn struct {
 
 	current call // the command being dispatched
 
-	drainFirst   bool // whether the previous command must finish before the next is parsed
-	queue        *queue
-	watched      map[store.Name]uint64 // version of each watched key at the time of its WATCH
-	watchPending bool                  // watchPending is set while a WATCH has not succeeded. EXEC aborts if it is set.
-	txMemory     budget.Lease          // memory reserved for queued commands and watched keys
-	closeErr     error                 // if not nil, the reason for closing the connection
+	// drainFirst is true if the connection must finish its earlier commands before it parses the next command.
+	drainFirst bool
+	queue      *queue
+	watched    map[store.Name]uint64 // version of each watched key at the time of its WATCH
+	// watchPending is true from the start of a WATCH command until the command succeeds. If it is still true at EXEC,
+	// the transaction is aborted.
+	watchPending bool
+	txMemory     budget.Lease // memory reserved for queued commands and watched keys
+	closeErr     error        // if not nil, the reason for closing the connection
 }
 
 func (s *Server) newSession(c *serve.Conn) *clientConn {
@@ -87,7 +90,8 @@ func (cc *clientConn) Ended() {
 func (cc *clientConn) refuse(w staticReply) {
 	if cc.queue != nil {
 		cc.queue.refused, cc.queue.commands, cc.watched = true, nil, nil
-		cc.txMemory.Release() // Release the memory now, so that other transactions can complete.
+		// Release the failed transaction's memory without waiting for EXEC, so that other transactions can use it.
+		cc.txMemory.Release()
 	}
 	cc.reply(w)
 }
@@ -95,7 +99,8 @@ func (cc *clientConn) refuse(w staticReply) {
 // reply sends w as the reply to a command that was rejected or needs no store access.
 func (cc *clientConn) reply(w staticReply) { cc.replyPrepaid(w, 0) }
 
-// replyPrepaid sends the reply w, for which prepaid bytes have already been taken from the memory budget.
+// replyPrepaid sends the reply w. prepaid is the number of bytes that the caller has already reserved for the reply in
+// the memory budget.
 func (cc *clientConn) replyPrepaid(w staticReply, prepaid int) {
 	if w[0] == '-' {
 		cc.s.errors.add(codeOf([]byte(w)))

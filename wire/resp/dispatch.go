@@ -45,7 +45,7 @@ func (c *call) Request() (store.Request, bool) {
 	return r, c.direct
 }
 
-// load makes r a read request. It is the fast path (command.request) of commands that read one string, such as GET.
+// load translates a command that reads one string, such as GET, to the single store request r.
 func (c *call) load(r *store.Request) bool {
 	r.Op = store.Load
 	return true
@@ -58,7 +58,8 @@ func (c *call) OnResult(r store.Result) {
 	switch {
 	case r.Err == nil:
 	case !c.command.writes && errors.Is(r.Err, wire.OtherType):
-		// The actual type is unknown. Any type other than string produces the same WRONGTYPE reply.
+		// The key does not hold a string, and the store did not report its type. Pretend that it is a hash, because
+		// every other type produces the same WRONGTYPE reply.
 		c.found = wire.Record{Version: 1, Type: wire.TypeHash}
 	default:
 		if c.err = c.s.engine.Status(c.command.name, r.Err); c.err == wire.NotOK || c.err == wire.MatchingSession {
@@ -117,7 +118,9 @@ func (c *call) tryRead(ctx context.Context) (err error) {
 			return err
 		}
 		if !c.command.amplifies && len(c.found.Value) <= maxDirectValue && c.requestBytes == 0 {
-			c.direct = true // The reply is built later, directly in the connection's output buffer.
+			// The value is small, so defer building the reply until it can be written directly to the connection's
+			// output buffer.
+			c.direct = true
 			return nil
 		}
 	}
@@ -191,7 +194,9 @@ func (c *call) Txn() *keyspace.Txn {
 	w.Run = func(tx *keyspace.Tx) error {
 		err := run(tx)
 		if err == nil && (string(c.out) == string(replyTooLarge) || string(c.out) == string(overMemoryLimit)) {
-			return keyspace.ErrMemoryLimit // There may be enough memory when the command is retried alone.
+			// The command ran out of memory in a batch. Abort, so that it is retried alone, when more memory may be
+			// available.
+			return keyspace.ErrMemoryLimit
 		}
 		return err
 	}
@@ -220,8 +225,8 @@ func (c *call) Size() int {
 	return len(c.out)
 }
 
-// Own implements [keyspace.Command]. It uses keep to copy the arguments out of the connection's read buffer. It returns
-// the bytes allocated in addition to the copy.
+// Own implements [keyspace.Command]. It calls keep to copy the command's arguments out of the connection's read buffer.
+// It returns the number of additional bytes allocated, excluding that copy.
 func (c *call) Own(keep func(parts ...[]byte) []byte) (overhead int) {
 	kept, args := keep(c.args...), slices.Grow(c.argsBuf[:0], len(c.args))
 	for _, arg := range c.args {
@@ -271,7 +276,8 @@ func (c *call) Free() {
 func (c *call) AppendFailure(dst []byte) []byte {
 	c.client.conn.Budget().Requests.Give(c.requestBytes)
 	c.s.errors.add("ERR")
-	// Do not count nested commands: the call may still be running and adding to c.results.
+	// Count only the command itself, not the commands in its transaction or script. Their results cannot be read
+	// safely, because the call may still be running.
 	c.s.countOne(c.command, wire.Disconnected, time.Since(c.arrival))
 	return appendError(dst, c.command, wire.Disconnected)
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// encodings holds, by Redis setting name, the size thresholds below which Redis uses compact encodings. They do not
-// affect storage here. They only determine the reply to OBJECT ENCODING, which programs use to check that collections
-// are small, and the granularity of approximate stream trimming. The map also holds lua-time-limit.
+// encodings holds Redis settings such as hash-max-listpack-entries, by name. In Redis, they are the size thresholds for
+// compact encodings. Here they do not affect storage: they only determine the reply to OBJECT ENCODING and how streams
+// are trimmed with "~". The map also holds the setting lua-time-limit.
 type encodings map[string]*atomic.Int64
 
 func newEncodings() encodings {

@@ -22,7 +22,8 @@ type interleavedStore struct {
 	store.Keyspace
 	// hook is called with "Read" or "Scan" after the method of that name, and with "Commit" before Commit or Put.
 	hook atomic.Pointer[func(method string)]
-	// noKeySet hides the virtual record that versions the set of keys, imitating an older release that lacks it.
+	// noKeySet makes the store imitate an older release, which cannot detect that keys were created or deleted during a
+	// transaction.
 	noKeySet bool
 }
 
@@ -167,7 +168,7 @@ func TestTransactionSeesItsOwnKeys(t *testing.T) {
 		s := newInterleavedStore(t)
 		s.noKeySet = noKeySet
 		c := s.dial(t)
-		// The internal record that stores the library must not appear in key counts or listings.
+		// Load a function library. It is stored under an internal key, which must not appear in key counts or listings.
 		c.do("FUNCTION", "LOAD", keySetLibrary)
 		for _, test := range []struct{ commands, want string }{
 			{"SET a 1; SET b 1; DBSIZE", "[OK OK 3]"},
@@ -249,8 +250,8 @@ func TestReadOnlyTransactionSeesOneKeySet(t *testing.T) {
 	}
 }
 
-// TestKeysDuringRename checks that KEYS sees a consistent snapshot. A key is renamed after every scan request, so KEYS
-// can neither combine several requests nor retry until the store is quiet.
+// TestKeysDuringRename checks that KEYS returns a consistent snapshot while a key is being renamed. The test renames
+// the key after every scan of the store, so KEYS must get its result from a single scan.
 func TestKeysDuringRename(t *testing.T) {
 	t.Parallel()
 	s := newInterleavedStore(t)

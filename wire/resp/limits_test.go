@@ -298,7 +298,7 @@ func TestStaticRepliesInTransaction(t *testing.T) {
 	c := &copyingStore{Records: m, beforeLoad: func(int64) {
 		var mem runtime.MemStats
 		runtime.GC()
-		runtime.GC() // A second collection is needed to empty sync.Pool caches.
+		runtime.GC() // Run the garbage collector a second time, to empty the sync.Pool caches.
 		if runtime.ReadMemStats(&mem); mem.HeapAlloc > 90<<20 {
 			t.Errorf("used too much memory: %d bytes", mem.HeapAlloc)
 		}

@@ -19,7 +19,9 @@ import (
 //     than the budget can ever provide.
 
 const (
-	argumentCost   = 128 // bytes per argument of an admitted command, for slice headers and the key name
+	// argumentCost is the memory in bytes charged per argument of a received command. It covers slice headers and the
+	// key name.
+	argumentCost   = 128
 	argumentWork   = 320 // bytes of scratch space per argument of a running command
 	elementCost    = 56  // bytes per collection.Element
 	indexCost      = 56  // bytes per map key
@@ -92,7 +94,8 @@ func (c *call) grow(n int) error {
 // reserve charges n bytes of scratch space that the handler is about to allocate. The handler must return any error
 // unchanged.
 func (c *call) reserve(n int) error {
-	// The fast path is not charged: either the value and arguments are small, or the handler needs no scratch space.
+	// A command that runs as a single store request is not charged. Either its value and arguments are small, or it
+	// needs no scratch space.
 	if c.direct {
 		return nil
 	}
@@ -148,8 +151,8 @@ func (c *call) fits(n int) bool {
 	return !c.replyFull
 }
 
-// prepareReply reserves memory in advance for a reply of n typical elements. If memory is short, the command then waits
-// before doing its work rather than halfway through.
+// prepareReply reserves memory in advance for a reply with n elements of typical size. If memory is short, the command
+// then waits at the start, rather than halfway through its work.
 func (c *call) prepareReply(n int) {
 	const typicalSize = 16
 	if n <= unchargedReply/typicalSize || c.direct || c.replyFull {
@@ -160,7 +163,7 @@ func (c *call) prepareReply(n int) {
 	}
 }
 
-// releaseReply returns the memory charged for the reply to the budget, except for the charge for the first keep bytes.
+// releaseReply returns the reply's memory to the budget. The first keep bytes of the reply stay charged.
 func (c *call) releaseReply(keep int) {
 	if c.replyCharged > keep {
 		c.memory.Shrink(replyCopies * (c.replyCharged - keep))

@@ -134,8 +134,8 @@ func TestCommandsBeyondTheBudget(t *testing.T) {
 	})
 }
 
-// TestReplacedValuesAreNotCharged checks that a script that rewrites a large value many times is not charged for the
-// superseded versions.
+// TestReplacedValuesAreNotCharged checks that when a script overwrites a large value many times, the old values do not
+// count against the memory budget.
 func TestReplacedValuesAreNotCharged(t *testing.T) {
 	withBudget(t, resp.Limits{}, func(t *testing.T, _ *budget.Budget, addr string) {
 		c := fronttest.Dial(t, addr)
@@ -158,8 +158,8 @@ func TestQueueWithoutMemory(t *testing.T) {
 	})
 }
 
-// TestBudgetExtendsConnectionLimits checks that requests and replies that exceed the buffer limits MaxHeld and
-// MaxUntaken draw on the memory budget, and that their connections stay open.
+// TestBudgetExtendsConnectionLimits checks that a request or reply may exceed the connection buffer limits (MaxHeld and
+// MaxUntaken) by using the server's memory budget. The connection must stay open.
 func TestBudgetExtendsConnectionLimits(t *testing.T) {
 	value := strings.Repeat("x", 400_000)
 	limits := resp.Limits{MaxHeld: 100_000, MaxUntaken: 100_000}

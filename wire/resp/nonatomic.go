@@ -50,7 +50,8 @@ func (c *call) executeInChunks(ctx context.Context, size int) error {
 		return err
 	}
 	var rest [][]byte
-	// Handle the watched keys first, because nothing may be applied if one of them has changed.
+	// Process the keys that the client has watched (WATCH) first. If one of them has changed, no other key may be
+	// modified.
 	for _, key := range c.args[1:] {
 		if _, is := c.watched[store.Name{DB: c.db, Key: string(key)}]; !is {
 			rest = append(rest, key)
@@ -69,7 +70,8 @@ func (c *call) executeInChunks(ctx context.Context, size int) error {
 	return wire.Disconnected // The outcome is unknown, because other chunks may have been applied.
 }
 
-// inheritWatch makes c conditional on the version that watched holds for key. It does nothing if key is not watched.
+// inheritWatch makes c fail if key has changed since the client's WATCH. watched maps the watched keys to their
+// versions at that time. inheritWatch does nothing if key is not watched.
 func (c *call) inheritWatch(watched map[store.Name]uint64, key []byte) {
 	n := store.Name{DB: c.db, Key: string(key)}
 	if version, is := watched[n]; is {
@@ -98,7 +100,7 @@ func (c *call) execStepwise(ctx context.Context) error {
 	c.out = appendHeader(c.out[:0], '*', len(t.steps))
 	for rest := t.steps; len(rest) > 0; {
 		if ctx.Err() != nil {
-			return wire.Disconnected // The client has already received a timeout error.
+			return wire.Disconnected // Stop: the request has timed out, and the client has already received an error.
 		}
 		n := c.concurrentSteps(rest)
 		subs := make([]*call, n)
@@ -134,7 +136,8 @@ func (c *call) step(ctx context.Context, st *step) *call {
 		for _, i := range st.keysOf(st.args) {
 			sub.inheritWatch(c.watched, st.args[i])
 		}
-		// Steps that run concurrently have no watched keys, so they only read the shared map.
+		// Stop watching the keys that this command writes. This needs no lock, because commands that run concurrently
+		// have no watched keys and never enter the loop.
 		for name := range sub.watched {
 			delete(c.watched, name)
 		}
@@ -150,9 +153,11 @@ func (c *call) step(ctx context.Context, st *step) *call {
 	return sub
 }
 
-// concurrentSteps returns how many of the leading steps can execute concurrently because they are the same command on
-// distinct, unwatched keys. Clients send such transactions to store many keys at once, and a few hundred sequential
-// writes would exceed the request timeout.
+// concurrentSteps returns how many commands at the start of steps can execute concurrently. They must all be the same
+// command, on distinct keys that are not watched.
+//
+// Clients send such transactions to store many keys at once. Executing a few hundred writes sequentially would exceed
+// the request timeout.
 func (c *call) concurrentSteps(steps []step) int {
 	const maxSteps = 64
 	keys := make(map[string]struct{})

@@ -14,7 +14,8 @@ const (
 	maxInline    = 64 << 10 // maximum bytes in an inline command
 	maxHeader    = 64       // maximum bytes in a header line such as "*3" or "$5"
 	maxArguments = 1 << 16  // maximum number of arguments in a command
-	// maxCount is the most arguments that the parser skips in a rejected command. A larger count closes the connection.
+	// maxCount is the largest argument count that a client may declare without being disconnected. Up to this count, a
+	// command with too many arguments is only rejected and skipped.
 	maxCount = 1 << 20
 
 	// As in Redis, an unauthenticated client is limited to small commands: these constants bound the number of
@@ -55,8 +56,8 @@ var (
 // wrongProtocol returns the error for a client that speaks the protocol named other instead of RESP.
 func wrongProtocol(other string) error { return serve.WrongProtocol("Redis' protocol", other) }
 
-// A protocolError describes malformed input, and closes the connection. The client receives text and detail, worded as
-// in Redis. Only text is logged, because detail quotes the client's input.
+// A protocolError reports malformed input from a client, whose connection is then closed. The client receives both text
+// and detail, in Redis's wording. The log receives only text, because detail quotes the client's input.
 type protocolError struct{ text, detail string }
 
 func (e protocolError) Error() string { return "RESP: " + e.text }
@@ -121,9 +122,9 @@ func (p *parser) next(b []byte) (taken int, args [][]byte, err error) {
 	return taken, args, nil
 }
 
-// skip abandons the partly received command and returns the number of bytes to consume now. The rest of the command is
-// discarded as it arrives. ok is false if no array-form command is in progress; inline commands are short and are never
-// skipped.
+// skip abandons a partly received command, and returns the number of buffered bytes to discard. The parser discards the
+// rest of the command as it arrives. ok is false if no RESP array is being parsed. Inline commands are short, and are
+// never skipped.
 func (p *parser) skip() (taken int, ok bool) {
 	if p.argsLeft == 0 {
 		return 0, false

@@ -71,8 +71,8 @@ func TestPipelineSharesRequests(t *testing.T) {
 	}
 }
 
-// TestNothingOvertakesAWriteInDoubt checks that commands pipelined after a write with an unknown outcome are not
-// executed, because that write may still take effect.
+// TestNothingOvertakesAWriteInDoubt checks that if the outcome of a write is unknown, the later commands in its
+// pipeline are not executed. Otherwise the write could take effect after them.
 func TestNothingOvertakesAWriteInDoubt(t *testing.T) {
 	for _, write := range []struct{ send, want string }{
 		{"SET session new\r\n", ""},
@@ -144,8 +144,8 @@ func TestPipelineRepliesLikeSingleCommands(t *testing.T) {
 	}
 }
 
-// A refusesGroups store fails every second commit with err if the commit has more than three parts. In the test, only
-// commits shared by several commands are that large.
+// refusesGroups is a store that fails some batched commits with err. Every second call to Commit fails if it has more
+// than three parts. In this test, only a batch of several commands has that many parts.
 type refusesGroups struct {
 	store.Keyspace
 	err   error

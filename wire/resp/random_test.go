@@ -18,9 +18,11 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// commandTemplates lists the patterns from which random collection commands are generated. A word that is a key of
-// vocabulary is replaced by one of its values, or by one to four values if it ends in "+". Each part after a "|" is
-// optional.
+// commandTemplates lists the templates for generating random Redis commands on collections. In a template:
+//
+//   - A placeholder, which is a key of the map vocabulary, is replaced by one of its values.
+//   - A placeholder that ends in "+" is replaced by one to four values.
+//   - Each part after a "|" is optional.
 var commandTemplates = strings.Split(strings.TrimSpace(`
 HSET K F M|F M
 HMSET K F M
@@ -161,7 +163,7 @@ var vocabulary = map[string][]string{
 	"F": strings.Fields("a b c 1 ff"),
 	"M": strings.Fields("a b c d 1 2 -3 07 1.5 ab aa"),
 	"N": strings.Fields("0 1 2 3 -1 -2 -3 100 -100 x 1.0 9223372036854775807 -9223372036854775808 9223372036854775808"),
-	// math.MinInt64 is left out, because Redis does not define its behaviour as a rank.
+	// These integers omit math.MinInt64, because Redis's behaviour is undefined for that rank.
 	"I": strings.Fields("0 1 2 -1 -2 100 -9223372036854775807 x"),
 	"C": strings.Fields("100 0 -1 x"),
 	"D": strings.Fields("0 1 2 2.5 -1 1e3 0.1 3 +inf -inf x 1e400 1.5e-7 nan 12345678901234567 3.0"),

@@ -38,9 +38,9 @@ const (
 	txTooLarge     = staticReply("-ERR the transaction is too large\r\n")
 )
 
-// notYetPrefix starts the error reply to a command that is unavailable while the cluster has nodes of the first
-// release. The code is not ERR so that clients cannot overlook it: php-redis returns false for ERR, but throws an
-// exception for other codes.
+// notYetPrefix starts the error reply to a command that is unavailable until all nodes have been upgraded from
+// distcache's first release. It avoids the usual code ERR, which applications can overlook: php-redis returns false for
+// ERR, but throws an exception for other codes.
 const notYetPrefix = "-NOTYET "
 
 // appendError appends to dst the error reply for command c, which has failed with err.

@@ -30,7 +30,7 @@ func TestOrder(t *testing.T) {
 		p.Want("+OK\r\n+OK\r\n+PONG\r\n$1\r\nA\r\n")
 
 		p.Send("APPEND a !\r\nGET a\r\n")
-		s.Next(1)["a"].End <- nil // Complete the read that APPEND starts with.
+		s.Next(1)["a"].End <- nil // APPEND first reads the old value. Let that read succeed.
 		put := s.Next(1)["a"]
 		if put.Op != store.Put {
 			t.Errorf("a GET overtakes an APPEND of its key")
@@ -61,8 +61,9 @@ func TestSeveralKeys(t *testing.T) {
 	})
 }
 
-// TestTransactionInOrder checks how a transaction runs on a store without atomic multi-key commits. Commands run in
-// order, except that blind writes, and runs of the same command on different keys, are sent concurrently.
+// TestTransactionInOrder checks that a transaction's commands run in order on a store without atomic multi-key commits.
+// There are two exceptions, which are sent concurrently: writes that need no prior read, and consecutive uses of one
+// command on different keys.
 func TestTransactionInOrder(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		_, addr := start(t, resp.Config{Store: as})
@@ -192,7 +193,8 @@ func TestWatchedCounter(t *testing.T) {
 						p.Want("+OK\r\n")
 						n := 0
 						if size := p.Line(); size == ":0" {
-							// Another client created the key after STRLEN, so start again.
+							// STRLEN found no key. If GETEX finds one, another client has just created it, so start
+							// again.
 							if got := p.Line(); got != "$-1" {
 								p.Line()
 								p.Send("UNWATCH\r\n")
@@ -601,7 +603,8 @@ func TestExpiryIsKept(t *testing.T) {
 		{"SET n 5 KEEPTTL", "+OK", true},
 		{"EXPIRE n 100", ":1", false},
 		{"PERSIST n", ":1", false},
-		{"GETSET n 1", "$1\r\n5", true}, // The key had no TTL, so there is nothing to clear.
+		// GETSET normally clears the TTL, but this key has none, so the expiry is kept.
+		{"GETSET n 1", "$1\r\n5", true},
 	} {
 		p.Send(c.command + "\r\n")
 		p.Want(c.answer + "\r\n")

@@ -38,8 +38,8 @@ func expectResponse(c fronttest.Client, line, want string) {
 	c.Want(want)
 }
 
-// fillCollection grows a collection to its size limit. It repeats the command args with an extra element, halving the
-// element's size from 2 MiB down to 1 byte.
+// fillCollection grows a collection to its size limit. It repeatedly sends the command in args with one more element
+// appended. The element's size is halved from 2 MiB down to 1 byte.
 func fillCollection(c fronttest.Client, args ...string) {
 	c.Helper()
 	for size := 2 << 20; size > 0; size /= 2 {
@@ -100,7 +100,7 @@ func TestGroupReadDeliversWhatFits(t *testing.T) {
 	expectResponse(c, "XREADGROUP GROUP g w STREAMS full >", collectionFull)
 	expectResponse(c, "XDEL full 9", ":1\r\n")
 
-	// The two streams do not fit in one commit, so each XREADGROUP delivers only one of them.
+	// Streams a and b together exceed the size limit of one commit, so each XREADGROUP delivers from only one stream.
 	expectResponse(c, "XREADGROUP GROUP g w STREAMS a b > >", deliveredEntries("a", 2, 9))
 	expectResponse(c, "XREADGROUP GROUP g w STREAMS a b > >", deliveredEntries("b", 2, 9))
 }

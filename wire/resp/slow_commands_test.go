@@ -12,9 +12,12 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// startWithLargeValues starts a server with the given request timeout and connects to it. Its store holds a list "l" of
-// 60,000 copies of "a", a large hash "wa" that the SORT pattern "w*" finds for each list element, and a 3 MB string
-// "s".
+// startWithLargeValues starts a server with the given request timeout, and returns a connected client. The store holds
+// three large values:
+//
+//   - "l" is a list of 60,000 copies of "a".
+//   - "wa" is a large hash, which the SORT pattern "w*" looks up for each element of "l".
+//   - "s" is a 3 MB string.
 func startWithLargeValues(t *testing.T, timeout time.Duration) fronttest.Client {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })

@@ -78,8 +78,8 @@ func (us *users) names() []string {
 	return slices.Sorted(maps.Keys(us.byName))
 }
 
-// set creates or updates the named user by applying the ACL rules, either all or none. On failure it returns the
-// offending rule, or the user's name if a size limit was exceeded.
+// set creates or updates the named user by applying the given ACL rules. If any rule is invalid, nothing changes and
+// wrong is that rule. If a size limit is exceeded, wrong is the user's name.
 func (us *users) set(name string, rules []string, table map[string]*command) (wrong string, err error) {
 	us.mu.Lock()
 	defer us.mu.Unlock()
@@ -254,13 +254,15 @@ func (perm permissions) applyRule(rule string, table map[string]*command) (permi
 
 var synonyms = map[string]string{"allkeys": "~*", "allchannels": "&*", "allcommands": "+@all", "nocommands": "-@all"}
 
-// without returns a copy of the slice all from which every occurrence of the string one is removed.
+// without returns a copy of a string slice with every occurrence of the given string removed.
 func without(all []string, one string) []string {
 	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s == one })
 }
 
-// changePassword applies an ACL password rule whose first character is how. '>' and '<' add and remove a plaintext
-// password. '#' and '!' add and remove a password given as its SHA-256 digest.
+// changePassword adds or removes a password for an ACL rule. The parameter how is the rule's first character:
+//
+//   - '>' adds and '<' removes a plaintext password.
+//   - '#' adds and '!' removes a password that is given as its SHA-256 digest.
 func (perm *permissions) changePassword(how byte, password string) error {
 	sum := password
 	if how == '>' || how == '<' {

@@ -120,7 +120,7 @@ func (c *Collection) element(at int) (e Element, next int) {
 	return e, at
 }
 
-// skip returns the byte offset that lies i elements after the byte offset at.
+// skip starts at the element at byte offset at, skips i elements, and returns the byte offset of the next element.
 func (c *Collection) skip(at, i int) int {
 	for range i {
 		_, at = c.element(at)

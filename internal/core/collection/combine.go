@@ -54,7 +54,8 @@ func Union(sets []Source, aggregate func(a, b float64) float64) []Element {
 				all[at].Score = aggregate(all[at].Score, e.Score)
 				continue
 			}
-			if i < len(sets)-1 { // members of the last set need no index entry: no later set can repeat them
+			// Remember the member's position, in case a later set contains the same member. The last set can skip this.
+			if i < len(sets)-1 {
 				places[string(e.Key)] = len(all)
 			}
 			all = append(all, e)
@@ -79,7 +80,8 @@ func Intersect(sets []Source, aggregate func(a, b float64) float64, limit int) [
 		sets  int
 		score float64
 	}
-	// Aggregate the scores in the order of the sets, because floating-point rounding may depend on the order.
+	// Index the members of the smallest set. The loop below then visits the sets in their given order, because the
+	// order of aggregation can affect how the scores are rounded.
 	members, states := make(map[string]*found, sets[small].Len()), make([]found, sets[small].Len())
 	for i, e := range sets[small].All() {
 		members[string(e.Key)] = &states[i]

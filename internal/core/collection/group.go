@@ -14,11 +14,13 @@ const Unknown = -1
 type Group struct {
 	Name      []byte
 	Last      ID    // ID of the last entry delivered to the group
-	Read      int64 // entries read since the stream was created, or Unknown
+	Read      int64 // Read is the number of stream entries that the group has read, or Unknown.
 	Consumers []*Consumer
 
-	pending    []Pending       // sorted by ID; may include deleted items, whose Consumer is nil
-	outOfOrder map[ID]*Pending // items added out of ID order and not yet merged into pending
+	// pending holds the unacknowledged entries, sorted by ID. An item whose Consumer is nil has been deleted.
+	pending []Pending
+	// outOfOrder holds pending entries that were added out of ID order. They are merged into pending later.
+	outOfOrder map[ID]*Pending
 }
 
 // A Consumer is a named member of a stream's consumer group.
@@ -26,15 +28,16 @@ type Consumer struct {
 	Name []byte
 	Seen int64 // time of the consumer's last request, in Unix milliseconds
 
-	index int // index in Group.Consumers, set during encoding
+	index int // index is this consumer's position in Group.Consumers. It is set when the stream is encoded.
 }
 
 // A Pending is a stream entry that was delivered to a consumer but has not been acknowledged yet.
 type Pending struct {
-	ID        ID
-	Consumer  *Consumer // nil if the entry is no longer pending
-	Delivered int64     // time of the last delivery, in Unix milliseconds
-	Times     int64     // number of deliveries
+	ID ID
+	// Consumer is the consumer that received the entry. It is nil if the entry is no longer pending.
+	Consumer  *Consumer
+	Delivered int64 // time of the last delivery, in Unix milliseconds
+	Times     int64 // number of deliveries
 }
 
 func (r *reader) group() *Group {
@@ -175,12 +178,12 @@ func (g *Group) Add(id ID, c *Consumer) *Pending {
 	return p
 }
 
-// MaxReadOverhead is the maximum number of bytes by which XREADGROUP grows an encoded stream, not counting the
-// consumer's name and the pending entries. It covers the consumer's header, the last delivered ID and three counters.
+// MaxReadOverhead is the maximum number of bytes of bookkeeping that one XREADGROUP command adds to an encoded stream.
+// It excludes the consumer's name and the new pending entries, whose sizes vary.
 const MaxReadOverhead = 7 * binary.MaxVarintLen64
 
-// PendingSize returns the maximum number of bytes by which the encoded stream grows when the entry id is first
-// delivered to the group at time now, in Unix milliseconds.
+// PendingSize returns the maximum number of bytes needed to record the entry id as pending in the group. now is the
+// delivery time, in Unix milliseconds.
 func (g *Group) PendingSize(id ID, now int64) int {
 	var buf [5 * binary.MaxVarintLen64]byte
 	b := binary.AppendUvarint(appendID(buf[:0], id), uint64(len(g.Consumers)))
@@ -211,8 +214,7 @@ func (s *Stream) Lag(g *Group) (n int64, known bool) {
 	return int64(s.Added) - read, read != Unknown
 }
 
-// gapsFrom reports whether an entry at or after id may have been deleted individually (by XDEL rather than by
-// trimming).
+// gapsFrom reports whether the stream may have a gap at or after id. XDEL leaves such gaps, but trimming does not.
 func (s *Stream) gapsFrom(id ID) bool {
 	return s.n > 0 && s.Deleted != ID{} && s.First().Compare(s.Deleted) <= 0 && id.Compare(s.Deleted) <= 0
 }

@@ -16,8 +16,8 @@ type Slot struct {
 	Has bool
 
 	had      bool
-	score    float64 // original score
-	from, to int     // byte range of the original element
+	score    float64 // score is the member's score before any edits.
+	from, to int     // from and to are the byte offsets of the unedited element in the encoded collection.
 }
 
 // Slots is a batch of keys of one collection that are looked up and modified together.
@@ -105,7 +105,8 @@ func (s *Slots) Value() []byte {
 	return s.c.splice(edits)
 }
 
-// insert appends to edits the insertions that place the members in added at their correct positions in the sorted set.
+// insert adds new members to a sorted set. For the members in added, it appends to edits the insertions that keep the
+// set in order.
 func (c *Collection) insert(edits []edit, added []Element) []edit {
 	slices.SortFunc(added, Compare)
 	for at := 1; at < len(c.b) && len(added) > 0; {

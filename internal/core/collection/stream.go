@@ -61,12 +61,12 @@ func (a ID) String() string {
 // has an encoded value.
 type Stream struct {
 	Last    ID     // last ID assigned to an entry
-	Deleted ID     // greatest ID deleted individually, rather than by trimming
+	Deleted ID     // Deleted is the greatest entry ID that XDEL has removed. Trimming does not change it.
 	Added   uint64 // number of entries ever added
 	Groups  []*Group
 
 	entries []byte
-	own     bool // whether entries may be appended to without modifying the original value
+	own     bool // own is true if entries is a private copy, so that appending to it cannot modify the stored value.
 	n       int
 	top     ID // ID of the last remaining entry
 }
@@ -170,8 +170,8 @@ func OpenStream(value []byte) (*Stream, error) {
 	return s, nil
 }
 
-// GroupsSize returns the number of bytes that the consumer groups occupy in the encoded stream value. [OpenStream]
-// allocates memory to decode this part.
+// GroupsSize returns how many bytes of the encoded stream in value belong to consumer groups. Callers use it to
+// estimate the memory that [OpenStream] will allocate.
 func GroupsSize(value []byte) int {
 	r := reader{b: value[min(1, len(value)):]}
 	_, _, _, _ = r.id(), r.id(), r.number(), r.text()
@@ -228,7 +228,7 @@ func (s *Stream) Range(from, to ID, limit int64, backwards bool) (all []Entry) {
 		if e.ID.Compare(from) < 0 {
 			continue
 		}
-		// Keep only the newest entries, to bound memory use.
+		// A backwards range returns only the last limit matches, so drop older matches to bound memory use.
 		if n := int64(len(all)); backwards && limit > 0 && n/2 >= limit {
 			all = append(all[:0], all[n-limit:]...)
 		}

@@ -63,7 +63,8 @@ func Decode(payload []byte, maxBytes int, reserve func(bytes int) error) (wire.T
 		binary.LittleEndian.Uint64(payload[size+2:]) != checksum(payload[:size+2]) {
 		return 0, nil, ErrChecksum
 	}
-	// A packed encoding may be larger than the decoded value.
+	// Let decompression produce up to twice maxBytes, because Redis's encoding of a value may be larger than
+	// distcache's.
 	q := &quota{left: 2 * maxBytes, reserve: reserve, factor: memoryFactor(payload[0])}
 	if err := reserve(q.factor * size); err != nil {
 		return 0, nil, err
@@ -81,8 +82,8 @@ func Decode(payload []byte, maxBytes int, reserve func(bytes int) error) (wire.T
 	return kind, value, nil
 }
 
-// A quota limits how many bytes the decoding of one payload may produce through decompression or repeated stream
-// fields. It protects against decompression bombs.
+// A quota protects against decompression bombs. It limits the number of bytes to which one DUMP payload may expand
+// during decoding.
 type quota struct {
 	left    int // remaining bytes; negative once the quota is exceeded
 	factor  int // bytes of memory to reserve per decoded byte
@@ -90,8 +91,8 @@ type quota struct {
 	err     error // error returned by reserve, if any
 }
 
-// memoryFactor returns the number of bytes of memory needed to decode one uncompressed byte of a payload with the RDB
-// type code kind.
+// memoryFactor returns how many bytes of memory decoding needs per uncompressed payload byte. kind is the payload's RDB
+// type code.
 func memoryFactor(kind byte) int {
 	switch kind {
 	case plainString:
@@ -114,10 +115,13 @@ func isValid(kind wire.Type, value []byte) bool {
 	if kind == wire.TypeList || err != nil {
 		return err == nil
 	}
-	if c.Len() > len(value)/3+256 { // only 257 distinct keys encode in under 3 bytes, so there is a duplicate
+	// Reject a collection that has too many elements for its size: it must contain duplicates. Only 257 distinct keys
+	// can be encoded in fewer than 3 bytes.
+	if c.Len() > len(value)/3+256 {
 		return false
 	}
-	keys := make([][]byte, 0, c.Len()) // sort instead of using a map, which needs several times the memory
+	// Find duplicate keys by sorting them. A map would need several times as much memory.
+	keys := make([][]byte, 0, c.Len())
 	for _, e := range c.All() {
 		keys = append(keys, e.Key)
 	}
@@ -237,7 +241,7 @@ func (r *reader) text() []byte {
 	switch {
 	case !special:
 		return r.take(n)
-	case n < 3: // an integer of 1, 2 or 4 bytes
+	case n < 3: // The string is stored as an integer of 1, 2 or 4 bytes.
 		return strconv.AppendInt(nil, r.signed(1<<n), 10)
 	case n == 3:
 		packed, size := r.length(), r.length()
@@ -247,8 +251,8 @@ func (r *reader) text() []byte {
 	return nil
 }
 
-// spend charges n decompressed or repeated bytes to the quota and reserves memory for them. It reports whether decoding
-// may continue.
+// spend reserves memory for n more bytes of decoded output, and deducts them from the payload's size quota. It reports
+// whether decoding may continue.
 func (r *reader) spend(n uint64) bool {
 	if r.corrupt || r.left < 0 || n > uint64(r.left) {
 		r.corrupt, r.left = true, -1
@@ -290,8 +294,8 @@ func (r *reader) decompress(packed []byte, size uint64) []byte {
 	return all
 }
 
-// texts reads an element count and then the elements, and returns them as an encoded collection. each is the number of
-// strings per element.
+// texts reads a length-prefixed sequence of elements, and returns it as an encoded collection. The parameter each is
+// the number of strings per element.
 func (r *reader) texts(each uint64) []byte {
 	value := make([]byte, 0, len(r.b))
 	for n := r.length(); n > 0 && !r.corrupt; n-- {
@@ -302,7 +306,7 @@ func (r *reader) texts(each uint64) []byte {
 	return value
 }
 
-// sorted encodes all as a sorted set. A NaN score marks the payload as corrupt.
+// sorted encodes the elements in all as a sorted set. If a score is NaN, it marks the payload as corrupt.
 func (r *reader) sorted(all []collection.Element) []byte {
 	for _, e := range all {
 		r.corrupt = r.corrupt || math.IsNaN(e.Score)

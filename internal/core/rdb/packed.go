@@ -7,7 +7,7 @@ import (
 	"github.com/distcache/distcache/internal/core/collection"
 )
 
-// A packing describes ziplist or listpack, the formats in which Redis stores a small collection as one string: a
+// A packing describes one of Redis's two compact formats for small collections: ziplist or listpack. Both consist of a
 // header, the elements, and the terminator 0xff.
 type packing struct {
 	head int // header size in bytes
@@ -161,7 +161,9 @@ func (r *reader) listpackEntry() (entry []byte) {
 // backwards. Each byte holds 7 bits, and all bytes but the first have the high bit set.
 func appendBacklen(dst []byte, size int) []byte {
 	n := 1
-	for size > 127 && size+1 >= 1<<(7*n) { // match Redis, which switches to a longer suffix one value early
+	// Count the bytes of the length suffix. The "+1" matches Redis, which uses a longer suffix for the largest size
+	// that would still fit.
+	for size > 127 && size+1 >= 1<<(7*n) {
 		n++
 	}
 	for i := n - 1; i >= 0; i-- {

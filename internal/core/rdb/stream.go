@@ -37,7 +37,7 @@ func (r *reader) stream(kind byte) []byte {
 	last := collection.ID{MS: r.length(), Seq: r.length()}
 	r.corrupt = r.corrupt || last.Compare(s.Top()) < 0
 	if s.Last = last; kind != stream5 {
-		r.length() // skip the first entry's ID
+		r.length() // Skip the ID of the stream's first entry, which is stored as two integers.
 		r.length()
 		s.Deleted = collection.ID{MS: r.length(), Seq: r.length()}
 		s.Added = r.length()
