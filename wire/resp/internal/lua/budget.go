@@ -34,8 +34,9 @@ const stepsPerCheck = 1000
 
 // A budget tracks how many steps and how much memory a run may still use.
 type budget struct {
-	interrupt       func() error
-	steps           int // remaining steps, not counting stepsUntilCheck
+	interrupt func() error
+	// steps is the number of interpreter steps left in the budget, excluding the steps in stepsUntilCheck.
+	steps           int
 	stepsUntilCheck int // steps until the next call to checkLimits
 	memory          int
 	reservedLeft    int // bytes that are reserved but not yet allocated
@@ -59,7 +60,8 @@ func (b *budget) Spend(steps int) {
 
 // checkLimits aborts the run if it has used up its steps or if the interrupt callback returns an error.
 func (b *budget) checkLimits() {
-	b.steps += b.stepsUntilCheck // stepsUntilCheck is zero or negative: deduct the overshoot
+	// Deduct any steps that were spent after this check became due. stepsUntilCheck is zero or negative here.
+	b.steps += b.stepsUntilCheck
 	if b.steps < 0 {
 		panic(abortError{ErrSteps})
 	}

@@ -1,11 +1,11 @@
 package lua
 
-// Lua statements and expressions are compiled to Go closures that take the current call frame. A step is a statement,
-// an expr yields one value, and a multi yields any number of values.
+// These are the types of the Go closures to which Lua code is compiled. Each closure takes the current call frame. A
+// step executes a statement, an expr evaluates to one value, and a multi evaluates to any number of values.
 type (
 	step  func(f *frame) signal
 	expr  func(f *frame) Value
-	multi func(f *frame) []Value // the result is valid until the thread runs other code
+	multi func(f *frame) []Value // The slice that a multi returns is valid only until the Lua thread runs other code.
 )
 
 // A signal describes how control left a statement: normally, by break, by return or by a tail call.
@@ -76,7 +76,8 @@ func (c *compiler) statement(s statement) step {
 		return c.localVariables(s)
 	case *localFunction:
 		set, value := c.declare(s.v), c.expr(s.f)
-		if s.v.captured { // create the cell first, because the function may be recursive
+		// A recursive local function captures its own variable, so initialize the variable before creating the closure.
+		if s.v.captured {
 			return func(f *frame) signal {
 				set(f, nil)
 				f.vars[s.v.slot].(*cell).v = value(f)
@@ -157,8 +158,8 @@ func (c *compiler) ifElse(s *ifNode) step {
 	}
 }
 
-// declare returns a function that initializes the local variable v. A captured variable gets a new cell each time,
-// because closures may still refer to the previous cell.
+// declare returns a function that initializes the Lua local variable v. If a closure captures v, each initialization
+// allocates new storage (a cell), because earlier closures may still use the old storage.
 func (c *compiler) declare(v *variable) func(f *frame, value Value) {
 	slot := v.slot
 	if v.captured {
@@ -336,7 +337,9 @@ func (c *compiler) genericFor(s *genericFor) step {
 			if v == nil {
 				return done
 			}
-			for i, set := range rest { // all is still valid here: initializing a variable runs no Lua code
+			// Assign the iterator's remaining results to the loop variables. This runs no Lua code, so the results
+			// cannot be overwritten meanwhile.
+			for i, set := range rest {
 				set(f, arg(all, i+1))
 			}
 			first(f, v)

@@ -15,8 +15,8 @@ func (c *compiler) multi(n node) multi {
 	return func(f *frame) []Value { return f.rest }
 }
 
-// list compiles an expression list. The returned function evaluates the expressions onto the thread's stack. Its result
-// starts with free unset slots, which the caller fills.
+// list compiles a list of Lua expressions to a function that evaluates them onto the thread's stack. The parameter free
+// is the number of unset slots to leave before the values, for the caller to fill.
 func (c *compiler) list(nodes []node, free int) func(f *frame) []Value {
 	var last multi
 	if n := len(nodes); n > 0 && isMulti(nodes[n-1]) {
@@ -93,7 +93,8 @@ func (c *compiler) expr(n node) expr {
 }
 
 func (c *compiler) global(n *global) expr {
-	if i := c.globals.find(n.name); i >= 0 { // a predefined global has the same index in every run
+	// Resolve a predefined global variable at compile time. It has the same index in the globals table in every run.
+	if i := c.globals.find(n.name); i >= 0 {
 		return func(f *frame) Value { return f.t.globals.pairs[i].value }
 	}
 	return func(f *frame) Value {
@@ -225,7 +226,9 @@ func (c *compiler) prepare(n *call) func(f *frame) (*Function, []Value) {
 	c.enterLevel()
 	defer func() { c.depth-- }()
 	object, words := c.expr(n.f), n.args
-	n.args = nil // free the argument nodes; error messages need only the callee's name
+	// Drop the arguments' syntax trees to save memory. The call node is kept only to name the function in error
+	// messages.
+	n.args = nil
 	if n.method == "" {
 		args := c.list(words, 0)
 		return func(f *frame) (*Function, []Value) {

@@ -9,7 +9,7 @@ import (
 // stringFormat implements Lua's string.format, which follows C's printf.
 func stringFormat(t *Thread, args []Value) []Value {
 	format := t.StringArg(args, 0)
-	t.Charge(3*len(format) + 16) // the factor 3 covers garbage from buffer growth
+	t.Charge(3*len(format) + 16) // Charge three times the size, to cover the garbage left when the output buffer grows.
 	var out strings.Builder
 	next := 0
 	for i := 0; i < len(format); i++ {

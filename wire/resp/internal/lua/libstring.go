@@ -65,7 +65,9 @@ var stringFunctions = library{
 		if n <= 0 || s == "" {
 			return t.Return("")
 		}
-		t.Charge(min(n, maxIntArg/len(s)) * len(s)) // clamp to avoid overflow; a size this large exceeds any budget
+		// Charge the memory budget for the result. Clamp n so that the product cannot overflow; the clamped size still
+		// exceeds any budget.
+		t.Charge(min(n, maxIntArg/len(s)) * len(s))
 		return t.Return(strings.Repeat(s, n))
 	},
 	"reverse": func(t *Thread, args []Value) []Value {
@@ -112,8 +114,8 @@ func (t *Thread) mapBytes(args []Value, f func(byte) byte) []Value {
 	return t.Return(string(b))
 }
 
-// find implements string.find if places is true, and string.match otherwise. string.find returns the position of the
-// match before the captures, and string.match returns only the captures.
+// find implements Lua's string.find if places is true, and string.match otherwise. Both return the pattern's captures,
+// but string.find first returns the position of the match.
 func (t *Thread) find(args []Value, places bool) []Value {
 	s, pattern := t.StringArg(args, 0), t.StringArg(args, 1)
 	at := min(max(absolutePosition(len(s), t.OptInt(args, 2, 1)), 1)-1, len(s))
@@ -173,12 +175,12 @@ func stringGsub(t *Thread, args []Value) []Value {
 	m := matcher{t: t, src: s, pat: strings.TrimPrefix(pattern, "^")}
 	var out strings.Builder
 	add := func(piece string) {
-		t.Charge(3 * len(piece)) // the factor 3 covers garbage from buffer growth
+		t.Charge(3 * len(piece)) // Charge three times the size, to cover the garbage left when the output buffer grows.
 		out.WriteString(piece)
 	}
 	at, n, copied := 0, 0, 0
 	for n < limit {
-		t.Spend(1) // matching an empty pattern would otherwise cost no steps
+		t.Spend(1) // Count one step per iteration, so that even an empty pattern is subject to the step limit.
 		m.level = 0
 		end := m.match(at, 0)
 		if end >= 0 {

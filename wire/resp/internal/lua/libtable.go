@@ -60,7 +60,8 @@ func tableConcat(t *Thread, args []Value) []Value {
 		if !is {
 			t.Fail("invalid value (%s) at index %d in table for 'concat'", TypeName(table.Get(float64(i))), i)
 		}
-		t.Charge(3 * (len(s) + len(separator))) // the factor 3 covers garbage from buffer growth
+		// Charge three times the size, to cover the garbage left when the output buffer grows.
+		t.Charge(3 * (len(s) + len(separator)))
 		out.WriteString(s)
 		if i < to {
 			out.WriteString(separator)
@@ -85,7 +86,8 @@ func tableInsert(t *Thread, args []Value) []Value {
 		return nil
 	}
 	t.Spend((end - at) / 16)
-	t.rawSet(table, number(float64(end)), false) // grow the list by one element
+	// Append a placeholder element, so that the later elements can be shifted up by one.
+	t.rawSet(table, number(float64(end)), false)
 	copy(table.list[at:end], table.list[at-1:])
 	table.list[at-1] = v
 	return nil

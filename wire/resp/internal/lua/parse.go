@@ -9,7 +9,9 @@ const (
 	maxNesting  = 200 // maximum nesting depth of blocks and expressions, as in Lua
 	maxLocals   = 200 // maximum live local variables per function, as in Lua
 	maxUpvalues = 60  // maximum upvalues per function, as in Lua
-	maxChain    = 500 // maximum consecutive operators or suffixes; each one uses Go stack
+	// maxChain is the maximum length of a chain of operators, field accesses or calls in one expression. Each link uses
+	// Go stack space.
+	maxChain = 500
 )
 
 type parser struct {
@@ -30,7 +32,7 @@ type scope struct {
 	line  int // line on which the function begins
 	used  int // number of local variable slots in use
 	loops int
-	names []*variable // the variable captured by each entry of proto.up
+	names []*variable // names lists the outer variables that the function captures, in the same order as proto.up.
 }
 
 // A binding is a local variable in scope, together with the function that declares it. hides is the index in
@@ -98,8 +100,8 @@ func (p *parser) expect(kind string) {
 	}
 }
 
-// expectClosing consumes the token kind, which closes the construct that the token opened began on the given line. It
-// reports a syntax error if the token is missing.
+// expectClosing consumes a closing token of the given kind, such as "end", and reports a syntax error if it is missing.
+// opened and line identify the matching opening token in the error message.
 func (p *parser) expectClosing(kind, opened string, line int) {
 	if p.t.kind != kind && line != p.t.line {
 		p.unexpected(fmt.Sprintf("'%s' expected (to close '%s' at line %d)", kind, opened, line))
@@ -163,7 +165,7 @@ type blockStart struct{ active, used int }
 
 func (p *parser) begin() blockStart { return blockStart{len(p.active), p.fn.used} }
 
-// end removes the variables declared since b from scope, and frees their slots.
+// end leaves the block that began at b. The block's local variables go out of scope, and their slots are freed.
 func (p *parser) end(b blockStart) {
 	for i := len(p.active) - 1; i >= b.active; i-- {
 		p.visible[p.active[i].name] = p.active[i].hides
@@ -186,8 +188,8 @@ func (p *parser) resolve(name string) node {
 	return &upvalue{p.capture(p.fn, b), name}
 }
 
-// capture returns the index of the variable b among the upvalues of function s. If necessary, it adds b to the upvalues
-// of s and of the functions in between.
+// capture returns the index of the outer variable b among the upvalues of function s. If s does not capture b yet,
+// capture adds b to the upvalues of s, and of any enclosing functions that must pass it on.
 func (p *parser) capture(s *scope, b binding) int {
 	if i := slices.Index(s.names, b.variable); i >= 0 {
 		return i
@@ -309,7 +311,8 @@ func (p *parser) repeatStatement(line int) statement {
 	s := &repeatNode{block: p.statements()}
 	p.fn.loops--
 	p.expectClosing("until", "repeat", line)
-	s.until = p.expression() // the block's variables are still in scope in the condition
+	// Parse the "until" condition before leaving the scope, because Lua lets it use the loop body's local variables.
+	s.until = p.expression()
 	return s
 }
 

@@ -120,8 +120,9 @@ func (m *matcher) match(s, p int) int {
 	return s
 }
 
-// matchGreedy matches the longest run of the character class m.pat[p:end], starting at m.src[s], that lets the rest of
-// the pattern match. It returns the end of the whole match, or -1.
+// matchGreedy matches a greedy repetition, such as "a*", of the character class m.pat[p:end] at m.src[s]. It consumes
+// as many characters as it can while the rest of the pattern still matches. It returns the end offset of the whole
+// match, or -1.
 func (m *matcher) matchGreedy(s, p, end int) int {
 	n := 0
 	for s+n < len(m.src) && m.matchesClass(m.src[s+n], p, end) {
@@ -136,8 +137,9 @@ func (m *matcher) matchGreedy(s, p, end int) int {
 	return -1
 }
 
-// matchLazy matches the shortest run of the character class m.pat[p:end], starting at m.src[s], that lets the rest of
-// the pattern match. It returns the end of the whole match, or -1.
+// matchLazy matches a lazy repetition, such as "a-", of the character class m.pat[p:end] at m.src[s]. It consumes as
+// few characters as it can while the rest of the pattern still matches. It returns the end offset of the whole match,
+// or -1.
 func (m *matcher) matchLazy(s, p, end int) int {
 	for {
 		if e := m.match(s, end+1); e >= 0 {

@@ -182,7 +182,7 @@ func (s *scanner) quoted(quote byte) string {
 		c = s.peek(0)
 		switch i := strings.IndexByte(escapes, c); {
 		case s.at >= len(s.src):
-			continue // the next iteration reports the unfinished string
+			continue // The source ends after the backslash. The next iteration reports the unfinished string.
 		case c == '\n' || c == '\r':
 			s.newline()
 			out.WriteByte('\n')

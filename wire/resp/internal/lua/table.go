@@ -8,7 +8,7 @@ type Table struct {
 	pairs   []pair
 	index   map[Value]int // maps a key to its index in pairs; nil for small tables
 	deleted int           // number of pairs whose value is nil
-	first   int           // all pairs before this index are deleted
+	first   int           // first is the index in pairs at which iteration starts. All earlier pairs have been deleted.
 
 	meta *Table
 	// readOnly is true if the table cannot be modified. Concurrent runs may share a read-only table.
@@ -214,8 +214,8 @@ func (t *Table) next(c cursor) (key, value Value, nextCursor cursor) {
 	return nil, nil, cursor(-len(t.pairs) - 1)
 }
 
-// after returns the cursor that follows key, and reports whether key is valid for iteration. A key that the table never
-// contained is invalid.
+// after returns the position at which an iteration continues after key. The boolean result is false if the table cannot
+// have contained key.
 func (t *Table) after(key Value) (cursor, bool) {
 	if key == nil {
 		return 0, true
@@ -226,7 +226,9 @@ func (t *Table) after(key Value) (cursor, bool) {
 	if i := t.find(key); i >= 0 {
 		return cursor(-i - 2), true
 	}
-	_, is := position(key) // the key may have been deleted from the end of the array part
+	// A missing positive integer key is still valid: it may have been the last array element, and deleted during the
+	// iteration. In that case, continue with the table's non-array entries.
+	_, is := position(key)
 	return -1, is
 }
 

@@ -12,8 +12,8 @@ const (
 	maxLevels = 50_000
 	// levelSize is the approximate number of bytes of goroutine stack that one nesting level uses.
 	levelSize = 256
-	// nativeLevels is the number of nesting levels charged when a library function calls another function. It limits
-	// such calls to a depth of 200, as in standard Lua.
+	// nativeLevels is how much a call from a Go library function, such as pcall, adds to the thread's nesting depth.
+	// The value limits such calls to a depth of 200, as in standard Lua.
 	nativeLevels = 250
 )
 
@@ -25,7 +25,9 @@ type Thread struct {
 	frames []*frame // active frames, followed by spare frames for reuse
 	depth  int      // number of active frames
 	levels int
-	peak   int // highest nesting level whose Go stack has been charged
+	// peak is the greatest nesting depth reached so far. The Go stack for that depth is already charged to the memory
+	// budget.
+	peak int
 
 	stack *chunk
 	top   int // index of the first free slot in the current stack chunk
@@ -33,8 +35,10 @@ type Thread struct {
 	results  []Value   // results of the most recent call
 	tailArgs []Value   // arguments of the pending tail call
 	native   *Function // running library function, or nil while Lua code runs
-	byNative bool      // whether a library function called the running library function
-	thrown   *Error    // error that is propagating and has not been caught yet
+	// byNative is true if the running library function was called from Go code, such as pcall, rather than from Lua
+	// code.
+	byNative bool
+	thrown   *Error // error that is propagating and has not been caught yet
 }
 
 // A Run holds the state of one execution of a program. The main thread and all its coroutines share it.
@@ -254,7 +258,9 @@ func (t *Thread) Call1(v Value, args ...Value) Value {
 func (t *Thread) Protect(v Value, args ...Value) (ret []Value, err *Error) {
 	m := t.mark()
 	defer func() {
-		if t.thrown == nil { // either there was no error, or the run is being aborted
+		// Recover only from Lua errors. If none was thrown, the call succeeded, or the panic is an abort that must
+		// propagate.
+		if t.thrown == nil {
 			return
 		}
 		_ = recover()
@@ -361,8 +367,10 @@ type Program struct {
 
 // An Environment holds the global variables that are visible to the programs compiled in it.
 type Environment struct {
-	globals   *Table
-	variables int       // number of leading globals that each run sets for itself
+	globals *Table
+	// variables is the number of globals, such as KEYS and ARGV, that get new values in each run. They come first in
+	// the globals table.
+	variables int
 	idle      sync.Pool // reusable threads, each with its own copy of the globals
 }
 
@@ -451,7 +459,8 @@ func (p *Program) Run(l Limits, host any, done func(t *Thread, result Value), va
 			err = thrown
 		case abortError:
 			err = thrown.error
-		default: // a bug in the interpreter, which must not crash the process
+		// Any other panic is a bug in the interpreter. Return it as an error, so that it does not crash the process.
+		default:
 			err = fmt.Errorf("the interpreter has failed: %v", thrown)
 		}
 	}()
@@ -469,9 +478,10 @@ func (e *Environment) thread() *Thread {
 	if t, is := e.idle.Get().(*Thread); is {
 		return t
 	}
-	g := *e.globals // the copy shares the read-only index map
+	// Give the thread its own copy of the globals table. The table's key index is never modified, so it can be shared.
+	g := *e.globals
 	g.pairs = slices.Clone(g.pairs)
-	g.pairs[e.variables].value = &g // make _G refer to the copy
+	g.pairs[e.variables].value = &g // Point the Lua variable _G at the thread's own globals table.
 	return newThread(&Run{globals: &g})
 }
 

@@ -79,8 +79,8 @@ type proto struct {
 	body     step // compiled form of block
 }
 
-// A capture describes where a new closure gets one upvalue: from the enclosing function's local variable from, or, if
-// from is nil, from the enclosing function's upvalue number i.
+// A capture describes where a new Lua closure finds one of its upvalues (captured variables). If from is not nil, it is
+// a local variable of the enclosing function. Otherwise i is an index into the enclosing function's own upvalues.
 type capture struct {
 	from *variable
 	i    int
@@ -123,8 +123,10 @@ type (
 		line                 int
 	}
 	genericFor struct {
-		vars   []*variable
-		state  int // first of three slots for the iterator, its state and the control value
+		vars []*variable
+		// state is the first of three consecutive variable slots. They hold the loop's iterator function, its state and
+		// its control value.
+		state  int
 		values []node
 		block  []statement
 		line   int

@@ -119,7 +119,9 @@ func parseNumber(s string) (float64, bool) {
 			return float64(n), true
 		}
 	}
-	if len(s) > 1024 || strings.ContainsRune(s, '_') { // limit the length, because parsing costs no steps
+	// Reject very long strings, because parsing time does not count against the step limit. Also reject underscores,
+	// which Lua does not allow in numbers.
+	if len(s) > 1024 || strings.ContainsRune(s, '_') {
 		return 0, false
 	}
 	s = strings.Trim(s, whitespace)

@@ -57,9 +57,10 @@ const maxScripts = 10_000
 // A cache is an LRU cache of compiled scripts, keyed by SHA-1 digest. Eviction is safe because clients resend a script
 // when they receive a NOSCRIPT error.
 type cache struct {
-	mu    sync.Mutex
-	size  int
-	limit int // maximum for size; 0 means maxCachedSourceBytes
+	mu   sync.Mutex
+	size int
+	// limit is the maximum total source size of the cached scripts, in bytes. Zero means maxCachedSourceBytes.
+	limit int
 	bySum *simplelru.LRU[string, *Script]
 }
 

@@ -13,7 +13,9 @@ import (
 // TestLikeRedis checks that scripts return the same replies as were recorded from redis-server. Each request line in
 // testdata/scripts.txt is a script, which runs with the keys a and b and the arguments 1 and x.
 func TestLikeRedis(t *testing.T) {
-	end := strings.Repeat("end", 27) // echoed after each script to mark the end of its reply
+	// end is a marker that the server echoes after each script, so that the test can tell where the script's reply
+	// ends.
+	end := strings.Repeat("end", 27)
 	var theirs fronttest.Partner
 	addr := ""
 	if fronttest.Recording() {

@@ -17,7 +17,7 @@ type jsonConfig struct {
 	encodeDepth             int
 	decodeDepth             int
 	digits                  int
-	keepBuffer              bool // accepted for compatibility; has no effect
+	keepBuffer              bool // keepBuffer is a cjson setting that scripts may change, but that has no effect here.
 	encodeInvalid           invalidNumbers
 	decodeInvalid           invalidNumbers
 }
@@ -175,7 +175,8 @@ const hexDigits = "0123456789abcdef"
 const jsonEscapes = "\"\"\\\\//\bb\tt\nn\ff\rr"
 
 func (e *encoder) string(s string) {
-	e.t.Charge(4 * len(s)) // the factor 4 covers escapes and garbage from buffer growth
+	// Charge four times the size, to cover escape sequences and the garbage left when the output buffer grows.
+	e.t.Charge(4 * len(s))
 	e.out = append(e.out, '"')
 	for _, c := range []byte(s) {
 		if c >= ' ' && c != '"' && c != '\\' && c != '/' && c != 0x7f {
@@ -300,7 +301,8 @@ func jsonDecode(t *lua.Thread, args []lua.Value) []lua.Value {
 		t.ArgError(0, "expected 1 argument")
 	}
 	d := decoder{t: t, c: config(t), src: t.StringArg(args, 0)}
-	t.Spend(len(d.src) / 32) // pay for skipping white space
+	// Count steps in proportion to the input's length, to cover the time spent skipping white space.
+	t.Spend(len(d.src) / 32)
 	if len(d.src) >= 2 && (d.src[0] == 0 || d.src[1] == 0) {
 		t.Fail("JSON parser does not support UTF-16 or UTF-32")
 	}
@@ -389,7 +391,8 @@ func (d *decoder) string() (s, problem string) {
 			d.t.Charge(size + 16)
 			return strings.Clone(piece), ""
 		}
-		d.t.Charge(3 * (size + utf8.UTFMax)) // the factor 3 covers garbage from buffer growth
+		// Charge three times the size, to cover the garbage left when the output buffer grows.
+		d.t.Charge(3 * (size + utf8.UTFMax))
 		out = append(out, piece...)
 		if d.src[d.at] == '"' {
 			d.at++

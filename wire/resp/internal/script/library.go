@@ -32,8 +32,9 @@ type Function struct {
 // loadTimeout is the maximum time that a library may take to register its functions.
 const loadTimeout = 500 * time.Millisecond
 
-// newLibraryEnvironments returns the two Lua environments for function libraries. loading is used while a library is
-// loaded, and has only a few members of the redis table. calling is used for function calls, and has all libraries.
+// newLibraryEnvironments returns the two Lua environments for Redis function libraries. The environment loading is used
+// by FUNCTION LOAD, and offers only a few members of the redis table. The environment calling is used by FCALL, and
+// offers all Lua libraries.
 func newLibraryEnvironments(version string) (loading, calling *lua.Environment) {
 	redis := redisLibrary(version)
 	few := lua.NewLibrary(map[string]lua.Native{"register_function": registerFunction})

@@ -48,7 +48,7 @@ func (p *packer) value(v lua.Value, depth int) {
 	p.t.Charge(24)
 	switch v := v.(type) {
 	case string:
-		p.t.Charge(3 * len(v)) // the factor 3 covers garbage from buffer growth
+		p.t.Charge(3 * len(v)) // Charge three times the size, to cover the garbage left when the output buffer grows.
 		switch n := len(v); {
 		case n < 32:
 			p.out = append(p.out, 0xa0|byte(n))
@@ -236,7 +236,7 @@ func (u *unpacker) value() lua.Value {
 	case c >= 0xd0 && c <= 0xd3:
 		size := 1 << (c - 0xd0)
 		return float64(int64(u.integer(size)<<(64-8*size)) >> (64 - 8*size))
-	case c == 0xd9: // str 8, which only other encoders produce
+	case c == 0xd9: // MessagePack's "str 8" format. This package never encodes it, but other encoders do.
 		return u.string(int(u.integer(1)))
 	case c == 0xda, c == 0xdb:
 		return u.string(int(u.integer(2 << (c - 0xda))))

@@ -126,7 +126,7 @@ func (w *replyWriter) append(v lua.Value, depth int) {
 	}
 	switch v := v.(type) {
 	case string:
-		w.t.Charge(3 * len(v)) // the factor 3 covers garbage from buffer growth
+		w.t.Charge(3 * len(v)) // Charge three times the size, to cover the garbage left when the output buffer grows.
 		w.bulk('$', v)
 	case bool:
 		w.bool(v)

@@ -35,8 +35,9 @@ type Runner struct {
 	cache     cache
 	scheduler *scheduler
 
-	mu       sync.Mutex
-	longRuns map[*run]struct{} // runs in progress that have exceeded about 1,000 steps
+	mu sync.Mutex
+	// longRuns holds the running scripts that have executed more than about 1,000 interpreter steps.
+	longRuns map[*run]struct{}
 }
 
 // New returns a Runner. version is the Redis version reported to scripts, such as "7.0.15". Each script may allocate at
@@ -203,7 +204,7 @@ func appendUncaughtError(dst []byte, err error, name, source string) ([]byte, er
 	return dst, err
 }
 
-// execute waits for a scheduler slot and then runs p within the time, step and memory limits.
+// execute waits until the scheduler lets the script use a CPU, and then runs p within the time, step and memory limits.
 func (r *Runner) execute(ctx context.Context, p *lua.Program, host *run, done func(*lua.Thread, lua.Value),
 	variables ...lua.Value) error {
 	host.slot.scheduler = r.scheduler
@@ -234,8 +235,8 @@ func stringList(all [][]byte) *lua.Table {
 	return lua.NewTable(list...)
 }
 
-// do executes a Redis command for the script. It releases the scheduler slot during the command, so that another script
-// can use the CPU.
+// do executes a Redis command for the script. While the script waits for the result, the scheduler lets another script
+// use the CPU.
 func (r *run) do(args [][]byte) ([]byte, error) {
 	r.slot.release()
 	reply, err := r.Do(args, r.resp3)

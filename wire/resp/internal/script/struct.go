@@ -27,7 +27,8 @@ const maxItem = 1 << 30
 
 func newLayout(t *lua.Thread, args []lua.Value) layout {
 	format := t.StringArg(args, 0)
-	t.Spend(len(format) / 32) // pay for scanning long runs of digits
+	// Count steps in proportion to the format string's length, to cover the time spent scanning long numbers.
+	t.Spend(len(format) / 32)
 	return layout{t: t, format: format, align: 1}
 }
 
@@ -115,7 +116,8 @@ func structPack(t *lua.Thread, args []lua.Value) []lua.Value {
 	var out []byte
 	for arg := 1; ; {
 		item, size, padding := l.next()
-		t.Charge(3 * (padding + size)) // the factor 3 covers garbage from buffer growth
+		// Charge three times the size, to cover the garbage left when the output buffer grows.
+		t.Charge(3 * (padding + size))
 		out = append(out, make([]byte, padding)...)
 		switch item {
 		case 0:
@@ -135,7 +137,8 @@ func structPack(t *lua.Thread, args []lua.Value) []lua.Value {
 				t.Charge(3 * size)
 			}
 			if len(s) < size {
-				t.ArgError(arg+1, "string too short") // Redis's struct library reports this argument number
+				// Report argument number arg+1, to match the error message of Redis's struct library.
+				t.ArgError(arg+1, "string too short")
 			}
 			out = append(out, s[:size]...)
 			if item == 's' {
@@ -215,8 +218,8 @@ func structUnpack(t *lua.Thread, args []lua.Value) []lua.Value {
 	}
 }
 
-// readCounted implements the format "c0": it reads a string from data whose length is the previously unpacked value. It
-// returns the string, and values without that length.
+// readCounted implements the struct.unpack format "c0", which reads a string from data. The string's length is the last
+// element of values. readCounted returns the string, and values without that last element.
 func (l *layout) readCounted(data string, values []lua.Value) (string, []lua.Value) {
 	if len(values) == 0 {
 		l.t.Fail("format 'c0' needs a previous size")
