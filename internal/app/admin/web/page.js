@@ -65,7 +65,7 @@ function draw(table, rows, columns, hasProblem = () => false) {
 
 const busiest = r => `${r.busiest_client} (${percent(r.busiest_client_part)})`;
 const requests = [
-	["Requests/s", r => count(r.requests_per_second)],
+	["Requests/s", r => count(r.requests_per_second), "medium"],
 	["Hits", hits],
 	["Failed/s", r => r.failures_per_second ? count(r.failures_per_second) : ""],
 	["p50", r => time(r.p50_seconds)],
@@ -76,9 +76,10 @@ const busy = [
 	["Log fsync", r => time(r.log_sync_seconds)],
 	["Quorum wait", r => time(r.voters_round_seconds)],
 	["CPU busy", r => percent(r.machine_busy)],
-	["Memory", r => bytes(r.memory_bytes)],
+	["Memory", r => bytes(r.memory_bytes), "medium"],
 ];
-const recent = columns => columns.map(([name, f]) => [name, row => row.recent ? f(row.recent) : ""]);
+const recent = columns =>
+	columns.map(([name, f, width]) => [name, row => row.recent ? f(row.recent) : "", width]);
 
 const members = [
 	["Node", m => m.name, "wide"],
