@@ -4,10 +4,12 @@ import "context"
 
 // A Lease is the memory of one request. Get one from [Pool.Lease]. Only one goroutine may use it at a time.
 type Lease struct {
-	pool   *Pool
-	used   int    // bytes charged by the request
-	held   int    // bytes taken from the pool
-	wanted int    // wanted is the largest total, in bytes, that a charge has failed to reach with ErrBusy.
+	pool *Pool
+	used int // bytes charged by the request
+	held int // bytes taken from the pool
+	// wanted is the largest total size, in bytes, that the request asked for and did not get (ErrBusy). Wait uses it to
+	// decide how much memory to wait for.
+	wanted int
 	ticket uint64 // ticket orders requests by age: lower is older. It is 0 until the request first needs the pool.
 }
 
@@ -56,9 +58,9 @@ func (l *Lease) Shrink(n int) { l.used -= n }
 // Used returns the number of bytes that are charged.
 func (l *Lease) Used() int { return l.used }
 
-// Wait releases the lease, and then blocks until the lease holds enough memory for the call of Grow that failed. The
-// request must first drop everything that it had charged. Wait asks for up to twice the needed amount, so that a
-// request is retried only a few times. It returns [ErrBusy] if the wait times out.
+// Wait blocks until there is enough memory to retry a request after Grow has failed. It first releases the lease, so
+// the request must already have dropped everything that it had charged. Wait asks for up to twice the needed amount, so
+// that a request is retried only a few times. It returns [ErrBusy] if the wait times out.
 func (l *Lease) Wait(ctx context.Context) error {
 	n := max(l.wanted, min(2*l.wanted, l.pool.limit/4*3))
 	l.Release()

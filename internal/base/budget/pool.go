@@ -19,7 +19,7 @@ type Pool struct {
 	mu      sync.Mutex
 	used    int
 	tickets uint64    // the last sequence number given to a request; orders requests by age
-	waiters []*waiter // ordered by ticket
+	waiters []*waiter // the requests that are waiting for memory, oldest first
 }
 
 type waiter struct {
@@ -51,8 +51,8 @@ func (p *Pool) Waiting() int {
 // Lease returns an empty lease on the pool.
 func (p *Pool) Lease() Lease { return Lease{pool: p} }
 
-// Take waits for n bytes, for a caller that holds nothing of the pool. The caller returns them with [Pool.Give]. The
-// error is [ErrBusy] or [ErrTooLarge].
+// Take blocks until n bytes are free, and takes them from the pool. The caller must not already hold memory of this
+// pool, and must return the bytes with [Pool.Give]. The error is [ErrBusy] or [ErrTooLarge].
 func (p *Pool) Take(ctx context.Context, n int) error {
 	if n > p.limit {
 		return ErrTooLarge
@@ -116,7 +116,8 @@ func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if at = slices.Index(p.waiters, w); at < 0 { // the memory was granted just as ctx expired
+	// W is no longer queued, so it was granted its memory just as ctx expired.
+	if at = slices.Index(p.waiters, w); at < 0 {
 		return nil
 	}
 	p.waiters = slices.Delete(p.waiters, at, at+1)

@@ -32,14 +32,16 @@ const maxLocks = 256
 // A Combiner serializes updates of type W per key, and executes queued updates in batches. Create one with [New].
 type Combiner[W any] struct{ locks lockTable[W] }
 
-// A keyLock is the lock of one key. It also queues the waiting updates for which it is the first lock to acquire.
+// A keyLock is the lock of one key. It also has a queue of waiting updates. An update that needs several locks waits in
+// the queue of its first lock.
 type keyLock[W any] struct {
 	held    chan struct{} // a semaphore: contains one element while the lock is held
 	mu      sync.Mutex
 	waiting []*waiter[W]
 
-	hash  uint64 // the hash of the key
-	users int    // the number of Do calls that have pinned this lock; guarded by the lockTable shard's mutex
+	hash uint64 // the hash of the key
+	// users counts the Do calls that hold or wait for this lock. It is guarded by the mutex of the lock table's shard.
+	users int
 }
 
 type waiter[W any] struct {
@@ -73,7 +75,8 @@ func (c *Combiner[W]) Do(ctx context.Context, keyHashes []uint64, update W, exec
 	first := u.locks[0]
 	first.enqueue(u)
 	select {
-	case first.held <- struct{}{}: // Fast path: avoid calling ctx.Done, which may start a timer.
+	// The lock was free. This fast path avoids calling ctx.Done, which may start a timer.
+	case first.held <- struct{}{}:
 	default:
 		if locked, done := first.wait(ctx, u); !locked {
 			return done
@@ -101,8 +104,10 @@ func (c *Combiner[W]) Do(ctx context.Context, keyHashes []uint64, update W, exec
 	return true
 }
 
-// wait blocks until the caller acquires l (locked is true), or another goroutine has executed u (done is true), or ctx
-// expires while u is still queued (both are false).
+// wait blocks until one of three things happens:
+//   - The caller acquires l. Then locked is true.
+//   - Another goroutine has executed the update u. Then done is true.
+//   - ctx expires while u is still queued. Then both are false.
 func (l *keyLock[W]) wait(ctx context.Context, u *waiter[W]) (locked, done bool) {
 	for ctxDone := ctx.Done(); ; ctxDone = nil {
 		select {
@@ -124,8 +129,8 @@ func (c *Combiner[W]) release(held []*keyLock[W]) {
 	}
 }
 
-// combine calls execute on a batch that consists of u and the queued updates that need only u's locks. It then wakes
-// the executed updates and requeues the others. The caller holds all of u's locks.
+// combine executes the update u in one batch with the queued updates that need no locks other than u's. It then wakes
+// the callers of the executed updates, and requeues the remaining updates. The caller holds all of u's locks.
 func (c *Combiner[W]) combine(u *waiter[W], execute func(func() []W) int, onPanic func(W)) {
 	batch, updates := []*waiter[W]{u}, []W(nil)
 	n := 0
@@ -160,7 +165,8 @@ func (l *keyLock[W]) enqueue(u *waiter[W]) {
 	l.mu.Unlock()
 }
 
-// takeCovered removes from l's queue every waiter that needs only locks in held, and appends those waiters to all.
+// takeCovered removes waiting updates from l's queue and appends them to all. It takes an update only if every lock
+// that the update needs is in held.
 func (l *keyLock[W]) takeCovered(all []*waiter[W], held []*keyLock[W]) []*waiter[W] {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,10 +15,11 @@ const (
 	Functions = Prefix + "functions"
 )
 
-// A store refuses a write that would make its internal records exceed one of these limits.
+// These constants limit the records that distcache stores for its own use. A store refuses a write that would exceed
+// either limit.
 const (
 	MaxRecords = 1 << 16
-	MaxBytes   = 32 << 20 // the total size of keys and values
+	MaxBytes   = 32 << 20 // the maximum total size of the keys and values of all internal records
 )
 
 // Is reports whether key is the key of an internal record.
@@ -38,8 +39,8 @@ func (u *Usage) Add(records, bytes int) {
 	u.Bytes += bytes
 }
 
-// Allows reports whether adding growth to the current usage u stays within MaxRecords and MaxBytes. Shrinking is always
-// allowed.
+// Allows reports whether the internal records, whose current usage is u, may grow by the records and bytes in growth
+// without exceeding MaxRecords or MaxBytes. Shrinking is always allowed.
 func (u Usage) Allows(growth Usage) bool {
 	return (growth.Records <= 0 || u.Records+growth.Records <= MaxRecords) &&
 		(growth.Bytes <= 0 || u.Bytes+growth.Bytes <= MaxBytes)

@@ -12,9 +12,10 @@ import (
 type Recent struct {
 	Requests // totals over all protocols
 
-	// LogSync, Flush and Round are average durations in seconds. LogSync is the time to append entries to the Raft log
-	// and fsync it. Flush is the time to write and fsync the state file. Round is the time for a quorum to respond to
-	// the leader, for a read or a write.
+	// LogSync, Flush and Round are average durations, in seconds:
+	//   - LogSync is the time to append entries to the Raft log and fsync it.
+	//   - Flush is the time to write and fsync the state file.
+	//   - Round is the time for a quorum to respond to the leader, for a read or a write.
 	LogSync float64 `json:"log_sync_seconds,omitempty"`
 	Flush   float64 `json:"flush_seconds,omitempty"`
 	Round   float64 `json:"voters_round_seconds,omitempty"`
@@ -37,23 +38,29 @@ type Recent struct {
 	BusiestPart float64 `json:"busiest_client_part,omitempty"`
 }
 
-// A Slow reports the latency, in seconds, of the slowest request of one kind in the last minute. For a leader's writes
-// it also breaks the latency down by stage, averaged over the second in which writes were slowest.
+// A Slow describes the slowest request of one kind in the last minute. Times are in seconds. For writes to the leader's
+// Raft log, it also gives the time spent in each stage. The stage times are averages over the second in which writes
+// were slowest.
 type Slow struct {
-	Node     string  `json:"node,omitempty"` // the node's name; set only in a cluster overview
-	Request  string  `json:"request"`        // the protocol and command, or the constant Writes
-	Took     float64 `json:"seconds"`
-	Waited   float64 `json:"waiting_seconds,omitempty"`  // time queued before joining a Raft log entry
-	Log      float64 `json:"log_seconds,omitempty"`      // time until the leader had fsynced the entry
-	Majority float64 `json:"majority_seconds,omitempty"` // further time until a quorum had the entry
-	Apply    float64 `json:"apply_seconds,omitempty"`    // further time until the leader had applied it
+	Node string `json:"node,omitempty"` // the node's name; set only in a cluster overview
+	// Request is the kind of request: its protocol and command, or the constant Writes.
+	Request string  `json:"request"`
+	Took    float64 `json:"seconds"`
+	// Waited is how long a write was queued before it became part of a Raft log entry.
+	Waited float64 `json:"waiting_seconds,omitempty"`
+	// Log is how long the leader took to write and fsync the Raft log entry.
+	Log float64 `json:"log_seconds,omitempty"`
+	// Majority is the time from the leader's fsync until a quorum had the Raft log entry.
+	Majority float64 `json:"majority_seconds,omitempty"`
+	// Apply is the time from reaching a quorum until the leader had applied the Raft log entry.
+	Apply float64 `json:"apply_seconds,omitempty"`
 }
 
 // Writes is the value of Slow.Request that stands for all writes to the leader's Raft log.
 const Writes = "writes"
 
-// SortSlow sorts all by descending latency. Entries of kind Writes go last, because they explain the latency of the
-// other entries.
+// SortSlow sorts all by latency, slowest first. Entries for Raft log writes (Request is Writes) go last, because they
+// explain the latency of the other entries.
 func SortSlow(all []Slow) {
 	slices.SortStableFunc(all, func(a, b Slow) int {
 		switch {
@@ -126,7 +133,8 @@ func series[T any](steps []Recent, get func(*Recent) T) []T {
 
 // A Problem describes one health problem of a node, a cluster or a proxy.
 type Problem struct {
-	Node string `json:"node,omitempty"` // empty for a problem of the whole cluster or a proxy
-	Kind string `json:"kind"`           // a stable identifier for scripts
+	// Node names the affected node. It is empty for a problem of the whole cluster or of a proxy.
+	Node string `json:"node,omitempty"`
+	Kind string `json:"kind"` // Kind is a stable identifier of the type of problem, for use by scripts.
 	Text string `json:"text"`
 }

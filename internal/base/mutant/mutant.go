@@ -7,20 +7,27 @@ package mutant
 
 // Each switch, when true, injects the bug described next to it.
 const (
-	NoQuorumCheck       = false // a leader serves reads without confirming its leadership with a quorum
-	NoDeduplication     = false // a retried write is applied twice
-	VoteByAddress       = false // Raft votes and leaders are identified by address instead of server ID
-	ReuseServerID       = false // a node whose disk was wiped rejoins with its old server ID
-	AnyVersion          = false // a compare-and-swap succeeds whatever the record's version is
-	ExpireByLogTimeOnly = false // cache entries expire by Raft log timestamps only, ignoring the leader's clock
-	NoComparison        = false // applied Raft log entries can be overwritten, and nodes do not compare their states
+	NoQuorumCheck   = false // If true, a leader serves reads without confirming its leadership with a quorum.
+	NoDeduplication = false // If true, a retried write is applied twice.
+	VoteByAddress   = false // If true, Raft votes and leaders are identified by address instead of by server ID.
+	ReuseServerID   = false // If true, a node whose disk was wiped rejoins with its old server ID.
+	AnyVersion      = false // If true, a compare-and-swap succeeds whatever the record's version is.
+	// If true, cache entries expire by Raft log timestamps only, ignoring the leader's clock.
+	ExpireByLogTimeOnly = false
+	// If true, applied Raft log entries can be overwritten, and nodes do not compare their states.
+	NoComparison = false
 
-	TrustOldReads   = false // a read-only command is served from data read before the command arrived
-	OwnLevel        = false // a lagging node assumes that its own format level is the cluster's
-	ForgetUnknown   = false // the proxy reports a write as rejected although an earlier attempt may have applied it
-	GoneWaiterPops  = false // a blocking command pops an item although its client has disconnected
-	NoPhantomCheck  = false // a transaction that listed or counted keys commits although the set of keys changed
-	RefuseShrinking = false // a full node also refuses changes that shrink a value
-	UnorderedPipes  = false // pipelined commands on different keys take effect in any order
-	NoReservations  = false // a transaction that keeps losing conflicts never gets exclusive access to its keys
+	// If true, a read-only command is served from data that was read before the command arrived.
+	TrustOldReads = false
+	// If true, a lagging node assumes that the cluster uses the same data format version (level) as the node itself.
+	OwnLevel = false
+	// If true, the proxy reports a write as rejected although an earlier attempt may have applied it.
+	ForgetUnknown  = false
+	GoneWaiterPops = false // If true, a blocking command pops an item although its client has disconnected.
+	// If true, a transaction that listed or counted keys commits although the set of keys has changed.
+	NoPhantomCheck  = false
+	RefuseShrinking = false // If true, a full node also refuses changes that shrink a value.
+	UnorderedPipes  = false // If true, pipelined commands on different keys take effect in any order.
+	// If true, a transaction that keeps losing conflicts never gets exclusive access to its keys.
+	NoReservations = false
 )

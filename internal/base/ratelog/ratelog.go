@@ -11,8 +11,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// maxLimiters is the maximum number of rate limiters in each of a Logger's two maps (per message and per client). Any
-// further keys share one limiter. Messages are constants, so normally there are far fewer.
+// maxLimiters is the maximum number of messages, and separately of clients, for which a Logger keeps an individual rate
+// limiter. Any further messages or clients share one limiter. Messages are constants, so normally there are far fewer.
 const maxLimiters = 64
 
 // callerInterval is the minimum time between two identical warnings about the same client or peer.
@@ -27,7 +27,7 @@ type Logger struct {
 
 	mu       sync.Mutex
 	messages limiters
-	callers  limiters // the limiters of WarnOf, keyed by caller and message
+	callers  limiters // callers holds one rate limiter per combination of client and message, for WarnOf.
 }
 
 // New returns a Logger that writes to log.

@@ -71,7 +71,8 @@ func (c *Conn) CloseWrite() error { return c.Conn.(interface{ CloseWrite() error
 type stream struct {
 	raw     syscall.RawConn
 	in, out transfer
-	// writeOnce calls out.write and always returns true, so that RawConn.Write never waits for the socket.
+	// writeOnce is the callback for a non-blocking write. It tries the write once and always returns true, so that
+	// RawConn.Write never waits for the socket.
 	writeOnce func(fd uintptr) bool
 }
 

@@ -15,9 +15,9 @@ func (e *OwnerError) Error() string {
 	return fmt.Sprintf("the socket belongs to user %d, who is not root, the current user or an allowed user", e.User)
 }
 
-// OwnedBy wraps dial so that it rejects a Unix socket unless the listening process belongs to root, to the current
-// user, or to one of the user IDs in users. Without this check, any local user could impersonate the server by binding
-// its path in a world-writable directory first.
+// OwnedBy returns a dial function that checks who owns the server of a Unix socket. The listening process must belong
+// to root, to the current user, or to a user ID in users. Without this check, any local user could impersonate the
+// server by binding its path in a world-writable directory first.
 func OwnedBy(dial func(context.Context) (net.Conn, error), users ...int) func(context.Context) (net.Conn, error) {
 	return func(ctx context.Context) (net.Conn, error) {
 		c, err := dial(ctx)

@@ -43,9 +43,11 @@ func write(fd uintptr, b []byte) (int, syscall.Errno) {
 // descriptors.
 const soPassRights = 83
 
-// RefuseDescriptors tells the kernel to reject file descriptors that peers send over connections accepted from l, if l
-// is a Unix socket. Otherwise a read closes the received descriptors, and a peer can make that block indefinitely
-// without the Go scheduler knowing. RefuseDescriptors has no effect before Linux 6.16.
+// RefuseDescriptors stops the clients of the Unix socket listener l from sending file descriptors (SCM_RIGHTS). It has
+// no effect on other listeners, or before Linux 6.16.
+//
+// A read closes any descriptors that it receives. A client can make that close block indefinitely, in a raw system call
+// that the Go scheduler does not know about.
 func RefuseDescriptors(l net.Listener) {
 	if socket, ok := l.(syscall.Conn); ok {
 		if raw, err := socket.SyscallConn(); err == nil {

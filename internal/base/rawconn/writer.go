@@ -28,11 +28,13 @@ type Source interface {
 // finds the connection idle does the writing, including the data that other goroutines add meanwhile. A Writer shares a
 // lock with its owner. All methods must be called with that lock held, and they release it during I/O.
 type Writer struct {
-	nc          Destination
-	nonBlocking interface{ WriteNow(b []byte) int } // nc, if it supports non-blocking writes; otherwise nil
-	timeout     time.Duration                       // the write timeout for each writeSize bytes
-	mu          sync.Locker
-	src         Source
+	nc Destination
+	// nonBlocking is the connection if it supports non-blocking writes, and nil otherwise.
+	nonBlocking interface{ WriteNow(b []byte) int }
+	// timeout is how long writing one chunk of writeSize bytes may take.
+	timeout time.Duration
+	mu      sync.Locker
+	src     Source
 
 	busy    bool // whether a goroutine is writing or has claimed the Writer
 	out     []byte
@@ -130,7 +132,8 @@ func (w *Writer) write() error {
 		}
 	}
 	if w.nonBlocking != nil {
-		_ = w.nc.SetWriteDeadline(time.Time{}) // an expired deadline would make later WriteNow calls fail
+		// Clear the deadline, because once it has expired it would make later non-blocking writes fail.
+		_ = w.nc.SetWriteDeadline(time.Time{})
 	}
 	return nil
 }

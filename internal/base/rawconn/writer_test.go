@@ -24,7 +24,7 @@ func (o *fakeDestination) WriteNow(b []byte) int {
 	defer o.mu.Unlock()
 	n := min(len(b), o.bufferSpace)
 	if !o.deadline.IsZero() {
-		n = 0 // treat any deadline as expired
+		n = 0 // Write nothing if a write deadline is set, as if the deadline had expired.
 	}
 	o.bufferSpace -= n
 	o.got = append(o.got, b[:n]...)

@@ -27,8 +27,8 @@ func Hash[K string | []byte](key K) uint64 {
 // covers the positions in [cursor, next).
 func Position(key string) uint64 { return Hash(key) >> (64 - CursorBits) }
 
-// All is the scan count that requests all remaining keys in one atomic step. The step still stops early if it reaches
-// MaxExamined or MaxBytes, or if the server is too old to know All.
+// All is a special count for a scan: it asks for all remaining keys in one atomic step. The step still stops early if
+// it reaches MaxExamined or MaxBytes, or if the server is too old to support All.
 const All = math.MaxInt32
 
 const (

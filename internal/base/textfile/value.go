@@ -142,7 +142,7 @@ func field(line string) (word, rest string, err error) {
 	if end < 0 {
 		end = len(line)
 	}
-	at := 0 // the index at which an opening quote is allowed
+	at := 0 // at is the position in the word at which an opening quote may appear.
 	if i := strings.IndexAny(line[:end], "=:"); i >= 0 && closingQuotes(line) == "" {
 		at = i + 1
 	}
@@ -174,9 +174,9 @@ func closingQuotes(s string) string {
 	return ""
 }
 
-// unquote splits s, which starts with a quote, into the quoted value and the rest. The closing quote is the first
-// character of the set kind that is followed by white space, a comma, a comment or the end of s. So inner quotes need
-// no escaping.
+// unquote splits s, which starts with a quote, into the quoted value and the rest. kind lists the characters that can
+// close the quote. Such a character closes it only before white space, a comma, a comment or the end of s, so inner
+// quotes need no escaping.
 func unquote(s, kind string) (value, rest string, ok bool) {
 	_, first := utf8.DecodeRuneInString(s)
 	for i, r := range s[first:] {

@@ -26,22 +26,28 @@ type batch struct {
 	started     time.Time // when the first transaction of this attempt started
 	shared      bool      // whether the batch has several commands, and so must commit atomically or not at all
 	legacyStore bool      // whether a read found that the store supports only single-key requests
-	conditional bool      // whether a transaction depends on a stored record, which rules out a split commit
-	late        bool      // whether an executed transaction arrived after the batch's first read
+	// conditional is true if a transaction has read a stored record. The commit then must not be split into pieces.
+	conditional bool
+	// late is true if a transaction arrived after the batch's first store read, so the data may be stale for it.
+	late bool
 
-	emptied       [wire.Databases]bool
-	readCount     int   // the number of separate store reads; several reads may be mutually inconsistent
+	emptied [wire.Databases]bool
+	// readCount counts the batch's separate store reads. The results of different reads may be inconsistent with each
+	// other.
+	readCount     int
 	producedBytes int   // total bytes of the values that the transactions have produced
 	last          bool  // whether the running transaction is the last of the batch
 	failed        error // a store error or errConflict that aborts this attempt
 
-	readBytes int // bytes of the values that were read
-	written   int // bytes of the written values that the entries and the undo log refer to
-	overhead  int // bytes of the entries and the undo log
-	charged   int // total bytes charged to the transactions' memory leases
-	charges   []charge
-	payer     *budget.Lease // the memory lease of the running transaction
-	dropped   error         // the memory error that caused the last value read to be discarded, if any
+	readBytes int // total size in bytes of the values read from the store
+	// written is the total size in bytes of the uncommitted values, including older values kept for rollback.
+	written  int
+	overhead int // overhead is the estimated memory, in bytes, of the batch's entries and undo log, excluding values.
+	charged  int // total bytes charged to the transactions' memory leases
+	charges  []charge
+	payer    *budget.Lease // payer is the running transaction's memory lease, to which new allocations are charged.
+	// dropped is the memory error that made the batch discard the most recently read value, or nil.
+	dropped error
 }
 
 // An entry is a batch's view of one record: the state read from the store, plus any uncommitted change.
@@ -52,12 +58,14 @@ type entry struct {
 	version uint64        // the stored version; 0 if the key does not exist
 	ttl     time.Duration // the stored record's remaining TTL; 0 if it never expires
 
-	inReadSet bool         // whether a transaction used the stored state, so the commit must check the version
+	// inReadSet is true if a transaction has read the stored record. The commit must then check its version.
+	inReadSet bool
 	current   *wire.Record // the record as transactions see it; nil if the key does not exist
 	hasValue  bool         // whether current includes the value, and not only metadata
 	changed   bool         // whether a transaction of the batch has written or deleted the record
 	changedBy *Txn         // the last transaction that changed the record
-	saved     int          // the length of changedBy's undo log just after this entry was last saved to it
+	// saved is the position, counted from 1, of this entry's latest copy in the undo log of the transaction changedBy.
+	saved int
 }
 
 // find returns the batch's entry for the record n, or nil if there is none.
@@ -150,8 +158,9 @@ func (b *batch) get(n store.Name, value bool) (*wire.Record, error) {
 	return e.current, b.failed
 }
 
-// read loads into the batch the named records that it has not read yet, or whose values it needs but lacks. It returns
-// the error that aborts the batch (b.failed), or an error from reserveMemory.
+// read fetches the named records from the store into the batch. It skips a record that the batch already has, unless
+// the value is requested and still missing. It returns the error that aborts the batch (b.failed), or an error from
+// reserveMemory.
 func (b *batch) read(names []store.Name, how store.How) error {
 	missing, hasNew := names, false
 	turn := store.How(0)
@@ -168,8 +177,8 @@ func (b *batch) read(names []store.Name, how store.How) error {
 			if !e.changed && (!e.known || how&store.Values != 0 && !e.hasValue) {
 				missing = append(missing, n)
 				hasNew = hasNew || !e.known
-				// The first read of this record already took its turn (a short lease on the key). Asking again would
-				// make this node wait for its own lease.
+				// Do not request a turn (a short lease on the key) for a record that was read before. The first read
+				// already took a turn, and this node would wait for its own lease to expire.
 				if e.known {
 					turn = 0
 				}
@@ -195,7 +204,8 @@ func (b *batch) read(names []store.Name, how store.How) error {
 			b.failed = err
 			break
 		}
-		if hasNew { // Fetching only the values of known versions does not count as a separate read.
+		// Count only reads of new records. Fetching the value of a known version cannot make the batch inconsistent.
+		if hasNew {
 			b.readCount++
 		}
 		for i := range records {
@@ -217,9 +227,9 @@ func compareNames(a, b store.Name) int {
 	return 0
 }
 
-// recordRead stores in e the record r that was read from the store; value says whether the read requested values. If e
-// was read before with a different version, the batch fails with errConflict. A value that exceeds the memory limits is
-// discarded.
+// recordRead copies the record r, just read from the store, into the batch's entry e. value says whether the read
+// requested values. If e was read before with a different version, the batch fails with errConflict. A value that
+// exceeds the memory limits is discarded.
 func (b *batch) recordRead(e *entry, r *wire.Record, value bool) {
 	if e.known && e.version != r.Version {
 		b.failed = errConflict
@@ -257,8 +267,8 @@ func (b *batch) empty(db uint8, t *Tx) {
 	}
 }
 
-// restore rolls back one element of an undo log. was is either the earlier state of an entry or, if its key is empty,
-// the earlier "emptied" flag of a database.
+// restore rolls back the change that the undo log element was describes. Usually was is an earlier copy of an entry. If
+// its key is empty, it instead undoes the flush of a database.
 func (b *batch) restore(was *entry) {
 	if was.name.Key != "" {
 		e := b.entry(was.name)

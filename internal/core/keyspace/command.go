@@ -36,9 +36,9 @@ type Command interface {
 	InDoubt() bool
 	// Size returns the size of the response in bytes, or 0 if it is small.
 	Size() int
-	// Own makes the command independent of the connection's read buffer, which is reused afterwards. It must call keep
-	// once with all the slices of that buffer that it needs; keep returns a concatenated copy. Own returns the size in
-	// bytes of any other memory that the command has allocated for the request.
+	// Own copies the command's data out of the connection's read buffer, which is reused afterwards. Own must call keep
+	// once, with all the slices of that buffer that the command needs; keep returns a concatenated copy. Own returns
+	// the size in bytes of any other memory that the command has allocated for the request.
 	Own(keep func(parts ...[]byte) []byte) (overhead int)
 
 	// Lease returns the command's memory lease on the budget's Work pool. The response is charged to this lease, and
@@ -113,14 +113,15 @@ type job[T any, O interface {
 	cmd          T
 	storeRequest store.Request
 
-	// running serializes calls of Do. When HasRoom defers a job, the retry may call Do before the previous call has
-	// returned.
+	// running serializes calls of Do. A job that is postponed for lack of output buffer space is run again later,
+	// possibly before its first call of Do has returned.
 	running sync.Mutex
 
-	txn   *Txn         // the command as a transaction, for running in a group; nil until needed
-	alone bool         // whether the command must not be grouped with other commands
-	group []*job[T, O] // this job and the pipelined jobs that have joined it; nil if none has
-	names int          // the total number of records named by the transactions of group
+	txn   *Txn // the command as a transaction, for running in a group; nil until needed
+	alone bool // whether the command must not be grouped with other commands
+	// group lists this job and the pipelined jobs that share its commit. It is nil if the job runs alone.
+	group []*job[T, O]
+	names int // the total number of records named by the transactions of group
 }
 
 // Do implements [serve.Request].
@@ -156,8 +157,8 @@ func (j *job[T, O]) Done(result store.Result) {
 	j.handleResult(result)
 }
 
-// readLargeValue reads the job's key through Engine.Load, after a single LOAD request could not be used because the
-// value was too large or memory was short. If wait is true, it first waits for memory.
+// readLargeValue retries the job's read through Engine.Load. It is the fallback when a plain LOAD request cannot be
+// used, because the value is too large or memory is short. If wait is true, it first waits for memory.
 func (j *job[T, O]) readLargeValue(wait bool) {
 	ctx, cancel := context.WithDeadline(context.Background(), j.Deadline())
 	defer cancel()
@@ -199,8 +200,8 @@ func (j *job[T, O]) prepay() {
 	j.Prepaid += cmd.Lease().Detach(2 * cmd.Size())
 }
 
-// finish completes the job. A write whose outcome is unknown may still be applied later, so finish fails the commands
-// queued behind such a write rather than let them overtake it.
+// finish completes the job. If the job is a write with an unknown outcome, finish also fails the commands queued behind
+// it. The write may still be applied later, and those commands must not overtake it.
 func (j *job[T, O]) finish() {
 	if cmd := O(&j.cmd); cmd.Writes() && cmd.InDoubt() {
 		j.FailFollowers()
@@ -214,9 +215,9 @@ func (j *job[T, O]) AppendAnswer(dst []byte) []byte { return O(&j.cmd).AppendAns
 // AppendFailure implements [serve.Request].
 func (j *job[T, O]) AppendFailure(dst []byte) []byte { return O(&j.cmd).AppendFailure(dst) }
 
-// Status converts err into the error to report to the client. The errors in own, the errors of this package,
-// [store.ErrFull] and [budget.ErrBusy] are returned unwrapped, as is a [wire.Status]. Any other error becomes
-// [wire.Disconnected], and is logged with command unless it is a context error.
+// Status converts err into the error to report to the client. It returns these errors unwrapped: the errors listed in
+// own, the errors of this package, [store.ErrFull], [budget.ErrBusy], and any [wire.Status]. Any other error becomes
+// [wire.Disconnected]. Status logs such an error with the command's name, unless it is a context error.
 func (e *Engine) Status(command string, err error, own ...error) error {
 	if err == nil {
 		return nil

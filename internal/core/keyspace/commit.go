@@ -10,10 +10,11 @@ import (
 
 // A commit is the list of writes and version checks that a batch sends to the store.
 type commit struct {
-	parts         []wire.Part
-	entries       []*entry // entries[i] belongs to parts[i]; nil if that part empties a database
-	changes       int      // the number of parts that write, as opposed to only checking a version
-	unconditional bool     // whether no part has a condition
+	parts []wire.Part
+	// entries[i] is the batch entry that parts[i] writes or checks. It is nil for a part that flushes a database.
+	entries       []*entry
+	changes       int  // the number of parts that write, as opposed to only checking a version
+	unconditional bool // unconditional is true if the commit checks no record versions.
 	size          int
 }
 
@@ -125,7 +126,8 @@ func (b *batch) commitInPieces(c *commit) error {
 		}
 		if err := b.send(&piece); err != nil {
 			if !first {
-				return wire.Disconnected // earlier pieces were applied, so report an unknown outcome
+				// Earlier pieces of the commit were already applied, so report an unknown outcome.
+				return wire.Disconnected
 			}
 			return err
 		}
@@ -133,8 +135,8 @@ func (b *batch) commitInPieces(c *commit) error {
 	return nil
 }
 
-// setVersions replaces the provisional versions of the records that c wrote with their committed versions. The store
-// numbers them consecutively, and version belongs to the last written record.
+// setVersions gives the records that c wrote their committed versions, in place of the provisional ones. version is the
+// version of the last written record. The store numbers the records of a commit consecutively.
 func (c *commit) setVersions(version uint64) {
 	for i := len(c.parts) - 1; i >= 0; i-- {
 		if c.parts[i].Do == wire.DoStore {
@@ -144,6 +146,7 @@ func (c *commit) setVersions(version uint64) {
 	}
 }
 
-// provisionalVersion returns a random version for an uncommitted record. Its top bit is set, so it differs from every
-// stored version. A record keeps this version if a later transaction of the same batch overwrites the record.
+// provisionalVersion returns a random placeholder version for a record that is not committed yet. Its top bit is set,
+// so it differs from every stored version. If a later transaction of the same batch overwrites the record, the
+// placeholder is never replaced.
 func provisionalVersion() uint64 { return rand.Uint64() | 1<<63 }

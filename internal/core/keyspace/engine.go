@@ -31,10 +31,11 @@ var (
 
 // A Txn describes a transaction for [Engine.Do]: the function to run, and the records (keys) that it expects to use.
 type Txn struct {
-	Names  []store.Name // the records that Run uses, prefetched in one read
-	Brief  bool         // whether Run needs only the metadata of Names, not their values
-	Reads  []store.Name // further records to prefetch, which Run rarely writes; they are not locked
-	Writes bool         // whether Run may write; if so, it runs with this node's key locks on Names
+	Names []store.Name // the records that Run uses, prefetched in one read
+	Brief bool         // whether Run needs only the metadata of Names, not their values
+	// Reads lists further records to prefetch, which Run rarely writes. Unlike Names, they are not locked.
+	Reads  []store.Name
+	Writes bool // Writes is true if Run may write. Run then holds this node's locks on the keys in Names.
 
 	// Watched maps records to the versions that they must still have, as in the Redis WATCH command. Version 0 means
 	// that the key must not exist.
@@ -61,7 +62,7 @@ type Txn struct {
 // An Engine executes transactions on a store. It is safe for concurrent use. Create one with [New].
 type Engine struct {
 	store       store.Records
-	keyspace    store.Keyspace // store, if it supports multi-key operations; otherwise nil
+	keyspace    store.Keyspace // keyspace is the store if it supports multi-key operations, and nil otherwise.
 	nonBlocking store.NonBlocking
 	async       store.AsyncStore
 	inMemory    bool // whether the store serves all requests from memory, without blocking

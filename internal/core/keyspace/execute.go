@@ -12,9 +12,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A batch accepts no more transactions once it has reached one of these limits.
+// These constants limit the size of a batch. A batch that has reached any of them accepts no more transactions.
 const (
-	maxBatchBytes   = 1 << 20 // total size of the values that the batch has written
+	maxBatchBytes   = 1 << 20 // the maximum total size of the values that one batch writes
 	maxBatchRecords = wire.MaxParts / 2
 	maxBatchRunTime = 10 * time.Millisecond
 )
@@ -45,7 +45,7 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		case len(txns) > 1 && mayFitAlone(err):
 			alone, txns = true, txns[:1]
 		default:
-			// All transactions fail together, since each may depend on the uncommitted changes of the earlier ones.
+			// Fail every transaction that ran, since each may depend on the uncommitted changes of the earlier ones.
 			for _, txn := range txns[:n] {
 				txn.err = err
 			}
@@ -54,8 +54,8 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 	}
 }
 
-// mayFitAlone reports whether err rejected a batch as a whole, so that its transactions might succeed if run
-// individually. A batch that failed with such an error had no effect.
+// mayFitAlone reports whether the transactions of a batch that failed with err might succeed if they are run one at a
+// time. A batch that failed with such an error had no effect.
 func mayFitAlone(err error) bool {
 	return errors.Is(err, ErrTooLarge) || errors.Is(err, ErrNeedsUpgrade) || errors.Is(err, store.ErrFull)
 }

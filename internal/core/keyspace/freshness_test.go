@@ -58,8 +58,9 @@ func stored(t *testing.T, s store.Keyspace, key string) string {
 	return string(records[0].Value)
 }
 
-// joinLate pauses a batch after it has read the missing key k, writes k directly to the store, and then submits the
-// transaction from late, which joins the paused batch. It returns that transaction's error.
+// joinLate makes a transaction join a batch whose data is already stale, and returns that transaction's error. It
+// pauses a batch that has read the missing key k, and writes k directly to the store. It then submits the transaction
+// that late returns.
 func joinLate(t *testing.T, e *keyspace.Engine, s *hookedStore, late func() *keyspace.Txn) error {
 	respond := make(chan struct{})
 	s.afterRead = func() { <-respond }

@@ -39,8 +39,9 @@ func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []st
 		return found, next, err
 	}
 	if keySet.inReadSet {
-		// Check now that the set of keys has not changed since the previous scan step. The final validation skips a
-		// read-only batch that has only one record in its read set.
+		// Read the version of the database's key set again, to detect keys created or deleted since the previous scan
+		// step. The check cannot wait for the end of the batch, because a read-only batch that has read only one record
+		// is not validated.
 		records, err := b.readStored([]store.Name{keySet.name})
 		if err != nil {
 			return nil, 0, err
@@ -69,7 +70,8 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 	if b.failed != nil {
 		return nil, 0, b.failed
 	}
-	stored := make(map[*entry]bool) // the changed entries whose keys the store's scan returned
+	// stored is the set of records that the store's scan returned and that the batch has changed.
+	stored := make(map[*entry]bool)
 	found = slices.DeleteFunc(found, func(f store.Found) bool {
 		e := b.find(store.Name{DB: db, Key: f.Key})
 		if e != nil && e.changed {
@@ -94,8 +96,8 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 // if a key is created or deleted before it commits.
 func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 	b := t.b
-	// The result is the store's count, minus the stored records that are hidden or changed by the batch, plus the
-	// records that the batch has written.
+	// Start from the store's key count. Subtract the stored records that are hidden or that the batch has changed. Then
+	// add the records that the batch has written.
 	names, size := []store.Name{keySetName(db)}, int64(0)
 	if hidden.DB == db {
 		names = append(names, hidden)
@@ -120,7 +122,8 @@ func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 			size--
 		}
 	}
-	// The store is too old to have the virtual record that holds the count, so ask it for statistics.
+	// An older store does not have the virtual record that holds the key count. Get the count from its statistics
+	// instead.
 	if records[0].Version == 0 {
 		all, err := b.countStored()
 		return uint64(max(size+int64(all[db].Records), 0)), err

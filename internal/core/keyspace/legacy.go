@@ -27,7 +27,7 @@ func (e *Engine) readLegacy(ctx context.Context, names []store.Name, how store.H
 		switch {
 		case errors.Is(err, wire.NotOK):
 			return
-		// The record is not a string, and this older request cannot return other types.
+		// The record is not a string. The first release's Load request can return only strings.
 		case errors.Is(err, wire.OtherType):
 			err = ErrNeedsUpgrade
 		}
@@ -37,9 +37,8 @@ func (e *Engine) readLegacy(ctx context.Context, names []store.Name, how store.H
 	return records, errors.Join(errs...)
 }
 
-// commitLegacy sends the parts of c as separate requests, for a store that has no multi-key commits. At most one part
-// may be a barrier, that is, a conditional write or a flush. The barrier is sent first, and the other requests follow
-// concurrently.
+// commitLegacy sends each operation of c as a separate request, for a store that has no multi-key commits. c may
+// contain at most one conditional write or flush. That operation is sent first, and the others follow concurrently.
 func (e *Engine) commitLegacy(ctx context.Context, c *commit) error {
 	requests, barriers := make([]*store.Request, 0, len(c.parts)), 0
 	for i := range c.parts {

@@ -12,8 +12,9 @@ import (
 const (
 	// maxReadBytes limits the total size of the values that one batch may read.
 	maxReadBytes = 32 << 20
-	// maxWritten limits the total bytes of values written by a batch that also depends on reads. It exceeds the maximum
-	// size of a commit, because a transaction may write intermediate results and delete them again.
+	// maxWritten limits the total size in bytes of the values that a batch writes, if the batch has also read records.
+	// It exceeds the maximum size of a commit, because a transaction may write intermediate results and delete them
+	// again.
 	maxWritten = 8 * wire.MaxChange
 	// entryCost is the estimated memory overhead, in bytes, of one record in a batch: its entry, its index slot and its
 	// part of the commit. It excludes the key and the value.
@@ -35,8 +36,8 @@ type charge struct {
 // about to be allocated. It fails with [budget.ErrBusy] or ErrMemoryLimit.
 func (b *batch) reserveMemory(extra int) error {
 	need := b.readBytes + b.overhead + b.written + commitCopies*min(b.written, wire.MaxChange) + extra
-	// The first Allowance bytes are free, so that small transactions can share a batch without being charged for each
-	// other.
+	// Do not charge the first Allowance bytes of the batch. Small transactions can then share a batch without paying
+	// for each other's memory.
 	size := need - budget.Allowance - b.charged
 	if size <= 0 {
 		return nil

@@ -6,8 +6,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Outcomes lists the statuses under which commands are counted. DataRange covers every rejected value, and OtherVersion
-// covers every failed condition.
+// Outcomes lists the result statuses by which the statistics count commands. The status DataRange stands for every
+// rejected value, and OtherVersion for every failed condition.
 var Outcomes = [...]wire.Status{
 	wire.OK, wire.NotOK, wire.MatchingSession, wire.OtherVersion, wire.DataRange, wire.Disconnected,
 }

@@ -38,9 +38,10 @@ func (j *job[T, O]) groupTxn() *Txn {
 	return j.txn
 }
 
-// Join implements [serve.Joiner]: it adds the next pipelined request to j's group, if possible. No group forms while
-// the server's output buffers are nearly full, because a read that is grouped with a later write cannot be deferred
-// until there is space.
+// Join implements [serve.Joiner]: it adds the next pipelined request to j's group, if possible.
+//
+// Join refuses while the server's output buffers are nearly full. A read may then have to be postponed and executed
+// again, which is impossible if it is grouped with a later write.
 func (j *job[T, O]) Join(request serve.Request) bool {
 	next, ok := request.(*job[T, O])
 	if !ok || !j.Leads || j.Crowded() || j.groupTxn() == nil || next.groupTxn() == nil {
@@ -76,7 +77,7 @@ func (j *job[T, O]) doGroup(ctx context.Context) bool {
 	}
 	jobs[max(n, 1)-1].Split()
 	for _, unfinished := range jobs[n:] {
-		O(&unfinished.cmd).Free() // The command may hold memory from a discarded attempt.
+		O(&unfinished.cmd).Free() // Release any memory that the command still holds from an attempt that was discarded.
 	}
 	finishGroup(jobs[:n], err)
 	return n > 0
@@ -102,7 +103,8 @@ func combine[T any, O interface {
 	}
 	whole.Run = func(tx *Tx) error {
 		b, responses := tx.b, 0
-		b.last = false // Later transactions read the values written here, so Put must copy them.
+		// Make Put copy the values that it stores, because later transactions of the group may read them.
+		b.last = false
 		*n = 0
 		for _, j := range jobs {
 			if b.run(j.txn); b.failed != nil || errors.Is(j.txn.err, ErrMemoryLimit) || j.txn.err == budget.ErrBusy {
@@ -119,7 +121,7 @@ func combine[T any, O interface {
 }
 
 // hasRoom reports whether the connection has output buffer space for the responses of jobs, which total size bytes. If
-// not, the first job is deferred; see [serve.Call.HasRoom].
+// not, the first job is postponed until there is space; see [serve.Call.HasRoom].
 func hasRoom[T any, O interface {
 	*T
 	Command

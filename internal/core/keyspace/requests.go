@@ -15,8 +15,8 @@ import (
 // isUnknownRequest reports whether err means that the store does not support the request. Such a request has no effect.
 func isUnknownRequest(err error) bool { return errors.Is(err, wire.UnknownRequest) }
 
-// fetch reads the named records from the store. A store of an older release cannot read several records atomically, so
-// there a batch of several commands that needs several records fails with ErrNeedsUpgrade.
+// fetch reads the named records from the store. A store of an older release cannot read several records atomically. On
+// such a store, fetch fails with ErrNeedsUpgrade if the batch has several commands and needs several records.
 func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) {
 	if b.e.keyspace != nil {
 		if records, err := b.e.keyspace.Read(b.ctx, names, how); !isUnknownRequest(err) {
@@ -76,7 +76,8 @@ func (b *batch) send(c *commit) error {
 			return err
 		}
 	}
-	if b.shared { // The fallback for older stores is neither atomic nor ordered, so it cannot commit several commands.
+	// Reject a batch of several commands, because the fallback for older stores is neither atomic nor ordered.
+	if b.shared {
 		return ErrNeedsUpgrade
 	}
 	return e.commitLegacy(ctx, c)

@@ -21,13 +21,13 @@ const (
 	// contestedTime is how long a record counts as contended after a conflict. During that time, batches request a turn
 	// (a short lease on the key) with their first read.
 	contestedTime = time.Second
-	// A batch reserves its records after maxConflicts conflicts, or after any conflict in which its transactions ran
-	// for longer than slowRun.
+	// A batch reserves its records (gets exclusive access to them) after it has lost maxConflicts write conflicts. If
+	// its transactions ran for longer than slowRun, one conflict is enough.
 	maxConflicts = 3
 	slowRun      = 5 * time.Millisecond
-	// A batch's first reservation lasts leaseFactor times the run time of its transactions, plus leaseMargin for
-	// reading and committing. The duration matters only if the holder crashes or is slower than expected: normally the
-	// holder releases the reservation.
+	// leaseFactor and leaseMargin set how long a batch's first reservation of its records lasts: leaseFactor times the
+	// run time of its transactions, plus leaseMargin for reading and committing. Normally the batch releases the
+	// reservation earlier, so the duration matters only if the node crashes or is slow.
 	leaseFactor = 4
 	leaseMargin = 100 * time.Millisecond
 )
@@ -69,12 +69,14 @@ func (b *batch) reserve(runTime time.Duration) {
 	}
 	before := len(r.names)
 	for _, e := range b.entries {
-		if e.known && len(r.names) < wire.MaxParts-1 { // Leave space in the request for the reservation's marker.
+		// Stay one below the limit on names per request, because the reservation's ID is sent as one more name.
+		if e.known && len(r.names) < wire.MaxParts-1 {
 			r.names[e.name] = struct{}{}
 		}
 	}
 	if r.reserved && len(r.names) == before && time.Until(r.expires) > 2*runTime {
-		return // The reservation still holds; the conflict came from a write that was already in flight.
+		// Keep the current reservation. The conflict came from a write that was already in flight when it was granted.
+		return
 	}
 	b.releaseReservation(b.ctx)
 	r.lease = min(max(2*r.lease, leaseFactor*runTime+leaseMargin), reservation.MaxLease)
@@ -87,8 +89,9 @@ func (b *batch) reserve(runTime time.Duration) {
 	r.reserved, r.expires = err == nil, time.Now().Add(r.lease)
 }
 
-// claimReservation adds the batch's reservation marker to c, so that the store recognizes the holder's commit and does
-// not delay it. If the marker would make c too large, the reservation is released instead.
+// claimReservation adds the ID (marker) of the batch's reservation to the commit c. The store then knows that c comes
+// from the holder of the reservation, and does not delay it. If the marker would make c too large, the reservation is
+// released instead.
 func (b *batch) claimReservation(c *commit) {
 	if !b.retry.reserved {
 		return

@@ -58,12 +58,12 @@ func (e *Engine) readHint(names []store.Name) (size int) {
 	return size
 }
 
-// Expect reserves memory in l for twice the last known size of record n: the value and one copy. Call it before Load.
-// It returns [budget.ErrBusy] if the memory is not available.
+// Expect reserves memory in the lease l for reading the record n. It reserves twice the record's last known size, for
+// the value and one copy. Call it before Load. It returns [budget.ErrBusy] if the memory is not available.
 func (e *Engine) Expect(l *budget.Lease, n store.Name) error { return l.Prepare(2 * e.sizeHint(n)) }
 
-// expectRequest prepares for the store request r. For a read, it reserves memory in l for the expected value. For a
-// write, it updates the size cache.
+// expectRequest updates the memory estimates before the store request r is sent. For a read, it reserves memory in the
+// lease l for the expected value. For a write, it remembers the size of the value for later reads.
 func (e *Engine) expectRequest(l *budget.Lease, r *store.Request) error {
 	switch {
 	case !e.sizes.used.Load() && len(r.Data) <= budget.Allowance:

@@ -22,8 +22,9 @@ type Tx struct {
 func (t *Tx) Context() context.Context { return t.b.ctx }
 
 // Get returns the record named n, or nil if it does not exist. The caller must not modify the record or its value: copy
-// the struct, change the copy, and pass that to Put. A record that the batch has written has a provisional version,
-// which is replaced in place by the real version when the batch commits.
+// the struct, change the copy, and pass the copy to Put.
+//
+// An uncommitted record has a provisional version. The commit overwrites it with the real version.
 func (t *Tx) Get(n store.Name) (*wire.Record, error) { return t.b.get(n, true) }
 
 // Look is like Get, for a caller that needs only metadata. The returned record may lack its value.
@@ -93,7 +94,7 @@ func (t *Tx) Empty(db uint8) { t.b.empty(db, t) }
 // save appends the current state of e to the undo log.
 func (t *Tx) save(e *entry) {
 	if e.changedBy != t.txn {
-		e.saved = 0 // e.saved refers to another transaction's undo log
+		e.saved = 0 // Reset the position, because it refers to the undo log of another transaction.
 	}
 	t.undo = append(t.undo, *e)
 	t.b.overhead += undoCost
@@ -116,7 +117,8 @@ func (t *Tx) Keep() {
 		from = t.marks[last-1]
 	}
 	for i := mark; i < len(t.undo); i++ {
-		// The undo log has an earlier value of this record, so no rollback needs this value.
+		// Free this intermediate value. The undo log has an earlier value of the same record, and a rollback restores
+		// the earlier value.
 		if was := &t.undo[i]; was.saved > from {
 			t.b.written -= was.writtenSize()
 			was.current = nil

@@ -34,16 +34,16 @@ import (
 const (
 	// MaxLease is the maximum duration of a reservation.
 	MaxLease = 10 * time.Second
-	// maxDrain is the maximum time that the next reservation waits for the writes delayed by the previous reservation
-	// to finish.
+	// maxDrain is how long a released reservation may keep the next reservation waiting, so that the writes it had
+	// delayed can finish first.
 	maxDrain = time.Second
 	// maxReservations and maxNames limit the number of reservations and of reserved records in a Table. A request that
 	// would exceed either limit reserves nothing.
 	maxReservations = 1 << 10
 	maxNames        = 1 << 16
 
-	// markerPrefix starts the key of every Marker. It begins with the prefix of internal keys, so Redis and memcached
-	// clients cannot forge a marker.
+	// markerPrefix starts the key of every reservation [Marker]. It begins with the prefix of distcache's internal
+	// keys, so Redis and memcached clients cannot forge a marker.
 	markerPrefix = internalkey.Prefix + "reserve\x00"
 )
 
@@ -57,7 +57,7 @@ type Name struct {
 // record.
 type Marker struct {
 	token string
-	lease time.Duration // the requested duration; 0 releases the reservation
+	lease time.Duration // lease is how long the reservation should last. Zero asks for it to be released.
 }
 
 // NewMarker returns a unique marker that requests a reservation for the duration of lease.
@@ -65,7 +65,7 @@ func NewMarker(lease time.Duration) Marker {
 	return Marker{rand.Text(), max(lease, time.Millisecond)}
 }
 
-// Release returns a marker that releases m's reservation when it is sent in a read with store.ToChange.
+// Release returns the marker that cancels m's reservation. Send it to the store in a read with the flag store.ToChange.
 func (m Marker) Release() Marker { return Marker{token: m.token} }
 
 // Name encodes m as a record name: markerPrefix, the token, a colon and the lease duration in milliseconds.
@@ -95,27 +95,30 @@ type Table struct {
 	size atomic.Int64 // the total number of records in all queued reservations
 
 	mu sync.Mutex
-	// All reservations (waiting, granted, or released with unfinished delayed writes), oldest first.
+	// queue holds all reservations, oldest first, whether they are waiting or granted. A released reservation stays
+	// until the writes that it delayed have finished.
 	queue   []*reservation
 	granted map[Name]*reservation // the current holder of each reserved record
 }
 
 type reservation struct {
-	token    string
-	names    map[Name]struct{}
-	timer    *time.Timer   // ends the lease, and later the draining
-	delayed  int           // the number of delayed writes that have not finished
-	released chan struct{} // closed when writes are no longer delayed
+	token string
+	names map[Name]struct{}
+	// timer releases the reservation when its lease expires. After the release, it limits the wait for the delayed
+	// writes.
+	timer   *time.Timer
+	delayed int // delayed counts the unfinished writes that had to wait for this reservation.
+	// released is closed when the reservation is released or expires, which lets the waiting writes proceed.
+	released chan struct{}
 	removed  chan struct{} // closed when the reservation has left the queue
 }
 
 // Empty reports whether there are no reservations. It is cheap enough to be called before every write.
 func (t *Table) Empty() bool { return t.size.Load() == 0 }
 
-// Request processes the record names of a read with store.ToChange. If names includes a [Marker] that requests a
-// reservation, Request blocks until the other names are reserved or ctx is done. If it includes a release marker,
-// Request releases that reservation. marked reports whether there was a marker, and granted whether a reservation was
-// granted.
+// Request grants or releases a reservation, if the names of a read with store.ToChange include a [Marker]. To grant a
+// reservation, it blocks until the other names are reserved or ctx is done. marked reports whether there was a marker,
+// and granted whether a reservation was granted.
 func (t *Table) Request(ctx context.Context, names iter.Seq[Name]) (marked, granted bool) {
 	var marker Marker
 	for n := range names {

@@ -6,21 +6,22 @@ import (
 	"github.com/distcache/distcache/internal/base/fair"
 )
 
-// A Batched is a [Request] that can execute in one batch with other requests that arrived with it. The requests of a
-// batch have different keys and the same Call.Batch.
+// A Batched is a [Request] that can execute in one batch with other requests that arrived at the same time. All
+// requests of a batch have different keys, and the same value in the field Call.Batch.
 type Batched interface {
 	Request
-	// DoBatch is like Do for the two or more requests in all. It is called on the first of them, by a worker. It
-	// returns the requests that it did not execute, which are then executed individually. ctx may be canceled when the
-	// last request of all finishes.
+	// DoBatch executes the two or more requests in all together. A worker goroutine calls it on the first request,
+	// instead of Do. It returns the requests that it did not execute, which are then executed individually. ctx may be
+	// canceled when the last request of all finishes.
 	DoBatch(ctx context.Context, all []Request) (left []Request)
 }
 
 const (
 	// BatchKinds is the number of kinds of batch, and so the maximum value of Call.Batch.
 	BatchKinds = 3
-	// batchCost is the overhead in bytes that each request adds to its batch's size. It exceeds a store's own overhead
-	// per request, so a store never treats a batch of up to fair.Large bytes as a large request.
+	// batchCost is the overhead in bytes that each request adds to the size of its batch. It is higher than any store's
+	// own overhead per request. So a batch that the server considers small (up to fair.Large bytes) is also small for
+	// the store.
 	batchCost = 160
 )
 
@@ -52,8 +53,8 @@ func (c *Conn) startPending() {
 	}
 }
 
-// startLeader starts the request that Call.Leads has delayed so that later requests could join it. Unlike startPending,
-// it may execute the request on the reading goroutine, so the caller must not hold c.mu.
+// startLeader starts the request, if any, that was held back so that later pipelined requests could join it (see
+// Call.Leads). It may execute the request on the reading goroutine, so the caller must not hold c.mu.
 func (c *Conn) startLeader() {
 	if k := c.leader; k != nil {
 		c.leader = nil

@@ -5,10 +5,11 @@ import "sync"
 // These are the size classes of pooled buffers, in bytes. Buffers start at smallBuffer and grow as needed. Requests and
 // responses use separate pools.
 //
-// Hundreds of requests may be queued on a connection, and MaxHeld counts only the bytes that they use, so a request's
-// buffer must not be much larger than the request. Request buffers above maxPooledRequest are therefore not pooled.
-// Response buffers of largeResponse or more have their own pool, and are reused only for responses that fill at least
-// half of the buffer.
+// Request buffers above maxPooledRequest are not pooled. Otherwise hundreds of small queued requests could each occupy
+// a large buffer, whose unused bytes Limits.MaxHeld does not count.
+//
+// Response buffers of largeResponse bytes or more have their own pool. They are reused only for responses that fill at
+// least half of the buffer.
 const (
 	smallBuffer      = 1 << 10
 	maxPooledRequest = 1 << 11

@@ -55,33 +55,35 @@ type Call struct {
 	// Batch selects the kind of batch, from 1 to BatchKinds, in which a [Batched] request executes. Zero disables
 	// batching. Set it before Begin.
 	Batch uint8
-	// Leads delays the start of a [Joiner] until the requests that arrived with it have been parsed, so that they can
-	// join it. Set it before Begin.
+	// Leads makes the server delay this request until it has parsed the other requests that arrived at the same time.
+	// They can then execute together with it; see [Joiner]. Set it before Begin.
 	Leads bool
 	// Overhead is the memory, in bytes, that the request holds in addition to the copy made by Keep. It counts toward
 	// Limits.MaxHeld. Set it before Begin.
 	Overhead int
-	// Prepaid is the number of bytes that the request has already taken from the memory budget's Work pool for its
-	// response. The request may set it before HasRoom or Finish, which take ownership of those bytes.
+	// Prepaid is the memory, in bytes, that the request has already taken from the server's memory budget (the Work
+	// pool) for its response. The request may set it before it calls HasRoom or Finish. The connection then becomes
+	// responsible for returning that memory.
 	Prepaid int
 
 	c       *Conn
 	request Request
 	kept    *[]byte // the request bytes copied by Keep
-	key     uint64  // the ordering key passed to Begin
+	key     uint64  // key is the ordering key. Requests with the same key execute one after another.
 	ctx     Context
 
 	responded      bool
 	queuedResponse *[]byte // the encoded response, while it waits for an earlier request's response
 	follower       *Call   // the next request with the same key, which waits for this request
-	// deadlinePaused is true while the request cannot time out, because it waits for an earlier request with the same
-	// key or for its client to read responses.
+	// deadlinePaused is true while the request cannot time out. That is the case while it waits for an earlier request
+	// with the same key, or for its client to read responses.
 	deadlinePaused bool
-	joined         bool // whether follower executes together with this request
-	size           int  // the response size in bytes, as passed to HasRoom
-	reserved       int  // bytes of output buffer reserved for the response
-	// prepays is true if the request pays for its response from the memory budget. It then needs no output buffer
-	// reservation once the client is waiting for that response.
+	// joined is true if the next request with the same key (follower) executes together with this request.
+	joined   bool
+	size     int // the response size in bytes, as passed to HasRoom
+	reserved int // bytes of output buffer reserved for the response
+	// prepays is true if the memory for the response comes from the server's memory budget. Such a request may run
+	// without reserved output buffer space, once all earlier responses have been written.
 	prepays bool
 	number  int // the request's sequence number on its connection
 
@@ -92,11 +94,12 @@ func (call *Call) call() *Call { return call }
 
 // calls tracks a connection's requests in flight. It is guarded by the connection's mu.
 type calls struct {
-	// list holds, in order of arrival, the requests that have no response yet or whose response waits for an earlier
-	// response.
-	list    ilist.List[Call, *Call]
-	tails   map[uint64]*Call // the most recent request for each ordering key
-	timer   *time.Timer      // fires at timerAt, no later than the earliest request deadline
+	// list holds the open requests, in order of arrival. A request is open until its response is ready and no earlier
+	// response holds that response back.
+	list  ilist.List[Call, *Call]
+	tails map[uint64]*Call // the most recent request for each ordering key
+	// timer expires the requests that time out. It fires at timerAt, which is no later than the earliest deadline.
+	timer   *time.Timer
 	timerAt time.Time
 	// lastProgress is when a request last finished before its deadline, or the client last resumed reading. Request
 	// timeouts restart from this time. It is zero unless Config.Ordered is set.
@@ -183,9 +186,9 @@ func (c *Conn) Begin(r Request, key uint64) {
 	}
 }
 
-// MustBegin reports whether a request with this key must go through Begin instead of being executed immediately. That
-// is the case if an earlier request with the key is in flight, or if the response may have to wait for output buffer
-// space.
+// MustBegin reports whether a request with this ordering key must be queued with Begin, instead of being executed
+// immediately. It must be queued if an earlier request with the key is in flight, or if the response may have to wait
+// for output buffer space.
 func (c *Conn) MustBegin(key uint64) bool {
 	switch {
 	case c.s.overSoftLimit():
@@ -198,8 +201,8 @@ func (c *Conn) MustBegin(key uint64) bool {
 	return c.calls.tails[key] != nil || c.out.size >= flushSize
 }
 
-// Crowded reports whether the server's output buffers are nearly full, so that [Call.HasRoom] may defer even a small
-// response.
+// Crowded reports whether the server's output buffers are nearly full. [Call.HasRoom] may then postpone a request even
+// if its response is small.
 func (call *Call) Crowded() bool { return call.c.s.overSoftLimit() }
 
 // begin starts the request on a worker, or on the calling goroutine if Config.Inline allows that.
@@ -234,8 +237,9 @@ func (call *Call) execute(onWorker bool) {
 	}
 }
 
-// joinFollowers offers the requests queued behind call to call's [Joiner], until one is refused. It returns the last
-// request of the resulting group, which has the latest deadline.
+// joinFollowers groups call with the requests that are queued behind it under the same key. It offers them to the Join
+// method of call's request, and stops at the first refusal. It returns the last request of the group, which has the
+// latest deadline.
 func (call *Call) joinFollowers() (last *Call) {
 	j, ok := call.request.(Joiner)
 	if !ok {
@@ -250,8 +254,8 @@ func (call *Call) joinFollowers() (last *Call) {
 	return last
 }
 
-// Split removes the requests after call from the group that they have joined. They start in the normal way when call
-// has finished.
+// Split ends a group of jointly executed requests (see [Joiner]) at call. The later requests of the group go back to
+// the queue, and start when call has finished.
 func (call *Call) Split() {
 	call.c.mu.Lock()
 	defer call.c.mu.Unlock()
@@ -266,9 +270,9 @@ func (call *Call) split() {
 	}
 }
 
-// FailFollowers fails the requests that have arrived behind call without executing them, including requests that are
-// not parsed yet. Call it before Finish if the request's write may still take effect later, because the following
-// requests must not overtake that write.
+// FailFollowers fails the requests that the client has pipelined after call, including requests that are not parsed
+// yet. They are not executed. Call it before Finish if call is a write with an unknown outcome: the write may still
+// take effect, and later requests must not overtake it.
 func (call *Call) FailFollowers() {
 	call.c.mu.Lock()
 	defer call.c.mu.Unlock()
@@ -287,9 +291,11 @@ func (call *Call) resumeDeadline(deadline time.Time) {
 	}
 }
 
-// HasRoom reports whether a response of n bytes fits the output buffer limits. If it returns false, the caller must
-// discard the response and must not call Finish: the request is deferred, and executed again when there is space. So
-// only a request without side effects may pass an n greater than 0.
+// HasRoom reports whether there is output buffer space for a response of n bytes.
+//
+// If it returns false, the server executes the request again when there is space. The caller must then discard the
+// response and must not call Finish. Because the request may run twice, only a request without side effects may pass an
+// n greater than 0.
 func (call *Call) HasRoom(n int) bool {
 	c := call.c
 	if n == 0 || n <= smallResponse && !c.s.overSoftLimit() {
@@ -314,14 +320,15 @@ func (call *Call) HasRoom(n int) bool {
 	return false
 }
 
-// reserve tries to reserve output buffer space for call's response, and reports whether it succeeded. The reserved
-// bytes count toward Limits.MaxUntaken immediately. The caller holds c.mu.
+// reserve tries to reserve output buffer space for the response to the request k, and reports whether it succeeded. The
+// reserved bytes count toward Limits.MaxUntaken immediately. The caller holds c.mu.
 func (c *Conn) reserve(k *Call) bool {
 	size, limit := c.out.size+c.calls.reserved, c.s.softOutputLimit()
 	switch {
 	case !c.s.cfg.Ordered && size > 0 && size+k.size > maxConnBuffer:
 		return false
-	// Allow a higher limit, because all later responses are blocked behind this response.
+	// The client is waiting for this response, and all later responses are blocked behind it. Allow it a higher buffer
+	// limit.
 	case c.s.cfg.Ordered && c.isDue(k):
 		limit = max(c.s.cfg.MaxUntaken, 5*maxConnBuffer)
 	}
@@ -338,8 +345,8 @@ func (c *Conn) reserve(k *Call) bool {
 	}
 }
 
-// isDue reports whether all available responses have been written, so that the client is now waiting for the response
-// to call. The caller holds c.mu.
+// isDue reports whether the client is now waiting for the response to the request k, because all available responses
+// have been written. The caller holds c.mu.
 func (c *Conn) isDue(k *Call) bool {
 	switch {
 	case c.out.buf != nil || c.out.writing != nil:
@@ -351,8 +358,8 @@ func (c *Conn) isDue(k *Call) bool {
 	}
 }
 
-// unreserve clears call's output buffer reservation and returns its size in bytes. Those bytes stay in the server-wide
-// count, which the caller must adjust. The caller holds c.mu.
+// unreserve cancels the output buffer space reserved for the request k, and returns its size in bytes. The caller must
+// adjust the server-wide count of buffered bytes, which still includes that space. The caller holds c.mu.
 func (c *Conn) unreserve(k *Call) int {
 	n := k.reserved
 	k.reserved = 0
@@ -360,8 +367,9 @@ func (c *Conn) unreserve(k *Call) int {
 	return n
 }
 
-// retryDeferred reruns the deferred requests whose responses now fit the output buffer. It proceeds in order of
-// arrival, except that small responses may overtake a large response that still does not fit. The caller holds c.mu.
+// retryDeferred reruns the requests that were postponed for lack of output buffer space, if their responses now fit. It
+// takes them in order of arrival, but small responses may overtake a large response that still does not fit. The caller
+// holds c.mu.
 func (c *Conn) retryDeferred() {
 	calls := &c.calls
 	for i := 0; i < len(calls.deferred); {
@@ -406,7 +414,7 @@ func (call *Call) finish(a Answer) {
 	after := call.follower
 	switch {
 	case call.joined:
-		after = nil // the follower joined this request, so it has already started
+		after = nil // Do not start the next request: it executes together with this request, so it has already started.
 	case after == nil:
 		delete(c.calls.tails, call.key)
 	}
@@ -446,10 +454,11 @@ func (c *Conn) armTimer(due time.Time) {
 	}
 }
 
-// expire runs when the connection's timer fires. It cancels the requests that have timed out and queues their failure
-// responses, which a worker writes. Those requests may still be executing; their results are discarded. Without
-// Config.Ordered, deadlines follow the order of arrival, so expire stops at the first unexpired request instead of
-// scanning thousands.
+// expire cancels the requests that have timed out, and queues their failure responses. It runs when the connection's
+// timer fires. The canceled requests may still be executing; their results are discarded.
+//
+// Without Config.Ordered, deadlines follow the order of arrival. So expire can stop at the first unexpired request
+// instead of scanning thousands.
 func (c *Conn) expire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -27,7 +27,7 @@ const yieldInterval = 64
 
 var (
 	errStopping          = errors.New("server is stopping")
-	errIdle              = errors.New("idle")
+	errIdle              = errors.New("connection was idle for too long")
 	errStalled           = errors.New("incomplete request: read timed out")
 	errTruncated         = errors.New("connection ended within a message")
 	errTooLong           = errors.New("message is over its largest size")
@@ -73,16 +73,25 @@ type Conn struct {
 	nc      net.Conn
 	session Session
 	in      inbox // the input buffer; used by the reading goroutine only
-	// Whether other goroutines have used the Conn, so that mu is needed; used by the reading goroutine only.
-	shared       bool
-	multiplexed  bool              // whether ForMany was called; used by the reading goroutine only
-	batches      [BatchKinds]batch // batches that are still being collected; used by the reading goroutine only
-	leader       *Call             // a request delayed by Call.Leads; used by the reading goroutine only
-	closed       chan struct{}     // closed when the connection has been closed
-	readDone     atomic.Bool       // set when no more requests will be read
-	failing      atomic.Bool       // set by Call.FailFollowers: new requests fail until the input buffer is empty
-	requestCount atomic.Uint64     // the number of requests parsed so far
-	caller       string            // the client's name, cached by Server.Callers; guarded by Server.mu
+	// shared is true once other goroutines may use the Conn. Until then, the reading goroutine need not lock mu. Only
+	// the reading goroutine accesses this field.
+	shared bool
+	// multiplexed is true if the connection carries the requests of many clients, as a proxy's does. Only the reading
+	// goroutine accesses it.
+	multiplexed bool
+	// batches holds the parsed requests that will be started together, by kind of batch. Only the reading goroutine
+	// accesses it.
+	batches [BatchKinds]batch
+	// leader is a request that is held back so that later pipelined requests can join it, or nil. Only the reading
+	// goroutine accesses it.
+	leader   *Call
+	closed   chan struct{} // closed when the connection has been closed
+	readDone atomic.Bool   // set when no more requests will be read
+	// failing is true after a write with an unknown outcome (see Call.FailFollowers). Requests then fail without
+	// executing, until the input buffer is empty.
+	failing      atomic.Bool
+	requestCount atomic.Uint64 // the number of requests parsed so far
+	caller       string        // the client's name, cached by Server.Callers; guarded by Server.mu
 
 	mu       sync.Mutex
 	progress sync.Cond // wakes the reading goroutine when a request finishes or output is written
@@ -93,10 +102,12 @@ type Conn struct {
 	broken   error // the error that made the connection unwritable, or nil
 }
 
-// ForMany marks the connection as multiplexing many clients, as a proxy's connection does. Its limit on requests in
-// flight rises to a sixteenth of Limits.MaxRequests, so that slow requests do not block the others. The limit is no
-// higher because a Raft follower can forward only a quarter of MaxRequests to the leader, and reads need that capacity
-// too. Call ForMany from Session.Next.
+// ForMany marks the connection as carrying the requests of many clients, as a proxy's connection does. Call it from
+// Session.Next.
+//
+// The connection may then have a sixteenth of Limits.MaxRequests in flight, so that slow requests do not block the
+// others. The limit is no higher because a Raft follower can forward only a quarter of MaxRequests to the leader, and
+// reads need that capacity too.
 func (c *Conn) ForMany() { c.multiplexed = true }
 
 // Addrs returns the connection's remote (client) and local addresses.
@@ -131,7 +142,8 @@ func (c *Conn) run() {
 	defer c.nc.Close()
 	err := c.handshake()
 	switch {
-	// Probably a health check that only tests whether the port is open.
+	// The client disconnected during the handshake. It is probably a health check that only tests whether the port is
+	// open.
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
 		c.s.cfg.Logger.Debug("connection lost", "remote", remoteName(c.nc), "error", err)
 		return
@@ -226,7 +238,9 @@ func (c *Conn) parseNext() (bool, error) {
 // read flushes the pending responses, and then blocks until more input arrives.
 func (c *Conn) read() error {
 	if c.leader != nil && c.in.readRest(c) {
-		return nil // Parse the new input first, so that the rest of a long pipeline can still join its first request.
+		// More input has arrived. Parse it before starting the held-back request, so that the rest of a long pipeline
+		// can execute together with that request.
+		return nil
 	}
 	c.startLeader()
 	if err := c.flush(); err != nil {
@@ -301,21 +315,23 @@ func (c *Conn) awaitCapacity() error {
 // heavily loaded.
 const minOpenRequests = 4
 
-// maxOpenRequests returns the connection's current limit on requests in flight. The caller holds c.mu.
+// maxOpenRequests returns how many requests the connection may currently have in flight. The caller holds c.mu.
 //
 // On an unordered connection, the limit is 0 while many responses are unread. An ordered connection cannot be stopped
-// that way, because its client may send a whole pipeline before it reads. Instead, once half of MaxRequests are in
-// flight, the other half is divided equally among all possible connections.
+// that way, because its client may send a whole pipeline before it reads. Instead, its limit shrinks once the server
+// has half of MaxRequests in flight: each possible connection then gets an equal share of the other half.
 func (c *Conn) maxOpenRequests() int {
 	l := &c.s.cfg.Limits
 	switch open := c.s.counters.inFlight.Load(); {
-	// More output is buffered than one maximum-size value would explain.
+	// Accept no requests while the client has a large backlog of unread responses. A single large value stays below
+	// this threshold.
 	case !c.s.cfg.Ordered && c.out.size > 2*maxConnBuffer:
 		return 0
-	// Raise the limit only under light load, to leave capacity for other connections.
+	// A proxy's connection gets a higher limit, but only under light load, to leave capacity for other connections.
 	case c.multiplexed && open < int64(l.MaxRequests/8):
 		return max(l.MaxInFlight, l.MaxRequests/16)
-	// These requests may stay open until their clients read responses.
+	// The server is half full. Lower the limit, because requests on an ordered connection may stay open until the
+	// client reads its responses.
 	case c.s.cfg.Ordered && open >= int64(l.MaxRequests/2):
 		return min(l.MaxInFlight, max(minOpenRequests, l.MaxRequests/2/l.MaxConns))
 	default:
@@ -357,7 +373,8 @@ func (c *Conn) awaitUntil(ok func() bool) error {
 func (c *Conn) maxHeldBytes() int {
 	maxBytes, limit := maxConnBuffer, c.s.cfg.MaxHeld
 	if c.multiplexed {
-		// A high limit is safe, because the store rejects requests that it cannot execute in time.
+		// A proxy's connection may use most of the server's limit. That is safe, because the store rejects requests
+		// that it cannot execute in time.
 		maxBytes = max(maxBytes, limit/4*3)
 	}
 	if c.s.counters.held.Load() > int64(limit) {
@@ -382,8 +399,8 @@ func (c *Conn) readError(err error) error {
 	return err
 }
 
-// finish runs after the read loop has stopped with the error why. It counts and logs the reason, and then waits until
-// all pending responses have been written.
+// finish handles the end of the connection's read loop; why is the error that stopped the loop. finish counts and logs
+// that error, and then waits until all pending responses have been written.
 func (c *Conn) finish(why error) {
 	c.readDone.Store(true)
 	n, s := &c.s.counters, c.s

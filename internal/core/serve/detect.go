@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// WrongProtocol returns the error for a client that does not speak the server's protocol, own. other names the protocol
-// that the client appears to speak, and is empty if that is unknown.
+// WrongProtocol returns the error for a client that uses the wrong protocol. own names the server's protocol. other
+// names the protocol that the client appears to speak, and is empty if that is unknown.
 func WrongProtocol(own, other string) error {
 	if other == "" {
 		return errors.New("the client does not speak " + own)

@@ -185,7 +185,7 @@ func start(t *testing.T, kind string, limits Limits) *testServer {
 	if i.Server, err = New(cfg); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { // check for leaks after the server has closed
+	t.Cleanup(func() { // After the server has closed, check that it has leaked nothing.
 		if s := i.Stats(); s.Connections != 0 || s.Untaken != 0 || i.counters.unfinished.Load() != 0 {
 			t.Errorf("connections or buffers leaked after Close: %+v", s)
 		}

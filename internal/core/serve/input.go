@@ -13,7 +13,8 @@ import (
 const (
 	readBuffer = 4096     // the initial size in bytes of a connection's read buffer
 	busyBuffer = 32 << 10 // the read buffer size for a connection that has filled its initial buffer
-	// The limit on extra non-blocking reads during shutdown, since a client may keep sending.
+	// maxShutdownReads limits the non-blocking reads that collect already arrived requests during shutdown. Without a
+	// limit, a client that keeps sending could delay the shutdown forever.
 	maxShutdownReads = 16
 )
 
@@ -21,17 +22,22 @@ var readBuffers = sync.Pool{New: func() any { return new([readBuffer]byte) }}
 
 // An inbox is a connection's read buffer. buf[from:to] holds the bytes that have been received but not yet consumed.
 type inbox struct {
-	small *[readBuffer]byte // the pooled array behind buf; nil if buf is a larger allocation
-	// The size of buf if it is a larger allocation that counts toward MaxHeld; otherwise 0.
-	large         int
-	borrowed      int // bytes taken from the budget's Input pool for buf; if not 0, large is 0
-	buf           []byte
-	from, to      int
-	arrival       time.Time     // when the most recent bytes were read
-	unfinished    bool          // whether buf starts with an incomplete request, so that MessageTimeout applies
-	starved       bool          // whether there was no memory for the rest of that request
-	timeLeft      time.Duration // the unused part of MessageTimeout; it runs only while the server is reading
-	shutdownReads int           // the number of non-blocking reads made during shutdown
+	// small is the pooled array that backs buf, or nil if buf has grown beyond its initial size.
+	small *[readBuffer]byte
+	// large is the size of buf in bytes if buf has grown and counts toward Limits.MaxHeld. Otherwise it is 0.
+	large int
+	// borrowed is the memory, in bytes, taken from the memory budget's Input pool for buf. Borrowed memory is not
+	// counted in large.
+	borrowed   int
+	buf        []byte
+	from, to   int
+	arrival    time.Time // when the most recent bytes were read
+	unfinished bool      // whether buf starts with an incomplete request, so that MessageTimeout applies
+	starved    bool      // starved is true if there was no memory to receive the rest of an incomplete request.
+	// timeLeft is how much longer the client may take to finish sending the current request. It counts down only while
+	// the server is reading.
+	timeLeft      time.Duration
+	shutdownReads int // the number of non-blocking reads made during shutdown
 }
 
 func (in *inbox) bytes() []byte { return in.buf[in.from:in.to] }
@@ -55,7 +61,7 @@ func (in *inbox) read(c *Conn) error {
 		in.to += n
 		c.s.counters.bytesIn.Add(uint64(n))
 		in.arrival = time.Now()
-		return nil // any error is reported again by the next read
+		return nil // Some bytes arrived, so ignore err. The next read reports it again.
 	}
 	if err == nil {
 		err = io.ErrNoProgress
@@ -107,7 +113,9 @@ func (in *inbox) grow(c *Conn) error {
 	if size <= len(in.buf) {
 		return protocolError{errTooLong}
 	}
-	for { // reserve by compare-and-swap, since other connections grow concurrently
+	// Add the extra bytes to the server's total by compare-and-swap, since other connections grow their buffers
+	// concurrently.
+	for {
 		before := s.counters.unfinished.Load()
 		after := before + int64(size-in.large)
 		if after > int64(s.cfg.MaxHeld) && size > s.fairShare(s.cfg.MaxHeld) {
@@ -125,13 +133,15 @@ func (in *inbox) grow(c *Conn) error {
 func (in *inbox) move(c *Conn, size int) {
 	grown := make([]byte, size)
 	to := copy(grown, in.bytes())
-	in.large = 0 // stop release from subtracting the old size a second time
+	// The caller has already accounted for the old buffer, so keep release from subtracting its size again.
+	in.large = 0
 	in.release(c)
 	in.buf, in.to, in.large = grown, to, size
 }
 
-// canKeepBusyBuffer reports whether the read buffers may grow by more bytes just to read many small requests per system
-// call. Such buffers may use only a sixteenth of Limits.MaxHeld; the rest is for large requests.
+// canKeepBusyBuffer reports whether a busy connection may have an enlarged read buffer, to read many small requests per
+// system call. more is the additional memory needed, in bytes. Such buffers may use only a sixteenth of Limits.MaxHeld;
+// the rest is for large requests.
 func (s *Server) canKeepBusyBuffer(more int) bool {
 	return s.cfg.MaxMessage >= busyBuffer && s.counters.unfinished.Load()+int64(more) <= int64(s.cfg.MaxHeld/16)
 }

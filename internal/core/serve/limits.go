@@ -14,13 +14,13 @@ type Limits struct {
 	// failure response. With Config.Ordered, the timeout restarts whenever an earlier request on the connection
 	// finishes in time. The default is 2 s.
 	RequestTimeout time.Duration
-	// MaxConns is the maximum number of open connections. Further connections are closed immediately, so that a client,
-	// such as a web server in the middle of a TLS handshake, continues without the cache instead of waiting. The
-	// default is 65536, or less if the open file limit requires it, leaving some files for other uses.
+	// MaxConns is the maximum number of open connections. Further connections are closed immediately, so that their
+	// clients can continue without the cache instead of waiting. The default is 65536, or less if the open file limit
+	// is too low.
 	//
-	// Up to a quarter of the connections may be in their TLS handshake. At either limit, the oldest handshake of the
-	// address with the most handshakes is dropped, so clients without a certificate cannot lock out clients that have
-	// one.
+	// Up to a quarter of the connections may be in their TLS handshake. When either limit is reached, the server drops
+	// a handshake in progress: the oldest one from the address that has the most. So clients without a certificate
+	// cannot lock out clients that have one.
 	MaxConns int
 	// MaxInFlight is the maximum number of concurrent requests on one connection. At the limit, the server stops
 	// reading from the connection. The default is 512. Connections that multiplex many clients may have more; see
@@ -30,14 +30,18 @@ type Limits struct {
 	// The default is 65536.
 	MaxRequests int
 	// MaxUntaken is the output buffer limit: the maximum total bytes of responses that wait to be written to clients.
-	// Above three quarters of the limit, the server stops reading from connections that buffer more than their fair
-	// share and more than 64 KiB. Above the limit, such a connection is closed when it gets another response. Read
-	// requests are instead deferred until there is space; see Call.HasRoom. The default is 256 MiB.
+	// The default is 256 MiB.
+	//
+	// The limit affects only connections that buffer more than their fair share and more than 64 KiB. Above three
+	// quarters of the limit, the server stops reading from such a connection. Above the limit, it closes such a
+	// connection when the connection gets another response. Read requests are instead postponed until there is space;
+	// see Call.HasRoom.
 	MaxUntaken int
-	// MaxHeld is the maximum total bytes of the requests in flight in the whole server. Above the limit, the server
-	// stops reading from connections that hold more than their fair share and more than 64 KiB. The same limit applies
-	// separately to partly received requests; above it, a connection that needs more than its fair share is closed. The
-	// default is 256 MiB.
+	// MaxHeld is the maximum total bytes of the requests in flight in the whole server. The default is 256 MiB. Above
+	// the limit, the server stops reading from connections that hold more than their fair share and more than 64 KiB.
+	//
+	// The same limit applies separately to partly received requests. When they exceed it, a connection that needs more
+	// than its fair share is closed.
 	MaxHeld int
 	// MessageTimeout is how long a client may take to finish sending a request, or to complete a TLS handshake. The
 	// default is 10 s.

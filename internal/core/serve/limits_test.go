@@ -218,7 +218,8 @@ func unfinishedMessages(t *testing.T, concurrently bool) {
 		if n := s.counters.unfinished.Load(); n > limit {
 			t.Errorf("got %d bytes of read buffers, want at most %d", n, limit)
 		}
-		// If the connections reach the limit concurrently, all of them may be closed.
+		// Expect some of the 8 connections to be closed. All 8 may be closed only if they reach the memory limit
+		// concurrently.
 		if n := s.Stats().Stalled; n == 0 || n == 8 && !concurrently {
 			t.Errorf("got %d of 8 connections closed, want some but not all", n)
 		}
@@ -273,7 +274,9 @@ func TestMaxHeld(t *testing.T) {
 			defer nc.Close()
 			all = append(all, nc)
 		}
-		synctest.Wait() // wait for all connections to register, since their number sets each one's share
+		// Wait until the server has registered all connections, because each connection's memory share depends on their
+		// number.
+		synctest.Wait()
 		for _, nc := range all {
 			go nc.Write(burst) // blocks, because the server stops reading partway
 		}
@@ -360,8 +363,8 @@ func TestUnorderedTimeoutIncludesQueueing(t *testing.T) {
 	})
 }
 
-// TestDeadlineAfterLateRequest checks that a queued request still times out if its predecessor finishes at its own
-// deadline, before the connection's timer has fired.
+// TestDeadlineAfterLateRequest checks that a queued request still times out after a race with the timeout timer. In
+// that race, the request ahead of it finishes at its deadline, just before the timer fires.
 func TestDeadlineAfterLateRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
@@ -434,8 +437,8 @@ func TestManyUnreadResponses(t *testing.T) {
 			completeAll(answer)
 			maxBytes := limit
 			if c.conns > 1 {
-				// After some connections have reached the output buffer limit, each other connection may still buffer
-				// its fair share of that limit, plus the response that is being written.
+				// Allow for the server's output buffer limit twice: a few connections can fill it, and each other
+				// connection may still buffer its fair share. Also allow for one response being written per connection.
 				maxBytes = 2*s.softOutputLimit() + c.conns*max(c.size, 2*flushSize)
 			}
 			if n := int(s.Stats().Untaken); c.ordered && n < limit/2 || n > maxBytes {

@@ -18,8 +18,8 @@ import (
 //  2. A request may hand over the Work pool memory in which it has built a large response (Call.Prepaid). If the
 //     response would exceed MaxUntaken, the connection keeps that memory until the response is written.
 
-// maxPaid limits the bytes of the budget's Work pool that one connection may keep for unwritten responses. A single
-// response may exceed it.
+// maxPaid is the maximum memory, in bytes, that one connection may borrow from the server's memory budget for responses
+// that are not written yet. A single response may exceed it.
 const maxPaid = 32 << 20
 
 // NewBudget returns a memory budget for servers whose combined output buffer limit is l.MaxUntaken. The budget is five
@@ -42,8 +42,8 @@ func SetBudget(s *Server, b *budget.Budget) { s.budget = b }
 // Budget returns the server's budget, or nil if it has none.
 func (c *Conn) Budget() *budget.Budget { return c.s.budget }
 
-// Admit blocks until it has taken n bytes from pool for the request that Session.Next is parsing, or until the wait
-// times out. It returns the error of [budget.Pool.Take].
+// Admit takes n bytes of memory from pool for the request that Session.Next is parsing. It blocks until the memory is
+// free or the wait times out, and returns the error of [budget.Pool.Take].
 func (c *Conn) Admit(pool *budget.Pool, n int) error {
 	// Start earlier requests and flush their responses before blocking, because they may hold the memory that this
 	// request needs. A write error is reported again by the next read or write.
@@ -60,13 +60,14 @@ func (c *Conn) Starved() bool { return c.in.starved }
 
 // errStarved means that there is no memory to grow the read buffer. Session.Next must get a chance to reject the
 // request before the next read.
-var errStarved = errors.New("no memory for the message")
+var errStarved = errors.New("not enough memory to receive the request")
 
 // awaitInput waits for memory from the budget's Input pool, and then grows the read buffer to the maximum request size.
 // It returns errStarved after the first timeout, and errReadBufferLimit after the second.
 func (in *inbox) awaitInput(c *Conn) error {
 	s := c.s
-	// A connection that is suspended by a blocking command could hold the pool's memory indefinitely.
+	// Do not wait if there is no memory budget. Also do not wait during a blocking command such as BLPOP, which could
+	// hold the borrowed memory indefinitely.
 	if s.budget == nil || c.watch.reading {
 		return errReadBufferLimit
 	}
@@ -74,7 +75,7 @@ func (in *inbox) awaitInput(c *Conn) error {
 	if !in.starved {
 		wait = min(wait, s.cfg.RequestTimeout)
 	}
-	// Pool.Take waits for only half of the context's timeout.
+	// Double the timeout, because Pool.Take waits for only half of the context's remaining time.
 	ctx, cancel := context.WithTimeout(context.Background(), 2*wait)
 	defer cancel()
 	go func() {
@@ -112,14 +113,14 @@ func (in *inbox) shrink(c *Conn) {
 	}
 }
 
-// AnswerPrepaid is like Answer, for a response whose memory was already taken from the budget's Work pool. The
-// connection takes ownership of those prepaid bytes.
+// AnswerPrepaid queues the response a, like Answer. prepaid is the number of bytes that the caller has already taken
+// from the memory budget's Work pool for the response. The connection returns them to the pool.
 func (c *Conn) AnswerPrepaid(a Answer, prepaid int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.broken != nil:
-		a.AppendAnswer(nil) // the output is discarded, but the call may update statistics
+		a.AppendAnswer(nil) // Encode the response and discard it, because encoding may update statistics.
 		c.s.refund(&prepaid)
 	case c.s.cfg.Ordered && c.calls.list.First() != nil:
 		k := &Call{c: c}
@@ -142,8 +143,9 @@ func (s *Server) refund(prepaid *int) {
 	}
 }
 
-// keepPaid tries to charge n bytes of buffered responses to the budget's Work pool instead of Limits.MaxUntaken. It
-// returns false if n is 0 or the connection would keep too much of the pool. The caller holds c.mu.
+// keepPaid tries to count n bytes of buffered responses against the shared memory budget (its Work pool), instead of
+// against the output buffer limit. It returns false if n is 0 or the connection would hold too much of the budget. The
+// caller holds c.mu.
 func (c *Conn) keepPaid(n int) bool {
 	if n == 0 || c.out.paid > 0 && c.out.paid+n > min(maxPaid, c.s.budget.Work.Limit()/4) {
 		return false

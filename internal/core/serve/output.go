@@ -27,13 +27,17 @@ const (
 // An outbox buffers a connection's responses until they are written to the socket. It is guarded by the connection's
 // mu.
 type outbox struct {
-	buf          *[]byte   // the buffer to which new responses are appended; nil if nothing is queued
-	full         []*[]byte // the filled buffers that precede buf, oldest first
-	writing      *[]byte   // the buffer that is currently being written
-	size         int       // bytes of queued responses, including those held back for ordering but excluding writing
-	paid         int       // bytes of responses charged to the budget's Work pool instead of MaxUntaken
+	buf     *[]byte   // the buffer to which new responses are appended; nil if nothing is queued
+	full    []*[]byte // the filled buffers that precede buf, oldest first
+	writing *[]byte   // the buffer that is currently being written
+	// size is the total bytes of queued responses. It includes responses that wait for an earlier response, but not the
+	// buffer that is being written.
+	size int
+	// paid is the bytes of responses that count against the shared memory budget instead of the output buffer limit.
+	paid         int
 	lastResponse time.Time
-	blockedSince time.Time // when the reading goroutine first found the current write unfinished, or zero
+	// blockedSince is when the current write was first seen to be blocked, or zero if it was not.
+	blockedSince time.Time
 }
 
 // bufferFor returns the buffer to which the next response should be appended. size is the response's expected size in
@@ -67,7 +71,7 @@ func (o *outbox) add(answers *[]byte) {
 // later responses, at the latest when the connection waits for more input.
 func (c *Conn) Answer(a Answer) { c.AnswerPrepaid(a, 0) }
 
-// respond queues a as the response to call, unless call already has a response. With Config.Ordered, it holds the
+// respond queues a as the response to the request k, unless k already has a response. With Config.Ordered, it holds the
 // response back until all earlier requests have theirs. The caller holds c.mu.
 func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 	if k.responded || c.broken != nil {
@@ -101,8 +105,10 @@ func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 }
 
 // encode appends the response a to buf and updates the memory accounting. reserved is the output buffer space reserved
-// for a, and prepaid is its memory from the Work pool, both in bytes. If a has neither, the server exceeds MaxUntaken,
-// and this connection exceeds its fair share, encode closes the connection. The caller holds c.mu.
+// for a, and prepaid is the memory already taken from the budget for it, both in bytes. The caller holds c.mu.
+//
+// encode closes the connection if it buffers more than its fair share while the server exceeds MaxUntaken. A response
+// is exempt if it has reserved space, or if the connection may keep its prepaid memory.
 func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) {
 	if c.s.cfg.IdleTimeout > 0 {
 		c.out.lastResponse = time.Now()
@@ -149,7 +155,7 @@ func (c *Conn) flush() error {
 		if c.out.blockedSince.IsZero() {
 			c.out.blockedSince = now
 		}
-		// Cap the extensions, so that a client that never reads still times out.
+		// Extend the write deadline for at most ten timeouts, so that a client that never reads still times out.
 		if now.Sub(c.out.blockedSince) < 10*timeout {
 			c.nc.SetWriteDeadline(now.Add(timeout))
 		}
@@ -158,10 +164,10 @@ func (c *Conn) flush() error {
 	return c.broken
 }
 
-// flushLocked writes the queued responses from the reading goroutine, which must hold c.mu. It hands a write that would
-// block to a worker in two cases. On an ordered connection, reading must continue, because the client may send its
-// whole pipeline before it reads a response. On a proxy's connection, a large response must not delay other clients'
-// requests.
+// flushLocked writes the queued responses. Only the reading goroutine calls it, with c.mu held. In two cases it hands a
+// write that would block to a worker goroutine, so that reading can continue:
+//   - On an ordered connection, the client may send its whole pipeline before it reads a response.
+//   - On a proxy's connection, a large response must not delay the requests of other clients.
 func (c *Conn) flushLocked() {
 	c.startPending()
 	switch {
@@ -192,8 +198,8 @@ func (c *Conn) flushSoon(mayWait bool) {
 	}
 }
 
-// A flushTask is a worker task that writes a connection's queued responses. The connection's Writer must already be
-// claimed.
+// A flushTask writes a connection's queued responses on a worker goroutine. Call Claim on the connection's writer
+// before starting the task.
 type flushTask struct{ c *Conn }
 
 func (t flushTask) run() {

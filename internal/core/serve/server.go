@@ -62,7 +62,7 @@ type Server struct {
 
 	stopping atomic.Bool
 	stopAt   time.Time     // the read deadline during shutdown; written before stopping is set
-	stopped  chan struct{} // closed when stopping is set
+	stopped  chan struct{} // closed when the server begins to shut down
 
 	mu          sync.Mutex
 	listeners   map[net.Listener]struct{}
@@ -94,8 +94,8 @@ func New(cfg Config) (*Server, error) {
 // Limits returns the server's effective limits, with the defaults filled in.
 func (s *Server) Limits() Limits { return s.cfg.Limits }
 
-// A limitedLog is a rate-limited logger, with the message under which its remaining suppressed lines are counted at
-// shutdown.
+// A limitedLog pairs a rate-limited logger with a final message. The server logs that message at shutdown, with the
+// number of suppressed lines that were not yet reported.
 type limitedLog struct {
 	*ratelog.Logger
 	msg string

@@ -13,8 +13,10 @@ import (
 
 // A watch is the state of a connection that is suspended by a blocking request.
 type watch struct {
-	wanted     bool        // whether Suspend was called; used by the reading goroutine only
-	reading    bool        // whether the reading goroutine is in watchClient; guarded by Conn.mu
+	// wanted is true if the session has asked to suspend the connection. Only the reading goroutine accesses it.
+	wanted bool
+	// reading is true while the suspended connection is being read to detect a disconnect. It is guarded by Conn.mu.
+	reading    bool
 	backlogged atomic.Bool // whether the read buffer filled up while the connection was suspended
 }
 
@@ -45,7 +47,7 @@ func (c *Conn) watchClient() error {
 	err := c.flush()
 	for err == nil && c.keepWatching() {
 		if err = c.readError(c.in.read(c)); errors.Is(err, os.ErrDeadlineExceeded) {
-			err = nil // wakeWatcher interrupted the read
+			err = nil // This timeout is not an error: wakeWatcher uses a deadline to interrupt the read.
 		}
 	}
 	c.mu.Lock()

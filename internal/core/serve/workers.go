@@ -17,9 +17,10 @@ const workerIdle = 10 * time.Second
 type workers struct {
 	wg sync.WaitGroup // counts the worker goroutines
 
-	mu     sync.Mutex
-	idle   []*worker
-	unused int // the minimum length of idle since the last trim, which is the number of surplus workers
+	mu   sync.Mutex
+	idle []*worker
+	// unused is the number of workers that have stayed idle since the last call of trim. The next call stops them.
+	unused int
 	timer  *time.Timer
 	armed  bool
 	closed bool

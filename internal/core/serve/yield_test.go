@@ -54,7 +54,7 @@ func TestFloodingConnectionYields(t *testing.T) {
 	for range turns {
 		runtime.Gosched()
 	}
-	// The bound includes an allowance for up to 64 KiB of read-ahead.
+	// Expect at most about two runs of yieldInterval requests per scheduler round, plus 64 KiB of read-ahead.
 	if requests := (read.Load() - before) / int64(len(request)); requests > 2*turns*yieldInterval+1<<16 {
 		t.Errorf("the connection read %d requests in %d scheduler rounds: it does not yield", requests, turns)
 	}

@@ -49,16 +49,18 @@ func Recorded(t *testing.T, test func(*testing.T)) {
 	})
 }
 
-// recordedAt is roughly when the conversations were recorded. Some conversations contain absolute times, which must
-// stay in the past or in the future.
+// recordedAt is roughly when the expected responses in testdata were recorded from real Redis and memcached servers.
+// Some requests contain absolute times, which must stay in the past or in the future.
 var recordedAt = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // Recording reports whether the flag -record is set. Only then does [Compare] need a real Redis or memcached server.
 func Recording() bool { return *record }
 
-// Compare replays every conversation in file against each server in ours, and compares the responses with the recorded
-// responses of the reference server (Redis or memcached). With the flag -record it first records new responses from
-// theirs, unless theirs is nil. The reason for each intended difference must appear in the text docs.
+// Compare checks that our servers respond like the reference server (real Redis or memcached). It replays every
+// conversation in file against each server in ours, and compares the responses with the recorded ones. The reason for
+// each intended difference must appear in the text docs.
+//
+// With the flag -record, Compare first records new responses from the reference server theirs, unless theirs is nil.
 func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 	t.Helper()
 	docs = strings.Join(strings.Fields(docs), " ") // ignore line breaks
@@ -66,7 +68,7 @@ func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 	for i := range all {
 		c := &all[i]
 		if testing.Short() && veryLong.MatchString(strings.Join(c.Send, "")) {
-			continue // like [testutil.Large], skip large values under -short
+			continue // Skip conversations with large values under -short, because they are slow with the race detector.
 		}
 		if *record && theirs != nil {
 			c.theirs = theirs(t, c)

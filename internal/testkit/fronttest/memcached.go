@@ -24,7 +24,7 @@ type Codec interface {
 type Versions []string
 
 func (v *Versions) number(version string) string {
-	if version == "0" { // 0 is never a record's version
+	if version == "0" { // Leave the CAS value 0 unchanged, because it never identifies a version of a record.
 		return version
 	}
 	for i, s := range *v {
@@ -87,7 +87,8 @@ func converseMemcached(t *testing.T, c *Conversation, addr string, codec Codec, 
 	for {
 		n, err := p.Read(b)
 		if got = append(got, b[:n]...); err != nil {
-			break // EOF, or a reset if the server did not read all requests
+			// The server has closed the connection. That is a reset instead of EOF if it did not read all requests.
+			break
 		}
 	}
 	known = nil
@@ -159,7 +160,8 @@ func (Binary) Request(line string) string {
 		case "v":
 			value = Unquote(arg)
 		case "cas":
-			// Keep the opaque field independent of the number of digits in the server's CAS values.
+			// The request's opaque field is derived from the length of the line. Count the CAS value as one digit, so
+			// that the field is the same for every server.
 			h[15] -= byte(len(arg) - 1)
 			n, _ := strconv.ParseUint(arg, 10, 64)
 			binary.BigEndian.PutUint64(h[16:], n)

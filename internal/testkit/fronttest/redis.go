@@ -38,7 +38,8 @@ func Redis(addr, password string, slowly bool) Partner {
 		for {
 			n, err := p.Read(b)
 			if got = append(got, b[:n]...); err != nil {
-				break // EOF, or a reset if the server did not read all requests
+				// The server has closed the connection. That is a reset instead of EOF if it did not read all requests.
+				break
 			}
 		}
 		got = clientID.ReplaceAll(got, []byte("$1:1"))

@@ -11,8 +11,10 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Wrap returns m as each of the three kinds of store that a server treats differently: an in-memory store that returns
-// immediately, a blocking store, and an asynchronous store that uses callbacks.
+// Wrap returns three views of m, one for each kind of store that a server treats differently:
+//   - an in-memory store that returns immediately
+//   - a blocking store
+//   - an asynchronous store that uses callbacks
 func Wrap(m *store.Memory) []store.Records {
 	return []store.Records{m, Waiting(m), callbackStore{waiting{m, m}}}
 }
@@ -160,8 +162,9 @@ func SlowlyInBubble(t *testing.T, test func(t *testing.T, s *Slow, as store.Reco
 	testutil.RunBubble(t, "async", func(t *testing.T) { s := NewSlow(t); test(t, s, async{s}) })
 }
 
-// Slowly runs test twice: with a blocking [Slow] store and with an asynchronous one. The test controls the calls
-// through s, and passes the argument as to the server as its store.
+// Slowly runs test twice, with a store whose timing the test controls: once as a blocking store and once as an
+// asynchronous store. test receives that store in two forms. s controls the calls, and as is the store to give to the
+// server.
 func Slowly(t *testing.T, test func(t *testing.T, s *Slow, as store.Records)) {
 	t.Run("waiting", func(t *testing.T) { s := NewSlow(t); test(t, s, s) })
 	t.Run("async", func(t *testing.T) { s := NewSlow(t); test(t, s, async{s}) })

@@ -26,7 +26,7 @@ type Accounts struct {
 	mu       sync.Mutex
 	last     uint64          // highest counter value of any acknowledged transfer
 	moves    map[uint64]bool // counter values of all acknowledged transfers
-	replaced bool            // a backup was restored, so transfers may have been undone
+	replaced bool            // replaced is true once a backup has been restored, which may have undone transfers.
 }
 
 const (

@@ -21,8 +21,9 @@ func RecordKind(which int) wire.Op {
 	return wire.OpLoad
 }
 
-// RecordCondition maps a random number from 0 to 7 to a write condition. latest is the newest version that any client
-// has seen, or 0 if there is none. Most conditions require that version, so that several clients race to update it.
+// RecordCondition maps which, a random number from 0 to 7, to the condition of a write. latest is the newest version of
+// the record that any client has seen, or 0 if there is none. Most conditions require that version, so that several
+// clients race to update the record.
 func RecordCondition(which int, latest uint64) wire.Condition {
 	if which <= int(wire.IfPresent) || latest == 0 {
 		return wire.Condition{If: wire.If(which % int(wire.IfVersion))}

@@ -24,25 +24,27 @@ const never = time.Duration(math.MaxInt64)
 type Op struct {
 	Kind     wire.Op
 	Value    uint64 // value that an ADD or STORE wrote, or that a GET or LOAD returned
-	OK       bool   // the write succeeded, or the read found the key
-	Conflict bool   // the write was rejected because the key exists or has another version
-	Unknown  bool   // the outcome is unknown: a write may have taken effect, or may do so later
+	OK       bool   // OK is true if the write succeeded, or if the read found the key.
+	Conflict bool   // Conflict is true if the write was rejected because the key exists or has another version.
+	// Unknown is true if the call's outcome is unknown. A write may then have taken effect, or may do so later.
+	Unknown bool
 	// Timeout is the TTL of a write; Forever or more means no expiry. For a LOAD it is the remaining TTL, or 0 if
 	// unknown.
 	Timeout   time.Duration
 	Call, Ret time.Duration // start and return times, on a clock that all clients share
 	By        string        // names of the client and the node, for failure messages
 
-	Cond    wire.Condition // condition of a STORE or ERASE
-	Keep    bool           // the STORE keeps the record's existing expiry time
+	Cond    wire.Condition // Cond is what must hold for a STORE or ERASE to succeed, such as a required version.
+	Keep    bool           // Keep is true if a STORE keeps the record's existing expiry time.
 	Version uint64         // version that a STORE created or a LOAD returned; 0 if unknown
 
 	// Swap is set if a STORE returned the value that it replaced. Old is that value, or 0 if the key did not exist.
 	Swap bool
 	Old  uint64
 
-	// Since and Until bound the moment at which the TTL started to run. If both are 0, the TTL started between Call and
-	// Ret. A restored backup is modeled as a STORE whose TTL started when the backup was taken.
+	// Since and Until are the earliest and the latest time at which the written value's TTL can have started. If both
+	// are 0, it started during the call. They are set for the restore of a backup, whose TTLs started when the backup
+	// was taken.
 	Since, Until time.Duration
 
 	// List, if not 0, identifies calls that were sent in one request. They have the same Call time and must take effect
@@ -102,44 +104,50 @@ func (o Op) String() string {
 type tolerance struct {
 	early        time.Duration // how long before its expiry a key may disappear
 	late         time.Duration // how long after its expiry a key may still be returned
-	lost         bool          // a key may disappear at any time
-	neverExpires bool          // a key may be returned at any time after its expiry
+	lost         bool          // If true, a key may disappear at any time.
+	neverExpires bool          // If true, a key may be returned at any time after its expiry.
 }
 
 // A checker is the sequential model of one key. The key expires after its TTL, counted from the instant at which its
 // write took effect.
 type checker struct {
 	tolerance
-	ops []Op // sorted by Call
+	ops []Op // the calls to check, sorted by start time
 }
 
 // A state is the model's state after some of the calls.
 type state struct {
 	item
-	listed string // a bitmap of the calls with a List that have taken effect
+	// listed is a bitmap, indexed by call, of the calls that have taken effect. It covers only calls that share a
+	// request (Op.List), whose order must be checked.
+	listed string
 
-	// afterOptional is set if the last call had an unknown outcome, and so need not have taken effect. previous is then
-	// the item before that call.
+	// afterOptional is true if the most recently applied call had an unknown outcome, so that it may never have taken
+	// effect. previous is then the key's content before that call.
 	afterOptional bool
 	previous      item
 
-	finished bool // every call with a known outcome has taken effect
+	finished bool // finished is true once every call with a known outcome has taken effect.
 }
 
 // An item is the model's content of a key: the latest stored value, which may since have expired.
 type item struct {
 	storedBy   int    // index of the ADD or STORE that wrote the value, or -1 if the key is absent
 	expiryFrom int    // index of the call that set the expiry time
-	version    uint64 // 0 if no client has seen the version
+	version    uint64 // the version of the stored value, or 0 if no client has seen it
 }
 
 var none = item{storedBy: -1, expiryFrom: -1}
 
-// optional reports whether a prepared call may take effect at any time after it began, or never.
+// optional reports whether the call has an unknown outcome and no other call saw its effect. Such a call may take
+// effect at any time after it began, or never. The result is valid only after prepare.
 func (o Op) optional() bool { return o.Ret == never }
 
-// prepare sorts the calls by start time and drops the reads that got no response. A write with an unknown outcome gets
-// the return time never, unless a call saw its value: then the write must have taken effect before that call returned.
+// prepare readies a history for the linearizability search. It sorts the calls by start time, and drops the reads that
+// got no response.
+//
+// It also sets the return time of each write with an unknown outcome. If another call saw the written value, the write
+// must have taken effect before that call returned. Otherwise its return time is infinite (the constant never).
 func prepare(ops []Op) []Op {
 	seen := map[uint64]time.Duration{}
 	for _, o := range ops {
@@ -160,7 +168,8 @@ func prepare(ops []Op) []Op {
 		}
 		if o.Unknown {
 			o.Ret = never
-			// Restores are excluded, because a read of a restored value may have seen the original write.
+			// If a call saw the written value, the write took effect before that call returned. This does not hold for
+			// the restore of a backup, because the call may have seen the original write.
 			if t, ok := seen[o.Value]; ok && o.stores() && o.Until == 0 {
 				o.Ret = max(t, o.Call)
 			}
@@ -182,17 +191,17 @@ func check(ops []Op, b tolerance) string {
 			end = max(end, o.Ret)
 		}
 	}
-	// Porcupine must place every call in the order. Calls with an unknown outcome that never took effect go after this
-	// final marker.
+	// Add a dummy call that marks the end of the history. The checker (Porcupine) must place every call in the order,
+	// so it places the calls that never took effect after this marker.
 	spans = append(spans, Span{end + 1, end + 1})
 	return Search(spans, state{item: none, listed: string(make([]byte, len(ops)/8+1))}, c.next)
 }
 
-// next returns the states that call i can lead to from s.
+// next returns the model states that can result from applying call i in state s.
 //
-// Each call that need not have taken effect (an optional call) would double the search space, so next accepts such a
-// call only directly before a call that depends on it. That loses no linearization: in any other place, the optional
-// call can be postponed or left out.
+// A call with an unknown outcome may or may not have taken effect, which would double the search space. So next accepts
+// such a call only directly before a call that depends on it. No valid order is lost: anywhere else, the call could be
+// postponed or left out.
 func (c *checker) next(s state, i int) (states []state) {
 	if s.finished || i == len(c.ops) {
 		return []state{{finished: true}}
@@ -206,7 +215,9 @@ func (c *checker) next(s state, i int) (states []state) {
 		bits[i/8] |= 1 << (i % 8)
 		listed = string(bits)
 	}
-	var without []item // the outcomes if the optional call had not taken effect
+	// Without lists what the key could hold after call i if the preceding call, whose outcome is unknown, had no
+	// effect.
+	var without []item
 	if s.afterOptional {
 		without = c.outcomes(s.previous, i)
 	}
@@ -241,7 +252,7 @@ func (o Op) since() (from, to time.Duration) {
 	return o.Call, o.Ret
 }
 
-// mayExist reports whether x can still be unexpired when the call o takes effect.
+// mayExist reports whether the stored value x can still be unexpired when the call o takes effect.
 func (c *checker) mayExist(x item, o Op) bool {
 	if x.storedBy < 0 {
 		return false
@@ -250,7 +261,7 @@ func (c *checker) mayExist(x item, o Op) bool {
 	return c.neverExpires || since == never || o.Call <= since+c.ops[x.expiryFrom].Timeout+c.late
 }
 
-// mayBeGone reports whether x can be absent or expired when the call o takes effect.
+// mayBeGone reports whether the stored value x can be absent or expired when the call o takes effect.
 func (c *checker) mayBeGone(x item, o Op) bool {
 	if x.storedBy < 0 || c.lost || o.Ret == never {
 		return true
@@ -259,7 +270,8 @@ func (c *checker) mayBeGone(x item, o Op) bool {
 	return o.Ret >= since+c.ops[x.expiryFrom].Timeout-c.early
 }
 
-// waits reports whether call i must wait for an earlier call of the same request that has not taken effect in s.
+// waits reports whether call i cannot be applied in state s yet, because an earlier call of the same request must take
+// effect first.
 func (c *checker) waits(s state, i int) bool {
 	o := c.ops[i]
 	for j := i - 1; o.List != 0 && j >= 0 && c.ops[j].Call == o.Call; j-- {
@@ -270,8 +282,9 @@ func (c *checker) waits(s state, i int) bool {
 	return false
 }
 
-// step returns the item after call i is applied to x, and whether the call's result is possible for x. A call with an
-// unknown outcome is treated as successful. stepKeepTTL handles a STORE that keeps the existing expiry time.
+// step applies call i to a key whose content is x. It returns the new content, and whether the call's recorded result
+// is possible for x. A call with an unknown outcome is treated as successful. stepKeepTTL handles a STORE that keeps
+// the existing expiry time.
 func (c *checker) step(x item, i int) (item, bool) {
 	o := c.ops[i]
 	there, gone := c.mayExist(x, o), c.mayBeGone(x, o)
@@ -280,7 +293,9 @@ func (c *checker) step(x item, i int) (item, bool) {
 		if o.OK || o.Unknown {
 			return item{storedBy: i, expiryFrom: i}, gone
 		}
-		return x, there || !o.Conflict // a failure without a conflict means that the store was full
+		// An ADD that failed with a conflict requires the key to exist. Any other failure means that the store was
+		// full.
+		return x, there || !o.Conflict
 	case wire.OpRemove:
 		if o.OK || o.Unknown {
 			return none, there
@@ -310,7 +325,8 @@ var verdicts = []struct {
 }{
 	{"expired returned", func(b *tolerance, _ []Op) { b.neverExpires = true }},
 	{"session lost", func(b *tolerance, _ []Op) { b.lost = true }},
-	{"stale read", func(_ *tolerance, ops []Op) { // let each read take effect before it was called
+	// Relax the check by letting each read take effect before it was called.
+	{"stale read", func(_ *tolerance, ops []Op) {
 		for i, o := range ops {
 			if o.reads() || o.Kind == wire.OpHave {
 				ops[i].Call = 0

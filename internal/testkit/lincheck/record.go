@@ -6,8 +6,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// stepRecord implements step for LOAD, STORE and ERASE. The two booleans say whether x may still exist and whether it
-// may be absent or expired.
+// stepRecord applies call i, a LOAD, STORE or ERASE, to a key whose content is x. It returns the new content, and
+// whether the call's recorded result is possible. there says whether x may still exist, and gone whether it may be
+// absent or expired.
 func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 	o := c.ops[i]
 	holds, done := holds(o, x), o.OK || o.Unknown
@@ -35,8 +36,8 @@ func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 	return none, gone
 }
 
-// stepKeepTTL returns the item after call i replaces the value of x but keeps its expiry time. It returns false if call
-// i is not such a STORE or cannot have found x.
+// stepKeepTTL applies call i as a STORE that replaces the key's value x but keeps its expiry time, and returns the
+// key's new content. It returns false if call i is not such a STORE, or if x cannot have existed during the call.
 func (c *checker) stepKeepTTL(x item, i int) (item, bool) {
 	o := c.ops[i]
 	if !o.Keep || o.Kind != wire.OpStore || !o.OK && !o.Unknown || !c.mayExist(x, o) || !holds(o, x) {

@@ -16,7 +16,8 @@ const (
 	Unknown         = "unknown" // the search reached its step limit: neither a pass nor a violation
 )
 
-// A search is limited by model steps and not by time, so that its verdict does not depend on the machine.
+// These constants limit a linearizability search. They count model steps instead of time, so that the verdict does not
+// depend on the speed of the machine.
 const (
 	baseSteps    = 1 << 20
 	stepsPerCall = 1 << 6
@@ -39,7 +40,7 @@ func Search[S comparable](calls []Span, start S, step func(s S, i int) []S) stri
 		Hash: func(s any) uint64 { return maphash.Comparable(seed, s.(S)) },
 		Step: func(s, i, _ any) (next []any) {
 			if stepsLeft--; stepsLeft < 0 {
-				return nil // rejecting every step makes the search unwind
+				return nil // Abort the search by rejecting every further step.
 			}
 			for _, n := range step(s.(S), i.(int)) {
 				next = append(next, n)
@@ -56,7 +57,8 @@ func Search[S comparable](calls []Span, start S, step func(s S, i int) []S) stri
 	return NotLinearizable
 }
 
-// maxUnknownPercent is the share of a run's histories that may have the verdict [Unknown].
+// maxUnknownPercent is the highest percentage of a test run's linearizability checks that may be inconclusive
+// ([Unknown]).
 const maxUnknownPercent = 1
 
 // A Tally counts the verdicts of a test run. The zero value is ready, and it is safe for concurrent use.

@@ -13,8 +13,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// keySet checks the virtual record that represents a database's set of keys. Its version must change exactly when a key
-// is created or deleted, by any kind of write, and only then may a commit that depends on the old version fail.
+// keySet tests the virtual record that represents a database's set of keys. Its version must change when any kind of
+// write creates or deletes a key, and at no other time. A commit that depends on the old version may fail only after
+// such a change.
 func keySet(t *testing.T, clients []store.Keyspace) {
 	ctx, s := t.Context(), clients[0]
 	empty(t, s)

@@ -17,8 +17,8 @@ type Daemon struct {
 	Cancel context.CancelFunc  // asks the daemon to stop, like SIGTERM
 	Ended  chan error          // receives the result of the run function, and is then closed
 	Out    Buffer              // standard output
-	Log    Buffer              // log output after the startup
-	Logged map[string][]string // addresses logged during the startup, by log message
+	Log    Buffer              // Log collects what the daemon logs after it has started.
+	Logged map[string][]string // Logged maps each startup log message to the addresses that were logged with it.
 }
 
 // Start calls run in a new goroutine, and waits until the daemon logs, in JSON, that it has started. The daemon is

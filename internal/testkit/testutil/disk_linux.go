@@ -42,7 +42,8 @@ func FillDisk(t testing.TB, dir string, leave int64) (free func()) {
 	if size := int64(st.Bavail)*int64(st.Bsize) - leave; size > 0 {
 		err = unix.Fallocate(int(f.Fd()), 0, 0, size)
 	}
-	// Write until ENOSPC: other processes may be writing too, and statfs may report a few blocks too few.
+	// To leave no free space, also write until the disk is full. Other processes may be writing too, and statfs may
+	// report slightly too few free blocks.
 	if leave == 0 {
 		_, err = f.Seek(0, io.SeekEnd)
 		for zeros := make([]byte, 64<<10); err == nil; {

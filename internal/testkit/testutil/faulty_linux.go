@@ -20,11 +20,12 @@ import (
 type FaultyDisk struct {
 	Dir string // mount point
 
-	t         testing.TB
-	outer     string // mount point of the tmpfs that holds the image
-	image     string
-	kept      map[int64][]byte // original contents of the punched holes, by offset in the image
-	freeSpace func()           // deletes the file that fills the tmpfs; nil if the tmpfs is not full
+	t     testing.TB
+	outer string // mount point of the tmpfs that holds the image
+	image string
+	// kept holds the original data of the ranges whose writes are being lost, by offset in the disk image.
+	kept      map[int64][]byte
+	freeSpace func() // deletes the file that fills the tmpfs; nil if the tmpfs is not full
 }
 
 const (
@@ -49,7 +50,7 @@ func NewFaultyDisk(t testing.TB) *FaultyDisk {
 	d.allocate()
 	d.run("mkfs.ext4", "-q", "-b", "4096", "-m", "0", "-J", "size=4", "-E",
 		"nodiscard,lazy_itable_init=0,lazy_journal_init=0", d.image)
-	d.allocate() // mkfs has punched holes in the image
+	d.allocate() // Allocate the whole disk image again, because mkfs has punched holes in it.
 	if out, err := exec.Command("mount", "-o", faultyMount, d.image, d.Dir).CombinedOutput(); err != nil {
 		t.Skipf("this test needs a loop device: %s", out)
 	}
@@ -117,8 +118,8 @@ func (d *FaultyDisk) Mend() {
 	})
 }
 
-// Break makes reads fail for the rest of the test, from the disk block that holds offset from of the file at path to
-// the end of the disk.
+// Break simulates bad sectors: it makes disk reads fail for the rest of the test. The failing range starts at the block
+// that holds byte offset from of the file at path, and extends to the end of the disk.
 func (d *FaultyDisk) Break(path string, from int64) {
 	d.t.Helper()
 	at := d.extents(path, from, 4096)[0].physical

@@ -206,7 +206,8 @@ func CopyFile(t testing.TB, from, to string) {
 	defer src.Close()
 	dst, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	OK(t, err)
-	_, err = io.Copy(dst, src) // copies in the kernel; a buffer is slow under the race detector
+	// io.Copy copies in the kernel. Copying through a buffer is slow under the race detector.
+	_, err = io.Copy(dst, src)
 	OK(t, errors.Join(err, dst.Close()))
 }
 

@@ -16,7 +16,7 @@ import (
 const (
 	appendLists   = 3
 	appendClients = 4
-	appendTxns    = 5 // transactions per client and round
+	appendTxns    = 5 // the number of transactions that each client runs in one round
 )
 
 // appendScript appends ARGV[i] to KEYS[i], or reads that list if ARGV[i] is empty.
@@ -26,11 +26,11 @@ for i, key in ipairs(KEYS) do
 end
 return out`
 
-// A txn is a transaction on the lists of a round.
+// A txn is one transaction of the list-append workload, with its result.
 type txn struct {
 	lincheck.Span
 	ops     []listOp
-	replies []reply // one per op, if err is nil
+	replies []reply // replies holds the reply to each operation, if err is nil.
 	err     error
 	via     string
 }
@@ -103,8 +103,9 @@ func listCommands(prefix string, ops []listOp, script bool) []command {
 	return multi(block...)
 }
 
-// checkAppends returns the verdict on a history whose last transaction read every list after all others had returned.
-// Strict serializability is linearizability with whole transactions as the calls.
+// checkAppends checks a history of list transactions for strict serializability, and returns the verdict. It does so by
+// checking linearizability, with each whole transaction as one call. The last transaction must have read every list
+// after all other transactions had returned.
 func checkAppends(history []txn) string {
 	var final [appendLists][]string
 	copies := map[string]int{}
@@ -133,7 +134,9 @@ func checkAppends(history []txn) string {
 		}
 		committed, spans = append(committed, t), append(spans, t.Span)
 	}
-	type lengths [appendLists]int // every state of a list is a prefix of its final contents
+	// Lengths is the model's state. A list only grows, so its length and its final contents determine its current
+	// contents.
+	type lengths [appendLists]int
 	verdict := lincheck.Search(spans, lengths{}, func(n lengths, i int) []lengths {
 		t := committed[i]
 		for j, op := range t.ops {

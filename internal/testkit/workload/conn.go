@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// After these errors a request has certainly had no effect. After any other error its outcome is unknown.
+// These errors mean that a request has certainly had no effect. After any other error, the request's outcome is
+// unknown.
 var (
 	errNotSent = errors.New("not sent")
 	errFull    = errors.New("refused for lack of space")

@@ -7,15 +7,16 @@ import (
 	"sync/atomic"
 )
 
-// keysDB is the database for the workloads that use KEYS and DBSIZE. No workload reduces its number of keys.
+// keysDB is the Redis database of the workloads that test KEYS and DBSIZE. They rely on its number of keys never
+// decreasing.
 const keysDB = 3
 
 // seatScript creates the key ARGV[1]..ARGV[2] unless there is already a key with the prefix ARGV[1].
 const seatScript = "if #redis.call('KEYS', ARGV[1]..'*') > 0 then return 0 end " +
 	"redis.call('SET', ARGV[1]..ARGV[2], 1) return 1"
 
-// seatRound lets three clients compete for one seat, with a script that creates a key only if KEYS finds no other
-// holder. At most one client may win.
+// seatRound checks that KEYS is atomic within a script. Three clients run a script that creates a key (takes a seat)
+// only if KEYS finds no key with the same prefix. At most one client may succeed.
 func seatRound(c *client) bool {
 	c.db = keysDB
 	var answered, admitted atomic.Int32

@@ -8,8 +8,8 @@ import (
 
 const (
 	queueItems = 6 // items pushed per round
-	// disconnectPings is the number of requests, with pauses between them, after which a node is assumed to have
-	// noticed that another client disconnected.
+	// disconnectPings is how many requests a client sends, with pauses between them, to give a node time to notice that
+	// another client has disconnected.
 	disconnectPings = 15
 )
 
@@ -74,7 +74,8 @@ func (c *client) abandon(e Endpoint, commands ...command) {
 	}
 }
 
-// check returns the rule that the ledger breaks and an explanation, or a nil error.
+// check verifies that every queue item was delivered exactly once. If not, it returns the name of the violated rule and
+// an explanation.
 func (l *ledger) check() (rule string, err error) {
 	copies, lost := map[string]int{}, 0
 	for _, item := range l.delivered {

@@ -16,9 +16,9 @@ const (
 		"return redis.call('INCR', KEYS[1])"
 )
 
-// noopRound checks for stale reads in commands that turn into no-ops. For example, a DEL that misses an acknowledged
-// SET commits nothing, so no commit would detect the stale read. To provoke this, other clients keep reads of the same
-// key in flight on the same node, with commands that never change anything.
+// noopRound checks that commands that end up changing nothing do not act on stale data. For example, a DEL that misses
+// an acknowledged SET commits nothing, so no version check would catch its stale read. To provoke stale reads, other
+// clients keep reading the same key on the same node.
 func noopRound(c *client) bool {
 	k := c.key
 	cases := []struct {
@@ -48,8 +48,9 @@ func noopRound(c *client) bool {
 	return err == nil
 }
 
-// flushRound checks that an acknowledged FLUSHDB has deleted a key in database 4. The first release has only database
-// 0, so a node that wrongly assumes that release's format level would acknowledge the command and do nothing.
+// flushRound checks that an acknowledged FLUSHDB has really deleted a key in database 4. The first release has only
+// database 0. A node that wrongly believes that its cluster still runs that release would acknowledge the command and
+// do nothing.
 func flushRound(c *client) bool {
 	c.db = 4
 	if _, err := c.do(c.anywhere(), command{"SET", c.key, "v"}); err != nil {
@@ -92,8 +93,8 @@ func drainRound(c *client) bool {
 	return answered
 }
 
-// pipelineRound writes a session and releases its lock in one pipeline. A client that finds the lock released must
-// find the whole session.
+// pipelineRound checks that pipelined commands take effect in order. One pipeline writes a hash (a web session) and
+// then deletes a lock key. Any client that finds the lock key deleted must also find the whole hash.
 func pipelineRound(c *client) bool {
 	lock, session := c.key+":lock", c.key+":session"
 	if _, err := c.do(c.anywhere(), command{"SET", lock, "mine"}); err != nil {
@@ -109,15 +110,17 @@ func pipelineRound(c *client) bool {
 	_, err := c.do(c.home, command{"HSET", session, "visits", 1}, command{"EXPIRE", session, 1 << 30},
 		command{"HSET", session, "cart", 1}, command{"EVAL", releaseScript, 1, lock, "mine"})
 	stop()
-	// If a write to the session failed, the lock may rightly have been released without it.
+	// Report a violation only if the whole pipeline succeeded. After a failed write, the lock may be released although
+	// the hash is incomplete.
 	if err == nil && early.Load() {
 		c.Fail(OutOfOrder, "%s was released before the pipeline at %s had written the session", lock, c.home.Name)
 	}
 	return err == nil
 }
 
-// starvationRound runs a slow script while clients of another endpoint keep changing its key. The script has starved
-// if it fails several times in a row, and each time succeeds on a key that nobody else changes.
+// starvationRound checks that a slow script finishes while clients of another endpoint keep changing its key. It
+// reports starvation if the script fails several times in a row. Before each attempt, the same script must succeed on
+// an uncontended key, to rule out other causes.
 func starvationRound(c *client) bool {
 	const attempts = 3
 	others := slices.DeleteFunc(slices.Clone(c.Endpoints), func(e Endpoint) bool { return e.Name == c.home.Name })

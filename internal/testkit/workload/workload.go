@@ -20,7 +20,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/lincheck"
 )
 
-// The rules that a workload can find broken.
+// These constants name the kinds of violation that a workload can report.
 const (
 	StaleResponse   = "stale response"   // a command missed a write that was acknowledged before it was sent
 	NotSerializable = "not serializable" // transactions have no serial order that agrees with real time
@@ -71,7 +71,7 @@ type Config struct {
 	Seed      uint64
 	Endpoints []Endpoint    // at least two
 	Timeout   time.Duration // how long a client waits for a response
-	Pause     time.Duration // the mean pause between two requests of a client
+	Pause     time.Duration // the mean time that a client sleeps between two requests
 	Gate      sync.Locker   // if not nil, a shared lock that is held during each request
 	Results   *Results
 
@@ -137,14 +137,15 @@ type client struct {
 	*Config
 	ctx  context.Context
 	rng  *rand.Rand
-	key  string   // the round's key, or the prefix of its keys
+	key  string   // the Redis key, or key prefix, that the current round of the workload uses
 	home Endpoint // the endpoint that the round's clients prefer, so that their requests share batches
 	db   int
 }
 
 func (c *client) anywhere() Endpoint { return c.Endpoints[c.rng.IntN(len(c.Endpoints))] }
 
-// nearby returns the round's home endpoint half of the time, and otherwise any endpoint.
+// nearby picks the endpoint for a request. Half of the time it picks the endpoint that all clients of this round
+// prefer, and otherwise a random endpoint.
 func (c *client) nearby() Endpoint {
 	if c.rng.IntN(2) == 0 {
 		return c.home
@@ -180,8 +181,8 @@ func (c *client) repeat(n int, f func(*client)) (stop func()) {
 	}
 }
 
-// finalRead retries a read at all endpoints until one responds. It gives up only after the run has ended, and counts
-// that as an unknown verdict.
+// finalRead runs the read-only commands that check the result of a round, trying each endpoint until one responds. It
+// gives up only after the test run has ended, and counts the check as inconclusive.
 func (c *client) finalRead(commands ...command) (r reply, ok bool) {
 	for tries := 0; tries < 10*len(c.Endpoints); c.pause() {
 		r, err := c.do(c.anywhere(), commands...)

@@ -59,7 +59,7 @@ func TestOneStorePasses(t *testing.T) {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			records, d := store.NewMemory(0), 50*time.Millisecond
 			if name == Starvation {
-				d = 0 // one round is enough, because its scripts take real time
+				d = 0 // Run only one round of this workload, because its scripts take real time.
 			}
 			if failures := runOn(t, name, d, "", records, records); len(failures) > 0 {
 				t.Error(failures)
@@ -86,8 +86,8 @@ func TestSplitBrainFails(t *testing.T) {
 
 var errTimeout = errors.New("timeout")
 
-// parseTxn makes a transaction that is in flight from call to call+2. In text, "0+a=1" appends a to list 0 and gets the
-// length 1, and "0=ab" reads a and b from list 0.
+// parseTxn builds a test transaction from the description in text. The transaction starts at time call and returns at
+// call+2. In text, "0+a=1" appends a to list 0 and gets the length 1, and "0=ab" reads a and b from list 0.
 func parseTxn(call time.Duration, text string, err error) txn {
 	t := txn{Span: lincheck.Span{Call: call, Ret: call + 2}, err: err}
 	for _, field := range strings.Fields(text) {

@@ -35,8 +35,8 @@ func (r *recordingConn) Read(b []byte) (int, error) {
 
 // These constants are the header sizes, offsets and type codes of TLS records and handshake messages.
 const (
-	recordHeader    = 5 // type, version, length
-	messageHeader   = 4 // type, length
+	recordHeader    = 5 // the size of a TLS record header: type, version and length
+	messageHeader   = 4 // the size of a TLS handshake message header: type and length
 	sessionIDOffset = messageHeader + 2 + 32
 
 	typeAlert       = 21

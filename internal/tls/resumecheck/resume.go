@@ -239,7 +239,7 @@ type Result struct {
 	At      string `json:"at"`
 	Resumed bool   `json:"resumed"`
 	Cause   string `json:"cause,omitempty"` // Cause is the most likely reason why the session was not resumed.
-	began   bool   // began is set if the handshake with From succeeded.
+	began   bool   // began is true if the first handshake, with the server that issues the session, succeeded.
 }
 
 // These are the usual values of [Result.Cause].
@@ -308,9 +308,9 @@ func checkPair(ctx context.Context, kind Kind, from, at *Server) (Result, error)
 	return r, nil
 }
 
-// describeHandshakeFailure returns the Result.Cause for a failed handshake with s. It suggests -resume-name if no name
-// was sent and no handshake has succeeded, because servers that select their certificate by SNI refuse clients that
-// send no name.
+// describeHandshakeFailure explains to the user why the handshake with s failed. It suggests the flag -resume-name if
+// no server name was sent and no handshake has succeeded. Servers that select their certificate by name (SNI) refuse
+// clients that send none.
 func (s *Server) describeHandshakeFailure(refused handshakeError) string {
 	text := "no handshake: " + refused.Error()
 	if s.Name == "" && !s.hadHandshake {
@@ -319,8 +319,8 @@ func (s *Server) describeHandshakeFailure(refused handshakeError) string {
 	return text
 }
 
-// likelyCause returns the most likely reason why the server at did not resume the session x, which the server from had
-// issued.
+// likelyCause returns the most likely reason why the session x was not resumed. The parameter from is the server that
+// issued the session, and at is the server that did not resume it.
 func likelyCause(ctx context.Context, x *Session, from, at *Server) string {
 	switch {
 	case x.kind == ID12:
@@ -364,7 +364,7 @@ func AllResume(results []Result) bool {
 	if given {
 		return !refused
 	}
-	for _, r := range results { // no ticket was resumed, so session IDs decide
+	for _, r := range results { // No session was resumed by ticket, so base the result on resumption by session ID.
 		if r.Kind == ID12 && !r.Resumed {
 			return false
 		}

@@ -200,7 +200,8 @@ func TestStoredLate(t *testing.T) {
 			}
 			id, next := bytes.Repeat([]byte{8}, 32), []byte{typeHandshake, 3, 3, 0, 4, typeCertificate, 0, 0, 0}
 			if known {
-				id, next = offered, []byte{20, 3, 3, 0, 1, 1} // ChangeCipherSpec
+				// The bytes are a TLS ChangeCipherSpec record, which signals that the session was resumed.
+				id, next = offered, []byte{20, 3, 3, 0, 1, 1}
 			}
 			hello := append(append(append([]byte{typeServerHello, 0, 0, 70, 3, 3}, make([]byte, 32)...), 32), id...)
 			hello = append(hello, 0xc0, 0x2f, 0)

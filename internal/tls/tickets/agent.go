@@ -52,22 +52,25 @@ type Status struct {
 // Begin before the servers start, and then call Run.
 type Agent struct {
 	opts Options
-	sets []*followedSet // sets holds one entry per key set, in the order of the targets.
+	// sets holds the state of each ticket key set that the agent follows, in the order of opts.Targets.
+	sets []*followedSet
 
-	started         time.Time
-	commandsPending bool          // commandsPending is set while opts.Commands need to run.
+	started time.Time
+	// commandsPending is true while the commands that make the TLS servers reload their keys still need to run.
+	commandsPending bool
 	retryDelay      time.Duration // retryDelay is the backoff after the last failed command, or 0.
 	retryAt         time.Time     // retryAt is the earliest time to run the commands again.
 
 	mu         sync.Mutex
 	status     []Status // status has one entry per target.
 	commandErr string   // commandErr is the failed command and its error, or empty.
-	// redactedErr is commandErr without the command line, which may contain a password and must not leave this machine.
+	// redactedErr is the error of the failed reload command, without the command line. The command line may contain a
+	// password and must not leave this machine.
 	redactedErr string
 }
 
-// A followedSet is a key set that an Agent polls, together with the state of the status reports that the Agent
-// publishes about it.
+// A followedSet is an Agent's state for one set of ticket keys: the poller that fetches the set, and the last status
+// report that the Agent published about it.
 type followedSet struct {
 	*Follower
 	nextReport time.Time // nextReport is when the next report is due, even if nothing has changed.
@@ -113,7 +116,7 @@ func (a *Agent) Prepare() error {
 		}
 		if r := f.localRing(now); t.missing(r, now) {
 			if _, err := t.write(r, now, a.opts.Owner); err != nil {
-				return fmt.Errorf("ticket keys for %s: %w", t.Format.Name, err)
+				return fmt.Errorf("cannot write the initial ticket keys for %s: %w", t.Format.Name, err)
 			}
 		}
 		a.commandsPending = a.commandsPending || len(a.opts.Commands) > 0 && !a.loaded(t)
@@ -178,7 +181,8 @@ func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 	f := a.findSet(t.Set)
 	r, shared, next := f.Ring(now)
 	if !shared && !f.known && now.Sub(a.started) < startupGracePeriod && !t.missing(r, now) {
-		// Keep the existing files: they may hold shared keys from a previous run.
+		// The store has not responded since the agent started. Keep the existing key files for now, because they may
+		// hold shared keys from a previous run.
 		return earlier(next, a.started.Add(startupGracePeriod))
 	}
 	changed, err := t.write(r, now, a.opts.Owner)
@@ -189,7 +193,8 @@ func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 			a.opts.Logger.Info("sent new ticket keys to haproxy", "set", t.Set, "keys", pushed)
 		}
 	}
-	if changed { // new keys do not wait for the backoff of an earlier failure
+	// Run the reload commands for the new keys immediately, even if they are backing off after an earlier failure.
+	if changed {
 		a.commandsPending, a.retryDelay, a.retryAt = true, 0, time.Time{}
 	}
 	a.mu.Lock()

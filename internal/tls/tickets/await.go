@@ -7,8 +7,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// These constants limit the work of one search by AwaitSet. A current node lists all key sets in one scan step. A node
-// of an older release also has to scan the clients' records, so an unfinished scan continues in the next search.
+// These constants limit how many records AwaitSet scans in one search for ticket key sets. A current node lists all key
+// sets in one scan step. A node of an older release also has to scan the clients' records, so an unfinished scan
+// continues in the next search.
 const (
 	searchSteps = 4
 	searchCount = 1000 // records per scan step

@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// These intervals apply while a Follower has no shared key set.
+// These intervals apply while a Follower has not obtained the cluster's shared ticket keys.
 const (
 	localRotation          = 8 * time.Hour // localRotation is how often the Follower's random local keys rotate.
 	localTicketLifetime    = 24 * time.Hour
@@ -24,13 +24,14 @@ const storeTimeout = 5 * time.Second // storeTimeout limits each access to the s
 // A Follower keeps a local copy of a key set that is stored in the cluster, and rotates the set when a new key is due.
 // Create one with [Follow]. It is not safe for concurrent use.
 type Follower struct {
-	name          string
-	log           *slog.Logger
-	set           *Set   // set is the shared key set, or nil if it does not exist or has not been fetched.
-	version       uint64 // version is the version of the record that stores set.
-	local         *Set   // local holds the random keys used while there is no usable shared set.
-	known         bool   // known is set once the store has responded.
-	lastErr       error  // lastErr is the error of the last poll, or nil.
+	name    string
+	log     *slog.Logger
+	set     *Set   // set is the shared key set, or nil if it does not exist or has not been fetched.
+	version uint64 // version is the version of the record that stores set.
+	local   *Set   // local holds the random keys used while there is no usable shared set.
+	// known is true once the store has responded to a poll, so that the Follower knows whether the key set exists.
+	known         bool
+	lastErr       error // lastErr is the error of the last poll, or nil.
 	nextPoll      time.Time
 	retryDelay    time.Duration // retryDelay is the current backoff after failed polls.
 	missingLogged bool          // missingLogged is set once the absence of the set has been logged.
@@ -39,9 +40,9 @@ type Follower struct {
 // Follow returns a Follower for the key set with the given name.
 func Follow(name string, log *slog.Logger) *Follower { return &Follower{name: name, log: log} }
 
-// Ring returns the keys to use at time now, and the time when they next change. shared is false if there is no shared
-// set, or if none of its keys may still encrypt. In that case the encryption keys are random keys that only this
-// Follower has.
+// Ring returns the ticket keys to use at time now, and the time when they next change. shared reports whether the
+// encryption keys come from the cluster's key set. If that set is missing or has no key that may still encrypt, Ring
+// uses random keys that only this Follower has.
 func (f *Follower) Ring(now time.Time) (r Ring, shared bool, next time.Time) {
 	if f.set == nil {
 		r = f.localRing(now)
@@ -119,9 +120,10 @@ func (f *Follower) pollInterval() time.Duration {
 	return f.set.PollInterval()
 }
 
-// read returns the key set and the version of its record, and transfers the set only if the version has changed. If the
-// set has disappeared without being deleted, read creates it again. It uses new keys, because the keys that this
-// Follower knows may have been revoked after a leak.
+// read returns the key set and the version of its record. It downloads the set only if the version has changed.
+//
+// If the set has disappeared without being deleted, read creates it again with new keys. It does not reuse the keys
+// that it knows, because they may have been revoked after a leak.
 func (f *Follower) read(ctx context.Context, s store.Records, now time.Time) (*Set, uint64, error) {
 	if f.set != nil && f.version != 0 {
 		r, err := s.Load(ctx, setKey(f.name), false)
@@ -149,7 +151,7 @@ func (f *Follower) read(ctx context.Context, s store.Records, now time.Time) (*S
 // explainStoreError replaces common store errors with messages for an operator, and returns other errors unchanged.
 func explainStoreError(err error) error {
 	if errors.Is(err, wire.Disconnected) {
-		return errors.New("no server responds")
+		return errors.New("no distcache server responds")
 	}
 	if errors.Is(err, wire.IDRange) {
 		return errors.New("the proxy runs with -private-tickets: connect to a node, or to a proxy without that flag")

@@ -76,9 +76,11 @@ func (f *Format) ResumableFor(s *Set) time.Duration {
 	case 0:
 		return s.Life
 	case 1:
-		return 0 // a ticket lasts only until the next rotation, which may be immediate
+		// The server holds only one key, so a ticket lasts only until the next rotation, which may be immediate.
+		return 0
 	}
-	return min(s.Life, time.Duration(f.MaxKeys-2)*s.Every) // the current and the next key take two slots
+	// The current key and the next key leave MaxKeys-2 slots for old keys. Each old key covers one rotation interval.
+	return min(s.Life, time.Duration(f.MaxKeys-2)*s.Every)
 }
 
 // decrypting returns the keys that are used only for decryption: the old keys and the next key.
@@ -106,14 +108,16 @@ func currentKeyOnly(format string, size int) func(Ring, time.Time) []keyFile {
 	return func(r Ring, _ time.Time) []keyFile { return singleFile(r.Current.derive(format, size)) }
 }
 
-// filePerKey returns a render function that produces a separate file for the current key, the next key and each old
-// key. It always produces MaxOld files for old keys. The server's configuration names as many files as its key set
-// needs, and that number is unknown if the machine boots while the cluster is down.
+// filePerKey returns a function that renders each ticket key as a separate file: the current key, the next key and the
+// old keys.
+//
+// The function always renders MaxOld files of old keys, so that every file that the server's configuration names
+// exists. The number really needed is unknown if the machine boots while the cluster is down.
 func filePerKey(format string, size int) func(Ring, time.Time) []keyFile {
 	return func(r Ring, _ time.Time) []keyFile {
 		out := []keyFile{{"", r.Current.derive(format, size)}, {".next", r.Next.derive(format, size)}}
 		for i := range MaxOld {
-			k := r.Current // placeholder until there are enough old keys
+			k := r.Current // If there are not enough old keys yet, fill the file with the current key.
 			if i < len(r.Old) {
 				k = r.Old[i]
 			}

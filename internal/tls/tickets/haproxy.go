@@ -51,14 +51,14 @@ func pushHAProxyKeys(ctx context.Context, socket, file string, r Ring) (pushed i
 func haproxyCommand(ctx context.Context, socket, command string) (lines []string, err error) {
 	c, err := (&net.Dialer{Timeout: socketTimeout}).DialContext(ctx, "unix", socket)
 	if err != nil {
-		return nil, fmt.Errorf("haproxy's socket: %w", err)
+		return nil, fmt.Errorf("cannot connect to haproxy's admin socket: %w", err)
 	}
 	defer c.Close()
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	defer stop()
 	_ = c.SetDeadline(time.Now().Add(socketTimeout))
 	if _, err := c.Write([]byte(command + "\n")); err != nil {
-		return nil, fmt.Errorf("haproxy's socket: %w", err)
+		return nil, fmt.Errorf("cannot write to haproxy's admin socket: %w", err)
 	}
 	in := bufio.NewScanner(c)
 	for in.Scan() && len(lines) < 100 {
@@ -67,7 +67,7 @@ func haproxyCommand(ctx context.Context, socket, command string) (lines []string
 		}
 	}
 	if err := in.Err(); err != nil && !errors.Is(err, bufio.ErrTooLong) {
-		return nil, fmt.Errorf("haproxy's socket: %w", err)
+		return nil, fmt.Errorf("cannot read from haproxy's admin socket: %w", err)
 	}
 	return lines, nil
 }

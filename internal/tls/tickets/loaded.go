@@ -16,7 +16,8 @@ const digestSuffix = ".loaded"
 // digest returns the SHA-256 digest of the target's current key files, in hex. Unreadable files count as empty.
 func (a *Agent) digest(t *Target) []byte {
 	now, sum := a.opts.now(), sha256.New()
-	for _, c := range t.Format.render(a.findSet(t.Set).localRing(now), now) { // only the file names are used
+	// Render the key files from the local keys, only to learn the names of the files.
+	for _, c := range t.Format.render(a.findSet(t.Set).localRing(now), now) {
 		data, _ := os.ReadFile(t.File + c.suffix)
 		sum.Write(data)
 	}

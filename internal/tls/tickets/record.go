@@ -116,8 +116,8 @@ func Rotate(ctx context.Context, s store.Records, name string, dropOld bool) (*S
 	})
 }
 
-// tombstoneTTL is how long the cluster remembers that a key set was deleted. Agents re-create a set that is missing
-// without a tombstone, so that restoring an older backup does not permanently stop session resumption.
+// tombstoneTTL is how long the cluster remembers that a ticket key set was deleted. If a set is missing and has no such
+// tombstone, agents create it again. So restoring an older backup does not permanently stop session resumption.
 const tombstoneTTL = 30 * 24 * time.Hour
 
 // Delete replaces the named key set with a tombstone. Agents then give their servers random local keys.
@@ -128,7 +128,7 @@ func Delete(ctx context.Context, s store.Records, name string) error {
 		}
 		if set, err := decode(r.Value); err == nil && set == nil {
 			return nil, ErrNoSet
-		} // A record that cannot be decoded may be deleted too.
+		} // Continue even if the record cannot be decoded, so that a corrupt set can be deleted.
 		return &wire.Record{Value: (&Set{}).encode(), Timeout: tombstoneTTL}, nil
 	})
 	return err

@@ -20,8 +20,8 @@ const (
 	MaxEvery = 30 * 24 * time.Hour
 	MaxLife  = 7 * 24 * time.Hour // the longest ticket lifetime that TLS 1.3 allows
 
-	// MaxOld is the maximum number of old keys that a key set may need. The number is limited because a server searches
-	// all of its keys for every unknown ticket.
+	// MaxOld is the maximum number of old, decrypt-only ticket keys that a key set may need. The number is limited
+	// because a TLS server searches all of its keys for every unknown ticket.
 	MaxOld = 16
 )
 
@@ -79,7 +79,8 @@ func (s *Set) PollInterval() time.Duration { return min(max(s.Every/30, time.Sec
 // It returns s itself if nothing needs to change.
 func (s *Set) Rotate(now time.Time) *Set {
 	keys := slices.DeleteFunc(slices.Clone(s.Keys), func(k Key) bool { return !now.Before(k.Until) })
-	if n := len(keys); n == 0 || !now.Before(keys[n-1].From.Add(s.Every)) { // no key may encrypt now
+	// The set is empty, or the encryption period of its newest key has ended.
+	if n := len(keys); n == 0 || !now.Before(keys[n-1].From.Add(s.Every)) {
 		keys = append(keys, s.newKey(now))
 	}
 	if last := keys[len(keys)-1]; !now.Before(last.From) {

@@ -115,7 +115,8 @@ func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	t.URIs = append(t.URIs, id.URI())
-	if r.Role.serves() { // the client role is included because dc_client may also listen with TLS
+	// Allow use as a server certificate. This includes the role client, because dc_client may also listen with TLS.
+	if r.Role.serves() {
 		t.ExtKeyUsage = append(t.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	}
 	for _, h := range r.Hosts {
@@ -209,8 +210,8 @@ type Info struct {
 	leaf *x509.Certificate
 }
 
-// Warnings returns the reasons why peers or clients would refuse the certificate. If it replaces another certificate,
-// previous describes that one; otherwise previous is the zero Info.
+// Warnings returns the reasons why peers or clients would refuse the certificate. previous describes the certificate
+// that it replaces, and is the zero Info if there is none.
 func (i Info) Warnings(previous Info) (warnings []string) {
 	add := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	if !permits(i.leaf, x509.ExtKeyUsageClientAuth) {

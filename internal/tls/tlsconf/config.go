@@ -60,8 +60,8 @@ func (s *Source) Server(opts ServerOptions) *tls.Config {
 			c := &tls.Config{MinVersion: opts.MinVersion, Certificates: []tls.Certificate{*m.cert}, Time: s.now,
 				SessionTicketsDisabled: true}
 			if m.pool != nil {
-				// Verify the chain here, because crypto/tls does not limit the cost of verification. See
-				// checkChainCost.
+				// Require a client certificate, but do not let crypto/tls verify it, because crypto/tls does not limit
+				// the cost of verification. This package verifies the chain itself; see checkChainCost.
 				c.ClientAuth, c.ClientCAs = tls.RequireAnyClientCert, m.pool
 				c.VerifyConnection = func(cs tls.ConnectionState) error {
 					if err := m.verify(cs, x509.ExtKeyUsageClientAuth, s.now()); err != nil {
@@ -70,7 +70,9 @@ func (s *Source) Server(opts ServerOptions) *tls.Config {
 					if err := m.authorize(cs.PeerCertificates[0], opts.Roles, opts.Names, opts.Denied); err != nil {
 						return err
 					}
-					// c is the configuration of this connection alone, and lives as long as the connection.
+					// Register the connection, so that it is verified again when the CA changes. It stays registered
+					// until c is garbage collected; c is this connection's own tls.Config, and lives as long as the
+					// connection.
 					track(s, c, &peerConn{hello.Conn, cs.PeerCertificates, x509.ExtKeyUsageClientAuth}, m)
 					return nil
 				}
@@ -116,7 +118,7 @@ func (s *Source) Client(opts ClientOptions) *tls.Config {
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			m, server := s.current.Load(), cs.PeerCertificates[0]
 			if m.pool == nil {
-				return errors.New("this client has no CA")
+				return errors.New("cannot verify the server: this client has no CA certificate")
 			}
 			if err := m.verify(cs, x509.ExtKeyUsageServerAuth, s.now()); err != nil {
 				return err

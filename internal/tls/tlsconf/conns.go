@@ -45,9 +45,9 @@ func (p *peerConns) list() []*peerConn {
 	return slices.Collect(maps.Keys(p.set))
 }
 
-// track registers c, so that it is verified again when the CA changes, until owner is garbage collected. owner is the
-// TLS connection, or a value that only the TLS connection refers to. verified is the credentials that c's peer was
-// verified against, or nil if they are unknown.
+// track registers the connection c, so that its peer is verified again when the CA changes. c is unregistered when
+// owner is garbage collected, so owner must be the TLS connection or a value that only the TLS connection refers to.
+// verified holds the CA that the peer was last verified against, and is nil if that is unknown.
 func track[T any](s *Source, owner *T, c *peerConn, verified *credentials) {
 	s.conns.add(c)
 	runtime.AddCleanup(owner, s.conns.remove, c)

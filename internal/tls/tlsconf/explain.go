@@ -75,7 +75,7 @@ func explain(err error) string {
 			Info{Hosts: hosts(host.Certificate)}.HostList()
 	case errors.As(err, &op) && op.Op == "remote error": // a TLS alert; crypto/tls does not export its type
 		return explainAlert(op.Err.Error())
-	// crypto/tls has no type for this error.
+	// Match the error's text, because crypto/tls has no type for a missing client certificate.
 	case err != nil && strings.Contains(err.Error(), "client didn't provide a certificate"):
 		return "the peer has no certificate"
 	}

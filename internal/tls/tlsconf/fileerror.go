@@ -64,9 +64,9 @@ func CheckPrivate(path, what string, uid int) error {
 	return nil
 }
 
-// maxKeyMode returns the most permissive mode allowed for a private key file that belongs to owner and is read by user.
-// A root-owned key may be group-readable if user is not root, because Kubernetes mounts secrets that way in non-root
-// containers.
+// maxKeyMode returns the most permissive mode allowed for a private key file. owner is the file's owner, and user is
+// the user who reads it. A root-owned key may be group-readable if user is not root, because Kubernetes mounts secrets
+// that way in non-root containers.
 func maxKeyMode(owner, user int) os.FileMode {
 	if owner == 0 && user != 0 {
 		return 0o640
@@ -204,8 +204,8 @@ func expiredError(c *x509.Certificate) error {
 	return withRemedy(err, "Run %s and install the three new files.", id.issueCommand(hosts(c)...))
 }
 
-// issueCommand returns a phrase for error messages that quotes the dc_admin command to issue a certificate for i and
-// hosts.
+// issueCommand returns advice for an error message: the dc_admin command that issues a certificate for the identity i,
+// valid for hosts.
 func (i Identity) issueCommand(hosts ...string) string {
 	words := append([]string{`"dc_admin certs new -force CA`, string(i.Role), i.Name}, hosts...)
 	return strings.Join(words, " ") + `", where CA is the CA's directory,`

@@ -47,7 +47,7 @@ func ParseIdentity(s string) (Identity, error) {
 	rest, ok := strings.CutPrefix(s, scheme+"://")
 	parts := strings.Split(rest, "/")
 	if !ok || len(parts) != 3 {
-		return Identity{}, fmt.Errorf("%.200q is not distcache://CLUSTER/ROLE/NAME", s)
+		return Identity{}, fmt.Errorf("identity %.200q is not of the form distcache://CLUSTER/ROLE/NAME", s)
 	}
 	i := Identity{parts[0], Role(parts[1]), parts[2]}
 	if !nodename.Valid(i.Cluster) || !nodename.Valid(i.Name) {

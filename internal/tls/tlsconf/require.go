@@ -77,8 +77,8 @@ func (m *credentials) checkUsage(use x509.ExtKeyUsage) error {
 	return nil
 }
 
-// Check returns an error if the certificate is unfit for the node with the given name. From then on, a reload refuses
-// such a certificate too.
+// Check returns an error if the loaded certificate cannot be used by the cluster node with the given name. If the check
+// passes, later reloads apply it to each new certificate too.
 func (n Nodes) Check(name string) error {
 	return n.require(func(_, m *credentials) error {
 		wanted := Identity{m.identity.Cluster, Node, name}
@@ -101,8 +101,8 @@ func (n Nodes) Check(name string) error {
 	})
 }
 
-// CanConnect returns an error if servers would refuse the certificate as a client's. From then on, a reload refuses
-// such a certificate too.
+// CanConnect returns an error if the loaded certificate cannot be used as a client certificate. If the check passes,
+// later reloads apply it to each new certificate too.
 func (s *Source) CanConnect() error {
 	return s.require(func(_, m *credentials) error {
 		if m.cert == nil {
@@ -112,8 +112,9 @@ func (s *Source) CanConnect() error {
 	})
 }
 
-// CanServe returns an error if clients would refuse the certificate as a server's. From then on, a reload refuses
-// such a certificate too, as well as one that drops a host of the certificate in use.
+// CanServe returns an error if the loaded certificate cannot be used as a server certificate. If the check passes,
+// later reloads apply it to each new certificate too. They also refuse a new certificate that lacks a host name or
+// address of the current certificate.
 func (s *Source) CanServe() error {
 	return s.require(func(current, next *credentials) error {
 		id := next.identity
@@ -126,8 +127,8 @@ func (s *Source) CanServe() error {
 		if err := next.checkUsage(x509.ExtKeyUsageServerAuth); err != nil {
 			return err
 		}
-		// Refuse to drop a host, unless the old certificate has expired: an expired certificate already locks out every
-		// client.
+		// The new certificate must cover every host of the old certificate, or some clients could no longer connect.
+		// Skip this check if the old certificate has expired, since no client can connect anyway.
 		old := current.cert.Leaf
 		if lost := uncovered(next.cert.Leaf, hosts(old)); len(lost) > 0 && !next.readAt.After(old.NotAfter) {
 			return withRemedy(fmt.Errorf("the new certificate is not valid for %s, where clients may connect",
@@ -142,16 +143,18 @@ func (s *Source) CanServe() error {
 // serves reports whether clients accept a server with this role.
 func (r Role) serves() bool { return r == Node || r == Client }
 
-// uncovered returns the hosts in list that c is not valid for.
+// uncovered returns the hosts in list that the certificate c does not cover.
 func uncovered(c *x509.Certificate, list []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(host string) bool {
 		return slices.Contains(c.DNSNames, host) || c.VerifyHostname(host) == nil
 	})
 }
 
-// CheckHost returns an error if clients that connect to a listener on host would refuse the certificate. An empty host
-// means all interfaces. It is not an error if host is an IP address and the certificate has DNS names, or the reverse,
-// because the names may resolve to the address.
+// CheckHost returns an error if the certificate does not cover host, the host on which the server listens. An empty
+// host means all interfaces.
+//
+// CheckHost accepts an IP address if the certificate has DNS names, and a DNS name if it has IP addresses, because the
+// name may resolve to the address.
 func (s *Source) CheckHost(host string) error {
 	m := s.current.Load()
 	leaf := m.cert.Leaf

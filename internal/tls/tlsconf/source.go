@@ -63,11 +63,13 @@ type Source struct {
 
 	mu       sync.Mutex    // mu serializes reloads and guards the fields below.
 	required []requirement // required lists the checks that a reloaded certificate must pass.
-	// loadedStat is the result of Files.statSummary at the last successful reload. It is empty until the first reload,
-	// so that the files are read once more as the user that the process finally runs as.
-	loadedStat        string
-	failedStat        string    // failedStat is the result of Files.statSummary at the last failed reload.
-	failureLogged     bool      // failureLogged is set once the reload failure for failedStat has been logged.
+	// loadedStat summarizes the files' sizes, modification times and inodes at the last successful reload, to detect
+	// changes. It starts out empty, which forces one reload after startup. That reload reads the files as the user that
+	// the process finally runs as.
+	loadedStat string
+	failedStat string // failedStat is the result of Files.statSummary at the last failed reload.
+	// failureLogged is true once the failure to load the current version of the files has been logged.
+	failureLogged     bool
 	lastExpiryWarning time.Time // lastExpiryWarning is when the certificate's approaching expiry was last logged.
 }
 
@@ -212,7 +214,8 @@ func checkChainCost(certs []*x509.Certificate) error {
 	}
 	for _, c := range certs {
 		if k, ok := c.PublicKey.(*rsa.PublicKey); ok && (k.N.BitLen() > maxRSABits || k.E > maxRSAExponent) {
-			return fmt.Errorf("the chain has an RSA key of %d bits with exponent %d, but the limits are %d and %d",
+			return fmt.Errorf("the certificate chain has an RSA key of %d bits with exponent %d, "+
+				"but the limits are %d bits and exponent %d",
 				k.N.BitLen(), k.E, maxRSABits, maxRSAExponent)
 		}
 	}
@@ -321,10 +324,11 @@ func (s *Source) Watch(ctx context.Context) {
 	}
 }
 
-// poll reloads the files if they have changed, and warns if the certificate is about to expire. After a failed reload
-// it retries on every call, because the files' owner or mode may have been fixed, or the certificate may have become
-// valid. The three files are not replaced atomically, so a failure is logged only when the same files fail a second
-// time, and only once.
+// poll reloads the certificate files if they have changed, and warns if the certificate is about to expire.
+//
+// After a failed reload, every call retries, because the files' owner or mode may have been fixed, or the certificate
+// may have become valid. A failure is logged once, when the same files fail a second time. The first failure may only
+// mean that the files are being replaced one by one.
 func (s *Source) poll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,9 +19,9 @@ import (
 // probeTimeout limits the total time spent probing one address.
 const probeTimeout = time.Second
 
-// Explain improves err, the error from a connection to the address at. If the server closed the connection, Explain
-// probes the server. If only one of the address and the server uses TLS, it returns an error that says so and wraps
-// err. Otherwise it returns err.
+// Explain adds a diagnosis to err, the error from a connection to the address at. If the server closed the connection,
+// Explain probes the server for a TLS mismatch: the address asks for TLS and the server speaks plaintext, or the
+// reverse. If it finds a mismatch, it returns an error that says so and wraps err. Otherwise it returns err.
 func Explain(ctx context.Context, at wire.Address, err error) error {
 	if !IsConnClosed(err) {
 		return err
@@ -48,8 +48,8 @@ func IsConnClosed(err error) bool {
 	return false
 }
 
-// Mismatch probes the server at the address at. If only one of the address and the server uses TLS, it returns an error
-// that gives the correct address. It returns nil if they agree or the probe is inconclusive.
+// Mismatch probes whether the address at asks for TLS while its server speaks plaintext, or the reverse. If so, it
+// returns an error that gives the correct address. It returns nil if they agree or the probe is inconclusive.
 func Mismatch(ctx context.Context, at wire.Address) error {
 	if at.Network() != "tcp" {
 		return nil
@@ -67,7 +67,8 @@ func Mismatch(ctx context.Context, at wire.Address) error {
 	if err != nil {
 		return nil
 	}
-	first, ok := firstResponseByte(ctx, plain, sendClientHello) // an HTTP server also responds to a ClientHello
+	// Probe with a TLS ClientHello, to which even a plaintext HTTP server responds.
+	first, ok := firstResponseByte(ctx, plain, sendClientHello)
 	if !ok {
 		first, ok = firstResponseByte(ctx, plain, sendPing)
 	}
