@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A call is one request in flight. It is owned by the goroutine that started it or that last removed it from its link.
+// A call is one request that the proxy is forwarding to a server. One goroutine owns it at a time: at first the
+// goroutine that started it, and later the goroutine that removed it from its server connection (link).
 type call struct {
 	p        *Proxy
 	op       wire.Op
@@ -20,26 +21,27 @@ type call struct {
 	small    [wire.OnceOverhead + wire.MaxID]byte // backing array for message, if the message fits
 	deadline time.Time
 	done     store.Completion
-	tries    int                 // number of earlier attempts
+	tries    int                 // number of times that the request has already been attempted
 	onReply  func([]byte, error) // onReply caches the method value c.reply, because creating a method value allocates.
 
-	// The following fields are used only by writes, for exactly-once retries. See once.go.
-	// session and number form the request ID. session is nil if the write has no request ID.
+	// The following fields are used only by writes, to make retries safe; see once.go.
+	//
+	// session and number together form the write's request ID. session is nil if the write has no request ID.
 	session        *clientsession.Session
 	number         uint64
-	once           bool // the latest attempt carried the request ID
-	outcomeUnknown bool // an earlier attempt may have been applied
+	once           bool // whether the latest attempt carried the request ID
+	outcomeUnknown bool // whether an earlier attempt of this write may have been applied
 
-	// link.start sets the following fields when it sends the call.
+	// link is the server connection on which the call was sent. link.start sets it and the following fields.
 	link *link
 	uid  uint32
-	slot int // index of the call's slot in the link's timing wheel
+	slot int // index of the timing wheel slot that tracks the call's deadline
 
-	ilist.Links[call] // links within the timing wheel slot; guarded by link.mu
+	ilist.Links[call] // previous and next calls in the same timing wheel slot; guarded by link.mu
 }
 
-// canRetryOn reports whether the call may be retried on l. A read can always be retried. A write can be retried only if
-// it was sent with a request ID and l's server deduplicates writes.
+// canRetryOn reports whether the call may be retried on the server connection l. A read can always be retried. A write
+// can be retried only if it was sent with a request ID and l's server deduplicates writes.
 func (c *call) canRetryOn(l *link) bool { return client.IsRead(c.op) || c.once && l.deduplicates() }
 
 // fail completes the call with the error status and no data.
@@ -53,8 +55,8 @@ func (c *call) finish(r store.Result) {
 	c.done.Done(r)
 }
 
-// refuse fails the call with Disconnected, because no server can serve it or because its outcome is unknown, and
-// updates the corresponding counter.
+// refuse fails the call with Disconnected, and counts the failure. It is used when no server can serve the call, or
+// when the outcome of a write is unknown.
 func (c *call) refuse() {
 	if c.outcomeUnknown {
 		c.p.unknown.Add(1)
@@ -87,15 +89,15 @@ func (p *Proxy) send(c *call) {
 			return
 		}
 		if l.conn.Err() == nil {
-			break // too many requests are in flight, or the server cannot deduplicate the retry
+			break // Give up: too many requests are in flight, or this server cannot deduplicate the retried write.
 		}
 		p.markLost(l)
 	}
 	c.refuse()
 }
 
-// sendRecordRequest finds out whether l's server supports record operations, which may block, and then sends c. It
-// fails c if the server does not support them. If l is lost in the meantime, it sends c to the next server.
+// sendRecordRequest sends c, a request for a record, on the connection l. It first finds out whether l's server
+// supports records, which may block, and fails c if not. If l is lost in the meantime, it sends c to the next server.
 func (p *Proxy) sendRecordRequest(c *call, l *link) {
 	takes, lost := l.supportsRecords(), l.conn.Err() != nil
 	switch {
@@ -150,8 +152,9 @@ func (c *call) handleResponse(l *link, payload []byte) {
 	}
 }
 
-// retry resends the call after its connection was lost or the call was withdrawn from a server. A write without a
-// request ID that may have reached the server is not resent: its outcome is unknown, so it fails with Disconnected.
+// retry resends a call that received no response, because its connection was lost or the proxy gave up on its server. A
+// write without a request ID is not resent if it may have reached the server. Its outcome is unknown, so it fails with
+// Disconnected.
 func (c *call) retry(err error) {
 	if c.op.Writes() && !errors.Is(err, client.ErrNotSent) {
 		c.outcomeUnknown = true
@@ -165,8 +168,8 @@ func (c *call) retry(err error) {
 	c.p.send(c)
 }
 
-// retryElsewhere resends the call to a ready server other than l's server, which could not serve it. It returns false
-// if there is no such server, or if the call has run out of attempts or time.
+// retryElsewhere resends a call that the server behind l could not serve, to another server that is ready. It returns
+// false if there is no such server, or if the call has run out of attempts or time.
 func (c *call) retryElsewhere(l *link) bool {
 	c.tries++
 	if c.tries > int(c.p.maxRetries.Load()) || !time.Now().Before(c.deadline) {

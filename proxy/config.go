@@ -25,8 +25,8 @@ const (
 type Config struct {
 	// Servers lists the servers to forward requests to, in order of preference.
 	Servers []Server
-	// KeepOrder makes the proxy use the most preferred server that is ready. By default the proxy uses that server's
-	// Raft leader instead, if the leader is in Servers.
+	// KeepOrder makes the proxy always use the first ready server in Servers. By default, the proxy asks that server
+	// for its Raft leader, and uses the leader if it is in Servers too.
 	KeepOrder bool
 	// Timeout is the maximum duration of a request. It also determines how often servers are probed and how long they
 	// may be silent: with the default of 3 s, the proxy fails over from a silent server after about 1 s.
@@ -86,12 +86,13 @@ func checkServers(servers []Server) error {
 
 // timing holds the probe intervals and timeouts that are derived from Config.Timeout.
 type timing struct {
-	// silence is how long a server with requests in flight may send nothing before it is pinged.
+	// silence is how long the proxy waits for data from a server that has requests in flight, before it pings the
+	// server.
 	silence       time.Duration
 	probeTimeout  time.Duration // how long a server has to respond to a ping or health check
 	tick          time.Duration // how often a connection's state is evaluated
 	interval      time.Duration // time between health checks of an idle server
-	failFastAfter time.Duration // how long no server may be ready before requests fail immediately
+	failFastAfter time.Duration // requests fail immediately once no server has been ready for this long
 }
 
 const (

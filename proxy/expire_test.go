@@ -28,7 +28,7 @@ type timedCompletion struct {
 
 func (e timedCompletion) Done(r store.Result) { e.done <- outcome{r.Err, time.Since(e.began)} }
 
-// start starts an asynchronous request through Proxy.Start, with a deadline that is the duration within from now.
+// start starts an asynchronous request through Proxy.Start. The parameter within is the request's timeout.
 func (w *testEnv) start(op store.Op, id string, within time.Duration) timedCompletion {
 	e := timedCompletion{time.Now(), make(chan outcome, 1)}
 	w.Start(&store.Request{Op: op, ID: []byte(id)}, e.began.Add(within), e)
@@ -50,8 +50,8 @@ func TestEachHasItsDeadline(t *testing.T) {
 		}
 		var all []asked
 		for i := range n {
-			// Half of the requests get the default timeout. The others get a shorter timeout, up to a minute, or a
-			// deadline in the past.
+			// Choose the request's timeout. Half of the requests get the default. The others get a shorter timeout, a
+			// timeout of up to a minute, or a deadline in the past.
 			within := proxy.DefaultTimeout
 			switch i % 8 {
 			case 0, 1:

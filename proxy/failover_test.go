@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// silentWithin is the time within which a request to a silent server must be retried on the next server. It is well
-// below the default timeout of 3 s.
+// silentWithin is how soon the proxy must retry a request on the next server if the active server does not respond. It
+// is well below the default request timeout of 3 s.
 const silentWithin = 1200 * time.Millisecond
 
 func TestServerDies(t *testing.T) {
@@ -27,8 +27,8 @@ func TestServerDies(t *testing.T) {
 	})
 }
 
-// TestServerOfFirstReleaseDies checks that writes in flight fail with Disconnected when a server dies and the servers
-// cannot deduplicate retries, as in the first release.
+// TestServerOfFirstReleaseDies checks that writes in flight fail with Disconnected when the active server dies, if the
+// servers run an old release that cannot deduplicate retries.
 func TestServerOfFirstReleaseDies(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		firstRelease(w.servers...)
@@ -39,13 +39,13 @@ func TestServerOfFirstReleaseDies(t *testing.T) {
 	})
 }
 
-// testServerDies kills the active server with requests in flight. It checks that the reads succeed on the next server,
-// and that the writes return the error given by the parameter writes.
+// testServerDies kills the active server while requests are in flight. It checks that the reads succeed on the next
+// server. The parameter writes is the error that the writes must return.
 func testServerDies(t *testing.T, w *testEnv, writes error) {
 	w.want(nil, wire.OpAdd, "x")
 	w.want(nil, wire.OpAdd, "old")
 	a, b := w.servers[0], w.servers[1]
-	a.freeze() // keep the requests in flight
+	a.freeze() // freeze the server, so that the next requests stay in flight
 	add, get := w.begin(wire.OpAdd, "y"), w.begin(wire.OpGet, "x")
 	remove, have := w.begin(wire.OpRemove, "old"), w.begin(wire.OpHave, "x")
 	a.takeOps()
@@ -140,7 +140,8 @@ func TestFirstChoiceReturns(t *testing.T) {
 		})
 		slow := w.begin(wire.OpAdd, "slow")
 		a.start()
-		// Wait for the failback to server a. The write in flight on server b must still complete there.
+		// Wait until the proxy returns to the preferred server, a. The write in flight on server b must still complete
+		// there.
 		for w.used() != "a" {
 			w.want(nil, wire.OpGet, "x")
 			time.Sleep(10 * time.Millisecond)
@@ -223,12 +224,13 @@ func TestNoLeaderForLong(t *testing.T) {
 					select {
 					case <-over:
 						return serve
-					case <-time.After(2 * time.Second): // dc_server's default -timeout
+					// Give up after 2 s, as dc_server does with its default -timeout.
+					case <-time.After(2 * time.Second):
 						return refuse
 					}
 				})
 			}
-			// A client that sends several requests in sequence must wait for about one timeout in total.
+			// Check that several consecutive requests wait for about one timeout in total, not for one timeout each.
 			began := time.Now()
 			for time.Since(began) < 2500*time.Millisecond {
 				for _, op := range allOps {
@@ -253,8 +255,8 @@ func TestNoLeaderForLong(t *testing.T) {
 	})
 }
 
-// TestServersThatComeAndGo checks that requests keep failing immediately when a server that never serves requests
-// restarts repeatedly.
+// TestServersThatComeAndGo checks that the proxy keeps failing requests immediately while a broken server restarts
+// repeatedly without ever serving a request.
 func TestServersThatComeAndGo(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		a := w.servers[0]

@@ -18,25 +18,25 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A fakeServer is a server whose behavior the test controls. It always reads incoming requests, as a kernel socket
-// buffer would, and responds to each request after its decide function returns.
+// A fakeServer is a server whose behavior the test controls. It never stops reading requests, so the proxy's writes do
+// not block. It responds to each request after the decide function has returned for that request.
 type fakeServer struct {
 	name  string
 	store store.Store
-	dedup *dedupTable // nil for a server of the first release, which cannot deduplicate writes
+	dedup *dedupTable // stored write results; nil simulates an old server that cannot deduplicate writes
 	// decide, if not nil, chooses what to do with each client request or health check. It may block. It is not called
 	// for pings.
 	decide func(op wire.Op, id []byte) action
 
 	mu              sync.Mutex
 	down            bool
-	thawed          chan struct{} // closed unless the server is frozen
+	thawed          chan struct{} // open while the server is frozen, and closed otherwise
 	conns           []*fakeConn
 	dials           []time.Time
 	ops             []wire.Op // client operations received, excluding pings and health checks
 	pings           int
-	closeOnFarewell bool // close the connection instead of responding to wire.Farewell
-	silentUpTo      int  // connections numbered up to this value get no responses
+	closeOnFarewell bool // whether to close the connection when a client sends wire.Farewell
+	silentUpTo      int  // the server never responds on its first silentUpTo connections
 	made            int  // number of connections accepted
 
 	open  atomic.Int32               // number of open connections
@@ -56,7 +56,7 @@ const (
 	twoBytes
 	wrongOp
 	garbage
-	rejected // base value for the actions that reject returns
+	rejected // rejected + status is the action that responds with that status; see reject
 )
 
 // reject returns the action that responds with status, without executing the request or checking its request ID.
@@ -65,7 +65,8 @@ func reject(status wire.Status) action { return rejected + action(status) }
 type fakeConn struct {
 	net.Conn
 	n int
-	// writeLock is a semaphore held while a response is written. A mutex would stop synctest's fake clock.
+	// writeLock is a semaphore held while a response is written. It is a channel because waiting for a mutex would keep
+	// synctest's fake clock from advancing.
 	writeLock       chan struct{}
 	queue           chan wire.Message
 	farewellRequest wire.Message // the client's subscription to the shutdown notice; guarded by fakeServer.mu
@@ -360,8 +361,8 @@ func withProxy(t *testing.T, n int, test func(t *testing.T, w *testEnv)) {
 	})
 }
 
-// firstRelease restarts servers as servers of the first release, which do not support request IDs, and waits for the
-// proxy to reconnect.
+// firstRelease restarts the given fake servers so that they behave like the first release, which cannot deduplicate
+// writes. It waits for the proxy to reconnect.
 func firstRelease(servers ...*fakeServer) {
 	for _, f := range servers {
 		f.mu.Lock()

@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestServerWithoutKeyspace checks that READ and CHANGE fail immediately with UnknownRequest on a server of the first
-// release. They must not be sent, because such a server would close the connection.
+// TestServerWithoutKeyspace checks that READ and CHANGE fail immediately with UnknownRequest if the server is too old
+// to support them. The proxy must not send them, because the old server would close the connection.
 func TestServerWithoutKeyspace(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()

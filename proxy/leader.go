@@ -6,9 +6,11 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// requestLeaderHint asks the server which server the proxy should use. It does nothing if an earlier request is still
-// pending, or if the server does not support hints. Call it only right after the server has served a request, because
-// otherwise the response could mask the silence of a stalled server.
+// requestLeaderHint asks the server which server the proxy should use, which is usually the Raft leader. It does
+// nothing if an earlier hint request is still pending, or if the server does not support hints.
+//
+// Call it only right after the server has served a request. At other times, the response to the hint request could make
+// a stalled server look alive.
 func (w *watcher) requestLeaderHint(now time.Time) {
 	l := w.l
 	if w.p.cfg.KeepOrder || w.p.maxRetries.Load() < 2 || !l.hintPending.CompareAndSwap(false, true) {
@@ -27,9 +29,11 @@ func (w *watcher) requestLeaderHint(now time.Time) {
 	}
 }
 
-// followLeaderHint returns the server that u recommends, if that server is usable, and otherwise u. It trusts only the
-// hint of u, the server that would otherwise be active, because less preferred servers may belong to another cluster.
-// The caller must hold p.mu.
+// followLeaderHint returns the server that u recommends, usually the Raft leader, if that server is usable. Otherwise
+// it returns u. The caller must hold p.mu.
+//
+// u is the server that would be active without hints. The hints of less preferred servers are ignored, because those
+// servers may belong to another cluster.
 func (p *Proxy) followLeaderHint(u *upstream, cur *link, now time.Time) *upstream {
 	advice := u.link.leaderHint.Load()
 	if advice == nil || advice.Better == 0 {

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// elect makes each of servers name leader in its leader hint.
+// elect makes each of the given fake servers report leader as the cluster's leader.
 func elect(leader *fakeServer, servers ...*fakeServer) {
 	for _, f := range servers {
 		g := wire.Guide{Self: uint64(f.name[0])}
@@ -58,8 +58,8 @@ func TestFollowsLeader(t *testing.T) {
 	}
 }
 
-// TestPreferenceOrderWithoutLeader checks that the proxy stays with the first server if KeepOrder is set, or if the
-// first server names no usable leader.
+// TestPreferenceOrderWithoutLeader checks that the proxy stays with its most preferred server if KeepOrder is set, or
+// if that server reports no usable leader.
 func TestPreferenceOrderWithoutLeader(t *testing.T) {
 	stranger := &fakeServer{name: "z"}
 	for name, c := range map[string]struct {
@@ -85,7 +85,7 @@ func TestPreferenceOrderWithoutLeader(t *testing.T) {
 }
 
 // TestLeaderIsGone checks that a write in flight on a killed or frozen leader completes as soon as a new leader is
-// elected, without waiting for the silence timeout.
+// elected. The proxy must not first wait for the old leader to time out.
 func TestLeaderIsGone(t *testing.T) {
 	const election = 700 * time.Millisecond
 	for name, end := range map[string]func(*fakeServer){"killed": (*fakeServer).stop, "frozen": (*fakeServer).freeze} {

@@ -15,14 +15,14 @@ type link struct {
 	u    *upstream
 	conn *client.Conn
 
-	good, bad atomic.Uint64 // response counts: bad counts Disconnected, good counts the rest
+	good, bad atomic.Uint64 // bad counts the Disconnected responses, and good counts all other responses
 
-	leaderHint  atomic.Pointer[wire.Guide] // the server's latest leader hint, or nil
-	hintPending atomic.Bool                // a leader hint was requested, but none has arrived
+	leaderHint  atomic.Pointer[wire.Guide] // the server's latest recommendation of which server to use, or nil
+	hintPending atomic.Bool                // whether a request for a leader hint is awaiting its response
 
-	recordsOK atomic.Bool   // a probe has shown that the server supports record operations
+	recordsOK atomic.Bool   // whether a probe has shown that the server supports records
 	probing   chan struct{} // semaphore held while probing for record support
-	deniedAt  time.Time     // when the last such probe failed; guarded by the probing semaphore
+	deniedAt  time.Time     // when a probe for record support last failed; guarded by probing
 
 	// mu guards calls. It must be acquired before conn's internal mutex. conn does not hold its mutex while it invokes
 	// call.reply.
@@ -37,8 +37,8 @@ func newLink(u *upstream, conn *client.Conn) *link {
 		leaving: conn.AskFarewell()}
 }
 
-// supportKnown reports whether c can be started on l without first probing whether the server supports record
-// operations. If it returns false, use supportsRecords to find out.
+// supportKnown reports whether the call c can be sent on l immediately. If it returns false, c needs record operations,
+// and the caller must first check with supportsRecords that the server has them.
 func (l *link) supportKnown(c *call) bool {
 	n, _ := l.conn.StateOps()
 	return c.op.Class() != wire.ClassState || n > 0 || l.recordsOK.Load() || c.op >= wire.OpRead
@@ -62,11 +62,12 @@ func (l *link) start(c *call) error {
 	return nil
 }
 
-// supportsRecords reports whether the server supports record operations, and blocks if it has to find out.
+// supportsRecords reports whether the server supports record operations. It blocks if it has to find out.
 //
-// If the server has not reported its operations, supportsRecords probes it with a LOAD. The probe uses a separate
-// connection, because a server without record support closes the connection. A server at its connection limit does the
-// same, so a negative result is cached only for Config.Retry. The probe is canceled if l is lost.
+// If the server has not advertised its operations, supportsRecords probes it with a LOAD. The probe uses a separate
+// connection, because a server without record support closes the connection. The probe is canceled if l is lost.
+//
+// A server at its connection limit also closes the connection, so a negative result is cached only for Config.Retry.
 func (l *link) supportsRecords() bool {
 	if n, said := l.conn.StateOps(); said {
 		return n > 0
@@ -110,8 +111,8 @@ func (l *link) remove(c *call) {
 	l.mu.Unlock()
 }
 
-// closeIfIdle closes the connection with the error why if no call is in flight, and reports whether it did. No call can
-// start on the link afterwards.
+// closeIfIdle closes the connection if no call is in flight, and reports whether it did. why is recorded as the reason.
+// No call can start on a closed link.
 func (l *link) closeIfIdle(why error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -128,8 +129,8 @@ func (l *link) inFlight() int {
 	return l.calls.count
 }
 
-// withdrawRetryable removes and returns the calls that may be retried on next. All other calls keep waiting for l's
-// server.
+// withdrawRetryable removes from l, and returns, the calls in flight that can safely be retried on the connection next.
+// All other calls keep waiting for l's server.
 func (l *link) withdrawRetryable(next *link) []*call {
 	return l.withdrawIf(func(c *call) bool { return c.canRetryOn(next) })
 }
@@ -148,8 +149,8 @@ func (l *link) withdrawIf(which func(*call) bool) (taken []*call) {
 	return taken
 }
 
-// withdraw removes c from the link and appends it to taken, unless c's response is already being handled. The caller
-// must hold l.mu.
+// withdraw removes the call c from the link, appends it to taken, and returns the result. It leaves c alone if c's
+// response is already being handled. The caller must hold l.mu.
 func (l *link) withdraw(taken []*call, c *call) []*call {
 	if canceled, _ := l.conn.Cancel(c.uid); !canceled {
 		return taken

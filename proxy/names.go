@@ -134,7 +134,8 @@ func (n *Names) Servers(ctx context.Context) (list []Server) {
 	return list
 }
 
-// expand returns one address for each IP address in found. If there are fewer than two, it returns a unchanged.
+// expand returns one copy of the address a for each IP address in found, with the host replaced by that IP address. If
+// found has fewer than two entries, it returns only a itself.
 func expand(a wire.Address, found []netip.Addr) (all []wire.Address) {
 	if len(found) < 2 {
 		return []wire.Address{a}
@@ -186,8 +187,9 @@ func oneIPFamily(ips []netip.Addr) []netip.Addr {
 	return v4
 }
 
-// keepOrder returns the addresses in now. Addresses that are also in before come first, in their previous order. This
-// keeps the server preference stable, although DNS servers reorder their responses.
+// keepOrder sorts the result of a DNS lookup, now, to match the previous result, before. Addresses that are in both
+// come first, in their previous order. This keeps the server preference stable when DNS servers reorder their
+// responses.
 func keepOrder(before, now []netip.Addr) (all []netip.Addr) {
 	for _, ip := range slices.Concat(before, now) {
 		if slices.Contains(now, ip) && !slices.Contains(all, ip) {

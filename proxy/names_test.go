@@ -175,7 +175,7 @@ func TestNames(t *testing.T) {
 func TestFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestEnv(t, 0)
-		var farm []*fakeServer // indexed by the last byte of the IP address
+		var farm []*fakeServer // fake servers, indexed by the last byte of their IP address
 		for i := range 9 {
 			farm = append(farm, newFake(t, fmt.Sprint(i), w.store))
 		}
@@ -194,11 +194,11 @@ func TestFollow(t *testing.T) {
 		if !w.Settle(t.Context()) {
 			t.Fatal("the proxy did not connect to any server")
 		}
-		time.Sleep(time.Second) // the server that connects first may be active briefly
+		time.Sleep(time.Second) // let the proxy settle: at first it may use whichever server connects first
 		w.wantUsed("0")
 		w.want(nil, wire.OpAdd, "x")
 
-		// The name gains an address while all servers are healthy.
+		// Add an IP address to the host name while all servers are healthy.
 		b.set("farm", "10.0.0.2 10.0.0.1 10.0.0.3 10.0.0.0")
 		time.Sleep(31 * time.Second)
 		if w.names() != "0 1 2 3" {

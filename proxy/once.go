@@ -23,14 +23,16 @@ import (
 //  4. A request ID stays open in the client session until its call completes, so that the cluster keeps the result for
 //     as long as a retry is possible.
 
-// isRecorded reports whether err, a server's response to the write op, can only have come from the state machine, which
-// checks the request ID for duplicates. Any other response may be a rejection made before that check, which says
-// nothing about earlier attempts.
+// isRecorded reports whether err, a server's response to the write op, is certain to be the write's final result. That
+// is so if only the cluster's state machine can produce err, because the state machine detects retries. Any other
+// response may be an early rejection, which says nothing about earlier attempts of the write.
 func isRecorded(op wire.Op, err error) bool {
 	switch err {
 	case nil, wire.MatchingSession, wire.OtherVersion:
 		return true
-	case wire.NotOK: // for other writes, NotOK can also mean "store full" or "flushing is not allowed"
+	// NotOK is final only for REMOVE and ERASE, where it means "not found". For other writes it can also mean "store
+	// full" or "flushing is not allowed".
+	case wire.NotOK:
 		return op == wire.OpRemove || op == wire.OpErase
 	}
 	return false
@@ -42,8 +44,9 @@ func (l *link) deduplicates() bool {
 	return n > int(wire.OpOnce&0xff)
 }
 
-// register asks the active server for a client session, unless the proxy already has one. It does not block. Until
-// registration completes, writes are sent without request IDs.
+// register asks the active server for a client session, which the proxy needs in order to give writes request IDs. It
+// does nothing if the proxy already has one, and it does not block. Until registration completes, writes are sent
+// without request IDs.
 func (p *Proxy) register() {
 	l := p.current.Load()
 	if p.client.Load() != nil || l == nil || !l.deduplicates() {
@@ -80,9 +83,11 @@ func (p *Proxy) handleRegisterResponse(payload []byte, err error) {
 	}
 }
 
-// assignRequestID gives the write c a request ID if it has none, the proxy has a client session, and l's server
-// deduplicates writes. It returns false if c must not be sent on l, because an earlier attempt may have been applied
-// and this server could not detect the duplicate.
+// assignRequestID prepares the write c for sending on l. If c has no request ID yet, it assigns one, provided that the
+// proxy has a client session and l's server deduplicates writes.
+//
+// It returns false if c must not be sent on l. That is the case if an earlier attempt may have been applied and this
+// server could not detect the duplicate.
 func (l *link) assignRequestID(c *call) bool {
 	if !c.op.Writes() {
 		return true
@@ -97,8 +102,8 @@ func (l *link) assignRequestID(c *call) bool {
 	return c.once || !c.outcomeUnknown
 }
 
-// errOutcomeUnknown is returned for a write that may already have been applied, and that the server could not
-// deduplicate.
+// errOutcomeUnknown means that a write cannot be retried: it may already have been applied, and the server could not
+// detect the duplicate.
 var errOutcomeUnknown = errors.New("write outcome unknown, and the server cannot deduplicate a retry")
 
 // request returns the operation and payload to send for the call. A write with a request ID is wrapped in ONCE.

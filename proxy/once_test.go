@@ -69,8 +69,8 @@ func TestClientSessionExpiresDuringRetry(t *testing.T) {
 	})
 }
 
-// TestOtherServerIsOfFirstRelease checks that during a rolling upgrade, a write that a new server has received is not
-// retried on an old server, which cannot deduplicate it.
+// TestOtherServerIsOfFirstRelease checks a failover during a rolling upgrade. A write that an upgraded server has
+// received must not be retried on an old server, which cannot deduplicate it.
 func TestOtherServerIsOfFirstRelease(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a, b := w.servers[0], w.servers[1]
@@ -87,8 +87,8 @@ func TestOtherServerIsOfFirstRelease(t *testing.T) {
 	})
 }
 
-// writes maps operation names to functions that send such a write. A server may reject each of these writes before it
-// checks the request ID.
+// writes lists the write operations that a server may reject before it checks whether they are retries. It maps each
+// operation's name to a function that sends such a write.
 var writes = map[string]func(context.Context, *testEnv) error{
 	"ADD": func(ctx context.Context, w *testEnv) error { return w.Add(ctx, []byte("x"), []byte("data"), time.Hour) },
 	"STORE": func(ctx context.Context, w *testEnv) error {
@@ -135,8 +135,8 @@ func TestRefusalAfterUnknownOutcome(t *testing.T) {
 	}
 }
 
-// TestRecordedResultAfterUnknownOutcome checks that the client receives the status of a retried write if only the state
-// machine can have produced that status.
+// TestRecordedResultAfterUnknownOutcome checks that the proxy passes on the status of a retried write if that status is
+// certain to be final, because only the cluster's state machine produces it.
 func TestRecordedResultAfterUnknownOutcome(t *testing.T) {
 	for _, test := range []struct {
 		op     wire.Op
@@ -154,8 +154,8 @@ func TestRecordedResultAfterUnknownOutcome(t *testing.T) {
 	}
 }
 
-// TestWriteStaysIfNextServerIsOfFirstRelease checks that a write keeps waiting for a slow server after a failover, if
-// the next server cannot deduplicate it.
+// TestWriteStaysIfNextServerIsOfFirstRelease checks that after a failover, a write in flight keeps waiting for the slow
+// previous server if the new server is too old to deduplicate a retry.
 func TestWriteStaysIfNextServerIsOfFirstRelease(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a, b := w.servers[0], w.servers[1]

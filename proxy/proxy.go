@@ -17,12 +17,12 @@ import (
 // A Proxy is a [store.Keyspace] that forwards requests to servers. Create one with [New]. It is safe for concurrent
 // use.
 type Proxy struct {
-	calls    // provides the store.Records methods, which call execute
-	keyspace // provides the other store.Keyspace methods, which call executeExtended
+	calls    // implements the methods of store.Records by calling Proxy.execute
+	keyspace // implements Read, Commit, Scan and Count by calling Proxy.executeExtended
 	cfg      Config
 	timing   timing
 	current  atomic.Pointer[link] // connection to the active server, or nil; written under mu
-	trouble  chan struct{}        // the channel returned by Trouble
+	trouble  chan struct{}        // signaled when a server connection fails; see Proxy.Trouble
 
 	refused    atomic.Uint64 // requests that failed because no server accepted them
 	retried    atomic.Uint64 // number of retries
@@ -37,16 +37,16 @@ type Proxy struct {
 
 	mu        sync.Mutex // guards the fields below; acquire it before link.mu and a connection's mutex
 	closed    bool
-	upstreams []*upstream   // in order of preference
-	untried   int           // servers that have not been tried yet
+	upstreams []*upstream   // the servers, in order of preference
+	untried   int           // number of servers whose first connection attempt has not finished
 	settled   chan struct{} // closed once a server is active or all servers have been tried
 	readyAt   time.Time     // when a server was last seen ready; initially the creation time
 
-	registering bool      // a REGISTER request is in flight
-	registerAt  time.Time // earliest time for the next REGISTER request
+	registering bool      // whether a request to register a client session is in flight
+	registerAt  time.Time // earliest time of the next attempt to register a client session
 }
 
-// These aliases let Proxy embed both types without exporting the embedded fields.
+// These unexported aliases let Proxy embed exported types without gaining exported fields.
 type (
 	calls    = store.Func
 	keyspace = remote.Keyspace

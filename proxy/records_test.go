@@ -33,8 +33,8 @@ func listen(t *testing.T, s store.Store) func(context.Context) (net.Conn, error)
 	}
 }
 
-// A legacyConn makes a server look like a server of the first release, which does not report its supported operations.
-// It does so by overwriting the [wire.Farewell] ID in outgoing requests.
+// A legacyConn is a client connection that makes the server look too old to advertise its supported operations. It
+// overwrites the [wire.Farewell] ID in outgoing requests, so that the server never sees the query.
 type legacyConn struct{ net.Conn }
 
 func (o legacyConn) Write(b []byte) (int, error) {
@@ -58,8 +58,8 @@ func TestRecords(t *testing.T) {
 	storetest.Keyspace(t, c, p)
 }
 
-// TestServerWithoutRecords checks that record requests do not disturb session requests if the server does not support
-// records, even though such a server closes any connection that sends a record request.
+// TestServerWithoutRecords checks that sessions keep working when a client sends record requests through the proxy to a
+// server without record support. Such a server closes any connection on which it receives a record request.
 func TestServerWithoutRecords(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -125,8 +125,8 @@ func TestRecordsElsewhere(t *testing.T) {
 	}
 }
 
-// A freezer dials connections to a server that the test can freeze. While frozen is set, no data from the server is
-// delivered.
+// A freezer dials connections to a server that the test can freeze. While the field frozen is set, these connections
+// deliver no data from the server.
 type freezer struct {
 	dial   func(context.Context) (net.Conn, error)
 	frozen atomic.Bool
@@ -160,8 +160,8 @@ func (c *freezing) Close() error {
 	return c.Conn.Close()
 }
 
-// TestAllFreezeWithRecords checks that when all servers freeze, record requests fail as quickly as session requests,
-// without extra waiting for record support probes.
+// TestAllFreezeWithRecords checks that when all servers freeze, record requests fail as quickly as session requests.
+// They must not also wait while the proxy probes whether each server supports records.
 func TestAllFreezeWithRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)

@@ -37,11 +37,11 @@ func (s State) String() string {
 // MarshalText implements [encoding.TextMarshaler], so that a State appears in JSON as "down", "waiting" or "ready".
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// These constants control how long a recovered server must be ready before the proxy returns to it
-// (upstream.failbackDelay). They are multiples of the health check interval.
+// These constants control the failback delay: how long a recovered server must be ready before the proxy returns to it.
+// Their unit is the health check interval.
 const (
 	maxFailbackIntervals   = 32
-	failbackResetIntervals = 64 // the delay is reset if the server was active this long before it failed
+	failbackResetIntervals = 64 // a server that stays active for this many intervals has its failback delay reset
 )
 
 // markConnectFailed records that an attempt to connect to u failed with err.
@@ -85,8 +85,9 @@ func (p *Proxy) markTried(u *upstream) {
 	}
 }
 
-// markLost marks l's server as down because its connection was lost. Each call on l invokes markLost before it is
-// retried, so that retries need not wait for the goroutine that watches the connection.
+// markLost marks l's server as down because the connection l was lost. Every call that fails on l invokes markLost
+// before it is retried. The retry can then go to another server at once, without waiting for the goroutine that
+// monitors l.
 func (p *Proxy) markLost(l *link) { p.drop(l, l.conn.Err()) }
 
 var (
@@ -129,7 +130,7 @@ func (p *Proxy) drop(l *link, why error) {
 		}
 	}
 	if why == errLeaving {
-		// The server may keep accepting connections until it stops.
+		// Delay the return to this server, because it may keep accepting connections until it has stopped.
 		u.failbackDelay = maxFailbackIntervals / 2 * p.timing.interval
 	}
 	moved := p.selectServer()
@@ -137,7 +138,8 @@ func (p *Proxy) drop(l *link, why error) {
 	p.resend(moved)
 }
 
-// replace substitutes l for old, an unresponsive connection to the same server, and resends old's retryable calls.
+// replace switches from old, an unresponsive connection, to l, a new connection to the same server. It resends the
+// calls in flight on old that are safe to retry.
 func (p *Proxy) replace(old, l *link) {
 	u := old.u
 	p.mu.Lock()
@@ -220,15 +222,16 @@ func (p *Proxy) reselect() {
 	p.resend(moved)
 }
 
-// resend retries withdrawn calls on the server that is now active. Writes without a request ID fail instead.
+// resend retries calls on the server that is now active, after they were withdrawn from another server. Writes without
+// a request ID are not safe to retry, and fail instead.
 func (p *Proxy) resend(calls []*call) {
 	for _, c := range calls {
 		c.retry(errWithdrawn)
 	}
 }
 
-// shouldFailFast reports whether no server has been ready for so long that requests should fail immediately. Otherwise
-// each of a client's consecutive requests would probably wait for the full timeout. The caller must hold p.mu.
+// shouldFailFast reports whether no server has been ready for so long that requests should fail immediately. Failing
+// fast saves a client from waiting for the full timeout on every request. The caller must hold p.mu.
 func (p *Proxy) shouldFailFast(now time.Time) bool {
 	for _, u := range p.upstreams {
 		if u.state == Ready {
@@ -263,7 +266,8 @@ func (p *Proxy) selectServer() (moved []*call) {
 		if cur != nil && cur.u.state == Waiting {
 			p.demote(cur.u)
 		}
-		if cur != nil && !cur.u.suspectSince.IsZero() { // every waiting server is also suspect
+		// Take calls away from the previous server only if it is suspect. That includes a server in the Waiting state.
+		if cur != nil && !cur.u.suspectSince.IsZero() {
 			moved = cur.withdrawRetryable(best.link)
 		}
 	case p.current.Swap(nil) == nil:
@@ -280,8 +284,8 @@ func (p *Proxy) selectServer() (moved []*call) {
 // bestReady returns the ready server that should be active, or nil if no ready server qualifies. cur is the connection
 // to the active server, or nil. The caller must hold p.mu.
 //
-// If the active server is waiting, a server that has only just become ready does not qualify. When an election ends,
-// all servers become ready at nearly the same time, and switching would gain nothing.
+// While the active server is in the Waiting state, a server that has only just become ready does not qualify. When a
+// leader election ends, all servers become ready at nearly the same time, so switching would gain nothing.
 func (p *Proxy) bestReady(cur *link, now time.Time) (best *upstream) {
 	for _, u := range p.upstreams {
 		switch {
@@ -295,8 +299,8 @@ func (p *Proxy) bestReady(cur *link, now time.Time) (best *upstream) {
 	return best
 }
 
-// bestWaiting returns the server to use while no server is ready: the active server, or else the first waiting server.
-// It returns nil if all servers are down. The caller must hold p.mu.
+// bestWaiting returns the server to use while no server is ready. That is the active server if there is one, and
+// otherwise the first server in the Waiting state. It returns nil if all servers are down. The caller must hold p.mu.
 func (p *Proxy) bestWaiting(cur *link) *upstream {
 	if cur != nil {
 		return cur.u
@@ -309,8 +313,9 @@ func (p *Proxy) bestWaiting(cur *link) *upstream {
 	return nil
 }
 
-// demote updates u's failback delay after a failover away from u. The delay doubles with each failure, up to a limit,
-// and is reset if u had been active for a long time. The caller must hold p.mu.
+// demote updates how long the server u must be ready before the proxy returns to it, after a failover away from u. This
+// delay doubles with each failure, up to a limit. It is reset if u had been active for a long time. The caller must
+// hold p.mu.
 func (p *Proxy) demote(u *upstream) {
 	i := p.timing.interval
 	if time.Since(u.chosenAt) > failbackResetIntervals*i {

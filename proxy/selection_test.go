@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// TestChoiceWhenThirdServerIsLost checks that a pending read is retried when the failover from the first server to the
-// second is triggered by the loss of a third server.
+// TestChoiceWhenThirdServerIsLost checks that a pending read is retried after a failover from server a to server b,
+// even if the event that triggers the failover is the loss of an unrelated server, c.
 func TestChoiceWhenThirdServerIsLost(t *testing.T) {
 	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.servers[2].set(func(wire.Op, []byte) action { return drop })
@@ -27,8 +27,8 @@ func TestChoiceWhenThirdServerReturns(t *testing.T) {
 	})
 }
 
-// testChoice leaves a read pending on the unhealthy server a, and calls happen with server c just before the proxy
-// would fail over to server b on its own. It checks that the read then completes on server b.
+// testChoice checks that a read that is pending on the unhealthy server a completes on server b. Just before the proxy
+// would fail over by itself, testChoice calls happen with a third server, c.
 func testChoice(t *testing.T, w *testEnv, happen func(c *fakeServer)) {
 	w.want(nil, wire.OpAdd, "x")
 	a, b, c := w.servers[0], w.servers[1], w.servers[2]

@@ -7,8 +7,10 @@ import (
 )
 
 // SetServers replaces the list of servers, which is in order of preference. A server whose name is already in the list
-// keeps its connection and state. No request is dropped: if the active server is removed, it stays active until one of
-// the new servers is ready, and its requests in flight are then allowed to finish.
+// keeps its connection and state.
+//
+// No request is dropped. If the active server is removed, it stays active until one of the new servers is ready. Its
+// requests in flight are then allowed to finish.
 func (p *Proxy) SetServers(servers []Server) error {
 	if err := checkServers(servers); err != nil {
 		return err

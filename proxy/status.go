@@ -11,7 +11,7 @@ import (
 type Status struct {
 	Servers []ServerStatus `json:"servers"` // in order of preference
 	Refused uint64         `json:"refused"` // requests that failed with DISCONNECTED because no server accepted them
-	Again   uint64         `json:"again"`   // retries, on another server or another connection
+	Again   uint64         `json:"again"`   // number of retries, on another server or another connection
 	Unknown uint64         `json:"unknown"` // writes that failed with DISCONNECTED and may have been applied
 }
 

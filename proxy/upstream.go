@@ -22,22 +22,22 @@ type upstream struct {
 	ctx    context.Context // canceled when the server is dropped or the proxy is closed
 	cancel context.CancelFunc
 
-	// Proxy.mu guards the following fields.
+	// index is the server's position in Proxy.upstreams. Proxy.mu guards it and the following fields.
 	index         int
-	removed       bool // removed by SetServers; dropped as soon as it is not the active server
+	removed       bool // whether SetServers has removed the server; it is kept only while it is active
 	tried         bool
-	link          *link // nil while the server is down
+	link          *link // connection to the server; nil while the server is down
 	state         State
 	since         time.Time     // when the server entered its current state
 	healthyAt     time.Time     // when the server last served a health check or a client's request
-	suspectSince  time.Time     // when the current problem was first noticed, or zero if there is none
+	suspectSince  time.Time     // when the server first appeared unable to serve requests; zero if it is healthy
 	chosenAt      time.Time     // when the server last became the active server
 	failbackDelay time.Duration // how long the server must be ready before the proxy returns to it
 	err           error         // most recent reason why the server was down
 }
 
-// initialBackoff is the delay after the second consecutive failure to connect. The first failure is retried
-// immediately.
+// initialBackoff is the shortest delay between attempts to connect to a server. It applies after the second consecutive
+// failure, because the first failure is retried immediately.
 const initialBackoff = 50 * time.Millisecond
 
 var (
@@ -99,7 +99,7 @@ func (u *upstream) backoff(failures int) bool {
 }
 
 // connect opens a connection to the server, verifies it with a ping, and learns which operations the server supports.
-// It gives up after the duration within.
+// The parameter within is the timeout.
 func (u *upstream) connect(ctx context.Context, within time.Duration) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -143,7 +143,7 @@ func (u *upstream) open(ctx context.Context, op wire.Op, payload []byte) (*clien
 type watcher struct {
 	*upstream
 	l               *link
-	good, bad       uint64     // the link's response counts at the previous check
+	good, bad       uint64     // values of link.good and link.bad (response counts) at the previous check
 	goodAt          time.Time  // when a health check or client request last succeeded
 	refusedAt       time.Time  // when the last failed health check was sent
 	hintRequestedAt time.Time  // when a leader hint was last requested
@@ -152,8 +152,8 @@ type watcher struct {
 	replies         chan error // receives the results of health checks
 }
 
-// watch monitors the connection l until it is lost, retired or replaced. It returns the replacement, or nil if there is
-// none.
+// watch monitors the connection l until it is lost, no longer needed, or replaced by a new connection. It returns the
+// new connection, or nil if there is none.
 func (u *upstream) watch(l *link) *link {
 	w := &watcher{upstream: u, l: l, goodAt: time.Now(), replies: make(chan error, 1)}
 	tick := time.NewTicker(u.p.timing.tick)
@@ -166,7 +166,8 @@ func (u *upstream) watch(l *link) *link {
 			if u.p.leave(l) {
 				return nil
 			}
-			leaving = nil // no other server is ready, so keep using this server until it stops
+			// Ignore the shutdown notice: no other server is ready, so keep using this server until it stops.
+			leaving = nil
 		case <-u.ctx.Done():
 			u.retire(l)
 			return nil
@@ -186,8 +187,9 @@ func (u *upstream) watch(l *link) *link {
 	}
 }
 
-// check runs once per tick. It expires overdue calls, updates the server's state from recent responses, and sends
-// probes that are due. If done is true, the connection has been abandoned, and next is its replacement or nil.
+// check is the periodic check of a server connection. It fails overdue calls, updates the server's state from recent
+// responses, and sends the probes that are due. If done is true, the connection has been abandoned, and next is its
+// replacement or nil.
 func (w *watcher) check(now time.Time) (next *link, done bool) {
 	w.l.expire(now)
 	good, bad := w.l.good.Load(), w.l.bad.Load()
@@ -259,7 +261,7 @@ func (w *watcher) handleHealthCheck(err error) {
 		w.goodAt = time.Now()
 		w.p.setState(w.l, Ready)
 		w.requestLeaderHint(w.goodAt)
-	case w.l.conn.Err() != nil: // the watch loop handles a lost connection
+	case w.l.conn.Err() != nil: // do nothing: the connection is lost, and upstream.watch handles that
 	case errors.Is(err, wire.ErrCorrupt):
 		w.l.conn.Abort(err)
 	default:

@@ -6,8 +6,9 @@ import (
 	"github.com/distcache/distcache/internal/base/ilist"
 )
 
-// wheelSlots is the number of slots in the timing wheel. A call's deadline is normally within half a revolution, unless
-// Config.Timeout is very long. A call with a later deadline is examined once per revolution.
+// wheelSlots is the number of slots in the timing wheel that tracks request deadlines. A deadline is normally less than
+// half a revolution away, unless Config.Timeout is very long. A request with a more distant deadline still expires on
+// time, but is examined once per revolution.
 const wheelSlots = 64
 
 // A wheel is a hashed timing wheel. It groups calls by the tick of their deadline, so that overdue calls can be found
@@ -15,7 +16,8 @@ const wheelSlots = 64
 type wheel struct {
 	tick  time.Duration
 	began time.Time
-	// lastTick is the tick in which overdue last ran. Calls may have been added to that tick's slot since.
+	// lastTick is the tick at which the wheel was last searched for overdue calls. Calls may have been added to that
+	// tick's slot since then.
 	lastTick int64
 	count    int
 	slots    [wheelSlots]ilist.List[call, *call] // calls, indexed by deadline tick modulo wheelSlots

@@ -25,8 +25,8 @@ const (
 type Config struct {
 	// Dial connects to the server. It is called once per client connection.
 	Dial func(context.Context) (net.Conn, error)
-	// Unanswered, if not nil, is called when the server closes a connection without having sent any response to the
-	// client's requests. It returns the likely cause, which is added to the output, or nil if the cause is unknown.
+	// Unanswered, if not nil, diagnoses why the server closed a connection without responding to any request. It
+	// returns the likely cause, which is added to the output, or nil if the cause is unknown.
 	Unanswered func(context.Context) error
 	// Output receives the output. It is written by one goroutine at a time, in complete lines.
 	Output io.Writer
@@ -81,11 +81,11 @@ func (c Config) withDefaults() (Config, error) {
 		return c, errors.New("snoop: Interval, DialTimeout, MaxConns and MaxQueue must not be negative")
 	}
 	if c.Format = cmp.Or(c.Format, Text); c.Format != Text && c.Format != JSON {
-		return c, fmt.Errorf("snoop: unknown format %q", c.Format)
+		return c, fmt.Errorf("snoop: unknown format %q in Config.Format: use %q or %q", c.Format, Text, JSON)
 	}
 	for _, op := range c.Ops {
 		if i := indexOf(op); i >= operations || opAt(i) != op {
-			return c, fmt.Errorf("snoop: unknown operation %d", op)
+			return c, fmt.Errorf("snoop: unknown operation %d in Config.Ops", op)
 		}
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))

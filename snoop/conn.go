@@ -61,8 +61,9 @@ func (c *conn) run(ctx context.Context) {
 	c.tracer.closed(c.reason+c.unanswered(ctx), time.Now())
 }
 
-// unanswered returns a parenthesized explanation to append to the close reason if the server closed the connection
-// without ever responding. It returns "" otherwise, or if Config.Unanswered knows no cause.
+// unanswered explains why the server closed the connection without ever responding. The explanation comes from
+// Config.Unanswered, and is in parentheses so that it can be appended to the close reason. The result is "" if the
+// server did respond, or if no cause is known.
 func (c *conn) unanswered(ctx context.Context) string {
 	if c.s.cfg.Unanswered == nil || c.tracer.messages[toServer] == 0 || c.tracer.decoders[toClient].offset > 0 ||
 		!strings.HasSuffix(c.reason, "by the server") {
@@ -151,8 +152,7 @@ func (c *conn) trace(dir direction, b []byte) {
 	c.tracer.bytes(dir, b, time.Now())
 }
 
-// ended records that direction dir has ended for the given reason. byPeer is true if the sender in that direction ended
-// it.
+// ended records why traffic in the direction dir has ended. byPeer is true if the sending side ended it.
 func (c *conn) ended(dir direction, reason string, byPeer bool) {
 	c.tracerMu.Lock()
 	defer c.tracerMu.Unlock()
@@ -198,14 +198,15 @@ func stopWriting(nc net.Conn) bool {
 // stopReading shuts down the read side of nc, if nc supports that.
 func stopReading(nc net.Conn) {
 	if r, ok := nc.(interface{ CloseRead() error }); ok {
-		_ = r.CloseRead() // fails if the connection is closed already
+		_ = r.CloseRead() // ignore the error, which means that the connection is already closed
 	}
 }
 
-// passReset makes a later Close of nc send a TCP reset, if err shows that the other connection was reset.
+// passReset propagates a TCP reset from one side of the relay to the other. If err is a connection reset, it configures
+// nc to send a reset when it is closed.
 func passReset(err error, nc net.Conn) {
 	if l, ok := nc.(interface{ SetLinger(int) error }); ok && errors.Is(err, syscall.ECONNRESET) {
-		_ = l.SetLinger(0) // fails if the connection is closed already
+		_ = l.SetLinger(0) // ignore the error, which means that the connection is already closed
 	}
 }
 

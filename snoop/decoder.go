@@ -12,7 +12,8 @@ const tlsHandshake = 0x16
 // A message is a complete request or response, reassembled from its frames.
 type message struct {
 	wire.Header // Header is the header of the message's last frame.
-	// payload holds at most decoder.keep bytes of the payload. It is valid until the next call to feed.
+	// payload is the start of the message's payload, at most decoder.keep bytes. It is valid until the next call to
+	// decoder.feed.
 	payload []byte
 	size    int // size is the length of the full payload.
 	// start and end are the stream offsets of the message's first byte and of the byte after its last.
@@ -37,7 +38,8 @@ type decoder struct {
 	header [wire.HeaderSize]byte // header buffers the header of the current frame.
 	have   int                   // have is the number of header bytes received.
 	left   int                   // left is the number of data bytes still missing from the current frame.
-	// before is the header of the message's previous frame (&msg.Header), or nil in its first frame.
+	// before is the header of the current message's previous frame, and points to msg.Header. It is nil during the
+	// message's first frame.
 	before *wire.Header
 	msg    message // msg is the message being assembled.
 }
@@ -46,8 +48,8 @@ func newDecoder(rules wire.Rules, keep int) *decoder {
 	return &decoder{rules: rules, keep: keep}
 }
 
-// feed decodes the next bytes of the stream, and calls found for each completed message. An error from found is
-// recorded as a protocol violation by that message, and stops decoding.
+// feed decodes p, the next bytes of the stream, and calls found for each completed message. If found returns an error,
+// feed records it as a protocol violation and stops decoding.
 func (d *decoder) feed(p []byte, found func(*message) error) {
 	for len(p) > 0 && d.fault == nil {
 		if d.have < wire.HeaderSize {
@@ -96,10 +98,10 @@ func (d *decoder) takeHeader(p []byte) int {
 	if rule != nil {
 		n = at - d.have
 		if d.offset == 0 && n == 0 && p[0] == tlsHandshake {
-			rule = fmt.Errorf("this is TLS, which only its two ends can decode: %w", rule)
+			rule = fmt.Errorf("this is TLS traffic, which is encrypted and cannot be decoded: %w", rule)
 		}
 		d.fail(d.offset+int64(n), rule)
-		d.have++ // include the offending byte in the result of broken
+		d.have++ // keep the offending byte, so that d.broken() includes it
 	}
 	d.offset += int64(n)
 	d.have += n

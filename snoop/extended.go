@@ -22,7 +22,7 @@ func opAt(i int) wire.Op {
 }
 
 // OpNamed returns the operation with the given name, ignoring case, and reports whether there is one. It does not
-// accept ONCE, the wrapper for retryable writes, because such a request is shown under the name of the write that it
+// accept ONCE, the wrapper for retryable writes. The output shows a ONCE request under the name of the write that it
 // wraps.
 func OpNamed(name string) (op wire.Op, known bool) {
 	for i := range operations {
@@ -53,9 +53,11 @@ func unwrapped(m *message) (*message, uint64, error) {
 	return &in, id.Number, nil
 }
 
-// readExtendedRequest fills in l from a request whose operation was added after the first release, and returns the key.
+// readExtendedRequest fills in the output line l from m, a request for a newer operation such as READ or CHANGE, and
+// returns the record's key. Invalid requests are parsed as far as possible.
+//
 // If the request covers several records, only the first is described, because the decoder retains only the start of the
-// payload. Invalid requests are parsed as far as possible.
+// payload.
 func (l *messageLine) readExtendedRequest(m *message) (id []byte) {
 	kept, rest := m.payload, []byte(nil)
 	switch m.Op {
@@ -77,15 +79,15 @@ func (l *messageLine) readExtendedRequest(m *message) (id []byte) {
 // parts maps the action of a part of a CHANGE request to its name in the output.
 var parts = [...]string{wire.DoCheck: "check", wire.DoStore: "store", wire.DoErase: "erase", wire.DoEmpty: "empty"}
 
-// readPart fills in l from the first part of a CHANGE request and returns its key. The decoder may have truncated a
-// large value.
+// readPart fills in the output line l from the first part of the CHANGE request m, and returns that part's key. It
+// tolerates a large value that the decoder has truncated.
 func (l *messageLine) readPart(m *message) (key []byte) {
 	p, rest, err := wire.ParsePart(m.payload, 0)
 	if int(p.Do) >= len(parts) {
 		return nil
 	}
 	l.db, l.part, l.record, l.cond = p.DB, parts[p.Do], p.Record, p.If
-	l.record.Value = nil // the value is secret, and aliases the decoder's buffer
+	l.record.Value = nil // drop the value: it is secret, and it aliases the decoder's buffer
 	l.others = len(rest) > 0
 	if p.Do != wire.DoStore {
 		return p.Key
@@ -101,7 +103,7 @@ func (l *messageLine) readPart(m *message) (key []byte) {
 	return p.Key
 }
 
-// readExtendedResponse fills in l from a response whose operation was added after the first release.
+// readExtendedResponse fills in the output line l from m, the response to a newer operation such as READ or CHANGE.
 func (l *messageLine) readExtendedResponse(m *message) {
 	l.status = wire.Disconnected // clients treat an empty response as DISCONNECTED
 	if len(m.payload) > 0 {

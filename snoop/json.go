@@ -60,10 +60,10 @@ type jsonMessage struct {
 	Version  uint64   `json:"version,omitempty"`
 	Database uint8    `json:"database,omitempty"`
 	Part     string   `json:"part,omitempty"`   // Part is the action of the first part of a CHANGE request.
-	Others   bool     `json:"others,omitempty"` // Others is set if a READ or CHANGE covers further records.
+	Others   bool     `json:"others,omitempty"` // Others is set if a READ or CHANGE covers several records.
 	Number   uint64   `json:"number,omitempty"` // Number is the sequence number of a retryable (ONCE) write.
 	Status   string   `json:"status,omitempty"` // Status is the status of a response.
-	Asked    *bool    `json:"asked,omitempty"`  // Asked reports whether a response's request was seen.
+	Asked    *bool    `json:"asked,omitempty"`  // Asked reports, for a response, whether the matching request was seen.
 	Latency  *micros  `json:"latency_us,omitempty"`
 	Data     hexBytes `json:"payload,omitempty"` // Data is the payload, included only if Config.Data is set.
 }
@@ -136,7 +136,7 @@ func (s *summary) MarshalJSON() ([]byte, error) {
 		Refused     uint64            `json:"refused"` // connections closed because too many were open
 		Malformed   uint64            `json:"malformed"`
 		Unanswered  uint64            `json:"unanswered"`
-		Dropped     uint64            `json:"lines_dropped"` // total for the entire run
+		Dropped     uint64            `json:"lines_dropped"` // output lines dropped during the entire run
 		ToServer    int64             `json:"to_server_bytes"`
 		ToClient    int64             `json:"to_client_bytes"`
 		Ops         map[string]jsonOp `json:"ops"`

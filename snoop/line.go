@@ -76,8 +76,8 @@ type (
 		number  uint64  // number is the sequence number of a ONCE (retryable write) request.
 		db      uint8   // db is the database number.
 		part    string  // part is the action of the first part of a CHANGE request.
-		others  bool    // others is set if a READ or CHANGE covers further records.
-		known   bool    // known is true if id is valid, as it always is for a request.
+		others  bool    // others is set if a READ or CHANGE covers more records than the one shown.
+		known   bool    // known reports whether the session ID or key is known. It always is for a request.
 		id      sessionID
 		size    int            // size is the payload length in bytes.
 		data    int            // data is the length of the session data or record value, or 0.
@@ -124,8 +124,8 @@ type (
 	}
 )
 
-// readRequest fills in l from the request m, and returns the session ID or key, which aliases m.payload and may be
-// truncated. A request that the server will reject is parsed as far as possible, since its response will show the
+// readRequest fills in the output line l from the request m. It returns the session ID or key, which aliases m.payload
+// and may be truncated. An invalid request is parsed as far as possible, because the server's response will show the
 // error.
 func (l *messageLine) readRequest(m *message) (id []byte, err error) {
 	l.known = true
@@ -139,7 +139,7 @@ func (l *messageLine) readRequest(m *message) (id []byte, err error) {
 	case wire.OpStore:
 		id, l.record, l.cond, err = wire.ParseStore(m.payload)
 		l.data = m.size - len(m.payload) + len(l.record.Value)
-		l.record.Value = nil // the value is secret, and aliases the decoder's buffer
+		l.record.Value = nil // drop the value: it is secret, and it aliases the decoder's buffer
 	case wire.OpErase:
 		id, l.cond, err = wire.ParseErase(m.payload)
 	case wire.OpClear:
@@ -171,14 +171,15 @@ func (l *messageLine) readAdd(m *message) (id []byte, err error) {
 	return id, nil
 }
 
-// readResponse fills in l from the response m.
+// readResponse fills in the output line l from the response m.
 func (l *messageLine) readResponse(m *message) error {
 	if l.op.Index() == wire.ClientOps {
 		l.readExtendedResponse(m)
 		return nil
 	}
 	payload := m.payload
-	if l.op == wire.OpHave && l.id.size > wire.MaxID { // a query about the server, such as wire.Farewell
+	// A HAVE with an overlong ID is not a session lookup, but a query about the server, such as wire.Farewell.
+	if l.op == wire.OpHave && l.id.size > wire.MaxID {
 		payload = payload[:min(1, len(payload))]
 	}
 	r, err := client.Decode(l.op, payload)

@@ -7,15 +7,16 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// maxOpen is how many in-flight requests the matcher remembers per connection. Beyond that it forgets the oldest, whose
-// response then counts as unmatched. Servers and proxies process at most 512 requests per connection at a time.
+// maxOpen is how many in-flight requests the matcher remembers per connection. Beyond that it forgets the oldest
+// request, and the response to that request counts as unmatched. The limit is generous: servers and proxies process at
+// most 512 requests per connection at a time.
 const maxOpen = 4096
 
 // A pendingRequest is a request whose response has not been seen yet.
 type pendingRequest struct {
 	uid   uint32
 	op    wire.Op
-	write wire.Op // write is the operation wrapped in a ONCE request, and otherwise equals op.
+	write wire.Op // write is the wrapped write if the request is a ONCE, and otherwise the request's own operation.
 	id    sessionID
 	shown bool // shown is true if the request passed the output filters, so its response is shown too.
 	at    time.Time

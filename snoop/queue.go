@@ -58,9 +58,11 @@ func (q *queue) force(line []byte) {
 	q.add(line)
 }
 
-// drop reports whether a line of n bytes must be dropped, and counts the line if so. After one line is dropped, all
-// later lines are dropped until the notice is written, so that the notice appears in the right place. A line longer
-// than the limit is accepted if the queue is empty. q.mu must be held.
+// drop reports whether a line of n bytes must be dropped, and counts the line if so. The caller must hold q.mu.
+//
+// Once a line has been dropped, all later lines are dropped too until the notice about dropped lines has been written.
+// The notice therefore appears exactly where the gap is. A line that exceeds the queue's limit is accepted if the queue
+// is empty.
 func (q *queue) drop(n int) bool {
 	if !q.closed && !q.broken && q.missing == 0 && (len(q.lines) == 0 || len(q.lines)+n <= q.limit) {
 		return false

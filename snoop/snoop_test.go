@@ -108,7 +108,7 @@ func TestHundredConnections(t *testing.T) {
 						t.Error(err)
 					}
 					ready.Done()
-					ready.Wait() // wait until all connections are open concurrently
+					ready.Wait() // wait until all clients have connected, so that the connections overlap
 					for range rounds {
 						if got, err := c.Get(t.Context(), id); err != nil || !bytes.Equal(got, id) {
 							t.Errorf("got %q, %v", got, err)
@@ -231,7 +231,7 @@ func TestNoHandshake(t *testing.T) {
 	}
 	e := out.events(t)
 	if last := e[len(e)-1]; last.Event != "close" || !strings.HasPrefix(last.Reason, "as the client's handshake") {
-		t.Errorf("unexpected output: %+v", e) // "failed" is reserved for an unreachable server
+		t.Errorf("unexpected output: %+v", e) // a "failed" event is only for an unreachable server
 	}
 }
 
@@ -330,8 +330,8 @@ func TestClientStopsReading(t *testing.T) {
 			if err := <-ended; errors.Is(err, context.DeadlineExceeded) {
 				t.Error("the server's write timed out, want a disconnect error")
 			}
-			// The Snooper read complete responses, so it must not report any as malformed, although the client did not
-			// receive them all.
+			// Check that no response is reported as malformed. The Snooper read complete responses, even though the
+			// client did not receive them all.
 			if bad := only(s.wait("close", 1), "malformed"); len(bad) > 0 {
 				t.Errorf("%+v", bad)
 			}

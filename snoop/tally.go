@@ -14,8 +14,8 @@ const (
 	latencyDigits = 3
 )
 
-// A tally accumulates traffic statistics for all connections: recent covers the time since the last summary, and total
-// the time before it.
+// A tally accumulates traffic statistics for all connections. The field recent covers the time since the last printed
+// summary, and the field total covers all time before that.
 type tally struct {
 	mu      sync.Mutex
 	started time.Time
@@ -46,7 +46,8 @@ type opCounts struct {
 	requests, answers, unasked uint64
 	bytes                      [2]int64
 	statuses                   [256]uint64
-	// latencies covers responses whose request was seen. It is nil if there are none.
+	// latencies is a histogram of response times in microseconds. It covers only responses whose request was seen, and
+	// is nil if there are none.
 	latencies *hdrhistogram.Histogram
 	slowest   time.Duration
 }
@@ -89,7 +90,8 @@ func (t *tally) answer(l *messageLine) {
 		op.latencies = hdrhistogram.New(minLatency, maxLatency, latencyDigits)
 	}
 	us := max(minLatency, min(maxLatency, l.latency.Microseconds()))
-	_ = op.latencies.RecordValue(us) // cannot fail: us is clamped to the histogram's range
+	// RecordValue cannot fail, because the latency was clamped to the histogram's range.
+	_ = op.latencies.RecordValue(us)
 }
 
 // A summary is an output line with the traffic statistics for one period.

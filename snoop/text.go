@@ -12,7 +12,7 @@ import (
 
 // This file implements the text output format, which uses fixed-width columns and keywords that are easy to grep for.
 
-// A style formats text output. It is true if the output uses colours.
+// A style formats text output, with terminal colours if its value is true.
 type style bool
 
 // These are ANSI escape sequences. They use the terminal's own palette, so that they suit its background.

@@ -25,8 +25,8 @@ type connTracer struct {
 	line          []byte
 }
 
-// payloadPrefixBytes is how much of each payload the decoder retains unless Config.Data is set. It covers all fields
-// that precede the data, even with an overlong key.
+// payloadPrefixBytes is how many bytes of each payload the decoder retains, unless Config.Data is set. It is enough for
+// all fields that precede the session data or record value, even if the key has the longest encodable length.
 const payloadPrefixBytes = wire.OnceOverhead + wire.StateOverhead + math.MaxUint8 - wire.MaxKey
 
 func newConnTracer(cfg *Config, queue *queue, tally *tally, conn uint64, now time.Time) *connTracer {

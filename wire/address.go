@@ -24,8 +24,8 @@ import (
 //
 // Addresses are comparable. The zero Address means that no address is set.
 type Address struct {
-	kind  uint8  // index into kinds
-	host  string // without brackets; empty means all interfaces
+	kind  uint8  // index of the address's prefix in the table kinds
+	host  string // host name or IP address, without brackets; empty means all interfaces
 	port  uint16
 	path  string
 	read  int // read and write are the descriptors of an FD: address; they are equal for FD:N
@@ -34,8 +34,8 @@ type Address struct {
 	tls   *TLS // configuration of a TLS: address; nil until WithTLS is called
 }
 
-// kinds lists the supported address prefixes and their networks. To add a transport, add an entry here and handle its
-// network in Listen and Dial.
+// kinds lists the supported address prefixes, such as "IP" and "UNIX", and the network of each. To add a transport, add
+// an entry here and handle its network in Listen and Dial.
 var kinds = []struct {
 	prefix  string
 	network string
@@ -128,7 +128,8 @@ func (a Address) Family() int {
 		return version
 	case ip.Unmap().Is4():
 		return 4
-	case !ip.IsUnspecified(): // a listener on "::" may also accept IPv4 connections
+	// An IPv6 host implies IPv6 only. The exception is "::", on which a listener may accept IPv4 connections too.
+	case !ip.IsUnspecified():
 		return 6
 	}
 	return 0

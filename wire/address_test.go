@@ -264,7 +264,7 @@ func TestAddressParts(t *testing.T) {
 }
 
 func TestResolve(t *testing.T) {
-	// DNS labels are limited to 63 bytes, so the lookup fails without a query.
+	// This host name never resolves. Its label exceeds the DNS limit of 63 bytes, so the lookup fails without a query.
 	noName := "IP:" + strings.Repeat("a", 64) + ":9001"
 	for text, want := range map[string]string{
 		"IP:127.0.0.1:9001": "127.0.0.1:9001", "UNIX:/run/s": "/run/s", noName: "", "FD:3": "",

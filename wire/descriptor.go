@@ -83,16 +83,18 @@ func (a Address) isListening() (bool, error) {
 	return v != 0, nil
 }
 
-// claimed records the inherited file descriptors that claimDescriptor has taken ownership of.
+// claimed is the set of inherited file descriptors that are already in use. It keeps an FD: address from being used
+// twice.
 var claimed struct {
 	sync.Mutex
 	numbers map[int]bool
 }
 
-// claimDescriptor takes ownership of the inherited descriptor fd by moving it to a new close-on-exec descriptor. It
-// points the old number at /dev/null, so that no file opened later reuses the number and is mistaken for the
-// connection. Moving the descriptor also avoids the SIGPIPE that a write to a broken connection raises on descriptors 1
-// and 2.
+// claimDescriptor takes ownership of the inherited file descriptor fd. It moves fd to a new close-on-exec descriptor,
+// and points the old number at /dev/null. A file that is opened later then cannot reuse the old number and be mistaken
+// for the connection.
+//
+// The move also avoids SIGPIPE, which a write to a broken connection raises on descriptors 1 and 2.
 func claimDescriptor(fd int, a Address) (*os.File, error) {
 	claimed.Lock()
 	defer claimed.Unlock()
@@ -103,7 +105,7 @@ func claimDescriptor(fd int, a Address) (*os.File, error) {
 	if err != nil {
 		return nil, &addressError{a.String(), fmt.Sprintf("descriptor %d: %v", fd, err)}
 	}
-	if err := unix.SetNonblock(own, true); err != nil { // deadlines need non-blocking mode
+	if err := unix.SetNonblock(own, true); err != nil { // read and write deadlines work only in non-blocking mode
 		unix.Close(own)
 		return nil, os.NewSyscallError("setnonblock", err)
 	}

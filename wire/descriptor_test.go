@@ -221,8 +221,8 @@ func TestDescriptorDeadlines(t *testing.T) {
 	}
 }
 
-// TestDescriptorsOfFiles checks that regular files work as a descriptor pair, and that setting a deadline on them does
-// not fail.
+// TestDescriptorsOfFiles checks that an FD:READ:WRITE address works if both descriptors are regular files, and that
+// setting a deadline on such a connection does not fail.
 func TestDescriptorsOfFiles(t *testing.T) {
 	dir := t.TempDir()
 	testutil.OK(t, os.WriteFile(dir+"/in", []byte("ping"), 0o600))

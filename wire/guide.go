@@ -2,9 +2,11 @@ package wire
 
 import "encoding/binary"
 
-// WhomToAsk is a reserved session ID. A client sends it in a HAVE request to learn whether another server, usually the
-// cluster's leader, would respond faster. The ID is too long for a real session, so every server responds NotOK. A
-// cluster node appends a [Guide] to the status: u64 Self, u64 Better.
+// WhomToAsk is a reserved session ID with which a client asks for a routing hint: would another server, usually the
+// cluster's leader, respond faster?
+//
+// The client sends the ID in a HAVE request. The ID is too long for a real session, so every server responds NotOK. A
+// cluster node appends a [Guide] to that status: u64 Self, u64 Better.
 const WhomToAsk = "distcache: please tell me who you are, and whom I had better ask than you"
 
 // A Guide is a routing hint that a server returns in response to [WhomToAsk]. Its fields are opaque server identifiers.

@@ -5,12 +5,12 @@ import "encoding/binary"
 // Rules specifies which messages are valid in one direction of a connection.
 type Rules struct {
 	Response   bool  // whether the messages are responses rather than requests
-	Class      Class // the operation class that the connection carries
+	Class      Class // the class of operations that is allowed on the connection
 	Ops        int   // number of operations in Class; they are numbered from 0
 	MaxPayload int   // maximum payload size of a message of Class, in bytes
-	State      bool  // whether ClassState messages are allowed too, with their own limits
-	// Later accepts unknown operation numbers, which a newer client may send, so that the server can respond
-	// UnknownRequest instead of closing the connection. It does not apply to ClassUser, whose operations are fixed.
+	State      bool  // whether record operations (ClassState) are allowed in addition to Class
+	// Later makes unknown operation numbers valid, because a newer client may send them. The server can then respond
+	// UnknownRequest instead of closing the connection. Later does not apply to ClassUser, whose operations are fixed.
 	Later bool
 }
 
@@ -43,7 +43,7 @@ type Header struct {
 	Len  int  // length of the frame's data, in bytes
 }
 
-// WithState returns a copy of r that also allows ClassState messages.
+// WithState returns a copy of r that also allows the record operations (ClassState).
 func (r Rules) WithState() Rules {
 	r.State = true
 	return r
@@ -78,9 +78,11 @@ func ParseHeader(b []byte) Header {
 	}
 }
 
-// CheckHeader validates b, a complete frame header or the prefix of one that has arrived so far. prev is the header of
-// the previous frame of the same message, or nil for the first frame. payload is the number of data bytes in the
-// message's previous frames. CheckHeader returns the first violation and its byte offset in b.
+// CheckHeader validates the frame header b, which may still be incomplete. It returns the first protocol violation and
+// its byte offset in b.
+//
+// prev is the header of the previous frame of the same message, or nil for the first frame. payload is the number of
+// data bytes in the message's previous frames.
 func (r Rules) CheckHeader(b []byte, prev *Header, payload int) (at int, err error) {
 	n := len(b)
 	if n == 0 {
@@ -118,8 +120,8 @@ func (r Rules) CheckHeader(b []byte, prev *Header, payload int) (at int, err err
 	return checkLength(b, maxPayload-payload)
 }
 
-// uidMismatchOffset returns the offset of the first byte at which the request UID in the partial header b differs from
-// prev.UID. It returns 0 if no byte differs or prev is nil.
+// uidMismatchOffset compares the request UID in the header b with the UID of the previous frame, prev. It returns the
+// offset in b of the first byte that differs, or 0 if no byte differs or prev is nil. b may be incomplete.
 func uidMismatchOffset(b []byte, prev *Header) int {
 	if prev == nil {
 		return 0
@@ -132,8 +134,9 @@ func uidMismatchOffset(b []byte, prev *Header) int {
 	return 0
 }
 
-// checkLength validates the last two header fields, complete and data_len. remaining is the number of payload bytes
-// that the message may still carry. An incomplete frame must leave space for at least one more byte.
+// checkLength validates the "complete" and "data_len" fields of the frame header b. remaining is the number of payload
+// bytes that the message may still carry. A frame that is not the last of its message must leave at least one of those
+// bytes for the next frame.
 func checkLength(b []byte, remaining int) (at int, err error) {
 	n := len(b)
 	if n <= 11 {

@@ -32,7 +32,8 @@ const (
 // all operations with a higher number.
 const MaxLaterPayload = MaxChange + 64<<10
 
-// AppendName appends number (a database number or a record type) and the length-prefixed key to dst.
+// AppendName appends the byte number, the length of key, and key to dst. Depending on the message, number is a database
+// number or a record type.
 func AppendName[K string | []byte](dst []byte, number uint8, key K) []byte {
 	return append(append(dst, number, byte(len(key))), key...)
 }

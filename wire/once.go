@@ -19,12 +19,13 @@ const (
 	OpOnce     = Op(ClassState)<<8 + 9
 )
 
-// An Identity is the request ID of a write, which lets the server detect retries. The zero Identity means that the
+// An Identity is the request ID of a write. The server uses it to detect retries. The zero Identity means that the
 // write has no request ID.
 type Identity struct {
 	Client uint64 // client ID returned by REGISTER; anyone who knows it can act as this client
 	Number uint64 // sequence number of the write; unique per client, increasing from 1
-	Lowest uint64 // lowest sequence number still in flight; the server discards older results
+	// Lowest sequence number that the client has in flight; the server discards the results of older writes.
+	Lowest uint64
 }
 
 // OnceOverhead is the number of bytes in a ONCE payload that precede the payload of the wrapped write.

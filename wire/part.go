@@ -36,7 +36,8 @@ func (t Type) String() string {
 	return strconv.Itoa(int(t))
 }
 
-// A Do is the action that a [Part] performs on its record if all conditions of the CHANGE request hold.
+// A Do is the action that one [Part] of a CHANGE request performs on its record, such as storing or deleting it. The
+// action is performed only if the conditions of all parts hold.
 type Do uint8
 
 // The actions of a [Part].
@@ -52,8 +53,8 @@ const (
 	MaxParts  = 1024    // maximum number of parts; each record may appear in only one part
 	MaxChange = 4 << 20 // maximum total size of the parts, in bytes
 
-	// MaxLongValue is the maximum size of a value in bytes. Such a value fills a whole CHANGE request. LOAD and STORE
-	// are limited to the smaller MaxValue.
+	// MaxLongValue is the maximum size of a record's value, in bytes. Only a CHANGE request can carry a value this
+	// large. LOAD and STORE are limited to the smaller MaxValue.
 	MaxLongValue = MaxChange - 1<<10
 )
 
@@ -141,7 +142,7 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	}
 	p.Flags = binary.BigEndian.Uint32(b)
 	p.Timeout = time.Duration(min(binary.BigEndian.Uint64(b[4:]), uint64(MaxRecordTimeout/time.Millisecond)+1)) *
-		time.Millisecond // clamped to 1 ms over the limit, so that Check still rejects it
+		time.Millisecond // an excessive TTL is clamped to 1 ms over the limit, so Part.Check still rejects it
 	size := uint64(binary.BigEndian.Uint32(b[12:]))
 	if b = b[fixed:]; uint64(len(b)) < size {
 		return p, nil, ErrState

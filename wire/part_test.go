@@ -52,7 +52,7 @@ func TestParts(t *testing.T) {
 		if len(rest) > 0 {
 			t.Fatalf("%d bytes are left", len(rest))
 		}
-		// Truncating the last part at any offset must cause an error.
+		// Check that parsing fails if the last part is truncated, at any offset.
 		begin := 0
 		if len(ends) > 1 {
 			begin = ends[len(ends)-2]

@@ -78,9 +78,10 @@ func ParseStatus(payload []byte) error {
 	return ErrCorrupt
 }
 
-// ParseGet decodes the response to a GET. On success, data is payload itself. A one-byte payload that equals NotOK or
-// Disconnected is returned as that error, because the protocol cannot distinguish it from one byte of session data. An
-// empty payload is Disconnected.
+// ParseGet decodes the response to a GET. On success, data is payload itself.
+//
+// A payload that consists of the single byte NotOK or Disconnected is returned as that error. The protocol cannot
+// distinguish such a status from one byte of session data. An empty payload is returned as Disconnected.
 func ParseGet(payload []byte) (data []byte, err error) {
 	switch {
 	case len(payload) == 0:

@@ -1,6 +1,7 @@
 package wire
 
-// PeerPort is the payload with which a node's peer port (its port for traffic within the cluster) responds to a HAVE
-// with an empty session ID. It tells a client that it has connected to the wrong port. A status is only one byte long,
-// so a client that does not recognize this text treats it as a protocol violation.
+// PeerPort is the text that tells a client that it has connected to the wrong port: a node's peer port, which is for
+// traffic within the cluster. The peer port sends this text in response to a HAVE request with an empty session ID.
+//
+// A normal HAVE response is one byte long, so a client that does not know this text reports a protocol violation.
 const PeerPort = "nodes of a cluster talk to each other on this port, which is not for clients"

@@ -117,8 +117,8 @@ func TestLongestMessage(t *testing.T) {
 	}
 }
 
-// TestReadErrors checks that the Reader returns the connection's errors unchanged, and that it can continue after a
-// timeout in a message's first header.
+// TestReadErrors checks that the Reader returns the connection's errors unchanged. It also checks that reading can
+// continue after a timeout that interrupts the first frame header of a message.
 func TestReadErrors(t *testing.T) {
 	broken := errors.New("cable cut")
 	src := io.MultiReader(bytes.NewReader([]byte{0, 0x11}), iotest.ErrReader(broken))
@@ -138,8 +138,8 @@ func TestReadErrors(t *testing.T) {
 	}
 }
 
-// TestReaderAllocations checks that the Reader does not allocate for data that was announced but never arrived, nor
-// when the caller's buffer is large enough.
+// TestReaderAllocations checks that the Reader does not allocate in two cases: when a header announces data that never
+// arrives, and when the caller's buffer is large enough for the message.
 func TestReaderAllocations(t *testing.T) {
 	src := new(bytes.Reader)
 	r := wire.NewReader(src, wire.Requests)

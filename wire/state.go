@@ -27,9 +27,9 @@ const (
 	OpErase
 	OpClear
 
-	// StateOps is the number of ClassState operations in the first release.
+	// StateOps is the number of record operations (ClassState) that the first release of this module supported.
 	StateOps = 4
-	// StateOpsNow is the number of ClassState operations in this release.
+	// StateOpsNow is the number of record operations (ClassState) that this release supports.
 	StateOpsNow = 10
 )
 
@@ -46,7 +46,7 @@ const (
 // MaxRecordTimeout is the maximum TTL of a record: 100 years.
 const MaxRecordTimeout = 100 * 365 * 24 * time.Hour
 
-// An If is the kind of a [Condition].
+// An If says what a [Condition] requires of a record: that it is absent, is present, or has a certain version.
 type If uint8
 
 // The kinds of [Condition].
@@ -76,20 +76,20 @@ func (c Condition) Check(version uint64) error {
 	return nil
 }
 
-// A Record is a value and its metadata, stored under a key. Records hold the keys of the Redis and memcached protocols.
+// A Record is a value and its metadata, stored under a key. Each Redis or memcached key is stored as one record.
 //
-// The Flags of a string belong to the client. The Flags of a stream count the bytes that consumer groups have ever
-// added to its value, modulo 2^32. A store with a nearly full disk does not count an increase of that number as growth,
-// so that consumers can still read the stream.
+// The meaning of Flags depends on the type. For a string, the client defines it. For a Redis stream, it is the total
+// number of bytes that consumer groups have added to the value, modulo 2^32. A store whose disk is nearly full exempts
+// those bytes from its limit on growth, so that consumers can still read the stream.
 type Record struct {
 	Value   []byte
-	Flags   uint32        // client-defined for strings; a byte count for streams
-	Timeout time.Duration // time until the record expires; 0 means never
+	Flags   uint32        // for a string, flags set by the client; for a stream, bytes added by consumer groups
+	Timeout time.Duration // remaining TTL of the record; 0 means that it never expires
 	Version uint64        // increases with each change and is never reused; ignored by STORE
 	Type    Type          // data type of Value
 
-	// KeepExpiry makes a write that replaces a record keep the old record's exact expiry time. Timeout should then hold
-	// the approximate remaining TTL.
+	// KeepExpiry makes a write keep the exact expiry time of the record that it replaces. Timeout should then hold the
+	// approximate remaining TTL.
 	KeepExpiry bool
 	// LeftOut reports that a READ of several records omitted this record's value, because the values were too large in
 	// total. Read the record on its own to get the value.

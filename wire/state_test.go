@@ -109,8 +109,8 @@ func TestStateRefused(t *testing.T) {
 	}
 }
 
-// TestStateMessages checks that on a connection that allows both session and record operations, each class has its own
-// payload limit and a message cannot mix classes.
+// TestStateMessages checks a connection that allows both session and record operations. Each of the two classes must
+// have its own payload limit, and the frames of one message must not mix classes.
 func TestStateMessages(t *testing.T) {
 	large := wire.Message{UID: 1, Op: wire.OpStore,
 		Payload: bytes.Repeat([]byte{'v'}, wire.MaxStatePayload)}

@@ -36,7 +36,7 @@ const (
 	UnknownRequest Status = 106
 	// OtherType means that a LOAD found a collection instead of a string; see [Type].
 	OtherType Status = 107
-	// Full means that the store lacks the capacity for a CHANGE. Nothing was changed.
+	// Full means that a CHANGE request was rejected because the store is full. Nothing was changed.
 	Full Status = 108
 	// UnknownClient means that the client ID in a ONCE request has expired after a long idle period. The write was not
 	// executed, and the client must register again.

@@ -24,10 +24,11 @@ type UnixListener struct {
 
 // Close closes the listener and removes the socket file, unless another file has replaced it.
 func (l *UnixListener) Close() error {
-	// Remove the file first: while the socket is open, no process considers it stale and its inode is not reused.
+	// Remove the socket file before closing the socket. While the socket is open, no other process replaces the file as
+	// stale, and the file's inode number cannot be reused.
 	l.once.Do(func() {
 		if now, err := os.Lstat(l.path); err == nil && l.fileInfo != nil && os.SameFile(l.fileInfo, now) {
-			_ = os.Remove(l.path) // fails if the process has dropped the necessary privileges
+			_ = os.Remove(l.path) // best effort: removal fails if the process has dropped its privileges
 		}
 	})
 	return l.UnixListener.Close()
@@ -75,9 +76,10 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	return bindUnix(ctx, path)
 }
 
-// lockDirectory takes an exclusive flock on the directory path and returns a function that releases it. The lock stops
-// one process from mistaking a socket that another has just created for a stale one, and replacing it. Locking is best
-// effort: if it fails or takes more than a second, lockDirectory returns without the lock.
+// lockDirectory takes an exclusive flock on the directory path, and returns a function that releases the lock. Without
+// the lock, one process could mistake another process's new socket for a stale socket, and replace it.
+//
+// Locking is best effort. If it fails or takes more than a second, lockDirectory returns without the lock.
 func lockDirectory(ctx context.Context, path string) (unlock func()) {
 	const lockTimeout, retryInterval = time.Second, 5 * time.Millisecond
 	dir, err := os.Open(path)

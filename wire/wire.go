@@ -101,9 +101,9 @@ const (
 
 	// UserOps is the number of operations in ClassUser.
 	UserOps = 4
-	// ClientOps is the number of operations that have their own [Op.Index]: the four of ClassUser and the first four of
-	// ClassState. Exported array types in several packages have this length, so it must never change. Operations added
-	// later all share the index ClientOps.
+	// ClientOps is the length of arrays that have one element per basic operation: ADD, GET, REMOVE, HAVE, LOAD, STORE,
+	// ERASE and CLEAR. For every other operation, [Op.Index] returns ClientOps. Exported array types in several
+	// packages have this length, so it must never change.
 	ClientOps = UserOps + StateOps
 )
 

@@ -49,7 +49,7 @@ func runSnooper(ctx context.Context, opts *options, p *daemon.Process, stdout io
 	cfg.Unanswered = func(ctx context.Context) error { return tlsprobe.Mismatch(ctx, server) }
 	cfg.Output, cfg.Logger, cfg.Colour = stdout, p.Log, colourful(stdout)
 	if opts.output != "" {
-		// 0600, since the output may contain secrets.
+		// Open the output file with mode 0600, because the output may contain secrets.
 		f, err := p.Append(opts.output, 0o600)
 		if err != nil {
 			return fmt.Errorf("-output: %w", err)

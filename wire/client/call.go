@@ -6,24 +6,24 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A call is one request in flight. The goroutine that removes it from Conn.pending, while holding Conn.mu, is
-// responsible for finishing it.
+// A call is one request in flight. The goroutine that removes the call from Conn.pending must also deliver its result.
+// Removal requires Conn.mu.
 type call struct {
 	op      wire.Op
 	uid     uint32
 	frames  []byte              // the encoded request
-	list    *callList           // the send queue list that holds the call; nil if it is not queued
+	list    *callList           // the list of the send queue that holds this call; nil if the call is not queued
 	unsent  bool                // whether a write failed before any byte of this request was sent
 	fn      func([]byte, error) // callback passed to Start; nil for Do, which waits on done
 	done    chan struct{}       // signals Do that the call has finished; has capacity 1
 	payload []byte              // payload of the response
 	err     error
 
-	ilist.Links[call] // links the call into list
+	ilist.Links[call] // previous and next calls in the send queue
 }
 
-// A queue holds the calls that are waiting to be written, in sending order. It uses linked lists so that removal takes
-// constant time, because all queued calls may be canceled at once.
+// A queue holds the requests (calls) that wait to be written to the connection, in sending order. It uses linked lists,
+// so that canceling a queued request takes constant time even if thousands are canceled at once.
 type queue struct {
 	small, large callList
 	smallFirst   bool // whether large calls are queued separately from small calls
@@ -57,7 +57,7 @@ func (q *queue) next() *callList {
 	return &q.small
 }
 
-// maxPooledBuffer is the capacity, in bytes, of the largest request buffer that a recycled call keeps.
+// maxPooledBuffer is the largest request buffer, in bytes, that is kept for reuse when a call returns to the pool.
 const maxPooledBuffer = 16 << 10
 
 func (c *Conn) newCall(op wire.Op) *call {

@@ -27,7 +27,7 @@ const (
 )
 
 // minBackoff and maxBackoff bound the exponential backoff between connection attempts. The client backs off after a
-// failed dial, and after losing a connection that never delivered a response. Calls fail immediately during the
+// failed dial, and after losing a connection that never delivered a response. Requests fail immediately during the
 // backoff.
 const (
 	minBackoff = 10 * time.Millisecond
@@ -119,8 +119,8 @@ func At(a wire.Address, opts ...Option) (*Client, error) {
 	return c.connectOrClose(a.String())
 }
 
-// setAddress configures c to dial a, unless WithDialer has supplied a dial function. It fails if WithTLS does not suit
-// the address or the dialer.
+// setAddress configures c to dial the address a, unless WithDialer has supplied a dial function. It fails if WithTLS
+// was combined with WithDialer or with a non-TLS address.
 func (c *Client) setAddress(a wire.Address) error {
 	if c.tls != nil {
 		if c.dial != nil || !a.Secure() {
@@ -331,7 +331,9 @@ func (c *Client) do(ctx context.Context, op wire.Op, payload []byte) ([]byte, *C
 		return nil, nil, err
 	}
 	response, conn, again := c.try(ctx, op, payload)
-	if lost && errors.Is(again, ErrNotSent) { // the first attempt was sent, so ErrNotSent would be wrong
+	// Return the error of the first attempt, which was sent. The retry's ErrNotSent would wrongly claim that the server
+	// never saw the request.
+	if lost && errors.Is(again, ErrNotSent) {
 		return nil, nil, err
 	}
 	return response, conn, again
@@ -342,7 +344,9 @@ func (c *Client) try(ctx context.Context, op wire.Op, payload []byte) (response 
 	if conn, err = c.connection(ctx); err != nil {
 		return nil, nil, err
 	}
-	if op.Index() == wire.ClientOps { // check support first: an old server closes the connection on a newer op
+	// Before sending a newer operation, ask the server which operations it supports. An old server would close the
+	// connection on an unknown operation.
+	if op.Index() == wire.ClientOps {
 		if err = conn.Learn(ctx); err != nil {
 			return nil, conn, err
 		}
@@ -369,7 +373,8 @@ func (c *Client) connection(ctx context.Context) (*Conn, error) {
 		defer c.mu.Unlock()
 		return nil, fmt.Errorf("%w: not connected: %w", ErrNotSent, c.lastErr)
 	}
-	// Joining the dial under c.mu avoids a race: a dial that has already finished has updated c.conn or c.nextAttempt.
+	// Start a dial, or join the dial in progress. Holding c.mu here prevents a redundant dial: if a dial had just
+	// finished, the checks above would have seen its result.
 	dialled := c.dials.DoChan("", c.connect)
 	c.mu.Unlock()
 	select {
@@ -394,8 +399,8 @@ func (c *Client) dropLostConn() {
 	c.conn = nil
 }
 
-// recordFailure records that the connection attempt at the time tried failed with err, and schedules the next attempt
-// with exponential backoff.
+// recordFailure records that a connection attempt failed with err, and schedules the next attempt with exponential
+// backoff. tried is the time of the failed attempt.
 func (c *Client) recordFailure(tried time.Time, err error) {
 	wait := min(minBackoff<<min(c.failures, 10), maxBackoff)
 	wait = wait/2 + rand.N(wait/2) // add jitter, so that many clients do not reconnect at the same time

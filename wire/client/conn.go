@@ -21,8 +21,8 @@ const (
 
 // A ConnConfig configures a [Conn]. The zero value is suitable for an ordinary client of a distcache server.
 type ConnConfig struct {
-	// Rules specifies the valid responses. Requests are checked against the same class, operations and payload limit.
-	// The zero value means wire.Responses.WithState(), which allows session and record operations.
+	// Rules specifies which responses are valid. Outgoing requests must obey the same limits on class, operation and
+	// payload size. The zero value means wire.Responses.WithState(), which allows session and record operations.
 	Rules wire.Rules
 	// MaxInFlight is the maximum number of requests in flight, including requests queued for sending. Zero means
 	// DefaultMaxInFlight.
@@ -30,9 +30,11 @@ type ConnConfig struct {
 	// WriteTimeout is how long a write may make no progress before the connection is closed. Zero means
 	// DefaultWriteTimeout.
 	WriteTimeout time.Duration
-	// SmallFirst lets small requests overtake queued large requests (over 16 KiB): writes then alternate between the
-	// two kinds. Use it on a shared connection, and only if each user waits for a response before sending another
-	// request for the same session or record.
+	// SmallFirst lets small requests overtake queued requests that are larger than 16 KiB. Writes then alternate
+	// between small and large requests.
+	//
+	// It is meant for a connection that many callers share. Because it reorders requests, each caller must wait for a
+	// response before it sends another request for the same session or record.
 	SmallFirst bool
 }
 
@@ -43,19 +45,21 @@ type ConnConfig struct {
 // Requests are sent in the order of the calls to Do and Start, unless ConnConfig.SmallFirst is set. Requests that
 // arrive during a write are batched into the next write.
 type Conn struct {
-	nc            net.Conn
-	rules         wire.Rules
-	writeTimeout  time.Duration
-	slots         chan struct{} // semaphore with one element per request in flight
-	createdAt     time.Time
-	lastHeard     atomic.Int64  // time of the last read, in ns since createdAt, so that clock steps do not affect it
+	nc           net.Conn
+	rules        wire.Rules
+	writeTimeout time.Duration
+	slots        chan struct{} // semaphore with one element per request in flight
+	createdAt    time.Time
+	// lastHeard is when bytes last arrived from the server. It is stored in nanoseconds since createdAt, so that
+	// changes of the wall clock do not affect it.
+	lastHeard     atomic.Int64
 	gotResponse   atomic.Bool   // whether any response has arrived
 	midway        atomic.Bool   // whether a response has been partly received
 	done          chan struct{} // closed when the connection is lost
 	leaving       chan struct{} // closed when the server announces its shutdown
-	farewellAcked chan struct{} // closed when the first response to AskFarewell arrives
-	farewellSent  atomic.Bool   // whether the AskFarewell request has been started
-	stateOps      atomic.Int32  // the server's number of ClassState operations plus 1; 0 if unknown
+	farewellAcked chan struct{} // closed when the server acknowledges the shutdown notice subscription
+	farewellSent  atomic.Bool   // whether the subscription to the shutdown notice has been started
+	stateOps      atomic.Int32  // 1 + the number of record operations that the server supports; 0 if unknown
 	running       sync.WaitGroup
 	calls         sync.Pool // pool of *call values, private to this connection
 
@@ -63,13 +67,13 @@ type Conn struct {
 	writer           rawconn.Writer
 	err              error            // why the connection was lost; nil while it is open
 	uid              uint32           // UID of the most recent request
-	farewellUID      uint32           // UID of the AskFarewell request, or 0
+	farewellUID      uint32           // UID of the request that subscribed to the shutdown notice, or 0
 	pending          map[uint32]*call // requests in flight, by UID
 	queue            queue            // pending requests that have not been written yet
-	out              []byte           // buffer of the current or most recent write
-	batch            []batchEntry     // the requests in out, with their offsets
-	outstanding      int              // requests sent and awaiting a response, including canceled ones
-	outstandingSince time.Time        // when outstanding last became non-zero
+	out              []byte           // encoded requests of the current or most recent write
+	batch            []batchEntry     // the requests in the write buffer out, and the offset of each
+	outstanding      int              // number of sent requests without a response, including canceled requests
+	outstandingSince time.Time        // when the count of outstanding requests last rose from zero
 }
 
 // NewConn returns a Conn that takes ownership of the open connection nc. It starts a goroutine that reads responses
@@ -129,7 +133,7 @@ func (c *Conn) Do(ctx context.Context, op wire.Op, payload []byte) ([]byte, erro
 		if removed, sent := c.withdraw(k.uid); removed {
 			return nil, contextError(ctx, sent)
 		}
-		<-k.done // the call finished just as ctx was done
+		<-k.done // the result arrived just as ctx was done, so receive it
 	}
 	response, err := k.payload, k.err
 	c.recycle(k)
@@ -210,7 +214,7 @@ func (c *Conn) askFarewell() {
 		return
 	}
 	uid, err := c.start(wire.OpHave, []byte(wire.Farewell), func(response []byte, err error) {
-		if err != nil { // the connection is lost
+		if err != nil { // the request could not be started, because the connection is lost
 			return
 		}
 		if len(response) == 2 {
@@ -225,13 +229,15 @@ func (c *Conn) askFarewell() {
 	}
 }
 
-// Learn discovers which operations the server supports; [Conn.StateOps] reports the result. It sends the same request
-// as [Conn.AskFarewell] and waits for the response. Learn returns nil only if the server has responded, so a server
-// that then advertises nothing is known to predate capability discovery. If the connection is lost first, the error
-// matches [ErrNotSent].
+// Learn asks the server which operations it supports, and waits for the response. [Conn.StateOps] then reports the
+// result. The request is the same as that of [Conn.AskFarewell].
+//
+// Learn returns nil only if the server has responded. If StateOps then reports nothing, the server is too old to
+// advertise its operations. If the connection is lost before the response, the error matches [ErrNotSent].
 func (c *Conn) Learn(ctx context.Context) error {
 	for {
-		var slots chan<- struct{} // stays nil, which disables its case, once the request has been started
+		// Slots is nil once the request has been started, so that the select below does not start it again.
+		var slots chan<- struct{}
 		if !c.farewellSent.Load() {
 			slots = c.slots
 		}
@@ -248,9 +254,11 @@ func (c *Conn) Learn(ctx context.Context) error {
 	}
 }
 
-// StateOps returns the number of [wire.ClassState] operations that the server supports. said reports whether the server
-// has advertised that number in response to Learn or AskFarewell. The Conn refuses to send unsupported operations.
-// Until the server has advertised a number, it sends only the first [wire.StateOps] operations of the class.
+// StateOps returns the number of record operations ([wire.ClassState]) that the server supports. said reports whether
+// the server has advertised that number, which it does in response to Learn or AskFarewell.
+//
+// The Conn refuses to send unsupported operations. Until the server has advertised a number, the Conn sends only the
+// first [wire.StateOps] record operations.
 func (c *Conn) StateOps() (n int, said bool) {
 	n = int(c.stateOps.Load()) - 1
 	return n, n >= 0
@@ -301,7 +309,8 @@ func (c *Conn) check(op wire.Op, payload []byte) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w: operation %d, %d bytes: %w", ErrNotSent, ErrRequest, op, len(payload), err)
+		return fmt.Errorf("%w: %w: cannot send operation %d with a payload of %d bytes: %w",
+			ErrNotSent, ErrRequest, op, len(payload), err)
 	}
 	return nil
 }

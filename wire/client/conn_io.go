@@ -20,8 +20,9 @@ const maxWrite = 64 << 10
 // and wire.Reader uses it instead of its own smaller buffer.
 const readBuffer = 32 << 10
 
-// largeBufferRetention is the number of consecutive small responses after which the reader frees its payload buffer. A
-// large buffer is kept that long because growing it again costs more than handling the response.
+// largeBufferRetention is the number of consecutive small responses after which the reader frees the buffer that it
+// grew for a large response. Freeing it sooner would be wasteful, because growing the buffer again costs more than
+// handling a response.
 const largeBufferRetention = 256
 
 // A batchEntry records the offset at which a request starts in the buffer of the current write.
@@ -46,8 +47,10 @@ func (c *Conn) enqueue(k *call, payload []byte) (uint32, error) {
 	c.queue.add(k)
 	switch {
 	case c.writer.Busy():
-	case c.outstanding == 0 && len(c.batch) <= 1: // idle connection: write inline instead of waking a goroutine
-		c.running.Add(1) // FlushNow releases the lock, so make a concurrent Close wait for this write
+	// The connection is idle, so write on this goroutine instead of starting a writer goroutine.
+	case c.outstanding == 0 && len(c.batch) <= 1:
+		// Make a concurrent Close wait for this write. Holding c.mu is not enough, because FlushNow releases it.
+		c.running.Add(1)
 		if !c.writer.FlushNow() || c.err != nil {
 			c.running.Go(c.write)
 		}
@@ -55,7 +58,7 @@ func (c *Conn) enqueue(k *call, payload []byte) (uint32, error) {
 	default:
 		c.writer.Claim()
 		c.running.Go(func() {
-			runtime.Gosched() // let other runnable goroutines add requests to the first write
+			runtime.Gosched() // yield, so that other goroutines can add their requests to the first write
 			c.write()
 		})
 	}
@@ -69,13 +72,13 @@ func (c *Conn) write() {
 	c.mu.Lock()
 	c.writer.Resume()
 	if c.err != nil {
-		c.failAll() // releases c.mu
+		c.failAll() // failAll unlocks c.mu
 	} else {
 		c.mu.Unlock()
 	}
 }
 
-// A writeSource adapts a Conn to supply the data that its rawconn.Writer sends.
+// A writeSource feeds a Conn's queued requests to the rawconn.Writer that writes them to the socket.
 type writeSource struct{ *Conn }
 
 // Take removes the next batch of requests from the send queue and returns their encoded bytes. It returns nil if there
@@ -107,8 +110,8 @@ func (c writeSource) Take() []byte {
 	return c.out
 }
 
-// Wrote handles the result of a write of which n bytes were sent. If the write failed, Wrote marks the requests that
-// start at or after offset n as unsent, and marks the connection as lost.
+// Wrote handles the result of a write that sent n bytes. If err is not nil, it marks the connection as lost. It also
+// marks as unsent each request of which no byte was written.
 func (c writeSource) Wrote(n int, err error) {
 	if err == nil {
 		return
@@ -196,11 +199,12 @@ func (c *Conn) matchResponse(m *wire.Message) (*call, error) {
 }
 
 // fail marks the connection as lost because of err, closes it, and fails the pending requests. If a write is in
-// progress, the writer fails the requests instead, because only it learns which of them were sent.
+// progress, fail leaves the requests to the writing goroutine, because only that goroutine knows which requests were
+// sent.
 func (c *Conn) fail(err error) {
 	c.mu.Lock()
 	if c.markLost(err) && !c.writer.Busy() {
-		c.failAll() // releases c.mu
+		c.failAll() // failAll unlocks c.mu
 		return
 	}
 	c.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Client implements store.Store, so it can be used wherever a local store can.
+// This declaration checks that a Client implements store.Store, so that it can be used in place of a local store.
 var _ store.Store = (*client.Client)(nil)
 
 // serve starts an in-process server for the examples, and returns its address and a function that stops it.

@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// TestLearnOnLostConnection checks that Learn fails if the connection is lost before the response, so that the server
-// is not mistaken for an old version.
+// TestLearnOnLostConnection checks that Conn.Learn, which asks for the server's supported operations, fails if the
+// connection is lost before the response. Otherwise the server would be mistaken for an old version.
 func TestLearnOnLostConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := newConnPair(t, ConnConfig{})
@@ -24,7 +24,8 @@ func TestLearnOnLostConnection(t *testing.T) {
 	})
 }
 
-// TestLearnOnBusyConnection checks that Learn waits for a free slot if the maximum number of requests is in flight.
+// TestLearnOnBusyConnection checks that Conn.Learn, which asks for the server's supported operations, waits instead of
+// failing if the maximum number of requests is in flight.
 func TestLearnOnBusyConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := newConnPair(t, ConnConfig{MaxInFlight: 1})

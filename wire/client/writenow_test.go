@@ -32,8 +32,8 @@ func socketPair(t *testing.T) (*Conn, net.Conn) {
 	return c, b
 }
 
-// TestWriteNowLeavesRest checks that when the kernel accepts only part of an inline write, the remaining bytes are sent
-// later, complete and in order.
+// TestWriteNowLeavesRest checks that when the kernel accepts only part of a non-blocking write, the remaining bytes are
+// sent later, complete and in order.
 func TestWriteNowLeavesRest(t *testing.T) {
 	c, peer := socketPair(t)
 	payload := bytes.Repeat([]byte("0123456789abcdef"), wire.MaxPayload/16)

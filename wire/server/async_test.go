@@ -114,7 +114,7 @@ func TestAsyncSlowReader(t *testing.T) {
 	}
 	wg.Wait()
 	quick.want(wire.NotOK, wire.OpHave, []byte("at once"))
-	go func() { // complete the requests that are rerun because the output buffer was full
+	go func() { // Complete the requests that the server restarts because their responses did not fit the output buffer.
 		for {
 			select {
 			case r := <-async.started:

@@ -12,8 +12,10 @@ import (
 // The server combines requests in two ways, to save store calls. It joins queued requests for the same ID, and it
 // batches requests for different IDs that arrive together.
 
-// Join implements [serve.Joiner]. It combines next with r if both are writes from the same client and the store is a
-// store.Sequencer, or if both are identical reads and the store is not asynchronous.
+// Join implements [serve.Joiner]. It attaches next, a later request for the same session or record, to r, so that one
+// store call serves both. It does so in two cases:
+//   - Both are writes from the same client, and the store is a store.Sequencer.
+//   - Both are identical reads, and the store is not asynchronous.
 func (r *request) Join(next serve.Request) bool {
 	n := next.(*request)
 	together := r.s.sequencer != nil && n.Request.Op.Changes() && n.id.Client == r.id.Client
@@ -26,8 +28,8 @@ func (r *request) Join(next serve.Request) bool {
 	return together
 }
 
-// changeAll executes the write r and the writes joined to it, in order. Writes that have not been executed when ctx is
-// done fail with Disconnected.
+// changeAll executes the write r, and then the later writes that Join attached to it, in order. Writes that have not
+// been executed when ctx is done fail with Disconnected.
 func (r *request) changeAll(ctx context.Context) {
 	all := append([]serve.Request{r}, r.joined...)
 	requests, ids := storeRequests(all)
@@ -77,7 +79,7 @@ func (r *request) DoBatch(ctx context.Context, all []serve.Request) (left []serv
 	return left
 }
 
-// storeRequests returns the store request and the request ID of each element of all.
+// storeRequests extracts the store request and the request ID (used to detect retries) from each request in all.
 func storeRequests(all []serve.Request) (requests []*store.Request, ids []wire.Identity) {
 	requests, ids = make([]*store.Request, len(all)), make([]wire.Identity, len(all))
 	for i, one := range all {

@@ -22,7 +22,7 @@ type batchingStore struct {
 	*gateStore
 
 	mu      sync.Mutex
-	batches []string // the IDs in each batch, with request numbers if present
+	batches []string // one entry per batch: its session IDs, with any request sequence numbers
 }
 
 func (s *batchingStore) Batches(r *store.Request) bool {
@@ -88,9 +88,10 @@ func (c *client) readResponses(n int) map[uint32]string {
 	return all
 }
 
-// TestBatches checks that requests arriving together form one batch each for reads, plain writes and writes with
-// request IDs. It also checks that a request waits for an earlier request with the same ID, and that a request that the
-// store leaves out of a batch is still executed.
+// TestBatches checks how the server batches requests that arrive together:
+//   - Reads, plain writes, and writes with request IDs each form their own batch.
+//   - A request waits for an earlier request for the same session ID.
+//   - A request that the store leaves out of a batch is still executed.
 func TestBatches(t *testing.T) {
 	s, i := startBatching(t, server.Limits{RequestTimeout: testTimeout}, "a")
 	testutil.OK(t, s.Store.Add(t.Context(), []byte("there"), []byte("its data"), time.Hour))
@@ -134,8 +135,8 @@ func TestBatches(t *testing.T) {
 	}
 }
 
-// TestBatchesWaitForNothing checks that a batch is executed promptly even if it is followed by an incomplete message,
-// by a request over the in-flight limit, or by corrupt input.
+// TestBatchesWaitForNothing checks that the server executes a batch of requests promptly, whatever follows the batch on
+// the connection: an incomplete message, a request over the in-flight limit, or corrupt input.
 func TestBatchesWaitForNothing(t *testing.T) {
 	two := slices.Concat(request(1, wire.OpHave, []byte("a")), request(2, wire.OpHave, []byte("b")))
 	for name, behind := range map[string][]byte{
@@ -155,8 +156,8 @@ func TestBatchesWaitForNothing(t *testing.T) {
 	}
 }
 
-// TestBatchesAreSmall checks that a batch never exceeds fair.Large bytes, the size above which it would be queued with
-// large requests.
+// TestBatchesAreSmall checks that a batch of requests never exceeds fair.Large bytes. A bigger batch would have to wait
+// in the queue for large requests.
 func TestBatchesAreSmall(t *testing.T) {
 	s, i := startBatching(t, server.Limits{RequestTimeout: testTimeout})
 	const n, size = 200, 1000

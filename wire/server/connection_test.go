@@ -282,8 +282,8 @@ func TestMaxUntaken(t *testing.T) {
 	large := strings.Repeat("x", 32000)
 	good.want(wire.OK, wire.OpAdd, add("large", large, time.Minute))
 	good.want(wire.OK, wire.OpAdd, add("other", large, time.Minute))
-	// Each connection requests two IDs, so that responses for one ID are produced while responses for the other wait
-	// for the client.
+	// Each connection requests two session IDs. The server then produces responses for one ID while the responses for
+	// the other ID are still unread.
 	for range 4 {
 		both := append(request(1, wire.OpGet, []byte("large")), request(2, wire.OpGet, []byte("other"))...)
 		i.dial(t).write(bytes.Repeat(both, 256))
@@ -292,7 +292,8 @@ func TestMaxUntaken(t *testing.T) {
 		if got := good.roundTrip(wire.OpGet, []byte("large")); string(got) != large {
 			t.Fatalf("got a response of %d bytes, want %d", len(got), len(large))
 		}
-		if n := i.Stats().Untaken; n > 2*limit { // each connection may exceed the total limit by its own share
+		// Allow twice the limit, because each connection may buffer a small share beyond the server-wide limit.
+		if n := i.Stats().Untaken; n > 2*limit {
 			t.Fatalf("%d response bytes are buffered, more than twice the limit", n)
 		}
 	}

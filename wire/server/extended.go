@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// handleExtended starts a request for an extended operation, that is, one added to the protocol after the first
-// release. Extended requests may execute in any order, except that a connection executes only one REGISTER at a time.
+// handleExtended starts executing the request m, whose operation is REGISTER, READ, CHANGE, SCAN or COUNT. These
+// extended operations may execute in any order, except that a connection executes only one REGISTER at a time.
 func (sess *session) handleExtended(m *wire.Message) error {
 	s, key := sess.s, uint64(0)
 	switch m.Op {
@@ -48,7 +48,9 @@ type extendedRequest struct {
 // Do implements [serve.Request].
 func (r *extendedRequest) Do(ctx context.Context) {
 	result := r.execute(r.withRequestID(ctx))
-	if r.HasRoom(len(result.Data)) { // a write has no response data, so it is never executed twice
+	// Respond only if the result fits the output buffer. Otherwise the request is executed again later. That never
+	// happens to a write, because its response has no data.
+	if r.HasRoom(len(result.Data)) {
 		r.set(result)
 		r.Finish()
 	}
@@ -136,7 +138,8 @@ func (r *extendedRequest) read(ctx context.Context) (response []byte, err error)
 	return response, nil
 }
 
-// maxScanCount caps the number of keys that one SCAN may request. The special count scanorder.All is exempt.
+// maxScanCount is the maximum number of keys that one SCAN may request. It does not apply to a SCAN that requests all
+// keys with the count scanorder.All.
 const maxScanCount = 4096
 
 // scan executes a SCAN request, and returns the encoded next cursor and keys.

@@ -244,8 +244,8 @@ func TestSameIDInOrder(t *testing.T) {
 	}
 }
 
-// TestSameIDInOrderAcrossPaths checks that a non-blocking read waits for an earlier request for the same ID that runs
-// on a worker.
+// TestSameIDInOrderAcrossPaths checks that a read waits for an earlier request for the same session ID, even if the
+// read could run inline and the earlier request runs on a worker goroutine.
 func TestSameIDInOrderAcrossPaths(t *testing.T) {
 	store := nonBlockingGets{newGateStore(t, "a")}
 	c := start(t, "unix", server.Config{Store: store}).dial(t)
@@ -371,7 +371,7 @@ func TestContext(t *testing.T) {
 			if took := time.Since(began); took != time.Second {
 				t.Errorf("response took %v, want 1s", took)
 			}
-			synctest.Wait() // the store call may return after the response is sent
+			synctest.Wait() // wait for the store call, which may return after the response is sent
 			if deadline, ok := store.ctx.Deadline(); !ok || !deadline.Equal(began.Add(time.Second)) {
 				t.Errorf("Deadline() = %v, %v; want 1s, true", deadline.Sub(began), ok)
 			}
@@ -548,8 +548,8 @@ func TestShutdownAnswersBurst(t *testing.T) {
 	wg.Wait()
 }
 
-// TestShutdownBound checks that Shutdown returns when its context is canceled, that Close cancels the store calls and
-// waits for them, and that both methods may be called repeatedly.
+// TestShutdownBound checks that Shutdown returns when its context is canceled. It also checks that Close cancels the
+// store calls and waits for them, and that both methods may be called repeatedly.
 func TestShutdownBound(t *testing.T) {
 	store := newGateStore(t, "a")
 	i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{RequestTimeout: time.Hour}})

@@ -40,7 +40,7 @@ func start(t testing.TB, network string, cfg server.Config) *instance {
 		cfg.Store = newMemory(t)
 	}
 	if cfg.RequestTimeout == 0 {
-		cfg.RequestTimeout = testTimeout // the default would expire on a busy machine
+		cfg.RequestTimeout = testTimeout // the default timeout could expire on a busy machine
 	}
 	if network == "async" {
 		network, cfg.Store = "unix", asyncAdapter{cfg.Store}

@@ -21,9 +21,9 @@ func (s *Server) leaderHintFor(uid uint32) leaderHint {
 	return leaderHint{uid, wire.Guide{Self: s.serverID(self), Better: s.serverID(better)}}
 }
 
-// serverID returns the hash that identifies the named server in a leader hint, or 0 if name is empty. The hash includes
-// the settings that affect responses, so that proxies are redirected only to a server with the same settings as this
-// one.
+// serverID returns the hash that identifies the named server in a leader hint, or 0 if name is empty. The hash also
+// covers this server's settings that affect responses. A proxy therefore follows the hint only if the named server has
+// the same settings.
 func (s *Server) serverID(name string) uint64 {
 	if name == "" {
 		return 0

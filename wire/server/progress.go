@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// progress counts responses, and wakes the ReportProgress goroutine each time the count reaches a multiple of every.
+// progress counts the server's responses. It wakes the ReportProgress goroutine at a fixed interval, which is measured
+// in responses and held in the field every.
 type progress struct {
 	every uint64
 	done  atomic.Uint64

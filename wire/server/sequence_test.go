@@ -60,7 +60,7 @@ func TestJoinedWrites(t *testing.T) {
 			c.send(uint32(n), wire.OpGet, []byte("id"))
 		}
 		if n == 0 {
-			<-s.entered // the first request executes alone, because the queue is empty
+			<-s.entered // wait until the first request has reached the store, in a call of its own
 		}
 	}
 	i.waitForStats(t, "all requests have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(ops)) })
@@ -77,7 +77,7 @@ func TestJoinedWrites(t *testing.T) {
 	if got, want := s.seen(), []int{5, 1, 3}; !slices.Equal(got, want) {
 		t.Errorf("requests per store call = %v, want %v", got, want)
 	}
-	c.want(wire.OK, wire.OpAdd, add("id", "data", time.Hour)) // no request for the ID is still queued
+	c.want(wire.OK, wire.OpAdd, add("id", "data", time.Hour)) // succeeds only if the queue for the ID has drained
 }
 
 // TestJoinedWritesTimeOut checks that queued writes whose deadline has passed are not executed and do not stay in
@@ -99,7 +99,8 @@ func testJoinedWritesTimeOut(t *testing.T) {
 	}
 	close(s.gates["id"])
 	testutil.Eventually(t, "no request is in flight", func() bool { return i.Stats().InFlight == 0 })
-	if lists := s.seen(); len(lists) > 1 { // some writes may have been joined before the worker started
+	// Allow one store call, because some writes may have been combined with the first write before it started.
+	if lists := s.seen(); len(lists) > 1 {
 		t.Errorf("requests per store call = %v, want at most one call", lists)
 	}
 }
@@ -108,7 +109,7 @@ func testJoinedWritesTimeOut(t *testing.T) {
 type gatedRecords struct {
 	store.Func
 	memory *store.Memory
-	calls  chan string // the operations of each call
+	calls  chan string // receives the list of operations in each store call
 	gate   chan int
 }
 
@@ -135,8 +136,8 @@ func (s *gatedRecords) Change(ctx context.Context, rs []*store.Request) (results
 	return results
 }
 
-// TestRecordsOfSessionsOnly checks that a record request fails with Disconnected if a store.Func, which always has the
-// methods of store.Records, wraps a store that holds only sessions.
+// TestRecordsOfSessionsOnly checks that a record request fails with Disconnected if the underlying store holds only
+// sessions. The store is wrapped in a store.Func, so it appears to the server to support records.
 func TestRecordsOfSessionsOnly(t *testing.T) {
 	sessions := slowPath{newMemory(t)}
 	c := start(t, "unix", server.Config{Store: store.Func(func(ctx context.Context, r *store.Request) store.Result {
@@ -179,7 +180,7 @@ func TestJoinedRecordRequests(t *testing.T) {
 	for n, a := range asked {
 		c.send(uint32(n), a.op, a.payload)
 		if n == 0 {
-			<-s.calls // the first request executes alone, because the queue is empty
+			<-s.calls // wait until the first request has reached the store, in a call of its own
 		}
 	}
 	i.waitForStats(t, "all requests have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(asked)) })

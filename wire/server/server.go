@@ -45,8 +45,8 @@ type Config struct {
 	// AllowClear enables the CLEAR operation, which deletes all records. If it is false, CLEAR fails with NotOK.
 	AllowClear bool
 	// PrivateRecords hides internal records, such as TLS ticket keys, from clients (see store.OwnPrefix). Requests that
-	// read or change them fail with IDRange, and SCAN omits them. The stored functions of the Redis front end remain
-	// readable.
+	// read or change them fail with IDRange, and SCAN omits them. The records that hold Lua functions for the Redis
+	// FCALL command remain readable.
 	PrivateRecords bool
 	// Limits bounds the resources that clients may use. A request that exceeds a limit fails with Disconnected.
 	Limits
@@ -64,18 +64,18 @@ type Server struct {
 type serverState struct {
 	cfg            Config
 	rules          wire.Rules        // rules for parsing requests
-	nonBlocking    store.NonBlocking // cfg.Store, or nil if it lacks this interface
-	async          store.AsyncStore  // cfg.Store, or nil if it lacks this interface
-	sequencer      store.Sequencer   // cfg.Store, or nil if it lacks this interface
-	batcher        store.Batcher     // cfg.Store, or nil if it lacks this interface or is asynchronous
+	nonBlocking    store.NonBlocking // cfg.Store, if it implements store.NonBlocking; otherwise nil
+	async          store.AsyncStore  // cfg.Store, if it implements store.AsyncStore; otherwise nil
+	sequencer      store.Sequencer   // cfg.Store, if it implements store.Sequencer; otherwise nil
+	batcher        store.Batcher     // cfg.Store, if it is a store.Batcher and not asynchronous; otherwise nil
 	seed           maphash.Seed
 	responseCounts responseCounters
 	progress       atomic.Pointer[progress]
 	storeErrorLog  *ratelog.Logger
 
-	registrar store.Registrar // cfg.Store, or nil if it lacks this interface
-	keyspace  store.Keyspace  // cfg.Store, or nil if it lacks this interface
-	guide     store.Guide     // cfg.Store, or nil if it lacks this interface
+	registrar store.Registrar // cfg.Store, if it implements store.Registrar; otherwise nil
+	keyspace  store.Keyspace  // cfg.Store, if it implements store.Keyspace; otherwise nil
+	guide     store.Guide     // cfg.Store, if it implements store.Guide; otherwise nil
 }
 
 // New returns a server for cfg, or an error if cfg is invalid. The server is idle until [Server.Serve] is called.

@@ -79,8 +79,8 @@ func addLen(n uint32, rest string) []byte {
 	return append([]byte{0, 0, 0, 1, byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)}, rest...)
 }
 
-// TestLargeResponses checks that GET returns a stored session of 32768 bytes, the largest that fits a response, even
-// though ADD cannot create one. A larger or empty session must fail with Disconnected.
+// TestLargeResponses checks that GET can return 32768 bytes of session data, which is the most that fits a response and
+// more than ADD can store. A GET of a larger or empty session must fail with Disconnected.
 func TestLargeResponses(t *testing.T) {
 	i := start(t, "unix", server.Config{Store: fixedStore{}})
 	c := i.dial(t)
@@ -121,14 +121,15 @@ func (fixedStore) Have(_ context.Context, id []byte) error {
 	return errStoreFailure
 }
 
-// TestStoreErrors checks that a wire status from the store is passed to the client, and that any other error becomes
-// Disconnected and is logged, unless it is a context error.
+// TestStoreErrors checks how the server reports store errors. A wire status must reach the client unchanged. Any other
+// error must become Disconnected, and must be logged unless it is a context error.
 func TestStoreErrors(t *testing.T) {
 	i := start(t, "unix", server.Config{Store: fixedStore{}})
 	c := i.dial(t)
 	c.want(wire.MatchingSession, wire.OpHave, []byte("wrapped"))
 	c.want(wire.Disconnected, wire.OpHave, []byte("canceled"))
-	c.want(wire.Disconnected, wire.OpGet, []byte("wrapped")) // clients would mistake any other status for session data
+	// A GET hides the store's status, because clients would mistake that byte for session data.
+	c.want(wire.Disconnected, wire.OpGet, []byte("wrapped"))
 	if log := i.log.String(); log != "" {
 		t.Errorf("unexpected log output: %s", log)
 	}
@@ -288,7 +289,7 @@ func TestProgress(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- i.ReportProgress(ctx, &out, 3) }()
 	n := 0
-	// The first line includes the requests made before the reporter started.
+	// The first progress line also counts the requests that were made before ReportProgress was called.
 	testutil.Eventually(t, "a progress line is written", func() bool {
 		c.want(wire.OK, wire.OpAdd, add(fmt.Sprint(n), "data", time.Minute))
 		n++

@@ -20,12 +20,14 @@ var operations = [wire.ClientOps]store.Op{store.Add, store.Get, store.Remove, st
 type session struct {
 	s       *Server
 	conn    *serve.Conn
-	current reply // current is the reply under construction for the request that Next parsed last.
+	current reply // current is the reply that is being built for the most recently parsed request.
 
-	lastKey uint64 // lastKey generates unique ordering keys for requests that need not wait for any other request.
+	// lastKey is a counter that gives a unique ordering key to each request that may run in any order. Only requests
+	// with equal keys wait for each other.
+	lastKey uint64
 
-	// farewellUID is 1 plus the UID of the request with which a proxy subscribed to the shutdown notice
-	// (wire.Farewell), or 0 if there is no subscription.
+	// farewellUID identifies the request with which the client subscribed to the shutdown notice (wire.Farewell). It
+	// holds the request's UID plus 1, or 0 if the client has not subscribed.
 	farewellUID atomic.Uint64
 }
 
@@ -38,8 +40,8 @@ func (sess *session) Announcement() serve.Answer {
 	return shutdownNotice(uid - 1)
 }
 
-// capabilities is the immediate response to a wire.Farewell request. It tells the proxy how many record operations the
-// server supports.
+// capabilities is the response that tells a client how many record operations the server supports. The server sends it
+// when the client subscribes to the shutdown notice (wire.Farewell).
 type capabilities struct {
 	s       *Server
 	uid     uint32
@@ -71,7 +73,8 @@ func (uid shutdownNotice) AppendAnswer(dst []byte) []byte {
 func (sess *session) Next(b []byte) (taken int, err error) {
 	var m wire.Message
 	if taken, err = sess.s.rules.Parse(&m, b); taken == 0 || err != nil {
-		if err == wire.ErrVersion && b[0] != 0 { // every version of this protocol starts with a zero byte
+		// If the first byte is not zero, the client speaks another protocol, not just another version of this protocol.
+		if err == wire.ErrVersion && b[0] != 0 {
 			err = serve.WrongProtocol("distcache's protocol", serve.DetectProtocol(b))
 		}
 		return 0, err
@@ -81,7 +84,9 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 	sess.current.id, sess.current.arrival = wire.Identity{}, sess.conn.Arrival()
 	if m.Op == wire.OpHave && string(m.Payload) == wire.Farewell {
 		sess.farewellUID.Store(uint64(m.UID) + 1)
-		sess.conn.ForMany() // only proxies subscribe to the shutdown notice
+		// Raise the connection's limits. A client that subscribes to the shutdown notice is a proxy, which carries the
+		// requests of many clients.
+		sess.conn.ForMany()
 		sess.conn.Answer(capabilities{s, m.UID, sess.current.arrival})
 		return taken, nil
 	}
@@ -167,8 +172,8 @@ func (s *Server) parse(m *wire.Message) (r store.Request, err error) {
 	return r, err
 }
 
-// begin executes r in the background, so that the connection can read further requests. key is a hash of the ID in r,
-// and requests with equal keys execute in order. A hash collision is harmless: it only serializes unrelated requests.
+// begin executes r in the background, so that the connection can read further requests. key is a hash of r's session ID
+// or record key. Requests with equal hashes execute in order, so a collision only serializes unrelated requests.
 func (sess *session) begin(r store.Request, key uint64) {
 	w := &request{reply: sess.current, Request: r}
 	kept := w.Keep(r.ID, r.Data)
@@ -195,7 +200,8 @@ func (r *request) Do(ctx context.Context) {
 	default:
 		ctx = r.withRequestID(ctx)
 		same := r.joined
-		r.joined = nil // r is executed again if its response does not fit the output buffer
+		// Detach the joined requests, because Do runs again for r if its response does not fit the output buffer.
+		r.joined = nil
 		result := store.Do(ctx, s.cfg.Store, &r.Request)
 		for ok := r.respond(result); ok && len(same) > 0; same = same[1:] {
 			ok = same[0].(*request).respond(result)
@@ -206,8 +212,8 @@ func (r *request) Do(ctx context.Context) {
 // Done implements [store.Completion].
 func (r *request) Done(result store.Result) { r.respond(result) }
 
-// respond sends result to the client. It returns false if the response does not fit the output buffer; the request and
-// the requests joined to it are then executed again later.
+// respond sends result to the client. It returns false if the response does not fit the output buffer. In that case the
+// request is executed again later, as are the requests that were combined with it.
 func (r *request) respond(result store.Result) bool {
 	if !r.HasRoom(len(result.Data)) {
 		return false
@@ -222,7 +228,7 @@ type reply struct {
 	s       *Server
 	uid     uint32
 	op      wire.Op
-	id      wire.Identity // request ID, if the request is a write wrapped in ONCE
+	id      wire.Identity // request ID for detecting retries; zero unless the request is a ONCE write
 	status  wire.Status
 	arrival time.Time
 	store.Result
@@ -237,8 +243,8 @@ func (r *reply) withRequestID(ctx context.Context) context.Context {
 	return store.Once(ctx, r.id)
 }
 
-// knowsExtendedStatuses reports whether the client understands the statuses added after the first release. It does if
-// it sent a request ID or used an operation that was added later.
+// knowsExtendedStatuses reports whether the client understands the status codes that were added after the first
+// release. The server assumes so if the request has a request ID or uses an operation that was also added later.
 func (r *reply) knowsExtendedStatuses() bool {
 	return r.id.Client != 0 || r.op.Index() == wire.ClientOps
 }
@@ -254,10 +260,13 @@ func (r *reply) set(result store.Result) {
 		if r.status, shouldLog = statusOf(result.Err); shouldLog {
 			r.s.storeErrorLog.Warn("store failed", "operation", r.op.String(), "error", result.Err)
 		}
-		if r.op == wire.OpGet && r.status != wire.NotOK { // clients would mistake any other status for session data
+		// A failed GET may return only NotOK or Disconnected. Clients would mistake any other status byte for session
+		// data.
+		if r.op == wire.OpGet && r.status != wire.NotOK {
 			r.status = wire.Disconnected
 		}
-	case r.op == wire.OpLoad && len(r.Data) > wire.MaxValue: // a value this large must be fetched with READ
+	// The value is too large for a LOAD response. The client must fetch it with READ.
+	case r.op == wire.OpLoad && len(r.Data) > wire.MaxValue:
 		r.status = wire.DataRange
 	case r.op == wire.OpGet && (len(r.Data) == 0 || len(r.Data) > wire.MaxPayload):
 		r.s.storeErrorLog.Warn("cannot send session: its data is empty or too large for a response",

@@ -19,12 +19,13 @@ var statuses = [...]wire.Status{
 type Stats struct {
 	serve.Stats // connection and byte counters
 
-	// Answers counts responses. The first index is the operation (see wire.OpAt). The second index follows the order of
-	// [Statuses], with a last element for all other statuses. The array's size is part of the API and does not change.
+	// Answers counts responses by operation and status. The first index is the operation (see wire.OpAt). The second
+	// index is the status's position in [Statuses]; its last element counts all other statuses. The array's size is
+	// part of the API and does not change.
 	Answers [wire.ClientOps][10]uint64
 
-	// extended counts responses to the operations added after the first release. Its last row counts unknown
-	// operations.
+	// extended is like Answers, but counts the responses to newer operations, such as READ and CHANGE. Its last row
+	// counts unknown operations.
 	extended [extendedOps][10]uint64
 }
 

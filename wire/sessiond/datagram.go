@@ -39,7 +39,7 @@ type datagram struct {
 	from    netip.AddrPort
 	waited  time.Duration // time spent in the kernel's receive queue
 	arrival time.Time     // when the server read the datagram
-	oob     [64]byte      // control messages with the kernel's receive timestamp
+	oob     [64]byte      // buffer for socket control messages, which carry the kernel's receive timestamp
 }
 
 func (d *datagram) valid() bool {

@@ -68,7 +68,7 @@ type Server struct {
 func New(cfg Config) (*Server, error) {
 	switch {
 	case cfg.Store == nil:
-		return nil, errors.New("sessiond: no store given")
+		return nil, errors.New("sessiond: Config.Store is nil")
 	case cfg.MaxWait < 0 || cfg.RequestTimeout < 0 || cfg.MaxRequests < 0:
 		return nil, fmt.Errorf("sessiond: a limit is negative: MaxWait %v, RequestTimeout %v, MaxRequests %d",
 			cfg.MaxWait, cfg.RequestTimeout, cfg.MaxRequests)

@@ -165,8 +165,8 @@ func TestMalformedDatagrams(t *testing.T) {
 	}
 }
 
-// A hangingStore is an in-memory store whose Get blocks for keys that start with "h". Get signals on in, and then waits
-// for a value on out.
+// A hangingStore is an in-memory store whose Get blocks for keys that start with "h". Such a Get signals on the channel
+// in, and then waits for a value on the channel out.
 type hangingStore struct {
 	*store.Memory
 	in, out chan struct{}
@@ -192,8 +192,8 @@ func TestStaleRequestsAreDropped(t *testing.T) {
 	const wait = time.Second
 	s, addr := start(t, sessiond.Config{Store: h, MaxWait: wait})
 	p := dial(t, addr)
-	// The kernel starts timestamping datagrams only a short time after the option is set, so the first attempt may
-	// fail.
+	// Retry the test, because the kernel starts timestamping datagrams only a short time after the socket option is
+	// set.
 	testutil.Until(t, func() error {
 		before, ignored, stored := s.Stats().Late, s.Stats().Ignored, m.Len()
 		p.send(get, 0, "hang", "")
@@ -208,7 +208,7 @@ func TestStaleRequestsAreDropped(t *testing.T) {
 		testutil.Eventually(t, "time", func() bool { return time.Now().Round(0).Sub(sent) > wait })
 		h.out <- struct{}{}
 		testutil.Eventually(t, "the last request", func() bool {
-			p.send(remove, 0, "last", "") // sent repeatedly, because it may be dropped as stale too
+			p.send(remove, 0, "last", "") // resend this REMOVE, because the server may drop it as stale too
 			return s.Stats().Ignored > ignored
 		})
 		if late := s.Stats().Late - before; late != 2 || m.Len() != stored {

@@ -10,7 +10,7 @@ import (
 )
 
 // enableTimestamps asks the kernel to attach a receive timestamp to each datagram on c. The option takes effect after a
-// short delay; datagrams that arrive earlier appear to have just arrived.
+// short delay. A datagram that arrives before then appears not to have been queued at all.
 func enableTimestamps(c *net.UDPConn) error {
 	raw, err := c.SyscallConn()
 	if err != nil {

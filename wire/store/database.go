@@ -14,16 +14,17 @@ import (
 // position, which is a hash of the key. A scan cursor is a position, so it remains valid when records are added or
 // deleted between calls.
 type database struct {
-	// tables each cover one range of positions. They grow independently, so that no single write has to rehash all
-	// records.
+	// tables holds the records, in one hash table per range of scan positions. The tables grow independently, so that
+	// no single write has to rehash all records.
 	tables          [1 << tableBits]table
 	total           int    // number of records, including internal records
-	records         int    // number of records that a flush deletes and Count reports
-	noExpiry        int    // number of counted records that never expire
-	expirySumMillis uint64 // sum of the expiry times of the counted records that expire
+	records         int    // number of records that Count reports, which are those that a flush deletes
+	noExpiry        int    // number of the records reported by Count that never expire
+	expirySumMillis uint64 // sum of the records' expiry times in ms, for computing the mean TTL
 }
 
-// A table is a hash table for one range of scan positions. It divides the range evenly among 1<<bits buckets.
+// A table is a hash table that holds the records whose key hashes (scan positions) fall in one range. It divides that
+// range evenly among 1<<bits buckets.
 type table struct {
 	buckets []ilist.List[item, *item]
 	bits    int
@@ -91,8 +92,11 @@ func (t *table) grow() {
 	}
 }
 
-// scan returns the unexpired keys with the given prefix, starting at cursor, and the next cursor, which is 0 at the
-// end. It examines whole buckets until it has seen count records or has reached a limit on its work or result size.
+// scan returns one page of the unexpired keys that have the given prefix, starting at cursor. next is the cursor of the
+// following page, or 0 at the end.
+//
+// scan always examines whole hash buckets. It stops after it has seen count records, or earlier if it reaches a limit
+// on its work or on the size of the result.
 func (d *database) scan(cursor uint64, count int, prefix string, now time.Duration) (found []Found, next uint64) {
 	const end = 1 << positionBits
 	emptyLeft := 1000 // number of empty buckets that this call may still examine

@@ -46,7 +46,7 @@ func ExampleUpdate() {
 		if err != nil {
 			return nil, err
 		}
-		next := *old // an unchanged Timeout keeps the record's expiry
+		next := *old // copy the record, including Timeout, so that it keeps its expiry time
 		next.Value = []byte(strconv.Itoa(n + 1))
 		return &next, nil
 	}

@@ -58,8 +58,10 @@ type How uint8
 
 // The option flags for [Keyspace.Read].
 const (
-	Values   How = 1 << iota // return the values; without this flag, only metadata is returned
-	ToChange                 // a Commit follows at once; other reads with this flag wait briefly, to avoid conflicts
+	Values How = 1 << iota // return the values; without this flag, only metadata is returned
+	// ToChange announces that the caller will Commit a change to these records immediately. Other reads with this flag
+	// wait briefly, to avoid conflicts.
+	ToChange
 )
 
 // A Found is a key returned by [Keyspace.Scan], with the type of its record.

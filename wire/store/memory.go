@@ -26,15 +26,15 @@ type Memory struct {
 
 	mu               sync.RWMutex
 	items            map[itemKey]*item
-	queues           [3]expiryQueue // for sessions, client records and internal records, in that order
+	queues           [3]expiryQueue // expiry queues: 0 for sessions, 1 for clients' records, 2 for internal records
 	internal         internalkey.Usage
 	databases        [wire.Databases]database
 	keySets          [wire.Databases]uint64 // per database, the number of writes that created or deleted a key
-	lastSeq          uint64                 // most recently assigned item.seq
+	lastSeq          uint64                 // the version (item.seq) of the most recently written item
 	expired          uint64                 // number of items removed because they expired
 	evicted          uint64                 // number of items evicted because the store was full
 	evictedRecords   uint64                 // number of evicted items that were records
-	bytes            uint64                 // total size of all IDs, keys and data
+	bytes            uint64                 // total size in bytes of all session IDs, record keys and data
 	timer            *time.Timer
 	timerDue         time.Duration // when the expiry timer fires; 0 if it is not set
 	closed           bool
@@ -60,13 +60,15 @@ type item struct {
 	flags  uint32
 	kind   wire.Type
 	expiry time.Duration
-	// seq is the item's version, and breaks ties in eviction order: the lowest goes first. It is at least the Unix time
-	// of the write in microseconds, so that a version that a client read before a restart cannot match a newer record.
+	// seq is the item's version. Among items with the same expiry time, the lowest seq is evicted first.
+	//
+	// seq is at least the Unix time of the write in microseconds. A version that a client read before a restart
+	// therefore cannot match a newer record.
 	seq        uint64
 	index      int  // index of the item in its expiryQueue
 	keepExpiry bool // whether to inherit the expiry of the item that this item replaces
 
-	position          uint64 // a record's position in scan order
+	position          uint64 // hash of a record's key, which determines the order of a scan
 	ilist.Links[item]        // links a record into its hash bucket
 }
 
@@ -74,8 +76,8 @@ type item struct {
 const never = time.Duration(math.MaxInt64)
 
 const (
-	// sweepDelay is how long the expiry timer waits after the first item expires, so that one sweep reclaims all items
-	// that expire in that interval.
+	// sweepDelay is the delay between an item's expiry and the sweep that removes it. The delay lets one sweep remove
+	// all items that expire close together.
 	sweepDelay = 500 * time.Millisecond
 	// sweepBatch is the maximum number of expired items that a sweep removes before it releases the mutex.
 	sweepBatch = 4096
@@ -93,8 +95,8 @@ func NewMemory(limit int) *Memory {
 	return &Memory{limit: limit, start: time.Now(), items: make(map[itemKey]*item)}
 }
 
-// NonBlocking reports whether op can complete without waiting. Only Put and Erase ever wait, and only while a
-// transaction that kept losing conflicts has reserved some records.
+// NonBlocking reports whether op can complete without waiting. Only Put and Erase ever wait. They may wait while a
+// transaction holds a reservation on records, which it takes after repeated conflicts with other writers.
 func (m *Memory) NonBlocking(op Op) bool { return op != Put && op != Erase || m.reservations.Empty() }
 
 // Add implements [Store]. If the store is full, Add evicts the session that expires soonest, which may be the new
@@ -122,7 +124,8 @@ func (m *Memory) Put(ctx context.Context, key []byte, r wire.Record, c wire.Cond
 	return m.put(x, timeout, c)
 }
 
-// newRecordItem returns an item that holds a copy of r, and the item's TTL, which is never if r does not expire.
+// newRecordItem returns an item that holds a copy of the record r, and the item's TTL. If r does not expire, the TTL is
+// the constant never.
 func newRecordItem(db uint8, key []byte, r *wire.Record) (x *item, timeout time.Duration) {
 	if timeout = r.Timeout; timeout == 0 {
 		timeout = never
@@ -149,7 +152,8 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 	m.replace(x, timeout, now)
 	for m.overLimit() {
 		victim := m.evictionVictim(now)
-		// Never acknowledge a record that was evicted at once.
+		// Remove the victim. If the victim is the record that was just written, fail the write instead of acknowledging
+		// it.
 		if m.expireOrEvict(victim, now); victim == x && x.isRecord() {
 			return 0, ErrFull
 		}
@@ -158,7 +162,8 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 	return x.seq, nil
 }
 
-// growth returns the change in record count and bytes that results from storing a value of size bytes under the key n.
+// growth returns by how much the store's record count and byte count would change if a value of size bytes were stored
+// under the key n.
 func (m *Memory) growth(n itemKey, size int) internalkey.Usage {
 	if old := m.items[n]; old != nil {
 		return internalkey.Usage{Bytes: size - len(old.data)}
@@ -166,7 +171,8 @@ func (m *Memory) growth(n itemKey, size int) internalkey.Usage {
 	return internalkey.Usage{Records: 1, Bytes: len(n.id) + size}
 }
 
-// clientItems returns the number of sessions and records that count towards the limit.
+// clientItems returns the number of sessions and records that clients have stored. Only these count towards the store's
+// limit; internal records do not.
 func (m *Memory) clientItems() int { return len(m.items) - m.internal.Records }
 
 func (m *Memory) overLimit() bool { return m.limit > 0 && m.clientItems() > m.limit }
@@ -341,7 +347,7 @@ func (m *Memory) Len() int {
 
 // Expiring returns the number of unexpired sessions and records that have a TTL.
 func (m *Memory) Expiring() int {
-	m.Len() // Len removes expired items as a side effect
+	m.Len() // call Len for its side effect: it removes the expired items
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	n := len(m.queues[0]) - m.noExpirySessions
@@ -456,9 +462,9 @@ func (m *Memory) nextToExpire() (first *item) {
 	return first
 }
 
-// evictionVictim returns the item to remove when the store is over its limit: an expired item if there is one, else the
-// session that expires soonest, else the record that expires soonest. Records go last because a record may be a lock
-// that a client relies on, however short its TTL.
+// evictionVictim returns the item to remove when the store is over its limit. In order of preference, that is an
+// expired item, the session that expires soonest, or the record that expires soonest. Records go last because a client
+// may be using a record as a lock, even if its TTL is short.
 func (m *Memory) evictionVictim(now time.Duration) *item {
 	if x := m.nextToExpire(); x.expiry <= now {
 		return x

@@ -16,7 +16,7 @@ func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record
 		m.reserve(ctx, names)
 	}
 	if slices.ContainsFunc(names, func(n Name) bool { return n.Key == virtualkey.KeySet }) {
-		m.Len() // Len removes expired records, which must not be counted
+		m.Len() // call Len for its side effect: it removes the expired records
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -44,15 +44,15 @@ func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record
 	return all, nil
 }
 
-// keySet returns the virtual record [virtualkey.KeySet], which describes the set of keys in database db. Its version
-// counts from the store's start time in nanoseconds, so that it cannot match a version that a client read before a
-// restart.
+// keySet returns the virtual record [virtualkey.KeySet] of database db. The record's version changes whenever a key is
+// created or deleted in db. The version starts at the store's start time in nanoseconds, so that it cannot match a
+// version that a client read before a restart.
 func (m *Memory) keySet(db uint8) wire.Record {
 	return wire.Record{Version: uint64(m.start.UnixNano()) + m.keySets[db], Flags: uint32(m.databases[db].records)}
 }
 
-// keySetChanged advances the version of a database's key set after a write has created or deleted the record n. It
-// ignores sessions.
+// keySetChanged counts that the record n was created or deleted, which changes the version of its database's set of
+// keys. It does nothing if n is a session.
 func (m *Memory) keySetChanged(n itemKey) {
 	if n.isRecord() {
 		m.keySets[n.space-1]++
@@ -73,7 +73,7 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 		return 0, wire.Disconnected
 	}
 	now, stores := m.now(), 0
-	var internal internalkey.Usage // net growth of the internal records in this commit
+	var internal internalkey.Usage // how much this commit adds to the number and size of internal records
 	for i := range parts {
 		p := &parts[i]
 		if p.Do == wire.DoEmpty {
@@ -151,7 +151,7 @@ func (m *Memory) Scan(_ context.Context, db uint8, cursor uint64, count int, pre
 
 // Count implements [Keyspace].
 func (m *Memory) Count(context.Context) (all [wire.Databases]Count, err error) {
-	m.Len() // Len removes expired records as a side effect
+	m.Len() // call Len for its side effect: it removes the expired records
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if m.closed {

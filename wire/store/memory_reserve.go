@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// reserve handles a reservation request among the names of a Read with the ToChange flag. A transaction that keeps
-// losing conflicts uses such a request to reserve its records against other writers, or to release them.
+// reserve reserves records against other writers, or releases them, if names contains a reservation request. A
+// transaction adds such a request to its Read after repeated conflicts with other writers.
 func (m *Memory) reserve(ctx context.Context, names []Name) {
 	m.reservations.Request(ctx, func(yield func(reservation.Name) bool) {
 		for _, n := range names {
@@ -21,9 +21,10 @@ func (m *Memory) reserve(ctx context.Context, names []Name) {
 	})
 }
 
-// awaitReservations waits until no other transaction has reserved a record in parts, or the key set of a database in
-// which parts would create or delete a key. The caller must call Done on the result after its write, even if there is
-// an error.
+// awaitReservations delays a write of parts while another transaction has reserved any of its records. If the write
+// would create or delete a key, it also waits for reservations of that database's set of keys.
+//
+// The caller must call Done on the result after its write, even if there is an error.
 func (m *Memory) awaitReservations(ctx context.Context, parts ...wire.Part) (*reservation.Delay, error) {
 	if m.reservations.Empty() {
 		return nil, nil

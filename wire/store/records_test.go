@@ -197,7 +197,7 @@ func TestMemoryVersionsAcrossRestarts(t *testing.T) {
 				seen[version] = true
 			}
 			m.Close()
-			time.Sleep(time.Millisecond) // a real restart takes at least this long
+			time.Sleep(time.Millisecond) // simulate the time that a restart takes
 		}
 	})
 }
@@ -222,7 +222,7 @@ func TestSize(t *testing.T) {
 	want(12)
 	put("a", "1")
 	want(8)
-	put("b", "123") // evicts the session
+	put("b", "123") // the store is full, so this write evicts the session
 	want(6)
 	testutil.OK(t, m.Erase(background, []byte("a"), wire.Condition{}))
 	want(4)

@@ -79,9 +79,9 @@ type Request struct {
 	ID      []byte         // session ID or record key
 	Data    []byte         // session data for Add, or the record's value for Put
 	Timeout time.Duration  // TTL for Add and Put
-	Flags   uint32         // record flags for Put
-	If      wire.Condition // condition for Put and Erase
-	Brief   bool           // whether Load omits the value
+	Flags   uint32         // client-defined flags that Put stores with the record
+	If      wire.Condition // precondition that the record must meet for a Put or Erase to take effect
+	Brief   bool           // whether Load returns only the record's metadata, without its value
 
 	KeepExpiry bool // whether Put keeps the existing record's expiry; see wire.Record
 }
@@ -98,7 +98,7 @@ type Result struct {
 	Data    []byte        // session data from Get, or the record's value from Load
 	Version uint64        // record version from Load or Put
 	Timeout time.Duration // remaining TTL from Load
-	Flags   uint32        // record flags from Load
+	Flags   uint32        // client-defined flags of the record that Load returned
 	Err     error
 }
 
@@ -141,12 +141,12 @@ func doRecord(ctx context.Context, s Records, r *Request) (result Result) {
 	return result
 }
 
-// A NonBlocking is a [Store] that can report which operations it serves from memory. The server executes those on the
-// connection's own goroutine, which avoids a handoff. It runs all other calls on separate goroutines, so that they do
-// not delay the connection's next request.
+// A NonBlocking is a [Store] that can report which operations it serves from memory, without waiting. The server
+// executes those operations directly on the connection's goroutine, which is faster. It runs all other operations on
+// separate goroutines, so that they do not delay the connection's next request.
 //
 // The server calls the NonBlocking method before each request, so the method must be fast. Returning true promises that
-// a call of op made now will not wait for the network, a disk or other callers; the connection is stalled until that
+// a call of op made now will not wait for the network, a disk or other callers. The connection is stalled until that
 // call returns. A call that has to wait anyway must still honor its context.
 type NonBlocking interface {
 	NonBlocking(op Op) bool

@@ -14,8 +14,8 @@ import (
 // Turns serializes concurrent read-modify-write updates of the same key within one process. With plain [Update], only
 // one of many concurrent callers succeeds per attempt, and some may retry until their contexts expire.
 //
-// Turns uses a lock per key with flat combining: the caller that holds the lock also applies the queued updates, each
-// to the result of the previous one, with a single Load and a single Put. Create a Turns with [NewTurns].
+// Turns has a lock per key, and uses flat combining: the caller that holds the lock also applies the updates of the
+// waiting callers. It applies them in sequence, with a single Load and a single Put. Create a Turns with [NewTurns].
 type Turns struct {
 	seed  maphash.Seed
 	turns *combiner.Combiner[*update]
@@ -52,15 +52,15 @@ func (t *Turns) Update(ctx context.Context, s Records, key []byte, change Change
 	return u.version, u.err
 }
 
-// errUnchanged aborts the write of a batch in which every update failed, so that there is nothing to store.
+// errUnchanged cancels the write of a batch of updates if all of them failed, because there is then nothing to store.
 var errUnchanged = errors.New("record unchanged")
 
 // maxBatchValueBytes limits the memory used by one batch of updates. The batch ends once the values that its updates
 // have produced exceed this many bytes in total.
 const maxBatchValueBytes = 1 << 20
 
-// applyUpdates applies a non-empty prefix of updates, all for the same key, in one read-modify-write on s. It stores
-// the result in each update, and returns the number of updates that it processed.
+// applyUpdates applies a batch of updates for one key, in a single read-modify-write on s. It stores each result in its
+// update. It may stop early, and returns the number of updates that it processed, which is at least 1.
 func applyUpdates(s Records, updates []*update) (n int) {
 	var contexts []context.Context
 	for i, u := range updates {
@@ -86,9 +86,12 @@ func applyUpdates(s Records, updates []*update) (n int) {
 			}
 			last, old = u, nil
 			if next != nil {
-				u.version = rand.Uint64() | 1<<63 // synthetic version; the top bit keeps it apart from real versions
+				// Give the intermediate result a made-up version. Real versions never have the top bit set.
+				u.version = rand.Uint64() | 1<<63
 				old = &wire.Record{Value: next.Value, Flags: next.Flags, Timeout: next.Timeout, Version: u.version}
-				if n+1 < len(updates) { // later updates may keep the value after its owner has reused it
+				// Copy the value for the following updates, which may keep it after this update's caller has reused the
+				// buffer.
+				if n+1 < len(updates) {
 					old.Value = bytes.Clone(next.Value)
 				}
 				valueBytes += len(old.Value)
@@ -101,7 +104,8 @@ func applyUpdates(s Records, updates []*update) (n int) {
 	})
 	n = max(n, 1)
 	for _, u := range updates[:n] {
-		// Fail rejected updates too: they may have seen a value that was never stored.
+		// If the batch failed, give its error to every update. That includes updates whose change function returned an
+		// error, because they may have seen a value that was never stored.
 		if err != nil && err != errUnchanged {
 			u.version, u.err = 0, err
 		}

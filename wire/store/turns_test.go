@@ -97,8 +97,8 @@ func increment(old *wire.Record) (*wire.Record, error) {
 	return &next, err
 }
 
-// TestTurnsBatching checks that queued updates are applied with one Load and one Put, that each gets the result it
-// would have had in sequence, and that each gets its own version.
+// TestTurnsBatching checks that queued updates of one key are applied with one Load and one Put. Each update must get
+// its own version, and the same result as if the updates had run one at a time.
 func TestTurnsBatching(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
@@ -188,8 +188,8 @@ func TestTurnsConflict(t *testing.T) {
 	})
 }
 
-// TestTurnsDeadlines checks that an update whose deadline passes while it is queued is dropped, and that a running
-// batch uses the latest deadline of its updates.
+// TestTurnsDeadlines checks the deadlines of batched updates. An update must be dropped if its deadline passes while it
+// is queued. A running batch must use the latest deadline of its updates.
 func TestTurnsDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
@@ -242,7 +242,7 @@ func TestTurnsPanic(t *testing.T) {
 		a := u.update(background, func(*wire.Record) (*wire.Record, error) { panic("in a change") })
 		b := u.update(background, increment)
 		u.gate <- nil
-		errs := []error{(<-a).err, (<-b).err} // either caller may hold the key's lock
+		errs := []error{(<-a).err, (<-b).err} // which of the two updates runs the batch is not deterministic
 		if !slices.Contains(errs, errPanic) || !slices.Contains(errs, error(wire.Disconnected)) {
 			t.Errorf("the updates ended with %v", errs)
 		}
@@ -254,8 +254,8 @@ func TestTurnsPanic(t *testing.T) {
 	})
 }
 
-// TestTurnsValues checks that a value passed from one update to the next in a batch is copied, so that its owner can
-// reuse the buffer. It also checks that large values limit the size of a batch.
+// TestTurnsValues checks that when one update in a batch passes a value to the next, the value is copied, so that the
+// first caller can reuse its buffer. It also checks that large values limit the size of a batch.
 func TestTurnsValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "old")
