@@ -62,8 +62,8 @@ func Follow(s store.Records, name string, log *slog.Logger) *Keys {
 	return k
 }
 
-// refresh reloads the key set from s if a reload is due, publishes the currently valid keys, and returns the time of
-// the next refresh.
+// refresh reloads the ticket keys from s if a reload is due, and makes the currently valid keys available to
+// handshakes. It returns the time of the next refresh.
 func (k *Keys) refresh(ctx context.Context, f *tickets.Follower, s store.Records) time.Time {
 	next := f.Poll(ctx, s, time.Now())
 	ring, _, changes := f.Ring(time.Now())
@@ -117,14 +117,14 @@ func (k *Keys) Listener(l net.Listener, base *tls.Config) net.Listener {
 	return tls.NewListener(l, k.Config(base))
 }
 
-// A configCache caches a clone of base with the current ticket keys, and rebuilds the clone when the keys are
-// refreshed.
+// A configCache caches a clone of a base TLS configuration that has the current session ticket keys. It rebuilds the
+// clone when the keys are refreshed.
 type configCache struct {
 	keys *Keys
 	base *tls.Config
 
 	mu         sync.Mutex
-	cachedKeys *[][32]byte // the ticket keys that cached was built with
+	cachedKeys *[][32]byte // the ticket keys in the cached configuration
 	cached     *tls.Config
 }
 

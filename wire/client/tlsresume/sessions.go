@@ -21,13 +21,14 @@ type Sessions struct {
 	Budget time.Duration // total time that one handshake may wait for Store; 0 means DefaultBudget
 	Once   bool          // whether each session can be resumed only once, across all servers
 
-	// Keys, if not nil, is the fallback when Store fails or is slow: the session is then encrypted into the client's
-	// ticket. Such a session cannot be revoked or limited to a single use. Without Keys, the client needs a full
-	// handshake next time.
+	// Keys, if not nil, provides a fallback for when Store fails or is slow. The session is then encrypted with these
+	// keys and sent to the client as an ordinary ticket. Such a session cannot be revoked or limited to a single use.
+	// If Keys is nil, the client needs a full handshake next time.
 	Keys *Keys
 }
 
-// idSize is the size of a session ID in bytes. Encrypted tickets are longer, so the length tells the two apart.
+// idSize is the size of a session ID in bytes. A ticket of exactly this size is a session ID, because encrypted tickets
+// are longer.
 const idSize = 32
 
 // Config returns a server configuration that keeps its sessions in s.Store. As with [Keys.Config], base must contain
@@ -108,7 +109,7 @@ func (h *handshake) wrap(state tls.ConnectionState, session *tls.SessionState) (
 			return sealed, nil
 		}
 	}
-	return id, nil // if storing failed, this ticket simply cannot resume a session
+	return id, nil // return the ID even if it was not stored; the client then cannot resume with it
 }
 
 // unwrap implements tls.Config.UnwrapSession: it returns the session for ticket, or nil to force a full handshake. It
@@ -127,7 +128,8 @@ func (h *handshake) unwrap(ticket []byte, state tls.ConnectionState) (*tls.Sessi
 	var data []byte
 	err := h.callStore(func(ctx context.Context) (err error) {
 		if data, err = h.Store.Get(ctx, ticket); err == nil && h.Once {
-			err = h.Store.Remove(ctx, ticket) // if two servers race to resume, only one Remove succeeds
+			// Removing the session makes it single-use: if two servers race to resume it, only one Remove succeeds.
+			err = h.Store.Remove(ctx, ticket)
 		}
 		return err
 	})
