@@ -25,14 +25,16 @@ import (
 //  3. The digest covers the unflushed values, and the keys and values in the file that no such change affects. It is a
 //     sum, so it depends neither on the order of the items nor on which of them were flushed.
 type Audit struct {
-	marker  []byte
-	marked  bool          // marked is true if the entry being applied contains the marker. It is guarded by Machine.mu.
+	marker []byte
+	// marked is true if the log entry being applied is the entry that starts this audit. It is guarded by Machine.mu.
+	marked  bool
 	started chan struct{} // started is closed once index, stream and err are set.
 	index   uint64
-	stream  io.ReadCloser // yields encoded auditTotals
+	stream  io.ReadCloser // stream delivers the audit's running item count and digest, as encoded auditTotals.
 	err     error
 
-	done, total atomic.Uint64 // number of items read so far, and in total
+	// done is the number of items that the audit has read, and total is the number that it must read.
+	done, total atomic.Uint64
 }
 
 // An AuditResult is the digest and item count of the whole state as of the log entry at Index.
@@ -50,8 +52,9 @@ const auditBatchBytes = 256 << 10
 
 var errAuditOvertaken = errors.New("the node installed a snapshot during the verification")
 
-// NewAudit prepares an audit that starts when a log entry removes the session whose ID is marker. It aborts any earlier
-// audit that has not started yet. The caller must call RunAudit.
+// NewAudit prepares an audit, which computes a digest of the whole state. The audit starts when a log entry removes the
+// session whose ID is marker. NewAudit aborts any earlier audit that has not started yet. The caller must call
+// RunAudit.
 func (m *Machine) NewAudit(marker []byte) *Audit {
 	a := &Audit{marker: marker, started: make(chan struct{})}
 	m.mu.Lock()
@@ -101,21 +104,23 @@ func (m *Machine) RunAudit(ctx context.Context, a *Audit) (AuditResult, error) {
 			return AuditResult{}, err
 		}
 		a.done.Store(totals.Items)
-		boltfile.Pause(ctx, 2*time.Since(began)) // the next batch is read during the first half of this pause
+		// Pause to limit CPU use. The pause is doubled because another goroutine reads the next batch during its first
+		// half.
+		boltfile.Pause(ctx, 2*time.Since(began))
 	}
 	return AuditResult{}, ctx.Err()
 }
 
-// noteRemoval is called for each remove operation. If id is the pending audit's marker, it arranges for the audit to
-// start after the current log entry. The caller must hold m.mu.
+// noteRemoval checks whether id, the ID of a session being removed, is the signal to start the pending audit. If so,
+// the audit starts after the current log entry. The caller must hold m.mu.
 func (m *Machine) noteRemoval(id []byte) {
 	if m.audit != nil && bytes.Equal(id, m.audit.marker) {
 		m.audit.marked = true
 	}
 }
 
-// startAudit starts the pending audit if the log entry just applied removed the audit's marker. The caller must hold
-// m.mu.
+// startAudit starts the pending audit if noteRemoval saw its start signal in the log entry just applied. The caller
+// must hold m.mu.
 func (m *Machine) startAudit() {
 	a := m.audit
 	if a == nil || !a.marked {
@@ -131,14 +136,16 @@ func (m *Machine) startAudit() {
 	close(a.started)
 }
 
-// An auditView holds the in-memory changes that, combined with the state file, give the state as of the log entry that
-// started an audit.
+// An auditView holds the unflushed changes at the moment when an audit started. Together with the state file, they give
+// the complete state at that moment.
 type auditView struct {
-	salt        []byte
-	meta        uint64          // digest of all state except the items
-	generations map[uint64]bool // generations in use
-	stale       [][keySize]byte // file keys whose items may be outdated
-	unflushed   []write         // items that may not be in the file yet, possibly with duplicates
+	salt []byte
+	meta uint64 // digest of all state except the items
+	// generations is the set of generation numbers in use. Items of other generations count as deleted.
+	generations map[uint64]bool
+	// stale lists the keys in the state file whose items may have been changed or deleted in memory.
+	stale     [][keySize]byte
+	unflushed []write // items that may not be in the file yet, possibly with duplicates
 }
 
 func (m *Machine) newAuditView(salt []byte) *auditView {
@@ -155,7 +162,8 @@ func (m *Machine) newAuditView(salt []byte) *auditView {
 	for _, a := range m.dirty.adds {
 		note(a)
 	}
-	if set := m.inFlight; set != nil { // the read transaction may or may not see this flush
+	// Treat the changes of a flush in progress as unflushed, because the audit's read transaction may not see them.
+	if set := m.inFlight; set != nil {
 		set.order.Lock()
 		defer set.order.Unlock()
 		v.stale = append(v.stale, set.deletes...)
@@ -204,7 +212,7 @@ func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
 		if value, ok := checksum.Cut(record, key); ok {
 			return add(key, value)
 		}
-		return add(key, record) // a corrupt value also changes the digest
+		return add(key, record) // The checksum is wrong. Hash the raw bytes, so that the corruption changes the digest.
 	})
 	if err != nil {
 		return err

@@ -23,11 +23,11 @@ type loadedItem struct {
 	size  int // length of the item's data in bytes
 	idLen uint8
 	id    [wire.MaxID]byte
-	long  []byte // holds the ID if it does not fit in id
+	long  []byte // long holds the item's ID if the ID is too long for the id array.
 }
 
 const (
-	buildBatch   = 1024 // items per batch
+	buildBatch   = 1024 // buildBatch is the number of items handed to the indexing goroutine at a time.
 	buildBatches = 4
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// TestReopenMany checks that a state file with several index-building batches of sessions, including long IDs, loads
-// with the same contents that were written.
+// TestReopenMany checks that a state file loads with the contents that were written, when it has too many sessions for
+// the loader to index in one batch. Some sessions have long IDs.
 func TestReopenMany(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	m := openAt(t, path, manualFlush)

@@ -7,9 +7,9 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
-// A cache is an LRU cache of values that were recently written to or read from the state file. It is keyed by sequence
-// number and is consulted only for items that are in the index. Sequence numbers are never reused, so a lookup cannot
-// return a removed, expired or overwritten value.
+// A cache is an LRU cache of values that were recently written to or read from the state file. Its keys are the items'
+// sequence numbers, which are never reused. Readers get the sequence number from the index, so they never see a
+// removed, expired or overwritten value.
 type cache struct {
 	maxBytes int
 
@@ -28,8 +28,9 @@ func newCache(maxBytes int) *cache {
 	return c
 }
 
-// get returns the cached value for seq, or nil, and the current invalidation count. After a miss, the caller reads the
-// value from the state file and passes the count to putIfUnchanged.
+// get returns the cached value of the item with sequence number seq, or nil. It also returns the number of
+// invalidations so far. After a miss, the caller reads the value from the state file and passes that number to
+// putIfUnchanged.
 func (c *cache) get(seq uint64) (value []byte, invalidations uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -44,8 +45,8 @@ func (c *cache) put(seq uint64, value []byte) {
 	c.add(seq, value)
 }
 
-// putIfUnchanged caches a value read from the state file, unless the invalidation count has changed since get returned
-// it. In that case the value may already be stale.
+// putIfUnchanged caches a value read from the state file. invalidations is the count that get returned before the read.
+// If anything has been invalidated since, the value may be stale and is not cached.
 func (c *cache) putIfUnchanged(seq uint64, value []byte, invalidations uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

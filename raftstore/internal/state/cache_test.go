@@ -55,7 +55,7 @@ func TestNothingStaleIsCached(t *testing.T) {
 	for name, c := range map[string]struct {
 		in     Space
 		change func(*Machine)
-		want   string // empty if the item must be gone
+		want   string // want is the expected value, or empty if the item must be gone.
 	}{
 		"REMOVE": {Sessions, func(m *Machine) { applyNext(t, m, at(2), removeOp(id)) }, ""},
 		"expiry": {Sessions, func(m *Machine) { applyNext(t, m, at(2*hour)) }, ""},
@@ -108,7 +108,7 @@ func TestNothingStaleIsCached(t *testing.T) {
 			if v, _ := m.cache.get(slow.seq); v != nil {
 				t.Errorf("%q is still in memory", v)
 			}
-			for range 3 { // from memory, from the file, and from memory again
+			for range 3 { // Read repeatedly, because the value can come from memory, the state file or the cache.
 				d, ok, err := m.Get(c.in, []byte(id), 0)
 				if err != nil || ok != (c.want != "") || string(d.Bytes) != c.want {
 					t.Errorf("%q, %v, %v; want %q", d.Bytes, ok, err, c.want)

@@ -28,7 +28,8 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 	for p := range entry.Parts(op.Data) {
 		switch at := Database(p.DB); p.Do {
 		case wire.DoEmpty:
-			// Generation numbers are limited, so do not spend one on an empty database.
+			// Skip a database that is already empty, because emptying it would use up one of the limited generation
+			// numbers.
 			if s := m.c.spaces[at]; s != nil && m.c.flushable(s) > 0 {
 				dropped += m.clear(at)
 			}
@@ -41,15 +42,17 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 			}
 		}
 	}
-	m.evict(m.surplus(h, 2*n.items, 2*n.bytes)) // fits has ensured that this does not evict the records just stored
+	// Evict items to get back within the limits. The earlier capacity check ensures that the new records survive.
+	m.evict(m.surplus(h, 2*n.items, 2*n.bytes))
 	if version == 0 {
 		version = uint64(dropped)
 	}
 	return entry.Result{Version: version}
 }
 
-// validateChange returns wire.OK if all conditions of the Change encoded in data hold and each encrypted value uses the
-// right key for its expiry time. It adds the capacity that the Change requires to n.
+// validateChange checks whether the Change operation encoded in data may be applied, and returns wire.OK if so. All its
+// conditions must hold, and each encrypted value must use the right key for its expiry time. validateChange also adds
+// the capacity that the Change requires to n.
 func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 	n.first = never
 	for p := range entry.Parts(data) {

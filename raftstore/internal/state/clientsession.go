@@ -22,47 +22,52 @@ import (
 // It is far longer than any request may take. Requests from a process that was suspended for longer are refused.
 const clientSessionTTL = 10 * 60 * 1000 // milliseconds
 
-// clientSessionStep is the maximum by which one log entry advances the clock that expires client sessions. Entry
-// timestamps jump when the leader's clock jumps or a new leader's clock is ahead, and such a jump must not expire
-// client sessions. The clock therefore runs slow in an idle cluster. Even so, only the client sessions used in the last
-// clientSessionTTL/clientSessionStep entries are then kept.
+// clientSessionStep is the most that one log entry can advance the clock by which client sessions expire. Without this
+// cap, a jump in the leader's clock would expire active client sessions.
+//
+// The cap makes the clock run slow in an idle cluster. Client sessions still cannot pile up, because each expires after
+// clientSessionTTL/clientSessionStep widely spaced entries.
 const clientSessionStep = 5 * 1000 // milliseconds
 
 // clientSessionSweep is the interval, on the client session clock, between scans for expired client sessions.
 const clientSessionSweep = 60 * 1000 // milliseconds
 
-// MaxWindow is the maximum number of request results that one client session retains for deduplicating retries. It
-// exceeds a node's in-flight requests plus those that complete while the oldest is still waiting. Together with
-// maxClientSessions, it bounds the size of the recorded results for any log.
+// MaxWindow is the maximum number of request results that one client session retains in order to detect retries. It
+// must cover all requests from a node's oldest pending request to its newest. Together with maxClientSessions, it
+// bounds the memory used for recorded results.
 const MaxWindow = 1 << 18
 
-// maxVersions is the maximum number of record versions that a client session retains as request results. It exceeds the
-// number that a node's in-flight requests can create. A result with a version takes 16 bytes; other results take one
-// byte.
+// maxVersions is the maximum number of record versions that a client session retains, so that a retried write gets its
+// original result. It exceeds the number of versions that a node's in-flight requests can create. The limit is lower
+// than MaxWindow because a version takes 16 bytes, while other results take one.
 const maxVersions = 1 << 13
 
-// maxClientSessions is the maximum number of open client sessions. A process needs one, and a new one after each of its
-// own failures.
+// maxClientSessions is the maximum number of open client sessions. Each server process needs one, and opens another
+// after each failure.
 const maxClientSessions = 2048
 
-// A clientSession records the results of one process's requests, so that retries are not executed twice (Raft thesis,
-// section 6.3). It starts at the lowest request number that the process still awaits.
+// A clientSession records the results of one server process's requests, so that retries are not executed twice (Raft
+// thesis, section 6.3). Results that the process no longer awaits are discarded.
 type clientSession struct {
-	low      uint64 // request number of window[0]
-	lastSeen uint64 // time of the last request, on the client session clock
-	dirty    bool   // changed since the last flush
-	window   []byte // one byte per request from low on: 0 if not applied yet, otherwise status+1
+	low      uint64 // low is the number of the oldest request whose result is retained, which is window[0].
+	lastSeen uint64 // lastSeen is when the last request was applied, in milliseconds on clientSessions.clock.
+	dirty    bool   // dirty is true if the client session has changed since the last flush.
+	// window holds one result per request, starting at request low: 0 if not applied yet, otherwise the status plus 1.
+	window []byte
 
-	versions []version // record versions created by requests in the window, and by some older ones
-	pruneAt  int       // length of versions that triggers pruning; at most maxVersions
+	// versions holds the record version that each recent write created. It may include some requests older than low.
+	versions []version
+	// pruneAt is the length of the versions slice at which old elements are dropped. It is at most maxVersions.
+	pruneAt int
 }
 
 // A version pairs a request number with the version of the record that the request stored.
 type version struct{ counter, version uint64 }
 
 // cachedResult returns the recorded result of request number counter, or false if the request still has to be executed.
-// A request outside the window gets wire.Disconnected and is not executed: below the window, the process has already
-// received the result or given up, and no correct process sends a request far above it.
+//
+// A request outside the window of retained results gets wire.Disconnected and is not executed. If its number is too
+// low, the sender has already received the result or given up. If its number is far too high, the sender is faulty.
 func (s *clientSession) cachedResult(counter uint64) (entry.Result, bool) {
 	if counter < s.low || counter-s.low >= MaxWindow {
 		return entry.Result{Status: wire.Disconnected}, true
@@ -93,9 +98,9 @@ func (s *clientSession) record(counter uint64, r entry.Result) {
 	s.versions = append(s.versions, version{counter, r.Version})
 }
 
-// pruneVersions drops the record versions of requests below the window. If too many versions remain, it also drops the
-// older half, and a retry of those requests gets wire.Disconnected (outcome unknown). All replicas drop that half after
-// the same request, regardless of when they last pruned.
+// pruneVersions drops the record versions of requests whose results are no longer awaited. If too many versions remain,
+// it also drops the older half. A retry of those requests then gets wire.Disconnected (outcome unknown). All replicas
+// drop that half after the same request, regardless of when they last pruned.
 func (s *clientSession) pruneVersions() {
 	s.versions = s.liveVersions()
 	if len(s.versions) >= maxVersions {
@@ -107,7 +112,7 @@ func (s *clientSession) pruneVersions() {
 	s.pruneAt = min(2*len(s.versions)+16, maxVersions)
 }
 
-// liveVersions returns the record versions created by requests that are still in the window.
+// liveVersions returns the record versions created by the requests whose results are still retained.
 func (s *clientSession) liveVersions() (list []version) {
 	for _, v := range s.versions {
 		if v.counter >= s.low {
@@ -132,8 +137,9 @@ func (s *clientSession) trim(low uint64) {
 
 // clientSessions is the table of client sessions that have sent a request recently.
 type clientSessions struct {
-	byID    map[uint64]*clientSession
-	clock   uint64   // client session clock, in milliseconds
+	byID map[uint64]*clientSession
+	// clock is the time by which client sessions expire, in milliseconds. It advances only with the Raft log.
+	clock   uint64
 	swept   uint64   // value of clock at the last scan for expired client sessions
 	removed []uint64 // IDs of the client sessions removed since the last flush
 }
@@ -165,8 +171,8 @@ func (cs *clientSessions) find(id uint64) *clientSession {
 	return nil
 }
 
-// touch marks the client session of a request as recently used, discards the results that its process no longer awaits,
-// and returns it. It returns nil if the client session is unknown.
+// touch returns the client session that request id belongs to, or nil if it is unknown. It marks the client session as
+// recently used, and discards the results of requests below id.Low.
 func (cs *clientSessions) touch(id entry.Identity) *clientSession {
 	o := cs.find(id.Origin)
 	if o == nil {

@@ -58,8 +58,9 @@ func TestExactlyOnce(t *testing.T) {
 	}
 }
 
-// TestVersionsOnRecordAreBounded checks that a client session keeps a bounded number of record versions while one old
-// request stays unanswered. A client session reloaded from the state file must prune the same versions.
+// TestVersionsOnRecordAreBounded checks that a client session retains a bounded number of write results (record
+// versions) while one old request stays pending. A client session reloaded from the state file must drop the same
+// results.
 func TestVersionsOnRecordAreBounded(t *testing.T) {
 	o := &clientSession{low: 1}
 	read := o
@@ -159,7 +160,7 @@ func TestClientSessionsAreBounded(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	const each = 200
 	index, _ := m.Applied()
-	index += 1000 // start from client session IDs that are not in use
+	index += 1000 // skip ahead to client session IDs that are not in use
 	var last []entry.Result
 	for range maxClientSessions/each + 2 {
 		var ops []entry.Op

@@ -24,7 +24,8 @@ var (
 
 const (
 	compactSuffix = ".compact"
-	catchUpRounds = 10 // rounds without progress after which catchUp stops
+	// catchUpRounds is how many rounds of recopying changed keys may make no progress before catchUp stops.
+	catchUpRounds = 10
 )
 
 // Compact rewrites the state file without its free pages, which bbolt reuses but never releases. The machine keeps
@@ -65,14 +66,14 @@ func (m *Machine) Compact(ctx context.Context) (before, after int64, err error) 
 // A compaction copies the state file's live data to a new file and then replaces the state file with the copy.
 type compaction struct {
 	m    *Machine
-	path string // path of the copy
+	path string // path is the location of the new, compacted file.
 	from *bbolt.DB
 	file *os.File // the old state file, kept open so that it can be truncated
 	to   *bbolt.DB
-	// cancel aborts the compaction. It may be called at any time, and makes the old file close without gradual
-	// truncation.
+	// cancel aborts the compaction, and may be called at any time. If the old state file has already been replaced, it
+	// is closed at once instead of being truncated gradually.
 	cancel context.CancelFunc
-	done   chan struct{} // closed when the old file has been closed or the copy abandoned
+	done   chan struct{} // done is closed when the compaction has closed the old state file, or has given up.
 
 	total  int          // number of items when the compaction began
 	copied atomic.Int64 // number of items copied so far
@@ -151,9 +152,10 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	return c.swap(ctx)
 }
 
-// swap makes the copy the machine's state file. The caller must hold flushMu, so that no flush writes to the copy
-// before the directory is fsynced. If that fsync fails, it is unknown which file a crash would leave behind, so the
-// machine fails and writes nothing more. Apply and reads are not blocked during the fsync.
+// swap replaces the state file with the compacted copy, and fsyncs the directory. Apply and reads continue during the
+// fsync. If the fsync fails, the machine stops, because it is unknown which file would survive a crash.
+//
+// The caller must hold flushMu, so that no flush writes to the copy before the fsync.
 func (c *compaction) swap(ctx context.Context) error {
 	m := c.m
 	if err := c.rename(ctx); err != nil {
@@ -163,13 +165,13 @@ func (c *compaction) swap(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	c.syncErr = fmt.Errorf("put the compacted state file in its place: %w", err)
+	c.syncErr = fmt.Errorf("fsync the directory after renaming the compacted state file: %w", err)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.err == nil {
 		m.err = c.syncErr
 		m.progress.Broadcast()
-		m.requestFlush() // so that the flusher reports the error
+		m.requestFlush() // wake the flusher, which reports the error to Options.Failed
 	}
 	return nil
 }
@@ -205,9 +207,9 @@ func (m *Machine) streamsOf(db *bbolt.DB) (open []*stream) {
 	return open
 }
 
-// retire finishes the compaction: it waits for readers, closes the old file and releases its disk space. It must wait
-// before calling bbolt's Close, because a Close that is waiting for a stream also blocks reads that would otherwise
-// fail at once and retry on the new file.
+// retire waits for the streams that are reading the old state file, closes that file and releases its disk space.
+// Calling bbolt's Close without waiting first would block ordinary reads until the streams end. Those reads should
+// instead fail at once and retry on the new file.
 func (c *compaction) retire(ctx context.Context, readers []*stream) {
 	defer c.end()
 	for _, s := range readers {

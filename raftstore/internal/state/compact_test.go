@@ -57,7 +57,7 @@ func waitForCompaction(m *Machine) {
 // afterwards.
 func TestCompactProgress(t *testing.T) {
 	m := openAt(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
-	const sessions = 1000 // enough to need several copy transactions
+	const sessions = 1000 // sessions is large enough that the compaction needs several transactions.
 	for i := range sessions {
 		applyNext(t, m, entry.Header{Stamp: 1}, addOp(fmt.Sprintf("session %d", i), 1000, strings.Repeat("x", 1000)))
 	}
@@ -109,7 +109,7 @@ func TestCompact(t *testing.T) {
 	if _, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Millisecond}); err == nil {
 		t.Error("the new state file is not locked")
 	}
-	// The machine keeps working with the new file.
+	// The machine must keep working after the compaction has replaced its state file.
 	applyNext(t, m, entry.Header{Stamp: 2001}, addOp("more", 1_000_000, "z"), removeOp("session 0"))
 	want = dump(t, m)
 	waitForCompaction(m)
@@ -156,7 +156,7 @@ func TestCompactWhileApplying(t *testing.T) {
 	stop()
 	testutil.OK(t, <-applied)
 	waitForCompaction(m)
-	compact(t, m) // possibly with unflushed changes
+	compact(t, m) // compact while some changes may still be unflushed
 	if dump(t, m) != dump(t, other) {
 		t.Error("compaction changed the state")
 	}

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// copyBytes is the number of bytes copied per transaction. It is small so that other writers can use the disk in
-	// between.
+	// copyBytes is the number of bytes that a compaction copies per transaction. It is small so that other writers can
+	// use the disk in between.
 	copyBytes = 256 << 10
 	// copyPauseFactor is the pause after each copy transaction, as a multiple of the transaction's duration.
 	copyPauseFactor = 1
-	// smallBatchKeys is the number of changed keys recopied per transaction when there is no hurry.
+	// smallBatchKeys is the usual number of keys per transaction when a compaction recopies items that have changed.
 	smallBatchKeys = 256
-	// largeBatchKeys is the backlog of changed keys at which they are recopied without pauses, in transactions of this
-	// many keys.
+	// largeBatchKeys is the number of changed keys at which a compaction counts as falling behind. It then recopies the
+	// keys without pauses, in transactions of this many keys.
 	largeBatchKeys = 4096
 )
 
@@ -97,8 +97,8 @@ func (c *compaction) take() [][keySize]byte {
 	return changed
 }
 
-// takeIfLarge returns and resets the list of changed keys if it has at least largeBatchKeys entries, and otherwise
-// returns nil. This bounds the list during the copy. Keys >= next are omitted, because they have not been copied yet.
+// takeIfLarge returns and resets the list of keys that changed during the compaction. It returns nil if the list has
+// fewer than largeBatchKeys entries. Keys from next on are omitted, because the compaction has not reached them yet.
 func (c *compaction) takeIfLarge(next []byte) [][keySize]byte {
 	c.m.flushMu.Lock()
 	many := len(c.changed) >= largeBatchKeys
@@ -109,9 +109,9 @@ func (c *compaction) takeIfLarge(next []byte) [][keySize]byte {
 	return slices.DeleteFunc(c.take(), func(k [keySize]byte) bool { return bytes.Compare(k[:], next) >= 0 })
 }
 
-// recopy brings the changed keys up to date in the new file, by copying or deleting them. It normally uses small
-// transactions with pauses. Those may not keep up with flushes, so it uses large transactions without pauses if the
-// list is long or hurry is set.
+// recopy updates the compacted file by copying or deleting the keys that have changed in the state file. It normally
+// uses small transactions with pauses. If the list is long or hurry is set, it uses large transactions without pauses,
+// to keep up with flushes.
 func (c *compaction) recopy(ctx context.Context, changed [][keySize]byte, hurry bool) error {
 	slices.SortFunc(changed, func(a, b [keySize]byte) int { return bytes.Compare(a[:], b[:]) })
 	changed = slices.Compact(changed)

@@ -27,8 +27,8 @@ func sessionsIn(t *testing.T, db *bbolt.DB) map[string]string {
 	return all
 }
 
-// TestCopyTracksChanges checks that a compaction's copy picks up changes on both sides of its cursor, and that it does
-// not track keys it has yet to copy.
+// TestCopyTracksChanges checks that a compaction picks up concurrent changes, both to keys that it has copied and to
+// keys that it has not reached. It must track only the former for recopying.
 func TestCopyTracksChanges(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	const timeout = 1_000_000
@@ -66,7 +66,7 @@ func TestCopyTracksChanges(t *testing.T) {
 	}
 	change(n+4, 4*n, 2, remove)
 	change(5*n, 6*n, 1, add)
-	change(0, n/2, 1, add) // these keys sort before all others
+	change(0, n/2, 1, add) // the added items sort before all others in the state file
 	list := c.takeIfLarge(next)
 	for _, k := range list {
 		if string(k[:]) >= string(next) {
@@ -110,7 +110,9 @@ func TestCatchUp(t *testing.T) {
 		return n
 	}
 	for name, tt := range map[string]struct {
-		lists        []int // distinct changed keys per round; the last value repeats
+		// lists is the number of distinct changed keys in each catch-up round. The last number applies to all later
+		// rounds.
+		lists        []int
 		rounds       int
 		transactions int
 		want         error

@@ -29,7 +29,9 @@ func (m *Machine) Digest() (applied, digest uint64) {
 func (c *contents) metaDigest() (digest uint64) {
 	digest += fnv64(append([]byte{'g'}, c.generations.encode()...))
 	digest += fnv64(append([]byte{'d'}, c.generations.encodeDatabases()...))
-	if c.level >= level.KeySetVersions { // at lower format levels the digest must match that of earlier releases
+	// Include the key set versions only from the format level that added them, so that the digest matches that of
+	// earlier releases.
+	if c.level >= level.KeySetVersions {
 		digest += fnv64(append([]byte{'k'}, c.keySets.encode()...))
 	}
 	if c.hash != 0 {

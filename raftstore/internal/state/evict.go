@@ -11,8 +11,10 @@ import (
 // A surplus is the amount by which the store exceeds its item and byte limits, together with a cap on how much one
 // eviction pass may remove.
 type surplus struct {
-	items, bytes int // amount over each limit; negative if under the limit
-	// maxItems and maxBytes cap one eviction pass. A pass that is over the byte limit continues until both are used up.
+	// items and bytes are the amounts by which the store exceeds its two limits. They are negative if it is below them.
+	items, bytes int
+	// maxItems and maxBytes are how much this eviction pass may still remove. While the store exceeds its byte limit,
+	// the pass continues until both allowances are used up.
 	maxItems, maxBytes int
 }
 
@@ -41,8 +43,8 @@ func (x *surplus) evicted(items int, bytes uint64) {
 	x.maxBytes -= int(bytes)
 }
 
-// evict removes items until the surplus x is gone or its cap is reached. It removes expired items first, then sessions,
-// then records.
+// evict removes items until the store is within its limits, or until x allows no more removals in this pass. It removes
+// expired items first, then sessions, then records.
 func (m *Machine) evict(x surplus) {
 	var expired, evicted, records int
 	for x.remains() {
@@ -56,7 +58,9 @@ func (m *Machine) evict(x surplus) {
 				records++
 			}
 		}
-		if !m.c.protected(s, r) { // internal records do not count towards the limits, so dropping one frees nothing
+		// Count only clients' items as freed capacity, because distcache's internal records do not count towards the
+		// limits.
+		if !m.c.protected(s, r) {
 			x.evicted(1, s.index.at(r).bytes())
 		}
 		m.drop(s, r)
@@ -67,10 +71,11 @@ func (m *Machine) evict(x surplus) {
 // A demand is the capacity required by a group of records that are stored atomically.
 type demand struct {
 	items, bytes int
-	first        uint64    // earliest expiry time of the new records
+	first        uint64    // first is the earliest expiry time among the records to be stored.
 	replaced     []itemRef // existing records that the operation overwrites or deletes
 
-	// internal counts the protected internal records, which are excluded from items, bytes and first.
+	// internal is the number and size of distcache's own records in the group. They have separate limits, so the other
+	// fields exclude them.
 	internal internalkey.Usage
 }
 
@@ -94,9 +99,9 @@ type itemRef struct {
 // empties reports whether the operation deletes all items of s.
 func (n *demand) empties(s *space) bool { return slices.Contains(n.replaced, itemRef{s, 0}) }
 
-// fits reports whether the records described by n can be stored without being evicted at once. They fit if evicting all
-// sessions, and the records that expire no later than the first new record, would free enough capacity. Internal
-// records are checked against their own limits instead.
+// fits reports whether the new records described by n can be stored without being evicted at once. To make space, the
+// store may evict all sessions, and any record that expires no later than the earliest new record. Internal records are
+// checked against their own limits instead.
 func (m *Machine) fits(h entry.Header, n *demand) bool {
 	sessions := m.c.spaces[Sessions].index
 	x := m.surplus(h, 2*n.items, 2*n.bytes)
@@ -131,8 +136,8 @@ func (m *Machine) fits(h entry.Header, n *demand) bool {
 	return !x.remains()
 }
 
-// evictUntil subtracts from x the items of s that would be evicted before the new records described by n. It does not
-// remove anything.
+// evictUntil simulates eviction from s, without removing anything. It reduces the surplus x by the items that would be
+// evicted before any of the new records described by n.
 func (m *Machine) evictUntil(x *surplus, s *space, n *demand) {
 	for r := range s.index.expiringBy(n.first) {
 		if !x.remains() {

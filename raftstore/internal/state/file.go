@@ -19,22 +19,26 @@ var (
 	sessionsBucket = []byte("sessions")
 	metaBucket     = []byte("meta")
 
-	formatKey  = []byte("format")
-	appliedKey = []byte("applied") // value: applied index and term
-	clockKey   = []byte("clock")   // value: log time, last sequence number, client session clock
+	formatKey = []byte("format")
+	// appliedKey is the meta bucket's key for the index and term of the last applied log entry.
+	appliedKey = []byte("applied")
+	// clockKey is the meta bucket's key for the log time, the last sequence number and the client session clock.
+	clockKey = []byte("clock")
 
 	formats     = allFormats()
 	formatValue = formats[0]
 )
 
-const formatTitle = "distcache state " // followed by the format number
+// formatTitle is the text that precedes the number in a state file's format string.
+const formatTitle = "distcache state "
 
 // These constants are indexes into formats, the list of state file formats. Format 0 holds only plaintext sessions of
 // one generation. A file moves to a higher format when it first uses one of that format's features.
 const (
-	sealedFormat = 1 // adds encrypted sessions
-	spacesFormat = 2 // adds records and multiple generations
-	levelFormat  = 3 // this and each later format stand for one cluster level above level.First
+	sealedFormat = 1 // sealedFormat is the first state file format that can hold encrypted sessions.
+	spacesFormat = 2 // spacesFormat is the first state file format that can hold records and multiple generations.
+	// levelFormat is the state file format for cluster level level.First+1. Each further level adds one format.
+	levelFormat = 3
 )
 
 func allFormats() (all [][]byte) {

@@ -32,14 +32,14 @@ const fillPercent = 0.9
 // changes tracks the modifications that the next flush must write.
 type changes struct {
 	any     bool            // true if there is anything to flush
-	terms   bool            // true if a new Raft term has started
+	terms   bool            // terms is true if a new Raft term has started since the last flush.
 	adds    []added         // items stored since the last flush; some may have been removed again
 	deletes [][keySize]byte // keys to delete from the file
-	bytes   int             // total data size of adds
+	bytes   int             // bytes is the total data size of the items stored since the last flush.
 }
 
-// An added identifies an item that was stored since the last flush. If index slot r now has a different seq, the item
-// has been removed or overwritten.
+// An added identifies an item that was stored since the last flush, by its index slot and sequence number. If the slot
+// now has a different sequence number, the item has been removed or overwritten.
 type added struct {
 	r   ref
 	seq uint64
@@ -56,12 +56,16 @@ type flushSet struct {
 	applied        [16]byte
 	clock          [24]byte
 	index          uint64
-	generations    []byte // encoded generations; nil if no namespace was ever replaced
-	databases      []byte // encoded generations of databases above 0; nil below level.KeyspaceFirst
-	keySets        []byte // encoded key set versions; nil below level.KeySetVersions
-	hash           uint64 // running hash of the applied entries, or 0
-	terms          []byte // encoded term starts; nil if unchanged
-	format         []byte // new file format; nil if unchanged
+	// generations is the value to store under generationsKey. It is nil if no namespace was ever emptied or restored.
+	generations []byte
+	// databases is the value to store under databasesKey. It is nil at format levels below level.KeyspaceFirst.
+	databases []byte
+	// keySets is the value to store under keySetsKey. It is nil at format levels below level.KeySetVersions.
+	keySets []byte
+	hash    uint64 // running hash of the applied entries, or 0
+	// terms is the encoded list of the first log entries of recent Raft terms. It is nil if the list is unchanged.
+	terms  []byte
+	format []byte // format is the state file's new format string, or nil if the format is unchanged.
 }
 
 type write struct {
@@ -70,8 +74,8 @@ type write struct {
 	value []byte
 }
 
-// flushPauseFactor sets the minimum pause before the FlushBytes threshold can trigger another flush, as a multiple of
-// the previous flush's duration.
+// flushPauseFactor spaces out the flushes that Options.FlushBytes triggers. The pause before such a flush is at least
+// this multiple of the previous flush's duration.
 const flushPauseFactor = 2
 
 // flusher is the background goroutine that writes changes to the state file. It flushes every FlushInterval, when
@@ -196,7 +200,9 @@ func (m *Machine) takeFlushSet() *flushSet {
 		if o.dirty {
 			o.dirty = false
 			set.clientSessions[id] = o.encode()
-			if len(o.versions) > 0 { // an older release without records would misread the versions as results
+			// Raise the file format if the client session holds record versions, which older releases would misread as
+			// statuses.
+			if len(o.versions) > 0 {
 				format = max(format, spacesFormat)
 			}
 		}
@@ -228,7 +234,8 @@ func (m *Machine) finishFlush(set *flushSet) {
 	for _, w := range set.writes {
 		m.unflushedBytes -= len(dataOf(w.value))
 		in, s := m.find(w.added)
-		if s == nil || s.place != flushing { // removed or re-encrypted during the flush
+		// The item was removed or re-encrypted during the flush, so the copy just written is outdated.
+		if s == nil || s.place != flushing {
 			m.dirty.deletes = append(m.dirty.deletes, w.key)
 			m.dirty.any = true
 			continue
@@ -299,7 +306,7 @@ func (m *Machine) flushUnlessFull() error {
 
 const (
 	minRetryPause = 500 * time.Millisecond // minimum pause before retrying a flush on a full disk
-	// The pause is also at least this multiple of the failed attempt's duration.
+	// retryPauseFactor is the minimum pause before retrying a failed flush, as a multiple of that flush's duration.
 	retryPauseFactor = 10
 )
 

@@ -37,7 +37,7 @@ func TestFullDisk(t *testing.T) {
 	if _, err := m.Backup(0, 0, backup.Header{}); !errors.Is(err, unix.ENOSPC) {
 		t.Errorf("Backup returned %v, want ENOSPC", err)
 	}
-	size, r, err := m.Stream() // a snapshot for a follower does not need the pending flush
+	size, r, err := m.Stream() // Streaming a snapshot must succeed even though the full disk blocks the pending flush.
 	testutil.OK(t, err)
 	if n, err := io.Copy(io.Discard, r); n != size || err != nil {
 		t.Errorf("snapshot of %d bytes: read %d: %v", size, n, err)

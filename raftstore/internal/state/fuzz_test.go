@@ -22,7 +22,7 @@ func FuzzStateFile(f *testing.F) {
 	end, err := boltfile.End(m.path)
 	testutil.OK(f, err)
 	good = good[:end]
-	used := len(bytes.TrimRight(good, "\x00")) // the remaining pages are free
+	used := len(bytes.TrimRight(good, "\x00")) // used is the file's length without its trailing unused pages.
 	f.Add(0, uint32(0))
 	f.Add(4096+8, uint32(1))
 	f.Add(used-3, uint32(0xffff))

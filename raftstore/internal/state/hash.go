@@ -54,7 +54,7 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// resetCheckpoints starts the list of checkpoints from a state that was just loaded.
+// resetCheckpoints discards the remembered running hashes, keeping only the hash of the state that was just loaded.
 func (m *Machine) resetCheckpoints() { m.checkpoints = []Checkpoint{{m.c.applied, m.c.hash}} }
 
 // Checkpoint returns the running hash as of index, or as of the applied index if that is lower. The hash is 0 if the

@@ -69,7 +69,7 @@ func encode(h entry.Header, ops ...entry.Op) []byte {
 	return b
 }
 
-// counter is the last request number that identity returned, for tests that do not choose their own.
+// counter is the most recent request number generated for tests that do not choose their own.
 var counter uint64
 
 func identity() entry.Identity {
@@ -162,7 +162,7 @@ func dump(t testing.TB, m *Machine) string {
 	for _, o := range slices.Sorted(maps.Keys(m.c.clientSessions.byID)) {
 		or := m.c.clientSessions.byID[o]
 		if or.lastSeen+clientSessionTTL < m.c.clientSessions.clock {
-			continue // expired, whether or not it has been removed yet
+			continue // skip an expired client session, whether or not it has been removed yet
 		}
 		w := or.window
 		for len(w) > 0 && w[len(w)-1] == 0 {
@@ -200,10 +200,10 @@ type generator struct {
 	r              *rand.Rand
 	stamp          uint64
 	clientSessions []entry.Identity
-	past           []entry.Op // earlier operations, available for retries
+	past           []entry.Op // past holds the operations generated so far, so that they can be repeated as retries.
 	made           int        // number of operations generated, excluding retries
 	restore        string     // ID of the restore in progress
-	staged         uint64     // number of items staged by that restore
+	staged         uint64     // staged is the number of items that the restore in progress has delivered.
 	stored         uint64     // newest record version, set by the test
 }
 
@@ -218,11 +218,11 @@ func newGenerator(seed uint64) *generator {
 func (g *generator) entry() (entry.Header, []entry.Op) {
 	switch n := g.r.IntN(40); {
 	case n == 0:
-		g.stamp += uint64(g.r.IntN(30 * 60 * 1000)) // a new leader's clock is ahead
+		g.stamp += uint64(g.r.IntN(30 * 60 * 1000)) // simulate a new leader whose clock is ahead
 	case n == 1:
-		g.stamp -= uint64(g.r.IntN(50)) // a new leader's clock is behind
+		g.stamp -= uint64(g.r.IntN(50)) // simulate a new leader whose clock is behind
 	case n < 18:
-		g.stamp += uint64(3000 + g.r.IntN(3000)) // an idle period
+		g.stamp += uint64(3000 + g.r.IntN(3000)) // simulate an idle period
 	default:
 		g.stamp += uint64(g.r.IntN(20))
 	}
@@ -244,11 +244,12 @@ func (g *generator) op() entry.Op {
 	if len(g.past) > 0 && g.r.IntN(6) == 0 {
 		op := g.past[g.r.IntN(len(g.past))]
 		if o := g.clientSessions[op.Origin-1]; g.r.IntN(2) == 0 && o.Low <= op.Counter {
-			op.Low = o.Low // a fresh retry, rather than a delayed duplicate
+			// Give the retry a current Low, as a real retry has. A delayed duplicate would keep the old value.
+			op.Low = o.Low
 		}
 		return op
 	}
-	// Use the last client session so rarely that it expires in between.
+	// Pick any client session but the last. The last is used so rarely that it expires between uses.
 	n := g.r.IntN(len(g.clientSessions) - 1)
 	if g.made++; g.made%1500 == 1 {
 		n = len(g.clientSessions) - 1
@@ -352,7 +353,7 @@ func (g *generator) replacing() entry.Op {
 	case n == 1:
 		return entry.Op{Kind: entry.ClearSessions}
 	case n == 2:
-		count := g.staged - uint64(g.r.IntN(5)/4) // sometimes deliberately wrong
+		count := g.staged - uint64(g.r.IntN(5)/4) // sometimes use a wrong item count, so that the restore fails
 		data := entry.AppendReplace(nil, count, g.r.IntN(4) > 0)
 		return entry.Op{Kind: entry.Replace, ID: []byte(g.restore), Data: data}
 	}

@@ -13,16 +13,17 @@ import (
 type place uint8
 
 const (
-	inMemory place = iota // not in the file, and no flush has started to write it
-	flushing              // being written by a flush
-	onDisk                // in the state file
+	// inMemory means that the item's data is only in memory, and no flush has started to write it.
+	inMemory place = iota
+	flushing       // flushing means that a flush is writing the item's data to the state file.
+	onDisk         // onDisk means that the item's data is in the state file.
 )
 
 // shortID is the number of ID bytes stored inline in an index entry. Every TLS session ID fits.
 const shortID = 32
 
-// A session is the index entry of one item, which may also be a record. It contains no pointers, so the garbage
-// collector does not have to scan millions of entries.
+// A session is the index entry of one item. Despite the name, the item may be a TLS session or a record (a Redis or
+// memcached key). The struct contains no pointers, so the garbage collector does not have to scan millions of entries.
 type session struct {
 	metadata
 	next  ref    // next entry in the hash bucket or in the free list
@@ -36,12 +37,13 @@ type session struct {
 
 // metadata holds the attributes of an item that the index keeps in memory.
 type metadata struct {
-	expiry uint64 // Unix milliseconds
-	seq    uint64 // sequence number (generation and version); 0 if the entry is free
-	flags  uint32 // client's flags; records only
-	place  place
-	ring   uint8     // number of the key ring that encrypted the data, or 0; see ringNumbers
-	kind   wire.Type // value type; records only
+	expiry uint64 // expiry is when the item expires, in Unix milliseconds.
+	// seq is the item's sequence number, which combines its generation and its version. It is 0 in an unused entry.
+	seq   uint64
+	flags uint32 // flags holds the opaque flags that a client stored with a record. Sessions have none.
+	place place
+	ring  uint8     // ring identifies the key ring that encrypted the data, and is 0 for plaintext. See ringNumbers.
+	kind  wire.Type // kind is the type of a record's value, such as string. Sessions have none.
 }
 
 // bytes returns the size that the item counts towards the byte limit: the length of its ID plus its stored data.
@@ -57,7 +59,8 @@ type ref uint32
 
 const (
 	chunkSize = 1 << 12 // index entries per allocation
-	shards    = 1 << 6  // number of hash table shards, which keeps each resize short
+	// shards is the number of parts of the hash table. Each part grows separately, which keeps each resize short.
+	shards = 1 << 6
 )
 
 // An index is an in-memory hash table of items by ID, combined with a min-heap by expiry time.
@@ -68,16 +71,16 @@ type index struct {
 	long      map[ref]string // remainder of each ID that is longer than shortID
 	seed      maphash.Seed
 	table     [shards]shard
-	order     []ref      // min-heap by expiry time, then version
+	order     []ref      // order is a min-heap of all items, ordered by expiry time and then by version.
 	bytes     uint64     // total size of all IDs and data
 	expiring  int        // number of items that have an expiry time
-	expirySum uint64     // sum of their expiry times, modulo 2^64
-	scans     *scanOrder // order for SCAN; nil for sessions, which are not scanned
+	expirySum uint64     // expirySum is the sum of the expiry times of all items that expire, modulo 2^64.
+	scans     *scanOrder // scans orders the records for the SCAN command. It is nil in an index of sessions.
 
 	internal internalTotals
 }
 
-// internalTotals is the part of an index's count and size totals that is due to internal records.
+// internalTotals holds an index's statistics for only the records that distcache stores for its own use.
 type internalTotals struct {
 	internalkey.Usage
 	expiring  int
@@ -86,7 +89,7 @@ type internalTotals struct {
 
 // A shard is one part of the index's hash table. The low bits of an ID's hash select the shard.
 type shard struct {
-	buckets []ref // the length is a power of two
+	buckets []ref // buckets holds the first entry of each hash chain. Its length is a power of two.
 	n       int
 }
 
@@ -163,7 +166,8 @@ func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) re
 	r := x.allocate()
 	e := x.at(r)
 	*e = session{metadata: a, idLen: uint8(len(id)), size: uint32(size)}
-	e.internal = x.scans != nil && internalkey.Is(id) // only records are scanned; a session may have any id
+	// Only a record can be internal; a session may have any ID. x.scans is non-nil only in an index of records.
+	e.internal = x.scans != nil && internalkey.Is(id)
 	x.count(e, 1)
 	if n := copy(e.id[:], id); n < len(id) {
 		x.long[r] = string(id[n:])
@@ -286,8 +290,8 @@ func (x *index) next() ref {
 	return x.order[0]
 }
 
-// nextOfClients is like next, but skips internal records. Its cost grows with the number of internal records that
-// expire before the result.
+// nextOfClients returns the slot of the item that expires first, ignoring distcache's internal records, or 0 if there
+// is none. Its cost grows with the number of internal records that expire earlier.
 func (x *index) nextOfClients() ref { return x.firstOfClients(0) }
 
 // firstOfClients returns the non-internal item that expires first in the heap's subtree at position i, or 0 if there is

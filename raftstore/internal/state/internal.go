@@ -60,8 +60,8 @@ func (c *contents) flushable(s *space) int {
 	return n
 }
 
-// copySurvivors copies the internal records that survive a client's flush command from a namespace's old generation to
-// its new one. The records keep their versions.
+// copySurvivors preserves distcache's internal records when a client empties a database, as with FLUSHDB. It copies the
+// records that must survive from the old contents to the new contents. The records keep their versions.
 func (m *Machine) copySurvivors(from, to *space) {
 	if !m.c.protects() {
 		return
@@ -75,8 +75,8 @@ func (m *Machine) copySurvivors(from, to *space) {
 	}
 }
 
-// scanInternal returns all unexpired records of s whose keys start with prefix, without examining the clients' records.
-// It reports false if prefix can match other records than internal ones, or if the keys do not fit into one response.
+// scanInternal returns the unexpired internal records of s whose keys start with prefix, without examining clients'
+// records. ok is false if prefix could also match a client's record, or if the keys do not fit into one response.
 func (s *space) scanInternal(prefix string, now uint64) (found []store.Found, ok bool) {
 	if !internalkey.Is(prefix) {
 		return nil, false

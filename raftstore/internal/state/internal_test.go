@@ -30,7 +30,8 @@ func TestFlushKeepsInternalRecords(t *testing.T) {
 	empty := entry.AppendPart(nil, &entry.Part{Part: wire.Part{Do: wire.DoEmpty}})
 	for _, version := range []byte{level.KeyspaceFirst, level.InternalRecords} {
 		for _, op := range []entry.Op{{Kind: entry.ClearRecords}, {Kind: entry.Change, Data: empty}} {
-			// Store the records before the level is raised. The second machine receives them only through a snapshot.
+			// Store the internal records before the cluster reaches the format level that protects them. The replica
+			// receives them only through a snapshot.
 			m, replica := newMachine(t, manualFlush), newMachine(t, manualFlush)
 			applyNext(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storeOpWithTTL(ticketKey, 1000),
 				storeOpWithTTL(internalkey.Functions, 0), storeOpWithTTL("client", 0))
@@ -89,7 +90,8 @@ func TestEvictionKeepsInternalRecords(t *testing.T) {
 			if !protects {
 				continue
 			}
-			// A full store still accepts an internal record, and does not evict one to fit a client's record.
+			// A full store must still accept an internal record, and must not evict an internal record to fit a
+			// client's record.
 			got := applyNext(t, m, h, storeOpWithTTL(ticketKey+"2", 10), storeOpWithTTL("k5", 20))
 			if got[0] != wire.OK || got[1] != NotKept || m.Len() != 2 {
 				t.Errorf("%+v: statuses %v, %d items", h, got, m.Len())
@@ -107,7 +109,8 @@ func TestInternalRecordsAreBounded(t *testing.T) {
 		op.Data = value
 		return applyNext(t, m, h, op)[0]
 	}
-	fit := internalkey.MaxBytes/wire.MaxValue - 1 // the keys count towards the limit too
+	// fit is how many maximum-size values fit in the internal records' byte limit, leaving space for their keys.
+	fit := internalkey.MaxBytes/wire.MaxValue - 1
 	for i := range fit {
 		testutil.OK(t, put(i).Err())
 	}

@@ -17,7 +17,7 @@ func (r *ringNumbers) of(x item) uint8 {
 	if !x.sealed {
 		return 0
 	}
-	id, _ := seal.RingOf(x.data) // malformed data gets the zero ID, which matches no key ring
+	id, _ := seal.RingOf(x.data) // Ignore the error: malformed data gets the zero ring ID, which matches no key ring.
 	if n := r.find(id); n > 0 {
 		return n
 	}
@@ -63,7 +63,9 @@ func (m *Machine) SealedRecords() uint64 {
 // These constants limit the batch of records that one NotSealedWith call returns for re-encryption.
 const (
 	resealBatchRecords = 32
-	resealBatchBytes   = 256 << 10 // the last record may exceed this limit
+	// resealBatchBytes is the size in bytes at which a batch of records to re-encrypt is full. The last record may
+	// exceed it.
+	resealBatchBytes = 256 << 10
 )
 
 // NotSealedWith returns a batch of records that are encrypted with a key ring other than ring. If plain is set, it
@@ -71,7 +73,7 @@ const (
 func (m *Machine) NotSealedWith(ring seal.RingID, plain bool, from uint64) (names []Name, next uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	var done [256]bool // indexed by ring number; true if such records need no re-encryption
+	var done [256]bool // done marks, by key ring number, the rings whose records need no re-encryption.
 	done[m.c.rings.find(ring)] = true
 	done[0] = !plain
 	at, r := max(Records, Space(from>>32)), ref(from)
@@ -91,7 +93,8 @@ func (m *Machine) NotSealedWith(ring seal.RingID, plain bool, from uint64) (name
 	return names, uint64(at+1) << 32
 }
 
-// hasOthers reports whether s has items whose key ring number is not marked in done.
+// hasOthers reports whether s has items that need re-encryption. done marks the numbers of the key rings whose items do
+// not.
 func (s *space) hasOthers(done *[256]bool) bool {
 	left := s.index.len()
 	for i, n := range s.sealedBy {
@@ -102,8 +105,8 @@ func (s *space) hasOthers(done *[256]bool) bool {
 	return left > 0
 }
 
-// others returns a batch of items whose key ring number is not marked in done, starting at index slot r. last is the
-// last slot examined, or 0 at the end of the index.
+// others returns a batch of the items in s that need re-encryption, starting at index slot r. done marks the numbers of
+// the key rings whose items do not. last is the last slot examined, or 0 at the end of the index.
 func (s *space) others(at Space, done *[256]bool, r ref) (names []Name, last ref) {
 	size := 0
 	end := min(r+chunkSize, s.index.used+1)

@@ -29,21 +29,23 @@ func (m *Machine) keySetChanged(in Space) {
 	if in == Sessions || m.c.level < level.KeySetVersions {
 		return
 	}
-	// The sequence number jumps after a recovery or a restore. Following it ensures that a version from a lost part of
-	// the log is not used again for a different set of keys.
+	// Keep the key set's version in step with the write sequence number, which jumps after a recovery or a restore. A
+	// version issued in a lost part of the log is then never reused for a different set of keys.
 	last := &m.c.keySets[in.DB()]
 	*last = max(*last+1, m.c.seq)
 }
 
-// isKeySet reports whether key names the virtual record of a database's key set at the current level.
+// isKeySet reports whether key names the virtual record whose version tracks a database's set of keys. It returns false
+// if the cluster's format level does not support that record.
 func (m *Machine) isKeySet(key []byte) bool {
 	return string(key) == virtualkey.KeySet && m.c.level >= level.KeySetVersions
 }
 
-// keySetVersion returns the version of a database's key set. It is never 0, which would mean that the record is absent.
+// keySetVersion returns the number that changes whenever a key is created or deleted in database db. It is never 0,
+// because version 0 stands for a missing record.
 func (m *Machine) keySetVersion(db uint8) uint64 { return versionOf(m.c.keySets[db] + 1) }
 
-// locateKeySet returns the virtual record of a database's key set.
+// locateKeySet returns a lookup result for the virtual record whose version tracks a database's set of keys.
 func (m *Machine) locateKeySet(in Space) lookup {
 	f := lookup{metadata: metadata{expiry: never, seq: m.keySetVersion(in.DB())}, virtual: true}
 	if s := m.c.spaces[in]; s != nil {

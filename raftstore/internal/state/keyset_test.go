@@ -20,9 +20,9 @@ func keySetOf(t *testing.T, m *Machine) uint64 {
 	return all[0].Version
 }
 
-// TestKeySetVersionStartsAtItsLevel checks that a database's key set has no version below level.KeySetVersions, as in
-// earlier releases. Writes from that time must not affect the later version, because a restarted node does not remember
-// them.
+// TestKeySetVersionStartsAtItsLevel checks that a database's set of keys has no version number until the cluster
+// reaches level.KeySetVersions. Earlier writes must not affect the version number, because a restarted node does not
+// remember them.
 func TestKeySetVersionStartsAtItsLevel(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storeOp("a", wire.Condition{}))

@@ -11,8 +11,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 )
 
-// List returns up to limit IDs in the namespace in that start with prefix and have not expired at time now, in no
-// particular order. Items that are added or removed concurrently may or may not be included.
+// List returns up to limit IDs from the given namespace, in no particular order. It includes only items whose IDs start
+// with prefix and that have not expired at time now. Items that are added or removed concurrently may or may not be
+// included.
 func (m *Machine) List(in Space, prefix []byte, now uint64, limit int) (ids [][]byte, err error) {
 	var x *index
 	var id []byte
@@ -47,7 +48,8 @@ func generationsIn(meta *bbolt.Bucket) (g generations, err error) {
 		decode func([]byte) error
 	}{{generationsKey, g.decode}, {databasesKey, g.decodeDatabases}} {
 		record := meta.Get(of.key)
-		if record == nil { // no namespace was ever replaced, or only database 0 exists
+		// A missing key is normal if no namespace was ever replaced, or if only database 0 exists.
+		if record == nil {
 			continue
 		}
 		v, ok := checksum.Cut(record, of.key)
@@ -62,9 +64,10 @@ func generationsIn(meta *bbolt.Bucket) (g generations, err error) {
 }
 
 // Backup flushes the state and returns a stream of all items that have not expired at time now, in the format of
-// package backup. The stream includes everything applied before the call. A backup stores wall-clock times, so ahead,
-// the number of milliseconds by which log time leads the wall clock, is subtracted from all times. The caller must
-// close the stream.
+// package backup. The stream includes everything applied before the call. The caller must close the stream.
+//
+// ahead is the number of milliseconds by which log time leads the wall clock. Backup subtracts it from all times,
+// because a backup stores wall-clock times.
 func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadCloser, error) {
 	h.Time, h.Level = backup.Shift(now, -ahead), m.Level()
 	_, r, err := m.stream(true, func(tx *bbolt.Tx, w io.Writer) error {

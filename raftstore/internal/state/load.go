@@ -58,11 +58,12 @@ func read(path string) (c contents, empty bool, err error) {
 // A loader builds the in-memory contents from a state file's keys and values while the file is being validated.
 type loader struct {
 	contents
-	buckets  int
-	ours     bool // true if the file has a known format; the meta bucket, which says so, is visited first
+	buckets int
+	// ours is true once the meta bucket, which is read first, has shown that the file has a supported format.
+	ours     bool
 	sessions bool // true if the file has a sessions bucket
-	// damage is the first error in the meta bucket. It is deferred because some keys precede the format key, which may
-	// show that the file is not corrupt but has another format.
+	// damage is the first error found in the meta bucket. It is reported only after the format key has been read,
+	// because a file in another format would also look corrupt.
 	damage   error
 	builders map[*space]*builder
 }
@@ -163,7 +164,8 @@ func (l *loader) session(key, value []byte) error {
 		return errRecord
 	}
 	seq := binary.BigEndian.Uint64(key[8:])
-	if v := versionOf(seq); v == 0 || v > l.seq { // a later write could otherwise get the same key
+	// Reject an item whose version is 0 or above the file's write counter. A later write could get the same key.
+	if v := versionOf(seq); v == 0 || v > l.seq {
 		return fmt.Errorf("%w: an item has an invalid sequence number", boltfile.ErrDamaged)
 	}
 	s := l.find(generationOf(seq))

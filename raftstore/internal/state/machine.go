@@ -42,8 +42,8 @@ type Options struct {
 	Full func(error)
 	// Flushed, if not nil, is called after each flush with its duration and the number of items written and deleted.
 	Flushed func(took time.Duration, writes, deletes int)
-	// Received, if not nil, is called before a snapshot from another node replaces the state file. If it returns an
-	// error, Install fails with that error.
+	// Received, if not nil, is called before a snapshot from another node replaces the state file. If Received returns
+	// an error, Install fails with that error.
 	Received func() error
 	// Dropped, if not nil, is called with the number of items that expired, the number that were evicted, and how many
 	// of the evicted items were records. Apply calls it with the machine locked, so it must return quickly.
@@ -82,40 +82,47 @@ type Machine struct {
 	unflushedBytes int     // bytes of item data held only in memory, including data being flushed
 	cache          *cache
 	// progress, which uses mu, is signaled when a flush completes, the disk fills up, or the machine fails or closes.
-	progress           *sync.Cond
-	plainOps           uint64 // number of operations with unencrypted data since Open
-	flushed            uint64 // applied index in the state file
-	full               error  // error with which the disk is refusing the current flush, or nil
-	sweepCursor        []byte // key in the state file at which the next sweep continues
-	retiredGenerations int    // number of generations retired since Open
-	err                error  // sticky error that fails all applies, flushes and reads; ErrClosed after Close
+	progress *sync.Cond
+	plainOps uint64 // plainOps counts the operations applied since Open that contained unencrypted data.
+	flushed  uint64 // flushed is the index of the last log entry whose changes are in the state file.
+	// full is the error from the current flush if the disk is full or read-only, and nil otherwise.
+	full error
+	// sweepCursor is the key at which the search for deleted items in the state file continues.
+	sweepCursor []byte
+	// retiredGenerations counts how many times a namespace's contents have been discarded since Open.
+	retiredGenerations int
+	err                error // err, once set, fails all later applies, flushes and reads. It is ErrClosed after Close.
 
 	checkpoints []Checkpoint // running hashes of recent entries, by ascending index
 	inFlight    *flushSet    // flush being written, or nil
-	audit       *Audit       // audit waiting for its log entry, or nil
+	audit       *Audit       // audit is the state audit that is waiting for the log entry that starts it, or nil.
 
 	streams   map[*stream]struct{} // open streams that read the state file
 	replacing bool                 // true while a snapshot is being installed; blocks new streams
 
 	verified atomic.Pointer[verifiedSnapshot] // verified is the snapshot that passed Check and awaits Install, or nil.
 
-	compacting *compaction // compacting is the compaction that is running or has not closed its old file yet, or nil.
+	// compacting is the compaction in progress, or nil. It stays set until the old state file is closed.
+	compacting *compaction
 
 	// flushMu is held while the state file is flushed or replaced. It must be acquired before mu.
 	flushMu sync.Mutex
-	// journal, if not nil, is the compaction to notify of flushed keys. It is guarded by flushMu.
-	journal          *compaction
-	wake             chan struct{} // requests an immediate flush
-	thresholdReached chan struct{} // signals that more than FlushBytes are unflushed
+	// journal is the running compaction, which must be told which keys each flush changes, or nil. It is guarded by
+	// flushMu.
+	journal *compaction
+	wake    chan struct{} // wake asks the flusher goroutine to flush immediately.
+	// thresholdReached tells the flusher goroutine that more than FlushBytes of data are unflushed.
+	thresholdReached chan struct{}
 	stop             chan struct{}
 	done             chan struct{}
 	closing          chan struct{} // closed by BeginShutdown
-	once             sync.Once     // guards the close of closing
+	once             sync.Once     // once ensures that the closing channel is closed only once.
 }
 
 // Open opens or creates the state file at path, loads its index into memory, and starts the background flusher.
 func Open(path string, opts Options) (*Machine, error) {
-	if err := fsutil.Remove(path + compactSuffix); err != nil { // left behind by a crash during compaction
+	// Remove any partial copy of the state file that a crash during compaction left behind.
+	if err := fsutil.Remove(path + compactSuffix); err != nil {
 		return nil, err
 	}
 	c, empty, err := read(path)
@@ -216,9 +223,9 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	before := m.c.level
 	results, err := m.applyEntry(data)
 	if err != nil {
-		// A part of the entry may have been applied in memory. That part must not get into the file.
+		// Stop the machine. The log entry may have been partly applied in memory, and must not reach the state file.
 		m.err = fmt.Errorf("log entry %d: %w", index, err)
-		m.requestFlush() // so that the flusher reports the error
+		m.requestFlush() // wake the flusher, which reports the error to Options.Failed
 		return nil, m.err
 	}
 	m.advance(index, term)
@@ -230,8 +237,8 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	return results, nil
 }
 
-// mustFlush reports whether Apply must wait for the flusher, because too much data is unflushed or because generation
-// numbers are running out until old items are deleted from the file.
+// mustFlush reports whether Apply must wait for the flusher. Apply waits if too much data is unflushed. It also waits
+// if few generation numbers are free, since the flusher frees them by deleting old items from the state file.
 func (m *Machine) mustFlush() bool {
 	return m.unflushedBytes > m.opts.HoldBytes ||
 		m.c.hasGarbage && m.c.free < minFreeGenerations && m.opts.HoldBytes < math.MaxInt
@@ -310,7 +317,7 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	case entry.ClearRecords:
 		r.Version = uint64(m.clear(Records))
 	case entry.ClearSessions:
-		m.unstage() // also abort any restore, whose items predate the clear
+		m.unstage() // Also abort any restore in progress, which would bring back items from before the clear.
 		r.Version = uint64(m.clear(Sessions))
 	case entry.Change:
 		r = m.applyChange(op, h)
@@ -375,7 +382,7 @@ func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 	if op.Kind == entry.Add {
 		r.Version = 0 // clients do not use the versions of sessions
 	}
-	// Evict up to twice what was added, so that a large surplus shrinks.
+	// Evict up to twice as much as was just added, so that a store far above its limits shrinks over time.
 	m.evict(m.surplus(h, 2, 2*(len(op.ID)+len(op.Data))))
 	return r
 }
@@ -400,8 +407,8 @@ const NotKept wire.Status = 197
 // expires, or too long afterwards. Nothing is stored; the caller can encrypt the data again and retry.
 const SealAgain wire.Status = 199
 
-// covers reports whether data is encrypted under the right key for an item with this expiry time. lasts is true if the
-// item may outlive any session and so needs a long-lived key; see entry.Lasts.
+// covers reports whether data is encrypted under a key whose lifetime suits an item with this expiry time. lasts is
+// true if the item may outlive the maximum session TTL and so needs a long-lived key; see entry.Lasts.
 func covers(data []byte, lasts bool, expiry uint64) bool {
 	if lasts {
 		expiry = seal.Forever
@@ -421,7 +428,7 @@ func (m *Machine) expiry(op *entry.Op) uint64 {
 // add stores op's item in s and returns its version. old is the item being overwritten, or 0.
 func (m *Machine) add(s *space, old ref, op *entry.Op, expiry uint64) (version uint64) {
 	x := item{record: op.Kind == entry.Store, sealed: op.Sealed, flags: op.Flags, id: op.ID, data: op.Data}
-	if expiry <= m.c.stamp { // an Add with a TTL of 0 must expire now, as the next entry may have the same timestamp
+	if expiry <= m.c.stamp { // Do not store an item that has already expired, as happens for an Add with a TTL of 0.
 		return versionOf(m.nextSeq(s.generation))
 	}
 	return versionOf(m.store(s, old, x, expiry))
@@ -461,15 +468,17 @@ func (s *space) setValue(r ref, x item) {
 	}
 }
 
-// reseal replaces the data of record r with a re-encrypted copy of the same value. The record keeps its version and its
-// key in the state file.
+// reseal replaces the data of record r with a re-encrypted copy of the same value. The record's version does not
+// change, and neither does its position in the state file.
 func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (version uint64) {
 	x := s.index.at(r)
 	more := len(data)
 	switch x.place {
 	case inMemory:
 		more -= int(x.size)
-	case onDisk: // queue a delete too, since the record may be removed before the next flush
+	// Queue the old copy in the state file for deletion, in case the record is removed before the next flush overwrites
+	// that copy.
+	case onDisk:
 		m.cache.invalidate(x.seq)
 		m.dirty.deletes = append(m.dirty.deletes, sessionKey(x.expiry, x.seq))
 		fallthrough

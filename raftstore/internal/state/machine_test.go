@@ -41,7 +41,7 @@ func TestExpiryAndOrder(t *testing.T) {
 	if get(t, m, "soon") != "again" {
 		t.Error("not expired when its time was over")
 	}
-	applyNext(t, m, at(500)) // log time never goes backwards
+	applyNext(t, m, at(500)) // an older timestamp must not move the log time backwards
 	if stamp, _ := m.Clock(); stamp != 1100 {
 		t.Errorf("the clock went back to %d", stamp)
 	}
@@ -297,7 +297,8 @@ func TestGetDuringEverything(t *testing.T) {
 	m := newMachine(t, Options{FlushInterval: time.Millisecond})
 	applyNext(t, m, at(1), addOp("steady", 1<<31, "steady data"))
 	snapshot := snapshotBytes(t, m)
-	// Last value added and removed under the ID "churn", and the number of successful reads of it.
+	// added and removed are the last values added and removed under the ID "churn". found counts the successful reads
+	// of that ID.
 	var added, removed, found atomic.Int64
 	var wg sync.WaitGroup
 	ended := make(chan struct{})
@@ -433,7 +434,7 @@ func TestRefusedRecordEvictsNothing(t *testing.T) {
 			t.Errorf("%s: %v, %d items of %d bytes are there", op.ID, got[0], m.Len(), m.Bytes())
 		}
 	}
-	// These writes fit, once the overwritten value and the items that expire earlier are gone.
+	// These writes must succeed: overwriting the old value and evicting items that expire earlier frees enough space.
 	for _, op := range []entry.Op{store("lock", 100, 30_000), store("page", 100, 60_000)} {
 		if got := applyNext(t, m, h, op); got[0] != wire.OK || m.Bytes() != 1000 {
 			t.Errorf("%s: %v, %d bytes are there", op.ID, got[0], m.Bytes())
@@ -498,7 +499,7 @@ func TestManyExpireAtOnce(t *testing.T) {
 	}
 	flush(t, m)
 	m.Close()
-	m = openAt(t, path, manualFlush) // the file still holds some expired sessions
+	m = openAt(t, path, manualFlush) // reopen the state file, which still holds some expired sessions
 	again := fmt.Sprint(n - 11)
 	if get(t, m, again) != "" || have(t, m, again) || get(t, m, last) != "new" || get(t, m, "later") != "there" {
 		t.Error("an expired session is visible, or a live session is missing")

@@ -26,7 +26,7 @@ type model struct {
 	clientSessions map[uint64]*modelClientSession
 
 	restore  string // ID of the restore in progress
-	lastSeen uint64 // log time of the restore's last activity
+	lastSeen uint64 // lastSeen is the log time at which the restore in progress last delivered items.
 	count    uint64 // number of items that the restore has staged, including expired ones
 	staged   map[string]modelSession
 	replaced int // number of times all sessions were replaced
@@ -384,7 +384,7 @@ func TestAgainstModel(t *testing.T) {
 					flush(t, m)
 				}
 				if g.r.IntN(150) == 0 {
-					m = crash(t, m, log) // sometimes directly after a flush
+					m = crash(t, m, log) // simulate a crash, which sometimes directly follows a flush
 				}
 				if i%50 == 0 {
 					want.check(t, m)

@@ -17,12 +17,12 @@ import (
 // Data is the value and attributes of an item, as returned by a read. The caller may retain Bytes but must not modify
 // it.
 type Data struct {
-	Bytes   []byte    // the value; not set by Have
+	Bytes   []byte    // Bytes is the item's value. Machine.Have, which reads only attributes, leaves it nil.
 	Size    int       // length of the value in bytes
-	Expiry  uint64    // Unix milliseconds
-	Version uint64    // records only
-	Flags   uint32    // records only
-	Type    wire.Type // records only
+	Expiry  uint64    // Expiry is when the item expires, in Unix milliseconds.
+	Version uint64    // Version identifies the write that stored a record. It is not used for sessions.
+	Flags   uint32    // Flags holds the opaque flags that a client stored with a record. Sessions have none.
+	Type    wire.Type // Type is the type of a record's value, such as string. Sessions have none.
 	Sealed  bool
 	LeftOut bool // true if GetAll omitted Bytes to stay within its size limit
 }
@@ -64,11 +64,13 @@ func (m *Machine) fetch(f *lookup, d *Data) (there bool, err error) {
 	x, value, err := readItem(f.db, sessionKey(f.expiry, f.seq))
 	if value != nil {
 		m.cache.putIfUnchanged(f.seq, value, f.invalidations)
-		d.Bytes, d.Sealed = x.data, x.sealed // the index may describe the record as it was before re-encryption
+		// Take Sealed from the file as well, because the record may have been re-encrypted since the index lookup.
+		d.Bytes, d.Sealed = x.data, x.sealed
 		return true, nil
 	}
 	if errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
-		f.seq = 0 // the file was replaced, so do not treat the item as missing
+		// The state file was replaced during the read. Clear seq so that the retry does not report the item as lost.
+		f.seq = 0
 		return false, nil
 	}
 	if err != nil {
@@ -83,13 +85,15 @@ func (m *Machine) errMissing() error {
 
 // A lookup is a point-in-time copy of an item's index entry, with what is needed to read its data without the lock.
 type lookup struct {
-	metadata             // seq is 0 if the item does not exist
-	size          uint32 // length of the data in bytes
-	value         []byte // nil if the value must be read from the state file
+	// The embedded metadata is copied from the index entry. Its seq is 0 if the item does not exist.
+	metadata
+	size uint32 // length of the data in bytes
+	// value is the item's encoded value if it is in memory, or nil if it must be read from the state file.
+	value         []byte
 	invalidations uint64 // cache invalidation count at the time of the lookup
 	db            *bbolt.DB
-	err           error // the machine's sticky error
-	virtual       bool  // the record is computed, and has no data
+	err           error // err is the error that stopped the machine, or nil.
+	virtual       bool  // virtual is true for a record that is computed on demand instead of stored, and has no data.
 }
 
 func (f *lookup) data() Data {
@@ -195,7 +199,8 @@ func (m *Machine) Records() (n int, bytes uint64) {
 	return n - sessions.len(), bytes - sessions.bytes
 }
 
-// InternalRecords returns the number of internal records that Len omits.
+// InternalRecords returns the number of protected records that distcache stores for its own use. Len does not count
+// them.
 func (m *Machine) InternalRecords() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -210,8 +215,8 @@ func (m *Machine) Bytes() uint64 {
 	return bytes
 }
 
-// Plain returns the number of items whose data is not encrypted. It includes items staged by a restore, and items of
-// retired generations that may still be in the state file.
+// Plain returns the number of items whose data is not encrypted. It includes the items of a restore in progress, and
+// items from emptied namespaces that may still be in the state file.
 func (m *Machine) Plain() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -237,8 +242,8 @@ func (m *Machine) Applied() (index, term uint64) {
 	return m.c.applied, m.c.appliedTerm
 }
 
-// Clock returns the current log time, and the next time at which an item expires or a stalled restore is aborted. Both
-// are in Unix milliseconds. next is 0 if nothing is due.
+// Clock returns the current log time (the highest applied timestamp) and the next deadline, both in Unix milliseconds.
+// A deadline is an item's expiry or the timeout of a stalled restore. next is 0 if there is none.
 func (m *Machine) Clock() (stamp, next uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -47,8 +47,8 @@ func (m *Machine) locateAll(found []lookup, names []Name, now uint64) (expiryPen
 	return expiryPending, m.err
 }
 
-// fetchAll reads the items in found. If an item was removed after its lookup, fetchAll returns it as gone, and the
-// caller must retry.
+// fetchAll reads the items that an index lookup returned in found. If an item has been removed since the lookup,
+// fetchAll returns that item in gone, and the caller must repeat the lookup.
 func (m *Machine) fetchAll(found []lookup, withData bool, maxBytes int) (all []Data, gone *lookup, err error) {
 	all = make([]Data, len(found))
 	for i := range found {

@@ -38,9 +38,9 @@ func TestCompactReclaimsSpace(t *testing.T) {
 	}
 }
 
-// TestReclaimWaitsForStreams checks that Compact does not wait for a stream that is reading the old file, and that
-// canceling its context afterwards has no effect. When the stream ends, the old file is truncated gradually, unless the
-// compaction has been stopped, in which case it is just closed.
+// TestReclaimWaitsForStreams checks how a compaction releases the old state file while a stream is still reading it.
+// Compact must return without waiting, and canceling its context afterwards must have no effect. When the stream ends,
+// the old file must be truncated gradually. If the compaction has been stopped, the file must just be closed.
 func TestReclaimWaitsForStreams(t *testing.T) {
 	for _, ended := range []bool{false, true} {
 		m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
@@ -59,7 +59,7 @@ func TestReclaimWaitsForStreams(t *testing.T) {
 		c := m.compacting
 		m.mu.Unlock()
 		if ended {
-			c.cancel() // as stopCompacting does
+			c.cancel() // stop the compaction in the same way as stopCompacting
 		}
 		r.Close()
 		<-c.done

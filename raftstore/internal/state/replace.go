@@ -16,19 +16,19 @@ import (
 // stages its items in separate namespaces, which reads cannot see. When all items have arrived, one log entry makes the
 // staged namespaces the live ones.
 
-// stagedTTL is how long, in milliseconds of log time, the staged items of a stalled restore are kept.
+// stagedTTL is how long a restore may receive no items before it is aborted, in milliseconds of log time.
 const stagedTTL = uint64(2 * time.Minute / time.Millisecond)
 
-// Occupied is the status of a restore that was refused because the store has live items and the restore may not discard
-// them.
+// Occupied is the status of a restore that was refused because the store is not empty and the request did not allow
+// discarding its items.
 const Occupied wire.Status = 198
 
 // staged holds the items that a restore in progress has delivered so far. Reads cannot see them yet.
 type staged struct {
 	spaces
 	id         string // ID of the restore
-	count      uint64 // number of items received, including expired ones
-	lastActive uint64 // log time at which items last arrived
+	count      uint64 // count is the number of items that the restore has delivered, including expired ones.
+	lastActive uint64 // lastActive is the log time at which the restore last delivered items.
 }
 
 func (g *generations) stage(id string) *staged {
@@ -55,7 +55,8 @@ func (m *Machine) applyStage(op *entry.Op) wire.Status {
 	var r backup.Record
 	for b := op.Data; len(b) > 0; s.count++ {
 		var err error
-		if b, err = r.Next(b); err != nil { // entry.NextOp has already validated the data
+		// Decoding is not expected to fail, because entry.NextOp has already validated the data.
+		if b, err = r.Next(b); err != nil {
 			return wire.NotOK
 		}
 		at, latest := Sessions, m.c.stamp+uint64(wire.MaxTimeout/time.Millisecond)
@@ -98,8 +99,8 @@ func (m *Machine) applyReplace(op *entry.Op) entry.Result {
 	return entry.Result{Version: uint64(s.len())}
 }
 
-// clear deletes all items of the namespace at, except the internal records that survive a client's flush command. It
-// returns the number of client items deleted.
+// clear deletes all items of the given namespace, except the internal records that must survive a client's FLUSHDB. It
+// returns the number of clients' items deleted.
 func (m *Machine) clear(at Space) (dropped int) {
 	old, next := m.c.spaces[at], m.c.begin(at)
 	m.copySurvivors(old, next)
@@ -107,8 +108,8 @@ func (m *Machine) clear(at Space) (dropped int) {
 	return old.index.len() - m.c.protectedIn(old).Records
 }
 
-// swapSpace makes s the contents of the namespace at, and retires the previous contents. Either may be nil for an
-// unused database.
+// swapSpace replaces the contents of the given namespace with s, and discards the previous contents. The old or new
+// contents may be nil, which stands for an unused database.
 func (m *Machine) swapSpace(at Space, s *space) {
 	old := m.c.spaces[at]
 	m.c.spaces[at] = s
@@ -134,8 +135,8 @@ func (m *Machine) expireStaged() {
 	}
 }
 
-// retireSpace discards a namespace's old contents s and retires their generation. sweep later deletes the items from
-// the state file.
+// retireSpace discards s, the old contents of a namespace, and marks its generation number as unused. The sweep method
+// later deletes the items from the state file.
 func (m *Machine) retireSpace(s *space) {
 	m.c.plaintextGarbage += s.sealedBy[0]
 	adds := m.dirty.adds[:0]
@@ -156,11 +157,14 @@ func (m *Machine) retireSpace(s *space) {
 }
 
 const (
-	maxSweepDeletes = 1 << 14 // maximum number of items of retired generations that one flush deletes
-	maxSweepScanned = 1 << 17 // maximum number of keys that one sweep examines
+	// maxSweepDeletes is the maximum number of leftover items from emptied namespaces that one flush deletes.
+	maxSweepDeletes = 1 << 14
+	// maxSweepScanned is the maximum number of state file keys that one garbage collection step examines.
+	maxSweepScanned = 1 << 17
 )
 
-// sweep scans part of the state file for items of retired generations, and queues them for deletion by the next flush.
+// sweep scans part of the state file for items left over from emptied or replaced namespaces, and queues them for
+// deletion by the next flush.
 func (m *Machine) sweep() {
 	if s := m.beginSweep(); s != nil {
 		m.endSweep(s, s.scan())
@@ -173,12 +177,13 @@ type sweep struct {
 	db *bbolt.DB
 	generations
 	retiredGenerations int
-	from, next         []byte // key range scanned; next is nil at the end of the file
-	garbage            [][keySize]byte
+	// The sweep scans the keys in the range [from, next). next is nil if the scan reached the end of the state file.
+	from, next []byte
+	garbage    [][keySize]byte
 }
 
-// beginSweep captures the state that a sweep needs in order to run without the lock. It returns nil if the file has no
-// garbage.
+// beginSweep prepares one step of the state file's garbage collection. It copies the fields that the step needs, so
+// that the step can run without m.mu. It returns nil if the file has no garbage.
 func (m *Machine) beginSweep() *sweep {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -186,7 +191,8 @@ func (m *Machine) beginSweep() *sweep {
 		return nil
 	}
 	s := &sweep{db: m.db, generations: m.c.generations, retiredGenerations: m.retiredGenerations, from: m.sweepCursor}
-	if s.staged != nil { // copy it, because a restore may add databases during the scan
+	// Copy the state of the restore in progress, because the restore may add databases during the scan.
+	if s.staged != nil {
 		now := *s.staged
 		s.staged = &now
 	}

@@ -81,7 +81,7 @@ func TestClearSessions(t *testing.T) {
 		get(t, m, "in memory") != "new" {
 		t.Fatalf("%v, %d sessions", s, m.Len())
 	}
-	for range 2 { // restart in the middle of the sweep
+	for range 2 { // Restart the machine while the cleared sessions are still being deleted from the state file.
 		m.sweep()
 		flush(t, m)
 		if m.unflushedBytes != 0 || m.dirty.bytes != 0 {
@@ -167,8 +167,8 @@ func TestResealWhileFlushing(t *testing.T) {
 	}
 }
 
-// TestRestoreThatStops checks that a stalled restore is aborted after stagedTTL, and that Clock reports this deadline
-// for an idle leader.
+// TestRestoreThatStops checks that a stalled restore is aborted after stagedTTL. Machine.Clock must report that
+// deadline, so that an idle leader knows when to advance the log time.
 func TestRestoreThatStops(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1000}, stageOp("r"),
@@ -203,8 +203,8 @@ func TestRestoredSessionsExpire(t *testing.T) {
 	}
 }
 
-// TestRestoreDuringSweep checks that a sweep for deleted items does not delete the sessions of a restore that started
-// after the sweep did.
+// TestRestoreDuringSweep checks that the state file's garbage collection does not delete the sessions of a restore that
+// starts during its scan.
 func TestRestoreDuringSweep(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1}, addOp("old", 60_000, "data"))

@@ -17,7 +17,8 @@ import (
 // The top bits of the hash select a table, and the following bits select a bucket. Each table grows independently,
 // which keeps resizing short.
 type scanOrder struct {
-	links  []*[chunkSize]scanLink // indexed by ref
+	// links holds each record's neighbors in its bucket, indexed by the record's slot number.
+	links  []*[chunkSize]scanLink
 	tables [scanTables]scanTable
 }
 
@@ -32,7 +33,7 @@ type scanTable struct {
 }
 
 // A scanLink links a record into the doubly linked list of its bucket.
-type scanLink struct{ next, prev ref } // prev is 0 for the first record
+type scanLink struct{ next, prev ref } // prev is 0 for the first record in a bucket
 
 func newScanOrder() *scanOrder {
 	o := new(scanOrder)
@@ -105,9 +106,10 @@ func (o *scanOrder) remove(r ref, id []byte) {
 }
 
 const (
-	// maxScanRecords caps the count of an ordinary scan step. A step may exceed it in order to finish its last bucket.
+	// maxScanRecords caps the number of records that one SCAN call may ask for. A call may return more in order to
+	// finish its last bucket.
 	maxScanRecords = 10_000
-	// emptyBuckets is the number of empty buckets that cost a scan as much as one record.
+	// emptyBuckets is the number of empty buckets that count as one record against a scan's work limit.
 	emptyBuckets = 64
 )
 
@@ -134,7 +136,9 @@ func (x *index) scan(cursor uint64, count int, f func(*session, []byte) bool) (n
 			left--
 			for r := t.buckets[b]; r != 0; r = o.at(r).next {
 				id := x.appendID(buf[:0], r)
-				if first < from && scanorder.Hash(id) < from { // already returned by a node with finer buckets
+				// Skip records before the cursor. The cursor can point into the middle of a bucket if it came from a
+				// node with more buckets.
+				if first < from && scanorder.Hash(id) < from {
 					continue
 				}
 				left -= emptyBuckets
@@ -147,8 +151,8 @@ func (x *index) scan(cursor uint64, count int, f func(*session, []byte) bool) (n
 	return 0
 }
 
-// Scan performs one SCAN step in the database in. It returns keys that start with prefix and have not expired at time
-// now, and the next cursor. See store.Keyspace for the meaning of cursor and count.
+// Scan performs one step of a SCAN command on the given database. It returns keys that start with prefix and have not
+// expired at time now, and the next cursor. See store.Keyspace for the meaning of cursor and count.
 func (m *Machine) Scan(in Space, cursor uint64, count int, prefix []byte, now uint64) (found []store.Found,
 	next uint64, err error) {
 	m.mu.RLock()

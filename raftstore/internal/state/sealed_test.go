@@ -13,8 +13,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// TestSealedSessions checks that encrypted (sealed) sessions stay encrypted across a flush and a restart, and raise the
-// state file's format. A session whose key would be discarded too early or too late is refused.
+// TestSealedSessions checks that encrypted (sealed) sessions stay encrypted across a flush and a restart, and that
+// storing them raises the state file's format number. A session must be refused if its encryption key would be
+// destroyed too early or too late.
 func TestSealedSessions(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
 	now := time.Now()

@@ -29,8 +29,9 @@ func (m *Machine) Stream() (size int64, r io.ReadCloser, err error) {
 	})
 }
 
-// stream flushes the state, and returns the state file's size and a reader for the output of write, which runs in one
-// read transaction. If a full disk prevents the flush, stream fails only if mustBeCurrent is set.
+// stream flushes the state and then calls write in one read transaction. It returns the state file's size and a reader
+// for write's output. If a full disk prevents the flush, stream fails if mustBeCurrent is set, and otherwise uses the
+// file as it is.
 func (m *Machine) stream(mustBeCurrent bool, write func(*bbolt.Tx, io.Writer) error) (size int64,
 	r io.ReadCloser, err error) {
 	m.mu.Lock()
@@ -61,7 +62,8 @@ func (m *Machine) openStream(write func(*bbolt.Tx, io.Writer) error) (size int64
 	size = tx.Size()
 	go func() {
 		defer close(s.done)
-		in.CloseWithError(boltfile.Guard(m.path, func() error { return write(tx, in) })) // nil gives the reader io.EOF
+		// If write succeeds, the error is nil and the pipe's reader gets io.EOF.
+		in.CloseWithError(boltfile.Guard(m.path, func() error { return write(tx, in) }))
 		tx.Rollback()
 	}()
 	return size, s, nil
@@ -98,8 +100,9 @@ func (m *Machine) closeStreams() {
 	}
 }
 
-// Install replaces the machine's state with the snapshot file at the path received, by renaming it over the state file.
-// If the snapshot is not an intact state file, Install returns an error and leaves the state unchanged.
+// Install replaces the machine's state with a snapshot from another node, by renaming the snapshot's file over the
+// state file. received is the path of that file. If it is not an intact state file, Install returns an error and leaves
+// the state unchanged.
 func (m *Machine) Install(received string) error {
 	c, err := m.receive(received)
 	if err == nil && m.opts.Received != nil {
@@ -125,7 +128,7 @@ func (m *Machine) Install(received string) error {
 		return m.err
 	}
 	if err := m.replace(received); err != nil {
-		m.err = fmt.Errorf("install received state: %w", err)
+		m.err = fmt.Errorf("install the received snapshot: %w", err)
 		return m.err
 	}
 	m.c, m.dirty, m.unflushedBytes, m.flushed = c, changes{}, 0, c.applied
@@ -143,8 +146,8 @@ type verifiedSnapshot struct {
 	c    contents
 }
 
-// Check returns an error unless the file at the path received can be installed as a snapshot that covers the log up to
-// index. It keeps the parsed contents for the following Install.
+// Check returns an error unless a snapshot from another node can be installed and covers the Raft log up to index.
+// received is the path of the snapshot's file. Check keeps the parsed contents for the following Install.
 func (m *Machine) Check(received string, index uint64) error {
 	m.verified.Store(nil)
 	fi, err := os.Stat(received)
@@ -174,8 +177,8 @@ func readReceived(path string) (contents, error) {
 	return c, err
 }
 
-// receive returns the contents of the snapshot file at the path received. It reuses the result of Check if the file is
-// unchanged.
+// receive returns the parsed contents of a snapshot file, whose path is received. It reuses the result of Check if the
+// file is unchanged.
 func (m *Machine) receive(received string) (contents, error) {
 	r := m.verified.Swap(nil)
 	if fi, err := os.Stat(received); err == nil && r != nil &&
@@ -185,8 +188,8 @@ func (m *Machine) receive(received string) (contents, error) {
 	return readReceived(received)
 }
 
-// replace closes the state file, which waits for its readers, renames the file received over it, and opens the new
-// file.
+// replace renames the snapshot file, whose path is received, over the state file and opens it. It first closes the old
+// state file, which waits for that file's readers.
 func (m *Machine) replace(received string) error {
 	if err := m.db.Close(); err != nil {
 		return err

@@ -17,7 +17,7 @@ type Space int
 // The first namespace holds the sessions. The databases of records follow it in order.
 const (
 	Sessions Space = iota
-	Records        // database 0
+	Records        // Records is the namespace of database 0.
 )
 
 // Database returns the namespace of database n.
@@ -28,7 +28,8 @@ func (in Space) DB() uint8 { return uint8(in - Records) }
 
 // A space holds the items of a namespace, which are sessions or records.
 type space struct {
-	generation uint64 // generation number shared by all items; see generationOf
+	// generation is the number that marks the namespace's current items in the state file. See generationOf.
+	generation uint64
 	index      *index
 	unflushed  map[ref][]byte // encoded values of the items that are not in the state file yet
 	sealedBy   [256]int       // number of items per encryption key ring; see ringNumbers
@@ -70,7 +71,8 @@ func (s *spaces) len() (n int) {
 // live reports whether any item is still unexpired at time now.
 func (s *spaces) live(now uint64) bool {
 	for _, in := range s.all {
-		for _, r := range slices.Backward(in.index.order) { // items that expire late tend to be at the end of the heap
+		// Search backwards, because unexpired items are most likely to be at the end of the expiry heap.
+		for _, r := range slices.Backward(in.index.order) {
 			if in.index.at(r).expiry > now {
 				return true
 			}
@@ -100,8 +102,8 @@ func (s *spaces) plain() (n int) {
 // next returns the item that expires first in any namespace. r is 0 if there are no items.
 func (s *spaces) next() (in *space, r ref) { return first(s[:], (*index).next) }
 
-// first calls next to get one candidate item from each of the given namespaces, and returns the candidate that expires
-// first.
+// first returns the item that expires first among one candidate per namespace. The function next picks each namespace's
+// candidate.
 func first(of []*space, next func(*index) ref) (in *space, r ref) {
 	for _, s := range of {
 		if s == nil {
@@ -114,9 +116,9 @@ func first(of []*space, next func(*index) ref) (in *space, r ref) {
 	return in, r
 }
 
-// evictionCandidate returns the item to evict next. Sessions are evicted before any record, because losing one costs
-// only a TLS handshake, whereas a record may be a lock that a client relies on, however soon it expires. Within each
-// group, the item that expires first is chosen.
+// evictionCandidate returns the item to evict next: the session that expires first or, if there are no sessions, the
+// record that expires first. Sessions go first because losing one costs only a TLS handshake, whereas a record may be a
+// lock that a client relies on.
 func (c *contents) evictionCandidate() (in *space, r ref) {
 	s := &c.spaces
 	if r := s[Sessions].index.next(); r != 0 {
@@ -159,9 +161,11 @@ const never = math.MaxUint64
 // the record's version, in the rest. Generation numbers wrap around after 65535. Apply waits rather than reuse a number
 // whose old items may still be in the state file, because they would reappear after a restart.
 const (
-	generationBits     = 16
-	allGenerations     = 1 << generationBits
-	minFreeGenerations = allGenerations / 2 // more than one log entry can use up
+	generationBits = 16
+	allGenerations = 1 << generationBits
+	// minFreeGenerations is how many generation numbers must be free before a log entry is applied. One entry cannot
+	// use that many.
+	minFreeGenerations = allGenerations / 2
 )
 
 func generationOf(seq uint64) uint64 { return seq >> (64 - generationBits) }
@@ -175,22 +179,23 @@ func versionOf(seq uint64) uint64 { return seq << generationBits >> generationBi
 const versionsPerMs = 32
 
 const (
-	// Unix milliseconds, in the year 2109; half of all versions are still unused then.
+	// maxVersionTime is the latest log time from which record versions are derived, in Unix milliseconds (the year
+	// 2109). Half of all versions are still unused at that time.
 	maxVersionTime = 1 << 42
-	// Highest write counter that a state file may have; no cluster reaches it.
+	// maxSeq is the highest write counter that a valid state file may have. No real cluster reaches it.
 	maxSeq = maxVersionTime * versionsPerMs * 3 / 2
 )
 
-// syncVersionsToTime advances the version counter to at least the log time multiplied by versionsPerMs. This skips
-// versions that clients may still hold from an earlier history: log entries lost in a recovery, or the cluster that a
-// restored backup came from.
+// syncVersionsToTime advances the record version counter to at least the log time multiplied by versionsPerMs. This
+// avoids reissuing versions that clients may still hold. Such versions come from log entries lost in a recovery, or
+// from the cluster whose backup was restored.
 func (m *Machine) syncVersionsToTime() {
 	m.c.seq = max(m.c.seq, min(m.c.stamp, maxVersionTime)*versionsPerMs)
 }
 
-// recoveryVersionGap is the number of record versions skipped after a recovery from quorum loss. It exceeds the number
-// that a cluster can issue, beyond versionsPerMs, while a member is down. Enough versions remain after a hundred
-// recoveries.
+// recoveryVersionGap is the number of record versions skipped after a recovery from quorum loss, so that versions
+// issued by the lost members are not reused. The gap is larger than a cluster can outrun versionsPerMs while a member
+// is down. It is small enough to allow a hundred recoveries.
 const recoveryVersionGap = 1 << 40
 
 // SkipVersions jumps the version counter past every record version that the cluster may have issued before it lost its
@@ -221,18 +226,19 @@ func (m *Machine) nextSeq(generation uint64) uint64 {
 	return seqOf(generation, m.c.seq)
 }
 
-// generations tracks the live and staged namespaces, and allocates their generation numbers.
+// generations tracks the live namespaces and those of a restore in progress. It gives each a generation number, which
+// marks the namespace's current items in the state file.
 type generations struct {
 	spaces
 	last       uint64 // most recently allocated generation number
 	staged     *staged
-	hasGarbage bool // true if the state file may hold items of retired generations
-	// free is how many generation numbers can be allocated before reaching a retired number whose items may still be in
-	// the file. It is valid only if hasGarbage is set.
+	hasGarbage bool // hasGarbage is true if the state file may still hold items from emptied or replaced namespaces.
+	// free is how many more generation numbers can safely be allocated. The number after those may still have old items
+	// in the state file. free is valid only if hasGarbage is set.
 	free uint64
 
-	// plaintextGarbage is the approximate number of unencrypted items of retired generations that are still in the
-	// state file.
+	// plaintextGarbage is the approximate number of unencrypted items from emptied or replaced namespaces that are
+	// still in the state file.
 	plaintextGarbage int
 }
 
@@ -240,10 +246,11 @@ func newGenerations() generations {
 	return generations{spaces: spaces{Sessions: newSpace(Sessions, 0), Records: newSpace(Records, 1)}, last: 1}
 }
 
-// begin returns an empty space for the namespace at, with a newly allocated generation number.
+// begin returns new, empty contents for the given namespace, with a newly allocated generation number.
 func (g *generations) begin(at Space) *space {
 	for {
-		// Skip 0 and 1: last == 1 means that nothing was ever replaced; see encode.
+		// Skip generation numbers 0 and 1 on wraparound, because encode takes last == 1 to mean that no namespace was
+		// ever replaced.
 		g.last = max((g.last+1)%allGenerations, 2)
 		g.free -= min(g.free, 1)
 		if g.find(g.last) == nil {
@@ -252,7 +259,7 @@ func (g *generations) begin(at Space) *space {
 	}
 }
 
-// space returns the namespace at from the given set of live or staged namespaces, creating it if necessary.
+// space returns the contents of a namespace, of[at], creating them if necessary.
 func (g *generations) space(of *spaces, at Space) *space {
 	if of[at] == nil {
 		of[at] = g.begin(at)

@@ -12,11 +12,11 @@ import (
 // error and leaves the old file intact, because a crash could bring it back.
 func TestOldFileStaysWhenNameIsUncertain(t *testing.T) {
 	m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
-	old := hardLink(t, m) // the file that a crash could bring back
+	old := hardLink(t, m) // keep a link to the old state file, which a crash could bring back
 	before := sizeOf(t, old)
 
-	// File descriptors are allocated in order. Allow two more, for the copy and the old file, so that opening the
-	// directory fails.
+	// Make the directory fsync fail by running out of file descriptors. Allow only two more: one for the compacted copy
+	// and one for the old state file.
 	var next [3]int
 	for i := range next {
 		fd, err := syscall.Dup(1)

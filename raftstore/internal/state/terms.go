@@ -11,8 +11,8 @@ import (
 // that restarts must be elected again. Two histories that diverge at a rollback therefore differ in the first entry of
 // some term, even if they use the same term numbers.
 
-// ErrOtherHistory is returned by Check for a state that lacks an entry that this machine has applied.
-var ErrOtherHistory = errors.New("the received state lacks a log entry that this node has applied")
+// ErrOtherHistory is returned by Check for a snapshot that lacks a log entry that this machine has applied.
+var ErrOtherHistory = errors.New("the received snapshot lacks a log entry that this node has applied")
 
 // termsKey is the key of the termStarts in the meta bucket.
 var termsKey = []byte("terms")
@@ -20,10 +20,11 @@ var termsKey = []byte("terms")
 // keptTerms is the number of recent Raft terms whose first entry the state records.
 const keptTerms = 256
 
-// A termStart is the first command entry of a term that the running hash covers, with the hash after that entry.
+// A termStart identifies the first command entry of a Raft term, and holds the running hash after that entry. Entries
+// from before the running hash was enabled do not count.
 type termStart struct{ term, index, hash uint64 }
 
-// termStarts are the starts of recent terms, the oldest first.
+// termStarts lists the first log entry of each recent Raft term, oldest first.
 type termStarts []termStart
 
 // noteTerm records the log entry just applied if it is the first entry of its term.
@@ -57,7 +58,8 @@ func (ts *termStarts) decode(b []byte) error {
 	return nil
 }
 
-// checkHistory returns an ErrOtherHistory if the received state provably does not continue this machine's.
+// checkHistory returns an error wrapping ErrOtherHistory if the received snapshot provably comes from a different log
+// history than this machine's state.
 func (m *Machine) checkHistory(received *contents) error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -65,7 +67,9 @@ func (m *Machine) checkHistory(received *contents) error {
 		return nil
 	}
 	own := m.c.terms[len(m.c.terms)-1]
-	if own.index < received.terms[0].index || own.index > received.applied { // the list does not cover that entry
+	// No comparison is possible if this machine's last term began outside the range that the snapshot's term list
+	// covers.
+	if own.index < received.terms[0].index || own.index > received.applied {
 		return nil
 	}
 	i := slices.Index(received.terms, own)

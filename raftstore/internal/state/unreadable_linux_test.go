@@ -61,7 +61,7 @@ func TestFlushThatWasLost(t *testing.T) {
 	put(0, 100)
 	flush(t, m)
 	const more = 8 << 20
-	_, err := m.Preallocate(more) // allocate the blocks that the disk will lose
+	_, err := m.Preallocate(more) // allocate the disk blocks whose writes the test will drop
 	testutil.OK(t, err)
 	end, err := boltfile.End(m.path)
 	testutil.OK(t, err)

@@ -63,7 +63,7 @@ func TestUnreadableBlock(t *testing.T) {
 	_, _, err = m.Compact(context.Background())
 	names("to compact the file", err)
 
-	// Deleting a session also has to read its block.
+	// Removing the sessions must make the flush fail, because a delete also reads the unreadable block.
 	for i := range sessions {
 		applyNext(t, m, at(1), removeOp(fmt.Sprint("id", i)))
 	}

@@ -19,8 +19,10 @@ import (
 //
 // Sizes are in bytes. sealedBit is set in the first byte if the data is encrypted.
 const (
-	sealedBit  = 0x80
-	recordMark = 0x7f // both marks exceed the maximum length of a session ID
+	sealedBit = 0x80
+	// recordMark is the first byte of a stored string record. It cannot be mistaken for the length of a session ID, and
+	// neither can typeMark, because both are too large.
+	recordMark = 0x7f
 	typeMark   = 0x7e
 )
 
@@ -30,8 +32,8 @@ const recordHead = 1 + 4 // size of a record's key length and flags fields
 type item struct {
 	record bool
 	sealed bool
-	flags  uint32    // records only
-	kind   wire.Type // records only
+	flags  uint32    // flags holds the opaque flags that a client stored with a record. Sessions have none.
+	kind   wire.Type // kind is the type of a record's value, such as string. Sessions have none.
 	id     []byte    // session ID or record key
 	data   []byte
 }
@@ -91,8 +93,8 @@ func dataOf(v []byte) []byte {
 	return x.data
 }
 
-// recordOf appends the checksum to a value produced by makeValue, giving the bytes to store under key. It writes only
-// to value's spare capacity, so other goroutines may read value concurrently.
+// recordOf returns the bytes to store under key in the state file: value, which makeValue produced, followed by a
+// checksum. It writes only to value's spare capacity, so other goroutines may read value concurrently.
 func recordOf(key [keySize]byte, value []byte) []byte {
 	return checksum.Append(value, key[:])
 }

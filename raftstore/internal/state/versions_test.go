@@ -20,7 +20,7 @@ func storeOp(key string, c wire.Condition) entry.Op {
 // quickly namespaces are cleared.
 func TestGenerationWraparound(t *testing.T) {
 	o := manualFlush
-	o.HoldBytes-- // below math.MaxInt, Apply may wait for the flusher
+	o.HoldBytes-- // A HoldBytes below math.MaxInt allows Apply to wait for the flusher.
 	m := newMachine(t, o)
 	applyNext(t, m, entry.Header{Stamp: 1}, addOp("gone", 60_000, "data"), storeOp("gone", wire.Condition{}))
 	flush(t, m)
@@ -42,8 +42,8 @@ func TestGenerationWraparound(t *testing.T) {
 	}
 }
 
-// TestVersionsNotReusedAfterDataLoss checks that a state that starts later without earlier writes, as after a recovery
-// or a restore into a new cluster, does not reissue record versions that clients may have seen.
+// TestVersionsNotReusedAfterDataLoss checks that record versions that clients may have seen are not reissued after the
+// writes are lost. Such a loss happens in a recovery, or in a restore into a new cluster.
 func TestVersionsNotReusedAfterDataLoss(t *testing.T) {
 	versions := map[uint64]bool{}
 	for life := range uint64(3) {
@@ -76,8 +76,9 @@ func storeOps(count int, number *uint64) (ops []entry.Op) {
 	return ops
 }
 
-// TestVersionsAfterARecovery checks that a sole survivor that lacks the last log entries does not reissue their record
-// versions, even if the cluster issued more than versionsPerMs per millisecond.
+// TestVersionsAfterARecovery checks that record versions are not reissued when a cluster is recovered from one node
+// that lacks the last log entries. This must hold even if the cluster issued more than versionsPerMs versions per
+// millisecond.
 func TestVersionsAfterARecovery(t *testing.T) {
 	const start, perEntry, lost = 1_700_000_000_000, 2*versionsPerMs + 1, 5 // one entry per millisecond
 	all, survivor := newMachine(t, manualFlush), newMachine(t, manualFlush)
@@ -124,8 +125,8 @@ func TestVersionsAfterARecovery(t *testing.T) {
 	}
 }
 
-// TestVersionsAfterARecoveryOfTwo checks that two survivors that lack a lost member's last entries issue the same
-// record versions as each other, and none that the lost member issued.
+// TestVersionsAfterARecoveryOfTwo checks record versions after a cluster is recovered from two nodes that lack the last
+// log entries. Both nodes must issue the same versions, and must not reissue any from the lost entries.
 func TestVersionsAfterARecoveryOfTwo(t *testing.T) {
 	const perEntry, entries, before = 2*versionsPerMs + 1, 20, 5
 	lost, first, second := newMachine(t, manualFlush), newMachine(t, manualFlush), newMachine(t, manualFlush)
@@ -175,8 +176,8 @@ func TestVersionsAfterARecoveryOfTwo(t *testing.T) {
 	}
 }
 
-// TestVersionsNeedTheFormat checks that a recorded result with a record version raises the state file's format, even if
-// no record is left. Releases without records would misread that result.
+// TestVersionsNeedTheFormat checks that the state file's format number is raised when a client session holds a record
+// version, even if no record is left. Releases without record support would misread that client session.
 func TestVersionsNeedTheFormat(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1}, addOp("session", 60_000, "data"))
@@ -200,7 +201,7 @@ func TestExpiring(t *testing.T) {
 	again := storeOp("again", wire.Condition{})
 	ends.Timeout, again.Timeout = 1000, 1000
 	applyNext(t, m, entry.Header{Stamp: 1}, session, lasts, ends, again)
-	again = storeOp("again", wire.Condition{}) // overwrite it without a TTL
+	again = storeOp("again", wire.Condition{}) // overwrite the record with one that has no TTL
 	applyNext(t, m, entry.Header{Stamp: 1}, again)
 	flush(t, m)
 	for range 2 {

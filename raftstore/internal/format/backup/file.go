@@ -34,9 +34,10 @@ import (
 )
 
 const (
-	title    = "distcache backup "
-	version  = 1
-	maxTitle = len(title) + 4 // including the format number and the newline
+	title   = "distcache backup "
+	version = 1
+	// maxTitle is the maximum length of a backup's first line, including the format number and the newline.
+	maxTitle = len(title) + 4
 )
 
 const (
@@ -47,8 +48,8 @@ const (
 
 const (
 	blockHeader = 9
-	blockBytes  = 64 << 10 // a data block is written once it reaches this size
-	maxBlock    = 4 << 20  // maximum content length that a Reader accepts
+	blockBytes  = 64 << 10 // blockBytes is the size at which a Writer writes out its buffered data block.
+	maxBlock    = 4 << 20  // maxBlock is the maximum length of a block's content, in bytes, that a Reader accepts.
 	endSize     = 8 + checksum.Size
 )
 
@@ -64,7 +65,7 @@ type Header struct {
 	Time    uint64 `json:"time"`    // wall-clock time, in Unix milliseconds
 	Index   uint64 `json:"index"`   // index of the last Raft log entry included
 	Node    string `json:"node"`    // name of the node that made the backup
-	Version string `json:"version"` // distcache version of that node
+	Version string `json:"version"` // distcache version of the node that made the backup
 	Level   int    `json:"-"`       // the cluster's format level
 }
 
@@ -148,9 +149,9 @@ type Reader struct {
 	blocks uint64
 	count  uint64
 	sum    uint32 // CRC-32C of all bytes read so far
-	before uint32 // CRC-32C of all bytes before the most recent block
+	before uint32 // before is the CRC-32C of all bytes that precede the most recently read block.
 	buf    []byte
-	left   []byte // unread items in buf
+	left   []byte // left holds the encoded items of the current block that have not been read yet.
 	ended  bool
 }
 
@@ -239,7 +240,7 @@ func (r *Reader) Next(s *Record) error {
 		case kind == blockEnd:
 			return r.end(content)
 		default:
-			return fmt.Errorf("%w: block %d has an unknown kind", ErrDamaged, r.blocks-1)
+			return fmt.Errorf("%w: block %d has an unknown kind (%d)", ErrDamaged, r.blocks-1, kind)
 		}
 	}
 	rest, err := s.Next(r.left)

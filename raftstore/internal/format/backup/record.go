@@ -27,15 +27,17 @@ import (
 // it would lose data.
 const (
 	lengthSize = 4
-	fixedSize  = 1 + 1 + 8 + 1 + 4 // kind, form, expiry, ID length and data length
+	// fixedSize is the total size in bytes of an item's kind, form, expiry, ID length and data length fields.
+	fixedSize  = 1 + 1 + 8 + 1 + 4
 	flagsSize  = 4
-	dbTypeSize = 1 // one byte holds the database and the type
+	dbTypeSize = 1 // dbTypeSize is the size of the field that holds a record's database number and value type.
 )
 
 const (
 	kindSession = 1
 	kindRecord  = 2
-	kindTyped   = 3 // requires level.KeyspaceFirst
+	// kindTyped marks a record with an explicit database and value type. It requires level.KeyspaceFirst.
+	kindTyped = 3
 )
 
 // MaxRecord is the maximum encoded size of an item, in bytes.
@@ -52,9 +54,9 @@ type Record struct {
 	Sealed bool   // true if Data is encrypted; see package seal
 	ID     []byte
 	Data   []byte
-	Flags  uint32    // used only if State is true
-	DB     uint8     // used only if State is true
-	Type   wire.Type // used only if State is true
+	Flags  uint32    // Flags holds the opaque flags that a memcached client stored with a record. Sessions have none.
+	DB     uint8     // DB is the number of the Redis database that holds a record. Sessions have none.
+	Type   wire.Type // Type is the type of a record's value, such as string. Sessions have none.
 }
 
 // kind returns the kind byte with which r is encoded.
@@ -68,12 +70,12 @@ func (r *Record) kind() byte {
 	return kindRecord
 }
 
-// Placed reports whether r's encoding needs an explicit database and type, which is the case for every record except a
-// string in database 0.
+// Placed reports whether r's encoding must include a database number and a value type. Sessions and strings in database
+// 0 need neither.
 func (r *Record) Placed() bool { return r.State && (r.DB != 0 || r.Type != wire.TypeString) }
 
-// Later reports whether r requires format level level.KeyspaceFirst. Nodes below that level support only strings in
-// database 0, of at most wire.MaxValue bytes.
+// Later reports whether r can be stored only in a cluster whose format level is at least level.KeyspaceFirst. Older
+// clusters support only strings of at most wire.MaxValue bytes, in database 0.
 func (r *Record) Later() bool {
 	maxData := wire.MaxValue
 	if r.Sealed {
@@ -136,7 +138,7 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 	}
 	b, rest = b[:n:n], b[n:]
 	if n < 1 || b[0] < kindSession || b[0] > kindTyped {
-		return nil, fmt.Errorf("%w: unknown kind", ErrFormat)
+		return nil, fmt.Errorf("%w: its kind byte is missing or unknown", ErrFormat)
 	}
 	kind := b[0]
 	*r = Record{State: kind != kindSession}
@@ -150,7 +152,7 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 	r.Sealed, r.Expiry = b[1] == 1, binary.BigEndian.Uint64(b[2:])
 	id := int(b[10])
 	if id == 0 || id > maxID || int(n) < fixedSize+id {
-		return nil, fmt.Errorf("%w: its id has %d bytes", ErrFormat, id)
+		return nil, fmt.Errorf("%w: invalid ID length %d", ErrFormat, id)
 	}
 	r.ID, b = b[11:11+id:11+id], b[11+id:]
 	if r.Sealed {
@@ -182,7 +184,7 @@ func (r *Record) readDBAndType(b []byte) (before []byte, err error) {
 	r.DB, r.Type = b[last]&0xf, wire.Type(b[last]>>4)
 	p := wire.Part{Do: wire.DoErase, DB: r.DB, Key: r.ID, Record: wire.Record{Type: r.Type}}
 	if p.Check() != nil || r.kind() != kindTyped {
-		return nil, fmt.Errorf("%w: unknown type", ErrFormat)
+		return nil, fmt.Errorf("%w: invalid value type %d for database %d", ErrFormat, r.Type, r.DB)
 	}
 	return b[:last], nil
 }

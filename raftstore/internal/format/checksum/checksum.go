@@ -23,14 +23,14 @@ func Of(parts ...[]byte) (sum uint32) {
 // Continue returns the CRC-32C sum updated with the bytes in b.
 func Continue(sum uint32, b []byte) uint32 { return crc32.Update(sum, castagnoli, b) }
 
-// Append appends a big-endian checksum to value. The checksum covers both where, which identifies the value's location
-// (such as its key), and value.
+// Append appends a big-endian checksum to value. The checksum also covers where, the value's location (such as its
+// key), so that a misplaced value is detected too.
 func Append(value []byte, where ...[]byte) []byte {
 	return binary.BigEndian.AppendUint32(value, of(where, value))
 }
 
-// Cut verifies and removes the checksum that Append added. ok is false if the checksum does not match where and the
-// value.
+// Cut verifies and removes the checksum that Append added to summed. where must be the location that was passed to
+// Append. ok is false if the checksum does not match.
 func Cut(summed []byte, where ...[]byte) (value []byte, ok bool) {
 	end := len(summed) - Size
 	if end < 0 || of(where, summed[:end]) != binary.BigEndian.Uint32(summed[end:]) {

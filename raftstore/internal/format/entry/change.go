@@ -12,8 +12,8 @@ import (
 type Part struct {
 	wire.Part
 	Sealed bool // true if the value is encrypted
-	// Reseal, used with DoStore and KeepExpiry, means that the value is only being re-encrypted, so the record keeps
-	// its version.
+	// Reseal is true if the write only re-encrypts the record's existing value, so the record keeps its version. It
+	// applies only together with DoStore and KeepExpiry.
 	Reseal bool
 }
 
@@ -47,7 +47,7 @@ func NextPart(b []byte) (p Part, rest []byte, err error) {
 		p.Sealed, p.Reseal = b[0]&partSealed != 0, b[0]&partReseal != 0
 	}
 	if p.Part, rest, err = wire.ParsePart(b, partSealed|partReseal); err != nil {
-		return p, nil, fmt.Errorf("%w: a part of a change: %w", ErrFormat, err)
+		return p, nil, fmt.Errorf("%w: cannot decode a part of a CHANGE operation: %w", ErrFormat, err)
 	}
 	maxSize := wire.MaxLongValue
 	if p.Sealed {
@@ -56,14 +56,14 @@ func NextPart(b []byte) (p Part, rest []byte, err error) {
 	other := p.Part
 	other.Value = nil
 	if err := other.Check(); err != nil || len(p.Value) > maxSize {
-		return p, nil, fmt.Errorf("%w: a part of a change is out of range", ErrFormat)
+		return p, nil, fmt.Errorf("%w: a part of a CHANGE operation has an invalid field or size", ErrFormat)
 	}
 	return p, rest, nil
 }
 
-// CheckChange returns an error unless b is valid Data for a Change operation. Each database may be emptied at most
-// once, and only before all other parts. That limits the generation numbers that the state machine spends on one log
-// entry, however many parts it has.
+// CheckChange returns an error unless b is valid Data for a Change operation. Parts that empty a database must come
+// first, and each database may be emptied only once. These rules exist because emptying a database uses up one of the
+// state machine's limited generation numbers.
 func CheckChange(b []byte) error {
 	var emptied [wire.Databases]bool
 	others := false

@@ -80,13 +80,14 @@ const (
 	Add     Kind = 1
 	Remove  Kind = 2
 	Session Kind = 3 // Session opens the client session Origin (Raft thesis, section 6.3). It ignores all other fields.
-	// Stage adds items to the restore named by ID, where reads cannot see them yet. Without Data, it starts the
-	// restore.
+	// Stage adds a batch of items to the backup restore named by ID. Reads cannot see the items until a Replace
+	// completes the restore. A Stage without Data starts a new restore.
 	Stage Kind = 5
-	// Replace replaces all items with those staged by the restore named by ID, and returns their number.
+	// Replace completes the backup restore named by ID: the restored items replace all items in the store. The result
+	// is the number of items restored.
 	Replace Kind = 6
-	Store   Kind = 7 // Store stores a record if the condition holds.
-	Erase   Kind = 9 // Erase deletes a record if the condition holds.
+	Store   Kind = 7 // Store writes a record if the condition in Op.If holds.
+	Erase   Kind = 9 // Erase deletes a record if the condition in Op.If holds.
 
 	ClearRecords Kind = 10 // ClearRecords deletes all records of database 0 and returns their number.
 	// ClearSessions deletes all sessions and returns their number. It also aborts any restore in progress.
@@ -97,23 +98,24 @@ const (
 	Change Kind = 12
 )
 
-// These kinds appear only in encoded entries. They stand for Add and Store with Op.Sealed set.
+// These kinds encode Add and Store operations whose data is encrypted (Op.Sealed). They never appear in a decoded Op.
 const (
 	addSealed   Kind = 4
 	storeSealed Kind = 8
 )
 
-// MaxStage is the maximum length of a Stage operation's Data. It is large enough for the largest item, and small enough
-// for one request between nodes.
+// MaxStage is the maximum length in bytes of a Stage operation's Data, which is one batch of items being restored. The
+// largest item fits in a batch, and a batch fits in one request between nodes.
 const MaxStage = backup.MaxRecord
 
-// LastStamp is the highest valid entry timestamp, in Unix milliseconds (the year 10889). With a higher one, adding a
-// TTL could overflow, and the log time can never be set back.
+// LastStamp is the highest valid timestamp of a log entry, in Unix milliseconds (the year 10889). Adding a TTL to a
+// higher timestamp could overflow. The damage would be permanent, because the log time never goes backwards.
 const LastStamp = 1 << 48
 
-// These constants, in milliseconds, limit how far one entry can advance the log time, whatever its timestamp: up to the
-// Unix time LastLeap (the year 2248), or by LeapStep if that is later. Time therefore keeps advancing, and sessions
-// keep expiring, even after a leader with a wildly wrong clock.
+// These constants limit how far one log entry's timestamp can advance the log time, the clock by which items expire.
+// Both are in milliseconds. Up to the Unix time LastLeap (the year 2248), any jump is allowed. Beyond LastLeap, each
+// entry adds at most LeapStep. A leader with a wildly wrong clock therefore cannot push the log time to its maximum,
+// where sessions would stop expiring.
 const (
 	LastLeap = 1 << 43
 	LeapStep = 5 * 60 * 1000
@@ -133,26 +135,29 @@ type Header struct {
 
 // An Identity is a request ID. It lets the state machine recognize a retried request and avoid executing it twice.
 type Identity struct {
-	Origin  uint64 // ID of the client session of the process that received the request
-	Counter uint64 // request number within the client session
-	Low     uint64 // lowest request number for which the process still awaits a result
+	// Origin is the ID of the client session, which identifies the server process that proposed the request.
+	Origin  uint64
+	Counter uint64 // Counter is the request's sequence number within its client session.
+	Low     uint64 // Low is the lowest request number whose result the proposing process still awaits.
 }
 
 // An Op is one operation in a log entry. After decoding, ID and Data alias the entry's bytes.
 type Op struct {
 	Kind Kind
 	Identity
-	ID      []byte         // session ID, record key or restore ID; empty for Session, Change and the Clear kinds
-	Data    []byte         // used by Add, Store, Stage, Replace and Change
-	Timeout uint64         // TTL in milliseconds for Add and Store; for Store, 0 means no expiry
-	Sealed  bool           // true if Data is encrypted; see package seal
-	Flags   uint32         // used by Store
-	If      wire.Condition // used by Store and Erase
+	ID []byte // session ID, record key or restore ID; empty for Session, Change and the Clear kinds
+	// Data is the value for Add and Store, and the encoded arguments for Stage, Replace and Change.
+	Data    []byte
+	Timeout uint64 // TTL in milliseconds for Add and Store; for Store, 0 means no expiry
+	Sealed  bool   // true if Data is encrypted; see package seal
+	Flags   uint32 // Flags holds the opaque client flags that a Store saves with the record.
+	// If is the condition that the existing record must meet for a Store or Erase to take effect.
+	If wire.Condition
 	// Keep makes a Store preserve the expiry time of the record that it overwrites. Timeout is then approximately the
 	// remaining TTL.
 	Keep bool
-	// Reseal, used with Store and Keep, means that the value is only being re-encrypted, so the record keeps its
-	// version.
+	// Reseal is true if a Store only re-encrypts the record's existing value, so the record keeps its version. It
+	// applies only together with Keep.
 	Reseal bool
 }
 
@@ -316,7 +321,7 @@ func ParseHeader(b []byte) (h Header, ops []byte, err error) {
 	ops = b[headerSize:]
 	count := binary.BigEndian.Uint32(b[17:])
 	if uint64(count)*opHeaderSize > uint64(len(ops)) {
-		return h, nil, fmt.Errorf("%w: %d operations in %d bytes", ErrFormat, count, len(b))
+		return h, nil, fmt.Errorf("%w: %d operations cannot fit in %d bytes", ErrFormat, count, len(b))
 	}
 	h.Count = int(count)
 	return h, ops, nil
@@ -338,7 +343,7 @@ func NextOp(b []byte, op *Op) (rest []byte, err error) {
 	op.Counter = binary.BigEndian.Uint64(b[9:])
 	waiting := uint64(binary.BigEndian.Uint32(b[17:]))
 	if waiting > op.Counter {
-		return nil, fmt.Errorf("%w: request %d has %d pending predecessors", ErrFormat, op.Counter, waiting)
+		return nil, fmt.Errorf("%w: request %d cannot have %d earlier requests pending", ErrFormat, op.Counter, waiting)
 	}
 	op.Low = op.Counter - waiting
 	n, longest := int(b[21]), wire.MaxID
@@ -346,7 +351,7 @@ func NextOp(b []byte, op *Op) (rest []byte, err error) {
 		longest = wire.MaxKey
 	}
 	if (n == 0) == op.hasID() || n > longest {
-		return nil, fmt.Errorf("%w: id of %d bytes", ErrFormat, n)
+		return nil, fmt.Errorf("%w: invalid ID length %d", ErrFormat, n)
 	}
 	b = b[opHeaderSize:]
 	if len(b) < n {
@@ -404,7 +409,7 @@ func (op *Op) readCondition(b []byte) (rest []byte, err error) {
 	if op.Kind == Store {
 		op.Flags, op.Timeout = binary.BigEndian.Uint32(b[9:]), binary.BigEndian.Uint64(b[13:])
 		if op.Timeout > uint64(wire.MaxRecordTimeout/time.Millisecond) {
-			return nil, fmt.Errorf("%w: timeout of %d ms", ErrFormat, op.Timeout)
+			return nil, fmt.Errorf("%w: invalid TTL of %d ms", ErrFormat, op.Timeout)
 		}
 	}
 	return b[n:], nil
@@ -425,7 +430,7 @@ func (op *Op) checkSize(n int) error {
 		maxSize += seal.Overhead
 	}
 	if n < minSize || n > maxSize {
-		return fmt.Errorf("%w: data of %d bytes", ErrFormat, n)
+		return fmt.Errorf("%w: invalid data length %d", ErrFormat, n)
 	}
 	return nil
 }
@@ -433,9 +438,11 @@ func (op *Op) checkSize(n int) error {
 // A Result is the outcome of applying one operation.
 type Result struct {
 	Status wire.Status
-	// Version is the version of the record that a Store wrote. For a Change, it is the version of the last record
-	// stored, and the earlier records have the consecutive versions below it. For a Clear, or a Change that only
-	// emptied databases, it is the number of items deleted. For a Replace, it is the number of items restored.
+	// Version is a number whose meaning depends on the kind of operation:
+	//   - Store: the version of the record written.
+	//   - Change: the version of the last record stored. The earlier records have the consecutive versions below it.
+	//   - Clear, or a Change that only emptied databases: the number of items deleted.
+	//   - Replace: the number of items restored.
 	Version uint64
 }
 

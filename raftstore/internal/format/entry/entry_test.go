@@ -142,7 +142,8 @@ func TestMalformed(t *testing.T) {
 			t.Errorf("%s: %v, want ErrFormat", name, err)
 		}
 	}
-	// Callers allocate by the operation count, so ParseHeader must check it against the entry's length.
+	// ParseHeader must reject an operation count that is too high for the entry's length, because callers allocate
+	// memory by that count.
 	b := build(Header{}, samples[0])
 	b[18] = 1
 	if h, _, err := ParseHeader(fixChecksum(b)); !errors.Is(err, ErrFormat) {
@@ -165,8 +166,8 @@ func TestChangedBit(t *testing.T) {
 	}
 }
 
-// TestWaitingIsBounded checks that the distance between Counter and Low saturates, instead of wrapping around, when it
-// does not fit in 32 bits.
+// TestWaitingIsBounded checks the encoding of an operation's Counter minus its Low. A difference that does not fit in
+// the 32-bit field must saturate instead of wrapping around.
 func TestWaitingIsBounded(t *testing.T) {
 	op := Op{Kind: Remove, Identity: Identity{Origin: 1, Counter: 1 << 40, Low: 1}, ID: []byte("id")}
 	_, ops, err := decode(build(Header{}, op))

@@ -9,9 +9,9 @@ import (
 
 const replaceSize = 9
 
-// AppendReplace appends the Data of a Replace operation to dst: count in 8 big-endian bytes and discard in one byte.
-// count is the number of items that the restore must have staged. Unless discard is true, the operation fails if the
-// store has any live items.
+// AppendReplace appends to dst the Data of a Replace operation, which completes a backup restore. count is the number
+// of items that the restore must have delivered. discard allows the restore to overwrite a store that has live items.
+// The encoding is count in 8 big-endian bytes, then discard in one byte.
 func AppendReplace(dst []byte, count uint64, discard bool) []byte {
 	flag := byte(0)
 	if discard {
@@ -36,7 +36,7 @@ func (op *Op) checkData() error {
 		return CheckChange(op.Data)
 	case Replace:
 		if len(op.Data) != replaceSize || op.Data[8] > 1 {
-			return fmt.Errorf("%w: a replacement is malformed", ErrFormat)
+			return fmt.Errorf("%w: a REPLACE operation has an invalid data length or discard flag", ErrFormat)
 		}
 	}
 	return nil

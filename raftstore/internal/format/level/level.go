@@ -18,20 +18,21 @@ import (
 	"fmt"
 )
 
-// Each feature's constant is the level from which the feature may be used.
+// Each of these constants is the lowest cluster format level at which the named feature may be used.
 const (
-	// KeyspaceFirst adds databases, value types, the multi-record Change operation, and the peer requests for them.
-	// From this level on, the state machine also skips record versions where the log crosses a recovery from quorum
-	// loss.
+	// KeyspaceFirst is the format level that adds numbered databases, value types, the multi-record Change operation,
+	// and the peer requests for them. From this level on, the state machine also skips a range of record versions after
+	// a recovery from quorum loss.
 	KeyspaceFirst = 10
-	// KeySetVersions gives each database a version number for its set of keys. The state file stores it, and a
-	// transaction can be conditional on it. See package virtualkey.
+	// KeySetVersions is the format level that gives each database a version number that changes when keys are created
+	// or deleted. The state file stores the number, and a transaction can be conditional on it. See package virtualkey.
 	KeySetVersions = 11
-	// InternalRecords protects distcache's own records from eviction and from clients' flush commands, and excludes
-	// them from the limits. See package internalkey.
+	// InternalRecords is the format level that protects the records that distcache stores for its own use. They are
+	// exempt from eviction and from clients' flush commands, and do not count towards the store's limits. See package
+	// internalkey.
 	InternalRecords = 11
-	// RunningHash adds a running hash of the applied entries to the state file, which members use to compare their
-	// states. See package divergence.
+	// RunningHash is the format level that adds a running hash of the applied log entries to the state file. Members
+	// compare their hashes to detect diverged states. See package divergence.
 	RunningHash = 11
 
 	// First is the level of the first release, and the minimum level of any cluster. A member that reports no level is

@@ -2,6 +2,6 @@
 
 package level
 
-// next is added to Newest. It is 1 in builds with the tag "next", which support one extra level that changes every
-// format number. Tests use such builds to stand in for a future release.
+// next is the number of test-only format levels included in Newest. It is 1 in builds with the tag "next", which tests
+// use to simulate a future release with new format numbers.
 const next = 0

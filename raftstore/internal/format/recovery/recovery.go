@@ -32,8 +32,8 @@ import (
 // MaxMembers is the maximum number of surviving nodes from which a cluster can be recovered.
 const MaxMembers = 2
 
-// termsPerRecovery is the size of the range of Raft terms available between two recoveries. Each recovery jumps to the
-// next multiple.
+// termsPerRecovery is the number of Raft terms available between two recoveries from quorum loss. Each recovery
+// advances the term to the next multiple of this number.
 const termsPerRecovery = 1 << 20
 
 // FirstTerm returns the Raft term at which a recovered cluster starts, given the last term in a survivor's log. Two
@@ -47,10 +47,10 @@ func Between(a, b uint64) bool { return a/termsPerRecovery < b/termsPerRecovery 
 // loss. The methods of a nil *Recovery change nothing.
 type Recovery struct {
 	From    serverid.ID   `json:"from"` // the server's ID before the recovery
-	Term    uint64        `json:"term"` // term of the last entry before the recovery
+	Term    uint64        `json:"term"` // Term is the Raft term of the server's last log entry before the recovery.
 	Members []raft.Server `json:"members"`
-	// Ahead is the index of the last entry before the recovery if that entry is only in the state file and not in the
-	// log. Otherwise it is 0.
+	// Ahead is the index of the last entry before the recovery, if the state file was ahead of the Raft log and only
+	// the state file had that entry. Otherwise Ahead is 0.
 	Ahead uint64 `json:"ahead,omitempty"`
 	// Replaced lists the members of the old cluster that are not part of the new one.
 	Replaced []serverid.ID `json:"replaced"`
@@ -72,8 +72,8 @@ func (r *Recovery) Snapshot(m *raft.SnapshotMeta) {
 	}
 }
 
-// Continues reports whether owner is the ID that this server had before the recovery, so that owner's Raft log now
-// belongs to this server.
+// Continues reports whether owner is this server's own ID from before the recovery. If so, this server may take over a
+// Raft log that belongs to owner.
 func (r *Recovery) Continues(owner serverid.ID) bool {
 	return r != nil && owner != "" && owner == r.From
 }

@@ -17,7 +17,7 @@ type key [keySize]byte
 func derive(from []byte, purpose string, ring RingID) (k key) {
 	b, err := hkdf.Key(sha256.New, from, nil, "distcache seal 1 "+purpose+" "+ring.String(), keySize)
 	if err != nil {
-		panic(err) // happens only if the requested key is too long
+		panic(err) // HKDF fails only if the requested key is too long
 	}
 	copy(k[:], b)
 	clear(b)
@@ -41,7 +41,7 @@ func ParseRing(s string) (r RingID, err error) {
 func aead(k key) cipher.AEAD {
 	block, err := aes.NewCipher(k[:])
 	if err != nil {
-		panic(err) // happens only for an invalid key length
+		panic(err) // creating the cipher fails only for an invalid key length
 	}
 	a, err := cipher.NewGCM(block)
 	if err != nil {

@@ -31,7 +31,7 @@ const (
 	maxFile  = 16 << 10
 	maxRings = 8
 	title    = "distcache seal key "
-	format   = 1 // format number, which follows title on the first line
+	format   = 1 // format is the key file's format number, which appears at the end of the file's first line.
 )
 
 // A ring is one key ring of a key file. The file has one line per ring, with the newest last:
@@ -44,15 +44,16 @@ const (
 type ring struct {
 	id     RingID
 	length uint64 // length of an epoch in milliseconds
-	epoch  uint64 // epoch that the chain key belongs to, counted from 1970
+	epoch  uint64 // epoch is the number of the ring's current epoch (key period), counted from 1970.
 	*secret
-	exposed error // why secret could not be protected from swap and core dumps, or nil
+	// exposed says why the keys could not be protected from swap and core dumps. It is nil if they are protected.
+	exposed error
 }
 
 // A secret holds the key material of one key ring.
 type secret struct {
-	root  key // permanent key, from which the fingerprint and long-lived keys are derived
-	chain key // chain key of the current epoch
+	root  key // root is the permanent key, from which the ring's fingerprint and long-lived keys are derived.
+	chain key // chain is the key from which the encryption keys of the current and all later epochs are derived.
 }
 
 // A RingInfo is the non-secret description of a key ring.
@@ -60,7 +61,7 @@ type RingInfo struct {
 	ID          RingID
 	Fingerprint string
 	Epoch       time.Duration
-	Until       time.Time // end of the current epoch
+	Until       time.Time // Until is when the ring's current epoch (key period) ends.
 }
 
 func (r *ring) info() RingInfo {
@@ -81,7 +82,8 @@ func newRing(epoch time.Duration, now time.Time) (*ring, error) {
 	return r, nil
 }
 
-// step advances the ring's chain key to the given epoch. It does nothing if the ring is already at or past that epoch.
+// step advances the ring's hash ratchet to the given epoch, which destroys the earlier chain key. It does nothing if
+// the ring is already at or past that epoch.
 func (r *ring) step(epoch uint64) {
 	for ; r.epoch < epoch; r.epoch++ {
 		r.chain = derive(r.chain[:], "chain", r.id)
@@ -146,18 +148,18 @@ func decode(b []byte) (rings []*ring, err error) {
 		n, err := fmt.Sscanf(in.Text(), "ring %s epoch %ds at %d root %s chain %s", &id, &r.length, &r.epoch, &root,
 			&chain)
 		if err != nil || n != 5 {
-			return nil, errors.New("a line is malformed")
+			return nil, errors.New("a key ring line in the key file is malformed")
 		}
 		if r.id, err = ParseRing(id); err != nil {
 			return nil, err
 		}
 		if r.length < uint64(MinEpoch/time.Second) || r.length > uint64(MaxEpoch/time.Second) ||
 			r.epoch > maxEnd/r.length/1000 {
-			return nil, errors.New("an epoch is out of range")
+			return nil, errors.New("a key ring's epoch length or epoch number is out of range")
 		}
 		r.length *= 1000
 		if !decodeKey(&r.root, root) || !decodeKey(&r.chain, chain) {
-			return nil, errors.New("a key is malformed")
+			return nil, errors.New("a key ring's root key or chain key is malformed")
 		}
 		for _, other := range rings {
 			if other.id == r.id {
@@ -181,8 +183,8 @@ func decodeKey(k *key, s string) bool {
 // newSuffix is appended to a key file's path to name the temporary file that will replace it.
 const newSuffix = ".new"
 
-// load reads the key file at path, which must be accessible only to its owner. If that fails, load tries the temporary
-// file, which holds the keys after a crash in store.
+// load reads the key file at path, which must be accessible only to its owner. If reading fails, load tries the
+// temporary file path+newSuffix. That file holds the keys if a crash interrupted the replacement of the key file.
 func load(path string) ([]*ring, error) {
 	rings, err := loadOne(path)
 	if err != nil {
@@ -226,7 +228,7 @@ func loadOne(path string) ([]*ring, error) {
 		return nil, err
 	}
 	if len(b) > maxFile {
-		return nil, fmt.Errorf("%s is too long for a seal key", path)
+		return nil, fmt.Errorf("%s is too large to be a seal key file", path)
 	}
 	rings, err := decode(b)
 	if err != nil {

@@ -30,8 +30,8 @@ func TestFileSaysWhichRings(t *testing.T) {
 	}
 }
 
-// TestOlderCopyIsAdvanced checks that a destroyed key does not stay in the key file after an older copy is reloaded,
-// and is not written back by a lagging process that shares the file.
+// TestOlderCopyIsAdvanced checks that a destroyed key does not reappear in the key file. It tries reloading an older
+// copy of the file, and sharing the file with a process that lags behind.
 func TestOlderCopyIsAdvanced(t *testing.T) {
 	path := keyFile(t)
 	before, _ := os.ReadFile(path)
@@ -122,8 +122,8 @@ func TestOwnerIsKept(t *testing.T) {
 	}
 }
 
-// BenchmarkOpenMinutes measures decrypting sessions that expire throughout a week, with one-minute epochs. It shows
-// that the key chain is not walked for each call.
+// BenchmarkOpenMinutes measures decrypting sessions whose expiry times are spread over a week, with a different key for
+// each minute. It shows that the keys are not derived from scratch for each call.
 func BenchmarkOpenMinutes(b *testing.B) {
 	path := filepath.Join(b.TempDir(), "key")
 	if _, err := Create(path, time.Minute, time.UnixMilli(int64(start))); err != nil {

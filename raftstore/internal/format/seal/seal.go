@@ -28,8 +28,8 @@ const (
 // the ring's permanent root key and the current day, so that no single key encrypts too many messages.
 const Forever = 1<<64 - 1
 
-// longLivedFlag is set in the epoch-end field of data sealed with the expiry Forever. The rest of the field is then the
-// day of encryption, counted from 1970.
+// longLivedFlag is the bit in a ciphertext header's epoch-end field that marks data encrypted with the expiry Forever.
+// The rest of the field is then the day of encryption, counted from 1970.
 const longLivedFlag = 1 << 63
 
 const day = uint64(24 * time.Hour / time.Millisecond)
@@ -38,11 +38,12 @@ const day = uint64(24 * time.Hour / time.Millisecond)
 // that sums cannot overflow.
 const maxEnd = 1 << 53
 
-// maxAhead limits how far in the future an epoch may be for its key to be derived. Sessions live for at most a week.
+// maxAhead is how far into the future encryption keys may be derived. It exceeds the longest session TTL, which is a
+// week.
 const maxAhead = 8 * 24 * time.Hour
 
 // maxSteps is the maximum number of epochs by which [Keys.Advance] advances a key chain in one call.
-const maxSteps = 10 * 366 * 24 * 60 // ten years at the shortest epoch length
+const maxSteps = 10 * 366 * 24 * 60 // ten years of one-minute epochs, the shortest allowed
 
 // These errors are returned by Open, Seal and Covers.
 var (
@@ -66,22 +67,25 @@ type Keys struct {
 	mu     sync.RWMutex
 	rings  []*ringKeys // ordered from oldest to newest
 	active RingID      // ring used for encryption
-	now    uint64      // log time of the last Advance, in Unix milliseconds
-	stale  bool        // true if the key file still holds keys destroyed in memory; guarded by fileMu
+	now    uint64      // now is the time passed to the most recent Advance call, in Unix milliseconds.
+	// stale is true if the key file still holds expired keys that were already destroyed in memory. It is guarded by
+	// fileMu.
+	stale bool
 }
 
 // ringKeys is a key ring together with caches of the keys derived from it.
 type ringKeys struct {
 	*ring
-	mu          sync.RWMutex
-	ciphers     map[uint64]cipher.AEAD // keyed by epoch
-	checkpoints map[uint64]key         // chain keys of some future epochs, which shorten the derivation of others
+	mu      sync.RWMutex
+	ciphers map[uint64]cipher.AEAD // ciphers caches the ring's ciphers by epoch number.
+	// checkpoints caches the chain keys of some future epochs, so that deriving a distant key takes fewer steps.
+	checkpoints map[uint64]key
 }
 
 const (
 	// maxCiphers is the maximum number of ciphers cached per key ring.
 	maxCiphers = 1 << 14
-	// checkpointInterval is the number of epochs between two cached chain keys.
+	// checkpointInterval is the distance, in epochs (key periods), between the future chain keys that a ring caches.
 	checkpointInterval = 64
 )
 
@@ -103,9 +107,9 @@ func Open(path string) (*Keys, error) {
 	return k, nil
 }
 
-// Reload rereads and rewrites the key file, to pick up added or dropped rings. The file determines which rings exist,
-// but an older copy of it cannot bring back the keys of past epochs. If the disk is full, the rewrite is left to a
-// later [Keys.Advance].
+// Reload rereads the key file to pick up added or dropped key rings, and then rewrites the file. Reloading an older
+// copy of the file does not bring back destroyed keys. If the disk is full, the rewrite is left to a later
+// [Keys.Advance].
 func (k *Keys) Reload() error {
 	k.fileMu.Lock()
 	defer k.fileMu.Unlock()
@@ -167,7 +171,7 @@ func (k *Keys) adopt(rings []*ring) error {
 		r.wipe()
 		list = append(list, old)
 	}
-	for _, r := range known { // the remaining rings were dropped from the file
+	for _, r := range known { // The key rings still in known are no longer in the key file, so discard them.
 		r.wipe()
 	}
 	if k.rings = list; k.ring(k.active) == nil {
@@ -358,8 +362,8 @@ func additionalData(buf *[maxAAD]byte, header []byte, namespace byte, id []byte)
 	return append(append(b, namespace), id...)
 }
 
-// cipherOf returns the cipher for sealed data whose header has end in its epoch-end field. The caller must hold Keys.mu
-// for reading.
+// cipherOf returns the cipher for encrypted data, given the epoch-end field of the data's header. The caller must hold
+// Keys.mu for reading.
 func (r *ringKeys) cipherOf(end uint64) (cipher.AEAD, error) {
 	switch {
 	case end&longLivedFlag != 0:
@@ -389,8 +393,8 @@ func (r *ringKeys) cipher(epoch uint64) (cipher.AEAD, error) {
 	}), nil
 }
 
-// cached returns the cipher cached under number. On a miss, it calls derived for the key, and creates and caches the
-// cipher.
+// cached returns the cipher that is cached under the given number. On a miss, it creates a cipher from the key that
+// derived returns, and caches that cipher.
 func (r *ringKeys) cached(number uint64, derived func() key) cipher.AEAD {
 	r.mu.RLock()
 	a := r.ciphers[number]
@@ -485,9 +489,9 @@ func header(sealed []byte) (id RingID, end uint64, err error) {
 // encrypts.
 const expirySlack = uint64(5 * time.Minute / time.Millisecond)
 
-// Covers reports whether sealed was encrypted under a key that suits an item with this expiry time: the key's epoch
-// must end after expiry, but not much later. Covers reads only the header, so it needs no keys. It returns ErrFormat if
-// sealed is malformed.
+// Covers reports whether the key that encrypted sealed has the right lifetime for an item that expires at expiry. The
+// key must be destroyed after expiry, but not much later. Covers reads only the header, so it needs no keys. It returns
+// ErrFormat if sealed is malformed.
 func Covers(sealed []byte, expiry uint64) (bool, error) {
 	_, end, err := header(sealed)
 	if err != nil {
@@ -499,8 +503,9 @@ func Covers(sealed []byte, expiry uint64) (bool, error) {
 	return expiry < end && end-expiry <= uint64(MaxEpoch/time.Millisecond)+expirySlack, nil
 }
 
-// Early reports whether the ring's current epoch ends more than a day after now, in Unix milliseconds, so that the ring
-// cannot yet encrypt items that expire soon. This happens if the ring was created on a machine whose clock was ahead.
+// Early reports whether the key ring is dated too far in the future to encrypt items that expire soon. That is the case
+// if its current epoch ends more than a day after now, which is in Unix milliseconds. The cause is a ring created on a
+// machine whose clock was ahead.
 func (r RingInfo) Early(now uint64) bool {
 	return uint64(r.Until.UnixMilli()) > now+uint64(MaxEpoch/time.Millisecond)+expirySlack
 }

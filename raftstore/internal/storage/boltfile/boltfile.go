@@ -19,7 +19,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 )
 
-// The layout of a bbolt file's first two pages: a page header of 16 bytes, then the meta record.
+// These constants describe the layout of a bbolt file's first two pages: a 16-byte page header, then the meta record.
 const (
 	pageHeader  = 16
 	metaSize    = 64
@@ -29,8 +29,8 @@ const (
 	maxPageSize = 1 << 16
 )
 
-// lockTimeout is how long to wait for a file's lock. A child process shares this process's locks between fork and exec,
-// which can take a moment on a busy machine.
+// lockTimeout is how long to wait for a bbolt file's lock. Even after this process closes a file, a child process can
+// hold the lock briefly, between its fork and its exec.
 const lockTimeout = time.Second
 
 // initialMmap is the address space mapped per file: 64 GiB, or 64 MiB on 32-bit machines. It uses no memory. With a
@@ -85,9 +85,11 @@ func OpenChecked(path string) (db *bbolt.DB, err error) {
 	return db, err
 }
 
-// With opens the file at path by calling open with the package's Options, retrying with a smaller mapping if address
-// space runs out. The file must be missing or have just passed Check. If a new file cannot be created, for example on a
-// full disk, With removes the partial file, which would look damaged at the next start.
+// With calls open, which must open the bbolt file at path with the options that it is given. If address space runs out,
+// With retries with a smaller mapping. The file must be missing or have just passed Check.
+//
+// If a new file cannot be created, for example on a full disk, With removes the partial file, which would look damaged
+// at the next start.
 func With(path string, open func(*bbolt.Options) error) error {
 	_, missing := os.Lstat(path)
 	if err := resyncIfUnlocked(path); err != nil {
@@ -127,7 +129,8 @@ func Resync(db *bbolt.DB, path string) error {
 		return err
 	}
 	defer f.Close()
-	if fi, err := f.Stat(); err == nil { // the kernel does not drop cached pages that are still mapped
+	// Unmap the file's pages, because the kernel does not drop mapped pages from its page cache.
+	if fi, err := f.Stat(); err == nil {
 		unmap(db, fi.Size())
 	}
 	return resync(f)

@@ -124,7 +124,8 @@ func TestTruncated(t *testing.T) {
 			t.Errorf("cut at %d of %d: %v, want ErrDamaged", n, used, err)
 		}
 	}
-	// Losing preallocated space is harmless, and an empty file counts as a new database.
+	// Open must accept these truncations: losing preallocated space is harmless, and an empty file counts as a new
+	// database.
 	for _, n := range []int{0, used, len(whole) - 1} {
 		if err := open(t, whole[:n]); err != nil {
 			t.Errorf("cut at %d: %v", n, err)

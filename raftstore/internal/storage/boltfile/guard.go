@@ -97,8 +97,8 @@ func Update(db *bbolt.DB, path string, f func(*bbolt.Tx) error) error {
 	}
 }
 
-// Write is like Update, for a library that runs its own write transaction on the file at path. It may call transaction
-// twice.
+// Write calls transaction, which must run its own write transaction on the bbolt file at path. It handles damaged files
+// and failures to grow the file as Update does, so it may call transaction twice.
 func Write(path string, transaction func() error) error {
 	err := Mapped(transaction)
 	errno := unix.Errno(0)

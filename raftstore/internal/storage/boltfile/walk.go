@@ -65,7 +65,7 @@ func checkTree(f *os.File, m meta, visit Visit) (used int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	used = 2 // the meta pages
+	used = 2 // count the two meta pages, which are always in use
 	for _, seen := range w.seen {
 		if seen {
 			used++
@@ -129,8 +129,8 @@ func (w *walker) elements(id uint64, p []byte) (n int, err error) {
 	return n, nil
 }
 
-// part returns the length bytes at offset in e, which starts at a page element. It returns false if they extend past
-// the page.
+// part returns e[offset:offset+length], where e is the rest of a page from one of its elements on. It returns false if
+// that range extends past the page.
 func part(e []byte, offset uint64, length uint32) ([]byte, bool) {
 	end := offset + uint64(length)
 	if end > uint64(len(e)) {

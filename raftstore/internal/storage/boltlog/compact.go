@@ -52,7 +52,8 @@ func Rewrite(path string) error {
 // Free returns how many bytes the next Open will reclaim by compaction. It returns 0 unless more than half of the file
 // is free.
 func (l *Log) Free() int64 {
-	size, err := boltfile.End(l.path) // exclude preallocated space, which would be allocated again
+	// Measure only up to the last page. Preallocated space does not count, because it would be allocated again.
+	size, err := boltfile.End(l.path)
 	if err != nil {
 		return 0
 	}
@@ -82,7 +83,7 @@ func replace(path string) error {
 		return err
 	}
 	name := path + copySuffix
-	if err := fsutil.Remove(name); err != nil { // left over from a crash
+	if err := fsutil.Remove(name); err != nil { // remove any copy that a crash left behind
 		return errors.Join(err, from.Close())
 	}
 	to, err := boltfile.OpenChecked(name)

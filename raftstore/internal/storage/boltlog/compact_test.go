@@ -48,7 +48,7 @@ func TestCompact(t *testing.T) {
 	path, m := newHalfFreeLog(t)
 	before, err := os.Stat(path)
 	testutil.OK(t, err)
-	l, err := Open(path, Options{}) // without compaction, as a conversion does
+	l, err := Open(path, Options{}) // open without compaction, as a conversion between log formats does
 	testutil.OK(t, err)
 	free := l.Free()
 	m.check(t, l)
@@ -83,8 +83,8 @@ func TestReclaimable(t *testing.T) {
 	}
 }
 
-// TestCrash checks that Open copes with every state that a crash during compaction can leave: the original next to a
-// partial or complete copy, or the copy in place of the original.
+// TestCrash checks that Open recovers from a crash at any point of a compaction. The crash can leave a partial copy, a
+// complete copy, or a copy that has already replaced the original.
 func TestCrash(t *testing.T) {
 	t.Parallel()
 	path, m := newHalfFreeLog(t)

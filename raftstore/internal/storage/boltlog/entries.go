@@ -29,7 +29,7 @@ func (l *Log) DeleteRange(first, last uint64) error {
 		return err
 	}
 	for last < end {
-		front, err := l.FirstIndex() // ask each time, to skip gaps in the log
+		front, err := l.FirstIndex() // Read the first index again for each batch, to skip over gaps in the log.
 		if err != nil {
 			return err
 		}

@@ -57,7 +57,8 @@ func Open(path string, opts Options) (*Log, error) {
 	if err := boltfile.With(path, l.open); err != nil {
 		return nil, err
 	}
-	// This process now holds the log's file lock, so no other process can be writing the compaction copy.
+	// Remove any leftover compaction copy. No other process can be writing it, because this process holds the log's
+	// file lock.
 	if err := fsutil.Remove(path + copySuffix); err != nil {
 		return nil, errors.Join(fmt.Errorf("remove the leftover compaction copy: %w", err), l.Close())
 	}

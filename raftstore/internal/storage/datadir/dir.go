@@ -57,8 +57,8 @@ func (d *Dir) Identity() Identity {
 	return d.id
 }
 
-// ChangeIfServer is like Change, but calls f only if the node still has the given server ID. This keeps a late update
-// from applying to an identity that was reset in the meantime.
+// ChangeIfServer applies f to the node's identity and saves it, but only if the node still has the given server ID.
+// This keeps a late update from applying to an identity that was reset in the meantime.
 func (d *Dir) ChangeIfServer(server serverid.ID, f func(*Identity)) error {
 	return d.Change(func(id *Identity) {
 		if id.ID() == server {
@@ -83,9 +83,9 @@ func (d *Dir) Change(f func(*Identity)) error {
 	return nil
 }
 
-// ResetIdentity gives the node a new server ID, so that it can join a cluster as a new server through the addresses in
-// join, if any. seals says whether the node has a key for encryption at rest. No replica may be running on the
-// directory.
+// ResetIdentity gives the node a new server ID, so that it can join a cluster as a new server. join lists the addresses
+// to join through, if any. seals says whether the node has a key for encryption at rest. No replica may be running on
+// the directory.
 //
 // Call Empty next. Until Empty succeeds, Identity.Discard stays set, so that the next start completes an interrupted
 // reset. Any error wraps raftlog.ErrDisk.
@@ -95,7 +95,7 @@ func (d *Dir) ResetIdentity(join []string, seals bool) error {
 		id.Join, id.Discard = join, true
 		if seals {
 			now := time.Now().UTC().Truncate(time.Second)
-			id.SealedSince = &now // the node starts without files, so none holds plaintext
+			id.SealedSince = &now // The node starts with no data files, so it is free of plaintext from now on.
 		}
 	})
 }

@@ -55,16 +55,19 @@ func quote(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// Quarantine moves the files of a diverged node into a subdirectory of dir, whose path it returns, and gives the node a
-// new identity that will join its former peers. The caller must hold the directory lock. node.json is replaced last, so
-// after an interruption the node still refuses to start and Quarantine can be retried.
+// Quarantine sets aside the files of a node whose state has diverged from its cluster's. It moves them into a
+// subdirectory of dir and returns that path. It also gives the node a new identity, with which the node will join its
+// former peers.
+//
+// The caller must hold the directory lock. node.json is replaced last, so after an interruption the node still refuses
+// to start and Quarantine can be retried.
 func Quarantine(dir string) (kept string, err error) {
 	id, err := Read(dir)
 	if err != nil {
 		return "", err
 	}
 	if !id.diverged() {
-		return "", errs.Refuse("node %s in %s has not stopped as diverged: start it as it is", id.Name, dir)
+		return "", errs.Refuse("node %s in %s has not diverged from its cluster; start it normally", id.Name, dir)
 	}
 	kept = filepath.Join(dir, "diverged-"+id.Incarnation)
 	if err := os.MkdirAll(kept, 0o700); err != nil {

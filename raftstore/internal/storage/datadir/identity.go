@@ -71,11 +71,14 @@ func (id Identity) Fresh() bool { return id.Phase == PhaseNew && id.Founder == "
 type Phase string
 
 const (
-	PhaseNew      Phase = "new"      // not in a cluster yet, but may be bootstrapping one if Founder is set
-	PhaseAdmitted Phase = "admitted" // accepted by a cluster, but may not have received the Raft log yet
-	PhaseMember   Phase = "member"   // a committed entry in the node's own log lists it as a member
-	PhaseLeft     Phase = "left"     // left the cluster voluntarily
-	PhaseRemoved  Phase = "removed"  // was removed from the cluster
+	// PhaseNew means that the node is not in a cluster yet. If Identity.Founder is set, it may be bootstrapping one.
+	PhaseNew Phase = "new"
+	// PhaseAdmitted means that a cluster has accepted the node, which may not have received the Raft log yet.
+	PhaseAdmitted Phase = "admitted"
+	// PhaseMember means that a committed entry in the node's own Raft log lists the node as a member.
+	PhaseMember  Phase = "member"
+	PhaseLeft    Phase = "left"    // left the cluster voluntarily
+	PhaseRemoved Phase = "removed" // was removed from the cluster
 )
 
 func (p Phase) known() bool {
@@ -86,8 +89,8 @@ func (p Phase) known() bool {
 	return false
 }
 
-// format is the Identity.Format value written by the first release. From cluster format level 2 on, Identity.Format is
-// the level of the directory's files, so that an older version rejects the directory before it reads any other file.
+// format is the Identity.Format value at the first cluster format level. At higher levels, Identity.Format is the level
+// itself, so that an older release rejects the directory before it reads any other file.
 const format = 2
 
 // FormatAt returns the Identity.Format value for a directory whose files are at cluster format level l.

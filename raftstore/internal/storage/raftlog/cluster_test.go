@@ -66,7 +66,7 @@ func (nopFSM) Apply(l *raft.Log) any               { return string(l.Data) }
 func (nopFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, io.EOF }
 func (nopFSM) Restore(r io.ReadCloser) error       { return r.Close() }
 
-// startCluster starts a cluster of n nodes and waits until the first node is the leader.
+// startCluster starts a cluster of n nodes and waits until the node at index 0 is the leader.
 func startCluster(t *testing.T, n int) []*member {
 	t.Helper()
 	var members []*member
@@ -91,8 +91,8 @@ func newMember(t *testing.T, id raft.ServerID) *member {
 	cfg := raft.DefaultConfig()
 	cfg.LocalID = id
 	cfg.LogOutput = io.Discard
-	// Long timeouts ensure that only the first node campaigns, when the test tells it to, and that it remains the
-	// leader however slow the machine is.
+	// Long timeouts prevent spontaneous elections. The node that the test tells to campaign then stays the leader,
+	// however slow the machine is.
 	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = time.Hour, time.Hour, time.Hour
 	log := openWithFiles(t, m.disk, Options{Self: serverid.ID(id)})
 	network := raft.NewNetworkTransport(listener{l}, 2, 5*time.Second, io.Discard)
@@ -123,7 +123,8 @@ func TestUnsyncedLeader(t *testing.T) {
 	for _, n := range []int{2, 3, 5} {
 		members := startCluster(t, n)
 		leader := members[0]
-		// Run twice: Raft waits for each AppendEntries response at first, and pipelines after a few entries.
+		// Test both replication modes. Raft waits for each AppendEntries response at first, and pipelines after a few
+		// entries.
 		for warm := range 2 {
 			resume := leader.disk.hang(t)
 			before := leader.last()

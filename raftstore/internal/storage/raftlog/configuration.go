@@ -95,8 +95,8 @@ func (l *Log) dropConflicting(index, term uint64) error {
 		l.stale.Store(true)
 		return l.DeleteRange(first, last)
 	case errors.Is(err, raft.ErrLogNotFound):
-		// The log has no entry at index. Any entries after that gap were stored after another snapshot that is at least
-		// as new, so keep them.
+		// The log has no entry at the snapshot's index, so delete only the entries up to that index. Any later entries
+		// follow another snapshot that is at least as new, and do not conflict.
 		return l.DeleteRange(first, min(index, last))
 	default:
 		return err
@@ -106,8 +106,9 @@ func (l *Log) dropConflicting(index, term uint64) error {
 // Stale reports whether Raft's cached last log entry is an entry that DropConflicting has deleted.
 func (l *Log) Stale() bool { return l.stale.Load() }
 
-// FakeLastEntry makes Raft forget its cached last entry after DropConflicting; hashicorp/raft offers no direct way to
-// do so. e is the last entry of the installed snapshot. Until FakeLastEntry is called with nil, GetLog returns an entry
-// of a different term at e's index. Raft resolves that conflict by replacing the entry with e, after which Stale
-// returns false.
+// FakeLastEntry makes Raft replace its cached last log entry, which DropConflicting has deleted. hashicorp/raft offers
+// no direct way to do so. e is the last entry of the installed snapshot.
+//
+// Until FakeLastEntry is called with nil, GetLog returns an entry of a different term at e's index. Raft resolves that
+// conflict by replacing the entry with e, after which Stale returns false.
 func (l *Log) FakeLastEntry(e *raft.Log) { l.fakeLast.Store(e) }

@@ -32,7 +32,7 @@ const (
 type Conversion struct {
 	From    Kind
 	To      Kind
-	Done    bool   // Done is false if the log already had the requested kind.
+	Done    bool   // Done is true if the log was converted, and false if it already had the requested file format.
 	Entries uint64 // Entries is the number of entries copied.
 	First   uint64 // First is the index of the first entry copied, or 0 if none was.
 	Last    uint64
@@ -40,10 +40,10 @@ type Conversion struct {
 	Term    uint64 // Term is the node's current Raft term.
 }
 
-// Convert converts the log in the data directory dir to the kind to. The node must not be running. newest must return
-// the index of the newest snapshot.
+// Convert converts the Raft log in the data directory dir to the given file format. The node must not be running.
+// newest must return the index of the newest snapshot.
 //
-// Convert is crash-safe: after an interruption the directory has one intact log, of the old or the new kind, and the
+// Convert is crash-safe: after an interruption the directory has one intact log, in the old or the new format, and the
 // next Convert or Open removes the leftovers. It returns ErrForeign if the directory has no log or two logs.
 func Convert(ctx context.Context, dir string, to Kind, newest func() (uint64, error)) (Conversion, error) {
 	c := conversion{Conversion: Conversion{From: to.other(), To: to}, dir: dir, newest: newest}
@@ -76,7 +76,7 @@ func (c *conversion) path(k Kind, suffix string) string {
 	return filepath.Join(c.dir, k.File()+suffix)
 }
 
-// alreadyDone reports whether the log already has the requested kind.
+// alreadyDone reports whether the log already has the requested file format.
 func (c *conversion) alreadyDone() (done bool, err error) {
 	from, err := fsutil.Exists(c.path(c.From, ""))
 	if err != nil {

@@ -167,8 +167,9 @@ func TestConvertInterrupted(t *testing.T) {
 	}
 }
 
-// continueWith runs the action next ("again", "back" or "start") after an interrupted conversion to the kind to, and
-// checks that the log is intact. past says whether the conversion had already switched to the new log.
+// continueWith simulates what an operator does after an interrupted log conversion, and checks that the log is intact.
+// next is the action: "again", "back" or "start". to is the conversion's target format. past says whether the
+// conversion had already switched to the new log.
 func continueWith(t *testing.T, dir, next string, to Kind, past bool) {
 	t.Helper()
 	kind := to.other()

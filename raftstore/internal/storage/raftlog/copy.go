@@ -14,13 +14,14 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/walfile"
 )
 
-// copyEntries and copyBytes limit how much a conversion copies in one write.
+// copyEntries and copyBytes limit how much is copied in one write when the log is converted to another file format.
 const (
 	copyEntries = 512
 	copyBytes   = 1 << 20
 )
 
-// copy copies the log's entries and stable values (term, vote and owner) to a log of the new kind, and fsyncs it.
+// copy copies the log's entries and stable store values (term, vote and owner) to a log in the new file format, and
+// fsyncs it.
 func (c *conversion) copy(ctx context.Context) (err error) {
 	keys, err := c.keys()
 	if err != nil {

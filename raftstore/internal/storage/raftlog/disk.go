@@ -35,7 +35,7 @@ type Files interface {
 // and the node would neither work nor be replaced.
 type disk struct {
 	opts    Options
-	swap    sync.RWMutex // swap guards files. It is write-locked to reopen or close them.
+	swap    sync.RWMutex // swap guards the files field. It is write-locked while the files are reopened or closed.
 	files   Files
 	path    string // path is the location of the log's file or directory.
 	timeout time.Duration
@@ -89,7 +89,7 @@ func (d *disk) Close() (err error) {
 	return err
 }
 
-// watchTicks is how many times the watchdog must see the same write in flight before it treats the write as hung.
+// watchTicks is the number of periodic checks that must find the same disk write in progress before it counts as hung.
 const watchTicks = 10
 
 func (d *disk) watch() {
@@ -284,9 +284,9 @@ func (d *disk) StoreLogs(es []*raft.Log) error {
 	})
 }
 
-// DeleteRange deletes the entries from first to last, inclusive. A failure to delete the end of the log stops the node,
-// because on a retry raft-wal would wrongly treat the segment that it failed to finalize as finalized. A failure to
-// delete the front of the log is not fatal and can be retried.
+// DeleteRange deletes the entries from first to last, inclusive. A failure to delete the oldest entries can be retried.
+// A failure to delete the newest entries stops the node, because a retry is unsafe: raft-wal would assume that it had
+// finalized a segment when it had not.
 func (d *disk) DeleteRange(first, last uint64) error {
 	if err := d.brokenErr(); err != nil {
 		return err
@@ -317,7 +317,8 @@ func (d *disk) GetLog(index uint64, e *raft.Log) error {
 // other failure.
 func (d *disk) read(index uint64, e *raft.Log) error {
 	err := d.readAny(index, e)
-	if errors.Is(err, ErrDisk) { // the entry may have been deleted and overwritten during the read
+	// Before reporting corruption, allow for the entry having been deleted and overwritten during the read.
+	if errors.Is(err, ErrDisk) {
 		if first, missing := d.FirstIndex(); missing == nil && index < first {
 			return raft.ErrLogNotFound
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// TestAcknowledgedAfterAFailedSync checks that entries whose fsync failed survive a reboot if the restarted process has
-// found them in the page cache, because the node may have acknowledged them since.
+// TestAcknowledgedAfterAFailedSync fails the fsync of some entries, then reopens the log, which finds them in the page
+// cache. It checks that those entries survive a reboot, because the node may have acknowledged them since.
 func TestAcknowledgedAfterAFailedSync(t *testing.T) {
 	for _, kind := range Kinds {
 		t.Run(kind.String(), func(t *testing.T) {
@@ -28,7 +28,9 @@ func TestAcknowledgedAfterAFailedSync(t *testing.T) {
 			if kind == Bolt {
 				files = []string{filepath.Join(disk.Dir, kind.File())}
 			}
-			disk.Lose(files[0], 0, 8<<10) // in a bbolt file, only the meta pages, which are written last
+			// Make the disk drop writes to the first 8 KiB. In a bbolt file, these are the meta pages, which are
+			// written last.
+			disk.Lose(files[0], 0, 8<<10)
 			if err := l.StoreLogs(entries(6, 7)); !errors.Is(err, ErrDisk) {
 				t.Fatalf("StoreLogs on a failing disk = %v, want ErrDisk", err)
 			}

@@ -25,9 +25,11 @@ var ErrClosed = errors.New("log is closed")
 // a time may append entries or delete entries at the end, as is the case with Raft. Entries passed to StoreLogs and
 // returned by GetLog share their byte slices, which must not be modified.
 type Log struct {
-	disk          *disk
-	mayBeUnsynced func() bool  // mayBeUnsynced reports whether StoreLogs may return before the fsync. Started sets it.
-	grown         atomic.Int64 // grown is the byte count that Grown returns.
+	disk *disk
+	// mayBeUnsynced reports whether StoreLogs may return before the fsync. The Started method sets this field.
+	mayBeUnsynced func() bool
+	// grown is the size in bytes of the entries after the snapshot found at startup, plus all entries stored since.
+	grown atomic.Int64
 
 	mu          sync.Mutex // mu guards cache, numUnsynced, err and closed.
 	changed     *sync.Cond
@@ -37,16 +39,19 @@ type Log struct {
 	closed      bool
 	done        chan struct{} // done is closed when writeLoop has exited.
 
-	// voteTerm is the term of the vote that Raft is storing, held until the candidate arrives. See vote.go.
+	// voteTerm is the term of the vote that Raft is storing. It is kept in memory until Raft supplies the candidate, so
+	// that both are written atomically. See vote.go.
 	voteTerm uint64
 
 	kind        Kind
 	self        serverid.ID
 	recovered   *recovery.Recovery
-	soleVoter   atomic.Bool              // soleVoter is true if this node is known to be the only voter.
-	configIndex atomic.Uint64            // configIndex is the index of the newest configuration entry seen.
-	stale       atomic.Bool              // stale is true while Raft's cached last entry is a deleted entry.
-	fakeLast    atomic.Pointer[raft.Log] // fakeLast is the entry passed to FakeLastEntry, or nil.
+	soleVoter   atomic.Bool   // soleVoter is true if this node is known to be the only voter.
+	configIndex atomic.Uint64 // configIndex is the index of the newest configuration entry seen.
+	// stale is true while Raft still believes that an entry deleted by DropConflicting is the last in the log.
+	stale atomic.Bool
+	// fakeLast is the installed snapshot's last entry while FakeLastEntry is making Raft adopt it, and nil otherwise.
+	fakeLast atomic.Pointer[raft.Log]
 }
 
 func newLog(d *disk, opts Options) *Log {
@@ -57,9 +62,9 @@ func newLog(d *disk, opts Options) *Log {
 	return l
 }
 
-// Started tells the log that Raft is running. From then on, StoreLogs may return before the fsync whenever
-// mayBeUnsynced returns true, and a disk error that would make Raft panic terminates the calling goroutine instead (see
-// disk.exitRaftGoroutine).
+// Started tells the log that Raft is running, which has two effects. StoreLogs may return before the fsync whenever
+// mayBeUnsynced returns true. A disk error that would make Raft panic terminates the calling goroutine instead; see
+// disk.exitRaftGoroutine.
 func (l *Log) Started(mayBeUnsynced func() bool) {
 	l.mayBeUnsynced = mayBeUnsynced
 	l.stale.Store(false)
@@ -69,8 +74,8 @@ func (l *Log) Started(mayBeUnsynced func() bool) {
 // Broken returns the first disk error, or nil if there has been none.
 func (l *Log) Broken() error { return l.disk.brokenErr() }
 
-// Grown returns how many bytes of entry data the log has accumulated: the entries after the last snapshot that Raft
-// read at startup, plus all entries stored since.
+// Grown returns the size in bytes of the entries that followed the newest snapshot at startup, plus all entries stored
+// since startup.
 func (l *Log) Grown() int64 { return l.grown.Load() }
 
 // Size returns the total size of the log's files and the free space in them that the next Open will reclaim, both in
@@ -130,7 +135,8 @@ func (l *Log) StoreLogs(es []*raft.Log) error {
 		return nil
 	}
 	if end := l.fakeLast.Load(); end != nil && len(es) == 1 && es[0] == end {
-		// Raft's cached last entry is now correct. The snapshot contains the entry, so it is not stored.
+		// Raft is storing the entry passed to FakeLastEntry, so its cached last entry is correct again. Skip the write,
+		// because the snapshot already contains the entry.
 		l.stale.Store(false)
 		return nil
 	}
@@ -163,7 +169,8 @@ func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	if err := l.disk.GetLog(index, e); err != nil {
 		return err
 	}
-	if !l.disk.started.Load() { // at startup Raft reads all entries after its newest snapshot
+	// Count the entries that Raft reads at startup, which are all those after its newest snapshot.
+	if !l.disk.started.Load() {
 		l.grown.Add(int64(len(e.Data)))
 	}
 	if e.Type == raft.LogConfiguration {
@@ -223,9 +230,9 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	return l.disk.DeleteRange(first, last)
 }
 
-// IndexKeepingBytes returns the highest index such that the entries after it, up to last, hold at least the given
-// number of bytes. It returns 0 if the log holds fewer bytes, or if an entry is unreadable. An unreadable entry stops
-// the node only when Raft itself requests it.
+// IndexKeepingBytes returns the highest index up to which the log can be trimmed while keeping at least the given
+// number of bytes. It counts only entries up to last. It returns 0 if the log holds fewer bytes, or if an entry is
+// unreadable. An unreadable entry stops the node only when Raft itself requests it.
 func (l *Log) IndexKeepingBytes(last uint64, bytes int64) uint64 {
 	if l.WaitDurable(last) != nil {
 		return 0

@@ -265,18 +265,18 @@ func TestNewestEntries(t *testing.T) {
 			last, _ := want.LastIndex()
 			term++
 			switch k := r.IntN(10); {
-			case k == 0 && last > first: // compaction after a snapshot
+			case k == 0 && last > first: // delete the oldest entries, as after a snapshot
 				to := first + r.Uint64N(last-first)
 				for want.GetLog(to+1, new(raft.Log)) != nil {
 					to++ // skip gaps, which would make raft.InmemStore report a wrong first index
 				}
 				testutil.OK(t, errors.Join(want.DeleteRange(first, to), l.DeleteRange(first, to)))
-			case k == 1 && last > first: // truncation of entries that conflict with a new leader
+			case k == 1 && last > first: // delete the newest entries, as after a conflict with a new leader
 				from := last - r.Uint64N(min(last-first, 20))
 				testutil.OK(t, errors.Join(want.DeleteRange(from, last), l.DeleteRange(from, last)))
-			case k == 2 && last > first+20: // deletion in the middle, which Raft never does
+			case k == 2 && last > first+20: // delete entries in the middle, which Raft never does
 				testutil.OK(t, errors.Join(want.DeleteRange(last-10, last-5), l.DeleteRange(last-10, last-5)))
-			case k == 3 && last > 0: // a gap left by a received snapshot
+			case k == 3 && last > 0: // leave a gap in the indexes, as a received snapshot does
 				last += 1 + r.Uint64N(200)
 				fallthrough
 			default:

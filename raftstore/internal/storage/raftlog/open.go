@@ -36,7 +36,8 @@ type Options struct {
 	Covered     func() uint64 // Covered, if not nil, returns the last log index that a snapshot covers.
 	// Recovered describes the cluster's recovery from quorum loss, or is nil if there was none.
 	Recovered *recovery.Recovery
-	// Look disables compaction at Open. It is for tools that only inspect the log, which may run as root.
+	// Look is true if the caller only inspects the log. It disables compaction at Open, because such a tool may run as
+	// root.
 	Look bool
 
 	Fail func(error) // Fail, if not nil, is called when a disk error forces the node to stop.
@@ -47,8 +48,8 @@ type Options struct {
 	OpenFiles func(path string, opts Options) (Files, error)
 
 	custom bool // custom is true if the caller supplied OpenFiles.
-	// compact enables compacting a bbolt file that is more than half free. It is off during a conversion, which root
-	// may run.
+	// compact enables compacting a bbolt file that is more than half free. It is off while the log is converted to
+	// another file format, because the conversion may run as root.
 	compact bool
 }
 
@@ -102,7 +103,7 @@ func findLog(dir string, kind Kind) (own bool, err error) {
 	return lookFor(dir, kind)
 }
 
-// CheckKind returns an ErrForeign error if dir has a log of a different kind.
+// CheckKind returns an error wrapping ErrForeign if the Raft log in dir has a file format other than kind.
 func CheckKind(dir string, kind Kind) error {
 	_, err := lookFor(dir, kind)
 	return err

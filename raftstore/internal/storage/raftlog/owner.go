@@ -15,7 +15,8 @@ var ownerKey = []byte("ServerID")
 // CheckExists returns an ErrForeign error if dir has no log. Call it before Open, which would create an empty log: a
 // node that has voted or acknowledged entries must not start with an empty log.
 func CheckExists(dir string, kind Kind) error {
-	for _, name := range Names() { // temporary names count too: Open finishes an interrupted conversion
+	// Check the temporary names too, because Open can finish an interrupted conversion of the log.
+	for _, name := range Names() {
 		if there, err := isNonEmpty(filepath.Join(dir, name)); there || err != nil {
 			return err
 		}
@@ -23,12 +24,14 @@ func CheckExists(dir string, kind Kind) error {
 	return VotesLost(kind)
 }
 
-// Claim checks that the log belongs to this server, and records this server as the owner where that is safe: for the
-// new log of a fresh node (one that has never voted or acknowledged entries), and for the log that the node had before
-// a cluster recovery.
+// Claim checks that the Raft log belongs to this server. fresh says that the node has never voted or acknowledged
+// entries.
 //
-// It returns ErrForeign if another server owns the log, or if the log is new although the node is not fresh, because
-// the node would then have forgotten its votes and acknowledged entries.
+// Claim records this server as the owner in two cases: the log is new and the node is fresh, or the log is the node's
+// own from before a cluster recovery.
+//
+// It returns ErrForeign if another server owns the log. It also does so if the log is new but the node is not fresh,
+// because the node has then lost its votes and acknowledged entries.
 func (l *Log) Claim(fresh bool) error {
 	owner, err := l.Owner()
 	if err != nil {

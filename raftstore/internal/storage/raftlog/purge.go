@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/walfile"
 )
 
-// maxPurgeBytes is the largest bbolt log, in bytes in use, that PurgeDeleted will rewrite. Writes block during the
-// rewrite.
+// maxPurgeBytes is the maximum amount of live data in a bbolt log that PurgeDeleted will rewrite. It is limited because
+// writes block during the rewrite.
 const maxPurgeBytes = 24 << 20
 
 // ErrTooLong is returned by PurgeDeleted when the log is too large to rewrite while the node runs. As more entries are
@@ -17,9 +17,10 @@ const maxPurgeBytes = 24 << 20
 var ErrTooLong = errors.New("the raft log is too large to rewrite while in use")
 
 // PurgeDeleted erases the bytes of deleted entries from the log's files, where they would otherwise remain until their
-// space is reused. If rest is not 0, the purge is complete only after the caller has deleted the entries up to index
-// rest, which removes the WAL segments that hold them. Reads and writes block during the call. The log stays intact
-// after a crash at any point.
+// space is reused. Reads and writes block during the call. The log stays intact after a crash at any point.
+//
+// If rest is not 0, some deleted entries remain in WAL segments that are still in use. To remove those segments, the
+// caller must delete the entries up to index rest.
 func (l *Log) PurgeDeleted() (rest uint64, err error) {
 	if l.disk.opts.custom {
 		return 0, nil
@@ -58,7 +59,7 @@ func (d *disk) purgeDeleted() (rest uint64, err error) {
 		d.markBroken(err)
 		return 0, err
 	}
-	failed := change() // the log is intact even if this fails
+	failed := change() // Reopen the log even if change fails, because a failure leaves the files intact.
 	f, err := OpenFiles(d.path, d.opts)
 	if err != nil {
 		err = fmt.Errorf("%w: reopen the raft log: %w", ErrDisk, err)

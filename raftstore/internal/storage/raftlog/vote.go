@@ -9,7 +9,7 @@ import "encoding/binary"
 //
 // Logs written by older versions have the two separate values.
 var (
-	voteKey          = []byte("LastVote") // value: the 8-byte term, then the candidate
+	voteKey          = []byte("LastVote") // voteKey holds a whole vote: the 8-byte term, followed by the candidate.
 	voteTermKey      = "LastVoteTerm"
 	voteCandidateKey = "LastVoteCand"
 )

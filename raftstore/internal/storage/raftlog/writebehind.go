@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// maxUnsynced limits the entries that wait in memory for their fsync; at the limit StoreLogs blocks. The write
-	// batcher has that many entries in flight only if Config.InFlight is above 200.
+	// maxUnsynced is the maximum number of entries that may wait in memory for their fsync. At the limit, StoreLogs
+	// blocks. The limit is reached only if Config.InFlight is above 200.
 	maxUnsynced = 1024
 	// maxCachedEntries and maxCachedBytes limit the in-memory cache of the newest entries. The cache is useful because
 	// Raft replicates and applies entries soon after it stores them.
@@ -151,7 +151,9 @@ func (l *Log) dropFromCache(first, last uint64) {
 	if n := len(l.cache); n > 0 {
 		end := l.cache[n-1].Index
 		l.cache = slices.DeleteFunc(l.cache, func(e *raft.Log) bool {
-			return e.Index <= last && (e.Index >= first || last < end) // also evict older entries, to avoid a gap
+			// Also evict the entries before the deleted range if newer entries remain, because the cache must have no
+			// gap.
+			return e.Index <= last && (e.Index >= first || last < end)
 		})
 	}
 }

@@ -66,7 +66,8 @@ func (k *Sink) Close() error {
 		switch {
 		case s.newest.Received:
 			return errors.New("a received snapshot has not been installed yet")
-		case s.newest.Meta.Index > k.meta.Index: // this older snapshot would move Raft backward
+		// Refuse a snapshot that is older than the newest one, because it would move Raft backward.
+		case s.newest.Meta.Index > k.meta.Index:
 			return errors.New("a newer snapshot was received while this one was being taken")
 		}
 		return s.save(record{Meta: k.meta, Ahead: s.newest.Ahead})

@@ -61,13 +61,15 @@ type meta = raft.SnapshotMeta
 
 // A record is the contents of meta.json: the stored description of the newest snapshot.
 type record struct {
-	// Format is the cluster format level (see package level). It is omitted at the first level.
+	// Format is the cluster's format level when the snapshot was recorded (see package level). It is omitted at
+	// level.First.
 	Format int  `json:"format,omitempty"`
 	Meta   meta `json:"meta"`
 	// Received is true if the snapshot came from another node and is not yet recorded as installed. Its data is in
 	// received.db, or has just been renamed to the state file.
 	Received bool `json:"received"`
-	// Ahead is the applied index of the last state received from another node. The Raft log may end before this index.
+	// Ahead is the applied index of the last snapshot received from another node. The Raft log may end before this
+	// index.
 	Ahead uint64 `json:"ahead"`
 }
 
@@ -100,8 +102,8 @@ func (s *Store) SetCheck(f func(file string, index uint64) error) { s.check = f 
 // SetLevel sets the function that returns the cluster's current format level, which is recorded with each snapshot.
 func (s *Store) SetLevel(f func() int) { s.level = f }
 
-// SetRecovery sets the cluster recovery whose membership replaces the configuration in snapshots taken before that
-// recovery. It must be called before List.
+// SetRecovery tells the store that the cluster was recovered from quorum loss. Snapshots from before the recovery then
+// report r's members as their configuration. SetRecovery must be called before List.
 func (s *Store) SetRecovery(r *recovery.Recovery) { s.recovered = r }
 
 func (s *Store) load() error {
@@ -152,7 +154,7 @@ func (s *Store) Pending() string {
 	return path
 }
 
-// Ahead returns the applied index of the last state received from another node, or 0 if none was ever received. The
+// Ahead returns the applied index of the last snapshot received from another node, or 0 if none was ever received. The
 // Raft log may end before that index.
 func (s *Store) Ahead() uint64 {
 	s.mu.Lock()
@@ -160,8 +162,8 @@ func (s *Store) Ahead() uint64 {
 	return s.newest.Ahead
 }
 
-// Installed records that the received snapshot has become the state file, whose applied index is applied. From then on,
-// Store.Open streams the state file.
+// Installed records that the received snapshot has become the state file. applied is the index of the last log entry
+// that the file contains. From then on, Store.Open streams the state file.
 func (s *Store) Installed(applied uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -254,7 +256,8 @@ type Received struct {
 	store       *Store
 }
 
-// Installed records that the received file has become the state file, whose applied index is applied.
+// Installed records that the received snapshot has become the state file. applied is the index of the last log entry
+// that the file contains.
 func (r *Received) Installed(applied uint64) error { return r.store.Installed(applied) }
 
 // Create starts a snapshot. The caller must either call MarkLocal on the returned Sink, or write another node's

@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// maxSegments is the largest number of segment files for which HasManySegments returns false.
+// maxSegments is the largest number of segment files with which a log can still be reopened quickly.
 const maxSegments = 3
 
 // HasManySegments reports whether the log has more than maxSegments segment files. Open reads every segment, so such a
@@ -43,7 +43,7 @@ func Finish(dir string) error {
 	err = boltfile.View(db, func(tx *bbolt.Tx) error {
 		meta := tx.Bucket([]byte(metadb.MetaBucket))
 		if meta == nil || meta.Get([]byte(metadb.MetaKey)) == nil {
-			return nil // a new log
+			return nil // the log is new, so there is no segment to finalize
 		}
 		return json.Unmarshal(meta.Get([]byte(metadb.MetaKey)), &state)
 	})

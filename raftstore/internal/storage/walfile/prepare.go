@@ -30,9 +30,9 @@ func prepare(dir string) error {
 	}
 	switch _, err := os.Stat(path); {
 	case errors.Is(err, os.ErrNotExist) && len(segments) == 0:
-		return nil // a new log
+		return nil // the log is new, so there is nothing to validate
 	case errors.Is(err, os.ErrNotExist):
-		// Without the metadata file, raft-wal would treat the segments as leftovers and delete them.
+		// Refuse to open segment files that have no metadata file, because raft-wal would delete them as leftovers.
 		return fmt.Errorf("%s: %w: the file is missing, but segment files exist", path, ErrDamaged)
 	case err != nil:
 		return err
@@ -88,7 +88,7 @@ func checkState(state types.PersistentState) error {
 		sealed := !si.SealTime.IsZero()
 		last := i == len(state.Segments)-1
 		if si.Codec != wal.CodecBinaryV1 {
-			return fmt.Errorf("%w (it has entries of codec %d)", level.ErrLater, si.Codec)
+			return fmt.Errorf("%w (a segment uses the unknown entry codec %d)", level.ErrLater, si.Codec)
 		}
 		if sealed == last || si.ID >= state.NextSegmentID ||
 			si.BaseIndex == 0 || si.MinIndex < si.BaseIndex || sealed && si.MaxIndex < si.MinIndex ||
@@ -122,7 +122,7 @@ func checkSealed(path string, si types.SegmentInfo) error {
 func prepareTail(path string, si types.SegmentInfo, rotate func(scan) error) error {
 	b, size, err := readFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // raft-wal lists a segment before it creates the file
+		return nil // A missing last segment is not damage, because raft-wal lists a segment before it creates the file.
 	}
 	if err != nil {
 		return err
@@ -138,8 +138,8 @@ func prepareTail(path string, si types.SegmentInfo, rotate func(scan) error) err
 		// A segment is extended to its full size before the first write, so this file has been truncated.
 		return fmt.Errorf("%w: truncated to %d of %d bytes", ErrDamaged, size, si.SizeLimit)
 	}
-	// The fsyncs of the last writes may have failed or never happened. The kernel then caches those writes as if they
-	// were on disk. There is no way to tell which writes are affected, so rewrite them all.
+	// Rewrite the whole segment to make sure that it is on disk. If an earlier fsync failed or never happened, some
+	// writes exist only in the page cache, and there is no way to tell which.
 	if err = fsutil.DropPageCache(path, 0); err == nil {
 		err = fsutil.WriteAt(path, b[:s.end], 0)
 	}
@@ -205,7 +205,7 @@ func readFile(path string) (b []byte, size int64, err error) {
 			end, err = unix.Seek(int(f.Fd()), begin, unix.SEEK_HOLE)
 		}
 		if err != nil {
-			end = size // some file systems do not support SEEK_HOLE
+			end = size // Read to the end of the file, because some file systems do not support SEEK_HOLE.
 		}
 		used = end
 	}

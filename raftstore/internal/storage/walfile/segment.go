@@ -44,14 +44,15 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type scan struct {
 	entries uint64 // entries is the number of entries in complete writes.
 	end     int    // end is the offset just past the last valid commit frame.
-	index   uint64 // index is the offset of the entry index, or 0 if the segment is not finalized.
-	torn    int    // torn is the end offset of a torn write after the last commit frame, or 0 if there is none.
+	// index is the file offset of the segment's table of entry offsets, or 0 if the segment is not finalized.
+	index uint64
+	torn  int // torn is the end offset of a torn write after the last commit frame, or 0 if there is none.
 }
 
 // scanSegment validates b, the contents of the segment described by si, and summarizes it.
 func scanSegment(b []byte, si types.SegmentInfo) (s scan, err error) {
 	if len(b) >= headerSize && binary.LittleEndian.Uint32(b) == magic && b[versionAt] != 0 {
-		return s, fmt.Errorf("%w (it has version %d)", level.ErrLater, b[versionAt])
+		return s, fmt.Errorf("%w (the segment has format version %d)", level.ErrLater, b[versionAt])
 	}
 	first := headerSize
 	for {
@@ -65,7 +66,7 @@ func scanSegment(b []byte, si types.SegmentInfo) (s scan, err error) {
 			}
 		}
 		if w.unknown != 0 {
-			return s, fmt.Errorf("%w (it has a frame of kind %d at %d)", level.ErrLater, w.unknown, s.end)
+			return s, fmt.Errorf("%w (unknown frame kind %d at offset %d)", level.ErrLater, w.unknown, s.end)
 		}
 		s.entries += w.entries
 		s.end, first = w.end, w.end
@@ -85,7 +86,8 @@ func scanSegment(b []byte, si types.SegmentInfo) (s scan, err error) {
 // A batch describes one write to a segment: the frames up to and including a commit frame.
 type batch struct {
 	entries uint64
-	index   uint64 // index is the offset of the entry index, or 0 if the write has none.
+	// index is the file offset of the segment's table of entry offsets, or 0 if this write does not contain the table.
+	index   uint64
 	unknown uint32 // unknown is the kind of an unrecognized frame in the write, or 0 if there is none.
 	end     int
 }

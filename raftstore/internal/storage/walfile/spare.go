@@ -18,18 +18,20 @@ import (
 // become the next segment when a new file cannot be created. The next segment to be deleted is then recycled as the
 // spare.
 const (
-	spareName      = "spare"     // the ready spare segment, which is all zeros
-	spareTemp      = "spare.new" // the spare while it is being created or zeroed
-	metaReserve    = 64 << 10    // bytes preallocated for wal-meta.db
-	overrunDivisor = 16          // a segment's last write may exceed its size by 1/overrunDivisor
+	// spareName is the name of the zero-filled file that becomes the next segment if the disk is full.
+	spareName   = "spare"
+	spareTemp   = "spare.new" // spareTemp is the name of the spare segment file while it is being created or zeroed.
+	metaReserve = 64 << 10    // bytes preallocated for wal-meta.db
+	// overrunDivisor sets the extra space reserved for a segment's last write, as 1/overrunDivisor of the segment size.
+	overrunDivisor = 16
 )
 
 // MaxOverrun is how many bytes are preallocated for the write that goes past the end of a segment.
 const MaxOverrun = SegmentSize / overrunDivisor
 
-// Preallocate keeps the log writable on a full disk by creating a spare segment, if bytes is at least a quarter of the
-// segment size. It returns how many bytes can be written without allocating more disk space, not counting the current
-// segment. A non-nil error explains why no more could be reserved.
+// Preallocate reserves a spare segment file, which keeps the log writable on a full disk. It creates the file only if
+// bytes is at least a quarter of the segment size. It returns how many bytes can be written without allocating more
+// disk space, not counting the current segment. A non-nil error explains why no more could be reserved.
 func (l *Log) Preallocate(bytes int64) (room int64, err error) {
 	_, _ = boltfile.Preallocate(filepath.Join(l.fs.dir, metadb.FileName), metaReserve, bbolt.Stats{})
 	return l.fs.preallocate(bytes)
@@ -67,7 +69,8 @@ func (p *segmentFS) create(name string, size uint64) (types.WritableFile, error)
 	}
 	err = os.Chmod(p.path(name), 0o600)
 	if own, openErr := os.OpenFile(p.path(name), os.O_WRONLY, 0); openErr == nil {
-		_ = fsutil.Allocate(own, int64(size), p.segment/overrunDivisor) // best effort: not supported everywhere
+		// Ignore errors, because not all file systems support preallocation.
+		_ = fsutil.Allocate(own, int64(size), p.segment/overrunDivisor)
 		own.Close()
 	}
 	if err != nil {
@@ -92,8 +95,8 @@ func (p *segmentFS) useSpare(name string) (types.WritableFile, error) {
 	return p.FS.OpenWriter(p.dir, name)
 }
 
-// Delete deletes a segment file. If the spare segment has been used up, Delete recycles the file as the new spare
-// instead.
+// Delete deletes a segment file. If the spare segment, which is kept for a full disk, has been used, Delete recycles
+// the file as the new spare segment instead.
 func (p *segmentFS) Delete(dir, name string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

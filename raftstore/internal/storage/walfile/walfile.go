@@ -132,7 +132,8 @@ func (l *Log) StoreLogs(es []*raft.Log) error {
 	}
 	err = l.LogStore.StoreLogs(es)
 	if why := l.failed.load(); errors.Is(err, wal.ErrSealed) && why != nil {
-		return fmt.Errorf("create the next segment: %w", why) // the segment is full; raft-wal only logs the cause
+		// The last segment is full and has no successor. Report the cause, which raft-wal only logs.
+		return fmt.Errorf("create the next segment: %w", why)
 	}
 	return err
 }
@@ -196,15 +197,17 @@ type segmentFS struct {
 	segment int64 // segment is the size of a segment file in bytes.
 	failed  *failure
 
-	mu         sync.Mutex // mu guards needsSpare and the spare segment file.
-	needsSpare bool       // needsSpare is true if the spare was used, so the next deleted segment must replace it.
+	mu sync.Mutex // mu guards needsSpare and the spare segment file.
+	// needsSpare is true if the spare segment file has been used, so the next deleted segment must replace it.
+	needsSpare bool
 }
 
 // Create creates a segment file of the given size. If the disk is full, it uses the spare segment instead.
 func (p *segmentFS) Create(_, name string, size uint64) (types.WritableFile, error) {
 	f, err := p.create(name, size)
 	if fsutil.IsDiskFull(err) && int64(size) == p.segment {
-		// The rename in useSpare replaces the partial file that raft-wal has left behind.
+		// Fall back to the spare segment file. Renaming it also replaces the partial file that raft-wal has left
+		// behind.
 		if spare, spareErr := p.useSpare(name); spareErr == nil {
 			return spare, nil
 		}

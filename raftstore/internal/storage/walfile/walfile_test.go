@@ -233,7 +233,9 @@ func (sealed) StoreLogs([]*raft.Log) error { return types.ErrSealed }
 // TestTornWrite checks that a crash that leaves only some sectors of the last write on disk rolls the log back to its
 // state before that write.
 func TestTornWrite(t *testing.T) {
-	for _, fill := range []uint64{2, 8} { // 8 entries overflow the segment, which adds an index frame
+	// Fill is the number of entries in the torn write. Eight entries fill the segment, so that write also has an index
+	// frame.
+	for _, fill := range []uint64{2, 8} {
 		for seed := range uint64(20) {
 			t.Run(fmt.Sprintf("%d entries, seed %d", fill, seed), func(t *testing.T) {
 				dir := t.TempDir()
@@ -250,7 +252,7 @@ func TestTornWrite(t *testing.T) {
 				torn := read(t, path)
 				closeLog(t, l)
 
-				// Lose one sector of the last write, and with even seeds further random sectors.
+				// Simulate a torn write by losing one of its sectors. If seed is even, lose further random sectors.
 				r := rand.New(rand.NewPCG(seed, 1))
 				begin := 0
 				for before[begin] == torn[begin] {
@@ -316,8 +318,8 @@ func sample(t testing.TB) map[string][]byte {
 	return all
 }
 
-// openDamaged opens a copy of the log files in all, with the file name replaced by content, or left out if content is
-// nil.
+// openDamaged opens a damaged copy of a log. all maps the log's file names to their contents. In the copy, the named
+// file has the given content instead, or is missing if content is nil.
 func openDamaged(t testing.TB, all map[string][]byte, name string, content []byte) error {
 	t.Helper()
 	dir := t.TempDir()
@@ -355,7 +357,7 @@ func TestDamage(t *testing.T) {
 	for _, name := range names {
 		whole := all[name]
 		used := len(bytes.TrimRight(whole, "\x00"))
-		if name != tail { // a crash can legitimately leave the last segment missing
+		if name != tail { // Skip the last segment, which a crash can legitimately leave missing.
 			checkDamaged(t, name+" missing", openDamaged(t, all, name, nil))
 			checkDamaged(t, name+" of other content", openDamaged(t, all, name, []byte("something else altogether")))
 			if name != metadb.FileName {
@@ -371,7 +373,9 @@ func TestDamage(t *testing.T) {
 		}
 		lastWrite := used
 		if name == tail {
-			lastWrite = used / 2 // damage to the last write looks like a torn write
+			// Corrupt only the first half of the last segment, because damage to the last write looks like a harmless
+			// torn write.
+			lastWrite = used / 2
 		}
 		for range 50 {
 			b := bytes.Clone(whole)
