@@ -50,7 +50,9 @@ type dryJoin struct {
 
 // do executes a membership request. It returns batch.ErrRetry if this node is not the leader.
 func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out response, err error) {
-	if op == peerrpc.OpMove && !a.Leads() { // the leader writes the address to the Raft configuration instead
+	// A node that is not the leader cannot change the Raft configuration, so it only remembers the sender's new
+	// address.
+	if op == peerrpc.OpMove && !a.Leads() {
 		a.noteAnnouncedAddress(req)
 	}
 	if op == peerrpc.OpJoin && a.Joining() {
@@ -73,7 +75,7 @@ func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out respo
 	a.configMu.Lock()
 	defer a.configMu.Unlock()
 	if ctx.Err() != nil {
-		return out, ctx.Err() // the requester has stopped waiting
+		return out, ctx.Err() // Skip the membership change, because the requester has stopped waiting.
 	}
 	if !a.Leads() || !slices.Equal(before, a.Raft.Members()) {
 		return out, batch.ErrRetry
@@ -98,8 +100,8 @@ func (a *admission) awaitPendingChange() {
 	defer a.configMu.Unlock()
 }
 
-// isMember tells the requesting node whether it still belongs to the cluster. It first confirms leadership with a
-// quorum, because a node that is told no stops permanently.
+// isMember tells the requesting node whether it still belongs to the cluster. A node that learns that it was removed
+// stops permanently, so isMember first confirms with a quorum that this node is still the leader.
 func (a *admission) isMember(ctx context.Context, req *request) (out response, err error) {
 	if err := a.ConfirmLeadership(ctx); err != nil {
 		return out, batch.ErrRetry
@@ -116,9 +118,9 @@ func (a *admission) isMember(ctx context.Context, req *request) (out response, e
 	return out, nil
 }
 
-// validate checks a membership request, possibly by contacting other nodes, and returns a function that executes the
-// request. The caller must call ready only if the Raft configuration has not changed in between. Only one join or move
-// request per node is validated at a time.
+// validate checks a membership request, possibly by contacting other nodes. It returns the function ready, which
+// executes the request. The caller must not call ready if the Raft configuration has changed since validate was called.
+// Only one join or move request per node is validated at a time.
 func (a *admission) validate(ctx context.Context, op wire.Op, req *request) (ready func() error, err error) {
 	switch op {
 	case peerrpc.OpDrop:
@@ -150,7 +152,9 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 		if m.Address == req.Address || req.Dry {
 			return func() error { return nil }, nil
 		}
-		return a.move(ctx, req) // a retried join request from a different address
+		// The server is already a member and has retried its join request from a new address, so treat the request as a
+		// move.
+		return a.move(ctx, req)
 	}
 	name := req.name()
 	if !a.mayJoin(ctx, name) {
@@ -191,8 +195,8 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 			return nil
 		}
 		if known {
-			// Grant the name first. If leadership changes between the removal and the addition, the new leader finds no
-			// member with this name and would refuse the join.
+			// Give the node permission to join before removing its old server. If leadership changes after the removal,
+			// the new leader finds no member with this name, and would refuse a node without permission.
 			_ = a.grants.give(name, time.Now())
 			if err := a.Raft.Remove(old.ID); err != nil {
 				return err
@@ -206,11 +210,13 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 	}, nil
 }
 
-// checkReplaceable returns an error if the member old is up or may just be restarting, in which case a new server with
-// the same name must not replace it. The new server might be running on a clone of the member's machine.
+// checkReplaceable returns an error unless a new server with the same name may replace the member old. A member that is
+// up, or may just be restarting, must not be replaced: the new server might be running on a clone of the member's
+// machine.
 func (a *admission) checkReplaceable(ctx context.Context, old raftnode.Member) error {
 	name, up := old.ID.Name(), old.ID == a.ID
-	// This is safe even if the new server has the same address, because a server ignores requests for other server IDs.
+	// Probe the old member. Even if the new server has the same address, it cannot respond in the old member's place,
+	// because a server ignores requests for other server IDs.
 	if !up {
 		up = a.isReachable(ctx, old)
 	}
@@ -218,7 +224,8 @@ func (a *admission) checkReplaceable(ctx context.Context, old raftnode.Member) e
 		return errs.Refuse("a member named %s is already running at %s: give the new node a different name",
 			name, old.Address)
 	}
-	// The node at the old address has a new server ID, so the old data directory is gone.
+	// Allow the replacement if a node with the same name but a new server ID responds at the old member's address. The
+	// old member's data directory is then gone.
 	if there := a.Others.Replacement(ctx, old); there != nil && there.Name() == name {
 		return nil
 	}
@@ -240,9 +247,9 @@ func (a *admission) isReachable(ctx context.Context, m raftnode.Member) bool {
 	return err == nil
 }
 
-// move validates a member's new address and returns a function that writes it to the Raft configuration. Nodes may swap
-// addresses. If another member is recorded at the new address, that member gets a placeholder address until it
-// announces its own.
+// move validates a member's new address, and returns a function that writes the address to the Raft configuration.
+// Nodes may swap addresses, so another member may still be recorded at the new address. That other member gets a
+// placeholder address until it announces where it now listens.
 func (a *admission) move(ctx context.Context, req *request) (ready func() error, err error) {
 	m, ok := a.Raft.Member(req.ID)
 	if !ok {

@@ -49,11 +49,11 @@ func (a *autopilot) remove(id serverid.ID, because string) bool {
 	return err == nil
 }
 
-// removeRolledBack removes members whose Raft logs have lost entries that they had acknowledged, as if their disks had
-// been lost.
+// removeRolledBack removes members whose Raft logs have lost entries that they had acknowledged. It treats them like
+// members that have lost their disks.
 //
-// It keeps such a voter if only two voters remain. Every quorum then includes this node, which has all committed
-// entries. The other voter can therefore do no harm, and Raft sends it the entries again.
+// It does not remove a voter if the cluster has only two voters. Every quorum then includes this node, which has all
+// committed entries. The other voter can therefore do no harm, and Raft sends it the lost entries again.
 func (a *autopilot) removeRolledBack() {
 	for id := range a.rolledBack.Range {
 		m, in := a.Raft.Member(id.(serverid.ID))
@@ -70,7 +70,8 @@ func (a *autopilot) removeRolledBack() {
 	}
 }
 
-// hasCaughtUp reports whether a member's log again reaches the last entry that it has acknowledged.
+// hasCaughtUp reports whether the member m, which had lost Raft log entries, again has every entry that it has
+// acknowledged.
 func (a *autopilot) hasCaughtUp(m raftnode.Member) bool {
 	acked := a.Raft.Acknowledged()[m.ID].Index
 	h, err := a.probeConfigured(a.Context, m)
@@ -78,8 +79,8 @@ func (a *autopilot) hasCaughtUp(m raftnode.Member) bool {
 }
 
 // removeDeadVoter removes a voter that has been unreachable for Config.Cleanup, provided that the remaining voters have
-// a quorum. It removes one voter at a time and then pauses, so that the effect of each removal is known before the
-// next.
+// a quorum. It removes at most one voter and then pauses, so that the effect of one removal is known before the next
+// removal.
 func (a *autopilot) removeDeadVoter() {
 	if a.Cleanup == 0 || time.Now().Before(a.nextCleanup) {
 		return
@@ -89,7 +90,8 @@ func (a *autopilot) removeDeadVoter() {
 		return
 	}
 	a.nextCleanup = time.Now().Add(cleanupPause)
-	if a.isReachable(a.Context, m) { // the voter is up; it was this node that was cut off or suspended
+	// Keep a voter that responds to a last probe. It only seemed dead because this node was cut off or suspended.
+	if a.isReachable(a.Context, m) {
 		return
 	}
 	if a.remove(m.ID, "is unreachable") {

@@ -43,7 +43,7 @@ import (
 // A bootstrapper creates a new cluster together with the other nodes of the -cluster list.
 type bootstrapper struct{ *Member }
 
-// A listedNode is the hello response and the address of one node of the -cluster list.
+// A listedNode describes one node of the -cluster list: its address, and its response to a hello request.
 type listedNode struct {
 	probe.Hello
 	Address string
@@ -57,7 +57,7 @@ type listSurvey struct {
 	missing   []string // missing holds the name and the error of each node that did not respond.
 }
 
-// clusterExists reports whether any listed node already belongs to a cluster.
+// clusterExists reports whether any node of the -cluster list already belongs to a cluster.
 func (v listSurvey) clusterExists() bool { return len(v.responded) > len(v.fresh) }
 
 // surveyList sends a hello request to every other node of the -cluster list and classifies the responses.
@@ -71,7 +71,8 @@ func (b bootstrapper) surveyList(ctx context.Context) (v listSurvey) {
 		case err != nil:
 			v.missing = append(v.missing, fmt.Sprintf("%s (%v)", c.Name, err))
 		case h.Phase != datadir.PhaseNew && b.isListed(h.Name()):
-			// The name need not match the address, because members may have moved or swapped addresses.
+			// Accept a node that has any name from the -cluster list, even the name listed for another address. Members
+			// may have moved or swapped addresses.
 			v.responded = append(v.responded, listedNode{h, c.Address})
 		case h.Name() != c.Name:
 			v.problems = append(v.problems, "the node at "+c.Address+" is called "+h.Name()+", not "+c.Name+
@@ -87,13 +88,17 @@ func (b bootstrapper) surveyList(ctx context.Context) (v listSurvey) {
 	return v
 }
 
-// run bootstraps a cluster with the other listed nodes, or joins their cluster if it already exists.
+// run bootstraps a cluster with the other nodes of the -cluster list, or joins their cluster if it already exists.
 func (b bootstrapper) run() {
 	began := time.Now()
-	founderSeen := began // when the founder that this node promised to follow last responded
-	absent := began      // when a survey last found no existing cluster
+	// founderSeen is when this node last got a response from the founder, the node that writes the cluster's first log
+	// entry.
+	founderSeen := began
+	// absent is the last time at which probing the nodes of the -cluster list found no existing cluster.
+	absent := began
 	for again := true; again; again = wait.For(b.Context, b.Timing.BootstrapRetry) {
-		if len(b.Raft.Members()) > 0 { // the founder's first log entry has arrived
+		// A Raft configuration exists once the bootstrapping node's first log entry has arrived.
+		if len(b.Raft.Members()) > 0 {
 			return
 		}
 		v, id := b.surveyList(b.Context), b.Dir.Identity()
@@ -133,14 +138,15 @@ func (b bootstrapper) run() {
 	}
 }
 
-// joinExisting joins the cluster that other listed nodes already belong to. It returns false if the caller must retry.
+// joinExisting joins the cluster that other nodes of the -cluster list already belong to. It returns false if the
+// caller must retry.
 //
-// That cluster may not have been bootstrapped by the node that this node promised to follow (see split.go), and one
-// server ID must never be in two clusters. So this node makes no further promises, and withdraws an earlier promise
-// unless the cluster already has this node as a member.
+// This node may have promised to bootstrap with a node that is not in that cluster (see split.go), and one server ID
+// must never be in two clusters. So this node makes no further promises. It also withdraws an earlier promise, unless
+// the cluster already has this node as a member.
 func (b bootstrapper) joinExisting(v listSurvey) (done bool) {
 	var founder serverid.ID
-	// ChangeIfServer waits for any promise that is being persisted concurrently.
+	// Set foundCluster inside ChangeIfServer, which waits until any concurrent promise to bootstrap has been persisted.
 	err := b.Dir.ChangeIfServer(b.ID, func(id *datadir.Identity) {
 		b.foundCluster.Store(true)
 		founder = id.Founder
@@ -160,12 +166,14 @@ func (b bootstrapper) joinExisting(v listSurvey) (done bool) {
 	return true
 }
 
-// reason describes what a new node is waiting for before it can bootstrap. kind is the part of the text that stays
-// stable. It is empty, so that nothing is logged, until late is set or a misconfiguration is found.
+// reason describes what a new node is waiting for before it can bootstrap a cluster. late says that the node has
+// already waited for a while. kind is the description without the list of unreachable nodes. kind is empty, so that
+// nothing is logged, unless late is set or a misconfiguration was found.
 func (v listSurvey) reason(late bool) (kind, reason string) {
 	reason = "waiting for the cluster's nodes to be up"
 	switch {
-	case len(v.problems) > 0: // a misconfiguration is more informative than missing nodes
+	// Report a misconfiguration first, because it is more informative than a list of unreachable nodes.
+	case len(v.problems) > 0:
 		kind = strings.Join(v.problems, "; ")
 		reason = kind
 	case late:
@@ -178,8 +186,8 @@ func (v listSurvey) reason(late bool) (kind, reason string) {
 	return kind, reason
 }
 
-// founderActive reports whether founder, the server that bootstraps the cluster, has responded with the same server ID
-// and either has bootstrapped or is still trying to.
+// founderActive reports whether founder, the server that this node expects to bootstrap the cluster, is still active.
+// An active founder responds with the same server ID, and either has bootstrapped or is still trying to.
 func (v listSurvey) founderActive(founder serverid.ID) bool {
 	return slices.ContainsFunc(v.responded, func(l listedNode) bool {
 		return l.ID == founder && (l.Phase != datadir.PhaseNew || l.Founder == founder)
@@ -193,16 +201,17 @@ func (v listSurvey) allLogsEmpty(list []Listed) bool {
 		!slices.ContainsFunc(v.fresh, func(l listedNode) bool { return l.LastIndex > 0 })
 }
 
-// leavesMajority reports whether, among list nodes, a cluster can run on so few that the rest are a majority and could
-// bootstrap a second cluster. For example, three of five nodes may be the initial voters, and two of those three are a
-// quorum.
+// leavesMajority reports whether a -cluster list of the given length could produce two clusters. That is possible if
+// one cluster can run on so few nodes that the remaining nodes are a majority of the list. For example, three of five
+// nodes may be the initial voters, and two of those three are a quorum.
 func leavesMajority(list int) bool {
 	voters := list/2 + 1
 	return list-(voters/2+1) > list/2
 }
 
-// propose tries to bootstrap the cluster from this node, unless another new node's name sorts first. It collects
-// promises from the other nodes, and returns true once it has written the cluster's first log entry.
+// propose tries to bootstrap the cluster from this node, unless another new node's name sorts first. It asks the other
+// nodes to promise that they will bootstrap only with this node. It returns true once it has written the cluster's
+// first log entry.
 func (b bootstrapper) propose(v *listSurvey) (done bool, err error) {
 	for _, l := range v.fresh {
 		if l.Name() < b.Name || l.Founder != "" && l.Founder != b.ID {
@@ -234,8 +243,8 @@ func (b bootstrapper) propose(v *listSurvey) (done bool, err error) {
 	return true, nil
 }
 
-// promiseTo persists founder as the only server with which this node will bootstrap a cluster. An empty ID clears the
-// promise.
+// promiseTo persists this node's promise to bootstrap a cluster only with the server founder. An empty founder clears
+// the promise.
 func (b bootstrapper) promiseTo(founder serverid.ID) error {
 	if b.Dir.Identity().Founder == founder {
 		return nil
@@ -253,8 +262,8 @@ func (b bootstrapper) requestPromise(ctx context.Context, l listedNode, founder 
 	return err == nil && out.Member, err
 }
 
-// handlePromiseRequest handles a request from a node that wants to bootstrap a cluster with this node as a voter. It
-// agrees if this node is new and has not made that promise to another node.
+// handlePromiseRequest handles a request from a node that wants to bootstrap a cluster with this node as a voter. This
+// node agrees if it belongs to no cluster, and has not already agreed to bootstrap with another node.
 func (b bootstrapper) handlePromiseRequest(req *request) (out response, err error) {
 	if !req.ID.Valid() || req.ClusterListHash == "" || req.ClusterListHash != b.clusterListHash() {
 		return out, errs.Refuse("this node was started with a different -cluster list")
@@ -285,8 +294,9 @@ func (o *Options) hasOnlyBootstrapEntry() bool {
 	return o.Raft.LastIndex() == 1 && len(o.Raft.Members()) > 1
 }
 
-// watch runs while this node's Raft log has only the bootstrap entry. If that cluster can never elect a leader, or the
-// other nodes have bootstrapped a different one, watch gives this node a new server ID so that it starts over.
+// watch monitors a newly bootstrapped cluster for as long as this node's Raft log has only the initial configuration.
+// It gives this node a new server ID, so that the node starts over, in two cases: the cluster can never elect a leader,
+// or the other nodes have bootstrapped a different cluster.
 func (b bootstrapper) watch() {
 	for range wait.Ticks(b.Context, b.Timing.BootstrapTimeout) {
 		if !b.hasOnlyBootstrapEntry() {
@@ -300,8 +310,9 @@ func (b bootstrapper) watch() {
 	}
 }
 
-// hasStarted reports whether the cluster with these initial voters has started, which is the case when one of them
-// reports being a member. Every voter then counts towards that cluster's quorum and must wait for its log.
+// hasStarted reports whether the cluster with the given initial voters has started, which is the case when one of the
+// voters reports being a member. Every initial voter then counts towards the cluster's quorum, and must wait to receive
+// the Raft log.
 func (v listSurvey) hasStarted(voters []raftnode.Member) bool {
 	return slices.ContainsFunc(v.responded, func(l listedNode) bool {
 		return l.Phase == datadir.PhaseMember &&
@@ -309,8 +320,8 @@ func (v listSurvey) hasStarted(voters []raftnode.Member) bool {
 	})
 }
 
-// quorumImpossible reports whether so many of the initial voters now have a new server ID that the rest can never form
-// a quorum.
+// quorumImpossible reports whether a newly bootstrapped cluster can never form a quorum, because too many of its
+// initial voters have taken a new server ID.
 func (v listSurvey) quorumImpossible(voters []raftnode.Member) bool {
 	left := len(voters)
 	for _, l := range v.responded {
@@ -344,7 +355,9 @@ func (m *Member) bootstrap(voters []raftnode.Member) error {
 	if errors.Is(err, raftnode.ErrStopped) && m.Context.Err() != nil {
 		return context.Cause(m.Context)
 	}
-	if err != nil { // a non-empty log is an error too, since no other node knows this server ID
+	// Fail even if the error only says that the Raft log is not empty. No other node knows this server ID, so none can
+	// have written the log.
+	if err != nil {
 		return fmt.Errorf("start a new cluster: %w", err)
 	}
 	if len(voters) == 1 {

@@ -63,7 +63,8 @@ type copyGuard struct {
 	accepted map[serverid.ID]acceptance
 }
 
-// An acceptance records that a member was accepted at an address that is not in the configuration.
+// An acceptance records that this node allowed a member to connect from an address other than the member's address in
+// the Raft configuration.
 type acceptance struct {
 	address string
 	when    time.Time
@@ -93,7 +94,7 @@ func (g *copyGuard) release() bool {
 	return true
 }
 
-// refuseCopy returns the error with which a leader tells a node that its data directory is a copy.
+// refuseCopy returns the error that a leader sends to a node whose data directory is a copy of a member's directory.
 func refuseCopy(format string, args ...any) error {
 	return errs.Refuse("%v: %s", ErrCopy, fmt.Sprintf(format, args...))
 }
@@ -124,8 +125,8 @@ func (o *Options) probeConfigured(ctx context.Context, m raftnode.Member) (probe
 	return o.Others.Probe(ctx, peernet.Peer{ID: m.ID, Address: m.Address})
 }
 
-// mayBeCopy reports whether another process might be listening at this node's configured address. It returns false in a
-// single-member cluster, where a copy can do no harm.
+// mayBeCopy reports whether this node might be running on a copy of a data directory, while the original listens at the
+// address in the Raft configuration. It returns false in a single-member cluster, where a copy can do no harm.
 func (g *copyGuard) mayBeCopy() bool {
 	self, in := g.Raft.Member(g.ID)
 	return in && g.Layer != nil && len(g.Raft.Members()) > 1 && self.Address != g.Listen
@@ -146,8 +147,9 @@ func (g *copyGuard) stopIfCopy() bool {
 	return true
 }
 
-// stopIfRefused stops this node, and returns true, if err is a leader's response that this node's data directory is a
-// copy. The other members must agree on who the leader is, so that one faulty member cannot stop a node.
+// stopIfRefused stops this node if err is a leader's response that this node runs on a copied data directory. It
+// reports whether it stopped the node. The other members must agree on who the leader is, so that one faulty member
+// cannot stop a node.
 func (g *copyGuard) stopIfRefused(err error) bool {
 	reason, ok := copyReason(err)
 	if !ok || !agreeOnLeader(g.Others.All(g.Context, g.Replica)) {
@@ -157,13 +159,15 @@ func (g *copyGuard) stopIfRefused(err error) bool {
 	return true
 }
 
-// checkRequester returns an error if a request claims to come from the member m, but a process with a different
-// instance ID responds at m's configured address.
+// checkRequester detects a request from a process that runs on a copy of the member m's data directory. instance is the
+// random ID of the requesting process. checkRequester returns an error if a different process responds at m's address
+// in the Raft configuration.
 func (g *copyGuard) checkRequester(ctx context.Context, m raftnode.Member, instance string) error {
-	if instance == "" { // older releases send no instance ID
+	if instance == "" { // Skip the check for older releases, which send no instance ID.
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, g.Timing.Hello/2) // respond before the requester times out
+	// Use half of the hello timeout, so that this node can respond before the requester times out.
+	ctx, cancel := context.WithTimeout(ctx, g.Timing.Hello/2)
 	defer cancel()
 	if h, err := g.probeConfigured(ctx, m); err == nil && h.Instance != instance {
 		return refuseCopy("%s", stillRunningReason(m))
@@ -171,9 +175,11 @@ func (g *copyGuard) checkRequester(ctx context.Context, m raftnode.Member, insta
 	return nil
 }
 
-// checkMove verifies that a process which claims to be the member m at a new address is not a copy: the original must
-// not respond, and the Raft log must not be outdated (rules 2 and 3). It returns the process's hello response, or nil
-// if the same process also responds at the configured address.
+// checkMove verifies that the member m has really moved to address, and that the process there does not run on a copy
+// of m's data directory. No other process may respond as m at the old address, and the Raft log at the new address must
+// not be outdated (rules 2 and 3 at the top of this file).
+//
+// checkMove returns the hello response from the new address, or nil if the same process responds at both addresses.
 func (g *copyGuard) checkMove(ctx context.Context, m raftnode.Member, address string) (*probe.Hello, error) {
 	if m.ID == g.ID {
 		if address != g.Address {
@@ -205,8 +211,9 @@ func (g *copyGuard) checkMove(ctx context.Context, m raftnode.Member, address st
 	return &h, nil
 }
 
-// checkLeadersMove is the leader's version of checkMove. It also refuses a node whose Raft log has entries from a term
-// newer than the leader's, because only a leader elected by copies could have written them.
+// checkLeadersMove is like checkMove, but runs on the leader. It also refuses a node whose Raft log has entries from a
+// term newer than the leader's term. Such entries can only come from a second leader, elected by nodes that run on
+// copied data directories.
 func (g *copyGuard) checkLeadersMove(ctx context.Context, m raftnode.Member, address string) error {
 	h, err := g.checkMove(ctx, m, address)
 	if err != nil || h == nil || h.LastTerm <= g.Raft.Term() {
@@ -222,7 +229,9 @@ func (g *copyGuard) checkLeadersMove(ctx context.Context, m raftnode.Member, add
 // may block while it probes other nodes.
 func (g *copyGuard) accepts(p peernet.Peer) bool {
 	m, in := g.Raft.Member(p.ID)
-	if !in || m.Address == p.Address { // package raftnode filters requests from non-members
+	// Accept a member at its configured address. Accept non-members too, because package raftnode filters their
+	// requests.
+	if !in || m.Address == p.Address {
 		return true
 	}
 	g.mu.Lock()
@@ -245,9 +254,11 @@ func (g *copyGuard) accepts(p peernet.Peer) bool {
 	return h == nil || !g.waitsForMove(p)
 }
 
-// waitsForMove reports whether this node must refuse p at its new address until the leader has recorded the move (rule
-// 4). A node without a leader waits only briefly after startup, and not at all if it has moved too or its -cluster list
-// contains p.
+// waitsForMove reports whether this node must refuse the member p at a new address until the leader has recorded that
+// address (rule 4 at the top of this file). A node that has a leader refuses every such member except the leader.
+//
+// A node without a leader refuses p only briefly after startup. It accepts p immediately if it has changed its own
+// address too, or if its -cluster list has p at the new address.
 func (g *copyGuard) waitsForMove(p peernet.Peer) bool {
 	if leader := g.Raft.LeaderID(); leader != "" {
 		return leader != p.ID
@@ -268,10 +279,11 @@ func (g *copyGuard) seen(p peernet.Peer) {
 	}
 }
 
-// noteProgress records the committed index that the leader is known to have stored. On the leader, it also records that
-// index for each follower.
+// noteProgress records how much of the Raft log the leader is known to have stored, so that an outdated copy of its
+// data directory can be recognized. On the leader, it records the same for each follower.
 func (g *copyGuard) noteProgress() {
-	applied, _ := g.State.Applied() // read before the leader ID: any later leader has these entries
+	// Read the applied index before the leader ID, so that the leader is certain to have all entries up to this index.
+	applied, _ := g.State.Applied()
 	leader := g.Raft.LeaderID()
 	if leader == "" {
 		return
@@ -311,8 +323,8 @@ func (w copyWatch) Observe(all probe.Results) {
 			continue
 		}
 		g.noteStored(m.ID, m.Hello.Applied)
-		// If a majority of the nodes was copied, the copies have elected a leader and recorded their own moves. A
-		// member that was not copied then reports a different leader, so ask that leader.
+		// Ask a member that reports a different leader whether that leader regards this node as a copy. If the data
+		// directories of a majority were copied, the copies have elected their own leader, which accepts them all.
 		if !g.moved() || own.ID == "" || m.Hello.Leader.ID == "" || m.Hello.Leader == own {
 			continue
 		}
@@ -331,7 +343,8 @@ func (g *copyGuard) answersAtOrigin() bool {
 	return err == nil && h.Instance != g.instance
 }
 
-// forgetFormerMembers deletes the guard's entries for servers that are no longer members, to bound its memory.
+// forgetFormerMembers deletes the information that g keeps about servers that are no longer members, to bound its
+// memory.
 func (g *copyGuard) forgetFormerMembers() {
 	current := make(map[serverid.ID]bool)
 	for _, m := range g.Raft.Members() {

@@ -60,7 +60,7 @@ func (m *Member) Grant(name string) error {
 	return m.admission.grants.give(name, time.Now())
 }
 
-// mayJoin reports whether the named node may join the cluster that this node leads.
+// mayJoin reports whether the named node has permission to join the cluster. It runs on the leader.
 func (a *admission) mayJoin(ctx context.Context, name string) bool {
 	_, member := a.Raft.Named(name)
 	return !a.Grants || member || a.isListed(name) || a.granted(ctx, request{Name: name, Dry: true, By: a.ID})

@@ -71,7 +71,7 @@ func (m *Member) requestJoin(ctx context.Context, addresses []string, req reques
 // error if the join would be refused, as far as that can be known in advance.
 func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
 	if len(addresses) == 0 {
-		return errs.Refuse("the peer address of a member is needed")
+		return errs.Refuse("cannot join: the peer address of a member is needed")
 	}
 	for _, a := range addresses {
 		if err := peernet.CheckAddress(a); err != nil {
@@ -102,7 +102,8 @@ func (m *Member) wouldAdmit(ctx context.Context, addresses []string) error {
 			return err
 		}
 		if ctx.Err() != nil && previous != nil {
-			return previous // the last attempt only timed out, so the previous error says more
+			// Return the previous attempt's error, which is more informative than the last attempt's timeout.
+			return previous
 		}
 		if !wait.Poll(ctx, nil) {
 			return err

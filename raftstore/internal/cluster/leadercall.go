@@ -24,21 +24,22 @@ import (
 const leaderWaitHeartbeats = 20
 
 // callLeader sends a membership request to the current leader, which may be this node. It retries until the leader
-// accepts or refuses the request, the cluster has had no leader for leaderWaitHeartbeats heartbeat timeouts, or ctx is
-// done.
+// accepts or refuses the request. It gives up when ctx is done, or when the cluster has had no leader for
+// leaderWaitHeartbeats heartbeat timeouts.
 func (m *Member) callLeader(ctx context.Context, op wire.Op, req request) (out response, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.Context, cancel)()
 	req.By = m.ID
-	seen := time.Now()    // when a leader was last known
-	var asked serverid.ID // the first leader that the request was sent to
+	seen := time.Now()    // seen is when this node last knew a leader.
+	var asked serverid.ID // asked is the leader that received the first attempt of the request.
 	for {
 		news := m.Raft.LeaderChanged()
 		if now := m.Raft.LeaderID(); asked == "" {
 			asked = now
 		} else if op == peerrpc.OpTransfer && req.Name == "" && now != "" && now != asked {
-			// The transfer succeeded but its response was lost. A retry would transfer leadership again.
+			// Report success: leadership was transferred, and only the response was lost. A retry would transfer
+			// leadership again.
 			return out, nil
 		}
 		if m.Leads() {

@@ -17,8 +17,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// levelSpeedup is the factor by which members are polled more often for their supported format level just after a
-// leader change.
+// levelSpeedup is how many times more often than usual a node polls the members for their supported format level just
+// after a leader change.
 const levelSpeedup = 16
 
 // levelWaitRounds is how many Timing.Level intervals a node waits for unreachable members before it stops expecting the
@@ -32,19 +32,22 @@ type levelRaiser struct {
 	held    atomic.Pointer[HeldLevel]
 	settled atomic.Bool // settled is set once this node has stopped waiting for the cluster's format level to rise.
 
-	leader      serverid.ID // leader is the leader at the last check.
+	leader      serverid.ID // leader is the cluster's leader as of the last call of Interval.
 	changed     time.Time   // changed is when the leader last changed.
 	firstLeader time.Time   // firstLeader is when this node first knew a leader, or zero.
-	term        uint64      // term is the last term in which this node, as the leader, checked the members' levels.
+	// term is the last Raft term in which this node, as the leader, checked which format levels the members support.
+	term uint64
 }
 
 // A HeldLevel explains why the cluster's format level is lower than the newest level that this node supports.
 type HeldLevel struct {
-	Why   string // Why names the members that block the upgrade, each with its reason.
-	Reads bool   // Reads is set if a member's release supports nothing newer than the current level.
+	Why string // Why names the members that keep the cluster's format level from rising, each with its reason.
+	// Reads is set if the format level cannot rise because a member runs a release that cannot read a newer level.
+	Reads bool
 	Since time.Time
 
-	// lasting is set if a member pins the level or runs an older release. Otherwise members are merely unreachable.
+	// lasting is set if the format level cannot rise until an operator acts, because a member pins the level or runs an
+	// older release. It is false if members are merely unreachable.
 	lasting bool
 }
 
@@ -52,14 +55,15 @@ type HeldLevel struct {
 func (m *Member) HeldLevel() *HeldLevel { return m.levels.held.Load() }
 
 // LevelSettled reports whether this node no longer expects the cluster's format level to rise soon. That is the case
-// when its state has the newest level, when a member blocks the upgrade, or when the node has waited long enough. Once
-// true, the result stays true.
+// when the node's state already has the newest level, when a member blocks the upgrade, or when the node has waited
+// long enough. Once true, the result stays true.
 func (m *Member) LevelSettled() bool {
 	return m.levels.settled.Load() || m.State.Level() >= level.Newest
 }
 
-// limitWait stops waiting for the format level to rise once the cluster has had a leader for a while. The wait is short
-// if members are unreachable. It is longer if this node sees no obstacle, although the leader may see one.
+// limitWait makes this node stop waiting for the cluster's format level to rise once the cluster has had a leader for a
+// while. The time limit is short if members are unreachable. It is longer if this node sees nothing that blocks the
+// upgrade, although the leader may see an obstacle.
 func (l *levelRaiser) limitWait() {
 	if !l.hasLeader() {
 		return
@@ -84,7 +88,9 @@ func (l *levelRaiser) Interval() time.Duration {
 		l.leader, l.changed = now, time.Now()
 	}
 	l.limitWait()
-	if l.Leads() && l.term != l.Raft.Term() { // client requests are waiting for the new leader to raise the level
+	// A new leader checks the members' format levels immediately, because client requests are waiting for the level to
+	// rise.
+	if l.Leads() && l.term != l.Raft.Term() {
 		return time.Millisecond
 	}
 	return min(max(time.Since(l.changed), l.Timing.Level/levelSpeedup), l.Timing.Level)
@@ -122,7 +128,9 @@ func (l *levelRaiser) commonLevel(all probe.Results) (next int, held *HeldLevel)
 			h = &probe.Hello{Facts: probe.Facts{Self: l.Name, ReadsLevel: level.Newest, HoldsLevel: l.HoldLevel}}
 		}
 		switch {
-		case h == nil || !h.KnowsRequester(): // a node reveals its supported level only to members
+		// Treat a node that does not regard this node as a member as unreachable, because it does not reveal its format
+		// level.
+		case h == nil || !h.KnowsRequester():
 			why = append(why, m.ID.Name()+" is unreachable")
 		case h.HoldsLevel:
 			why, holds = append(why, m.ID.Name()+" holds it"), true
@@ -139,8 +147,8 @@ func (l *levelRaiser) commonLevel(all probe.Results) (next int, held *HeldLevel)
 	return now, &HeldLevel{Why: strings.Join(why, ", "), Reads: old, Since: time.Now(), lasting: old || holds}
 }
 
-// raise makes the next log entry raise the cluster's format level to the given value, provided that the membership
-// still equals members. It holds configMu, so that no node is admitted concurrently.
+// raise makes the next log entry raise the cluster's format level to the level to. It does nothing if the cluster's
+// membership differs from members. It holds configMu, so that no node is admitted concurrently.
 func (l *levelRaiser) raise(members []raftnode.Member, to int) {
 	l.configMu.Lock()
 	defer l.configMu.Unlock()
@@ -176,7 +184,7 @@ func (m *Member) CheckSnapshotReadable(id serverid.ID, address string) error {
 		return fmt.Errorf("%s supports only level %d, but the state has level %d: upgrade that node", id.Name(),
 			h.Reads(), now)
 	}
-	return nil // ignore connection errors, which Raft will run into itself
+	return nil // Allow the snapshot even if the probe failed. Raft will get the same connection error itself.
 }
 
 // checkJoinerLevel returns an error if the joining node's release does not support the cluster's format level.

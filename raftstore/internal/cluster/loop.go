@@ -25,7 +25,7 @@ type loop struct {
 // announces a changed address to the leader, and checks whether it was removed. The leader also removes failed members,
 // and transfers leadership if another voter is better suited.
 func (l *loop) run() {
-	defer l.recordLevel() // the format level may have risen since the last tick
+	defer l.recordLevel() // Record the format level once more on exit, because it may have risen since the last tick.
 	if !l.copies.release() {
 		return
 	}
@@ -33,7 +33,8 @@ func (l *loop) run() {
 	for range wait.Ticks(l.Context, l.Timing.Tick) {
 		l.recordLevel()
 		l.copies.noteProgress()
-		applied, _ := l.State.Applied() // read first, because the Raft configuration may change concurrently
+		// Read the applied index before the Raft configuration, which may change concurrently.
+		applied, _ := l.State.Applied()
 		self, in := l.Raft.Member(l.ID)
 		// A joining node is a member once its admission has committed. An initial voter is a member once the new
 		// cluster has elected a leader.
@@ -79,7 +80,7 @@ func (l *loop) announceAddress() {
 		return
 	}
 	l.PeerLog.WarnOf(err.Error(), "the cluster rejected this node's address", "address", l.Address, "error", err)
-	if l.Leads() { // the followers would keep dialing their leader at the old address
+	if l.Leads() { // Give up leadership, because the followers would keep dialing this node at its old address.
 		if err := l.Transfer(ctx, ""); err != nil {
 			l.Logger.Warn("cannot transfer leadership after this node's address was rejected", "error", err)
 		}
@@ -103,7 +104,8 @@ func (l *loop) findMembers(ctx context.Context) {
 			l.copies.seen(there)
 			ctx, cancel := context.WithTimeout(ctx, l.Timing.Hello)
 			defer cancel()
-			// A node that is not the leader only remembers the address, so ignore its error.
+			// Tell the member this node's new address. Ignore the error: a member that is not the leader returns one,
+			// but still remembers the address.
 			_ = l.Peers.Call(ctx, there, peerrpc.OpMove, request{ID: l.ID, Address: l.Address}, nil)
 		})
 	}

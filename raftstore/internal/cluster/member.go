@@ -33,8 +33,8 @@ type Options struct {
 	Keys    *sealer.Sealer
 	Logger  *slog.Logger
 	PeerLog *ratelog.Logger // PeerLog rate-limits warnings caused by peers.
-	// Tasks tracks goroutines that may stop the replica. They cannot run under Replica.Go, because stopping would then
-	// wait for itself.
+	// Tasks tracks the goroutines that may stop the replica. They cannot be started with Replica.Go, because stopping
+	// the replica waits for all such goroutines and would deadlock.
 	Tasks *sync.WaitGroup
 
 	Name      string
@@ -46,7 +46,8 @@ type Options struct {
 	SlowDisk  time.Duration
 	Heartbeat time.Duration
 	HoldLevel bool
-	// Grants requires a joining node to have a permission from Grant, unless it is already a member or is in Cluster.
+	// Grants, if set, admits a joining node only if it has received permission through Member.Grant. Existing members
+	// and nodes of the -cluster list need no permission.
 	Grants bool
 	Timing Timing
 
@@ -58,12 +59,13 @@ type Options struct {
 	JoinIfEmpty func(addresses []string) error
 	// LeaveAndJoin makes this node leave its cluster and join the cluster at addresses, unless its cluster has data.
 	LeaveAndJoin func(addresses []string) error
-	// Withdraw gives this node a new server ID, provided that harmless still returns true after Raft has stopped. It
-	// returns false if the node is busy with another operation.
+	// Withdraw takes this node out of a cluster bootstrap by giving it a new server ID. It first stops Raft, and
+	// changes the ID only if harmless then returns true. It returns false if the node is busy with another operation.
 	Withdraw func(harmless func() bool) bool
 	// Joining reports whether this node is about to discard its replica to join another cluster.
 	Joining func() bool
-	// Status returns the raftstore.Status to send to another node, which may or may not be a member.
+	// Status returns the raftstore.Status to send to another node. member says whether that node is a member of this
+	// cluster.
 	Status func(member bool) any
 	// QuorumLossReason explains why no leader can ever be elected again, or returns "" if one still can.
 	QuorumLossReason func(probe.Results) string
@@ -93,9 +95,11 @@ func New(o Options) *Member {
 	return m
 }
 
-// Start launches the background membership tasks, which run until the replica stops, and bootstraps or joins a cluster
-// if needed. If another is true, the caller must first give the node a new server ID: the node took part in a bootstrap
-// under earlier settings, and may be a voter of that cluster.
+// Start launches the background membership tasks, which run until the replica stops. It also bootstraps or joins a
+// cluster if needed.
+//
+// If another is true, the caller must first give the node a new server ID. The node then took part in a bootstrap under
+// earlier settings, and its current ID may be a voter of that other cluster.
 func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 	m.Go((&loop{Member: m, autopilot: autopilot{admission: m.admission}}).run)
 	m.Go(func() {
@@ -118,7 +122,8 @@ func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 	if len(join) == 0 {
 		join = m.Join
 	}
-	if id.Phase == datadir.PhaseAdmitted { // the members may have moved since this node was admitted
+	// Try every known address, because the members may have moved since this node was admitted.
+	if id.Phase == datadir.PhaseAdmitted {
 		join = slices.Concat(join, m.Join, m.listedAddresses())
 	}
 	switch {
@@ -164,8 +169,8 @@ func (o *Options) Names() string {
 	return strings.Join(names, ", ")
 }
 
-// hasLeader reports whether this node is the leader or follows one, even a leader that is not yet in this node's Raft
-// configuration.
+// hasLeader reports whether this node is the leader or follows a leader. The leader need not be in this node's Raft
+// configuration yet.
 func (o *Options) hasLeader() bool { return o.Raft.LeaderID() != "" }
 
 // leader returns the leader that this node follows, or this node if it leads.

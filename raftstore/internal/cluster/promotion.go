@@ -8,13 +8,13 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A promotion runs on the leader and promotes nonvoters that have caught up to voters. It promotes one node at a time,
-// and waits until all voters have stored the previous promotion. Voters that do not know each other as voters could not
-// elect a leader.
+// A promotion runs on the leader, and turns nonvoters into voters once they have caught up. It promotes one node at a
+// time, and first waits until all voters have stored the previous promotion. Voters that do not know each other as
+// voters could not elect a leader.
 type promotion struct {
 	*admission
-	// before is the leader's applied index at the previous check, which a nonvoter must reach. It is 0 if there was no
-	// recent check.
+	// before is the leader's applied index at the previous check. A nonvoter must have applied that index to be
+	// promoted. before is 0 if there was no recent check.
 	before uint64
 	last   uint64    // last is the Raft log index of the last promotion.
 	when   time.Time // when is the time of the last promotion.
@@ -37,7 +37,8 @@ func (p *promotion) Observe(all probe.Results) {
 	for _, m := range all {
 		h := m.Hello
 		if m.Voter || before == 0 || h == nil || h.Phase == datadir.PhaseNew || h.Applied < before ||
-			!p.Keys.Compatible(h.SealedBy) { // the node's encryption key has changed since it joined
+			// Do not promote a node whose encryption key has become incompatible since it joined.
+			!p.Keys.Compatible(h.SealedBy) {
 			continue
 		}
 		if lacks := p.laggingVoter(all); lacks != "" {
@@ -52,7 +53,7 @@ func (p *promotion) Observe(all probe.Results) {
 }
 
 // laggingVoter returns the name of a voter that has not yet stored the last promotion in its Raft log, or "" if there
-// is none. An unreachable voter counts only for Timing.Promotion.
+// is none. An unreachable voter is ignored once Timing.Promotion has passed since that promotion.
 func (p *promotion) laggingVoter(all probe.Results) string {
 	for _, m := range all {
 		if p.last == 0 || !m.Voter || m.ID == p.ID {

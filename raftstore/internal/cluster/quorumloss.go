@@ -8,17 +8,18 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// replacedWaitFactor is how long a node must be without a leader, as a multiple of Timing.Leaderless, before it accepts
-// that its cluster was recovered without it.
+// replacedWaitFactor sets how long a node must be without a leader before it believes that an operator has recovered
+// its cluster without it. The time is replacedWaitFactor times Timing.Leaderless.
 const replacedWaitFactor = 5
 
-// A quorumLossDetector investigates unreachable members. It detects that so many of them have lost their data
-// directories that no leader can ever be elected. It also detects that they were recovered into a new cluster without
-// this node.
+// A quorumLossDetector finds out why members are unreachable. It detects two situations: so many members have lost
+// their data directories that no leader can ever be elected, or an operator has recovered the members into a new
+// cluster without this node.
 type quorumLossDetector struct {
 	*Member
-	lastLeader  time.Time // lastLeader is when this node last knew a leader.
-	twoClusters bool      // twoClusters is set once the error about two clusters has been logged.
+	lastLeader time.Time // lastLeader is when this node last knew a leader.
+	// twoClusters is set once this node has logged that a recovered cluster and the original cluster are both running.
+	twoClusters bool
 }
 
 // Interval implements [probe.Watcher].
@@ -49,8 +50,8 @@ func (d *quorumLossDetector) Observe(all probe.Results) {
 	d.setStuck(why)
 }
 
-// replaced reports whether by, the hello response of a node that has a member's name, says that the cluster was
-// recovered without the server self.
+// replaced reports whether an operator has recovered the cluster without the server self. The evidence is by, the hello
+// response of a node that has the name of a member.
 //
 // The caller must not stop this node while it has a leader or is electing one. A working majority has all acknowledged
 // writes, and must survive both a mistaken recovery and a faulty member.

@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// TestReplaced checks that a node believes that its cluster was recovered without it only if a node with a member's
-// name says so.
+// TestReplaced checks when a node believes that an operator has recovered its cluster without it. Only a node that has
+// the name of a member is trusted to report this.
 func TestReplaced(t *testing.T) {
 	t.Parallel()
 	all := probe.Results{{Member: raftnode.Member{ID: "n1/00000001"}}, {Member: raftnode.Member{ID: "n2/00000002"}}}

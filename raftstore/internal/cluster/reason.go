@@ -11,8 +11,9 @@ import (
 type reason struct {
 	mu        sync.Mutex // mu is never held during disk I/O.
 	notJoined string     // notJoined explains why this node has not been admitted to a cluster.
-	kind      string     // kind is the category of notJoined. It stays the same while the details change.
-	stuck     string     // stuck explains why no leader can be elected any more.
+	// kind is the category of the explanation in notJoined. It stays the same while the explanation's details change.
+	kind  string
+	stuck string // stuck explains why no leader can be elected any more.
 }
 
 // Reason returns why this node has not been admitted to a cluster yet (joins), and why no leader can be elected any
@@ -29,10 +30,13 @@ const maxReason = 4 << 10
 // setJoinReason records why this node has not been admitted to a cluster. Because the details change often, it logs a
 // warning only when kind changes to a new non-empty value.
 func (m *Member) setJoinReason(kind, why string) {
-	why = strings.ReplaceAll(why, "\n", "; ") // a joined error has one line per address
-	why = why[:min(len(why), maxReason)]      // the text may come from peers, and is sent to peers
+	// Put the reason on one line. An error from errors.Join has one line per address.
+	why = strings.ReplaceAll(why, "\n", "; ")
+	// Limit the length, because the text may come from peers and is sent on to peers.
+	why = why[:min(len(why), maxReason)]
 	m.reason.mu.Lock()
-	if m.Dir.Identity().Phase == datadir.PhaseMember { // this node was admitted in the meantime
+	// Discard the reason if this node has become a member in the meantime.
+	if m.Dir.Identity().Phase == datadir.PhaseMember {
 		kind, why = "", ""
 	}
 	changed := m.reason.kind != kind

@@ -29,8 +29,8 @@ func TestReasonIsBounded(t *testing.T) {
 	}
 }
 
-// TestMemberHasNoJoinReason checks that a reason for not having joined is discarded if it is set just after the node
-// became a member.
+// TestMemberHasNoJoinReason checks that a member never reports a reason why it has not joined, even if the reason is
+// set just after the node became a member.
 func TestMemberHasNoJoinReason(t *testing.T) {
 	m := newMemberInPhase(t, datadir.PhaseMember)
 	m.setJoinReason("", "waiting for the cluster's nodes to be up")

@@ -23,9 +23,11 @@ func (a *admission) drop(ctx context.Context, req *request) (ready func() error,
 	}
 	if !ok && req.ID != "" {
 		if _, other := a.Raft.Named(req.name()); other {
-			return nil, errs.Refuse("the node called %s was replaced by another", req.name())
+			return nil, errs.Refuse("cannot remove %s: it was replaced by a new node with the same name", req.name())
 		}
-		return func() error { return nil }, nil // already removed; this is a retry after a lost response
+		// Succeed without a change, because the member was already removed. The request is a retry after a lost
+		// response.
+		return func() error { return nil }, nil
 	}
 	if !ok {
 		return nil, errs.Refuse("there is no node %s; the members are %s", req.Name, a.Names())

@@ -31,7 +31,8 @@ func (l *loop) checkRemoved() {
 		l.findMembers(l.Context)
 	}
 	if err == nil && out.Member && out.Address != l.Address {
-		l.announceAddress() // the other members are still dialing the old address
+		// Announce this node's new address, because the other members are still dialing its old address.
+		l.announceAddress()
 	}
 	if out.Member {
 		l.removedSince = time.Time{}
@@ -43,7 +44,8 @@ func (l *loop) checkRemoved() {
 	if !agreeOnLeader(all) {
 		return
 	}
-	if l.Dir.Identity().Fresh() { // the admission in this node's Raft log was never committed
+	// Ask to join again if this node was never a member: the entry that admitted it was not committed.
+	if l.Dir.Identity().Fresh() {
 		if err := l.joinOnce(l.addresses()); err != nil {
 			l.setJoinReason(err.Error(), err.Error())
 		}
@@ -53,12 +55,13 @@ func (l *loop) checkRemoved() {
 		l.OnRemoved(out.Reason)
 		return
 	}
-	l.findMembers(l.Context) // a voter that could confirm the removal may have moved
+	// Search for the members, because a voter that could confirm this node's removal may have changed its address.
+	l.findMembers(l.Context)
 }
 
-// agreeOnLeader reports whether more nodes name the same leader than contradict it. This guards against a faulty node
-// that claims to be the leader. A node that does not regard this node as a member, for example because it was removed
-// itself, does not count as contradicting.
+// agreeOnLeader reports whether the hello responses in all agree on the leader: more nodes must name that leader than
+// contradict it. This guards against a faulty node that claims to be the leader. A node that does not regard this node
+// as a member, for example because it was removed itself, does not count as contradicting.
 func agreeOnLeader(all probe.Results) bool {
 	names := make(map[serverid.ID]int)
 	var leader serverid.ID
@@ -99,8 +102,8 @@ func (l *loop) removalConfirmed(all probe.Results) bool {
 	return time.Since(l.removedSince) > removalWaitFactor*l.Timing.Leaderless
 }
 
-// majorityConfirms reports whether a majority of the voters other than self say that self is not a member. If a voter
-// has lost its disk, the node with the same name at its address counts instead.
+// majorityConfirms reports whether a majority of the other voters confirm that the server self is no longer a member.
+// If a voter has lost its disk, the node with the same name at the voter's address responds in its place.
 func majorityConfirms(self serverid.ID, all probe.Results) bool {
 	voters, confirm := 0, 0
 	for _, m := range all {

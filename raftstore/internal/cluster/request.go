@@ -62,7 +62,8 @@ func (m *Member) HandleRequest(ctx context.Context, from serverid.ID, op wire.Op
 	}
 	switch op {
 	case peerrpc.OpBootstrap:
-		if !m.isListed(from.Name()) { // a valid certificate is not enough to take part in a bootstrap
+		// Only nodes of the -cluster list may take part in a bootstrap. A valid certificate is not enough.
+		if !m.isListed(from.Name()) {
 			m.PeerLog.WarnOf(from.Name(), "peer port: bootstrap request refused: the sender is not in the -cluster "+
 				"list", "from", from)
 			return nil, errs.Refuse("%s is not in the -cluster list", from.Name())
@@ -99,8 +100,8 @@ var opNames = map[wire.Op]string{
 	peerrpc.OpMember: "ask whether it is a member", peerrpc.OpBootstrap: "found", peerrpc.OpGranted: "ask for a grant",
 }
 
-// senderMatches reports whether the sender that the request claims is the server from, which sent it. This prevents one
-// node from acting on behalf of another.
+// senderMatches reports whether the sender named in the request matches from, the server that actually sent it. This
+// prevents one node from acting on behalf of another.
 func (r *request) senderMatches(from serverid.ID, op wire.Op) bool {
 	switch op {
 	// Compare only names, because a node gets a new server ID when it joins.

@@ -35,8 +35,10 @@ import (
 // into that cluster if possible.
 type splitWatch struct {
 	*Member
-	problem atomic.Pointer[string] // problem explains why the split makes this node not ready.
-	failure atomic.Pointer[string] // failure explains why the last attempt to merge failed.
+	// problem explains why this node is not ready while the nodes of its -cluster list form two clusters.
+	problem atomic.Pointer[string]
+	// failure explains why the last attempt to merge this node's cluster into the other cluster failed.
+	failure atomic.Pointer[string]
 	merging atomic.Bool
 }
 
@@ -62,8 +64,8 @@ func (o *Options) summary() *probe.Summary {
 	return s
 }
 
-// compareClusters returns a negative number if cluster a should survive a merge with b. A cluster with data wins, then
-// the larger cluster, then the cluster with the lowest member ID.
+// compareClusters returns a negative number if cluster a should survive a merge with cluster b. A cluster with data is
+// preferred to an empty cluster. Ties go to the larger cluster, and then to the cluster with the lowest member ID.
 func compareClusters(a, b *probe.Summary) int {
 	switch {
 	case a.Empty == b.Empty:
@@ -120,8 +122,8 @@ func (w *splitWatch) Observe(all probe.Results) {
 		`backup" if you need it, then stop all nodes of the other, empty their data directories and start them again`)
 }
 
-// foreignMembers returns the listed nodes that have the same -cluster list as this node, but belong to a different
-// cluster that has a leader.
+// foreignMembers returns the nodes that have the same -cluster list as this node, but belong to a different cluster
+// that has a leader.
 func (w *splitWatch) foreignMembers(all probe.Results) []listedNode {
 	nodes := make([]listedNode, len(w.Cluster))
 	var wg sync.WaitGroup
@@ -210,8 +212,8 @@ func (w *splitWatch) removeForeignMembers(ctx context.Context, others []listedNo
 	return nil
 }
 
-// cancelMerge clears the join addresses that LeaveAndJoin persisted, once the leader confirms that this node is still a
-// member.
+// cancelMerge abandons an attempt to move this node to another cluster. Once the leader confirms that this node is
+// still a member, it clears the join addresses that LeaveAndJoin has persisted.
 func (w *splitWatch) cancelMerge() {
 	w.failure.Store(nil)
 	if id := w.Dir.Identity(); id.Phase != datadir.PhaseMember || len(id.Join) == 0 || w.merging.Load() {

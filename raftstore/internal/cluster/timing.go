@@ -14,12 +14,12 @@ type Timing struct {
 	JoinTimeout time.Duration
 	// DryRun is the timeout for asking a cluster whether it would admit this node.
 	DryRun time.Duration
-	// Agreement is how long a node refuses to join another cluster after it has accepted a dry-run join request. The
-	// real join request follows immediately.
+	// Agreement is how long a node refuses to join another cluster after it has told a second node, in a dry run, that
+	// the second node may join it. The second node's real join request follows immediately.
 	Agreement      time.Duration
 	BootstrapRetry time.Duration // BootstrapRetry is the delay between attempts to bootstrap a cluster.
-	// BootstrapTimeout is how long a new node waits for all listed nodes before it bootstraps with only a majority. It
-	// is also how long a node waits for an unresponsive node that it has promised to bootstrap with.
+	// BootstrapTimeout is how long a new node waits for all nodes of the -cluster list before it bootstraps with only a
+	// majority. It is also how long a node waits for a response from the node with which it has agreed to bootstrap.
 	BootstrapTimeout time.Duration
 	// Replace is how long a member must be unreachable before a node at another address may take its name. It is longer
 	// than a restart takes.

@@ -20,7 +20,7 @@ func (a *admission) transfer(ctx context.Context, name string) (ready func() err
 	here, _ := a.State.Applied()
 	var best raftnode.Member
 	var applied uint64
-	var bestSlow bool // whether the best candidate has a slow disk
+	var bestSlow bool // bestSlow is set if the best candidate so far has a slow disk.
 	var problem error
 	for _, m := range a.Others.All(ctx, a.Replica) {
 		if m.ID == a.ID || name != "" && m.ID.Name() != name {

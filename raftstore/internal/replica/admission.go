@@ -31,13 +31,14 @@ import (
 
 const (
 	// moveAllowance is how many bytes an operation may add on a nearly full disk if it also shrinks or deletes a
-	// record. It covers the key, header and encryption overhead of the record to which LMOVE, SMOVE, RENAME or a script
-	// moves data.
+	// record. LMOVE, SMOVE, RENAME and scripts may move data into a new record. The allowance covers that record's key,
+	// header and encryption overhead.
 	moveAllowance = 512
 	// deletionDivisor sets the part of the disk reserve that is kept for deletions and expiry: reserve/deletionDivisor
 	// bytes.
 	deletionDivisor = 32
-	// drainRateDivisor limits writes on a nearly full disk to reserve/drainRateDivisor bytes per second.
+	// drainRateDivisor sets the write rate limit on a nearly full disk. The limit, in bytes per second, is the size of
+	// the disk reserve divided by drainRateDivisor.
 	drainRateDivisor = 4
 	// writeAmplification is how many bytes of disk space each byte of a value may need in the Raft log, and again in
 	// the state file. Both files write new pages before they free old pages.
@@ -61,7 +62,9 @@ type admission struct {
 	self    serverid.ID
 	records recordIndex
 	health  *memberhealth.Members
-	reserve atomic.Int64 // the disk reserve in bytes that admitted writes may draw on; 0 if there is none
+	// reserve is the size, in bytes, of the disk reserve: the free space that only writes admitted here may use. It is
+	// 0 if the node keeps no reserve.
+	reserve atomic.Int64
 }
 
 // Admit reports whether op, which stores data, may be proposed although disks are nearly full.
@@ -85,7 +88,8 @@ func (a *admission) Admit(op *entry.Op) bool {
 		return false
 	}
 	need := writeAmplification * int64(len(op.Data))
-	if g.bytes > 0 { // Refuse growing writes earlier, so that they cannot lock out the writes that free space.
+	// Require extra free space for a write that grows the data, so that it cannot lock out the writes that free space.
+	if g.bytes > 0 {
 		need += a.reserve.Load() / deletionDivisor
 	}
 	room := a.health.MinDrainSpace(a.self, time.Now())
@@ -101,15 +105,17 @@ func (a *admission) Rate() int64 {
 type growth struct {
 	records recordIndex
 
-	bytes    int  // the net growth of keys and values
-	pending  int  // the bytes of growth caused by the pending entries of stream consumer groups
-	shrinks  bool // a record gets smaller or is deleted
-	conflict bool // a part expects a record version other than the current version
-	reseals  bool // a part only re-encrypts a value, which can wait until space is free
+	bytes   int  // bytes is the net change in the total size of keys and values that the operation causes.
+	pending int  // pending is how many bytes the operation adds to the pending entry lists of stream consumer groups.
+	shrinks bool // shrinks is set if the operation makes a record smaller or deletes it.
+	// conflict is set if the operation expects a version of a record that is not the record's current version.
+	conflict bool
+	// reseals is set if a part of the operation only re-encrypts a value, which can wait until disk space is free.
+	reseals bool
 }
 
-// add adds the size change of p to g. Emptying a database does not count as shrinking, because its space is freed only
-// later.
+// add adds the change in data size that p, one part of an operation, would cause. Emptying a database does not count as
+// shrinking the data, because the space is freed only later.
 func (g *growth) add(p *entry.Part) {
 	if p.Do == wire.DoEmpty {
 		return
@@ -128,15 +134,17 @@ func (g *growth) add(p *entry.Part) {
 		g.bytes += len(p.Value) - old.Size
 		g.shrinks = g.shrinks || len(p.Value) < old.Size
 		if p.Type == wire.TypeStream && old.Type == wire.TypeStream {
-			g.pending += max(0, int(int32(p.Flags-old.Flags))) // A stream's Flags count its pending bytes.
+			// The Flags of a stream record hold the size, in bytes, of its consumer groups' pending entries.
+			g.pending += max(0, int(int32(p.Flags-old.Flags)))
 		}
-	default: // a new record, or an unconditional write that does not shrink the value
+	default: // Count the full size of a new record, or of an unconditional write that does not shrink the value.
 		g.bytes += len(p.Key) + len(p.Value)
 	}
 }
 
-// drains reports whether the operation may run on a nearly full disk: it does not grow the data beyond the allowances,
-// or it will fail with a version conflict anyway.
+// drains reports whether the operation may run on a nearly full disk. It may if it does not grow the data, apart from a
+// small allowance for moving elements and for pending stream entries. It also may if it will fail with a version
+// conflict anyway.
 func (g *growth) drains() bool {
 	allowed := g.pending
 	if g.shrinks {

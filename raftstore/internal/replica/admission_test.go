@@ -114,7 +114,7 @@ func TestAdmitNeedsSpaceOnEveryMember(t *testing.T) {
 	report := func(age time.Duration, room memberhealth.DrainSpace) {
 		a.health.Record("n2/1", logtime.Moment{At: time.Now().Add(-age)}, memberhealth.State{Low: true, Drain: room})
 	}
-	// A report from the future stays fresh however slowly the test runs.
+	// Date the follower's disk report an hour ahead, so that it stays recent however slowly the test runs.
 	if report(-time.Hour, memberhealth.DrainSpace{Bytes: 1500, Known: true}); a.Admit(pop) {
 		t.Error("a pop was admitted although a follower has no space for it")
 	}

@@ -24,32 +24,36 @@ const (
 	// that is one second behind still passes a readiness check, which waits for two seconds.
 	laggingAfter  = 2 * time.Second
 	caughtUpAfter = time.Second
-	// progressCheckInterval is the time within which a lagging follower must reduce its lag, or else be ignored.
+	// progressCheckInterval is how often the leader checks that a lagging follower is catching up. If the follower's
+	// lag has not shrunk, the leader stops throttling writes for it.
 	progressCheckInterval = 10 * time.Second
-	// writeRateDivisor sets the write limit: a lagging follower's receive rate divided by writeRateDivisor.
+	// writeRateDivisor sets the limit on new writes while a follower lags. The limit is the rate at which that follower
+	// receives bytes, divided by writeRateDivisor.
 	writeRateDivisor = 3
 )
 
 // A catchUpThrottle tracks the leader's lagging followers, and computes the write rate limit that lets them catch up.
 // The zero value is ready to use.
 type catchUpThrottle struct {
-	samples []replicationSample // the samples of the last laggingAfter, oldest first
+	// samples holds the members' recent log positions, oldest first. It goes back as far as laggingAfter.
+	samples []replicationSample
 	lagging map[serverid.ID]*laggingMember
 }
 
 // A replicationSample records the positions of all members' Raft logs at one time.
 type replicationSample struct {
 	when      time.Time
-	lastIndex uint64                         // the index of the leader's last entry
-	acked     map[serverid.ID]raftnode.Acked // how much each follower had acknowledged
+	lastIndex uint64 // the index of the leader's last entry
+	// acked holds each follower's replication progress at the time of the sample.
+	acked map[serverid.ID]raftnode.Acked
 }
 
 // A laggingMember tracks a follower that is behind the leader.
 type laggingMember struct {
 	since      time.Time
 	checkedAt  time.Time // when the follower's progress was last checked
-	lag        uint64    // how many entries the follower was behind at checkedAt
-	notGaining bool      // whether the last check found that the lag had not shrunk
+	lag        uint64    // lag is how many entries the follower was behind the leader at the last check.
+	notGaining bool      // notGaining is set if the last check found that the follower's lag had not shrunk.
 }
 
 // sampleReplication returns the current log positions of the leader and its followers.
@@ -57,8 +61,8 @@ func (l leaderLoop) sampleReplication() replicationSample {
 	return replicationSample{time.Now(), l.Raft.LastIndex(), l.Raft.Acknowledged()}
 }
 
-// observe adds the sample now. It returns the write rate limit, in bytes per second, that lets all lagging followers
-// catch up, or 0 for no limit.
+// observe records now, a new sample of the members' log positions. It returns the write rate limit, in bytes per
+// second, that lets all lagging followers catch up, or 0 for no limit.
 func (t *catchUpThrottle) observe(now replicationSample) (rateLimit int64) {
 	t.samples = append(t.samples, now)
 	for len(t.samples) > 1 && now.when.Sub(t.samples[1].when) >= laggingAfter {
@@ -91,9 +95,10 @@ func (t *catchUpThrottle) observe(now replicationSample) (rateLimit int64) {
 	return rateLimit
 }
 
-// shouldThrottleFor records that follower id is lacks entries behind, and reports whether writes should be throttled
-// for it. It reports false if the follower is not gaining on the leader, or has not lagged long enough for its receive
-// rate to be known.
+// shouldThrottleFor reports whether writes should be throttled so that the follower id can catch up. lacks is the
+// number of entries by which the follower is behind, and is recorded for later calls. The result is false if the
+// follower's lag is not shrinking. It is also false until the follower has lagged long enough for its receive rate to
+// be known.
 func (t *catchUpThrottle) shouldThrottleFor(id serverid.ID, now time.Time, lacks uint64) bool {
 	m := t.lagging[id]
 	if m == nil {

@@ -12,12 +12,16 @@ import (
 // throttle for a follower that keeps up or is unreachable, and must give up on a follower that is too slow.
 func TestCatchUpThrottle(t *testing.T) {
 	const (
-		size, second = 1000, 20 // bytes per entry, and samples per second
-		written      = 1000     // entries per second without throttling
+		// size is the size of one entry in bytes, and second is the number of samples per second.
+		size, second = 1000, 20
+		// written is the number of entries that the leader writes per second without throttling.
+		written = 1000
 	)
 	for _, c := range []struct {
-		what        string
-		lacks, gets int // the follower's initial lag in entries, and the entries it receives per second
+		what string
+		// lacks is the follower's initial lag in entries, and gets is the number of entries that it receives per
+		// second.
+		lacks, gets int
 		waits       bool
 		catchesUp   bool
 	}{
@@ -37,7 +41,7 @@ func TestCatchUpThrottle(t *testing.T) {
 			new := uint64(written / second)
 			if pace > 0 {
 				waited, last = waited+1, i
-				// The batcher never throttles below a quarter of full speed.
+				// Simulate the batcher, which never throttles writes below a quarter of full speed.
 				new = max(new/4, min(new, uint64(pace/size/second)))
 			}
 			now.lastIndex += new

@@ -25,9 +25,10 @@ const (
 // clockSignals holds the channels between the goroutine that polls the members' clocks (clockWatch) and the rest of the
 // replica.
 type clockSignals struct {
-	pollNow chan struct{} // requests an immediate poll
-	agreed  chan struct{} // signals that the median of the voters' clocks is known
-	skewed  []string      // the nodes in the last clock skew warning; only clockWatch uses it
+	pollNow chan struct{} // pollNow receives a signal when the members' clocks should be polled immediately.
+	agreed  chan struct{} // agreed receives a signal when the median of the voters' clocks is known.
+	// skewed lists the nodes that the last warning about clock skew named. Only clockWatch uses it.
+	skewed []string
 }
 
 func newClockSignals() *clockSignals {
@@ -106,10 +107,10 @@ func (w clockWatch) updateMedian() {
 	}
 }
 
-// knowsTime reports whether a leader that was elected at since may start to timestamp entries. Normally the leader
-// needs the median of the voters' clocks. After a timeout, it continues from the last timestamp in the log instead. A
-// log without any timestamp must keep waiting, because sessions added at time zero would expire at the first real
-// timestamp.
+// knowsTime reports whether this leader, which was elected at the time since, may start to timestamp log entries.
+// Normally the leader first needs the median of the voters' clocks. After a timeout, it continues from the last
+// timestamp in the log instead. If the log has no timestamp, the leader keeps waiting, because sessions added at time
+// zero would expire at the first real timestamp.
 func (l leaderLoop) knowsTime(since time.Time) bool {
 	if l.Clock.HasMedian() {
 		return true
@@ -162,9 +163,12 @@ type ClockResponse struct {
 	disk      memberhealth.State
 }
 
-// ClockRequest is the payload of this release's clock request. It says which response the sender can parse: an empty
-// payload asks for the two times, 1 also for the disk state, and 2 also for the memberhealth.DrainSpace. Older releases
-// treat 2 as 1.
+// ClockRequest is the payload that this release sends to request a peer's clocks. The payload says which fields the
+// sender can parse in the response:
+//
+//   - An empty payload asks for the wall clock and the log time.
+//   - The byte 1 also asks for the disk state.
+//   - The byte 2 also asks for the memberhealth.DrainSpace. Older releases treat 2 as 1.
 var ClockRequest = []byte{2}
 
 // AppendClocks appends this node's response to a clock request to dst. request is the request's payload; see

@@ -76,7 +76,8 @@ func (w diskWatch) run() {
 			t.Reset(w.settings.Timing.Clock / nearlyFullSpeedup)
 			if w.Leads() && time.Since(asked) > w.settings.Timing.Clock/lowSpaceSpeedup {
 				asked = time.Now()
-				w.clocks.requestPoll() // Get fresh reports: the other members' disks may be just as full.
+				// Poll the other members for their disk states, because their disks may be just as full.
+				w.clocks.requestPoll()
 			}
 		}
 	}
@@ -110,7 +111,9 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	byDefault := min(defaultReserve, all/smallDiskDivisor)
 	reserve := cmp.Or(w.settings.DiskReserve, byDefault)
 	usable := reserve
-	if reserve > all { // Preallocating a part of a reserve that exceeds the disk would fill the disk.
+	// If the configured reserve exceeds the disk's size, base preallocation on the default reserve, so as not to fill
+	// the disk.
+	if reserve > all {
 		usable = byDefault
 	}
 	log, why := w.Log.Preallocate(usable / preallocDivisor)
@@ -119,7 +122,8 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 		free = after
 	}
 	if why = errors.Join(why, stateWhy); fsutil.IsDiskFull(why) && free >= usable/preallocDivisor {
-		free = 0 // Preallocation failed although the file system has space, so a quota is exhausted.
+		// Treat the disk as full. Preallocation failed although the file system has space, so a quota is exhausted.
+		free = 0
 	}
 	w.measureDrainSpace(min(usable, defaultReserve), free, log, state)
 	w.Health.RecordSpace(free, reserve, log, state, time.Now())
@@ -137,8 +141,9 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	return low
 }
 
-// measureDrainSpace records how many bytes admission control may still write on this node. log and state are the bytes
-// that the Raft log and the state file can absorb without growing, including their free pages.
+// measureDrainSpace records how many bytes this node can still write for operations that shrink the data on a nearly
+// full disk. log and state are the bytes that the Raft log and the state file can absorb without growing, including
+// their free pages.
 func (w diskWatch) measureDrainSpace(reserve, free, log, state int64) {
 	w.admission.reserve.Store(reserve)
 	w.logSpace.Store(free + log)
@@ -147,9 +152,11 @@ func (w diskWatch) measureDrainSpace(reserve, free, log, state int64) {
 	switch kind := w.settings.RaftLog; {
 	case kind == raftlog.Bolt:
 		log = min(log, boltfile.Preallocated(filepath.Join(w.settings.Dir, kind.File())))
-	case log == 0: // The WAL has no spare segment, and allocates its next segment in full.
+	// The WAL has no spare segment, so set aside the space for the whole segment that it will allocate next.
+	case log == 0:
 		log = -walfile.SegmentSize
-	default: // Deletions can use the WAL's spare segment, but an entry must fit into the current segment.
+	// The WAL has a spare segment, which is left for deletions. Any other entry must fit into the current segment.
+	default:
 		log = kept + walfile.MaxOverrun
 	}
 	w.Health.SetDrainSpace(drainSpace(free, log, state) - kept)
@@ -164,8 +171,9 @@ func (w diskWatch) space() (free, all int64, err error) {
 	return fsutil.Space(w.settings.Dir)
 }
 
-// logRetention returns how many bytes of the Raft log to keep while disk space is low, and otherwise 0. The log grows
-// to twice that size before it is trimmed, so the result shrinks with the space that the log has left.
+// logRetention returns how many bytes of the Raft log to keep while disk space is low. Otherwise it returns 0. The log
+// grows to twice the returned size before it is trimmed, so the result decreases as the space available to the log runs
+// out.
 func (w diskWatch) logRetention() int64 {
 	if !w.Health.LowOnSpace() {
 		return 0

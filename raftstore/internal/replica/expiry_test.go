@@ -17,7 +17,8 @@ import (
 // early if a session expires before the next tick.
 func TestExpiryEntryIsDue(t *testing.T) {
 	for name, c := range map[string]struct {
-		in       time.Duration // the time until the session expires; 0 means no session
+		// in is the time from the start of the test case until the session expires. 0 means that there is no session.
+		in       time.Duration
 		limit    uint64
 		proposes bool
 		wait     time.Duration

@@ -81,7 +81,7 @@ func RecoverState(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store
 		applied, _ = m.Applied()
 	}
 	if snapshots.Newest() > applied {
-		return nil // CheckFiles reports this inconsistency.
+		return nil // Return no error here: CheckFiles reports a snapshot that is newer than the state file.
 	}
 	if index, term, ok := snapshots.Unfinished(); ok {
 		if err := log.DropConflicting(index, term); err != nil {
@@ -94,9 +94,9 @@ func RecoverState(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store
 	return nil
 }
 
-// CheckFiles returns an error if the state file, the Raft log and the snapshots do not belong together. A member must
-// still have its stored term and vote, and neither the log nor the newest snapshot may begin after the end of the state
-// file.
+// CheckFiles returns an error if the state file, the Raft log and the snapshots do not belong together. It checks that
+// a member still has its stored term and vote. It also checks that the state file reaches both the start of the log and
+// the newest snapshot.
 func CheckFiles(m *state.Machine, log *raftlog.Log, kind raftlog.Kind, snapshots *snapstore.Store,
 	member bool) error {
 	snapshot := snapshots.Newest()

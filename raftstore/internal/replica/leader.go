@@ -56,7 +56,9 @@ func (l leaderLoop) run() {
 				due = time.After(wait)
 			}
 			if !l.Leads() {
-				takeOver() // Retry: the first entry of this term has not been applied yet.
+				// Try again to start serving as the leader, because the first entry of this term has not been applied
+				// yet.
+				takeOver()
 			}
 		}
 	}
@@ -122,14 +124,15 @@ func (l leaderLoop) due() (due bool, wait time.Duration) {
 	tooMany := l.settings.Sessions > 0 && uint64(l.State.Len()) > l.settings.Sessions ||
 		l.settings.MaxBytes > 0 && l.State.Bytes() > uint64(l.settings.MaxBytes)
 	switch {
-	// An entry makes all nodes erase the expired encryption key.
+	// An encryption key has expired, so propose an entry. Applying it makes all nodes erase the key.
 	case l.peers.EpochEnds != nil && l.peers.EpochEnds(stamp, now):
 		return true, expiryTick
 	case tooMany || next != 0 && next <= now || behind > logtime.MaxSkew:
 		return true, expiryTick
 	case behind < -logtime.MaxSkew && now-stamp > uint64(maxTimestampInterval/time.Millisecond) &&
 		stamp < entry.LastStamp:
-		// Persist the log time: after a full restart, it could not be derived from the wall clocks.
+		// The log time is ahead of the voters' wall clocks, so propose an entry to persist it. After a restart of all
+		// nodes, it could not be derived from those clocks.
 		return true, expiryTick
 	case next != 0 && next-now < uint64(expiryTick/time.Millisecond):
 		return false, time.Duration(next-now) * time.Millisecond
@@ -158,7 +161,7 @@ func (r *Replica) HasJoined() bool {
 }
 
 // A raisedLevel is the cluster format level that a leader has decided to write, before any entry of that level has been
-// applied. The decision holds for one term only, because a later term may have different members.
+// applied. The decision holds for one Raft term only, because the cluster may have different members in a later term.
 type raisedLevel struct {
 	term uint64
 	to   int

@@ -41,8 +41,9 @@ type Replica struct {
 	Turns   contention.Turns
 	Clock   logtime.Clock
 	Health  *memberhealth.Members
-	Layer   *peernet.Layer // nil without a peer port
-	// Serving is the latest term in which this replica, as the leader, has applied an entry of that term; see Leads.
+	Layer   *peernet.Layer // Layer carries Raft's connections. It is nil if the node has no peer port.
+	// Serving is the latest Raft term in which this replica has served requests as the leader. A leader starts serving
+	// once it has applied an entry of its own term; see Leads.
 	Serving atomic.Uint64
 	Context context.Context // canceled when the replica begins to stop
 
@@ -52,15 +53,21 @@ type Replica struct {
 	recovered *recovery.Recovery
 	clocks    *clockSignals
 	admission admission
-	logSpace  atomic.Int64  // bytes that can still be written to the Raft log, including its free pages
-	reads     *readBatch    // batches the leader's quorum checks
-	indexes   *readBatch    // batches a follower's read index requests
-	joined    atomic.Bool   // caches a true result of HasJoined
-	raised    atomic.Uint64 // a packed raisedLevel
-	results   sync.Pool     // holds *writeResult; not global, because a channel must stay in its synctest bubble
+	logSpace  atomic.Int64 // bytes that can still be written to the Raft log, including its free pages
+	reads     *readBatch   // batches the leader's quorum checks
+	indexes   *readBatch   // batches a follower's read index requests
+	joined    atomic.Bool  // caches a true result of HasJoined
+	// raised is the format level that this leader has decided to write, and the term of that decision, packed into one
+	// integer.
+	raised atomic.Uint64
+	// results is a pool of *writeResult values. It is not global, because each value has a channel, and
+	// testing/synctest forbids sharing channels between tests.
+	results sync.Pool
 
-	cancel     context.CancelFunc // cancels Context
-	cancelMu   sync.Mutex         // held to cancel Context and by Go, so that no goroutine starts after Halt
+	cancel context.CancelFunc // cancels Context
+	// cancelMu is held while Context is canceled and while Go starts a goroutine, so that no goroutine starts after
+	// Halt.
+	cancelMu   sync.Mutex
 	haltOnce   sync.Once
 	rejectOnce sync.Once
 	closeOnce  sync.Once
@@ -101,7 +108,8 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 		return nil, fmt.Errorf("snapshots: %w", err)
 	}
 	snapshots.SetRecovery(id.Recovered)
-	// After a recovery, the log must begin after the state file.
+	// After a recovery from quorum loss, move the newest snapshot forward, so that the Raft log begins after the state
+	// file.
 	if recovered := id.Recovered; recovered != nil && recovered.Ahead > snapshots.Newest() {
 		if err := snapshots.Advance(recovered.Ahead, recovered.Term, recovered.Members); err != nil {
 			return nil, fmt.Errorf("snapshots: %w", err)
@@ -208,9 +216,8 @@ func (r *Replica) Close() error {
 	return err
 }
 
-// Abort takes a failed replica out of the cluster's way without waiting for its disk, which may be hung. Pending
-// requests fail with batch.ErrRetry, and heartbeats stop so that the other nodes can elect a leader. The caller must
-// still call Close.
+// Abort stops a failed replica without waiting for its disk, which may be hung. Pending requests fail with
+// batch.ErrRetry, and heartbeats stop so that the other nodes can elect a leader. The caller must still call Close.
 func (r *Replica) Abort() {
 	r.Halt()
 	r.Raft.Disconnect()
@@ -223,7 +230,8 @@ func (r *Replica) Halt() {
 		r.cancelMu.Lock()
 		r.cancel()
 		r.cancelMu.Unlock()
-		r.State.BeginShutdown() // Raft's shutdown waits for any flush that a snapshot has started.
+		// Tell the state machine first, because Raft's shutdown waits for any flush that a snapshot has started.
+		r.State.BeginShutdown()
 		r.Raft.Stop()
 	})
 }

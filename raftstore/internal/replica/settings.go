@@ -71,8 +71,9 @@ type PeerCalls struct {
 	Clock func(ctx context.Context, to peernet.Peer) (ClockResponse, error)
 
 	// EpochEnds reports whether an encryption key expires between the log times before and now. It may be nil.
-	EpochEnds          func(before, now uint64) bool
-	OnSnapshotReceived func() error // passed on to state.Options
+	EpochEnds func(before, now uint64) bool
+	// OnSnapshotReceived is called when this node receives a snapshot. It is passed on to state.Options.
+	OnSnapshotReceived func() error
 
 	// The remaining callbacks are passed on to raftnode.Options, which documents them.
 	Connect              func(context.Context, peernet.Peer) (<-chan struct{}, error)

@@ -37,7 +37,8 @@ func (r *Replica) Write(ctx context.Context, ops []entry.Op) ([]entry.Result, er
 		if p != nil && r.Batcher.Withdraw(p) {
 			r.results.Put(res)
 		}
-		return nil, ctx.Err() // If Withdraw failed, the batcher still uses res, so res must not be pooled.
+		// Res was returned to the pool above only if Withdraw succeeded, because otherwise the batcher still uses it.
+		return nil, ctx.Err()
 	}
 }
 

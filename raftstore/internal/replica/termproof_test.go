@@ -12,7 +12,7 @@ import (
 func TestProvenIndex(t *testing.T) {
 	n := startLeader(t, nil)
 	term := n.Serving.Load()
-	other := serverid.ID("n2/00000001") // n1 is the leader
+	other := serverid.ID("n2/00000001") // other is the ID of a follower. The leader is n1.
 	good := TermProof{term, other}
 	for name, c := range map[string]struct {
 		v    TermProof

@@ -1,5 +1,5 @@
 // Package errs defines the errors that several packages of a cluster node return or test for. Package raftstore exports
-// them under the same names.
+// these errors under the same names.
 package errs
 
 import (
@@ -31,7 +31,8 @@ func Refuse(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))
 }
 
-// OtherSeal returns an error that wraps both ErrRefused and ErrOtherSeal, with why as the explanation.
+// OtherSeal returns the error for a node that is refused because its encryption key does not match. The error wraps
+// both ErrRefused and ErrOtherSeal, and has why as its explanation.
 func OtherSeal(why string) error { return fmt.Errorf("%w: %w: %s", ErrRefused, ErrOtherSeal, why) }
 
 // Reason returns the text of err without the "refused: " prefix that Refuse adds.

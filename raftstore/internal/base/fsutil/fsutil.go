@@ -84,7 +84,8 @@ func ReplaceReusingBlocks(path string, data []byte) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	if exchange(tmp, path) != nil { // path does not exist yet, or the file system cannot swap files
+	// Fall back to a rename if the atomic swap fails: path may not exist yet, or the file system may not support swaps.
+	if exchange(tmp, path) != nil {
 		if err := os.Rename(tmp, path); err != nil {
 			return err
 		}

@@ -13,7 +13,7 @@ func TestRemove(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
 	testutil.OK(t, os.WriteFile(file, nil, 0o600))
-	for range 2 { // the second Remove finds no file
+	for range 2 { // Call Remove twice, to check that removing a missing file succeeds too.
 		if err := Remove(file); err != nil {
 			t.Error(err)
 		}

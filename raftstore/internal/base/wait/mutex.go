@@ -4,8 +4,9 @@ import "sync"
 
 // A Mutex is a lock that may be held while waiting for a timer or for another node. The zero value is unlocked.
 //
-// Unlike with a sync.Mutex, a goroutine that waits in Lock is durably blocked in the sense of testing/synctest. The
-// fake clock of a test therefore advances, and the holder's wait can end.
+// It replaces sync.Mutex in code that is tested with testing/synctest. A goroutine that waits for a sync.Mutex stops
+// the test's fake clock, so the holder's timer would never fire. A goroutine that waits for this Mutex lets the clock
+// advance.
 type Mutex struct {
 	once sync.Once
 	held chan struct{} // held contains one element while the Mutex is locked.

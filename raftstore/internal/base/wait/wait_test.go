@@ -20,7 +20,7 @@ func TestUntil(t *testing.T) {
 			news  chan struct{}
 			most  time.Duration
 			again bool
-			ends  time.Duration // when Until should return, measured from the start of the test
+			ends  time.Duration // ends is when Until should return, measured from the start of the test.
 		}{
 			{news, time.Hour, true, time.Second},
 			{nil, time.Second, true, 2 * time.Second},

@@ -39,7 +39,8 @@ type auditStatus struct {
 	Error  string             `json:"error,omitempty"`
 }
 
-// beginAudit prepares this node for a verification. It refuses while another verification runs.
+// beginAudit prepares this node for the cluster-wide data verification that marker identifies. It returns an error
+// while another verification runs.
 func (m *Monitor) beginAudit(n *replica.Replica, coordinator serverid.ID, marker []byte) error {
 	if len(marker) != markerSize {
 		return errors.New("malformed request")
@@ -69,7 +70,7 @@ func (m *Monitor) beginAudit(n *replica.Replica, coordinator serverid.ID, marker
 	return nil
 }
 
-// renewAudit extends the lease of the verification with the given marker.
+// renewAudit keeps the data verification that marker identifies from expiring for another auditLease.
 func (m *Monitor) renewAudit(marker []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -78,7 +79,7 @@ func (m *Monitor) renewAudit(marker []byte) {
 	}
 }
 
-// endAudit ends the data verification with the given marker. The result is kept, so that it can be compared with the
+// endAudit ends the data verification that marker identifies. The result is kept, so that it can be compared with the
 // other members' results.
 func (m *Monitor) endAudit(marker []byte) {
 	m.mu.Lock()
@@ -93,7 +94,7 @@ func (m *Monitor) endAudit(marker []byte) {
 	}
 }
 
-// expireAudit ends a verification whose coordinator is gone.
+// expireAudit ends a data verification if the node that coordinates it has stopped sending requests.
 func (m *Monitor) expireAudit() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

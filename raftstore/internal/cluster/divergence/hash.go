@@ -11,8 +11,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-// compareStates compares this node's running hash of applied entries, and its digest from the latest verification, with
-// the values of the reachable members. It returns why this node must stop, or "".
+// compareStates checks whether this node's state differs from the state of the reachable members. It compares the
+// running hashes of the applied entries, and the digests from the latest data verification. It returns why this node
+// must stop, or "" if it may continue.
 func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Member) (reason string) {
 	answers := m.callAll(n.Context, n, answering, request{Index: n.State.Checkpoint(math.MaxUint64).Index})
 	if reason := m.compareDigests(n, all, answers); reason != "" {
@@ -22,7 +23,7 @@ func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Me
 	for id, a := range answers {
 		own := n.State.Checkpoint(a.Checkpoint.Index)
 		switch {
-		// The hashes cannot be compared.
+		// Skip the member if either hash is unknown, or if the hashes are for different log indexes.
 		case own.Index != a.Checkpoint.Index || own.Hash == 0 || a.Checkpoint.Hash == 0:
 		case own.Hash == a.Checkpoint.Hash:
 			m.note(id, byHash, "")
@@ -51,8 +52,9 @@ func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Me
 	return ""
 }
 
-// compareDigests compares the results of the latest verification. It waits until the verification has ended, so that
-// the coordinator has this node's result before this node stops.
+// compareDigests compares this node's digest from the latest data verification with the other members' digests. It does
+// so only after the verification has ended, so that the coordinating node gets this node's result before this node
+// stops.
 func (m *Monitor) compareDigests(n *replica.Replica, all []raftnode.Member, answers map[serverid.ID]response) string {
 	own, ended := m.auditStatus(n)
 	if !ended || own.Result == nil {

@@ -22,12 +22,12 @@ type logStatus struct {
 
 const rollbackHint = "disks were probably restored from snapshots"
 
-// compareLogs detects a leader whose Raft log lacks an entry that a member has applied. If a majority has accepted
-// entries of that leader's term, the member must stop. If a majority refuses the leader's entries, the leader must
-// stop.
+// compareLogs detects that the leader's Raft log lacks an entry that a member has applied. One of the two nodes must
+// then stop. The member stops if a majority has accepted entries of the leader's term. The leader stops if a majority
+// refuses its entries.
 //
-// applied and term are this node's values, read before the members were probed. compareLogs returns why this node must
-// stop, or "".
+// applied and term are this node's applied index and Raft term, read before the members were probed. compareLogs
+// returns why this node must stop, or "" if it may continue.
 func (m *Monitor) compareLogs(n *replica.Replica, all probe.Results, applied, term uint64) (reason string) {
 	var leader serverid.ID
 	var leaderLast uint64
@@ -51,7 +51,8 @@ func (m *Monitor) compareLogs(n *replica.Replica, all probe.Results, applied, te
 			names(refusing), rollbackHint)
 	}
 
-	// A status is not read atomically, so a log that is too short counts only when it is seen twice.
+	// The leader's log is too short if it ends before this node's applied index. Act only if two comparisons in a row
+	// find this, because the leader's status is not read atomically.
 	short := leader != "" && leaderLast < applied
 	lacks := short && m.shortTerm == term
 	if m.shortTerm = 0; short {

@@ -46,7 +46,8 @@ type Options struct {
 type Monitor struct {
 	Options
 	wake chan struct{} // wake triggers an immediate comparison.
-	// shortTerm is the term of a leader whose Raft log was too short in the last comparison, or 0. Only Run uses it.
+	// shortTerm is the leader's term if the last comparison found that the leader's Raft log ends before this node's
+	// applied index. Otherwise it is 0. Only Run uses it.
 	shortTerm uint64
 
 	mu       sync.Mutex
@@ -76,8 +77,8 @@ func New(o Options) *Monitor {
 	return &Monitor{Options: o, wake: make(chan struct{}, 1), findings: make(map[finding]string)}
 }
 
-// Run compares this node with the other members, periodically and when the leader changes. It returns the replica and
-// the reason when a majority contradicts this node, and nil when ctx is done.
+// Run compares this node's state with the other members' states, periodically and when the leader changes. When a
+// majority contradicts this node, Run returns the diverged replica and the reason. When ctx is done, it returns nil.
 func (m *Monitor) Run(ctx context.Context) (diverged *replica.Replica, reason string) {
 	for {
 		n := m.Replica()
@@ -98,11 +99,12 @@ func (m *Monitor) Run(ctx context.Context) (diverged *replica.Replica, reason st
 	}
 }
 
-// compare runs one comparison. It returns why this node must stop, or "".
+// compare compares this node's state with the other members' states once. It returns why this node must stop, or "" if
+// it may continue.
 func (m *Monitor) compare(n *replica.Replica) (reason string) {
 	m.expireAudit()
 	applied, _ := n.State.Applied()
-	term := n.Raft.Term() // read after the applied index, and both before the others are asked
+	term := n.Raft.Term() // Read the term after the applied index, and read both before probing the other members.
 	var all probe.Results
 	if applied > 0 && !mutant.NoComparison {
 		all = m.Others.All(n.Context, n)
@@ -124,7 +126,8 @@ func (m *Monitor) compare(n *replica.Replica) (reason string) {
 	return m.compareStates(n, all.Members(), answering)
 }
 
-// note records a difference, or clears it if text is empty.
+// note records text as the description of how a member's state has diverged, for one kind of evidence. An empty text
+// clears the record.
 func (m *Monitor) note(member serverid.ID, kind evidence, text string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -137,7 +140,8 @@ func (m *Monitor) note(member serverid.ID, kind evidence, text string) {
 	}
 }
 
-// Findings describes the differences that this node knows of. It returns "" if there are none.
+// Findings describes the differences between the members' states that this node has detected. It returns "" if there
+// are none.
 func (m *Monitor) Findings() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -147,9 +151,12 @@ func (m *Monitor) Findings() string {
 // A request is the payload of peerrpc.OpCompare. Exactly one field is set.
 type request struct {
 	Index uint64 `json:"index,omitempty"` // Index requests the running hash as of this Raft log index.
-	Begin []byte `json:"begin,omitempty"` // Begin starts the data verification with this marker.
-	Poll  []byte `json:"poll,omitempty"`  // Poll requests the progress of the data verification with this marker.
-	End   []byte `json:"end,omitempty"`   // End ends the data verification with this marker.
+	// Begin starts a data verification. The value is the marker that identifies the verification.
+	Begin []byte `json:"begin,omitempty"`
+	// Poll requests the progress of a data verification. The value is the marker that identifies the verification.
+	Poll []byte `json:"poll,omitempty"`
+	// End ends a data verification. The value is the marker that identifies the verification.
+	End []byte `json:"end,omitempty"`
 	// Stopping announces that the sender is stopping because its state has diverged.
 	Stopping bool `json:"stopping,omitempty"`
 }
@@ -188,8 +195,8 @@ func (m *Monitor) handle(n *replica.Replica, from serverid.ID, q request) (respo
 	return response{Checkpoint: n.State.Checkpoint(q.Index), Audit: status}, nil
 }
 
-// stillRuns reports whether the Raft server of member id is running. If it is, a shutdown notice with that ID came from
-// a process on a copy of the member's data directory.
+// stillRuns reports whether the Raft server of the member id is still running. The caller uses it to check a shutdown
+// notice: if the member still runs, the notice came from a process on a copy of its data directory.
 func (m *Monitor) stillRuns(n *replica.Replica, id serverid.ID) bool {
 	member, in := n.Raft.Member(id)
 	if !in {
@@ -231,7 +238,7 @@ func (m *Monitor) callAll(ctx context.Context, n *replica.Replica, to []raftnode
 }
 
 // Announce tells the other members that this node is stopping because its state has diverged, so that they can keep
-// reporting it.
+// reporting the divergence after it has stopped.
 func (m *Monitor) Announce(ctx context.Context, n *replica.Replica, others []raftnode.Member) {
 	if n.State.Level() >= level.RunningHash {
 		m.callAll(ctx, n, others, request{Stopping: true})

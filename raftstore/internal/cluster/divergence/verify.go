@@ -20,22 +20,26 @@ import (
 
 const (
 	pollInterval = 100 * time.Millisecond
-	// markTimeout is how long a data verification waits for its marker entry to commit. It is shorter than auditLease.
+	// markTimeout is how long a data verification waits for the commit of the log entry that marks the index at which
+	// the members are compared. It is shorter than auditLease.
 	markTimeout = 10 * time.Second
-	// stallTimeout is how long the coordinator waits for a member that makes no progress.
+	// stallTimeout is how long the node that coordinates a data verification waits for a member that makes no progress.
 	stallTimeout = 30 * time.Second
 )
 
-// A Verdict is the result of a verification for one member.
+// A Verdict is the result of comparing one member's data with the other members' data.
 type Verdict string
 
 // These are the possible results of verifying one member's data.
 const (
-	// Agrees means that the member matches a majority, or that all verified members match.
-	Agrees     Verdict = "ok"
-	Differs    Verdict = "differs"    // Differs means that a majority has different contents.
-	Undecided  Verdict = "undecided"  // Undecided means that members differ and no contents have a majority.
-	Unverified Verdict = "unverified" // Unverified means that the member did not deliver a digest.
+	// Agrees means that the member's data matches the data of a majority, or that all verified members have the same
+	// data.
+	Agrees Verdict = "ok"
+	// Differs means that a majority of the voters shares data that differs from this member's data.
+	Differs Verdict = "differs"
+	// Undecided means that the members' data differs, and no majority has the same data.
+	Undecided  Verdict = "undecided"
+	Unverified Verdict = "unverified" // Unverified means that the member did not return a digest of its data.
 )
 
 // A Report is the result of comparing the data of all members.
@@ -63,8 +67,9 @@ type participant struct {
 	advanced time.Time // advanced is when the member last made progress.
 }
 
-// Verify compares the contents of all members at one log index. mark must commit a log entry that removes the session
-// with the given ID. Verify returns an errs.ErrRefused while another verification runs.
+// Verify compares the data of all members at one Raft log index. The function mark sets that index: it must commit a
+// log entry that removes the session whose ID it is given. Verify returns an errs.ErrRefused while another verification
+// runs.
 func (m *Monitor) Verify(ctx context.Context, n *replica.Replica, mark func(context.Context, []byte) error) (Report,
 	error) {
 	marker := make([]byte, markerSize)
@@ -83,7 +88,8 @@ func (m *Monitor) Verify(ctx context.Context, n *replica.Replica, mark func(cont
 		if errors.Is(err, errs.ErrRefused) {
 			return Report{}, fmt.Errorf("%s: %w", member.ID.Name(), err)
 		}
-		begun = append(begun, member) // a request that has failed may still have arrived
+		// Count the member as having begun even after an error, because the request may still have arrived.
+		begun = append(begun, member)
 		if err != nil {
 			parts[i].Error = err.Error()
 		}
@@ -106,11 +112,13 @@ func (m *Monitor) Verify(ctx context.Context, n *replica.Replica, mark func(cont
 	return m.report(n, all, parts), nil
 }
 
-// poll updates the participants that have not finished, and reports whether any are left.
+// poll fetches the progress of a data verification from the members in parts, and reports whether any of them is still
+// running.
 func (m *Monitor) poll(ctx context.Context, n *replica.Replica, marker []byte, parts []participant) (running bool) {
 	var asked []raftnode.Member
 	for _, p := range parts {
-		if p.Error == "" { // poll finished members too, to renew their leases
+		// Poll members that have finished too, so that their part of the verification does not expire.
+		if p.Error == "" {
 			asked = append(asked, p.Member)
 		}
 	}
@@ -137,10 +145,11 @@ func (m *Monitor) poll(ctx context.Context, n *replica.Replica, marker []byte, p
 	return running
 }
 
-// report compares the participants' results, and records the differences from this node's result.
+// report compares the members' results of a data verification and returns the Report. It also records which members
+// differ from this node.
 func (m *Monitor) report(n *replica.Replica, all []raftnode.Member, parts []participant) Report {
-	// A retry can put the marker into the Raft log twice. A member that skipped the first entry reports a higher index,
-	// so use the lowest.
+	// Report the lowest index that any member returned. A retry can write the entry that marks the comparison point
+	// twice, and a member that skipped the first entry returns a higher index.
 	var r Report
 	for _, p := range parts {
 		if p.Result != nil && (r.Index == 0 || p.Result.Index < r.Index) {
@@ -189,7 +198,7 @@ func (m *Monitor) setProgress(text string) {
 	m.progress = text
 }
 
-// Progress describes the verification that this node coordinates. It returns "" if there is none.
+// Progress describes the progress of the data verification that this node coordinates. It returns "" if there is none.
 func (m *Monitor) Progress() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

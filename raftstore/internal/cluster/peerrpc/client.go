@@ -115,7 +115,7 @@ func (p *Peers) ReadAll(ctx context.Context, leader peernet.Peer, proof replica.
 	return parseFoundAll(resp, len(q.Names))
 }
 
-// Term requests a peer's current Raft term asynchronously, and passes the result to answered. Calling forget cancels
+// Term requests a peer's current Raft term asynchronously, and passes the result to callback. Calling forget cancels
 // the request.
 func (p *Peers) Term(ctx context.Context, to peernet.Peer, callback func(uint64, error)) (forget func()) {
 	parse := func(resp []byte, err error) {
@@ -144,7 +144,7 @@ func (p *Peers) Term(ctx context.Context, to peernet.Peer, callback func(uint64,
 	}) {
 		callback(0, errs.ErrClosed)
 	}
-	return func() {} // this request is canceled through ctx instead
+	return func() {} // Return a cancel function that does nothing, because ctx cancels this request.
 }
 
 // ReadIndex requests a read index from the leader: the Raft log index that this node must have applied before it can
@@ -168,8 +168,8 @@ func (p *Peers) ReadIndex(ctx context.Context, leader peernet.Peer, proof replic
 	return at, nil
 }
 
-// Clock requests a peer's current time. The reading is treated as taken when the response arrives. The peer's clock is
-// at least that far by then, so a slow response never makes a session expire early.
+// Clock requests a peer's current time. The result is treated as the peer's time at the moment when the response
+// arrives. The peer's clock can only be later by then, so a slow response never makes a session expire early.
 func (p *Peers) Clock(ctx context.Context, to peernet.Peer) (replica.ClockResponse, error) {
 	code, body, err := p.roundTrip(ctx, to, OpClock, replica.ClockRequest)
 	a, ok := replica.ParseClocks(body, time.Now())

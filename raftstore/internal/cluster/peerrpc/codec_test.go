@@ -19,7 +19,7 @@ func TestWritesWaitForTheirLevel(t *testing.T) {
 	part := entry.Part{Part: wire.Part{Do: wire.DoErase, Key: []byte("key")}}
 	for name, c := range map[string]struct {
 		op    entry.Op
-		first bool // whether the first release supports op
+		first bool // first is set if the project's first release supports op.
 	}{
 		"a string":     {stage(backup.Record{Data: make([]byte, wire.MaxValue)}), true},
 		"a database":   {stage(backup.Record{DB: 1}), false},

@@ -92,8 +92,8 @@ func (p *Peers) connFor(to peernet.Peer) *peerConn {
 	}
 	c := p.conns[to]
 	if c == nil {
-		// Most entries are for nodes that no longer exist, so drop them all. Connections that are still needed are
-		// reopened.
+		// Close all connections when the table is full, because most of them lead to nodes that no longer exist.
+		// Connections that are still needed are reopened.
 		if len(p.conns) >= maxConns {
 			for _, old := range p.conns {
 				p.wg.Go(old.close)
@@ -184,8 +184,8 @@ func (p *Peers) liveOrDial(c *peerConn, to peernet.Peer) (*client.Conn, *attempt
 	return nil, a, nil
 }
 
-// connect dials the peer and completes the attempt a. It uses its own timeout, because several callers share the
-// attempt. It then closes lost, the previous connection, if there was one.
+// connect dials the peer and stores the result in the dial attempt a. It uses its own timeout, because several callers
+// share the attempt. Afterwards it closes lost, the previous connection to the peer, unless lost is nil.
 func (p *Peers) connect(to peernet.Peer, c *peerConn, a *attempt, lost *client.Conn) {
 	ctx, cancel := context.WithTimeout(p.ctx, dialTimeout)
 	nc, name, err := peernet.DialPeer(ctx, p.network, p.security, p.self(), to)

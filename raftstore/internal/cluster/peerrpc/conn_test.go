@@ -109,7 +109,8 @@ func TestDialFails(t *testing.T) {
 		n := &slowNetwork{after: time.Millisecond, fails: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}}
 		p := New(n, nil, noID)
 		defer p.Close()
-		for i := range 3 { // the last two calls fall within redialPause and must not dial
+		// Only the first of the three calls may dial, because the other two follow within redialPause.
+		for i := range 3 {
 			if g := <-getAsync(p, "a", time.Hour); !errors.Is(g.err, syscall.ECONNREFUSED) || n.dialed.Load() != 1 {
 				t.Errorf("call %d: %v after %d attempts", i, g.err, n.dialed.Load())
 			}
@@ -197,7 +198,7 @@ func TestPeersAreBounded(t *testing.T) {
 		}
 		n.after = time.Minute
 		old := p.connFor(peerAt("old"))
-		old.close() // simulate an eviction while a caller still holds the peerConn
+		old.close() // Close the peerConn while the test still holds it, as an eviction from the connection table would.
 		if conn, a, err := p.liveOrDial(old, peerAt("old")); conn != nil || a != nil || err != errAbandoned {
 			t.Errorf("%v, %v, %v", conn, a, err)
 		}

@@ -64,7 +64,8 @@ const wantHash = 2
 
 // These response codes of the peer protocol supplement the wire.Status values.
 const (
-	CodeRetry   = 200 // CodeRetry means that this node is not the leader. Retry with the same request ID.
+	// CodeRetry means that the receiver is not the leader. The sender should retry with the same request ID.
+	CodeRetry   = 200
 	CodeRefused = 201 // CodeRefused means that the request was rejected. The body is the reason.
 	CodeFailed  = 202 // CodeFailed means that the request failed. The body is the error text.
 	CodeSeal    = 204 // CodeSeal means that the two nodes' encryption keys do not match. The body is the reason.

@@ -60,7 +60,8 @@ func NewService(o Options) *Service {
 		MaxMessage: wire.Size(maxPayload),
 		Inline:     true,
 		Logger:     o.Logger.With("port", "peer"),
-		// A node can open at most 32 connections, so even a faulty node can use only half of MaxRequests.
+		// MaxRequests is twice what one node's 32 connections can have in flight, so that a faulty node cannot use it
+		// up.
 		Limits: serve.Limits{RequestTimeout: memberTimeout, MaxInFlight: maxInFlight, MaxRequests: 64 * maxInFlight,
 			MessageTimeout: messageTimeout, WriteTimeout: messageTimeout},
 	})
@@ -86,7 +87,8 @@ type session struct {
 	from, to serverid.ID // from and to are the server IDs of the sender and the intended receiver. to may be empty.
 	remote   string
 	conn     *serve.Conn
-	// count numbers the requests. Each gets its own ordering key, so that none waits for another.
+	// count numbers the requests on this connection. The number serves as the request's ordering key, so that no
+	// request waits for another.
 	count  uint64
 	member chan struct{} // member is a semaphore with one element per membership request in flight.
 }
@@ -153,7 +155,9 @@ func (r *request) dispatch(payload []byte) {
 	case !isAuthorized(r.n, r.from, r.op):
 		r.PeerLog.WarnOf(r.from.Name(), "peer port: request refused: the node is not a member", "remote", r.remote,
 			"from", r.from)
-		if r.forLeader() { // let the sender retry its clients' requests, since it may become a member
+		// Make the sender retry forwarded reads and writes instead of failing them, because it may soon become a
+		// member.
+		if r.forLeader() {
 			r.respond(nil, batch.ErrRetry)
 		} else {
 			r.respond(nil, errs.Refuse("this node is not a member"))
@@ -183,7 +187,9 @@ func (r *request) forLeader() bool {
 // write proposes the operations that a follower has forwarded from its clients. They keep their original request IDs,
 // so that retries are deduplicated.
 func (r *request) write(payload []byte) {
-	ops, err := parseWrite(payload, r.n.Level()) // a follower may have applied a new format level before this node
+	// Check the operations against the format level that this leader writes, not the level that it has applied. A
+	// follower may apply a new level before the leader does.
+	ops, err := parseWrite(payload, r.n.Level())
 	if err != nil {
 		r.respond(nil, err)
 		return
@@ -197,7 +203,9 @@ func (r *request) write(payload []byte) {
 	if delay := r.n.Turns.Delay(ops); delay != nil {
 		r.Waits = true
 		r.do = func(ctx context.Context) {
-			_ = delay.Wait(ctx) // Reservations only affect timing, so the write goes ahead in any case.
+			// Wait for other nodes' reservations on these keys. Ignore the error, because reservations affect only
+			// timing, not correctness.
+			_ = delay.Wait(ctx)
 			r.submit(ops, delay)
 		}
 		return
@@ -206,7 +214,7 @@ func (r *request) write(payload []byte) {
 	r.Waits = over != nil
 	r.do = func(context.Context) {
 		if over != nil {
-			<-over // another node holds a short lease on these keys
+			<-over // Wait until another node's short lease on these keys has ended.
 		}
 		r.submit(ops, nil)
 	}
@@ -221,9 +229,9 @@ func (r *request) submit(ops []entry.Op, delay *reservation.Delay) {
 	})
 }
 
-// read handles a follower's read or read index request. It responds to a read index request immediately if the
-// follower's term, sent with the request, already proves that this node is the leader. All other reads run
-// asynchronously.
+// read handles a follower's request for data or for a read index. Each request carries the follower's term. If that
+// term already proves that this node is the leader, a read index request gets an immediate response. All other requests
+// run asynchronously.
 func (r *request) read(payload []byte) {
 	proof, rest, ok := replica.ParseTermProof(payload)
 	var changes []state.Name
@@ -276,15 +284,17 @@ func (r *request) read(payload []byte) {
 		if err == nil {
 			body, err = readAt(at)
 		}
-		if err != nil || r.HasRoom(len(body)) { // otherwise the read is retried when the output buffer has space
+		// Respond only if the body fits into the output buffer. Otherwise the read is retried when the buffer has
+		// space.
+		if err != nil || r.HasRoom(len(body)) {
 			r.respond(body, err)
 			r.Finish()
 		}
 	}
 }
 
-// readIndex returns the read index for a follower's read. If proof, which carries the follower's term, does not
-// establish that this node is still the leader, readIndex confirms leadership with a quorum.
+// readIndex returns the read index for a follower's read. proof carries the follower's term. If proof is not enough to
+// show that this node is still the leader, readIndex confirms leadership with a quorum.
 func (r *request) readIndex(ctx context.Context, proof replica.TermProof) (replica.ReadIndex, error) {
 	if at, ok := r.n.ProvenIndex(proof); ok {
 		return at, nil

@@ -55,7 +55,7 @@ func (p *Prober) Probe(ctx context.Context, to peernet.Peer) (h Hello, err error
 func (p *Prober) explain(err error) error {
 	switch {
 	case !errors.Is(err, client.ErrLost) && !errors.Is(err, client.ErrNotSent) && !errors.Is(err, client.ErrTimeout) &&
-		// The peer closed the connection before the header was sent.
+		// EPIPE and ECONNRESET mean that the peer closed the connection before the connection header was sent.
 		!errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET):
 		return err
 	case !p.Secure:
@@ -69,7 +69,8 @@ type Result struct {
 	raftnode.Member        // Member is the member's entry in the Raft configuration at the time of the request.
 	Hello           *Hello // Hello is the response. It is nil if the member did not respond or is this node.
 	Err             error  // Err is the error if the member did not respond.
-	// Replacement is the response of a different server at the member's address. Prober.WithReplacements sets it.
+	// Replacement is the hello response of a different server that now listens at the member's address, or nil.
+	// Prober.WithReplacements sets it.
 	Replacement *Hello
 }
 
@@ -98,7 +99,7 @@ func (p *Prober) All(ctx context.Context, n *replica.Replica) Results {
 // WithReplacements returns a copy of all in which Replacement is set for each unreachable member whose address is now
 // used by a different server.
 func (p *Prober) WithReplacements(ctx context.Context, all Results) Results {
-	all = slices.Clone(all) // other watchers share the slice
+	all = slices.Clone(all) // Copy the results before changing them, because other watchers share the slice.
 	all.each(func(m *Result) {
 		if m.Err != nil {
 			m.Replacement = p.Replacement(ctx, m.Member)

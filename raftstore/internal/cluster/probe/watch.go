@@ -16,8 +16,9 @@ type Watcher interface {
 	Observe(Results)
 }
 
-// Watch probes all members whenever a watcher is due, and passes the results to the due watchers, until the replica
-// stops. It rereads the watchers' intervals at least once per pause, and whenever the leader changes.
+// Watch polls the members for the given watchers until the replica stops. Whenever a watcher's interval has elapsed,
+// Watch probes all members and passes the results to that watcher. It rereads the intervals at least once per pause,
+// and whenever the leader changes.
 func (p *Prober) Watch(n *replica.Replica, pause time.Duration, watchers []Watcher) {
 	last := make([]time.Time, len(watchers))
 	looking := make([]atomic.Bool, len(watchers))

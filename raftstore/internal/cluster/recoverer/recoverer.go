@@ -43,7 +43,7 @@ type Found struct {
 	LastIndex uint64
 	LastTerm  uint64
 	Time      time.Time // Time is the timestamp of the last log entry that has one.
-	Sessions  int       // Sessions is the number of sessions stored at that timestamp.
+	Sessions  int       // Sessions is the number of sessions that the node had stored at Time.
 	Removed   bool      // Removed is set if the node had been removed from its cluster.
 	Done      bool      // Done is set if the recovery was applied, and false for a dry run.
 }
@@ -67,7 +67,7 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 		if r, refused = s.planRecovery(id, members); refused != nil || !apply {
 			return nil
 		}
-		if len(r.Members) > 1 { // package recovery explains why the term must be raised
+		if len(r.Members) > 1 { // Raise the Raft term if several members survive. Package recovery explains why.
 			return log.RaiseTerm(recovery.FirstTerm(s.term))
 		}
 		// Leave a gap after the Raft log, so that joining nodes get a snapshot. Replaying the log would no longer
@@ -96,7 +96,7 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 	if !apply {
 		return found, nil
 	}
-	if err := id.Save(dir); err != nil { // this write commits the recovery
+	if err := id.Save(dir); err != nil { // Saving the new identity is the step that commits the recovery.
 		return found, err
 	}
 	found.Done = true
@@ -110,11 +110,13 @@ type nodeState struct {
 	last, term uint64        // last and term identify the last log entry.
 	logTime    uint64
 	sessions   int
-	ahead      uint64 // ahead equals last if the state machine is ahead of the Raft log, and is 0 otherwise.
+	// ahead is the last index if the state machine has applied entries beyond the end of the Raft log, and is 0
+	// otherwise.
+	ahead uint64
 }
 
-// inspect opens a node's files, applies the whole Raft log in memory, and calls end with the result. Apart from what
-// end does, it modifies the files no more than a normal startup would.
+// inspect opens a node's files, applies the whole Raft log in memory, and passes the result to the callback end.
+// inspect itself modifies the files no more than a normal startup would, but the callback may modify them.
 func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFiles,
 	end func(*nodeState, *state.Machine, *raftlog.Log) error) (r nodeState, err error) {
 	kind, err := raftlog.KindOf(dir)
@@ -222,7 +224,7 @@ func (r *nodeState) planRecovery(id datadir.Identity, members []Member) (*recove
 	} else {
 		rec.Members = r.survivors(members)
 	}
-	if id.Recovered != nil { // keep the servers that an earlier recovery excluded
+	if id.Recovered != nil { // Keep listing the servers that an earlier recovery excluded from the cluster.
 		rec.Replaced = id.Recovered.Replaced
 	}
 	for _, m := range r.members {

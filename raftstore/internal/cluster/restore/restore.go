@@ -61,15 +61,16 @@ func (l Log) Replace(ctx context.Context, op entry.Op) (n int, err error) {
 	case wire.NotOK:
 		return 0, errs.Refuse("the backup did not arrive completely, or another restore began; nothing was changed")
 	case state.Occupied:
-		return 0, fmt.Errorf("%w: some were added while the backup was read: %w", errs.ErrRefused, ErrOccupied)
+		return 0, fmt.Errorf("%w: clients added sessions or records while the backup was read: %w",
+			errs.ErrRefused, ErrOccupied)
 	case wire.Disconnected:
 		return 0, ErrUnknown
 	}
 	return int(count), err
 }
 
-// stage adds encoded records to the staging area of the restore with the given id. If records is empty, stage begins
-// that restore and discards whatever another restore has staged.
+// stage adds encoded backup records to the restore with the given id. Clients cannot see the records until the restore
+// completes. If records is empty, stage begins the restore, and discards the records of any other unfinished restore.
 func (l Log) stage(ctx context.Context, id, records []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, StepTimeout)
 	defer cancel()
@@ -118,7 +119,8 @@ func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (r
 	switch {
 	case err == nil, errors.Is(err, errAbandoned), errors.Is(err, errs.ErrNoLeader), errors.Is(err, ErrUnknown):
 	default: // discard the staged items, which take up space on every node
-		const givenUp = math.MaxUint64 // an item count that never matches, which aborts the restore
+		// givenUp is an item count that never matches the number of staged items. Sending it aborts the restore.
+		const givenUp = math.MaxUint64
 		_, _ = replace(context.WithoutCancel(ctx), givenUp)
 	}
 	return read, live, err
@@ -159,11 +161,11 @@ func (o *Options) stageAll(ctx context.Context, id []byte, from *backup.Reader) 
 	return items, context.Cause(ctx)
 }
 
-// split divides a backup into pieces of one log operation each, and passes them to send. If seals is set, it encrypts
-// plaintext items. It fails as soon as the unexpired items exceed the configured limits.
+// split divides a backup into pieces that each fit into one log operation, and passes the pieces to send. If seals is
+// set, it encrypts plaintext items. It fails as soon as the unexpired items exceed the configured limits.
 func (o *Options) split(from *backup.Reader, seals bool, send func([]byte) error) (items uint64, err error) {
 	var piece []byte
-	var live, bytes uint64 // count and total size of the unexpired items
+	var live, bytes uint64 // live and bytes are the number and the total size of the backup's unexpired items.
 	now := o.Sealing.Expiry(0)
 	for {
 		var one backup.Record

@@ -43,11 +43,13 @@ type cleaner struct {
 	*Sealer
 	*replica.Replica
 
-	mark  logMark       // mark is the position up to which the Raft log is purged once the mark is LogAge old.
-	plain uint64        // plain is the count of plaintext writes at the last purge of the Raft log.
-	clean bool          // clean is set once the Raft log has been purged since startup.
-	next  time.Time     // next is the earliest time of the next purge attempt.
-	pause time.Duration // pause is the delay that follows the next failed attempt.
+	// mark is a past position of the Raft log. Once mark is older than LogAge, the entries up to it are purged.
+	mark logMark
+	// plain is the number of plaintext writes that had been applied when the Raft log was last purged of plaintext.
+	plain uint64
+	clean bool          // clean is set once old entries have been purged from the Raft log's files since startup.
+	next  time.Time     // next is the earliest time of the next attempt to purge plaintext from this node's files.
+	pause time.Duration // pause is how long to wait if the next attempt to purge plaintext fails.
 }
 
 // A logMark records the last index of the Raft log at a point in time.
@@ -88,8 +90,8 @@ func (c *cleaner) run() {
 	}
 }
 
-// checkStillSealed clears the record that this node's files are free of plaintext if a plaintext session has arrived
-// since.
+// checkStillSealed checks whether a plaintext session has arrived after this node's files were marked as free of
+// plaintext. If so, it clears that mark.
 func (c *cleaner) checkStillSealed() error {
 	if c.State.Plain() == 0 && c.State.PlainOps() == c.plain {
 		return nil
@@ -108,7 +110,8 @@ func (c *cleaner) plaintextGone() bool {
 // cleanAll purges all leftover plaintext from the state file and the Raft log, and records the time in node.json.
 func (c *cleaner) cleanAll() error {
 	plain := c.State.PlainOps()
-	if err := c.State.Flush(); err != nil { // the state file may still hold the last plaintext sessions
+	// Flush before compacting, because the state file may still hold the last plaintext sessions.
+	if err := c.State.Flush(); err != nil {
 		return err
 	}
 	if _, _, err := c.State.Compact(c.Context); err != nil {
@@ -133,11 +136,15 @@ func (c *cleaner) cleanLog() error {
 	if time.Since(c.mark.when) < c.LogAge {
 		return nil
 	}
-	plain := c.State.PlainOps() // read first, so that all counted writes precede the index read below
+	// Read the count of plaintext writes before the last log index, so that all counted writes are at or before that
+	// index.
+	plain := c.State.PlainOps()
 	now := logMark{c.Raft.LastIndex(), plain, time.Now()}
-	if !c.clean || c.mark.plain != c.plain { // this is the first purge, or new plaintext was written
+	// Rewrite the Raft log only once after startup, and afterwards only if new plaintext was written.
+	if !c.clean || c.mark.plain != c.plain {
 		err := c.cleanLogTo(c.mark.index)
-		if err != nil && !errors.Is(err, raftlog.ErrTooLong) { // a long log soon overwrites the deleted entries anyway
+		// Ignore a log that is too long to rewrite. Such a log soon overwrites the deleted entries anyway.
+		if err != nil && !errors.Is(err, raftlog.ErrTooLong) {
 			return err
 		}
 		c.clean, c.plain = true, c.mark.plain
@@ -183,7 +190,7 @@ func (c *cleaner) advancePast(index uint64) error {
 	for !c.allBeyond(ctx, index) && wait.Poll(ctx, nil) {
 	}
 	if applied, _ := c.State.Applied(); applied <= index {
-		return errors.New("this node has not caught up")
+		return errors.New("this node has not caught up with the Raft log")
 	}
 	return c.Context.Err()
 }
@@ -204,7 +211,8 @@ func (s *Sealer) noteSealed(since *time.Time) error {
 }
 
 // Received must be called when this node receives a snapshot. The snapshot's free pages may contain plaintext, so
-// Received marks this node's files for another purge, unless all members' files are known to be free of plaintext.
+// Received schedules a purge of plaintext from this node's files. No purge is needed if all members' files are known to
+// be free of plaintext.
 func (s *Sealer) Received() error {
 	if d := s.decided.Load(); s.Dir.Identity().SealedSince == nil || d != nil && d.clean {
 		return nil

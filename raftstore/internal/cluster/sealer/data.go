@@ -67,7 +67,9 @@ func (s *Sealer) seal(in state.Space, t wire.Type, id, data []byte, timeout uint
 	if err != nil {
 		return nil, err
 	}
-	if ok, _ := seal.Covers(sealed, expiry); !ok { // the state machine would reject this value on every retry
+	// Fail now if the encryption key does not cover the item's expiry. The state machine would reject the value on
+	// every retry.
+	if ok, _ := seal.Covers(sealed, expiry); !ok {
 		s.warnLog.Warn("cannot store a session: the seal key is not valid yet at the current log time")
 		return nil, wire.Disconnected
 	}

@@ -70,8 +70,8 @@ func (s *Sealer) ResealAll(n *replica.Replica) bool {
 	return !failed.Load()
 }
 
-// mayGrow reports whether all records would still fit in MaxBytes after the plaintext records are encrypted, which
-// makes each of them larger. If they would not fit, encrypting them would cause evictions.
+// mayGrow reports whether the data would still fit in MaxBytes after all plaintext records are encrypted. Encryption
+// makes each record larger, and exceeding MaxBytes would cause evictions.
 func (s *Sealer) mayGrow(n *replica.Replica) bool {
 	need, most := n.State.SealedRecords(), uint64(s.MaxBytes)
 	if most == 0 || need <= most {

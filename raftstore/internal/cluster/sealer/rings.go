@@ -88,7 +88,8 @@ func (s *Sealer) earlyRings() (all ringSet) {
 	if s.keys == nil || !clock.HasMedian() {
 		return nil
 	}
-	// The log time stops while all nodes are down, so add its lag.
+	// Estimate the current time. The log time stops while all nodes are down, so add how far it is behind the voters'
+	// clocks.
 	now := s.Expiry(0) + uint64(max(0, clock.Behind())/time.Millisecond)
 	for _, r := range s.keys.Rings() {
 		if r.Early(now) {
@@ -181,9 +182,9 @@ func (v *memberKeys) majority() bool {
 	return 2*n > v.voters
 }
 
-// choose returns the key ring from own to encrypt new data with, or "" if data must stay plaintext. It picks the ring
-// that the most members have, preferring the newest. It picks a ring from early, which is not yet valid, only if there
-// is no other.
+// choose returns the key ring with which to encrypt new data, or "" if data must stay plaintext. Among this node's
+// rings in own, it picks the ring that the most members have, preferring the newest. early lists the rings that are not
+// valid yet; choose picks one of them only if there is no other ring.
 func (v *memberKeys) choose(own, early ringSet) (ring string) {
 	if !v.seals && v.keyless {
 		return ""
@@ -201,8 +202,9 @@ func (v *memberKeys) choose(own, early ringSet) (ring string) {
 	return ring
 }
 
-// majorityRingHolder detects that this node's key is in the minority. If a majority of the voters shares a key ring and
-// no ring in own has such a majority, it returns the name of one of those voters. Otherwise it returns "".
+// majorityRingHolder detects that this node's encryption key is in the minority. That is the case if a majority of the
+// voters shares a key ring, but no majority shares any of this node's rings in own. It then returns the name of a voter
+// in that majority, and otherwise "".
 func (v *memberKeys) majorityRingHolder(own ringSet) (inside string) {
 	for _, m := range v.responded {
 		for _, r := range m.rings {

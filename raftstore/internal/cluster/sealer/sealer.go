@@ -54,10 +54,11 @@ type Options struct {
 // safe for concurrent use.
 type Sealer struct {
 	Options
-	keys        *seal.Keys      // keys is nil if the node has no key file.
-	warnLog     *ratelog.Logger // warnLog rate-limits warnings about encryption and decryption failures.
-	decided     atomic.Pointer[decision]
-	warnNoSpace sync.Once // warnNoSpace logs, only once, that records stay plaintext for lack of space.
+	keys    *seal.Keys      // keys is nil if the node has no key file.
+	warnLog *ratelog.Logger // warnLog rate-limits warnings about encryption and decryption failures.
+	decided atomic.Pointer[decision]
+	// warnNoSpace ensures that the warning about records that stay plaintext for lack of space is logged only once.
+	warnNoSpace sync.Once
 
 	mu     sync.Mutex
 	logged map[string]string // logged maps each node name to the key problem that was last logged for it.
@@ -84,7 +85,8 @@ func New(o Options) (*Sealer, error) {
 	for _, r := range keys.Rings() {
 		s.Logger.Info("seal key", "ring", r.ID, "fingerprint", r.Fingerprint, "epoch", r.Epoch)
 	}
-	if id.Sealing && len(keys.Rings()) == 1 { // with only one key ring, there is no need to wait for the other members
+	// Start encrypting immediately if encryption was on before and there is only one key ring to choose from.
+	if id.Sealing && len(keys.Rings()) == 1 {
 		s.decided.Store(&decision{seals: true})
 	}
 	s.keys = keys
@@ -141,7 +143,7 @@ func (s *Sealer) Seals() (bool, error) {
 	return d.seals, nil
 }
 
-// EpochEnds reports whether a key epoch ends between the log times before and now, both in Unix milliseconds.
+// EpochEnds reports whether an encryption key expires between the log times before and now, both in Unix milliseconds.
 func (s *Sealer) EpochEnds(before, now uint64) bool { return s.keys != nil && s.keys.Due(before, now) }
 
 // A Status describes the state of a node's encryption at rest.

@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// keylessTimeout is how long a member that reported having no key still counts as keyless after it stops responding.
-// Enabling encryption is irreversible, so one slow response must not trigger it.
+// keylessTimeout is how long an unreachable member is still assumed to have no encryption key, if that was its last
+// report. Enabling encryption is irreversible, so one slow response must not trigger it.
 const keylessTimeout = 10 * time.Second
 
 // A decision is this node's encryption state, derived from the last round of probes to which a majority responded.
@@ -45,7 +45,7 @@ func (w *watcher) Interval() time.Duration {
 	return w.Tick
 }
 
-// advanceKeys erases the keys of the epochs that have ended according to the cluster's log time.
+// advanceKeys erases the encryption keys that have expired according to the cluster's log time.
 func (s *Sealer) advanceKeys(n *replica.Replica) {
 	if s.keys == nil {
 		return
@@ -183,6 +183,8 @@ func (s *Sealer) use(ring string) (id seal.RingID, err error) {
 	} else if id != s.keys.Sealing() {
 		s.Logger.Info("new sessions are sealed with another ring", "ring", id)
 	}
-	_ = s.keys.Use(id) // If the ring was just dropped from the key file, the newest ring is used until the next check.
+	// Switch to the key ring. Use fails only if the ring was just dropped from the key file, and the newest ring is
+	// then used until the next check.
+	_ = s.keys.Use(id)
 	return id, nil
 }

@@ -36,7 +36,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress,
 		return err
 	}
 	if over := t.health.outage(serverid.ID(id), req.Term); over != nil && t.hooks.Sends != nil {
-		req.Entries = nil // free the entries during a possibly long outage; Raft rereads them when it retries
+		// Free the entries, because the follower may be down for a long time. Raft rereads them when it retries.
+		req.Entries = nil
 		waitWhileDown(over, func() bool { return t.hooks.Sends(serverid.ID(id), string(address), req.Term) })
 		return errDown
 	}
@@ -91,9 +92,9 @@ func newPipeline(inner raft.AppendPipeline, fit func(*raft.AppendEntriesRequest)
 	return p
 }
 
-// pass forwards responses to Raft in order. It closes the pipeline if wait fails, because Raft must not count that
-// response. It also closes the pipeline after a rejected request: Raft stops reading responses then, and could
-// otherwise block forever on a full pipeline.
+// pass forwards the followers' responses to Raft in order. It closes the pipeline if p.wait fails for a response,
+// because Raft must not count that response. It also closes the pipeline after a rejected request: Raft stops reading
+// responses then, and could otherwise block forever on a full pipeline.
 func (p *pipeline) pass() {
 	for {
 		select {
@@ -139,10 +140,11 @@ func (p *pipeline) Close() (err error) {
 	return err
 }
 
-// fit resizes an AppendEntries request to at most sendBytes of entries, or a single entry, so that receivers can bound
-// the request size. If Raft stopped at ReadEntries and there is space left, fit adds the entries that follow. This is
-// needed because Raft limits only the number of entries, and would read hundreds of large entries to send a few. Raft
-// learns what was sent from the modified request.
+// fit resizes an AppendEntries request in place, so that it holds at most sendBytes of entries or a single larger
+// entry. Receivers can therefore bound the request size. Raft learns what was sent from the modified request.
+//
+// Raft limits only the number of entries per request, and with a high limit would read hundreds of large entries to
+// send a few. So Raft reads at most ReadEntries entries, and fit appends the following entries if there is space left.
 func (t *Transport) fit(req *raft.AppendEntriesRequest) error {
 	t.resize(req)
 	if t.hooks.Leads != nil && !t.hooks.Leads(req.Term) {

@@ -38,7 +38,8 @@ func TestRequestIsFilled(t *testing.T) {
 		{ReadEntries, 100, 30, 30},
 		{ReadEntries, 100, 2 * MaxEntries, MaxEntries},
 		{ReadEntries, sendBytes / 20, 30, 20},
-		{ReadEntries - 1, 100, 30, ReadEntries - 1}, // Raft read fewer than its limit, so it reached the end of the log
+		// A request with fewer than ReadEntries entries is not extended, because Raft has reached the end of the log.
+		{ReadEntries - 1, 100, 30, ReadEntries - 1},
 		{0, 100, 30, 0},
 	} {
 		entry := func(index uint64) *raft.Log {
@@ -56,7 +57,8 @@ func TestRequestIsFilled(t *testing.T) {
 			if n := len(req.Entries); n != c.want || n > 0 && acknowledged(&req) != uint64(n) {
 				t.Errorf("%+v: %d entries, want %d", c, n, c.want)
 			}
-			if (err == nil) != leads { // after losing leadership, the entries might come from another leader
+			// Fit must fail after this node has lost leadership, because the entries might come from another leader.
+			if (err == nil) != leads {
 				t.Errorf("this node leads: %v, %v", leads, err)
 			}
 		}

@@ -8,9 +8,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// These constants limit the connections that the peer port keeps open. At a limit, an existing connection of the same
-// category is closed, so that a flood cannot lock out other nodes. For a single node that is its oldest connection;
-// otherwise package fair chooses.
+// These constants limit the connections that the peer port keeps open. When a limit is reached, an existing connection
+// that counts towards the same limit is closed, so that a flood cannot lock out other nodes. At the per-node limit, the
+// node's oldest connection is closed. At the other limits, package fair chooses the connection.
 const (
 	maxUnidentified = 128 // maxUnidentified limits the connections that have not yet sent and proved a server ID.
 	maxPerNode      = 32  // maxPerNode limits the connections from one node. A healthy node has about ten.
@@ -86,8 +86,8 @@ func (p *conns) identified(c *accepted, from serverid.ID, member bool) {
 	}
 }
 
-// add adds c to the connection group kind. If the group has reached limit, add first closes another of its connections.
-// p.mu must be held.
+// add adds c to kind, a group of connections that share a limit. If the group already has limit connections, add first
+// closes one of them. p.mu must be held.
 func (p *conns) add(kind *fair.Conns[*accepted], limit int, c *accepted) {
 	if kind.Len() >= limit {
 		if other, ok := kind.Take(); ok {

@@ -36,7 +36,8 @@ func TestManyConnections(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		bound int
-		from  func(i int) serverid.ID // the sender of connection i; empty means that no header is sent
+		// from returns the sender ID of connection i. An empty ID means that the connection sends no header.
+		from func(i int) serverid.ID
 	}{
 		{"that never greet", maxUnidentified, func(int) serverid.ID { return "" }},
 		{"of one stranger", maxPerNode, func(int) serverid.ID { return "x/00000001" }},

@@ -29,8 +29,8 @@ type followerHealth struct {
 	down map[serverid.ID]outage
 }
 
-// An outage is a period during which a follower misses heartbeats. It applies to one term only, so a leader of a later
-// term makes its own attempt before it waits.
+// An outage is a period during which a follower does not respond to heartbeats. It applies to one Raft term only, so
+// that in a later term the leader tries the follower again before it waits.
 type outage struct {
 	term uint64
 	over chan struct{}

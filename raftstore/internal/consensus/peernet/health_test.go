@@ -29,9 +29,10 @@ func TestFollowerHealth(t *testing.T) {
 	cases := []struct {
 		name   string
 		before []beat
-		waits  bool   // whether replication should block after the heartbeats in before
+		waits  bool   // waits is set if replication should block after the heartbeats in the field before.
 		after  []beat // the heartbeats that happen while replication is blocked
-		stops  bool   // whether the wait ends only because the leader stops replicating
+		// stops is set if replication should stay blocked until the leader stops replicating to the follower.
+		stops bool
 	}{
 		{"nothing is known of it", nil, false, nil, false},
 		{"it answers", []beat{{id, term, nil}}, false, nil, false},

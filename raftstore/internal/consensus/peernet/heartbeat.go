@@ -46,12 +46,12 @@ func (t *Transport) respondToHeartbeat(rpc raft.RPC) bool {
 	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: header, Term: req.Term, LastLog: last, Success: true}, nil)
 	select {
 	case t.heartbeats <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:
-	default: // an earlier heartbeat is still queued for Raft
+	default: // Drop this heartbeat, because an earlier heartbeat is still queued for Raft.
 	}
 	return true
 }
 
-// forwardHeartbeats passes heartbeats that the transport has already responded to on to Raft, so that Raft resets its
+// forwardHeartbeats delivers heartbeats to Raft after the transport has responded to them, so that Raft resets its
 // election timer.
 func (t *Transport) forwardHeartbeats() {
 	for {

@@ -104,8 +104,8 @@ func (l *Layer) maxSnapshot() int64 {
 	return 0
 }
 
-// hand passes the connection c, wrapped as asRaft, to Accept. It returns false if the Layer or the port is closed
-// first.
+// hand passes the incoming connection c to a caller of Accept, which receives it as asRaft. It returns false if the
+// Layer or the peer port is closed first.
 func (l *Layer) hand(c *accepted, asRaft net.Conn) bool {
 	l.mu.Lock()
 	l.conns = append(slices.DeleteFunc(l.conns, func(c *accepted) bool { return !l.mux.conns.has(c) }), c)
@@ -114,11 +114,11 @@ func (l *Layer) hand(c *accepted, asRaft net.Conn) bool {
 	case l.accepted <- asRaft:
 	case <-l.done:
 		return false
-	case <-l.mux.ended: // the port may close before any Raft instance calls Accept
+	case <-l.mux.ended: // Stop waiting if the peer port closes, because no Raft instance may ever call Accept.
 		return false
 	}
 	select {
-	case <-l.done: // a concurrent Close may have missed this connection
+	case <-l.done: // Close the connection if the Layer was closed concurrently, because Layer.Close may have missed it.
 		c.Close()
 	default:
 	}
@@ -151,7 +151,7 @@ func (l *Layer) Close() error {
 // Addr returns the address that this node advertises to other nodes.
 func (l *Layer) Addr() net.Addr { return address(l.self.Address) }
 
-var errHeld = errors.New("this node is still checking that it is not a copy of another")
+var errHeld = errors.New("this node is still checking that its data directory is not a copy of another node's")
 
 // dialTimeout is the maximum duration of Dial. TCP retransmits a lost packet after one second, then two, four and so
 // on, so a new connection attempt gets through sooner than a longer wait.
@@ -210,8 +210,9 @@ func (c *announced) Close() error {
 	return c.Conn.Close()
 }
 
-// announcedTTL is how long a node's announced address is used, and also how long the address is ignored after a failed
-// connection. A node keeps announcing its new address until the Raft configuration has it.
+// announcedTTL is how long this node keeps dialing an address that another node has announced as its new address. It is
+// also how long such an address is ignored after a failed connection. A node keeps announcing its new address until the
+// Raft configuration has it.
 const announcedTTL = 5 * time.Second
 
 // maxSeen is the maximum number of nodes whose announced addresses are remembered. A cluster has far fewer members.
@@ -219,7 +220,7 @@ const maxSeen = 256
 
 type sighting struct {
 	address string
-	when    time.Time // when is the time of the last announcement.
+	when    time.Time // when is the last time at which the node announced its address.
 	missed  time.Time // missed is when a connection to the announced address last failed.
 }
 

@@ -22,8 +22,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// handshakeTimeout is the time limit for a new connection's TLS handshake and header. It applies again to the first
-// byte after the header.
+// handshakeTimeout is the time limit for a new connection's TLS handshake and header. After the header, the sender has
+// the same time again to send its first byte.
 const handshakeTimeout = 5 * time.Second
 
 // A Network opens the connections between nodes.

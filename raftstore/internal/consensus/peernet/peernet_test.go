@@ -274,7 +274,7 @@ func (f *flaky) Accept() (net.Conn, error) {
 // running, and that it delivers requests.
 func TestRaftConnection(t *testing.T) {
 	m := listen(t, refuseAll)
-	expectClosed(t, dialTo(t, m, headerForSelf...)) // refused, because no Layer exists yet
+	expectClosed(t, dialTo(t, m, headerForSelf...)) // A Raft connection is refused while no Layer exists.
 	l := layer(m, self)
 	if l.Addr().String() != "node:1" || l.Addr().Network() != "tcp" {
 		t.Errorf("address %v", l.Addr())
@@ -368,12 +368,12 @@ func TestClose(t *testing.T) {
 	})
 	l := layer(m, self)
 	conns := []net.Conn{
-		dialTo(t, m),           // has sent nothing
-		dialTo(t, m, kindPeer), // has sent an incomplete header
-		dialTo(t, m, headerFrom(t, "n2/00000001")...), // is being served
-		dialTo(t, m, headerForSelf...),                // is accepted by the Layer below
-		dialTo(t, m, headerForSelf...),                // is still waiting for Accept
-		dialTo(t, m, 'x', 0, 1),                       // is rejected as an unknown protocol
+		dialTo(t, m),           // a connection that has sent nothing
+		dialTo(t, m, kindPeer), // a connection that has sent an incomplete header
+		dialTo(t, m, headerFrom(t, "n2/00000001")...), // a connection that is being served
+		dialTo(t, m, headerForSelf...),                // a Raft connection that the Layer accepts below
+		dialTo(t, m, headerForSelf...),                // a Raft connection that is still waiting for Accept
+		dialTo(t, m, 'x', 0, 1),                       // a connection that is rejected for its unknown protocol
 	}
 	if _, err := l.Accept(); err != nil {
 		t.Fatal(err)
@@ -417,7 +417,8 @@ func TestRejectedConnectionLogging(t *testing.T) {
 			Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 		testutil.OK(t, err)
 		nc := dialTo(t, m, c.first)
-		_ = nc.(*net.TCPConn).CloseWrite() // this fails only if the connection is already closed
+		// Ignore the error: CloseWrite fails only if the connection is already closed.
+		_ = nc.(*net.TCPConn).CloseWrite()
 		expectClosed(t, nc)
 		m.Close()
 		if !strings.Contains(log.String(), c.want) {
@@ -507,7 +508,7 @@ func TestSeen(t *testing.T) {
 	reached("127.0.0.1:1")
 	others.Seen(Peer{"n1/00000001", "127.0.0.1:1"})
 	reached(here)
-	// The node keeps announcing an address at which a different node is listening.
+	// Simulate a stale announcement: n1 announces an address at which n3 is listening.
 	wrong := listen(t, refuseAll)
 	layer(wrong, Peer{"n3/00000001", "node:3"})
 	others.Seen(Peer{"n1/00000001", wrong.Addr().String()})
@@ -531,7 +532,7 @@ func TestAcked(t *testing.T) {
 	a.note("n2/00000001", 3, 10, 0)
 	a.note("n2/00000001", 3, 7, 0)
 	a.note("n3/00000001", 3, 5, 0)
-	a.note("n2/00000001", 2, 99, 0) // a late response from an earlier term
+	a.note("n2/00000001", 2, 99, 0) // A late acknowledgement from an earlier term must be ignored.
 	for _, c := range []struct {
 		id   serverid.ID
 		term uint64

@@ -20,8 +20,8 @@ const (
 	// smallRPC is the size, in bytes, above which an incoming Raft request must acquire one of the largeRPCSlots.
 	smallRPC = 1 << 20
 
-	// largeRPCs is how many Raft requests larger than smallRPC are received from members concurrently, which bounds
-	// their memory. All non-members together get one more.
+	// largeRPCs is the maximum number of Raft requests larger than smallRPC that this node receives from members
+	// concurrently. The limit bounds their memory. All non-members together may send one additional large request.
 	largeRPCs = 3
 )
 
@@ -45,14 +45,16 @@ type rpcConn struct {
 
 	timed  bool          // timed is set while a read deadline is active.
 	piece  int           // piece counts the snapshot bytes received since the last multiple of pieceSize.
-	waited time.Duration // waited is the time spent waiting for the bytes counted in piece.
-	slot   chan struct{} // slot is the semaphore from which a slot was last acquired.
+	waited time.Duration // waited is the time spent waiting for the current pieceSize bytes of a snapshot.
+	slot   chan struct{} // slot is the semaphore that this connection last acquired to receive a large request.
 	taken  atomic.Bool
 	closed atomic.Bool
 }
 
 func (c *rpcConn) Read(p []byte) (int, error) {
-	if !c.isLarge() { // Raft reads again only after it has responded to the previous request.
+	// Release the semaphore that limits large requests once such a request is complete. Raft reads again only after it
+	// has responded to the request.
+	if !c.isLarge() {
 		c.releaseSlot()
 	}
 	began, inSnapshot := time.Now(), c.scan.inSnapshot()

@@ -110,7 +110,9 @@ func TestLargeRequestsAreLimited(t *testing.T) {
 		if len(done) != largeRPCs {
 			t.Fatalf("%d requests were read at once, want %d", len(done), largeRPCs)
 		}
-		go conns[<-done].Read(make([]byte, 1)) // read again, as Raft does after it has responded
+		// Read again from one finished connection, as Raft does after it has responded. This lets another large request
+		// in.
+		go conns[<-done].Read(make([]byte, 1))
 		synctest.Wait()
 		if len(done) != largeRPCs {
 			t.Errorf("the next request did not get the free slot")

@@ -52,13 +52,14 @@ type scanner struct {
 	size  int // size is the number of bytes in the current request so far.
 	items int // items is the number of values in the current request so far.
 	stack []level
-	field field        // field identifies the top-level field whose value comes next.
-	keep  []byte       // keep buffers a scalar or short string, which may span several reads.
-	skip  int64        // skip is the number of string or snapshot bytes still to be skipped.
-	do    func() error // do is called once keep is complete. It is nil while nothing is being buffered.
-	want  int          // want is the length at which keep is complete.
-	raw   int64        // raw is the size of the snapshot data that follows the current request.
-	hasID bool         // hasID is set once the current request has carried the sender's ID.
+	field field  // field identifies the top-level field whose value comes next.
+	keep  []byte // keep buffers the bytes of a number or short string, which may arrive in several reads.
+	skip  int64  // skip is the number of string or snapshot bytes still to be skipped.
+	// do is called when the buffer keep has reached want bytes. It is nil while nothing is being buffered.
+	do    func() error
+	want  int   // want is the number of bytes to collect in the buffer keep.
+	raw   int64 // raw is the size of the snapshot data that follows the current request.
+	hasID bool  // hasID is set once the current request has carried the sender's ID.
 }
 
 // A level is a MessagePack array or map that the scanner is currently inside.
@@ -112,7 +113,7 @@ func (s *scanner) scan(b []byte) error {
 			}
 		case s.kind < 0:
 			if b[0] >= rpcKinds {
-				return fmt.Errorf("%w: its kind is %d", errRPC, b[0])
+				return fmt.Errorf("%w: unknown request kind %d", errRPC, b[0])
 			}
 			s.kind, s.size, s.items, s.raw, s.hasID = int(b[0]), 0, 0, 0, false
 			b = b[1:]
@@ -136,13 +137,13 @@ func (s *scanner) value(first byte) error {
 		return err
 	}
 	if len(s.stack) == 0 && first>>4 != 0x8 && first != 0xde && first != 0xdf {
-		return fmt.Errorf("%w: it is not a map", errRPC)
+		return fmt.Errorf("%w: the request is not a MessagePack map", errRPC)
 	}
 	if len(s.stack) == 1 && s.stack[0].left%2 == 0 { // a top-level map key, which names a field
 		// Accept only short strings here. Raft's decoder would also read other types as a string, such as an array of
 		// small integers.
 		if first <= 0xa0 || first > 0xbf {
-			return fmt.Errorf("%w: a field's name begins with 0x%02x", errRPC, first)
+			return fmt.Errorf("%w: a field name is not a short string (MessagePack type 0x%02x)", errRPC, first)
 		}
 		return s.collect(int(first&0x1f), s.key)
 	}
@@ -183,7 +184,7 @@ func (s *scanner) value(first byte) error {
 	case 0xde, 0xdf:
 		return s.fixed(2<<(first-0xde), func(n uint64, _ int) error { return s.container(int64(n), true) })
 	}
-	return fmt.Errorf("%w: a value begins with 0x%02x", errRPC, first)
+	return fmt.Errorf("%w: unknown MessagePack type 0x%02x", errRPC, first)
 }
 
 // fixed reads a big-endian integer of width bytes, which is either a value or a length prefix, and passes it to do.
@@ -207,7 +208,7 @@ func (s *scanner) collect(n int, do func() error) error {
 // grow adds n bytes to the request's size before they are read, and fails if the size would exceed maxRPC.
 func (s *scanner) grow(n int64) error {
 	if n > maxRPC || s.size+int(n) > maxRPC {
-		return fmt.Errorf("%w: over %d bytes", errRPC, maxRPC)
+		return fmt.Errorf("%w: the request is over %d bytes", errRPC, maxRPC)
 	}
 	s.size += int(n)
 	return nil
@@ -233,7 +234,8 @@ func (s *scanner) text(n int64) error {
 	}
 	return s.collect(int(n), func() error {
 		if string(s.keep) != string(s.from) {
-			return fmt.Errorf("%w: it has the ID %.80q, on the connection of %q", errRPC, s.keep, s.from)
+			return fmt.Errorf("%w: the request has the ID %.80q, but the connection belongs to %q",
+				errRPC, s.keep, s.from)
 		}
 		s.hasID = true
 		return s.ended()
@@ -243,7 +245,7 @@ func (s *scanner) text(n int64) error {
 // key validates the field name in s.keep and records which field's value follows.
 func (s *scanner) key() error {
 	if bytes.ContainsFunc(s.keep, func(c rune) bool { return (c|0x20) < 'a' || (c|0x20) > 'z' }) {
-		return fmt.Errorf("%w: a field's name is %q", errRPC, s.keep)
+		return fmt.Errorf("%w: the field name %q contains characters other than letters", errRPC, s.keep)
 	}
 	err := s.ended()
 	switch string(s.keep) {
@@ -260,7 +262,7 @@ func (s *scanner) key() error {
 // other skips a value of n bytes that needs no validation. It fails if an ID or a snapshot size was expected.
 func (s *scanner) other(n int64) error {
 	if s.field != fieldOther {
-		return fmt.Errorf("%w: a field is of another type", errRPC)
+		return fmt.Errorf("%w: the sender ID or the snapshot size has the wrong type", errRPC)
 	}
 	if err := s.grow(n); err != nil {
 		return err
@@ -275,7 +277,7 @@ func (s *scanner) other(n int64) error {
 // container starts scanning an array of n values, or a map of n pairs.
 func (s *scanner) container(n int64, isMap bool) error {
 	if s.field != fieldOther || len(s.stack) >= maxRPCDepth {
-		return fmt.Errorf("%w: values within values", errRPC)
+		return fmt.Errorf("%w: an array or map is nested too deeply, or within a scalar field", errRPC)
 	}
 	if n > maxRPCItems {
 		return fmt.Errorf("%w: more than %d values", errRPC, maxRPCItems)
@@ -302,7 +304,7 @@ func (s *scanner) ended() error {
 		s.stack = s.stack[:len(s.stack)-1]
 	}
 	if !s.hasID {
-		return fmt.Errorf("%w: it has no ID", errRPC)
+		return fmt.Errorf("%w: the request has no ID field", errRPC)
 	}
 	s.kind = -1
 	s.skip = s.raw

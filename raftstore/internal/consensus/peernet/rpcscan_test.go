@@ -37,7 +37,7 @@ func requests(t testing.TB) map[string][]byte {
 	for i := range 300 {
 		size := i
 		if i%100 == 99 {
-			size = i * 300 // exercise every size of MessagePack length prefix
+			size = i * 300 // Vary the size, to exercise every width of MessagePack length prefix.
 		}
 		entries = append(entries, &raft.Log{Index: uint64(i + 7), Term: 1 << 40, Data: make([]byte, size),
 			Extensions: []byte("x"), AppendedAt: time.Now()})
@@ -100,8 +100,8 @@ func TestScanRefuses(t *testing.T) {
 	}{
 		{"another ID", `has the ID "n2/00000001"`, other},
 		{"no ID", "no ID", encoded(t, rpcRequestVote, &struct{ Term int }{5})},
-		{"an empty ID", "another type", encoded(t, rpcRequestVote, &raft.RequestVoteRequest{Term: 5})},
-		{"a number for an ID", "another type", []byte{0, 0x81, 0xa2, 'I', 'D', 5}},
+		{"an empty ID", "wrong type", encoded(t, rpcRequestVote, &raft.RequestVoteRequest{Term: 5})},
+		{"a number for an ID", "wrong type", []byte{0, 0x81, 0xa2, 'I', 'D', 5}},
 		{"a list for an ID", "within", []byte{0, 0x81, 0xa2, 'I', 'D', 0x91}},
 		{"an unknown kind", "kind", []byte{5}},
 		{"a list", "not a map", []byte{0, 0x91}},
@@ -114,8 +114,8 @@ func TestScanRefuses(t *testing.T) {
 		{"depth", "within", append(header(0, 2), 0xa1, 'x', 0x91, 0x91, 0x91, 0x91)},
 		{"a long snapshot", "at most", append(header(2, 2), 0xa4, 'S', 'i', 'z', 'e', 0xce, 0x7f, 0xff, 0xff, 0xff)},
 		{"a snapshot below nothing", "at most", append(header(2, 2), 0xa4, 'S', 'i', 'z', 'e', 0xff)},
-		{"a snapshot of a string", "another type", append(header(2, 2), 0xa4, 'S', 'i', 'z', 'e', 0xa1, 'x')},
-		{"an unused byte", "begins with", append(header(0, 2), 0xa1, 'x', 0xc1)},
+		{"a snapshot of a string", "wrong type", append(header(2, 2), 0xa4, 'S', 'i', 'z', 'e', 0xa1, 'x')},
+		{"an unused byte", "unknown MessagePack type", append(header(0, 2), 0xa1, 'x', 0xc1)},
 		{"a list for a field's name", "name", append(header(0, 2), 0x92, 'I', 'D')},
 		{"a long field's name", "name", append(header(0, 2), 0xd9, 2, 'I', 'D')},
 		{"an empty field's name", "name", append(header(0, 2), 0xa0)},

@@ -35,7 +35,7 @@ type Transport struct {
 	heartbeats chan raft.RPC
 	done       chan struct{}
 	once       sync.Once
-	handed     atomic.Uint64 // handed is the term in which the leader has asked this node to take over.
+	handed     atomic.Uint64 // handed is the Raft term in which the leader has transferred leadership to this node.
 }
 
 // Hooks are the callbacks from a Transport to its Raft node. Any of them may be nil.
@@ -58,8 +58,9 @@ type Hooks struct {
 	// entries that Raft has read itself.
 	Entry func(index uint64) *raft.Log
 
-	// Leads reports whether this node is still the leader in term. If not, a request is not sent, because another
-	// leader may have replaced its entries while they were being read. If Leads is nil, the check is skipped.
+	// Leads reports whether this node is still the leader in term. If it is not, the transport does not send an
+	// AppendEntries request, because another leader may have replaced the entries while they were being read. If Leads
+	// is nil, the check is skipped.
 	Leads func(term uint64) bool
 
 	// Sends reports whether this node is still the leader in term and the member id is still configured at address.

@@ -83,7 +83,7 @@ func (n *Node) admits(rpc raft.RPC) bool {
 	case *raft.InstallSnapshotRequest:
 		n.health.markAlive(from)
 		n.noteLeaderTerm(from, req.Term)
-		go n.install(rpc, req) // exits when the request completes or the transport closes
+		go n.install(rpc, req) // The goroutine exits when the request completes or the transport closes.
 		return false
 	case *raft.RequestVoteRequest:
 		return n.admitsVote(rpc, from, req)
@@ -109,14 +109,14 @@ func reject(rpc raft.RPC, err error) {
 		rpc.Respond(nil, err)
 		return
 	}
-	go func() { // exits at the latest when the connection closes
+	go func() { // The goroutine exits at the latest when the connection closes.
 		_, _ = io.Copy(io.Discard, rpc.Reader)
 		rpc.Respond(nil, err)
 	}()
 }
 
-// mayLead reports whether this node accepts the server id as a leader for the given AppendEntries or InstallSnapshot
-// request, by the rules at the top of this file. It returns true for all other requests.
+// mayLead reports whether this node accepts the server id as a leader, given that server's AppendEntries or
+// InstallSnapshot request. The rules are at the top of this file. mayLead returns true for all other kinds of request.
 func (n *Node) mayLead(id serverid.ID, command any) bool {
 	var term uint64
 	switch req := command.(type) {
@@ -151,7 +151,9 @@ func (n *Node) admitsVote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteR
 	switch {
 	case n.Voter(from):
 	case n.isMoreUpToDate(req.LastLogIndex, req.LastLogTerm):
-		req.ID = nil // without an ID, Raft does not check the candidate against its configuration
+		// Clear the candidate's ID, so that Raft does not reject a candidate that is missing from this node's
+		// configuration.
+		req.ID = nil
 		req.LeadershipTransfer = false
 	default:
 		rpc.Respond(&raft.RequestVoteResponse{RPCHeader: n.header(), Term: n.raft.CurrentTerm()}, nil)
@@ -163,7 +165,7 @@ func (n *Node) admitsVote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteR
 	if index, term := n.LastEntry(); req.LastLogTerm > term || req.LastLogTerm == term && req.LastLogIndex >= index {
 		n.health.mayVote(from, time.Now(), n.opts.Heartbeat)
 	}
-	go n.vote(rpc, from, req) // exits when the request completes or the transport closes
+	go n.vote(rpc, from, req) // The goroutine exits when the request completes or the transport closes.
 	return false
 }
 
@@ -186,14 +188,16 @@ func (n *Node) handlePreVote(rpc raft.RPC, from serverid.ID, req *raft.RequestPr
 	}
 	resp.Term = req.Term
 	if index, term := n.LastEntry(); !longer && (req.LastLogIndex != index || req.LastLogTerm != term) {
-		n.health.skipWait() // this node's log is more up to date, so it should campaign now
+		// Start this node's own campaign without delay, because its log is more up to date than the candidate's log.
+		n.health.skipWait()
 		return
 	}
 	resp.Granted = n.health.grantPreVote(n.id < from && !longer, n.opts.Heartbeat/2)
 }
 
-// hasLeader reports whether this node is the leader, follows a leader other than candidate, or has just voted for
-// another node. It dials that leader to check whether its process has died, instead of waiting for a timeout.
+// hasLeader reports whether this node has a leader other than candidate. That is the case if this node leads, follows
+// another leader, or has just voted for another node. hasLeader dials that leader to check whether its process has
+// died, instead of waiting for a timeout.
 func (n *Node) hasLeader(candidate serverid.ID) bool {
 	leader := n.LeaderID()
 	if leader == "" || n.health.isGone(leader) {
@@ -205,7 +209,7 @@ func (n *Node) hasLeader(candidate serverid.ID) bool {
 	case n.id:
 		return true
 	}
-	m, _ := n.Member(leader) // the leader may not be in this node's configuration yet
+	m, _ := n.Member(leader) // Ignore a failed lookup, because the leader may not be in this node's configuration yet.
 	m.ID = leader
 	if n.health.isGone(leader) || n.refused(n.Peer(m)) {
 		n.health.markDead(leader)
@@ -240,7 +244,7 @@ func (n *Node) preVotes(ctx context.Context) bool {
 			continue
 		}
 		asked++
-		go func() { // exits at the latest when the transport times out
+		go func() { // The goroutine exits at the latest when the transport times out.
 			var resp raft.RequestPreVoteResponse
 			err := n.transport.RequestPreVote(raft.ServerID(m.ID), raft.ServerAddress(m.Address), req, &resp)
 			if err != nil || !resp.Granted {
@@ -306,7 +310,7 @@ func (n *Node) validate(command any) error {
 
 func (n *Node) validateTerm(term uint64) error {
 	if own := n.raft.CurrentTerm(); term > own && term-own > maxTermsAhead {
-		return fmt.Errorf("%w: term %d, when this node's is %d", errInvalidRequest, term, own)
+		return fmt.Errorf("%w: term %d is too far ahead of this node's term %d", errInvalidRequest, term, own)
 	}
 	return nil
 }
@@ -319,11 +323,12 @@ func (n *Node) validateAppend(req *raft.AppendEntriesRequest) error {
 	for _, e := range req.Entries {
 		switch {
 		case e == nil:
-			return fmt.Errorf("%w: an entry is missing", errInvalidRequest)
+			return fmt.Errorf("%w: the request contains a nil log entry", errInvalidRequest)
 		case e.Index != index+1:
-			return fmt.Errorf("%w: entry %d follows entry %d", errInvalidRequest, e.Index, index)
+			return fmt.Errorf("%w: log entries are not consecutive: entry %d follows entry %d",
+				errInvalidRequest, e.Index, index)
 		case e.Term < term || e.Term > req.Term:
-			return fmt.Errorf("%w: entry %d of term %d follows one of term %d, in term %d",
+			return fmt.Errorf("%w: entry %d has term %d, want between %d (previous entry) and %d (request)",
 				errInvalidRequest, e.Index, e.Term, term, req.Term)
 		}
 		if err := validateEntry(e); err != nil {
@@ -337,7 +342,7 @@ func (n *Node) validateAppend(req *raft.AppendEntriesRequest) error {
 // validateEntry returns an error if Raft or the state machine would be unable to decode the log entry e.
 func validateEntry(e *raft.Log) error {
 	if len(e.Extensions) > 0 {
-		return errors.New("it has extensions")
+		return errors.New("log entry extensions are not supported")
 	}
 	switch e.Type {
 	case raft.LogCommand:
@@ -347,7 +352,7 @@ func validateEntry(e *raft.Log) error {
 	case raft.LogNoop:
 		return nil
 	}
-	return fmt.Errorf("its type is %d", e.Type)
+	return fmt.Errorf("unsupported log entry type %d", e.Type)
 }
 
 func (n *Node) validateSnapshot(req *raft.InstallSnapshotRequest) error {
@@ -356,15 +361,16 @@ func (n *Node) validateSnapshot(req *raft.InstallSnapshotRequest) error {
 	}
 	switch committed := n.raft.CommitIndex(); {
 	case req.SnapshotVersion != raft.SnapshotVersionMax:
-		return fmt.Errorf("%w: a snapshot of version %d", errInvalidRequest, req.SnapshotVersion)
+		return fmt.Errorf("%w: unsupported snapshot version %d", errInvalidRequest, req.SnapshotVersion)
 	case req.LastLogIndex < committed:
-		return fmt.Errorf("%w: a snapshot of entry %d, when entry %d is committed",
+		return fmt.Errorf("%w: the snapshot ends at entry %d, before this node's commit index %d",
 			errInvalidRequest, req.LastLogIndex, committed)
 	case req.LastLogTerm > req.Term:
-		return fmt.Errorf("%w: a snapshot of term %d, in term %d", errInvalidRequest, req.LastLogTerm, req.Term)
+		return fmt.Errorf("%w: the snapshot's term %d is newer than the request's term %d",
+			errInvalidRequest, req.LastLogTerm, req.Term)
 	}
 	if err := validateConfiguration(req.Configuration); err != nil {
-		return fmt.Errorf("%w: a snapshot: %w", errInvalidRequest, err)
+		return fmt.Errorf("%w: invalid snapshot: %w", errInvalidRequest, err)
 	}
 	return nil
 }
@@ -374,33 +380,34 @@ func (n *Node) validateSnapshot(req *raft.InstallSnapshotRequest) error {
 func validateConfiguration(b []byte) (err error) {
 	defer func() {
 		if p := recover(); p != nil { // raft.DecodeConfiguration reports errors by panicking
-			err = fmt.Errorf("a configuration that can't be decoded: %v", p)
+			err = fmt.Errorf("cannot decode the Raft configuration: %v", p)
 		}
 	}()
-	if len(b) > maxConfiguration { // decoding could need fifty times as much memory
-		return fmt.Errorf("a configuration of %d bytes", len(b))
+	// Check the size before decoding, because decoding could need fifty times as much memory.
+	if len(b) > maxConfiguration {
+		return fmt.Errorf("the Raft configuration has %d bytes, but the limit is %d", len(b), maxConfiguration)
 	}
 	servers := raft.DecodeConfiguration(b).Servers
 	if len(servers) > MaxMembers {
-		return fmt.Errorf("a configuration of %d servers", len(servers))
+		return fmt.Errorf("the Raft configuration has %d servers, but the limit is %d", len(servers), MaxMembers)
 	}
 	voters := 0
 	ids, addresses := map[raft.ServerID]bool{}, map[raft.ServerAddress]bool{}
 	for _, s := range servers {
 		switch {
 		case !serverid.ID(s.ID).Valid():
-			return fmt.Errorf("a configuration with the ID %.100q", s.ID)
+			return fmt.Errorf("the Raft configuration has the invalid server ID %.100q", s.ID)
 		case s.Address == "" || len(s.Address) > 300:
-			return fmt.Errorf("a configuration with the address %.100q", s.Address)
+			return fmt.Errorf("the Raft configuration has the invalid address %.100q", s.Address)
 		case ids[s.ID] || addresses[s.Address]:
-			return fmt.Errorf("a configuration that has %s, or its address %s, twice", s.ID, s.Address)
+			return fmt.Errorf("the Raft configuration lists server %s or address %s twice", s.ID, s.Address)
 		case s.Suffrage == raft.Voter:
 			voters++
 		}
 		ids[s.ID], addresses[s.Address] = true, true
 	}
 	if voters == 0 {
-		return errors.New("a configuration without voters")
+		return errors.New("the Raft configuration has no voters")
 	}
 	return nil
 }

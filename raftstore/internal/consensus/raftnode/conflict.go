@@ -26,12 +26,13 @@ import (
 //     over.
 
 // errConflict is the error for a request that contradicts a committed entry.
-var errConflict = errors.New("it conflicts with a committed entry")
+var errConflict = errors.New("the Raft request conflicts with a committed entry")
 
 // A position identifies a log entry.
 type position struct{ index, term uint64 }
 
-// excludes reports whether no log can hold both entries. Terms never decrease along a log.
+// excludes reports whether no Raft log can contain both the entry at p and the entry at q. It relies on the rule that
+// terms never decrease along a log.
 func (p position) excludes(q position) bool {
 	return q.index <= p.index && q.term > p.term || q.index >= p.index && q.term < p.term
 }
@@ -41,8 +42,8 @@ type Conflict struct {
 	Leader  serverid.ID
 	Term    uint64 // Term is the leader's term.
 	Applied uint64 // Applied is this node's applied index.
-	// Persistent is set once the leader has repeated the conflict for a heartbeat timeout, with no request in between
-	// that agrees with this node.
+	// Persistent is set once the leader has kept sending conflicting requests for a whole heartbeat timeout. A request
+	// that agrees with this node's applied entries restarts that period.
 	Persistent bool
 
 	since time.Time
@@ -67,7 +68,8 @@ func (n *Node) checkApplied(from serverid.ID, command any) error {
 	case *raft.InstallSnapshotRequest:
 		term, base = req.Term, position{req.LastLogIndex, req.LastLogTerm}
 	}
-	// Read the term last: it is then at least the term in which these entries were committed.
+	// Read the applied entry and the commit index before the current term. The term is then at least the term in which
+	// those entries were committed.
 	applied, committed := *n.fsm.last.Load(), n.raft.CommitIndex()
 	if base.index == 0 && len(entries) == 0 || applied.index == 0 && committed == 0 || term < n.Term() {
 		return nil
@@ -93,7 +95,8 @@ func (n *Node) checkApplied(from serverid.ID, command any) error {
 // replaces reports whether the entry p would overwrite a different, committed entry in this node's log.
 //
 // After a snapshot is installed, the state machine may be ahead of the Raft log, and the log may still contain entries
-// that were never committed. So the log is trusted to hold the applied entries only if it holds the last of them.
+// that were never committed. So replaces trusts the log's entries up to the applied index only if the log contains the
+// last applied entry.
 func (n *Node) replaces(p, applied position, committed uint64) bool {
 	if p.index > committed && (p.index > applied.index || !n.holds(applied)) {
 		return false
@@ -108,8 +111,9 @@ func (n *Node) holds(p position) bool {
 	return n.logs.GetLog(p.index, &own) == nil && own.Term == p.term
 }
 
-// noteConflict records that the sender's log lacks an applied entry, but only if the sender is this node's current
-// leader. A new leader is recognized at its first heartbeat and then repeats the request, so no conflict is missed.
+// noteConflict records that the Raft log of the sender from lacks an entry that this node has applied. It does nothing
+// unless the sender is this node's current leader. No conflict is missed that way: this node recognizes a new leader at
+// its first heartbeat, and the leader then repeats the request.
 func (n *Node) noteConflict(from serverid.ID, term, applied uint64) {
 	if from != n.LeaderID() || term != n.Term() {
 		return

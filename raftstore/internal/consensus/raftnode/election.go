@@ -49,7 +49,8 @@ const (
 type leaderHealth struct {
 	mu   sync.Mutex
 	gone serverid.ID // gone is the leader whose process is known to have died, or "".
-	// skip receives an element from skipWait. It is buffered, so the signal is kept if no goroutine is waiting.
+	// skip signals that this node should campaign without waiting for its staggered delay. It is buffered, so that the
+	// signal is kept if no goroutine is waiting.
 	skip        chan struct{}
 	campaigning bool      // campaigning is set while this node is requesting pre-votes.
 	campaigned  time.Time // campaigned is when this node last requested votes.
@@ -160,9 +161,10 @@ func (h *leaderHealth) noteCampaign(now time.Time) {
 	h.campaigned = now
 }
 
-// grantPreVote reports whether this node may grant a pre-vote to another node, and records the grant. first means that
-// this node has priority over the requester, in which case it refuses while it is campaigning itself. A campaign counts
-// for window after its vote requests, because voters need time to persist their votes.
+// grantPreVote reports whether this node may grant a pre-vote to another node, and records the grant.
+//
+// If first is set, this node has priority over the requester, and refuses while it is campaigning itself. A campaign is
+// considered active for the duration window after its vote requests, because voters need time to persist their votes.
 func (h *leaderHealth) grantPreVote(first bool, window time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -213,7 +215,8 @@ func (n *Node) watchLeader() {
 	var last peernet.Peer
 	for ctx.Err() == nil {
 		changed := n.LeaderChanged()
-		leader, _ := n.leader() // accept a non-member leader, because a new node has no configuration yet
+		// Watch the leader even if it is not in this node's configuration, because a new node has no configuration yet.
+		leader, _ := n.leader()
 		if leader != last && last.ID != "" && n.opts.Drop != nil {
 			n.opts.Drop(last)
 		}
@@ -227,13 +230,15 @@ func (n *Node) watchLeader() {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			n.replaceLeader(ctx, leader)
 			sleep(ctx, changed, n.opts.Timing.Redial)
-		case err != nil: // retry soon: a dying process may reset its last connection instead of refusing it
+		// Redial soon after any other error. A dying process may reset its last connection instead of refusing it.
+		case err != nil:
 			sleep(ctx, changed, n.opts.Timing.Redial)
 		default:
 			connected := time.Now()
 			select {
 			case <-ended:
-				// A peer that accepts connections and closes them at once must not cause a busy loop.
+				// Pause before redialing, so that a peer that closes every connection immediately does not cause a busy
+				// loop.
 				if pause := n.opts.Timing.Redial - time.Since(connected); pause > 0 {
 					sleep(ctx, changed, pause)
 				}

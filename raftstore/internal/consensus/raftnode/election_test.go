@@ -7,8 +7,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// TestOneRivalYields checks that when two nodes request pre-votes from each other, only the node without priority
-// grants one and abandons its own campaign.
+// TestOneRivalYields checks that exactly one of two nodes yields when they request pre-votes from each other. The node
+// with the lower priority grants the pre-vote and abandons its own campaign.
 func TestOneRivalYields(t *testing.T) {
 	const window = time.Hour
 	var first, second leaderHealth
@@ -39,7 +39,7 @@ func TestExpectedLeader(t *testing.T) {
 		}
 	}
 	h.mayVote("n2/1", now, window)
-	h.mayVote("n3/1", now, window) // a rival candidate whose request arrives second
+	h.mayVote("n3/1", now, window) // A rival candidate's later request must not replace n2 as the expected leader.
 	expects(0, "n2/1")
 	h.voted("n3/1", false, now)
 	expects(0, "n2/1")

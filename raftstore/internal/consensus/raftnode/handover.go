@@ -74,7 +74,7 @@ func (n *Node) handOver(ctx context.Context, to Member) error {
 			return nil
 		case "", n.id:
 		default:
-			return fmt.Errorf("%s leads instead", leader.Name())
+			return fmt.Errorf("node %s was elected instead of the chosen successor", leader.Name())
 		}
 		select {
 		case <-changed:
@@ -91,7 +91,7 @@ func (n *Node) handOver(ctx context.Context, to Member) error {
 func (n *Node) awaitLog(ctx context.Context, to Member, term uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverTicks*n.opts.Heartbeat)
 	defer cancel()
-	// Raft may not have assigned indexes to all accepted entries yet. It has done so by the time VerifyLeader returns.
+	// Call VerifyLeader to wait until Raft has assigned an index to every entry that it has accepted.
 	if err := n.within(ctx, func() error { return n.raft.VerifyLeader().Error() }); err != nil {
 		return err
 	}
@@ -134,8 +134,8 @@ func (n *Node) within(ctx context.Context, f func() error) error {
 	}
 }
 
-// A newLeader is the leader of a term that this node's Raft has not entered yet, because it must first persist the
-// term. Tracking it lets client requests reach the new leader without waiting for a slow disk.
+// A newLeader identifies the leader of a term that this node's Raft instance has not persisted yet. Tracking that
+// leader lets client requests reach it without waiting for a slow disk.
 type newLeader struct {
 	id   serverid.ID
 	term uint64

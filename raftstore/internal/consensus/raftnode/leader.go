@@ -125,7 +125,7 @@ func (n *Node) observe() {
 	n.observed = make(chan raft.Observation, 16)
 	n.observer = raft.NewObserver(n.observed, false, n.observes)
 	n.raft.RegisterObserver(n.observer)
-	// This node was elected before the observer was registered.
+	// Call OnElected now if this node was elected before the observer was registered.
 	if n.opts.OnElected != nil && n.raft.State() == raft.Leader {
 		n.opts.OnElected(n.raft.CurrentTerm())
 	}

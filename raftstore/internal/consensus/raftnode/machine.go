@@ -46,7 +46,8 @@ type fsm struct {
 	m       Machine
 	log     *raftlog.Log
 	applied func(took time.Duration) // applied is the callback Options.Applied, and may be nil.
-	// last caches the state machine's last applied entry for the transport, which must not block on the state machine.
+	// last caches the position of the state machine's last applied entry. The transport reads it here, because the
+	// transport must not block on the state machine.
 	last atomic.Pointer[position]
 }
 
@@ -97,7 +98,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	}
 	received, ok := r.(*snapstore.Received)
 	if !ok {
-		return fmt.Errorf("snapshot comes from a %T", r)
+		return fmt.Errorf("cannot restore the snapshot: unexpected reader type %T", r)
 	}
 	if err := f.m.Install(received.Name()); err != nil {
 		return err
@@ -116,7 +117,7 @@ type snapshot struct{ m Machine }
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	own, ok := sink.(*snapstore.Sink)
 	if !ok {
-		return fmt.Errorf("snapshot sink is a %T", sink)
+		return fmt.Errorf("cannot persist the snapshot: unexpected sink type %T", sink)
 	}
 	if err := s.m.Flush(); err != nil {
 		return err
@@ -143,11 +144,12 @@ func (n *Node) Snapshot(entries uint64) error {
 	return err
 }
 
-// install passes an incoming snapshot to Raft and sends the response. If Raft's cached last entry is still wrong
-// afterwards, the response is an error, so that the leader resends the snapshot.
+// install passes an incoming snapshot to Raft and sends the response. Raft caches its last log entry, and that cache
+// may be wrong after the installation. If install cannot correct it, the response is an error, so that the leader
+// resends the snapshot.
 func (n *Node) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
-	// The reader fails early if the data cannot be a state file of the announced size, and the connection is then
-	// closed.
+	// Wrap the snapshot data in a reader that fails early if the data cannot be a state file of the announced size. The
+	// connection is then closed.
 	a := n.peers.CallLocal(raft.RPC{Command: req, Reader: boltfile.NewSizeCheckReader(rpc.Reader, req.Size)})
 	if errors.Is(a.Error, state.ErrOtherHistory) {
 		n.noteConflict(serverid.ID(req.ID), req.Term, n.fsm.last.Load().index)

@@ -117,7 +117,7 @@ func (n *Node) Bootstrap(voters []Member) error {
 	select {
 	case err := <-done:
 		return err
-	case <-n.ctx.Done(): // the future never completes if the disk has failed
+	case <-n.ctx.Done(): // Give up when the node stops, because Raft's future never completes if the disk has failed.
 		return ErrStopped
 	}
 }
@@ -164,7 +164,7 @@ func (n *Node) changed(f raft.IndexFuture) error {
 	case slices.ContainsFunc(notLeading, func(why error) bool { return errors.Is(err, why) }):
 		return fmt.Errorf("%w: %w", ErrNotLeader, err)
 	}
-	return fmt.Errorf("change of membership: %w", err)
+	return fmt.Errorf("membership change failed: %w", err)
 }
 
 // Peer returns the ID and address at which to dial m. An address that m announced recently takes precedence over the

@@ -16,8 +16,9 @@ func TestMajority(t *testing.T) {
 		{[]serverid.ID{"n1", "n2"}, []serverid.ID{"n1", "n9"}, false},
 		{[]serverid.ID{"n1", "n2"}, []serverid.ID{"n1", "n2"}, true},
 		{[]serverid.ID{"n1", "n2", "n3"}, []serverid.ID{"n1", "n2"}, true},
-		{[]serverid.ID{"n1", "n2", "n3"}, []serverid.ID{"n1", "n4"}, false}, // n4 is a nonvoter
-		// n1 is a leader that is being removed, so it does not count.
+		// The response of the nonvoter n4 does not count towards a majority.
+		{[]serverid.ID{"n1", "n2", "n3"}, []serverid.ID{"n1", "n4"}, false},
+		// n1 is a leader that is being removed from the cluster, so it does not count towards a majority.
 		{[]serverid.ID{"n2", "n3", "n5"}, []serverid.ID{"n1", "n2"}, false},
 		{[]serverid.ID{"n1", "n2", "n3", "n5"}, []serverid.ID{"n1", "n2"}, false},
 		{[]serverid.ID{"n1", "n2", "n3", "n5", "n6"}, []serverid.ID{"n1", "n2"}, false},

@@ -46,8 +46,8 @@ type Options struct {
 
 	Heartbeat time.Duration // Heartbeat is how long a follower goes without heartbeats before it starts an election.
 	Lease     time.Duration // Lease is how long a leader goes without responses from a majority before it steps down.
-	// LogBytes is how much the log grows between snapshots. Truncation keeps this many bytes, or the size of the state
-	// if that is larger.
+	// LogBytes is how many bytes the Raft log grows between two snapshots. Truncation keeps this many bytes of the log,
+	// or the size of the state if that is larger.
 	LogBytes int64
 	Timing   Timing
 

@@ -23,7 +23,9 @@ func (n *Node) trim(newest uint64) {
 	t := time.NewTicker(n.opts.Timing.Trim)
 	defer t.Stop()
 	log := newTail(newest)
-	spared := int64(-1) // the log's byte count at the last trim for a nearly full disk, or -1
+	// spared is how many bytes had been written to the log when it was last trimmed for a nearly full disk, or -1 if
+	// never.
+	spared := int64(-1)
 	tight := false
 	for {
 		var asked trimRequest
@@ -121,7 +123,8 @@ func (n *Node) askTrim(ctx context.Context, upTo uint64) error {
 	}
 }
 
-// A tail is a list of marks, oldest first, from which the size of the log after a given entry can be estimated.
+// A tail is a list of past positions of the Raft log, oldest first. It is used to estimate how many bytes of log follow
+// a given entry.
 type tail []mark
 
 // A mark records the total number of bytes that had been written to the log when index was its last entry.
@@ -135,16 +138,17 @@ func newTail(newest uint64) *tail { return &tail{{index: newest}} }
 // newest returns the log index of the most recent snapshot.
 func (t tail) newest() uint64 { return t[len(t)-1].index }
 
-// due reports whether a snapshot is due, because the log has grown by step bytes or by logEntries entries since the
-// last one. last is the last log index, and grown is the total number of bytes written.
+// due reports whether a snapshot is due. That is the case once the log has grown by step bytes, or by logEntries
+// entries, since the last snapshot. last is the last log index, and grown is the total number of bytes written to the
+// log.
 func (t tail) due(last uint64, grown, step int64) bool {
 	latest := t[len(t)-1]
 	return last > latest.index && (grown-latest.grown >= step || last-latest.index >= logEntries)
 }
 
-// keep returns the highest marked index up to which the log can be deleted while keeping at least the given number of
-// bytes, or logEntries entries. It returns 0 if no mark is old enough, because the log's size before the oldest mark is
-// unknown.
+// keep returns the index up to which the Raft log can be deleted, so that at least the given number of bytes, or
+// logEntries entries, remain. It considers only the indexes recorded in t. It returns 0 if none of them is old enough,
+// because the log's size before the oldest recorded index is unknown.
 func (t *tail) keep(last uint64, grown, bytes int64) uint64 {
 	enough := func(m mark) bool { return grown-m.grown >= bytes || last-m.index >= logEntries }
 	i := 0

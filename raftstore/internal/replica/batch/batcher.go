@@ -45,15 +45,17 @@ var (
 const (
 	// maxLargeEntryBytes limits the size of a log entry of large operations. A single operation may exceed the limit.
 	maxLargeEntryBytes = 1 << 20
-	// maxPause caps both a rate-limit pause and the time for which small operations have priority after a large entry.
-	// Both derive from an entry's latency, which can be huge if the process was suspended.
+	// maxPause is the upper limit of two durations: the pause that enforces the rate limit, and the period after a
+	// large entry during which small operations go first. Both are computed from an entry's latency, which can be huge
+	// if the process was suspended.
 	maxPause = 100 * time.Millisecond
-	// noPauseAfter disables rate-limit pauses while any operation has been queued for this long. Even after one pause
-	// and two large entries, the operation then completes within a second.
+	// noPauseAfter is how long an operation may be queued before the Batcher stops pausing for the rate limit. Even if
+	// the operation still waits for one pause and two large entries, it completes within a second.
 	noPauseAfter = 500 * time.Millisecond
 	// maxPauseFactor caps a rate-limit pause at this multiple of the previous entry's latency.
 	maxPauseFactor = 3
-	// maxDrainPause is the longest pause that enforces [Admission].Rate. It is well below the queue timeout.
+	// maxDrainPause is the longest pause between log entries while writes are rate limited because disks are nearly
+	// full (see [Admission]). It is well below the queue timeout.
 	maxDrainPause = 500 * time.Millisecond
 )
 
@@ -83,9 +85,12 @@ type Options struct {
 	Limit    int    // the maximum size of an entry of small operations, in bytes
 	InFlight int    // the maximum number of entries in flight
 	Waiting  int    // the maximum bytes of queued operations; 0 selects maxWaitingBytes
-	LogBytes int64  // the log growth that triggers a snapshot; the entries in flight stay below this size
+	// LogBytes is how many bytes the Raft log grows between snapshots. The total size of the entries in flight stays
+	// below it.
+	LogBytes int64
 
-	Admission Admission // if nil, no operation may store data while disks are nearly full
+	// Admission decides which operations may store data while disks are nearly full. If it is nil, none may.
+	Admission Admission
 }
 
 // A Batcher combines operations into Raft log entries on the leader (group commit). Create it with [New]. It is safe
@@ -110,8 +115,8 @@ type Batcher struct {
 	wg   sync.WaitGroup
 }
 
-// A priorityWindow is the period after a large log entry during which small operations go first. It applies to the
-// small operations that were queued before began.
+// A priorityWindow is the period after a large log entry during which small operations go first. Only small operations
+// that were queued before the period began have this priority.
 type priorityWindow struct{ began, ends time.Time }
 
 // A Proposer appends entries to the Raft log. [raftnode.Node] implements it.
@@ -245,8 +250,8 @@ func (b *Batcher) SetDiskFull(full bool) { b.diskFull.Store(full) }
 // while any operation has been queued for noPauseAfter.
 func (b *Batcher) SetRateLimit(bytesPerSecond int64) { b.rateLimit.Store(bytesPerSecond) }
 
-// rateLimitPause returns how long to pause to stay within the rate limit, after an entry of the given size in bytes
-// that completed in took. The caller must hold b.mu.
+// rateLimitPause returns how long to pause after a log entry to stay within the rate limit. bytes is the entry's size,
+// and took is its latency. The caller must hold b.mu.
 func (b *Batcher) rateLimitPause(now time.Time, bytes int, took time.Duration) time.Duration {
 	bound := b.rateLimit.Load()
 	if bound == 0 || b.longestWait(now) >= noPauseAfter {
@@ -351,7 +356,9 @@ func (b *Batcher) next(now time.Time) *lane {
 		return nil
 	case b.large.First() != nil &&
 		(small == nil || !small.queuedAt.Before(b.smallFirst.began) || !now.Before(b.smallFirst.ends)):
-		if b.inFlight > 0 { // Raft might replicate both entries together, which would delay the small operations.
+		// Hold back a large entry while another entry is in flight. Raft might replicate both together, which would
+		// delay the small operations.
+		if b.inFlight > 0 {
 			return nil
 		}
 		return &b.large
@@ -370,7 +377,8 @@ func (b *Batcher) await(wait func() ([]entry.Result, error), x *batch) {
 	took := time.Since(x.proposed)
 	b.opts.Observe(x.count, len(x.buf), x.proposed.Sub(x.began), took)
 	b.mu.Lock()
-	now := time.Now() // Read the time under the lock: another entry may just have set pausedUntil.
+	// Read the time under the lock, so that it is not earlier than a pausedUntil that a concurrent call has just set.
+	now := time.Now()
 	b.inFlight--
 	rest := max(b.rateLimitPause(now, len(x.buf), took), b.drainPause(x, took))
 	if until := now.Add(rest); until.After(b.pausedUntil) {

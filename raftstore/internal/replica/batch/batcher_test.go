@@ -153,7 +153,7 @@ func TestSmallBatchesWait(t *testing.T) {
 	defer closeInTime(t, b)
 	var c resultCounter
 	b.Submit(removeOps("the first"), c.waiter())
-	<-g.entered // The first entry is now in flight, and stays blocked.
+	<-g.entered // Wait until the first entry is in flight. It stays blocked there.
 	b.Submit(removeOps("the second"), c.waiter())
 	b.Submit(removeOps("the third"), c.waiter())
 	if x, _, _ := b.take(); x != nil {

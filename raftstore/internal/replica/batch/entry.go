@@ -12,15 +12,15 @@ type batch struct {
 	lane     *lane
 	buf      []byte
 	count    int // the number of operations in buf
-	admitted int // the bytes of data that were admitted although disks are nearly full
+	admitted int // admitted is how many bytes of data in this entry were accepted although disks are nearly full.
 	waiting  []*Proposal
 	began    time.Time // when the first operation was queued
 	proposed time.Time
 }
 
-// gather builds an entry from the front of lane l, with as many proposals as fit and at least one. It drops the
-// proposals that have timed out or that a nearly full disk no longer admits, and returns them in late. x is nil if no
-// other proposal was queued. The caller must hold b.mu.
+// gather builds a log entry from the proposals at the front of the queue l. It takes as many proposals as fit, and at
+// least one. It skips proposals that have timed out, or that must be refused because disks are nearly full, and returns
+// them in late. x is nil if no proposal remains. The caller must hold b.mu.
 func (b *Batcher) gather(l *lane, now time.Time) (x *batch, late []*Proposal) {
 	for p := l.First(); p != nil; p = l.First() {
 		if p.count > 0 && now.Sub(p.queuedAt) > queueTimeout || b.refuses(p.ops) {

@@ -15,7 +15,8 @@ import (
 // their rejection. Large operations must still make progress, stay in order per client, and be rejected only under
 // overload.
 func TestSmallBesideLarge(t *testing.T) {
-	const lasts, each = 5 * time.Second, 30 * time.Millisecond // each is the latency of one large entry
+	// Lasts is the duration of the test, and each is the latency of one large entry.
+	const lasts, each = 5 * time.Second, 30 * time.Millisecond
 	for _, clients := range []int{24, 200} {
 		synctest.Test(t, func(t *testing.T) {
 			var took time.Duration // the latency of the most recently proposed entry

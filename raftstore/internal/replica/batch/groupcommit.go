@@ -14,8 +14,8 @@ type groupCommitDelay struct {
 	want     int       // the number of queued operations that ends the delay; 0 if no delay is active
 	deadline time.Time // when the active delay times out
 	timer    *time.Timer
-	backoff  int // how many entries skip the delay after a timeout
-	skip     int // how many more entries will skip the delay
+	backoff  int // backoff is how many log entries skip the group commit delay after a delay has timed out.
+	skip     int // skip is how many more log entries will be proposed without a group commit delay.
 }
 
 const (
@@ -29,7 +29,8 @@ const (
 // start begins a delay after an entry has completed, unless the delay is backing off. took is the entry's latency,
 // completed is its number of operations, and waiting is the number of operations already queued.
 func (d *groupCommitDelay) start(now time.Time, took time.Duration, completed, waiting int) {
-	want := waiting + completed - completed/8 // Do not wait for the slowest eighth of the clients.
+	// Wait for the next writes of the clients that were just served, except for the slowest eighth of them.
+	want := waiting + completed - completed/8
 	if d.skip > 0 || completed == 0 || want == 1 {
 		d.skip = max(0, d.skip-1)
 		return
@@ -38,7 +39,7 @@ func (d *groupCommitDelay) start(now time.Time, took time.Duration, completed, w
 	d.want, d.deadline, d.timer = want, now.Add(delay), time.AfterFunc(delay, d.wake)
 }
 
-// holds reports whether the next entry should still be delayed, given that waiting operations are queued.
+// holds reports whether the next log entry should still be delayed. waiting is the number of queued operations.
 func (d *groupCommitDelay) holds(now time.Time, waiting int) bool {
 	return waiting < d.want && now.Before(d.deadline)
 }

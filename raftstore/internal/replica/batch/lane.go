@@ -12,8 +12,9 @@ import (
 // Limits on queued operations. Nothing else on the leader limits the operations that followers forward; each follower
 // limits only its own.
 const (
-	maxWaitingOps   = 1 << 17
-	maxWaitingBytes = 256 << 20 // the default total for both lanes; see Options.Waiting
+	maxWaitingOps = 1 << 17
+	// maxWaitingBytes is the default limit on the total size of all queued operations; see Options.Waiting.
+	maxWaitingBytes = 256 << 20
 )
 
 // queueTimeout is how long an operation may stay queued before it is rejected. Local clients withdraw their operations
@@ -23,8 +24,8 @@ const queueTimeout = 2 * time.Second
 // A Proposal is a group of queued operations that must go into the same log entry. The Batcher does not copy the
 // operations while they are queued.
 type Proposal struct {
-	ops      []entry.Op // nil after the proposal has left the queue
-	count    int        // len(ops); 0 if the waiter only needs some entry to commit
+	ops      []entry.Op // ops holds the queued operations. It is nil after the proposal has left the queue.
+	count    int        // count is the number of operations. It is 0 if the caller only needs any log entry to commit.
 	size     int        // an upper bound on the encoded size of ops
 	waiter   Waiter
 	queuedAt time.Time
@@ -92,8 +93,8 @@ type latencyEWMA struct {
 	last    time.Time     // when the last entry completed
 }
 
-// minLatency lets the latency average grow from zero: each sample is capped at 4 times the larger of the average and
-// minLatency.
+// minLatency lets the latency average grow from zero. Each sample is capped at 4 times the average, or at 4 times
+// minLatency if that is larger.
 const minLatency = time.Millisecond
 
 // observe adds a sample for an entry that completed at now, and whose first operation was queued at began. Samples are

@@ -20,7 +20,7 @@ func TestLatencyEWMA(t *testing.T) {
 	if p.average < 9*time.Millisecond || p.average > 11*time.Millisecond {
 		t.Errorf("average = %v, want 10 ms", p.average)
 	}
-	now = now.Add(time.Hour) // an idle hour
+	now = now.Add(time.Hour) // Simulate an hour without any entries.
 	p.observe(now.Add(-10*time.Millisecond), now)
 	if p.average > 11*time.Millisecond {
 		t.Errorf("average after an idle hour = %v, want 10 ms", p.average)

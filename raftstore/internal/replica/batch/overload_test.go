@@ -36,8 +36,8 @@ type loadResult struct {
 	sent, succeeded, refused, late int
 }
 
-// runLoad submits one operation per interval every, for the duration lasts, and counts the outcomes. Each simulated
-// client gives up after queueTimeout.
+// runLoad submits operations at a fixed rate and counts their outcomes. every is the interval between operations, and
+// lasts is the duration of the run. Each simulated client gives up after queueTimeout.
 func runLoad(t *testing.T, l *slowLeader, opts Options, every, lasts time.Duration) (o loadResult) {
 	var mu sync.Mutex // guards o
 	synctest.Test(t, func(t *testing.T) {
@@ -85,7 +85,8 @@ func TestOverload(t *testing.T) {
 		l := &slowLeader{took: func() time.Duration { return each }}
 		o := runLoad(t, l, testOptions(nil, 500, 2), every, lasts)
 		can := int(lasts/each) * l.maxOps
-		if o.succeeded < can*9/10 || o.refused == 0 { // Some operations time out before the latency estimate converges.
+		// Require only 90% of the capacity, because some operations time out before the latency estimate converges.
+		if o.succeeded < can*9/10 || o.refused == 0 {
 			t.Errorf("an operation every %v: %+v, want about %d successes", every, o, can)
 		}
 	}

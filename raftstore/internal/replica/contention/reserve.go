@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// reserve acquires or releases a reservation if names include a reservation marker, and reports whether they did.
+// reserve checks whether names include a special name that requests or releases a reservation on keys. If so, it
+// acquires or releases the reservation and returns true.
 func (t *Turns) reserve(ctx context.Context, names []state.Name) bool {
 	marked, granted := t.reservations.Request(ctx, func(yield func(reservation.Name) bool) {
 		for _, n := range names {
@@ -21,7 +22,8 @@ func (t *Turns) reserve(ctx context.Context, names []state.Name) bool {
 		}
 	})
 	if granted && t.Settle != nil {
-		t.Settle(ctx) // The holder's read must see the writes that were submitted before the reservation.
+		// Wait for the writes that were submitted before the reservation, because the holder's read must see them.
+		t.Settle(ctx)
 	}
 	return marked
 }

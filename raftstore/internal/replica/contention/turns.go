@@ -32,33 +32,37 @@ import (
 )
 
 const (
-	// turnLease is how long a node may hold its turn on a key before its write arrives at the leader.
+	// turnLease is the initial duration of a turn, a node's short lease on a key. The node's write must reach the
+	// leader within this time.
 	turnLease = 20 * time.Millisecond
-	// commitLease is how long a node's turn on a key is extended when its write arrives, so that the write can commit.
+	// commitLease is the time by which a node's lease on a key is extended when the node's write arrives, so that the
+	// write can commit.
 	commitLease = 10 * turnLease
-	// turnWaitTimeout is how long a read waits for its turn on a key before it proceeds without the turn.
+	// turnWaitTimeout is how long a read waits for a lease on a key before it proceeds without the lease.
 	turnWaitTimeout = time.Second
-	// maxTurns limits the total number of keys in active and waiting turns. Beyond the limit, reads proceed without a
-	// turn.
+	// maxTurns limits the total number of keys in all turns (short leases on keys), both active and waiting. Beyond the
+	// limit, reads proceed without a lease.
 	maxTurns = 1 << 16
 )
 
 // Turns is the leader's table of turns, which are short leases on keys. It is safe for concurrent use, and the zero
 // value is ready to use.
 type Turns struct {
-	// Settle, if not nil, waits until all submitted writes have been applied. A turn that did not have to queue calls
-	// Settle first. Otherwise an earlier write without a turn could be applied between the owner's read and its write.
+	// Settle, if not nil, waits until all submitted writes have been applied. Take calls it when it grants a lease on a
+	// key without queuing. Otherwise an earlier write could be applied between the lease holder's read and its write.
 	Settle func(context.Context)
-	// Exists, if not nil, reports whether a record exists. Without it, reserving a key set does not delay the writes
-	// that create or delete keys.
+	// Exists, if not nil, reports whether a record exists. It is needed to recognize writes that create or delete keys.
+	// If it is nil, a reservation on a database's set of keys does not delay such writes.
 	Exists func(in state.Space, key []byte) bool
 
-	count atomic.Int64 // the total length of all queues
+	count atomic.Int64 // count is the total number of elements in all queues. maxTurns limits it.
 
 	reservations reservation.Table
 
-	mu     sync.Mutex
-	queues map[recordName][]*turn // the turns on each record, in request order; only the first can be active
+	mu sync.Mutex
+	// queues holds the leases on each record, in the order of their requests. Only the first lease of a queue can be
+	// active.
+	queues map[recordName][]*turn
 }
 
 type recordName struct {
@@ -69,10 +73,12 @@ type recordName struct {
 // A turn is one node's short lease on a set of records. It becomes active on all of its records at once, which prevents
 // deadlocks.
 type turn struct {
-	owner        serverid.ID
-	names        []recordName
-	atHead       int           // the number of queues in which this turn is first
-	needsSettle  bool          // whether the turn began without queuing, so that Take must call Settle
+	owner  serverid.ID
+	names  []recordName
+	atHead int // atHead is the number of this turn's records for which it is first in the queue.
+	// needsSettle is set if the lease was granted without queuing. Take must then wait until earlier writes have been
+	// applied.
+	needsSettle  bool
 	begun        chan struct{} // closed when the turn becomes active
 	timer        *time.Timer   // ends the turn when its lease expires; nil until the turn is active
 	writeArrived bool          // whether the owner's write has arrived and extended the lease
@@ -114,8 +120,8 @@ func (t *turn) resetLease(d time.Duration) {
 	}
 }
 
-// enqueue creates a turn for the node by, and appends it to the queue of each named record. It returns nil if that
-// would exceed maxTurns.
+// enqueue creates a turn (a short lease) for the node by, and appends it to the queue of each named record. It returns
+// nil if that would exceed maxTurns.
 func (t *Turns) enqueue(by serverid.ID, names []state.Name) *turn {
 	mine := &turn{owner: by, begun: make(chan struct{}), done: make(chan struct{})}
 	for _, n := range names {
@@ -145,7 +151,8 @@ func (t *Turns) enqueue(by serverid.ID, names []state.Name) *turn {
 	return mine
 }
 
-// begin activates x and starts its lease, if x is first in all of its queues. The caller must hold t.mu.
+// begin activates the turn x and starts its lease, provided that x is first in the queue of each of its records. The
+// caller must hold t.mu.
 func (t *Turns) begin(x *turn) {
 	if x.atHead == len(x.names) && x.timer == nil {
 		close(x.begun)
@@ -203,7 +210,7 @@ func (t *Turns) BlockingTurn(by serverid.ID, ops []entry.Op) (over <-chan struct
 		queue := t.queues[n]
 		switch {
 		case len(queue) == 0 || queue[0].timer == nil:
-		// Extend only once, so that the turn ends even if no write ever commits.
+		// Extend the owner's lease only for its first write, so that the lease ends even if no write ever commits.
 		case queue[0].owner == by && !queue[0].writeArrived:
 			queue[0].writeArrived = true
 			queue[0].resetLease(commitLease)

@@ -63,12 +63,13 @@ func TestTurns(t *testing.T) {
 			t.Error("only a conditional write must wait, and only for another node's turn")
 		}
 		time.Sleep(turnLease / 2)
-		x.Release("b", putIf("2", wire.IfVersion)) // b does not hold the turn
+		// This release must have no effect, because node b does not hold the lease.
+		x.Release("b", putIf("2", wire.IfVersion))
 		if len(has()) != 3 {
 			t.Errorf("a node released a turn that it did not hold: %v", has())
 		}
 		over := x.BlockingTurn("c", putIf("1", wire.IfVersion))
-		x.Release("a", putIf("1", wire.IfVersion)) // writing one key releases a's whole turn
+		x.Release("a", putIf("1", wire.IfVersion)) // A write to one key releases node a's lease on all of its keys.
 		<-over
 		if has()["b"] != turnLease/2 || has()["c"] != turnLease/2 {
 			t.Errorf("after the first change: %v", has())

@@ -44,7 +44,9 @@ const slewDivisor = 1000
 // The voters' wall clocks affect only the timestamps of new entries; see Next. Reads depend only on committed
 // timestamps, so they never use a time that the next leader does not know. The zero value is ready to use.
 type Clock struct {
-	base atomic.Pointer[Moment] // the reading that Read extrapolates; nil before the first timestamp; written under mu
+	// base is the reading from which Read extrapolates the current log time. It is nil before the first timestamp.
+	// Writers must hold mu.
+	base atomic.Pointer[Moment]
 
 	mu     sync.Mutex
 	median Moment    // the latest median of the voters' wall clocks; zero until it is known
@@ -92,9 +94,9 @@ func (c *Clock) Follow(stamp uint64) {
 // FollowReported synchronizes a follower's clock with ms, the log time that the leader has reported. last is the
 // timestamp of the last applied entry.
 //
-// FollowReported ignores a time that is more than entry.LeapStep ahead of both last and the voters' clocks. A correct
-// leader whose log time is ahead of the voters' clocks writes a timestamp every minute, so such a report comes from a
-// faulty leader.
+// FollowReported ignores ms if it is more than entry.LeapStep ahead of both last and the voters' clocks. Only a faulty
+// leader reports such a time: a correct leader writes a timestamp every minute while its log time is ahead of the
+// voters' clocks.
 func (c *Clock) FollowReported(ms, last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -152,7 +154,8 @@ func (c *Clock) nextLocked(last uint64, now time.Time) uint64 {
 	if b := c.base.Load(); b != nil {
 		stamp = max(stamp, b.Extrapolate(now))
 	}
-	return min(stamp, entry.LastStamp) // A faulty leader may already have used the maximum timestamp.
+	// Cap the timestamp at the maximum, which a faulty leader may already have reached.
+	return min(stamp, entry.LastStamp)
 }
 
 // Behind returns how far the log time is behind the median of the voters' wall clocks. The timestamp of the next entry

@@ -21,9 +21,11 @@ const (
 	minSpeedup = 2
 )
 
-// CheckWritable decides whether the leader self may accept writes that add data. It returns the reason to refuse them,
-// or "" to accept them. The leader needs free space itself. If any voter's disk is nearly full, a quorum of reachable
-// voters must also have free space.
+// CheckWritable decides whether the leader may accept writes that add data. self is the leader's server ID.
+// CheckWritable returns the reason to refuse the writes, or "" to accept them.
+//
+// The leader itself must have free disk space. If any voter's disk is nearly full, a quorum of reachable voters must
+// also have free space.
 func (m *Members) CheckWritable(self serverid.ID, members []raftnode.Member, now time.Time) (refuses string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -57,8 +59,9 @@ func (m *Members) CheckWritable(self serverid.ID, members []raftnode.Member, now
 	return refuses
 }
 
-// Successor returns the voter to which the leader self should transfer leadership because its own disk is nearly full
-// or slow, and the reason. It returns empty values if no transfer is needed or no voter is better.
+// Successor returns the voter that should take over leadership because the leader's disk is nearly full or slow, and
+// the reason. self is the leader's server ID. Successor returns empty values if no transfer is needed, or if no voter
+// has a better disk.
 func (m *Members) Successor(self serverid.ID, members []raftnode.Member, now time.Time) (to serverid.ID, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -71,7 +74,9 @@ func (m *Members) Successor(self serverid.ID, members []raftnode.Member, now tim
 	default:
 		return "", ""
 	}
-	best := m.own.Write/minSpeedup + 1 // If this disk is full, the loop also accepts a slower disk.
+	// best is the write latency that a successor must beat. If the leader's disk is nearly full, the loop also accepts
+	// a slower voter.
+	best := m.own.Write/minSpeedup + 1
 	for _, member := range members {
 		rep := m.reports[member.ID]
 		if !member.Voter || member.ID == self || now.Sub(rep.clock.At) > logtime.MaxReportAge ||
@@ -88,8 +93,9 @@ func (m *Members) Successor(self serverid.ID, members []raftnode.Member, now tim
 	return to, why
 }
 
-// TooSlow reports whether the disk of member id is too slow for a leader: its Raft log writes take longer than limit,
-// and more than twice as long as this node's writes. Such a leader would soon transfer leadership back.
+// TooSlow reports whether the member id has a disk that is too slow for a leader. That is the case if its Raft log
+// writes take longer than limit, and also more than twice as long as this node's writes. As the leader, such a member
+// would soon transfer leadership back.
 func (m *Members) TooSlow(id serverid.ID, limit time.Duration, now time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -97,8 +103,8 @@ func (m *Members) TooSlow(id serverid.ID, limit time.Duration, now time.Time) bo
 	return now.Sub(rep.clock.At) <= logtime.MaxReportAge && rep.Write > limit && rep.Write > minSpeedup*m.own.Write
 }
 
-// LongestSilent returns the voter, other than self, that has not responded for the longest time, and that time. For a
-// member that has never responded, the time counts from the first call that asked about the member.
+// LongestSilent returns the voter that has gone longest without responding, and for how long. It ignores self. If a
+// member has never responded, its time counts from the first call that asked about it.
 func (m *Members) LongestSilent(self serverid.ID, members []raftnode.Member, now time.Time) (member raftnode.Member,
 	silence time.Duration) {
 	m.mu.Lock()

@@ -18,7 +18,8 @@ import (
 type State struct {
 	Low   bool          // whether the free space is below the disk reserve
 	Write time.Duration // the latency of a write to the Raft log
-	Drain DrainSpace    // not encoded by Append
+	// Drain is how much the node can still write for operations that shrink the data. Append does not encode it.
+	Drain DrainSpace
 }
 
 // StateSize is the size of an encoded State: one byte that is 1 if Low is set, then Write in milliseconds as a
@@ -42,14 +43,19 @@ func ParseState(b []byte) State {
 // Members holds the latest clock and disk report of each cluster member, and the measurements of this node's own disk.
 // Create it with [New]. It is safe for concurrent use.
 type Members struct {
-	mu            sync.Mutex
-	free          int64 // free bytes on this node's file system
-	reserve       int64 // bytes to keep free; 0 means no reserve
-	available     int64 // free plus the reusable bytes inside this node's files
-	own           State
-	fullSince     time.Time // when own.Low became true; zero while it is false
-	slowSince     time.Time // when the write latency exceeded the limit; zero while it does not
-	degradedSince time.Time // like slowSince, for the lower threshold limit/degradedDivisor
+	mu        sync.Mutex
+	free      int64 // free bytes on this node's file system
+	reserve   int64 // bytes to keep free; 0 means no reserve
+	available int64 // available is the free disk space plus the reusable space inside this node's files, in bytes.
+	own       State
+	// fullSince is when this node's disk became nearly full. It is zero while the disk has enough space.
+	fullSince time.Time
+	// slowSince is when the latency of Raft log writes rose above the slow-disk limit. It is zero while the latency is
+	// below the limit.
+	slowSince time.Time
+	// degradedSince is when the latency of Raft log writes rose above the slow-disk limit divided by degradedDivisor.
+	// It is zero while the latency is below that threshold.
+	degradedSince time.Time
 	reports       map[serverid.ID]report
 	isLow         stickyWarning // the warning that this node's disk is nearly full
 	refuses       stickyWarning // the reason why this node, as the leader, refuses new data
@@ -81,9 +87,11 @@ func (w *stickyWarning) get(now time.Time) string {
 // A report is the latest disk state and clock reading received from a member.
 type report struct {
 	State
-	clock       logtime.Moment // the member's wall clock and the time of the report; zero if it has never reported
-	silentSince time.Time      // the time of the last report, or else of the first query about the member
-	wasFull     time.Time      // when the member last reported a nearly full disk
+	clock logtime.Moment // the member's wall clock and the time of the report; zero if it has never reported
+	// silentSince is when the member last reported. If it has never reported, it is when this node first checked on the
+	// member.
+	silentSince time.Time
+	wasFull     time.Time // when the member last reported a nearly full disk
 }
 
 // New returns a Members with no reports.
@@ -137,16 +145,18 @@ func (m *Members) RefusalReason(now time.Time) string {
 }
 
 func (m *Members) lowText() string {
-	// available can be less than free, because it accounts for changes that have yet to be flushed.
+	// Report the smaller of the two values. available can be less than free, because it accounts for changes that have
+	// yet to be flushed.
 	free := max(0, min(m.free, m.available))
 	return fmt.Sprintf("the disk is nearly full: %s free, and the reserve is %s", bytesize.Format(free),
 		bytesize.Format(m.reserve))
 }
 
-// RecordSpace records this node's free disk space, and decides whether the disk is nearly full. log and state are how
-// many bytes the Raft log and the state file can absorb without growing. Every write goes to both files, so each file
-// counts for at most half of the reserve. To prevent flapping, a nearly full disk recovers only when it has 25% more
-// than the reserve.
+// RecordSpace records this node's free disk space, and decides whether the disk is nearly full. reserve is the number
+// of bytes to keep free. log and state are how many bytes the Raft log and the state file can absorb without growing.
+//
+// Every write goes to both files, so the space inside each file counts for at most half of the reserve. To prevent
+// flapping, a disk stays nearly full until it has 25% more space than the reserve.
 func (m *Members) RecordSpace(free, reserve, log, state int64, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

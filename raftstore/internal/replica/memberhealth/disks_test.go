@@ -33,8 +33,8 @@ func TestCheckWritable(t *testing.T) {
 		{3, true, "++", true, ""},
 		{3, true, "-+", true, ""},
 		{3, true, "--", false, ""},
-		{3, true, "-.", false, ""}, // a quorum would need the nearly full voter
-		{3, true, "..", true, ""},  // no disk is known to be nearly full
+		{3, true, "-.", false, ""}, // Writes are refused, because the only reachable follower has a nearly full disk.
+		{3, true, "..", true, ""},  // Writes are accepted, because no disk is known to be nearly full.
 		{3, false, "++", false, "n2/1"},
 		{3, false, "-+", false, "n3/1"},
 		{3, false, "--", false, ""},
@@ -154,7 +154,9 @@ func TestRecordSpace(t *testing.T) {
 	const reserve = 100
 	for _, try := range []struct {
 		free, log, state int64
-		low, still       bool // whether the disk is nearly full, if it was not before (low) and if it was (still)
+		// low is whether a disk with enough space should become nearly full. still is whether a nearly full disk should
+		// stay so.
+		low, still bool
 	}{
 		{1000, 0, 0, false, false},
 		{100, 0, 0, false, true},
@@ -165,7 +167,8 @@ func TestRecordSpace(t *testing.T) {
 		{0, 1000, 1000, false, false},
 		{0, 1000, 49, true, true},
 		{0, 49, 1000, true, true},
-		{150, 0, -60, true, true}, // a negative value is data that has yet to be flushed
+		// A negative amount of space in the state file stands for data that has yet to be flushed.
+		{150, 0, -60, true, true},
 	} {
 		for _, was := range []bool{false, true} {
 			d := New()
