@@ -74,8 +74,7 @@ func TestClientsOverTLS(t *testing.T) {
 		"web1,me,n1")
 	at := testutil.Address(t, "TLS:"+p.clients[0])
 	for name, want := range map[string]string{
-		"web1": "", "me": "", "n1": "", "web2": "refused our certificate", "watch": "refuses this side's " +
-			"certificate"} {
+		"web1": "", "me": "", "n1": "", "web2": "refused our certificate", "watch": "refused our certificate"} {
 		err := addAndGet(t, at.WithTLS(clientTLS(t, dir, name)))
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v", name, err)
