@@ -18,7 +18,7 @@ import (
 
 // newCluster starts a cluster of three dc_server processes. If flags is not nil, it supplies extra flags for each
 // server.
-func newCluster(t *testing.T, ctx context.Context, flags func(*procs.Server) []string) []*procs.Server {
+func newCluster(t *testing.T, ctx context.Context, flags func(*procs.Server) []string) procs.Cluster {
 	t.Helper()
 	dir := t.TempDir()
 	bin, err := testutil.Programs(dir, "dc_server")
@@ -30,14 +30,14 @@ func newCluster(t *testing.T, ctx context.Context, flags func(*procs.Server) []s
 		if flags != nil {
 			s.Command = append(s.Command, flags(s)...)
 		}
-		t.Cleanup(s.Kill)
 	}
+	servers.KillOnCleanup(t)
 	_, err = procs.Start(ctx, servers)
 	testutil.OK(t, err)
 	return servers
 }
 
-func leader(t *testing.T, ctx context.Context, servers []*procs.Server) *procs.Server {
+func leader(t *testing.T, ctx context.Context, servers procs.Cluster) *procs.Server {
 	t.Helper()
 	l, err := procs.Leader(ctx, servers)
 	testutil.OK(t, err)
@@ -145,7 +145,7 @@ func (s *workload) waitForProgress() {
 // A farm is a three-node cluster with a dc_client proxy in front of it.
 type farm struct {
 	t       *testing.T
-	servers []*procs.Server
+	servers procs.Cluster
 	path    string // path of the proxy's Unix socket
 	admin   string
 	used    *procs.Server // the proxy's active server, as of the last call to allReady
@@ -156,8 +156,8 @@ func newFarm(t *testing.T, ctx context.Context, flags ...string) *farm {
 	dir := t.TempDir()
 	f := &farm{t: t, servers: newCluster(t, ctx, nil), path: dir + "/c", admin: dir + "/admin"}
 	args := []string{"-listen", "UNIX:" + f.path, "-admin", "UNIX:" + f.admin, "-timeout", "60s", "-retry", "200"}
-	for _, s := range f.servers {
-		args = append(args, "-server", s.Listen.String())
+	for _, address := range f.servers.Addresses() {
+		args = append(args, "-server", address)
 	}
 	start(t, append(args, flags...)...)
 	testutil.Eventually(t, "the preferred server is active", f.firstChoice)

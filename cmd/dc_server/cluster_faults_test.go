@@ -38,7 +38,7 @@ func startSingle(t *testing.T, ctx context.Context, name string) *procs.Server {
 	s, err := procs.NewServer(processConfig(t), name)
 	testutil.OK(t, err)
 	s.Flags(stableFlags("-peer", s.Peer, "-timeout", longTimeout)...)
-	startAll(t, []*procs.Server{s})
+	startAll(t, procs.Cluster{s})
 	waitLeader(t, ctx, s)
 	return s
 }

@@ -15,7 +15,7 @@ var compactCrashes = testutil.Times(3, 6)
 
 // compactContinuously sends compaction requests to every server in a loop, ignoring failures. The returned function
 // waits until at least n compactions have succeeded in total, and then stops the loops.
-func compactContinuously(t *testing.T, ctx context.Context, servers []*procs.Server) (stop func(n int)) {
+func compactContinuously(t *testing.T, ctx context.Context, servers procs.Cluster) (stop func(n int)) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	var done atomic.Int64
@@ -75,7 +75,7 @@ func TestStopWhileCompacting(t *testing.T) {
 	ctx := testContext(t)
 	s, err := procs.NewServer(processConfig(t), "one")
 	testutil.OK(t, err)
-	servers := []*procs.Server{s}
+	servers := procs.Cluster{s}
 	startAll(t, servers)
 	ledger, stop := startLoad(t, ctx, servers)
 	compacted := compactContinuously(t, ctx, servers)

@@ -26,7 +26,7 @@ func TestMoreConnectionsThanFiles(t *testing.T) {
 	at, err := procs.FreeAddresses(2)
 	testutil.OK(t, err)
 	s.Flags("-memcached", "IP:"+at[0], "-redis", "IP:"+at[1], "-timeout", longTimeout)
-	startAll(t, []*procs.Server{s})
+	startAll(t, procs.Cluster{s})
 	waitLeader(t, ctx, s)
 	own := connect(t, s)
 	memcached, redis := fronttest.Dial(t, at[0]), fronttest.Dial(t, at[1])

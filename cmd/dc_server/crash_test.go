@@ -49,16 +49,9 @@ func processConfig(t *testing.T) procs.Config {
 }
 
 // startAll starts the servers and kills them when the test ends. If the test failed, it logs their output.
-func startAll(t *testing.T, servers []*procs.Server) {
+func startAll(t *testing.T, servers procs.Cluster) {
 	t.Helper()
-	t.Cleanup(func() {
-		for _, s := range servers {
-			s.Kill()
-			if t.Failed() {
-				t.Logf("output of %s:\n%s", s.Name, s.Log())
-			}
-		}
-	})
+	servers.KillOnCleanup(t)
 	for _, s := range servers {
 		testutil.OK(t, s.Start())
 	}
@@ -72,7 +65,7 @@ func testContext(t *testing.T) context.Context {
 }
 
 // startCluster starts a three-node cluster with the given flags, and waits until it has a leader.
-func startCluster(t *testing.T, flags ...string) (context.Context, []*procs.Server) {
+func startCluster(t *testing.T, flags ...string) (context.Context, procs.Cluster) {
 	t.Helper()
 	ctx := testContext(t)
 	return ctx, newCluster(t, ctx, processConfig(t), 3, flags...)
@@ -81,7 +74,7 @@ func startCluster(t *testing.T, flags ...string) (context.Context, []*procs.Serv
 // startStableCluster is like startCluster, for tests in which the leader must not change. Long timeouts keep a busy
 // machine from causing an election. A killed leader is still replaced immediately, because its port refuses
 // connections.
-func startStableCluster(t *testing.T, flags ...string) (context.Context, []*procs.Server) {
+func startStableCluster(t *testing.T, flags ...string) (context.Context, procs.Cluster) {
 	t.Helper()
 	return startCluster(t, stableFlags(flags...)...)
 }
@@ -92,7 +85,7 @@ func stableFlags(flags ...string) []string {
 	return append(slices.Clip(flags), "-heartbeat", "10s", "-slow-disk", "9s")
 }
 
-func newCluster(t *testing.T, ctx context.Context, cfg procs.Config, n int, flags ...string) []*procs.Server {
+func newCluster(t *testing.T, ctx context.Context, cfg procs.Config, n int, flags ...string) procs.Cluster {
 	t.Helper()
 	servers, err := procs.NewCluster(cfg, n, flags...)
 	testutil.OK(t, err)
@@ -102,11 +95,9 @@ func newCluster(t *testing.T, ctx context.Context, cfg procs.Config, n int, flag
 }
 
 // restartAll kills all the servers, and then starts them all again.
-func restartAll(t *testing.T, servers []*procs.Server) {
+func restartAll(t *testing.T, servers procs.Cluster) {
 	t.Helper()
-	for _, s := range servers {
-		s.Kill()
-	}
+	servers.Kill()
 	for _, s := range servers {
 		testutil.OK(t, s.Start())
 	}
@@ -114,7 +105,7 @@ func restartAll(t *testing.T, servers []*procs.Server) {
 
 // startLoad starts a background workload against the servers, and returns the ledger that records which writes were
 // acknowledged. The returned function stops the workload, and fails the test if any response was wrong.
-func startLoad(t *testing.T, ctx context.Context, servers []*procs.Server) (*loadtest.Ledger, func()) {
+func startLoad(t *testing.T, ctx context.Context, servers procs.Cluster) (*loadtest.Ledger, func()) {
 	t.Helper()
 	var addresses []wire.Address
 	for _, s := range servers {
@@ -163,7 +154,7 @@ func killSingleNode(t *testing.T, crashes int, flags ...string) {
 	s, err := procs.NewServer(processConfig(t), "one")
 	testutil.OK(t, err)
 	s.Flags(flags...)
-	servers := []*procs.Server{s}
+	servers := procs.Cluster{s}
 	startAll(t, servers)
 	ledger, stop := startLoad(t, ctx, servers)
 	for range crashes {

@@ -27,7 +27,7 @@ func startOnFaultyDisk(t *testing.T, flags ...string) (context.Context, *procs.S
 	s, err := procs.NewServer(cfg, "n1")
 	testutil.OK(t, err)
 	s.Flags(append(flags, "-disk-reserve", "0", "-timeout", longTimeout)...)
-	startAll(t, []*procs.Server{s})
+	startAll(t, procs.Cluster{s})
 	waitLeader(t, ctx, s)
 	addMany(t, ctx, s, faultSessions, faultData)
 	waitFlushed(t, ctx, s)

@@ -46,7 +46,7 @@ type reply struct {
 
 // startProbes starts one writing and one reading client for each of nodes. The writers have the indexes 0 to
 // len(nodes)-1, and the readers follow.
-func (f *failoverCluster) startProbes(ctx context.Context, nodes []*procs.Server) (*probeLoad, error) {
+func (f *failoverCluster) startProbes(ctx context.Context, nodes procs.Cluster) (*probeLoad, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	q := &probeLoad{clients: 2 * len(nodes), replies: make(chan reply, 1<<12), cancel: cancel}
 	for i := range q.clients {

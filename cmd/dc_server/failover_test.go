@@ -68,7 +68,7 @@ func TestFailovers(t *testing.T) {
 // A failoverCluster is a three-node cluster of one dc_server binary, together with its failover measurements.
 type failoverCluster struct {
 	name    string
-	servers []*procs.Server
+	servers procs.Cluster
 	known   session // known is the session that the reading clients fetch.
 	added   uint64
 	kills   []killResult
@@ -89,7 +89,7 @@ func newFailoverCluster(t *testing.T, ctx context.Context, name string, cfg proc
 // A killResult holds the measurements of one failover, caused by killing the leader.
 type killResult struct {
 	victim    string
-	survivors []*procs.Server
+	survivors procs.Cluster
 	// add and get hold, for each survivor, the time from the kill to its first successful ADD and GET.
 	add, get [2]time.Duration
 	logs     string
@@ -115,8 +115,7 @@ func (f *failoverCluster) measure(t *testing.T, ctx context.Context) {
 	if err != nil {
 		t.Fatalf("%s: %v", f.name, err)
 	}
-	k := killResult{victim: victim.Name, survivors: slices.DeleteFunc(slices.Clone(f.servers),
-		func(s *procs.Server) bool { return s == victim })}
+	k := killResult{victim: victim.Name, survivors: f.servers.Without(victim)}
 	if err := f.killAndMeasure(step, victim, &k); err != nil {
 		t.Fatalf("%s: %s was killed: %v", f.name, k.victim, err)
 	}

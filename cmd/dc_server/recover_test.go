@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"os"
-	"slices"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -28,10 +26,8 @@ func recoverUnderLoad(t *testing.T, kind string) {
 	ledger, stop := startLoad(t, ctx, servers)
 	waitAcknowledged(t, ledger, 300)
 	left := waitLeader(t, ctx, servers...)
-	lost := slices.DeleteFunc(slices.Clone(servers), func(s *procs.Server) bool { return s == left })
-	for _, s := range lost {
-		s.Kill()
-	}
+	lost := servers.Without(left)
+	lost.Kill()
 	stop()
 	for _, s := range lost {
 		testutil.OK(t, os.RemoveAll(s.Dir))

@@ -24,7 +24,7 @@ const (
 // A benchCluster is a standalone node or a cluster under benchmark, together with the load generator that preloaded its
 // sessions.
 type benchCluster struct {
-	servers []*procs.Server
+	servers procs.Cluster
 	load    *loadtest.Bench
 }
 

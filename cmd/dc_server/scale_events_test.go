@@ -129,7 +129,7 @@ func (s *scaleBench) measureJoins() {
 		server.Flags("-peer", server.Peer, "-join", f.servers[0].Peer, "-sessions", "0")
 		note(1, s.runDuring(f, k, func() {
 			began := time.Now()
-			startAll(s.T, []*procs.Server{server})
+			startAll(s.T, procs.Cluster{server})
 			s.waitJoined(f, server.Name)
 			seconds = append(seconds, time.Since(began).Seconds())
 			cpu = append(cpu, s.usage(server).CPU.Seconds())

@@ -31,7 +31,7 @@ const (
 // A history runs the clients of TestSchedules and records their calls and results for the linearizability check.
 type history struct {
 	seed    uint64
-	servers []*procs.Server
+	servers procs.Cluster
 	began   time.Time
 	calls   sync.RWMutex // calls is read-locked during each call, so that locking it pauses all clients.
 
@@ -46,7 +46,7 @@ type history struct {
 	values      uint64
 }
 
-func newHistory(seed uint64, servers []*procs.Server) *history {
+func newHistory(seed uint64, servers procs.Cluster) *history {
 	h := &history{seed: seed, servers: servers, began: time.Now(), accounts: lincheck.Accounts{DB: 1},
 		ops: make([][]lincheck.Op, scheduleIDs), lastVersion: make([]uint64, scheduleIDs)}
 	for i := range h.slotID {

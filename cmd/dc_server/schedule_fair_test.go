@@ -29,7 +29,7 @@ const (
 )
 
 // A backgroundLoad runs a heavy workload until ctx is done, and returns the number of operations that it completed.
-type backgroundLoad func(t *testing.T, ctx context.Context, servers []*procs.Server, ask []store.Records) int
+type backgroundLoad func(t *testing.T, ctx context.Context, servers procs.Cluster, ask []store.Records) int
 
 // TestSchedulesFairness checks that clients with small values see no errors and low latency during heavy background
 // loads, and that the background loads make progress too. It runs both directly and through a proxy.
@@ -56,7 +56,7 @@ func TestSchedulesFairness(t *testing.T) {
 }
 
 // connectStores returns clients for the cluster: one per node if directly is true, and otherwise a single proxy.
-func connectStores(t *testing.T, servers []*procs.Server, directly bool) (all []store.Records) {
+func connectStores(t *testing.T, servers procs.Cluster, directly bool) (all []store.Records) {
 	if directly {
 		for _, s := range servers {
 			c, err := client.At(s.Listen)
@@ -142,7 +142,7 @@ func repeatConcurrently(ctx context.Context, clients int, do func(client, n int)
 	return sum
 }
 
-func largeWrites(_ *testing.T, ctx context.Context, _ []*procs.Server, ask []store.Records) int {
+func largeWrites(_ *testing.T, ctx context.Context, _ procs.Cluster, ask []store.Records) int {
 	r := wire.Record{Value: make([]byte, wire.MaxValue), Timeout: time.Hour}
 	return repeatConcurrently(ctx, 24, func(i, n int) error {
 		_, err := ask[i%len(ask)].Put(ctx, fmt.Appendf(nil, "large %d %d", i, n%4), r, wire.Condition{})
@@ -150,7 +150,7 @@ func largeWrites(_ *testing.T, ctx context.Context, _ []*procs.Server, ask []sto
 	})
 }
 
-func largeReads(t *testing.T, ctx context.Context, _ []*procs.Server, ask []store.Records) int {
+func largeReads(t *testing.T, ctx context.Context, _ procs.Cluster, ask []store.Records) int {
 	r := wire.Record{Value: make([]byte, wire.MaxValue), Timeout: time.Hour}
 	_, err := ask[0].Put(ctx, []byte("large"), r, wire.Condition{})
 	testutil.OK(t, err)
@@ -177,7 +177,7 @@ func writeFiller(t *testing.T, ctx context.Context, ask []store.Records) {
 	wg.Wait()
 }
 
-func restores(t *testing.T, ctx context.Context, servers []*procs.Server, _ []store.Records) int {
+func restores(t *testing.T, ctx context.Context, servers procs.Cluster, _ []store.Records) int {
 	from, err := adminClient(t, servers[0]).Backup(ctx)
 	testutil.OK(t, err)
 	backup, err := io.ReadAll(from)
@@ -188,12 +188,12 @@ func restores(t *testing.T, ctx context.Context, servers []*procs.Server, _ []st
 	})
 }
 
-func joins(t *testing.T, ctx context.Context, servers []*procs.Server, _ []store.Records) int {
+func joins(t *testing.T, ctx context.Context, servers procs.Cluster, _ []store.Records) int {
 	s, err := procs.NewServer(processConfig(t), "n4")
 	testutil.OK(t, err)
 	s.Flags("-peer", s.Peer, "-join", servers[0].Peer)
 	testutil.OK(t, adminClient(t, servers[0]).Grant(ctx, s.Name))
-	startAll(t, []*procs.Server{s})
+	startAll(t, procs.Cluster{s})
 	testutil.Until(t, func() error {
 		st, err := s.Status(t.Context())
 		if err == nil && !st.Voter {
@@ -206,7 +206,7 @@ func joins(t *testing.T, ctx context.Context, servers []*procs.Server, _ []store
 }
 
 // deepPipeline is a background load that keeps thousands of requests in flight on one connection.
-func deepPipeline(t *testing.T, ctx context.Context, servers []*procs.Server, _ []store.Records) int {
+func deepPipeline(t *testing.T, ctx context.Context, servers procs.Cluster, _ []store.Records) int {
 	nc, err := servers[0].Listen.Dial(ctx)
 	testutil.OK(t, err)
 	c := client.NewConn(nc, client.ConnConfig{MaxInFlight: 1 << 13})

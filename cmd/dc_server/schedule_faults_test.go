@@ -1,8 +1,6 @@
 package main
 
 import (
-	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
@@ -106,7 +104,7 @@ var faults = []struct {
 }
 
 // randomNodes returns a random non-empty subset of the nodes, in random order.
-func (s *schedule) randomNodes() (list []*procs.Server) {
+func (s *schedule) randomNodes() (list procs.Cluster) {
 	for _, i := range s.rng.Perm(len(s.servers))[:1+s.rng.IntN(len(s.servers))] {
 		list = append(list, s.servers[i])
 	}
@@ -114,7 +112,7 @@ func (s *schedule) randomNodes() (list []*procs.Server) {
 }
 
 // restart stops each node in list by calling end, and then starts the nodes again after random delays.
-func (s *schedule) restart(list []*procs.Server, end func(*procs.Server)) {
+func (s *schedule) restart(list procs.Cluster, end func(*procs.Server)) {
 	for _, n := range list {
 		end(n)
 	}
@@ -127,12 +125,8 @@ func (s *schedule) restart(list []*procs.Server, end func(*procs.Server)) {
 // setClusterFlags sets every node's flags, with a -cluster list of the current peer addresses. The flags take effect at
 // each node's next start.
 func (s *schedule) setClusterFlags() {
-	var members []string
 	for _, n := range s.servers {
-		members = append(members, n.Name+"="+n.Peer)
-	}
-	for _, n := range s.servers {
-		n.Flags("-cluster", strings.Join(members, ","), "-raft-log", s.logKind, "-redis", "UNIX:"+redisSocket(n),
+		n.Flags("-cluster", s.servers.Members(), "-raft-log", s.logKind, "-redis", "UNIX:"+redisSocket(n),
 			"-allow-flush")
 	}
 }
@@ -159,10 +153,8 @@ func recoverOne(s *schedule) {
 		}
 		return nil
 	})
-	lost := slices.DeleteFunc(slices.Clone(s.servers), func(n *procs.Server) bool { return n == left })
-	for _, n := range s.servers {
-		n.Kill()
-	}
+	lost := s.servers.Without(left)
+	s.servers.Kill()
 	for _, n := range lost {
 		s.wipe(n)
 	}

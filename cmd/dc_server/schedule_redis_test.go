@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
@@ -22,19 +21,16 @@ func (s *schedule) startRedis(programs string, results *workload.Results) (finis
 		Fail: func(rule, format string, args ...any) {
 			s.t.Errorf("seed %d: %s: %s", s.history.seed, rule, fmt.Sprintf(format, args...))
 		}}
-	var addresses []string
 	for _, n := range s.servers {
 		s.awaitLevel(n)
-		addresses = append(addresses, n.Listen.String())
 		cfg.Endpoints = append(cfg.Endpoints, redisEndpoint(n.Name, redisSocket(n)))
 	}
 	dir := testutil.ShortDir(s.t)
 	socket := filepath.Join(dir, "redis")
-	proxy := &procs.Process{Name: "proxy", Command: []string{filepath.Join(programs, "dc_client"), "-allow-flush",
-		"-server", strings.Join(addresses, ","), "-listen", "UNIX:" + filepath.Join(dir, "own"),
-		"-redis", "UNIX:" + socket}}
+	proxy := s.servers.Proxy("proxy", programs, "-allow-flush", "-listen", "UNIX:"+filepath.Join(dir, "own"),
+		"-redis", "UNIX:"+socket)
 	testutil.OK(s.t, proxy.Start())
-	s.t.Cleanup(proxy.Kill)
+	proxy.KillOnCleanup(s.t)
 	cfg.Endpoints = append(cfg.Endpoints, redisEndpoint(proxy.Name, socket))
 
 	ctx, cancel := context.WithCancel(s.ctx)

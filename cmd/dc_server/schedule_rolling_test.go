@@ -99,7 +99,7 @@ type writeLoad struct {
 	stop           func()
 }
 
-func startWriting(t *testing.T, servers []*procs.Server) *writeLoad {
+func startWriting(t *testing.T, servers procs.Cluster) *writeLoad {
 	var cfg proxy.Config
 	for _, s := range servers {
 		cfg.Servers = append(cfg.Servers, proxy.At(s.Listen))

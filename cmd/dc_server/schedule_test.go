@@ -61,7 +61,7 @@ type schedule struct {
 	t       *testing.T
 	ctx     context.Context
 	rng     *rand.Rand
-	servers []*procs.Server
+	servers procs.Cluster
 	disks   []nodeDisk // disks holds each node's disk. It is nil if the test cannot mount disks.
 	logKind string     // logKind is the value of -raft-log for all nodes.
 	history *history

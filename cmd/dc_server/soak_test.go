@@ -46,9 +46,9 @@ func TestSoak(t *testing.T) {
 }
 
 // injectFault freezes, stops or kills a random subset of the servers, and then resumes or restarts them.
-func injectFault(t *testing.T, ctx context.Context, r *rand.Rand, servers []*procs.Server) {
+func injectFault(t *testing.T, ctx context.Context, r *rand.Rand, servers procs.Cluster) {
 	t.Helper()
-	victims := make([]*procs.Server, 0, len(servers))
+	victims := make(procs.Cluster, 0, len(servers))
 	for _, i := range r.Perm(len(servers))[:1+r.IntN(len(servers))] {
 		victims = append(victims, servers[i])
 	}
@@ -69,9 +69,7 @@ func injectFault(t *testing.T, ctx context.Context, r *rand.Rand, servers []*pro
 			testutil.OK(t, s.Stop())
 		}
 	default:
-		for _, s := range victims {
-			s.Kill()
-		}
+		victims.Kill()
 	}
 	for _, s := range victims {
 		<-time.After(time.Duration(r.IntN(300)) * time.Millisecond)

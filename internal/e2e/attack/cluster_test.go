@@ -29,7 +29,7 @@ import (
 // A testCluster is three dc_server processes and one dc_client proxy, all configured with TLS certificates.
 type testCluster struct {
 	bin, dir string
-	servers  []*procs.Server
+	servers  procs.Cluster
 	tcp      []string // addresses of the nodes' plaintext admin listeners
 	tls      []string // addresses of the nodes' TLS admin listeners
 	proxy    *procs.Process
@@ -64,9 +64,7 @@ func onlyWithMakeAttack(t *testing.T) {
 func TestMain(m *testing.M) { testutil.Around(m, cluster.start, cluster.stop) }
 
 func (f *testCluster) stop() {
-	for _, s := range f.servers {
-		s.Kill()
-	}
+	f.servers.Kill()
 	if f.proxy != nil {
 		f.proxy.Kill()
 	}
@@ -92,14 +90,10 @@ func (f *testCluster) start(dir string) (err error) {
 	if err := f.startNodes(); err != nil {
 		return err
 	}
-	var servers []string
-	for _, s := range f.servers {
-		servers = append(servers, s.Listen.String())
-	}
 	f.socket = filepath.Join(f.dir, "scache")
-	f.proxy = &procs.Process{Name: "proxy", Env: defaultGCEnv, Command: []string{filepath.Join(f.bin, "dc_client"),
-		"-listen", "UNIX:" + f.socket, "-server", strings.Join(servers, ","),
-		"-certs", filepath.Join(f.dir, "ca", "web1"), "-timeout", "60s"}}
+	f.proxy = f.servers.Proxy("proxy", f.bin, "-listen", "UNIX:"+f.socket,
+		"-certs", filepath.Join(f.dir, "ca", "web1"), "-timeout", "60s")
+	f.proxy.Env = defaultGCEnv
 	if err := f.proxy.Start(); err != nil {
 		return err
 	}
@@ -133,27 +127,21 @@ func (f *testCluster) startNodes() (err error) {
 
 // newNodes configures the three nodes of a cluster without starting them. It also returns the addresses of their
 // plaintext and TLS admin listeners.
-func (f *testCluster) newNodes(dir string) (servers []*procs.Server, tcp, tls []string, err error) {
+func (f *testCluster) newNodes(dir string) (servers procs.Cluster, tcp, tls []string, err error) {
 	cfg := procs.Config{Program: []string{filepath.Join(f.bin, "dc_server")}, Dir: dir, Env: defaultGCEnv}
-	var members []string
-	for i := range 3 {
-		s, err := procs.NewServer(cfg, fmt.Sprintf("n%d", i+1))
-		if err != nil {
-			return nil, nil, nil, err
-		}
-		servers = append(servers, s)
-		members = append(members, s.Name+"="+s.Peer)
+	if servers, err = procs.NewCluster(cfg, 3); err != nil {
+		return nil, nil, nil, err
 	}
 	for _, s := range servers {
 		free, err := procs.FreeAddresses(2)
 		if err != nil {
 			return nil, nil, nil, err
 		}
-		if s.Listen, err = wire.ParseAddress("TLS:" + strings.TrimPrefix(s.Listen.String(), "IP:")); err != nil {
+		if err := s.UseTLS(); err != nil {
 			return nil, nil, nil, err
 		}
 		tcp, tls = append(tcp, free[0]), append(tls, free[1])
-		s.Flags("-cluster", strings.Join(members, ","), "-certs", filepath.Join(f.dir, "ca", s.Name),
+		s.Flags("-cluster", servers.Members(), "-certs", filepath.Join(f.dir, "ca", s.Name),
 			"-admin", "IP:"+free[0], "-admin", "TLS:"+free[1],
 			"-heartbeat", "10s", "-timeout", "60s") // avoid spurious elections and timeouts on a busy machine
 	}
@@ -169,13 +157,13 @@ func (f *testCluster) admin(args ...string) (string, error) {
 }
 
 // findLeader waits for a leader, and returns the leader and the remaining nodes.
-func (f *testCluster) findLeader(t *testing.T) (leader *procs.Server, others []*procs.Server) {
+func (f *testCluster) findLeader(t *testing.T) (leader *procs.Server, others procs.Cluster) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	leader, err := procs.Leader(ctx, f.servers)
 	testutil.OK(t, err)
-	return leader, slices.DeleteFunc(slices.Clone(f.servers), func(s *procs.Server) bool { return s == leader })
+	return leader, f.servers.Without(leader)
 }
 
 // serverID returns the Raft server ID of node s.

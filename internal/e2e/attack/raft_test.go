@@ -83,11 +83,11 @@ func (m rogueNode) header() raft.RPCHeader {
 }
 
 // rogueMember returns an attacker that impersonates one follower, and the other two nodes as its targets.
-func rogueMember(t *testing.T) (rogueNode, []*procs.Server) {
+func rogueMember(t *testing.T) (rogueNode, procs.Cluster) {
 	t.Helper()
 	_, others := cluster.findLeader(t)
 	m := others[0]
-	var victims []*procs.Server
+	var victims procs.Cluster
 	for _, s := range cluster.servers {
 		if s != m {
 			victims = append(victims, s)

@@ -42,11 +42,7 @@ func (f *upgradeCluster) startProxy(name, bin string, flags []string) (listen wi
 	testutil.OK(f.t, err)
 	proxy := &procs.Process{Name: name, Command: append([]string{filepath.Join(bin, "dc_client"),
 		"-listen", "IP:" + free[0], "-redis", "IP:" + free[1], "-timeout", requestTimeout.String()}, flags...)}
-	f.t.Cleanup(func() {
-		if proxy.Kill(); f.t.Failed() {
-			f.t.Logf("the log of the %s:\n%s", name, proxy.Log())
-		}
-	})
+	proxy.KillOnCleanup(f.t)
 	testutil.OK(f.t, proxy.Start())
 	testutil.Until(f.t, func() error {
 		nc, err := net.Dial("tcp", free[1])

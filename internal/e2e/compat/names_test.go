@@ -157,10 +157,10 @@ func (n *nameCollector) addRuntimeNames(source string) {
 	testutil.OK(t, err)
 	s.Flags("-peer", s.Peer, "-redis", "IP:"+free[0], "-allow-flush", "-disk-reserve", "0")
 	proxyAdmin := filepath.Join(n.dir, "proxy.sock")
-	proxy := &procs.Process{Name: "proxy", Command: []string{filepath.Join(n.bin, "dc_client"),
-		"-listen", "IP:" + free[1], "-server", s.Listen.String(), "-allow-flush", "-admin", "UNIX:" + proxyAdmin}}
+	proxy := procs.Cluster{s}.Proxy("proxy", n.bin, "-listen", "IP:"+free[1], "-allow-flush",
+		"-admin", "UNIX:"+proxyAdmin)
 	t.Cleanup(func() { proxy.Kill(); s.Kill() })
-	_, err = procs.Start(ctx, []*procs.Server{s})
+	_, err = procs.Start(ctx, procs.Cluster{s})
 	testutil.OK(t, errors.Join(err, proxy.Start()))
 	var c *client.Client
 	testutil.Until(t, func() error {

@@ -94,11 +94,7 @@ func (r recorder) start(servers ...*procs.Server) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), testutil.Timeout)
 	defer cancel()
-	r.t.Cleanup(func() {
-		for _, s := range servers {
-			s.Kill()
-		}
-	})
+	procs.Cluster(servers).KillOnCleanup(r.t)
 	_, err := procs.Start(ctx, servers)
 	testutil.OK(r.t, err)
 }
@@ -211,13 +207,9 @@ func (r recorder) recordCluster(seal string) {
 	ctx, dir := r.t.Context(), r.t.TempDir()
 	servers, err := procs.NewCluster(r.config(dir), 3)
 	testutil.OK(r.t, err)
-	var list []string
-	for _, s := range servers {
-		list = append(list, s.Name+"="+s.Peer)
-	}
 	redisFlags, redis := r.redisFlags()
 	for i, s := range servers {
-		flags := append(r.sealFlags(dir, "key-"+s.Name, seal), "-allow-flush", "-cluster", strings.Join(list, ","))
+		flags := append(r.sealFlags(dir, "key-"+s.Name, seal), "-allow-flush", "-cluster", servers.Members())
 		if i == 1 {
 			flags = slices.Concat(flags, redisFlags, []string{"-raft-log", "wal"})
 		}
@@ -230,9 +222,7 @@ func (r recorder) recordCluster(seal string) {
 	r.fill(&held, servers[1], redis)
 	testutil.OK(r.t, held.verify(ctx, r.connect(servers[0]), false))
 	testutil.OK(r.t, held.write(filepath.Join(dir, contentsFile)))
-	for _, s := range servers {
-		s.Kill()
-	}
+	servers.Kill()
 	r.pack(dir, "three-"+seal, "key")
 }
 

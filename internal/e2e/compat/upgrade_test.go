@@ -62,23 +62,19 @@ func TestUpgrades(t *testing.T) {
 type upgradeCluster struct {
 	recorder    // provides helpers that run the older version's programs
 	ctx         context.Context
-	servers     []*procs.Server
+	servers     procs.Cluster
 	newerBackup string // path of a backup taken by the newer version
 }
 
 // configure sets the servers' flags and returns the addresses that a proxy should connect to.
 func (f *upgradeCluster) configure(dir, log string, secure bool) (at []string) {
 	f.t.Helper()
-	var list []string
-	for _, s := range f.servers {
-		list = append(list, s.Name+"="+s.Peer)
-	}
 	if secure {
 		f.admin(dir, "certs", "init", "ca")
 		f.admin(dir, "certs", "new", "ca", "client", "web1")
 	}
 	for _, s := range f.servers {
-		flags := []string{"-disk-reserve", "0", "-raft-log", log, "-cluster", strings.Join(list, ","),
+		flags := []string{"-disk-reserve", "0", "-raft-log", log, "-cluster", f.servers.Members(),
 			"-timeout", requestTimeout.String()}
 		reach := s.Listen.String()
 		if secure {
@@ -185,13 +181,7 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	if secure {
 		proxyFlags = append(proxyFlags, "-certs", filepath.Join(dir, "ca", "web1"))
 	}
-	defer func() {
-		for _, s := range f.servers {
-			if s.Kill(); t.Failed() {
-				t.Logf("log of %s:\n%s", s.Name, s.Log())
-			}
-		}
-	}()
+	defer f.servers.Kill()
 	f.start(f.servers...)
 	f.waitForNewestLevel()
 	l := f.startLoad(after, proxyFlags)

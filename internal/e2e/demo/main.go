@@ -69,7 +69,7 @@ type demo struct {
 	started     time.Time
 	bin         string // bin is the directory that contains the programs.
 	dir         string // dir is the temporary directory for all data.
-	nodes       []*procs.Server
+	nodes       procs.Cluster
 	proxies     []*procs.Process
 }
 
@@ -114,9 +114,7 @@ func (d *demo) retry(try func() error) (last error) {
 
 // killAll kills all nodes and proxies with SIGKILL.
 func (d *demo) killAll() {
-	for _, n := range d.nodes {
-		n.Kill()
-	}
+	d.nodes.Kill()
 	for _, p := range d.proxies {
 		p.Kill()
 	}
@@ -149,13 +147,8 @@ func (d *demo) awaitLeader() (*procs.Server, error) {
 }
 
 // startProxy starts a dc_client that listens on the address listen and forwards to nodes, with additional flags.
-func (d *demo) startProxy(listen string, nodes []*procs.Server, flags ...string) error {
-	var servers []string
-	for _, n := range nodes {
-		servers = append(servers, n.Listen.String())
-	}
-	command := []string{filepath.Join(d.bin, "dc_client"), "-listen", listen, "-server", strings.Join(servers, ",")}
-	p := &procs.Process{Name: "dc_client", Command: append(command, flags...)}
+func (d *demo) startProxy(listen string, nodes procs.Cluster, flags ...string) error {
+	p := nodes.Proxy("dc_client", d.bin, append([]string{"-listen", listen}, flags...)...)
 	if err := p.Start(); err != nil {
 		return err
 	}

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
-	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -120,7 +119,7 @@ func (s *secureDemo) startSecureNodes() error {
 		if err != nil {
 			return err
 		}
-		if n.Listen, err = wire.ParseAddress("TLS:" + clients); err != nil {
+		if err := n.UseTLS(); err != nil {
 			return err
 		}
 		// Each node needs its own copy of the key file, because it rewrites the file.

@@ -63,7 +63,7 @@ func (p endpoints) flags() []string {
 
 // A testCluster is a set of dc_server nodes and dc_client proxies. Each proxy stands for one application server.
 type testCluster struct {
-	nodes   []*procs.Server
+	nodes   procs.Cluster
 	proxies []*procs.Process
 	places  []endpoints // the endpoints of each proxy
 }
@@ -77,29 +77,17 @@ func newTestCluster(t *testing.T, nodes, machines int, settings ...string) *test
 	var err error
 	f.nodes, err = procs.NewCluster(cfg, nodes, append(settings, "-allow-flush")...)
 	testutil.OK(t, err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			f.dumpLogs(t)
-		}
-		for _, m := range f.proxies {
-			m.Kill()
-		}
-		for _, n := range f.nodes {
-			n.Kill()
-		}
-	})
-	var servers []string
+	f.nodes.KillOnCleanup(t)
 	for _, n := range f.nodes {
 		testutil.OK(t, n.Start())
-		servers = append(servers, n.Listen.String())
 	}
 	for i := range machines {
 		at := freeEndpoints(t)
-		m := &procs.Process{Name: fmt.Sprintf("machine%d", i+1), Command: slices.Concat([]string{
-			filepath.Join(bin, "dc_client"), "-server", strings.Join(servers, ",")}, at.flags(), settings)}
+		preferred := slices.Concat(f.nodes[i%nodes:], f.nodes[:i%nodes]) // each proxy prefers a different node
+		m := preferred.Proxy(fmt.Sprintf("machine%d", i+1), bin, append(at.flags(), settings...)...)
+		m.KillOnCleanup(t)
 		testutil.OK(t, m.Start())
 		f.proxies, f.places = append(f.proxies, m), append(f.places, at)
-		servers = append(servers[1:], servers[0]) // each proxy prefers a different node
 	}
 	f.ensureRunning(t)
 	return f
@@ -108,12 +96,10 @@ func newTestCluster(t *testing.T, nodes, machines int, settings ...string) *test
 // ensureRunning starts any stopped nodes, and waits until there is a leader and a write succeeds through every proxy.
 func (f *testCluster) ensureRunning(t *testing.T) {
 	t.Helper()
-	for _, n := range f.nodes {
-		if !n.Running() {
-			testutil.OK(t, n.Start())
-		}
-	}
-	f.waitForLeader(t)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
+	defer cancel()
+	_, err := procs.Start(ctx, f.nodes)
+	testutil.OK(t, err)
 	for i, at := range f.places {
 		testutil.Eventually(t, f.proxies[i].Name+" serves writes", func() bool {
 			return redisCommand(at.redis, "SET a 1") == "+OK"
@@ -168,18 +154,6 @@ func freeze(t *testing.T, all ...*procs.Process) (thaw func()) {
 		for _, p := range all {
 			p.Signal(syscall.SIGCONT)
 		}
-	}
-}
-
-// dumpLogs writes the end of each process's log to the test log.
-func (f *testCluster) dumpLogs(t *testing.T) {
-	t.Helper()
-	show := func(name, log string) { t.Logf("%s:\n%s", name, log[max(0, len(log)-2000):]) }
-	for _, n := range f.nodes {
-		show(n.Name, n.Log())
-	}
-	for _, m := range f.proxies {
-		show(m.Name, m.Log())
 	}
 }
 

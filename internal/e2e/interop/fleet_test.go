@@ -47,24 +47,19 @@ func newFleet(t *testing.T, f *testCluster, set string, every time.Duration, kin
 	leader := f.waitForLeader(t).Admin()
 	defer leader.Close()
 	testutil.OK(t, leader.CreateTickets(t.Context(), set, every, 2*every))
-	var nodes []string
-	for _, n := range f.nodes {
-		nodes = append(nodes, n.Listen.String())
-	}
 	fl := &fleet{period: every}
 	for i := range fl.machines {
 		m := &machine{dir: testutil.ShortDir(t)}
 		fl.machines[i] = m
-		command := []string{filepath.Join(bin, "dc_client"), "-server", strings.Join(nodes, ","),
-			"-listen", "UNIX:" + filepath.Join(m.dir, "cache"), "-tickets", set + "=raw:" + m.keysFile()}
+		m.agent = f.nodes.Proxy(fmt.Sprintf("agent %d of %s", i+1, set), bin,
+			"-listen", "UNIX:"+filepath.Join(m.dir, "cache"), "-tickets", set+"=raw:"+m.keysFile())
 		for _, k := range kinds {
 			if k.needs == "" || isInstalled(k.needs) {
 				s, flags := m.configureServer(t, k, set)
 				m.servers = append(m.servers, s)
-				command = append(command, flags...)
+				m.agent.Command = append(m.agent.Command, flags...)
 			}
 		}
-		m.agent = &procs.Process{Name: fmt.Sprintf("agent %d of %s", i+1, set), Command: command}
 		t.Cleanup(func() { m.stop(t) })
 		m.boot(t)
 	}
@@ -229,9 +224,7 @@ func TestFleet(t *testing.T) {
 	time.Sleep(time.Until(began.Add(time.Duration(rotations)*slow.period + 15*time.Second)))
 	slowly.verify(t, freezeEvents{}, rotations)
 
-	for _, n := range f.nodes {
-		n.Kill()
-	}
+	f.nodes.Kill()
 	fl.machines[1].boot(t) // the cluster is down, so the machine generates its own keys
 	f.ensureRunning(t)
 	fl.waitForSameKeys(t)

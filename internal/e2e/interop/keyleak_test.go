@@ -16,7 +16,6 @@ import (
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
-	"github.com/distcache/distcache/wire"
 	caches "github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -39,16 +38,12 @@ func TestTicketKeysDoNotLeak(t *testing.T) {
 	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: dir}
 	nodes, err := procs.NewCluster(cfg, 3)
 	testutil.OK(t, err)
-	var members, servers, ports []string
-	for _, n := range nodes {
-		members = append(members, n.Name+"="+n.Peer)
-	}
+	var ports []string
 	for _, n := range nodes {
 		at := strings.TrimPrefix(n.Listen.String(), "IP:")
-		n.Listen, err = wire.ParseAddress("TLS:" + at)
-		testutil.OK(t, err)
-		servers, ports = append(servers, n.Listen.String()), append(ports, "port "+port(at), "port "+port(n.Peer))
-		n.Flags("-cluster", strings.Join(members, ","), "-certs", certify(tlsconf.Node, n.Name), "-seal", sealKey)
+		testutil.OK(t, n.UseTLS())
+		ports = append(ports, "port "+port(at), "port "+port(n.Peer))
+		n.Flags("-cluster", nodes.Members(), "-certs", certify(tlsconf.Node, n.Name), "-seal", sealKey)
 	}
 	captured := filepath.Join(t.TempDir(), "captured")
 	listener := &procs.Process{Name: "dumpcap", Command: []string{"dumpcap", "-q", "-i", "lo", "-w", captured, "-f",
@@ -62,10 +57,8 @@ func TestTicketKeysDoNotLeak(t *testing.T) {
 		all = append(all, &n.Process)
 	}
 	cache := "UNIX:" + filepath.Join(memory, "cache")
-	all = append(all, &procs.Process{Name: "dc_client", Command: []string{filepath.Join(bin, "dc_client"),
-		"-server", strings.Join(servers, ","), "-certs", certify(tlsconf.Client, "web"), "-listen", cache,
-		"-tickets", "web=raw:" + filepath.Join(memory, "keys"),
-		"-tickets", "web=nginx:" + filepath.Join(memory, "nginx")}})
+	all = append(all, nodes.Proxy("dc_client", bin, "-certs", certify(tlsconf.Client, "web"), "-listen", cache,
+		"-tickets", "web=raw:"+filepath.Join(memory, "keys"), "-tickets", "web=nginx:"+filepath.Join(memory, "nginx")))
 	for _, p := range all {
 		testutil.OK(t, p.Start())
 		t.Cleanup(p.Kill)

@@ -1,5 +1,6 @@
 // Package procs runs servers as child processes, and can start, stop, kill and restart them. A [Process] is any
-// program, and a [Server] is a dc_server. The demo, the crash tests and the benchmarks use this package.
+// program, a [Server] is a dc_server, and a [Cluster] is a list of servers. The demo, the end-to-end tests and the
+// benchmarks use this package.
 package procs
 
 import (
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"testing"
 	"time"
 )
 
@@ -79,6 +81,15 @@ func (p *Process) Kill() {
 		p.cmd.Process.Kill()
 		<-p.exited
 	}
+}
+
+// KillOnCleanup kills the process when the test ends. If the test failed, it logs the output of the process.
+func (p *Process) KillOnCleanup(t testing.TB) {
+	t.Cleanup(func() {
+		if p.Kill(); t.Failed() {
+			t.Logf("output of %s:\n%s", p.Name, p.Log())
+		}
+	})
 }
 
 // Stop sends SIGTERM and waits for the process to exit. It returns an error if the process exits with a failure, or has

@@ -2,12 +2,10 @@ package procs
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/raftstore"
@@ -52,23 +50,10 @@ func NewServer(cfg Config, name string) (*Server, error) {
 	return s, nil
 }
 
-// NewCluster returns n servers, named n1, n2 and so on, that are configured with -cluster to form one cluster. It does
-// not start them.
-func NewCluster(cfg Config, n int, flags ...string) ([]*Server, error) {
-	var list []*Server
-	var members []string
-	for i := range n {
-		s, err := NewServer(cfg, fmt.Sprintf("n%d", i+1))
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, s)
-		members = append(members, s.Name+"="+s.Peer)
-	}
-	for _, s := range list {
-		s.Flags(append([]string{"-cluster", strings.Join(members, ",")}, flags...)...)
-	}
-	return list, nil
+// UseTLS makes the server's client listener use TLS, effective at the next call to Flags.
+func (s *Server) UseTLS() (err error) {
+	s.Listen, err = wire.ParseAddress("TLS:" + strings.TrimPrefix(s.Listen.String(), "IP:"))
+	return err
 }
 
 // Flags replaces the server's extra flags, effective at the next start. The flags -node, -data and -listen are always
@@ -91,61 +76,4 @@ func (s *Server) Status(ctx context.Context) (raftstore.Status, error) {
 	c := s.Admin()
 	defer c.Close()
 	return c.Status(ctx)
-}
-
-// Start starts the servers, waits until they have elected a leader, and returns the leader.
-func Start(ctx context.Context, servers []*Server) (leader *Server, err error) {
-	for _, s := range servers {
-		if err := s.Start(); err != nil {
-			return nil, err
-		}
-	}
-	return Leader(ctx, servers)
-}
-
-// Leader waits until one of the servers is the leader and all running servers know a running leader. It returns the
-// leader.
-func Leader(ctx context.Context, servers []*Server) (*Server, error) {
-	t := time.NewTicker(20 * time.Millisecond)
-	defer t.Stop()
-	for {
-		if l := leader(ctx, servers); l != nil {
-			return l, nil
-		}
-		select {
-		case <-ctx.Done():
-			return nil, fmt.Errorf("no leader: %w", ctx.Err())
-		case <-t.C:
-		}
-	}
-}
-
-func leader(ctx context.Context, servers []*Server) *Server {
-	var found *Server
-	known := 0
-	running := 0
-	for _, s := range servers {
-		if !s.Running() {
-			continue
-		}
-		running++
-		st, err := s.Status(ctx)
-		if err != nil {
-			return nil
-		}
-		// A new leader is not ready until it has raised the cluster's format level.
-		rising := st.Level < st.ReadsLevel && st.LevelHeld == ""
-		if st.Role == raftstore.RoleLeader && !rising {
-			found = s
-		}
-		for _, o := range servers {
-			if o.Name == st.Leader && o.Running() {
-				known++
-			}
-		}
-	}
-	if known < running {
-		return nil
-	}
-	return found
 }
