@@ -48,7 +48,7 @@ func waitForAddresses(t *testing.T, c *testcluster.Cluster) {
 }
 
 // TestAloneAtAnothersAddress checks that a node restarted at another voter's address does not count itself as that
-// voter. Otherwise it would elect itself with two of three votes, and write log entries that conflict with the other
+// voter. If it did, it would have two of three votes and elect itself. Its log entries could then conflict with other
 // nodes' entries of the same term.
 func TestAloneAtAnothersAddress(t *testing.T) { withoutRaceDetector(t, testAloneAtAnothersAddress) }
 
@@ -188,9 +188,9 @@ func testAdvertisingAnotherMembersAddress(t *testing.T) {
 	})
 }
 
-// TestReturnToForgottenAddress checks that a node rejoins its cluster at its old address after a downtime in which
-// another node used that address and all other nodes moved. By then the cluster has no address for the returning node,
-// and the node's addresses for the other members are all wrong.
+// TestReturnToForgottenAddress checks that a node can rejoin its cluster at its old address after a long downtime.
+// During the downtime, another node uses that address, and all other nodes move. So the cluster has no address for the
+// returning node, and the returning node has only outdated addresses for the cluster.
 func TestReturnToForgottenAddress(t *testing.T) {
 	withoutRaceDetector(t, testReturnToForgottenAddress)
 }
@@ -222,7 +222,8 @@ func testReturnToForgottenAddress(t *testing.T) {
 	c.Agree()
 }
 
-// blackholeNetwork is a Network on which dialing an address in gone blocks until the context is done.
+// blackholeNetwork is a Network that simulates unreachable hosts. Dialing an address that is listed in its gone field
+// blocks until the context is done.
 type blackholeNetwork struct {
 	raftstore.Network
 	gone map[string]bool
@@ -309,7 +310,7 @@ func testAllAddressesChangeWhileOneJoins(t *testing.T) {
 		n.Start()
 	}
 	waitForAddresses(t, c)
-	n4.Start() // the cluster no longer has an address for n4
+	n4.Start() // n4 must rejoin, although the cluster has forgotten its address
 	n4.Voters("n1", "n2", "n3", "n4")
 	wantSession(t, n4.Store, 1)
 }

@@ -40,7 +40,7 @@ func (s *Store) Backup(ctx context.Context, w io.Writer) error {
 	defer s.backups.Add(-1)
 	defer context.AfterFunc(ctx, func() { r.Close() })()
 	if _, err := io.Copy(w, r); err != nil {
-		return fmt.Errorf("write a backup: %w", errors.Join(ctx.Err(), err))
+		return fmt.Errorf("cannot write the backup: %w", errors.Join(ctx.Err(), err))
 	}
 	return nil
 }
@@ -50,10 +50,10 @@ type BackupInfo struct {
 	Time     time.Time    `json:"time"` // the point in time that the backup captures
 	Node     string       `json:"node"` // the name of the node that wrote the backup
 	Version  string       `json:"version"`
-	Sessions uint64       `json:"sessions"` // the total number of sessions and records
-	Records  uint64       `json:"records"`  // the number of records, which Sessions includes
+	Sessions uint64       `json:"sessions"` // the number of sessions plus records (Redis and memcached keys)
+	Records  uint64       `json:"records"`  // the number of Redis and memcached keys in the backup
 	Expired  uint64       `json:"expired"`  // how many items have expired, by this machine's clock
-	Bytes    uint64       `json:"bytes"`    // the total size of all IDs and data
+	Bytes    uint64       `json:"bytes"`    // the total size of all keys and values in the backup
 	Plain    uint64       `json:"plain_sessions"`
 	Sealed   []SealedWith `json:"sealed,omitempty"`
 }
@@ -102,7 +102,7 @@ func ReadBackup(r io.Reader, progress func(sessions uint64)) (info BackupInfo, e
 		}
 		ring, err := seal.RingOf(s.Data)
 		if err != nil {
-			return info, fmt.Errorf("%w: %w", ErrNoBackup, err)
+			return info, fmt.Errorf("%w: cannot identify the key ring of an encrypted item: %w", ErrNoBackup, err)
 		}
 		rings[ring]++
 	}

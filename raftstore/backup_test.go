@@ -25,7 +25,8 @@ const backupSessions = 100
 
 func largeData(i int) []byte { return bytes.Repeat([]byte(fmt.Sprint(i, " ")), 1000) }
 
-// fillAndBackUp adds backupSessions sessions, spread over all nodes, and returns a backup taken immediately afterwards.
+// fillAndBackUp adds backupSessions test sessions to the cluster, using every node. It then takes a backup and returns
+// it.
 func fillAndBackUp(t *testing.T, c *testcluster.Cluster) []byte {
 	t.Helper()
 	nodes := c.Running()
@@ -112,8 +113,8 @@ func testBackupAndRestore(t *testing.T) {
 	wantFilled(t, c)
 }
 
-// halfwayReader is an io.Reader that calls the function in its then field once, after half of the bytes have been read.
-// If the function fails, Read returns its error.
+// halfwayReader is an io.Reader that runs a callback once, after half of its bytes have been read. If the callback
+// fails, Read returns the callback's error.
 type halfwayReader struct {
 	rest []byte
 	half int
@@ -189,8 +190,10 @@ func testRestoreInterrupted(t *testing.T) {
 	wantFilled(t, c)
 }
 
-// TestRestoreSuperseded checks that a restore in progress is refused if a second restore starts, if all sessions are
-// flushed, or if a client adds a session to a cluster that the restore requires to be empty.
+// TestRestoreSuperseded checks that each of these events aborts a restore in progress:
+//   - A second restore starts.
+//   - All sessions are flushed.
+//   - A client adds a session, although the restore requires an empty cluster.
 func TestRestoreSuperseded(t *testing.T) { testutil.Bubble(t, testRestoreSuperseded) }
 
 func testRestoreSuperseded(t *testing.T) {
@@ -222,13 +225,14 @@ func testRestoreSuperseded(t *testing.T) {
 	waitForStagedDropped(t, c, 1)
 }
 
-// waitForStagedDropped waits until every node holds exactly the given number of sessions, and so has discarded the
-// sessions staged by an aborted restore.
+// waitForStagedDropped waits until every node has discarded the data that an aborted restore had loaded. sessions is
+// the number of sessions that must remain.
 func waitForStagedDropped(t *testing.T, c *testcluster.Cluster, sessions int) {
 	t.Helper()
 	for _, n := range c.Running() {
 		testcluster.Eventually(t, func() error {
-			if plain := n.Status().Plain; plain != sessions { // Plain includes staged sessions
+			// Status.Plain counts all unencrypted sessions, including those of an unfinished restore.
+			if plain := n.Status().Plain; plain != sessions {
 				return fmt.Errorf("%s has %d sessions, staged or not, want %d", n.Config.Name, plain, sessions)
 			}
 			return nil
@@ -236,9 +240,8 @@ func waitForStagedDropped(t *testing.T, c *testcluster.Cluster, sessions int) {
 	}
 }
 
-// TestFlush checks that no node has any session once FlushSessions returns, and that every node accepts new sessions.
-// Records (Redis and memcached keys, which hold applications' logins and locks) must survive, and only FlushRecords
-// deletes them.
+// TestFlush checks that FlushSessions deletes all sessions on every node, and that new sessions can be added
+// afterwards. Records (Redis and memcached keys) must survive FlushSessions; only FlushRecords deletes them.
 func TestFlush(t *testing.T) { testutil.Bubble(t, testFlush) }
 
 func testFlush(t *testing.T) {
@@ -320,8 +323,9 @@ func testSealedBackup(t *testing.T) {
 	}
 }
 
-// TestRestoreOfFutureExpiries checks the restore of a backup from a cluster whose clocks were a month ahead. Sessions,
-// sealed or not, are restored although their TTL is limited to a week. Records keep the expiry time from the backup.
+// TestRestoreOfFutureExpiries checks that a backup can be restored even if the source cluster's clocks were a month
+// ahead. Its sessions then expire further in the future than the maximum TTL of a week, but must still be restored.
+// Records (Redis and memcached keys) must keep the expiry time from the backup.
 func TestRestoreOfFutureExpiries(t *testing.T) {
 	plainAndSealed(t, func(t *testing.T, change func(*raftstore.Config)) {
 		var b bytes.Buffer
@@ -345,8 +349,8 @@ func TestRestoreOfFutureExpiries(t *testing.T) {
 	})
 }
 
-// TestRestoreKeepsRemainingTTL checks that restored sessions keep their remaining TTL, even if the log time (the
-// timestamp in the Raft log) is far ahead of the wall clock on the source or on the target of the backup.
+// TestRestoreKeepsRemainingTTL checks that restored sessions keep their remaining TTL. This must hold even if the Raft
+// log's timestamps are far ahead of the wall clock, in either the source or the target cluster.
 func TestRestoreKeepsRemainingTTL(t *testing.T) {
 	testutil.Bubble(t, testRestoreKeepsRemainingTTL)
 }
@@ -357,7 +361,7 @@ func testRestoreKeepsRemainingTTL(t *testing.T) {
 	right, ahead := c.Add("right", alone), c.Add("ahead", alone)
 	for i, n := range []*testcluster.Node{right, ahead} {
 		n.Start()
-		add(t, n.Store, 9) // waits until the node is the leader
+		add(t, n.Store, 9) // a successful write shows that the node has become the leader
 		if n == ahead {
 			raftstore.JumpAhead(t, n.Store, 30*24*time.Hour)
 		}

@@ -12,9 +12,9 @@ import (
 
 var _ store.Batcher = (*Store)(nil)
 
-// Batches implements [store.Batcher]. It reports true for reads and unconditional writes. A write that has a condition
-// or keeps the record's expiry runs alone, because it may have to wait for another node's lease on the key, or be
-// encrypted again and retried.
+// Batches implements [store.Batcher]. It reports whether r may be executed in a batch, which is true for reads and for
+// unconditional writes. A write that has a condition, or that keeps the key's current expiry, must run alone. Such a
+// write may have to wait for another node's lease on the key, or may need a retry.
 func (s *Store) Batches(r *store.Request) bool {
 	return r.Op.Reads() || r.Op.Changes() && r.If.If == wire.Always && !r.KeepExpiry
 }

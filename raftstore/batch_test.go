@@ -51,7 +51,8 @@ func TestBatch(t *testing.T) {
 				&store.Request{Op: store.Put, ID: key, Data: data(i), Flags: 5, Timeout: time.Hour},
 				&store.Request{Op: store.Remove, ID: id(100)},
 				&store.Request{Op: store.Add, ID: id(1 + i), Data: data(i), Timeout: time.Hour},
-				&store.Request{Op: store.Add, ID: id(101)}, // invalid, so the batch skips it and the next request
+				// This invalid request ends the batch, so it and the next request are executed individually.
+				&store.Request{Op: store.Add, ID: id(101)},
 				&store.Request{Op: store.Erase, ID: []byte("missing")})
 			wantErrors(t, changed, wire.MatchingSession, nil, wire.NotOK, nil, wire.DataRange, wire.NotOK)
 			if left != 2 {
@@ -115,8 +116,8 @@ func testBatchOfLargeValues(t *testing.T) {
 	}
 }
 
-// TestBatchIsResealedAfterClockJump checks that data sealed (encrypted) just before a jump of the clock is sealed
-// again, at any position in a batch.
+// TestBatchIsResealedAfterClockJump checks that a batched write is encrypted again if the clock jumps just after the
+// write was first encrypted. The write's position in the batch must not matter.
 func TestBatchIsResealedAfterClockJump(t *testing.T) {
 	testutil.Bubble(t, testBatchIsResealedAfterClockJump)
 }

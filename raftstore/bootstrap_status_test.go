@@ -46,9 +46,9 @@ func testBootstrapNamesUnreachableNodes(t *testing.T) {
 	}
 }
 
-// TestBootstrapReportsListMismatch checks that a node reports a peer's different -cluster list in preference to
-// "waiting for a majority", because the operator has to fix the mismatch. The two reasons must not alternate in the
-// log.
+// TestBootstrapReportsListMismatch checks what a bootstrapping node reports if a peer has a different -cluster list.
+// The node must report the mismatch, which the operator has to fix, instead of "waiting for a majority". Its log must
+// not alternate between the two messages.
 func TestBootstrapReportsListMismatch(t *testing.T) {
 	testutil.Bubble(t, testBootstrapReportsListMismatch)
 }
@@ -80,7 +80,7 @@ func testBootstrapReportsListMismatch(t *testing.T) {
 	reason(other)
 	n2.Stop()
 	reason(waiting)
-	testutil.Until(t, func() error { // the log message comes shortly after the status changes
+	testutil.Until(t, func() error { // Poll, because the node logs the message shortly after its status changes.
 		first, again := strings.Count(log.String(), waiting), strings.Count(log.String(), other)
 		if first != 2 || again != 1 {
 			return fmt.Errorf("the reasons were logged %d and %d times, want 2 and 1:\n%s", first, again, log)

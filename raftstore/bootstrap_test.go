@@ -30,7 +30,7 @@ func newListedNodes(t *testing.T, n int) (c *testcluster.Cluster, nodes []*testc
 	return c, nodes
 }
 
-// mustPromise makes the new node n promise to bootstrap a cluster only with the server whose ID is founder.
+// mustPromise makes the new node n promise to join only the cluster that the server with the ID founder bootstraps.
 func mustPromise(t *testing.T, n *testcluster.Node, founder string) {
 	t.Helper()
 	if ok, err := n.Promise(t.Context(), founder); err != nil || !ok {
@@ -53,9 +53,9 @@ func testMajorityBootstraps(t *testing.T) {
 	wantSession(t, nodes[0].Store, 1)
 }
 
-// TestFounderIsGone checks that a new node promises to bootstrap with only one founder (the node that writes the first
-// log entry), and keeps its server ID across a restart. If the founder is permanently gone, the node bootstraps with
-// other nodes under a new server ID.
+// TestFounderIsGone checks the promise that a new node gives to a founder (the node that writes a new cluster's first
+// log entry). The node promises to only one founder, and keeps its server ID across a restart. If the founder never
+// returns, the node takes a new server ID and bootstraps with other nodes.
 func TestFounderIsGone(t *testing.T) { testutil.Bubble(t, testFounderIsGone) }
 
 func testFounderIsGone(t *testing.T) {
@@ -85,9 +85,9 @@ func testFounderIsGone(t *testing.T) {
 	c.Agree()
 }
 
-// TestElectedFounderIsGone checks that a cluster still bootstraps if the node that began the bootstrap received votes,
-// and then lost its data directory before replicating its first log entry. The votes can be discarded once all nodes
-// are up and none has a log.
+// TestElectedFounderIsGone checks that a cluster can still bootstrap after a failed first attempt. In that attempt, a
+// node wins votes and then loses its data directory before it replicates any log entry. The other nodes may discard
+// their votes once all nodes are up and none has a log.
 func TestElectedFounderIsGone(t *testing.T) { testutil.Bubble(t, testElectedFounderIsGone) }
 
 func testElectedFounderIsGone(t *testing.T) {
@@ -108,9 +108,9 @@ func testElectedFounderIsGone(t *testing.T) {
 	c.Agree()
 }
 
-// TestFounderMayHaveBegun checks that a node that has promised to bootstrap with a founder that is now unreachable does
-// not bootstrap with two other nodes out of five. The founder may already have started a cluster with the fifth node
-// (two of three voters), so there would be two clusters.
+// TestFounderMayHaveBegun checks that five nodes cannot bootstrap two separate clusters. One node has promised to
+// bootstrap with a founder (the node that writes the first log entry), which is now unreachable. The node must not
+// bootstrap with two other nodes instead, because the founder may already have started a cluster with the fifth node.
 func TestFounderMayHaveBegun(t *testing.T) { testutil.Bubble(t, testFounderMayHaveBegun) }
 
 func testFounderMayHaveBegun(t *testing.T) {
@@ -131,8 +131,8 @@ func testFounderMayHaveBegun(t *testing.T) {
 	c.Leader().Voters("n1", "n2", "n3", "n4", "n5")
 }
 
-// TestFounderComesTooLate checks that, if a node writes a cluster's first log entry and stops before replicating it,
-// the other nodes bootstrap without that node, and it joins them later under a new server ID.
+// TestFounderComesTooLate checks a bootstrap in which a node writes the first log entry and stops before replicating
+// it. The other nodes must bootstrap without that node. When it returns, it must join them under a new server ID.
 func TestFounderComesTooLate(t *testing.T) { testutil.Bubble(t, testFounderComesTooLate) }
 
 func testFounderComesTooLate(t *testing.T) {
@@ -154,8 +154,8 @@ func testFounderComesTooLate(t *testing.T) {
 	wantSession(t, n1.Store, 1)
 }
 
-// TestBootstrapRestartsWithoutQuorum checks that a node bootstraps the cluster again if it has written the first log
-// entry, but too few of the voters named in that entry still exist.
+// TestBootstrapRestartsWithoutQuorum checks that a node abandons a bootstrap that cannot succeed, and starts again. The
+// node has written the first log entry, but too few of the voters listed in that entry still exist.
 func TestBootstrapRestartsWithoutQuorum(t *testing.T) {
 	testutil.Bubble(t, testBootstrapRestartsWithoutQuorum)
 }
@@ -175,8 +175,8 @@ func testBootstrapRestartsWithoutQuorum(t *testing.T) {
 	c.Agree()
 }
 
-// TestPromiseWithoutALog checks that Open refuses a data directory whose Raft log is missing if the node has already
-// promised to take part in a bootstrap, so that the promise cannot be forgotten.
+// TestPromiseWithoutALog checks that Open refuses a data directory whose Raft log was lost during a bootstrap.
+// Otherwise the node could forget that it has promised to join a particular new cluster.
 func TestPromiseWithoutALog(t *testing.T) { testutil.Bubble(t, testPromiseWithoutALog) }
 
 func testPromiseWithoutALog(t *testing.T) {

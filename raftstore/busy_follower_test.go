@@ -69,7 +69,8 @@ func testSnapshotReceiverCountsForQuorum(t *testing.T) {
 	addBulk(t, leader, 4<<20)
 	trimLogsPast(t, left, leader, stays)
 	term := leader.Status().Term
-	startWithPausedSnapshot(t, away, 3_000_000) // per connection, so the smaller heartbeats still get through
+	// Pause the snapshot after 3 MB. Heartbeats use another connection, so they still get through.
+	startWithPausedSnapshot(t, away, 3_000_000)
 	stays.Stop()
 	testutil.OK(t, checkKeepsLeading(t, leader, term))
 }

@@ -27,7 +27,7 @@ func testCatchUpWithLargeEntries(t *testing.T) {
 		testutil.OK(t, err)
 	}
 	c.Agree()
-	c.Stop() // drop the entries from the in-memory caches
+	c.Stop() // a restart empties the log caches, so entries must be read from disk
 	for _, n := range c.Nodes {
 		if n != behind {
 			n.Start()

@@ -32,16 +32,16 @@ import (
 
 var _ store.Registrar = (*Store)(nil)
 
-// newClientSession returns a client session (Raft thesis, section 6.3) with a random 64-bit ID. The ID becomes the
-// entry.Identity.Origin of the session's requests.
+// newClientSession returns a client session (Raft thesis, section 6.3) with a random 64-bit ID. Every request in the
+// session carries this ID, for deduplication.
 func newClientSession() *clientsession.Session {
 	var b [8]byte
 	rand.Read(b[:])
 	return clientsession.New(binary.BigEndian.Uint64(b[:]))
 }
 
-// identityIn returns the request ID for the given sequence number in session. The ID also carries the lowest number
-// that is still in flight, so that the state machine can discard older results.
+// identityIn returns the request ID for the given sequence number in session. The ID also carries the session's lowest
+// sequence number that is still in flight, so that the state machine can discard the results of older requests.
 func identityIn(session *clientsession.Session, number uint64) entry.Identity {
 	return entry.Identity{Origin: session.ID, Counter: number, Low: session.Lowest()}
 }
@@ -91,8 +91,8 @@ func (c *clientSessions) markExpired(session *clientsession.Session) {
 	c.current.CompareAndSwap(session, nil)
 }
 
-// newRegistrationLimiter returns the rate limiter for client sessions that this node opens on behalf of its clients.
-// The limit is half of what the leader allows per node, because the node also needs sessions for itself.
+// newRegistrationLimiter returns the rate limiter for [Store.Register] calls. It allows half the rate at which the
+// leader lets one node open client sessions. The other half is reserved for the node's own client sessions.
 func newRegistrationLimiter() *rate.Limiter {
 	return rate.NewLimiter(rate.Every(2*peerrpc.SessionEvery), peerrpc.SessionBurst/2)
 }
@@ -112,9 +112,9 @@ func (s *Store) Register(ctx context.Context) (client uint64, err error) {
 	return client, err
 }
 
-// applyClientIdentities copies the client's own request IDs from ctx into ops, and reports whether ctx had any. The
-// client's request number n becomes counter 2n in the Raft log. Counter 2n+1 is reserved for a retry with data that was
-// encrypted again.
+// applyClientIdentities copies the request IDs that the client supplied from ctx into ops. It reports whether ctx had
+// any. The client's request number n is stored as 2n in the Raft log. 2n+1 is reserved for a retry of the request after
+// its data has been encrypted again.
 func applyClientIdentities(ctx context.Context, ops []entry.Op) (bool, error) {
 	ids := store.Identities(ctx)
 	if len(ids) < len(ops) {
@@ -130,8 +130,8 @@ func applyClientIdentities(ctx context.Context, ops []entry.Op) (bool, error) {
 	return true, nil
 }
 
-// useResealCounter switches op, which carries a client's request ID, to the odd counter that is reserved for a retry
-// with re-encrypted data. It returns false if op has already used that counter.
+// useResealCounter gives op a new request ID, for a retry after its data has been encrypted again. It changes the
+// request number from 2n to 2n+1; see applyClientIdentities. It returns false if op has already had this retry.
 func useResealCounter(op *entry.Op) bool {
 	first := op.Counter%2 == 0
 	op.Counter |= 1
@@ -143,7 +143,7 @@ func (s *Store) openSession(ctx context.Context, n *node, session *clientsession
 	op := entry.Op{Kind: entry.Session, Identity: entry.Identity{Origin: session.ID}}
 	results, err := s.sendToLeader(ctx, n, []entry.Op{op})
 	if err == nil && results[0].Status != wire.OK {
-		return errRetry // The session ID is already in use.
+		return errRetry // The session ID is taken, so the caller must retry with a new ID.
 	}
 	return err
 }

@@ -15,8 +15,9 @@ import (
 // pastClientSessionTTL is longer than the time after which an idle client session expires.
 const pastClientSessionTTL = 11 * time.Minute
 
-// TestNoDuplicateAfterClientSessionExpires checks that a forwarded write is not applied twice when the forwarding node
-// is isolated until its client session expires, and then retries the write. Later writes from the node must succeed.
+// TestNoDuplicateAfterClientSessionExpires checks that a retried write is not applied twice, even after its client
+// session has expired. A follower forwards the write, is isolated until the session expires, and then retries. Later
+// writes through that follower must succeed.
 func TestNoDuplicateAfterClientSessionExpires(t *testing.T) {
 	testutil.Bubble(t, testNoDuplicateAfterClientSessionExpires)
 }
@@ -24,7 +25,7 @@ func TestNoDuplicateAfterClientSessionExpires(t *testing.T) {
 func testNoDuplicateAfterClientSessionExpires(t *testing.T) {
 	leader, others := startIdleCluster(t, func(cfg *raftstore.Config) { cfg.DiskTimeout = 2 * requestTimeout })
 	node := others[0]
-	add(t, node.Store, 1) // opens the node's client session
+	add(t, node.Store, 1) // the first write makes the node open its client session
 
 	release := make(chan struct{})
 	disk := leader.OnDiskWrite(func() error {
@@ -36,7 +37,7 @@ func testNoDuplicateAfterClientSessionExpires(t *testing.T) {
 	<-disk.Reached()
 	node.Isolate()
 	close(release)
-	add(t, leader.Store, 4) // waits for the earlier write to be applied
+	add(t, leader.Store, 4) // Writes apply in order, so this call also waits for the forwarded write.
 	if leader.Have(ctxFor(t, requestTimeout), id(2)) == wire.NotOK {
 		t.Skip("the node was isolated before its write reached the leader")
 	}

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// AdvanceLogTime advances the timestamp in the Raft log of the leader s by d. It appends one entry per 5 s, because the
-// clock that expires idle client sessions advances by only a few seconds per entry.
+// AdvanceLogTime advances the Raft log's timestamp by d. s must be the leader. It appends one log entry for every 5 s,
+// because one entry can age idle client sessions by only a few seconds.
 func AdvanceLogTime(t testing.TB, s *Store, d time.Duration) {
 	t.Helper()
 	for ; d > 0; d -= 5 * time.Second {

@@ -46,7 +46,7 @@ func TestOpenClientSession(t *testing.T) {
 					got <- o
 				})
 			}
-			synctest.Wait() // until all goroutines wait for the first attempt
+			synctest.Wait() // wait until all goroutines are blocked on the first attempt
 			return func() *clientsession.Session {
 				wg.Wait()
 				o := <-got
@@ -72,7 +72,7 @@ func TestOpenClientSession(t *testing.T) {
 		if len(tried) != 2 || tried[0].ID == tried[1].ID || o != tried[1] {
 			t.Errorf("%d attempts", len(tried))
 		}
-		p.markExpired(tried[0]) // not the current client session
+		p.markExpired(tried[0]) // expiring an old client session must not affect the current one
 		if again, err := p.get(t.Context(), open); again != o || err != nil {
 			t.Errorf("the current client session was not reused: %v", err)
 		}

@@ -79,8 +79,9 @@ func testExpiryAfterMaxTimestamp(t *testing.T) {
 	})
 }
 
-// TestLogTimeAheadIsPersisted checks that the leader periodically writes its log time (the clock that expires sessions)
-// to the Raft log while that time is ahead of the wall clock. Otherwise a restart of all nodes would lose it.
+// TestLogTimeAheadIsPersisted checks that the log time (the clock that expires sessions) survives a restart of all
+// nodes, even if it is ahead of the wall clock. In that state, the leader must periodically write the time to the Raft
+// log.
 func TestLogTimeAheadIsPersisted(t *testing.T) { testutil.Bubble(t, testLogTimeAheadIsPersisted) }
 
 func testLogTimeAheadIsPersisted(t *testing.T) {
@@ -111,8 +112,8 @@ func waitForClockStatus(t *testing.T, n *testcluster.Node, want string) {
 	})
 }
 
-// wantCorrectLogTime fails if n's log time is more than a minute ahead of the real time, and waits until it is at most
-// a minute behind. After a restart, the log time may lag until the leader has read the other nodes' clocks.
+// wantCorrectLogTime checks that n's log time (the clock that expires sessions) is within a minute of the real time. It
+// waits if the log time is behind, which is normal just after a restart. It fails at once if the log time is ahead.
 func wantCorrectLogTime(t *testing.T, n *testcluster.Node) {
 	t.Helper()
 	testutil.Until(t, func() error {
@@ -127,8 +128,8 @@ func wantCorrectLogTime(t *testing.T, n *testcluster.Node) {
 	})
 }
 
-// TestOneClockIsWrong checks that one clock of three that is an hour ahead or behind does not affect expiry, whichever
-// node leads, and that every node's status names the node with the wrong clock.
+// TestOneClockIsWrong checks that expiry still works if one of three nodes has a clock that is off by an hour,
+// whichever node leads. Every node's status must name the node with the wrong clock.
 func TestOneClockIsWrong(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -198,8 +199,8 @@ func testWrongClockFromTheBeginning(t *testing.T) {
 	}
 }
 
-// TestTimeFollowsTheClocks checks that sessions expire when two of three wall clocks jump forward, and when the clock
-// of a standalone node does.
+// TestTimeFollowsTheClocks checks that sessions expire when a majority of the wall clocks jumps forward. It tests both
+// a three-node cluster and a standalone node.
 func TestTimeFollowsTheClocks(t *testing.T) { testutil.Bubble(t, testTimeFollowsTheClocks) }
 
 func testTimeFollowsTheClocks(t *testing.T) {

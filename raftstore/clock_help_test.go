@@ -32,14 +32,15 @@ func ProposeTimestamp(t testing.TB, s *Store, stamp uint64) {
 	})
 }
 
-// SimulateIdle advances the log time of the leader s by d without writing a log entry.
+// SimulateIdle simulates d of idle time on the leader s. It advances the clock that expires sessions, without writing a
+// log entry.
 func SimulateIdle(s *Store, d time.Duration) {
 	n := s.node.Load()
 	n.Clock.Advance(n.Clock.Read() + uint64(d.Milliseconds()))
 }
 
-// SyncClock sets the cluster's median time on the leader s to the leader's own wall clock, without waiting for the next
-// periodic poll of the clocks.
+// SyncClock makes the leader s adopt its own wall clock as the cluster's time immediately. Normally the leader polls
+// all nodes' clocks periodically and uses the median.
 func SyncClock(s *Store) {
 	s.node.Load().Clock.SetMedian(uint64(s.cfg.wallClock().UnixMilli()), time.Now())
 }
@@ -64,8 +65,8 @@ func (w *WallClock) Install(cfg *Config) {
 // LogTime returns the node's current log time, which is the clock that expires sessions.
 func (s *Store) LogTime() time.Time { return time.UnixMilli(int64(s.node.Load().Clock.Read())) }
 
-// HasSeenLastTimestamp reports whether the clock of the follower s has reached the timestamp of the last applied log
-// entry, so that s could continue from that time as the leader.
+// HasSeenLastTimestamp reports whether the follower s has advanced its clock to the timestamp of the last applied log
+// entry.
 func HasSeenLastTimestamp(s *Store) bool {
 	n := s.node.Load()
 	stamp, _ := n.State.Clock()

@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// flushHookMachine is a state machine that calls begins whenever Raft flushes it, for example to take a snapshot.
+// flushHookMachine is a state machine that runs a callback whenever Raft flushes it, for example to take a snapshot.
 type flushHookMachine struct {
 	raftnode.Machine
 	begins func()

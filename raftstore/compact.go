@@ -14,7 +14,8 @@ type Compacted struct {
 	StateAfter  int64 `json:"state_bytes_after"`
 	LogBefore   int64 `json:"log_bytes_before"`
 	LogAfter    int64 `json:"log_bytes_after"`
-	LogFree     int64 `json:"log_bytes_free,omitempty"` // the part of LogAfter that the next start reclaims
+	// LogFree is the number of unused bytes in the Raft log's file. The node reclaims them at its next start.
+	LogFree int64 `json:"log_bytes_free,omitempty"`
 }
 
 // Compact reclaims the disk space of deleted and expired data. It rewrites the state file, and trims the Raft log to
@@ -42,7 +43,7 @@ func (s *Store) Compact(ctx context.Context) (c Compacted, err error) {
 	}
 	c.LogBefore, _ = n.Log.Size()
 	if err := n.Raft.TrimNow(ctx); err != nil {
-		return c, fmt.Errorf("trim the log: %w", err)
+		return c, fmt.Errorf("cannot trim the Raft log: %w", err)
 	}
 	c.LogAfter, c.LogFree = n.Log.Size()
 	return c, nil

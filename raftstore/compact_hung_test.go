@@ -40,7 +40,7 @@ func testCloseEndsCompactOnHungDisk(t *testing.T) {
 	}()
 	testutil.Eventually(t, "Compact has replaced the state file", func() bool {
 		now, err := os.Stat(filepath.Join(cfg.Dir, datadir.StateFile))
-		return err == nil && !os.SameFile(before, now) // the state file has been compacted
+		return err == nil && !os.SameFile(before, now) // compaction replaces the state file with a new file
 	})
 	closed := make(chan error, 1)
 	go func() { closed <- s.Close() }()

@@ -77,12 +77,12 @@ type Config struct {
 
 	Version string // Version is the program's version, which the node reports to other nodes.
 	Page    string // Page is the URL of this node's status page, which the node reports to other nodes.
-	// Sessions limits the total number of sessions and records; 0 means no limit. At the limit, the sessions that
-	// expire soonest are evicted first. Records are evicted only when no session is left. The leader's setting applies
-	// to the whole cluster.
+	// Sessions limits the total number of sessions and records (Redis and memcached keys); 0 means no limit. At the
+	// limit, the sessions that expire soonest are evicted first. Records are evicted only when no session is left. The
+	// leader's setting applies to the whole cluster.
 	Sessions uint64
-	// MaxBytes limits the total size of all IDs and data, with the same eviction order as Sessions. It must be at least
-	// 4 MiB, or 0 for no limit.
+	// MaxBytes limits the total size of all keys and values. At the limit, items are evicted in the order described for
+	// Sessions. MaxBytes must be at least 4 MiB, or 0 for no limit.
 	MaxBytes int64
 	Reads    ReadMode
 	// RaftLog selects the storage format of the Raft log. To change the format of an existing node, call ConvertLog.
@@ -98,12 +98,15 @@ type Config struct {
 	Seal string
 	// Insecure allows the node to run without Security even if other machines can reach its peer port.
 	Insecure bool
-	// OpenJoins lets any node that Security authenticates join the cluster. Otherwise a node may join only if its name
-	// belongs to a member, is listed in Cluster, or was passed to [Store.Grant] on a member.
+	// OpenJoins lets any node that Security authenticates join the cluster. If OpenJoins is false, a joining node's
+	// name must also be one of these:
+	//   - the name of a current member
+	//   - a name listed in Cluster
+	//   - a name that was passed to [Store.Grant] on a member
 	OpenJoins bool
 
-	// HoldLevel prevents the cluster's format level from rising while this node is a member, so that an upgrade can
-	// still be rolled back. See Process.Level.
+	// HoldLevel stops the cluster from switching to newer data formats while this node is a member, so that a software
+	// upgrade can still be rolled back. See Process.Level.
 	HoldLevel bool
 
 	// Heartbeat is how long a follower waits for the leader before it starts an election. A failed leader is
@@ -119,13 +122,15 @@ type Config struct {
 	// Cleanup is how long a voter may be unreachable before the leader removes it, provided that enough voters remain.
 	// It must be at least 5s, or 0 to never remove voters. The leader's setting applies to the whole cluster.
 	Cleanup time.Duration
-	// SlowDisk is the average Raft log write latency above which a disk is reported as slow. A leader whose latency
-	// exceeds a third of SlowDisk for a few seconds transfers leadership to a node with a faster disk. SlowDisk must be
-	// less than DiskTimeout. The default is 500ms, or half of DiskTimeout if that is less.
+	// SlowDisk is the average Raft log write latency above which a disk is reported as slow. It must be less than
+	// DiskTimeout. The default is 500ms, or half of DiskTimeout if that is less.
+	//
+	// If the leader's latency exceeds a third of SlowDisk for a few seconds, the leader transfers leadership to a node
+	// with a faster disk.
 	SlowDisk time.Duration
-	// DiskReserve is how many bytes of disk space to keep free. If the leader, or too many voters, have less, the
-	// leader refuses writes that add data. The default is 256 MiB or a quarter of the disk, whichever is less. A
-	// negative value disables the reserve.
+	// DiskReserve is how many bytes of disk space to keep free. The leader refuses writes that add data if its own
+	// disk, or too many voters' disks, have less free space. The default is 256 MiB or a quarter of the disk, whichever
+	// is less. A negative value disables the reserve.
 	DiskReserve int64
 	// BatchBytes limits the size of the operations in one log entry. The range is 1 B to 16 MiB, and the default is 128
 	// KiB.
@@ -135,8 +140,8 @@ type Config struct {
 	// Waiting limits the total size, in bytes, of the operations queued on the leader. The default is 256 MiB.
 	Waiting int
 	// LogBytes is how many bytes are written to the Raft log between snapshots. It must exceed InFlight x BatchBytes,
-	// and the default is 64 MiB. After a snapshot, the node keeps either LogBytes of the log or as much as the size of
-	// the state.
+	// and the default is 64 MiB. It also affects how much of the log is kept after a snapshot: either LogBytes, or as
+	// many bytes as the node's data takes.
 	LogBytes int64
 	// LogAge is the age at which plaintext session data is purged from the Raft log's files. Purging may take up to
 	// twice as long. The minimum is 1s, and the default is 1h.
@@ -144,12 +149,12 @@ type Config struct {
 
 	counters    *counters
 	minMaxBytes int64            // the smallest valid MaxBytes; tests lower it
-	wallClock   func() time.Time // defaults to time.Now
-	timing      timing           // defaults to defaultTiming()
+	wallClock   func() time.Time // returns the current time; defaults to time.Now
+	timing      timing           // internal intervals; defaults to defaultTiming()
 	hooks       replica.Hooks
 }
 
-// timing holds the intervals that users cannot configure. The simulation shortens them in proportion to its heartbeat.
+// timing holds the internal intervals, which users cannot configure. The simulation tests shorten them.
 type timing struct {
 	cluster cluster.Timing
 	replica replica.Timing
@@ -324,15 +329,18 @@ func (c Config) validate() error {
 	return nil
 }
 
-// Limits of the Config fields. Raft rejects shorter timeouts, and a batch must fit into one file of the Raft log.
+// These are the limits for the fields of Config. The minimum timeouts are the shortest that Raft accepts. The maximum
+// batch size ensures that a batch fits into one file of the Raft log.
 const (
 	minTimeout     = 5 * time.Millisecond
 	minDiskTimeout = 10 * time.Millisecond
 	minLogAge      = time.Second
 	maxBatchBytes  = 16 << 20
-	minCleanup     = 5 * time.Second // a restarting node is unreachable for a few seconds
-	minMaxBytes    = 4 << 20         // enough for a few records of the maximum size
-	maxInFlight    = peernet.MaxEntries / 2
+	// minCleanup is the smallest valid Config.Cleanup. It keeps a node from being removed while it restarts.
+	minCleanup = 5 * time.Second
+	// minMaxBytes is the smallest valid Config.MaxBytes. It leaves space for a few values of the maximum size.
+	minMaxBytes = 4 << 20
+	maxInFlight = peernet.MaxEntries / 2
 )
 
 func (c Config) validateNumbers(bad func(string, string, ...any) error) error {
@@ -353,7 +361,7 @@ func (c Config) validateNumbers(bad func(string, string, ...any) error) error {
 		return bad("BatchBytes", "must be 1 to %d bytes, not %d", maxBatchBytes, c.BatchBytes)
 	case c.InFlight < 1 || c.InFlight > maxInFlight:
 		return bad("InFlight", "must be 1 to %d log entries, not %d", maxInFlight, c.InFlight)
-	// With a smaller LogBytes, a snapshot could trim log entries that are still in flight.
+	// LogBytes must exceed the total size of the entries in flight, or a snapshot could trim those entries.
 	case c.LogBytes <= int64(c.InFlight)*int64(c.BatchBytes):
 		return bad("LogBytes", "must be more than InFlight x BatchBytes (%d x %d bytes), not %d", c.InFlight,
 			c.BatchBytes, c.LogBytes)

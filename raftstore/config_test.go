@@ -25,7 +25,7 @@ func TestNumbersAreChecked(t *testing.T) {
 		{"Lease", "between 5ms and", raftstore.Config{Lease: -1}, raftstore.Config{Lease: 5 * time.Millisecond}},
 		{"DiskTimeout", "at least 10ms", raftstore.Config{DiskTimeout: -time.Second},
 			raftstore.Config{DiskTimeout: 10 * time.Millisecond}},
-		// A tenth of 9 ns rounds to zero.
+		// A timeout of a few nanoseconds must be rejected too.
 		{"DiskTimeout", "at least 10ms", raftstore.Config{DiskTimeout: 9}, raftstore.Config{}},
 		{"BatchBytes", "1 to 16777216 bytes", raftstore.Config{BatchBytes: -1}, raftstore.Config{BatchBytes: 1}},
 		{"BatchBytes", "1 to 16777216 bytes", raftstore.Config{BatchBytes: 16<<20 + 1},

@@ -16,8 +16,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// copyAll stops the live cluster and returns a second cluster whose nodes have copies of its data directories, new
-// addresses and their own -cluster list. Neither cluster is running when copyAll returns.
+// copyAll stops the live cluster and returns a clone of it. The clone's nodes have copies of the data directories, new
+// addresses, and their own -cluster list. Neither cluster is running when copyAll returns.
 func copyAll(t *testing.T, live *testcluster.Cluster) *testcluster.Cluster {
 	t.Helper()
 	live.Agree()
@@ -45,8 +45,8 @@ func wantStopsAsCopy(t *testing.T, n *testcluster.Node) {
 	n.Stop()
 }
 
-// wantUnharmed checks that all three nodes of the live cluster are voters at their own addresses and have test session
-// 2.
+// wantUnharmed checks that the live cluster is intact: its three nodes are still voters at their original addresses,
+// and still have the test session with number 2.
 func wantUnharmed(t *testing.T, live *testcluster.Cluster) {
 	t.Helper()
 	live.Leader().Voters("n1", "n2", "n3")
@@ -66,7 +66,7 @@ func TestCopiesStop(t *testing.T) {
 		before := live.Leader().Status()
 		for _, change := range []func(cfg *raftstore.Config){
 			func(*raftstore.Config) {},
-			// Only Peer differs from the original's configuration.
+			// In this case the copy keeps the original cluster's member list, and only its peer address is new.
 			func(cfg *raftstore.Config) { cfg.Cluster = live.Nodes["n1"].Config.Cluster },
 			func(cfg *raftstore.Config) { cfg.Cluster = nil },
 		} {
@@ -148,9 +148,9 @@ func TestCopyThatCannotReachItsOriginalStops(t *testing.T) {
 	})
 }
 
-// TestElectedCopiesReachALiveAddress checks that two nodes started from copied data directories stop, without harming
-// the live cluster, when they reach a live node. By then the copies have elected their own leader in a newer term and
-// committed their new addresses.
+// TestElectedCopiesReachALiveAddress checks that two nodes started from copied data directories stop when they contact
+// a node of the original cluster. They must not harm that cluster, even though they have already elected their own
+// leader in a newer term.
 func TestElectedCopiesReachALiveAddress(t *testing.T) {
 	withoutRaceDetector(t, func(t *testing.T) {
 		live := testcluster.Start(t, 3)
@@ -210,8 +210,8 @@ func TestOldAddressComesBackAfterAMove(t *testing.T) {
 	})
 }
 
-// TestRecoveredCopyAtNewAddressIsIndependent checks that running Recover on a copied data directory, as ErrCopy
-// advises, creates a cluster that has the data and is independent of the original cluster.
+// TestRecoveredCopyAtNewAddressIsIndependent checks that running Recover on a copied data directory creates a new
+// cluster. The new cluster must have the data, and must be independent of the original cluster.
 func TestRecoveredCopyAtNewAddressIsIndependent(t *testing.T) {
 	withoutRaceDetector(t, func(t *testing.T) {
 		live := testcluster.Start(t, 3)

@@ -29,7 +29,8 @@ func testOpenRefusesUndecodableEntry(t *testing.T) {
 		testutil.OK(t, s.Add(ctxFor(t, requestTimeout), id(i), data(i), time.Hour))
 	}
 	testutil.OK(t, s.Close())
-	for _, name := range []string{"raft.db", "state.db"} { // cut off the preallocated space, which is slow to copy
+	// Truncate the files' preallocated space, because it is slow to copy.
+	for _, name := range []string{"raft.db", "state.db"} {
 		end, err := boltfile.End(filepath.Join(dir, name))
 		testutil.OK(t, errors.Join(err, os.Truncate(filepath.Join(dir, name), end)))
 	}
@@ -40,7 +41,7 @@ func testOpenRefusesUndecodableEntry(t *testing.T) {
 	for at := bytes.Index(whole, field); at >= 0; tried++ {
 		b := bytes.Clone(whole)
 		at += len(field)
-		b[at] = 0x12 // the msgpack encoding of an integer
+		b[at] = 0x12 // corrupt the entry by changing the field's msgpack type to integer
 		cfg.Dir = t.TempDir()
 		path := filepath.Join(cfg.Dir, "raft.db")
 		testutil.OK(t, os.CopyFS(cfg.Dir, os.DirFS(dir)))

@@ -21,8 +21,7 @@ const (
 	memcachedOOM = "SERVER_ERROR out of memory storing object"
 )
 
-// openWithDatabases opens a standalone node and waits until its cluster format level supports Commit on numbered
-// databases.
+// openWithDatabases opens a standalone node and waits until it supports transactions on numbered Redis databases.
 func openWithDatabases(t *testing.T, cfg raftstore.Config) *raftstore.Store {
 	t.Helper()
 	cfg.Dir, cfg.Name = t.TempDir(), "n1"

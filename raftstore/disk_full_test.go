@@ -19,7 +19,7 @@ func testChangeDeletesOnFullDisk(t *testing.T) {
 	key := []byte("key")
 	rs := []*store.Request{{Op: store.Put, ID: key}, {Op: store.Erase, ID: key}}
 	batcher := s.node.Load().Batcher
-	// retry, because the periodic disk check resets the flag.
+	// The test marks the disk as full, but the periodic disk check may clear the mark, so retry.
 	testutil.Eventually(t, "a record is refused", func() bool {
 		_, err := s.Put(t.Context(), key, wire.Record{}, wire.Condition{})
 		testutil.OK(t, err)
@@ -43,7 +43,8 @@ func testBatchOnFullDisk(t *testing.T) {
 	testutil.OK(t, err)
 	defer s.Close()
 	rs := []*store.Request{{Op: store.Put, ID: []byte("one")}, {Op: store.Erase, ID: []byte("other")}}
-	testutil.Eventually(t, "a batch is refused", func() bool { // retry, because the periodic disk check resets the flag
+	// The test marks the disk as full, but the periodic disk check may clear the mark, so retry.
+	testutil.Eventually(t, "a batch is refused", func() bool {
 		s.node.Load().Batcher.SetDiskFull(true)
 		results := s.Batch(t.Context(), rs)
 		return results[0].Err == store.ErrAlone && results[1].Err == store.ErrAlone

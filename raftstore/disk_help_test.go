@@ -15,7 +15,7 @@ type Disk struct {
 	raftlog.Files
 	reached chan struct{}
 	write   atomic.Pointer[func() error]
-	read    atomic.Int64 // bytes of entry data read so far
+	read    atomic.Int64 // total size of the log entries read so far, in bytes
 }
 
 // disks maps the data directory of each test node to its *Disk.
@@ -70,7 +70,7 @@ func (s *Store) LogBytesRead() int64 {
 	return d.(*Disk).read.Load()
 }
 
-// SetServingTerm overwrites the Raft term in which the node believes that it serves as the leader.
+// SetServingTerm overwrites the node's record of the Raft term in which it is the leader.
 func (s *Store) SetServingTerm(term uint64) { s.node.Load().Serving.Store(term) }
 
 // Leads reports whether the node is serving as the leader.

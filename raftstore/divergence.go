@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Verification is the result of [Store.Verify]. It holds the log index at which the members were compared, a
-// VerifiedMember for each member, and a field OK, which is true if all members were verified and have the same data.
+// A Verification is the result of [Store.Verify]. It holds the log index at which the members were compared, and a
+// VerifiedMember for each member. Its OK field is true if all members were verified and have the same data.
 type Verification = divergence.Report
 
 // A VerifiedMember is the result of [Store.Verify] for one member.
@@ -22,10 +22,14 @@ type VerifiedMember = divergence.MemberReport
 
 // The values of VerifiedMember.Verdict.
 const (
-	VerdictAgrees     = divergence.Agrees     // the member's data matches a majority, or all verified members
-	VerdictDiffers    = divergence.Differs    // a majority has different data; the member stops with ErrDiverged
-	VerdictUndecided  = divergence.Undecided  // members differ, and no version of the data has a majority
-	VerdictUnverified = divergence.Unverified // the member is down, too far behind, or could not read its state
+	// VerdictAgrees means that the member has the same data as a majority, or as all verified members.
+	VerdictAgrees = divergence.Agrees
+	// VerdictDiffers means that the member's data differs from the majority's. The member stops with ErrDiverged.
+	VerdictDiffers = divergence.Differs
+	// VerdictUndecided means that the members' data differs, and no version of the data has a majority.
+	VerdictUndecided = divergence.Undecided
+	// VerdictUnverified means that the member is down, is too far behind, or could not read its data.
+	VerdictUnverified = divergence.Unverified
 )
 
 // Verify checks that all members have the same data at one log index. The cluster keeps serving, and Status shows the
@@ -89,7 +93,8 @@ func (s *Store) watchDivergence() {
 		s.log.Error("could not record that this node has diverged: empty its data directory before you start it again",
 			"error", err)
 	}
-	if err := n.Close(); err != nil { // After Close, local reads fail too.
+	// Close the node's files, so that even local reads cannot return the diverged data.
+	if err := n.Close(); err != nil {
 		s.log.Warn("cannot close the files of the diverged node", "error", err)
 	}
 	s.monitor.Announce(s.ctx, n, others)

@@ -39,8 +39,8 @@ func (tl timeline) run(t *testing.T, c *testcluster.Cluster, nodes []*testcluste
 	c.Agree()
 }
 
-// TestRollback checks that a node stops as diverged if the other two nodes were rolled back to older copies of their
-// disks and continued, so that it has applied entries that they have lost.
+// TestRollback checks that a node stops with ErrDiverged if it has applied log entries that the rest of the cluster has
+// lost. The test restores the other two nodes from older copies of their disks, and lets them continue.
 func TestRollback(t *testing.T) {
 	for name, tc := range map[string]struct {
 		lost, kept timeline
@@ -62,7 +62,7 @@ func TestRollback(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testutil.Bubble(t, func(t *testing.T) {
 				c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
-					cfg.Heartbeat = 200 * time.Millisecond // fewer ticks of the fake clock per election
+					cfg.Heartbeat = 200 * time.Millisecond // a short heartbeat makes elections faster
 					if tc.configure != nil {
 						tc.configure(cfg)
 					}
@@ -89,7 +89,8 @@ func TestRollback(t *testing.T) {
 					for _, n := range older {
 						testutil.OK(t, n.TrimLog(1))
 					}
-					// restart, or the leader would send entries from its cache.
+					// Restart the nodes to empty their caches. Otherwise the leader could still send the trimmed
+					// entries.
 					timeline{restarts: 1}.run(t, c, older, 0)
 				}
 				newer.Start()
@@ -104,8 +105,8 @@ func TestRollback(t *testing.T) {
 	}
 }
 
-// stopsAndRejoins checks that n, and no other node, stops with ErrDiverged, that n refuses to restart, and that Rejoin
-// brings it back into the cluster.
+// stopsAndRejoins checks that n stops with ErrDiverged while the other nodes keep running. It then checks that n
+// refuses to restart until Rejoin is called.
 func stopsAndRejoins(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
 	t.Helper()
 	testutil.Eventually(t, "the node stops", func() bool { return n.Err() != nil })
@@ -134,7 +135,7 @@ func stopsAndRejoins(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) 
 	if _, err := raftstore.Rejoin(n.Config.Dir); !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("a second Rejoin: %v", err)
 	}
-	n.Config.Cluster = nil // like a first node, which has neither Cluster nor Join
+	n.Config.Cluster = nil // Rejoin must work even if neither Config.Cluster nor Config.Join is set
 	n.Start()
 	testcluster.Eventually(t, func() error { return n.CheckReady(ctxFor(t, time.Second)) })
 	for _, other := range c.Running() {
@@ -160,7 +161,7 @@ func testForgedConflictStopsNobody(t *testing.T) {
 			if err := f.AppendEntries("", "", req, new(raft.AppendEntriesResponse)); err == nil {
 				t.Fatal("the entry was not refused")
 			}
-			time.Sleep(100 * time.Millisecond) // sleeps on the fake clock
+			time.Sleep(100 * time.Millisecond)
 		}
 	}
 	for _, n := range c.Running() {
@@ -241,7 +242,7 @@ func testVerifyWithoutMajority(t *testing.T) {
 	wantVerdicts(t, c.Nodes["n1"], "ok ok unverified")
 	corrupt(t, c.Nodes["n2"])
 	wantVerdicts(t, c.Nodes["n1"], "undecided undecided unverified")
-	time.Sleep(5 * time.Second) // fake time, long enough for several periodic comparisons
+	time.Sleep(5 * time.Second) // wait (on the fake clock) until the nodes have compared their states several times
 	for _, n := range c.Running() {
 		if st := n.Status(); n.Err() != nil || !strings.Contains(st.Divergence, "contents") {
 			t.Errorf("%s: %v, %q", st.Node, n.Err(), st.Divergence)
@@ -283,7 +284,7 @@ func testVerifyConcurrently(t *testing.T) {
 		t.Errorf("all were refused: %v", results)
 	}
 
-	// An isolated node cannot commit the log entry that starts a verification, so Verify runs until it is canceled.
+	// Use an isolated follower, on which Verify cannot commit its log entry and so blocks until it is canceled.
 	n := c.Followers()[0]
 	n.Isolate()
 	ctx, cancel := context.WithCancel(t.Context())

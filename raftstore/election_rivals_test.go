@@ -20,7 +20,7 @@ func testVoterWaitsForItsCandidate(t *testing.T) {
 	h.command(addOp(1, 1, "one"))
 	f := newFollower(t, h, LogBolt)
 	f.append(1, h.last())
-	f.restart() // makes the follower forget its leader
+	f.restart() // after a restart the follower has no leader, so it may grant votes
 	other := f.sender("n2")
 	promised := func() bool {
 		var resp raft.RequestPreVoteResponse

@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
 
-// requestVote asks the follower for a pre-vote and then a vote in the next term, on behalf of the named candidate whose
-// log ends at index last. It reports whether each was granted.
+// requestVote asks the follower for a pre-vote, and then for a vote, in the next term. name is the candidate, and last
+// is the candidate's last log index. The results report whether the pre-vote and the vote were granted.
 func (f *follower) requestVote(name string, last uint64) (before, vote bool) {
 	f.t.Helper()
 	t := f.sender(name)
@@ -26,9 +26,9 @@ func (f *follower) requestVote(name string, last uint64) (before, vote bool) {
 	return pre.Granted, resp.Granted
 }
 
-// TestVoteDespiteStaleConfiguration checks that a node votes for a candidate with an up-to-date log even if, in the
-// node's configuration, the candidate is a nonvoter or unknown, or the node itself is a nonvoter. The two nodes may be
-// the only survivors of three, and the candidate has the longer log.
+// TestVoteDespiteStaleConfiguration checks that an outdated Raft configuration does not stop a node from voting for a
+// candidate with a longer log. The configuration may list the candidate as a nonvoter, omit the candidate, or list the
+// node itself as a nonvoter. The vote matters if these two nodes are the only survivors of three.
 func TestVoteDespiteStaleConfiguration(t *testing.T) {
 	t.Parallel()
 	both := configuration("n1", "n3")
@@ -58,7 +58,7 @@ func TestVoteDespiteStaleConfiguration(t *testing.T) {
 			h.command(addOp(1, 2, "two"))
 			f := newFollower(t, h, LogBolt)
 			f.append(1, h.last())
-			f.restart() // makes the follower forget its leader
+			f.restart() // after a restart the follower has no leader, so it may grant votes
 			before, vote := f.requestVote(c.candidate, c.last)
 			if before != c.want || vote != c.want {
 				t.Errorf("got pre-vote %v and vote %v, want %v for both", before, vote, c.want)
@@ -67,8 +67,8 @@ func TestVoteDespiteStaleConfiguration(t *testing.T) {
 	}
 }
 
-// TestNoVoteWhileThereIsALeader checks that a follower that has a leader neither votes for a removed node, however long
-// the removed node's log is, nor advances its term because of the request.
+// TestNoVoteWhileThereIsALeader checks that a follower with a live leader ignores a vote request from a removed node.
+// It must neither grant the vote nor advance its term, however long the removed node's log is.
 func TestNoVoteWhileThereIsALeader(t *testing.T) {
 	testutil.Bubble(t, testNoVoteWhileThereIsALeader)
 }
@@ -95,8 +95,8 @@ func testNoVoteWhileThereIsALeader(t *testing.T) {
 	}
 }
 
-// TestVotesAreKeptByID checks that a vote is stored under the candidate's server ID, not its address. Another server at
-// the same address gets no vote in that term, even with a longer log, but the original candidate gets the vote again.
+// TestVotesAreKeptByID checks that a vote is stored under the candidate's server ID, not its address. In the same term,
+// the candidate may get the vote again, but another server at the same address may not.
 func TestVotesAreKeptByID(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []LogKind{LogBolt, LogWAL} {
@@ -106,7 +106,7 @@ func TestVotesAreKeptByID(t *testing.T) {
 			h.command(addOp(1, 1, "one"))
 			f := newFollower(t, h, kind)
 			f.append(1, h.last())
-			f.restart() // makes the follower forget its leader
+			f.restart() // after a restart the follower has no leader, so it may grant votes
 			if _, vote := f.requestVote("n1", h.last()); !vote {
 				t.Fatal("n1 gets no vote")
 			}
@@ -127,8 +127,8 @@ func TestVotesAreKeptByID(t *testing.T) {
 	}
 }
 
-// TestNoVoteInAnotherName checks that a vote request is refused if its address field names another member than the
-// sender. Raft stores a vote under that field, so two members could otherwise get this node's vote in one term.
+// TestNoVoteInAnotherName checks that a vote request is refused if its address field identifies a member other than the
+// sender. Raft records votes by that field, so two members could otherwise get this node's vote in one term.
 func TestNoVoteInAnotherName(t *testing.T) { testutil.Bubble(t, testNoVoteInAnotherName) }
 
 func testNoVoteInAnotherName(t *testing.T) {
@@ -136,7 +136,7 @@ func testNoVoteInAnotherName(t *testing.T) {
 	h.members("n1", "n2", "n3")
 	f := newFollower(t, h, LogBolt)
 	f.append(1, h.last())
-	f.restart() // makes the follower forget its leader
+	f.restart() // after a restart the follower has no leader, so it may grant votes
 	header := headerOf(f.leader, "n1")
 	header.Addr = []byte(serverID("n2"))
 	var resp raft.RequestVoteResponse
@@ -170,6 +170,6 @@ func testTimeoutNowOnlyFromLeader(t *testing.T) {
 	if err != nil || f.Raft.Role() == raftnode.Follower {
 		t.Errorf("TimeoutNow from the leader: got %v, role %v", err, f.Raft.Role())
 	}
-	f.leader.Close() // this transport would never respond to the node's vote request
+	f.leader.Close() // Close the fake leader's transport. Otherwise the follower's vote request to it would hang.
 	other.Close()
 }

@@ -44,9 +44,10 @@ var (
 	ErrNoPeerPort = errors.New("this node has no peer address, so other nodes cannot reach it")
 )
 
-// ErrBusy is returned by Compact, wrapped with the reason, if a later attempt may succeed. Either data is changing
-// faster than it can be copied, or another node is still receiving the state file from before the previous Compact, or
-// this node is installing a snapshot.
+// ErrBusy is returned by Compact, wrapped with the reason, if a later attempt may succeed. The possible reasons are:
+//   - Data is changing faster than it can be copied.
+//   - Another node is still receiving the state file from before the previous Compact.
+//   - This node is installing a snapshot.
 var ErrBusy = errors.New("busy")
 
 // ErrLater is returned by Open, and by the functions that work on a stopped node's directory, if a newer version of

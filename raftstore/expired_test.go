@@ -21,7 +21,7 @@ func TestExpiredWhileTheDiskHangs(t *testing.T) {
 				cfg.DiskTimeout, cfg.Reads = 2*requestTimeout, mode
 			})
 			all := append(others, leader)
-			for i, n := range all { // open each node's client session
+			for i, n := range all { // a first write makes each node open its client session
 				add(t, n.Store, 100+i)
 			}
 			testutil.OK(t, leader.Add(ctxFor(t, requestTimeout), id(1), data(1), 2*time.Second))

@@ -23,8 +23,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// ProvenIndex reports whether the leader s can return a read index without a quorum check, based only on the current
-// term that the follower by reports.
+// ProvenIndex reports whether the leader s can skip the quorum check for a read from the given follower. The leader can
+// skip it if the follower's current term confirms its leadership.
 func (s *Store) ProvenIndex(by *Store) bool {
 	_, ok := s.node.Load().ProvenIndex(by.node.Load().TermProof())
 	return ok
@@ -34,7 +34,7 @@ func (s *Store) ProvenIndex(by *Store) bool {
 // other nodes.
 func (s *Store) SoleVoter() bool { return s.node.Load().Raft.SoleVoter() }
 
-// Reseal makes the leader s re-encrypt all eligible records with the current ring of the seal key.
+// Reseal makes the leader s re-encrypt all eligible records with the current encryption key ring.
 func (s *Store) Reseal() { s.sealing.ResealAll(s.node.Load().Replica) }
 
 // NotifyRemoved tells the node that it has been removed from its cluster.
@@ -72,8 +72,8 @@ func (s *Store) ReadIndexAt(ctx context.Context, address string) (uint64, error)
 	return at.Index, err
 }
 
-// askLeader sends a membership request on behalf of the node by to the leader, retrying until there is a leader, and
-// returns the response.
+// askLeader sends a membership request to the leader and returns the response. by is the server ID of the apparent
+// sender. askLeader retries until there is a leader.
 func (s *Store) askLeader(ctx context.Context, by serverid.ID, op wire.Op, req map[string]string) (
 	answer struct{ Member bool }, err error) {
 	for {
@@ -89,8 +89,8 @@ func (s *Store) askLeader(ctx context.Context, by serverid.ID, op wire.Op, req m
 	}
 }
 
-// handleMemberRequest makes this node handle a membership request as if the node by had sent it, and returns the
-// decoded response.
+// handleMemberRequest makes this node handle a membership request, and returns the decoded response. by is the server
+// ID of the apparent sender.
 func (s *Store) handleMemberRequest(ctx context.Context, by serverid.ID, op wire.Op, req map[string]string) (
 	answer struct{ Member bool }, err error) {
 	payload, err := json.Marshal(req)
@@ -130,7 +130,7 @@ func (s *Store) RemoveAs(ctx context.Context, by, name string) error {
 	return err
 }
 
-// Vote makes the new node s vote for the first incarnation of the named candidate in term 2.
+// Vote makes the new node s grant its Raft vote for term 2 to the named candidate.
 func Vote(t *testing.T, s *Store, candidate string) {
 	t.Helper()
 	from, id := (&follower{t: t}).sender(candidate), serverID(candidate)
@@ -143,8 +143,8 @@ func Vote(t *testing.T, s *Store, candidate string) {
 	}
 }
 
-// Promise asks the new node s to promise that it will bootstrap a cluster only with the server whose ID is founder. It
-// reports whether s made the promise.
+// Promise asks the new node s to promise that it will join only the cluster that the server with the ID founder
+// bootstraps. It reports whether s made the promise.
 func (s *Store) Promise(ctx context.Context, founder string) (bool, error) {
 	said, err := s.node.Load().member.HandleRequest(ctx, "", peerrpc.OpHello, nil)
 	if err != nil {
@@ -169,9 +169,9 @@ func (s *Store) Bootstrap(others ...string) error {
 	return n.Raft.Bootstrap(voters)
 }
 
-// ReadFromLeader reads a record through the leader, as a lagging node does, once with a single-key lookup and once with
-// a multi-key lookup. own reports whether both values came from this node's local state instead of being sent by the
-// leader.
+// ReadFromLeader reads a record through the leader twice, first with a single-key lookup and then with a multi-key
+// lookup. It returns both values. own reports whether both came from this node's local copy, so that the leader did not
+// have to send them.
 func (s *Store) ReadFromLeader(ctx context.Context, key []byte) (values [][]byte, own bool, err error) {
 	n := s.node.Load()
 	leader, _ := n.Raft.Leader()

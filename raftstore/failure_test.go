@@ -76,7 +76,8 @@ func testWritesSurviveChangesOfLeader(t *testing.T, kind raftstore.LogKind) {
 				case <-time.After(pace):
 				}
 				k := w*1_000_000 + i
-				// Only this goroutine adds this ID, so MatchingSession would mean that the write was applied twice.
+				// The write must succeed. No other goroutine adds this ID, so a duplicate error would mean that the
+				// write was applied twice.
 				if err := n.Add(ctxFor(t, requestTimeout), id(k), data(k), time.Hour); err != nil {
 					done <- fmt.Errorf("add %d: %w", k, err)
 					return
@@ -151,7 +152,7 @@ func testSessionLimitEvictsSoonestExpiry(t *testing.T) {
 	errs := make(chan error, total)
 	for i := range total {
 		go func() {
-			// Higher IDs expire later, regardless of the order in which the writes arrive.
+			// Give higher IDs longer TTLs, so that the expiry order does not depend on the order of the writes.
 			errs <- n.Add(ctxFor(t, requestTimeout), id(i), data(i), time.Hour+time.Duration(i)*time.Minute)
 		}()
 	}
@@ -194,7 +195,7 @@ func testSnapshotToFollower(t *testing.T, kind raftstore.LogKind) {
 			testutil.OK(t, leader.Add(ctxFor(t, requestTimeout), []byte("big"), big, time.Hour))
 			testutil.OK(t, leader.Remove(ctxFor(t, requestTimeout), []byte("big")))
 		}
-		time.Sleep(time.Second) // the size of the log is checked periodically
+		time.Sleep(time.Second) // wait for the periodic check of the log's size, which trims the log
 		return leader.Status().LogFirst > first+20
 	})
 	away.Start()
@@ -202,7 +203,7 @@ func testSnapshotToFollower(t *testing.T, kind raftstore.LogKind) {
 	for _, k := range []int{0, 1, 10} {
 		wantSession(t, away.Store, k)
 	}
-	add(t, leader.Store, 11) // the follower's log must continue after the snapshot
+	add(t, leader.Store, 11) // check that the follower accepts new entries after the snapshot
 	c.Agree()
 	away.Restart()
 	c.Agree()

@@ -9,9 +9,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// TestRefusedConnectionsCauseNoElection checks that refused connections from one follower to the leader, as caused by a
-// firewall, are not taken as proof that the leader's process has exited. While the leader reaches both followers, there
-// must be no election and all writes must succeed.
+// TestRefusedConnectionsCauseNoElection checks that a follower does not assume that the leader has exited just because
+// a firewall refuses its connections to the leader. As long as the leader can reach both followers, there must be no
+// election and all writes must succeed.
 func TestRefusedConnectionsCauseNoElection(t *testing.T) {
 	testutil.Bubble(t, testRefusedConnectionsCauseNoElection)
 }

@@ -73,7 +73,7 @@ func (h *history) members(names ...string) {
 	h.append(raft.LogConfiguration, raft.EncodeConfiguration(configuration(names...)))
 }
 
-// serverID returns the Raft server ID of the first incarnation of the named node.
+// serverID returns the Raft server ID that tests use for the named node.
 func serverID(name string) raft.ServerID { return raft.ServerID(serverid.New(name, "00000001")) }
 
 // configuration returns a Raft configuration in which the named nodes are voters. Each node's address is its name.
@@ -84,7 +84,8 @@ func configuration(names ...string) (c raft.Configuration) {
 	return c
 }
 
-// addOp returns an operation that adds the session id, as request number counter of the client session origin.
+// addOp returns an operation that adds the cache entry with the given id. origin and counter are the operation's client
+// session ID and sequence number.
 func addOp(origin, counter uint64, id string) entry.Op {
 	op := removeOp(origin, counter, id)
 	op.Kind, op.Timeout, op.Data = entry.Add, 24*60*minute, fmt.Appendf(nil, "data of %s, %d", id, counter)
@@ -130,8 +131,8 @@ func (h *history) dump(t testing.TB, index uint64) []string {
 	return h.dumps[index]
 }
 
-// A follower is a real replica with its own data directory, for which the test acts as the Raft leader by sending
-// entries from a history.
+// A follower is a real replica with its own data directory. The test plays the role of its Raft leader, and sends it
+// entries from a prepared log.
 type follower struct {
 	t      *testing.T
 	h      *history
@@ -167,7 +168,7 @@ func (f *follower) sender(name string) *peernet.Transport {
 	return t
 }
 
-// peerPort opens a peer port for the first incarnation of the named node. The port serves only Raft connections.
+// peerPort opens a listener for Raft connections to the named test node. It does not serve other peer requests.
 func peerPort(t testing.TB, name string) (*peernet.Mux, *peernet.Layer) {
 	t.Helper()
 	mux, err := peernet.Listen("127.0.0.1:0", peernet.Options{
@@ -180,8 +181,8 @@ func peerPort(t testing.TB, name string) (*peernet.Mux, *peernet.Layer) {
 	return mux, mux.Layer(peernet.Peer{ID: serverid.ID(serverID(name)), Address: mux.Addr().String()})
 }
 
-// open opens the follower's replica in phase p. Its heartbeat timeout is an hour, so it never starts an election by
-// itself.
+// open opens the follower's replica, with p as its membership phase. The heartbeat timeout is an hour, so the replica
+// never starts an election by itself.
 func (f *follower) open(p datadir.Phase) (n *replica.Replica, err error) {
 	cfg := Config{Dir: f.dir, Name: "n3", RaftLog: f.kind, Heartbeat: time.Hour, DiskReserve: -1}.withDefaults()
 	cfg.hooks.LogFiles = func(path string, opts raftlog.Options) (_ raftlog.Files, err error) {
@@ -234,11 +235,12 @@ func headerOf(t *peernet.Transport, name string) raft.RPCHeader {
 		Addr: []byte(t.LocalAddr())}
 }
 
-// append sends the history's entries with indexes from through to, and marks them as committed. If to is from-1, it
-// sends only the commit index.
+// append sends the follower the prepared log entries in the index range [from, to], and marks them as committed. If the
+// range is empty, it sends only the commit index.
 func (f *follower) append(from, to uint64) { f.t.Helper(); f.appendUpTo(from, to, to) }
 
-// appendUpTo sends the history's entries with indexes from through to, with committed as the leader's commit index.
+// appendUpTo sends the follower the prepared log entries in the index range [from, to]. committed is the leader's
+// commit index.
 func (f *follower) appendUpTo(from, to, committed uint64) {
 	f.t.Helper()
 	req := &raft.AppendEntriesRequest{
@@ -265,14 +267,15 @@ func (f *follower) mustAppend(req *raft.AppendEntriesRequest) {
 	}
 }
 
-// install sends content as a snapshot at the index announced, and fails the test unless the follower accepts it.
+// install sends the follower a snapshot, and fails the test unless the follower accepts it. announced is the log index
+// given in the InstallSnapshot request.
 func (f *follower) install(announced uint64, content []byte) {
 	f.t.Helper()
 	testutil.OK(f.t, f.send(announced, len(content), bytes.NewReader(content)))
 }
 
-// send sends the follower a snapshot of size bytes from r, at the index announced. It returns an error unless the
-// follower accepts the snapshot.
+// send sends the follower a snapshot of size bytes from r, and returns an error unless the follower accepts it.
+// announced is the log index given in the InstallSnapshot request.
 func (f *follower) send(announced uint64, size int, r io.Reader) error {
 	c, made := f.h.configurationAt(announced)
 	req := &raft.InstallSnapshotRequest{
@@ -310,8 +313,8 @@ func (f *follower) takeSnapshot() {
 	testutil.Until(f.t, func() error { return f.Raft.Snapshot(1) })
 }
 
-// wantState waits until the follower has applied the log up to index, and checks that its state equals that of a state
-// machine that applied the history entry by entry.
+// wantState waits until the follower has applied the log up to index. It then compares the follower's state with a
+// reference state machine that has applied the same entries.
 func (f *follower) wantState(index uint64) {
 	f.t.Helper()
 	f.waitForApplied(index)

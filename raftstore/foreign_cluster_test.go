@@ -28,8 +28,9 @@ func restartAsStandalone(n *testcluster.Node, change ...func(*raftstore.Config))
 	n.Start()
 }
 
-// TestAnotherClusterDoesNotRemoveMembers checks that a leaderless node, which asks its peers whether it is still a
-// member, ignores another cluster's leader that now runs at a former member's address.
+// TestAnotherClusterDoesNotRemoveMembers checks that a node cannot be removed by the leader of another cluster. A
+// leaderless node asks its peers whether it is still a member. It must ignore the response of a foreign leader that now
+// runs at a peer's address.
 func TestAnotherClusterDoesNotRemoveMembers(t *testing.T) {
 	testutil.Bubble(t, testAnotherClusterDoesNotRemoveMembers)
 }
@@ -81,13 +82,14 @@ func testForeignLeaderRefusesForwardedRequests(t *testing.T) {
 	if _, err := ours.ReadIndexAt(ctx, there); !errors.Is(err, raftstore.ErrRetry) {
 		t.Errorf("read index: %v", err)
 	}
-	if _, err := theirs.GetAt(ctx, there, id(1)); err != nil { // the same call succeeds for the node's own leader
+	// As a control, the same read must succeed within one cluster.
+	if _, err := theirs.GetAt(ctx, there, id(1)); err != nil {
 		t.Errorf("read from the node's own leader: %v", err)
 	}
 }
 
-// TestAnotherNodeInAVotersPlace checks that a deposed leader does not count a wiped voter, restarted as a standalone
-// node with the same name, address and term, towards its read quorum. The voter's previous incarnation may have elected
+// TestAnotherNodeInAVotersPlace checks that a deposed leader does not count a wiped voter towards its read quorum. The
+// voter restarts as a standalone node with the same name, address and term. Before it was wiped, it may have voted for
 // a new leader.
 func TestAnotherNodeInAVotersPlace(t *testing.T) {
 	testutil.Bubble(t, testAnotherNodeInAVotersPlace)

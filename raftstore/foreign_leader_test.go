@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 )
 
-// foreignLeaderStream is the raft.StreamLayer of another cluster's leader, which mistakes the node that it dials for
-// one of its own members.
+// foreignLeaderStream is a raft.StreamLayer that simulates the leader of another cluster. That leader mistakes the node
+// it dials for one of its own members.
 type foreignLeaderStream struct {
 	net.Listener
 	network testutil.Network
@@ -89,8 +89,8 @@ func testStandaloneNodeIsNotTakenOver(t *testing.T) {
 	}
 }
 
-// TestStandaloneNodeFollowsJoiner checks that a formerly standalone node accepts a node that has joined it as its
-// leader.
+// TestStandaloneNodeFollowsJoiner checks that, after a second node has joined a standalone node, the second node can
+// become the leader of both.
 func TestStandaloneNodeFollowsJoiner(t *testing.T) {
 	testutil.Bubble(t, testStandaloneNodeFollowsJoiner)
 }

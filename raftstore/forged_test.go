@@ -21,8 +21,8 @@ type forger struct {
 	from raft.ServerID
 }
 
-// forgedStream is a raft.StreamLayer whose connections begin with a header that claims to come from the server ID in
-// from.
+// forgedStream is a raft.StreamLayer that impersonates another node. Its connection headers claim the server ID in its
+// from field.
 type forgedStream struct {
 	net.Listener
 	network      testutil.Network
@@ -51,7 +51,8 @@ func forge(t *testing.T, from string, to *testcluster.Node) *forger {
 	announces := "127.0.0.1:1"
 	members, err := to.Members(t.Context())
 	testutil.OK(t, err)
-	for _, m := range members { // a member must advertise its own address, or it is refused
+	// Find the impersonated member's address, because a sender that advertises another address is refused.
+	for _, m := range members {
 		if strings.HasPrefix(from, m.Name+"/") {
 			announces = m.Address
 		}
@@ -171,8 +172,8 @@ func testDeposedLeaderLearnsNewTerm(t *testing.T) {
 	}
 }
 
-// TestForgedLeader checks that a non-member cannot replace the leader, and that a leaderless node that accepts the
-// non-member's heartbeats does not forward client requests to it.
+// TestForgedLeader checks that a non-member cannot replace the leader. A leaderless node may accept the non-member's
+// heartbeats, but must not forward client requests to it.
 func TestForgedLeader(t *testing.T) { testutil.Bubble(t, testForgedLeader) }
 
 func testForgedLeader(t *testing.T) {

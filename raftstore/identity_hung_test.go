@@ -26,8 +26,10 @@ func TestHungIdentityWriteBlocksNothing(t *testing.T) {
 	pipe := filepath.Join(s.cfg.Dir, datadir.IdentityFile+".new")
 	begun, remembered := make(chan struct{}), make(chan error, 1)
 	go func() {
-		remembered <- s.dir.Change(func(*datadir.Identity) { // blocks until the FIFO has a reader
-			if err := unix.Mkfifo(pipe, 0o600); err != nil { // no other write of node.json is in progress now
+		// This write of node.json hangs, because its temporary file is a FIFO without a reader.
+		remembered <- s.dir.Change(func(*datadir.Identity) {
+			// Create the FIFO inside the callback, so that no other write of node.json can open it first.
+			if err := unix.Mkfifo(pipe, 0o600); err != nil {
 				t.Error(err)
 			}
 			close(begun)
@@ -52,7 +54,7 @@ func TestHungIdentityWriteBlocksNothing(t *testing.T) {
 	}
 	f, err := os.Open(pipe)
 	testutil.OK(t, err)
-	defer f.Close() // last, since the node may write node.json again until it is closed
+	defer f.Close() // Keep the FIFO open until the end, because the node may write node.json again.
 	<-remembered
 	<-done
 	s.Close()

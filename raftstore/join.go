@@ -59,7 +59,7 @@ func (s *Store) Join(ctx context.Context, addresses []string, discard bool) erro
 			return nil
 		}
 	}
-	return cmp.Or(s.Err(), fmt.Errorf("not a member yet, still trying: %w (%s)", ctx.Err(), s.Status().Reason))
+	return cmp.Or(s.Err(), fmt.Errorf("not a member yet, still trying to join: %w (%s)", ctx.Err(), s.Status().Reason))
 }
 
 // storeContext returns a child of ctx that is also canceled when the store stops.
@@ -73,7 +73,7 @@ func (s *Store) storeContext(ctx context.Context) (context.Context, context.Canc
 }
 
 // waitApplied waits until all previously accepted writes have been applied, so that Join does not overlook acknowledged
-// data. It retries when the leader changes, because a node that has just started has not yet elected itself.
+// data. It retries until there is a leader, because a node that has just started has not elected itself yet.
 func (s *Store) waitApplied(ctx context.Context, n *node) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.timing.cluster.DryRun)
 	defer cancel()
@@ -107,9 +107,11 @@ func drain(ctx context.Context, n *node) {
 	}
 }
 
-// reopen stops n and starts a new node in its place. It calls veto after n has stopped, when n's state can no longer
-// change. If veto returns nil, the data is discarded and the new node is a new Raft server, which joins through the
-// addresses in join. Otherwise the same server restarts, and reopen returns the error from veto.
+// reopen stops n and starts a new node in its place. Once n has stopped and its state can no longer change, reopen
+// calls veto:
+//   - If veto returns nil, the data is discarded. The new node gets a new Raft server ID, and joins through the
+//     addresses in join.
+//   - If veto returns an error, the node restarts with its data and ID, and reopen returns that error.
 //
 // If the restart fails, reopen stops the store. The directory may already be marked for discarding at the next start.
 func (s *Store) reopen(n *node, join []string, veto func() error) error {
@@ -132,14 +134,16 @@ func (s *Store) reopen(n *node, join []string, veto func() error) error {
 	return why
 }
 
-// withdraw abandons a cluster bootstrap that never got started. If harmless reports true, the node restarts as a new
-// Raft server, which bootstraps or joins again. withdraw returns false if another maintenance task is running.
+// withdraw abandons a cluster bootstrap that did not complete. The callback harmless reports whether the node's state
+// may be discarded. If so, the node restarts under a new Raft server ID, and bootstraps or joins again. withdraw
+// returns false if another maintenance task is running.
 func (s *Store) withdraw(harmless func() bool) bool {
 	if s.beginMaintenance(taskJoin) != nil {
 		return false
 	}
 	defer s.endMaintenance()
-	_ = s.reopen(s.node.Load(), nil, func() error { // reopen stops the store itself if it fails.
+	// The error can be ignored, because reopen stops the store if it fails.
+	_ = s.reopen(s.node.Load(), nil, func() error {
 		done := harmless()
 		s.log.Info("withdrawing from a cluster bootstrap that did not complete",
 			"founder", s.dir.Identity().Founder, "done", done)
@@ -182,8 +186,8 @@ func (s *Store) Leave(ctx context.Context, leaving func()) error {
 // nothing during a maintenance task such as Leave, which reports its own result.
 func (s *Store) onRemoved(reason string) {
 	if id, n := s.dir.Identity(), s.node.Load(); id.Phase == datadir.PhaseMember && len(id.Join) > 0 {
-		// The node left in order to merge with another cluster. rejoin needs its own goroutine, because it waits for
-		// the current goroutine when it closes n.
+		// The node left in order to merge with another cluster, so finish the merge. This needs a new goroutine,
+		// because rejoin closes n, which waits for the current goroutine.
 		s.wg.Go(func() { s.rejoin(n) })
 		return
 	}

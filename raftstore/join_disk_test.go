@@ -20,7 +20,7 @@ func testJoinOnAFailingDisk(t *testing.T) {
 	first := testcluster.FreeAddress(t)
 	start := func(name, peer string, join ...string) *testcluster.Node {
 		n := c.Add(name, func(cfg *raftstore.Config) {
-			// HoldLevel avoids the write of node.json when the level rises.
+			// Set HoldLevel, because a format upgrade would cause an unrelated write of node.json.
 			cfg.Peer, cfg.Join, cfg.HoldLevel = peer, join, true
 		})
 		n.Start()
@@ -40,10 +40,10 @@ func testJoinOnAFailingDisk(t *testing.T) {
 			t.Errorf("%s stopped with %v, want ErrDisk", n.Config.Name, err)
 		}
 	}
-	joins := start("n2", testcluster.FreeAddress(t), first) // joins as soon as n1 has started
+	joins := start("n2", testcluster.FreeAddress(t), first) // n2 will join as soon as n1 has started
 	unsaved(joins)
 	alone := start("n3", testcluster.FreeAddress(t))
-	add(t, alone.Store, 1) // by now node.json records the membership
+	add(t, alone.Store, 1) // once a write succeeds, the node has finished its initial writes of node.json
 	unsaved(alone)
 	start("n1", first)
 	if err := alone.Join(ctxFor(t, requestTimeout), []string{first}, true); !errors.Is(err, raftstore.ErrDisk) {

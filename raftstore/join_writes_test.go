@@ -40,7 +40,7 @@ func openJoinPair(t *testing.T, f func()) (first, second *Store) {
 }
 
 // TestLateWriteIsNotLostByJoin checks that a write that races with Join is either preserved or not acknowledged. The
-// write passes the check that the node is serving, and continues just before the node discards its state.
+// test delays an accepted write until just before the node discards its state.
 func TestLateWriteIsNotLostByJoin(t *testing.T) { testutil.Bubble(t, testLateWriteIsNotLostByJoin) }
 
 func testLateWriteIsNotLostByJoin(t *testing.T) {
@@ -49,7 +49,8 @@ func testLateWriteIsNotLostByJoin(t *testing.T) {
 	first, second := openJoinPair(t, func() { late() })
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
-	if err := second.Remove(ctx, []byte("none")); err != wire.NotOK { // opens a client session
+	// The first write makes the node open its client session.
+	if err := second.Remove(ctx, []byte("none")); err != wire.NotOK {
 		t.Fatal(err)
 	}
 	n, session := second.node.Load(), second.sessions.current.Load()
@@ -87,7 +88,7 @@ func TestFlushDoesNotFollowAJoin(t *testing.T) {
 			flushed := make(chan error, 1)
 			first, second := openJoinPair(t, func() {
 				go func() { flushed <- flush(second, ctx) }()
-				synctest.Wait() // until the flush has started
+				synctest.Wait() // wait until the flush has started
 			})
 			testutil.OK(t, first.Add(ctx, []byte("theirs"), []byte("data"), time.Hour))
 			_, err := first.Put(ctx, []byte("theirs"), wire.Record{Value: []byte("data")}, wire.Condition{})

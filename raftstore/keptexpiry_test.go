@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestKeptExpiryOfADeletedRecord checks a sealed (encrypted) write with KeepExpiry that races with the deletion of the
-// record. The value was sealed for the old record's unlimited TTL, but it must be stored with the write's own TTL.
+// TestKeptExpiryOfADeletedRecord checks an encrypted write with KeepExpiry whose record is deleted concurrently. The
+// old record had no TTL. With that record gone, the new value must be stored with the TTL given in the write.
 func TestKeptExpiryOfADeletedRecord(t *testing.T) {
 	testutil.Bubble(t, testKeptExpiryOfADeletedRecord)
 }

@@ -56,8 +56,8 @@ func readKeySetBesideWriter(t *testing.T, reader, writer store.Keyspace) {
 			return err
 		}
 		time.Sleep(runTime)
-		// If this overwrite waited for the transaction's reservation of the key set, the reservation would expire and
-		// the transaction would never commit.
+		// Overwrite an existing key. This write must not wait for the transaction's lease on the set of keys. If it
+		// waited, the lease would expire and the transaction would never commit.
 		if err := put([]byte("existing")); err != nil {
 			return err
 		}

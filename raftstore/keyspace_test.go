@@ -88,8 +88,8 @@ func testReadOmitsValuesOverLimit(t *testing.T) {
 	}
 }
 
-// TestKeyspaceWaitsForItsLevel checks that a cluster held at the first release's format level refuses Commit and Read
-// with UnknownRequest, and stores nothing.
+// TestKeyspaceWaitsForItsLevel checks that a cluster that still uses the first release's data format refuses Commit and
+// Read with UnknownRequest, and stores nothing.
 func TestKeyspaceWaitsForItsLevel(t *testing.T) { testutil.Bubble(t, testKeyspaceWaitsForItsLevel) }
 
 func testKeyspaceWaitsForItsLevel(t *testing.T) {
@@ -141,8 +141,8 @@ func testBackupOfDatabases(t *testing.T) {
 	wantRefusedAtOldLevel(t, b.Bytes())
 }
 
-// TestBackupOfLongValue checks that a cluster at the first release's format level refuses a backup with a value longer
-// than wire.MaxValue. Nodes of that release would stop on a log entry with such a value.
+// TestBackupOfLongValue checks that a cluster that still uses the first release's data format refuses to restore a
+// value longer than wire.MaxValue. Such a value would stop any node that runs that release.
 func TestBackupOfLongValue(t *testing.T) {
 	t.Parallel()
 	var b bytes.Buffer

@@ -92,9 +92,9 @@ func (s *intervals) at(t time.Time) bool {
 	return slices.ContainsFunc(s.spans, func(span [2]time.Time) bool { return !t.Before(span[0]) && !t.After(span[1]) })
 }
 
-// recordActivity polls s until stop is closed, and records when s flushes its state file (from its metrics) and when it
-// trims its Raft log (from the first log index). The duration of a trim is unknown, so the recorded period runs from 50
-// ms before the trim is observed to 10 ms after.
+// recordActivity polls s until stop is closed. It records the periods in which s flushes its state file, and the
+// periods in which s trims its Raft log. The duration of a trim cannot be observed, so a trim counts from 50 ms before
+// it is noticed to 10 ms after.
 func recordActivity(s *raftstore.Store, stop chan struct{}, flushing, trimming *intervals) {
 	const step = 500 * time.Microsecond
 	t := time.NewTicker(step)

@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// startIdleCluster starts three nodes with a 10 s heartbeat timeout, so that a slow leader is not replaced, and with
-// WatchDisk. It waits until the leader has no more writes of its own, and returns the leader and the followers.
+// startIdleCluster starts three nodes, waits until the leader's startup writes are done, and returns the leader and the
+// followers. The nodes use WatchDisk. Their heartbeat timeout is 10 s, so that a slow leader is not replaced.
 func startIdleCluster(t *testing.T,
 	opts ...func(*raftstore.Config)) (leader *testcluster.Node, others []*testcluster.Node) {
 	t.Helper()
@@ -24,9 +24,9 @@ func startIdleCluster(t *testing.T,
 	return leader, c.Others(leader)
 }
 
-// TestLeaderStopsOnDiskFailure checks that a leader whose disk fails or hangs stops with ErrDisk, responds to pending
-// requests, and is replaced even before it is closed. With a hung disk, the leader may transfer leadership before it
-// stops.
+// TestLeaderStopsOnDiskFailure checks that a leader stops with ErrDisk if its disk fails or hangs. It must respond to
+// its pending requests, and the other nodes must elect a new leader without waiting for it to be closed. If the disk
+// hangs, the leader may transfer leadership before it stops.
 func TestLeaderStopsOnDiskFailure(t *testing.T) {
 	t.Parallel()
 	for name, broken := range map[string]bool{"an error": true, "hung": false} {
@@ -40,7 +40,7 @@ func TestLeaderStopsOnDiskFailure(t *testing.T) {
 				<-release
 				return nil
 			})
-			defer leader.Stop() // Stop reports the disk failure
+			defer leader.Stop()
 			defer close(release)
 			ctx := ctxFor(t, requestTimeout)
 			added := make(chan error, 1)
@@ -63,8 +63,8 @@ func TestLeaderStopsOnDiskFailure(t *testing.T) {
 	}
 }
 
-// TestLeaderRecoversFromStaleServingTerm checks that a leader resumes serving after its record of the term in which it
-// serves was overwritten with an older term.
+// TestLeaderRecoversFromStaleServingTerm checks that a leader resumes serving after a delayed update has reset its
+// recorded leadership term to an older term.
 func TestLeaderRecoversFromStaleServingTerm(t *testing.T) {
 	testutil.Bubble(t, testLeaderRecoversFromStaleServingTerm)
 }

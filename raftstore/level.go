@@ -43,7 +43,8 @@ func (s *Store) hasLevel(ctx context.Context, want int) (has bool, err error) {
 		}
 		err = n.waitForIndex(ctx, at.Index)
 		if has = n.State.Level() >= want; err == nil && !has && at.Level != 0 {
-			return errRetry // the leader applied the new level just after at.Index
+			// The leader reported a level that it reached just after at.Index, so retry with a newer read index.
+			return errRetry
 		}
 		return err
 	})
@@ -65,8 +66,8 @@ func (s *Store) requireLevel(ctx context.Context, want int) error {
 	return nil
 }
 
-// requireLevelToRead checks the cluster's format level for a read, like requireLevel. In ReadLocal mode, a node that
-// has caught up serves reads without the leader, so it also trusts the level in its own state.
+// requireLevelToRead is like requireLevel, but for reads. In ReadLocal mode, a node that has caught up trusts its own
+// copy of the cluster's format level and does not ask the leader.
 func (s *Store) requireLevelToRead(ctx context.Context, want int) error {
 	if n := s.node.Load(); s.readsLocally(n) && n.member.LevelSettled() && n.State.Level() < want {
 		return wire.UnknownRequest

@@ -54,7 +54,8 @@ func testLevelRises(t *testing.T) {
 	add(t, c.Leader().Store, 1)
 	all := c.Running()
 	c.Stop(all...)
-	for _, n := range all { // node.json has the level, so that an older version refuses to start
+	// Each node must record the new format level in node.json, so that older versions refuse to start.
+	for _, n := range all {
 		b, err := os.ReadFile(filepath.Join(n.Config.Dir, "node.json"))
 		if err != nil || !strings.Contains(string(b), fmt.Sprintf(`"format": %d`, level.Newest)) {
 			t.Errorf("node.json of %s: %s, %v", n.Config.Name, b, err)

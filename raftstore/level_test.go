@@ -17,7 +17,8 @@ import (
 // blockedTimeout is the timeout for a request that the test expects to block.
 const blockedTimeout = time.Second
 
-// keyspaceRequests holds, by name, the requests that require the cluster format level level.KeyspaceFirst.
+// keyspaceRequests maps names to requests that work only in clusters whose data format supports Redis databases
+// (level.KeyspaceFirst).
 var keyspaceRequests = map[string]func(context.Context, *raftstore.Store) error{
 	"Read": func(ctx context.Context, s *raftstore.Store) error {
 		_, err := s.Read(ctx, []store.Name{{DB: 1, Key: "a"}}, store.Values)
@@ -62,8 +63,8 @@ func startWithGates(t *testing.T, change func(*raftstore.Config)) (*testcluster.
 	return c, gates
 }
 
-// TestLaggingNodeDoesNotUseItsOwnLevel checks that a follower that has not yet applied a rise of the cluster format
-// level does not serve or refuse requests based on its outdated level.
+// TestLaggingNodeDoesNotUseItsOwnLevel checks a follower that has not yet applied an upgrade of the cluster's format
+// level. The follower must not use its outdated level to serve or refuse requests.
 func TestLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 	testutil.Bubble(t, testLaggingNodeDoesNotUseItsOwnLevel)
 }
@@ -77,8 +78,9 @@ func testLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 	func() {
 		gates["n3"].Lock()
 		defer gates["n3"].Unlock()
-		// The leader confirms that the level is too low, so the follower can refuse a request without catching up.
-		// Count is the exception, because its caller then falls back to the follower's local count.
+		// Commit a write that the follower has not applied. The follower can still refuse requests, because the leader
+		// confirms that the format level is too low. Only Count must wait, because its caller falls back to the
+		// follower's local count.
 		add(t, leader.Store, 1)
 		for name, want := range map[string]error{"Read": wire.UnknownRequest, "Count": wire.Disconnected} {
 			if err := keyspaceRequests[name](ctxFor(t, blockedTimeout), lagging.Store); err != want {
@@ -154,7 +156,7 @@ func testFollowerDoesNotScanAheadOfTheLeader(t *testing.T) {
 	c, gates := startWithGates(t, func(*raftstore.Config) {})
 	leader := c.Leader()
 	follower, gate := c.Others(leader)[0], gates[leader.Config.Name]
-	add(t, leader.Store, 1) // opens the leader's client session
+	add(t, leader.Store, 1) // the first write makes the leader open its client session
 	written := make(chan error, 1)
 	func() {
 		gate.Lock()

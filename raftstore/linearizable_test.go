@@ -28,7 +28,9 @@ type ackedState struct {
 
 // A writer adds and removes sessions through one node. No other writer modifies its sessions.
 type writer struct {
-	facts  [slots]atomic.Pointer[ackedState] // nil while a write is in flight or if its outcome is unknown
+	// facts holds the acknowledged state of each of the writer's sessions. An element is nil while a write is in
+	// flight, or if the write's outcome is unknown.
+	facts  [slots]atomic.Pointer[ackedState]
 	newest atomic.Int64
 	acked  atomic.Int64
 }
@@ -66,7 +68,7 @@ func (h *readChecker) startClients(n *testcluster.Node) {
 	h.writers = append(h.writers, w)
 	h.nodes[n] = o
 	h.mu.Unlock()
-	s := n.Store // the test may close n and replace n.Store
+	s := n.Store // keep a reference, because the test may restart n and replace n.Store
 	h.wg.Go(func() { h.until(s, func(i int) { h.write(s, w, i%slots) }) })
 	for range 2 {
 		h.wg.Go(func() { h.until(s, func(int) { h.read(s, o) }) })
@@ -118,8 +120,8 @@ func (h *readChecker) write(s *raftstore.Store, w *writer, slot int) {
 	w.acked.Add(1)
 }
 
-// read reads a session of a random writer from s, usually the most recently written one, and checks the result against
-// the last acknowledged write.
+// read picks a session of a random writer, usually the most recently written session, and reads it from s. It checks
+// the result against the last acknowledged write.
 func (h *readChecker) read(s *raftstore.Store, o *checkedReads) {
 	h.mu.Lock()
 	w := h.writers[rand.IntN(len(h.writers))]
@@ -142,7 +144,7 @@ func (h *readChecker) read(s *raftstore.Store, o *checkedReads) {
 		return
 	}
 	if w.facts[slot].Load() != f {
-		return // another write of the session has started
+		return // a concurrent write has started, so either result is valid
 	}
 	if there != f.there {
 		h.fail("stale read on %s: session %d exists: got %v, want %v", s.Status().Node,
@@ -171,8 +173,8 @@ func readSession(ctx context.Context, s *raftstore.Store, session int) (there bo
 	return err == nil, err
 }
 
-// waitForProgress waits until 25 more writes have been acknowledged, and each of the nodes has served 25 more verified
-// reads of both present and removed sessions.
+// waitForProgress waits for 25 more acknowledged writes. It also waits until each node has served 25 more checked reads
+// of existing sessions, and 25 of removed sessions.
 func (h *readChecker) waitForProgress(nodes ...*testcluster.Node) {
 	h.t.Helper()
 	const enough = 25
@@ -224,8 +226,8 @@ func testReadsAreLinearizable(t *testing.T) {
 
 	for i, old := range all[:2] {
 		rest := []*testcluster.Node{all[1-i], all[2]}
-		// The leader and the follower that forwards a read form a quorum. Most reads use this shortcut, so wait until
-		// it works.
+		// Wait until the leader can skip the quorum check for reads from each follower. With three nodes, the leader
+		// and the follower already form a quorum, and most reads use this shortcut.
 		for _, n := range rest {
 			testcluster.Eventually(t, func() error {
 				makeLeader(t, old)
@@ -283,8 +285,8 @@ func makeLeader(t testing.TB, n *testcluster.Node) {
 	})
 }
 
-// mustLeave makes n leave its cluster. It retries, because the cluster refuses while it considers another, slow voter
-// to be down.
+// mustLeave makes n leave its cluster. It retries, because the leader refuses while another voter is slow enough to
+// seem down.
 func mustLeave(t testing.TB, n *testcluster.Node) {
 	t.Helper()
 	testcluster.Eventually(t, func() error { return n.Leave(ctxFor(t, requestTimeout), nil) })

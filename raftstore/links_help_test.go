@@ -34,8 +34,8 @@ func (l *links) install(cfg *raftstore.Config) {
 	cfg.Network = linkNetwork{cfg.Network, l, cfg.Name}
 }
 
-// sever closes the connections for which cut returns true, and refuses new connections of that sort. It replaces the
-// rule of the previous call.
+// sever closes the connections for which cut returns true, and refuses new connections for which it returns true. Each
+// call replaces the previous cut function.
 func (l *links) sever(cut func(from, to string, kind byte) bool) {
 	l.mu.Lock()
 	l.cut = cut
@@ -77,8 +77,8 @@ func (n linkNetwork) Dial(ctx context.Context, address string) (net.Conn, error)
 	return c, nil
 }
 
-// A link is the dialing side of a connection between test nodes. The first byte written determines its kind. If
-// connections of that kind are cut, the first Write fails with ECONNREFUSED.
+// A link is an outgoing connection between test nodes. Its first byte tells whether it carries Raft traffic or peer
+// requests. If the test has cut that kind of traffic, the first Write fails with ECONNREFUSED.
 type link struct {
 	net.Conn
 	l        *links

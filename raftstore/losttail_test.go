@@ -13,9 +13,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// TestLostEndOfLog checks the case in which a disk loses the fsynced tail of the WAL and leaves zeros, which look like
-// preallocated space. The state file still has the lost entries, so the node must refuse to start, and Recover must
-// keep all sessions.
+// TestLostEndOfLog simulates a disk that replaces the fsynced tail of the WAL with zeros, which look like preallocated
+// space. The state file is then ahead of the log. The node must refuse to start, and Recover must keep all sessions.
 func TestLostEndOfLog(t *testing.T) { testutil.Bubble(t, testLostEndOfLog) }
 
 func testLostEndOfLog(t *testing.T) {

@@ -16,7 +16,7 @@ const (
 // membership, and Compact, which rewrites its files.
 type maintenanceLock struct {
 	maintenanceMu sync.Mutex
-	task          atomic.Pointer[string] // describes the task that holds maintenanceMu, or is nil
+	task          atomic.Pointer[string] // the description of the running maintenance task, or nil
 }
 
 // beginMaintenance acquires the lock for task without blocking. It returns ErrRefused if another task is running.

@@ -11,9 +11,10 @@ import (
 // directories that the rest cannot form a quorum. [Recover] restarts such a cluster from a surviving node.
 type MajorityLoss struct {
 	Lost      []string // the names of the voters that have lost their data directories
-	Elsewhere bool     // whether a node at a lost voter's address now belongs to another cluster
-	Silent    []string // the names of unreachable members, which may have newer data than Best
-	Best      Member   // the reachable member with the most recent log; Name is empty if there is none
+	Elsewhere bool     // Elsewhere reports whether a lost voter's address is now used by a node of another cluster.
+	// Silent holds the names of the unreachable members. They may have newer data than any reachable member.
+	Silent []string
+	Best   Member // the reachable member with the most recent log; Name is empty if there is none
 }
 
 // MajorityLost checks whether members, as returned by [Store.Members], have permanently lost their quorum. It returns

@@ -2,8 +2,8 @@ package raftstore
 
 import "testing"
 
-// TestMajorityLoss checks when MajorityLost reports a lost majority, and that its text states only the facts. Callers
-// add the commands for recovery.
+// TestMajorityLoss checks the cases in which MajorityLost reports that a quorum is permanently lost. The text must not
+// include recovery commands, because callers add those.
 func TestMajorityLoss(t *testing.T) {
 	lost := func(name string) Member {
 		return Member{Name: name, Voter: true, Role: RoleUnreachable, Instead: name + "/5b1c77e0"}

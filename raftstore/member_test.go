@@ -95,8 +95,8 @@ func testJoinRefusals(t *testing.T) {
 	}
 }
 
-// TestTwinOfAMember checks that a second process with a member's name and advertised address, but on another machine,
-// does not replace the member.
+// TestTwinOfAMember checks that a process on another machine cannot replace a member by using the member's name and
+// advertised address.
 func TestTwinOfAMember(t *testing.T) { testutil.Bubble(t, testTwinOfAMember) }
 
 func testTwinOfAMember(t *testing.T) {
@@ -118,8 +118,8 @@ func testTwinOfAMember(t *testing.T) {
 	leader.Voters("n1", "n2", "n3")
 }
 
-// TestCopyOfAMember checks that a node with a member's name, its own address and an empty data directory does not
-// replace the member. This must hold while the member restarts, and for a leader that cannot reach its own address.
+// TestCopyOfAMember checks that a new, empty node at another address cannot replace a member by using the member's
+// name. This must hold even while the member restarts, or if the member is a leader that cannot reach its own address.
 func TestCopyOfAMember(t *testing.T) { testutil.Bubble(t, testCopyOfAMember) }
 
 func testCopyOfAMember(t *testing.T) {
@@ -170,15 +170,15 @@ func (n noHairpinNetwork) Dial(ctx context.Context, address string) (net.Conn, e
 	return n.Network.Dial(ctx, address)
 }
 
-// TestAdmissionIsNotCommitted checks that a node still joins if it was admitted by a partitioned leader and the next
-// leader does not know of the admission. The node must not conclude that it was removed.
+// TestAdmissionIsNotCommitted checks that a join succeeds even if a partitioned leader admits the node and never
+// commits the change. The next leader does not know the node, but the node must not conclude that it was removed.
 func TestAdmissionIsNotCommitted(t *testing.T) { testutil.Bubble(t, testAdmissionIsNotCommitted) }
 
 func testAdmissionIsNotCommitted(t *testing.T) {
 	l := newLinks()
 	c := testcluster.Start(t, 3, l.install, func(cfg *raftstore.Config) {
 		if cfg.Name == "n1" {
-			cfg.Heartbeat = 10 * time.Second // stay the leader for a while after the partition
+			cfg.Heartbeat = 10 * time.Second // a long heartbeat keeps the leader in office after the partition
 		}
 	})
 	old := c.Nodes["n1"]
@@ -223,7 +223,7 @@ func testFourthJoinsAndLeaves(t *testing.T) {
 	if err := first.AskToLeave(ctxFor(t, testutil.Timeout), "n4/another"); !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("leave request with another ID: got %v, want ErrRefused", err)
 	}
-	n4.NotifyRemoved() // a removal notice may race with leaving
+	n4.NotifyRemoved() // simulate a removal notice that races with Leave
 	n4.Stop()
 	if _, err := raftstore.Open(n4.Config); !errors.Is(err, raftstore.ErrLeft) {
 		t.Fatalf("a node that left started again: %v", err)
@@ -263,7 +263,7 @@ func testRemoveDeadNode(t *testing.T) {
 		t.Fatalf("a removed node started again: %v", err)
 	}
 	testutil.OK(t, os.RemoveAll(dead.Config.Dir))
-	dead.Start() // still has its -cluster list, finds the existing cluster, and joins
+	dead.Start() // The node uses its -cluster list to find the existing cluster, and joins it.
 	other.Voters("n1", "n2", "n3")
 	wantSession(t, dead.Store, 1)
 }
@@ -285,7 +285,7 @@ func testRemoveRunningNode(t *testing.T) {
 	if err := gone.Have(ctxFor(t, time.Second), id(1)); err == nil {
 		t.Fatal("a removed node served a read")
 	}
-	// A removed node may send a membership request before it learns of its removal.
+	// Simulate a removed node that sends a membership request before it learns of its removal.
 	err := leader.RemoveAs(ctxFor(t, requestTimeout), gone.ID(), other.Config.Name)
 	if !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("removal requested by a removed node: got %v, want ErrRefused", err)
@@ -308,7 +308,8 @@ func testWipedNodeJoinsAgain(t *testing.T) {
 	others := c.Running()
 	others[0].Stop()
 	wiped.Start()
-	// Only one of the three nodes is up with its data. It must not form a quorum with the wiped node.
+	// Requests must fail: only one of three nodes is up with its data, and the wiped node must not count towards a
+	// quorum.
 	if err := wiped.Have(ctxFor(t, 3*time.Second), id(1)); err == nil {
 		t.Fatal("a wiped node counted towards a quorum")
 	}
@@ -382,12 +383,12 @@ func testMemberNeedsItsPeerPort(t *testing.T) {
 	if !errors.As(err, &bad) || bad.Setting != "Peer" || !strings.Contains(err.Error(), "n1, n2, n3") {
 		t.Fatalf("a member without a peer port: %v", err)
 	}
-	n.Start() // the failed Open has left nothing behind
+	n.Start() // the node must still start after the failed Open
 	c.Agree()
 }
 
-// TestAddressOfAnotherCluster checks that a cluster is unaffected when one of its nodes uses the former address of
-// another cluster's member, and that other cluster keeps dialing the address.
+// TestAddressOfAnotherCluster checks that two clusters do not interfere when an address moves from one to the other.
+// The first cluster keeps dialing the address, and the second cluster must be unaffected.
 func TestAddressOfAnotherCluster(t *testing.T) { testutil.Bubble(t, testAddressOfAnotherCluster) }
 
 func testAddressOfAnotherCluster(t *testing.T) {
@@ -450,7 +451,8 @@ func testChangesWithoutALeader(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	left := c.Nodes["n1"]
 	c.Stop()
-	left.Config.Heartbeat = 100 * time.Millisecond // the wait for a leader is a multiple of Heartbeat
+	// A short heartbeat also shortens the time that requests wait for a leader.
+	left.Config.Heartbeat = 100 * time.Millisecond
 	left.Start()
 	for name, change := range map[string]func(context.Context) error{
 		"remove":   func(ctx context.Context) error { return left.RemoveNode(ctx, "nobody") },

@@ -33,7 +33,7 @@ func (s *Store) leaveAndJoin(n *node, addresses []string) error {
 		return err
 	}
 	if n.State.Live(0) {
-		return refuse("this node has %s", n.describeContents())
+		return refuse("cannot merge into the other cluster: this node has %s", n.describeContents())
 	}
 	if err := s.dir.ChangeIfServer(n.ID, func(id *datadir.Identity) { id.Join = addresses }); err != nil {
 		s.end(err)

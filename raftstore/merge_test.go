@@ -59,8 +59,8 @@ func reportsSplit(n *testcluster.Node) error {
 	return nil
 }
 
-// The following tests have "Address" in their names so that "make test" runs them without the race detector. They need
-// this because n1's peer address changes when it gets a peer port.
+// The following tests change a node's peer address, which triggers a harmless data race in hashicorp/raft. They have
+// "Address" in their names so that "make test" runs them without the race detector.
 
 func TestListedAddressesMergeIfOneSideIsEmpty(t *testing.T) {
 	for _, written := range []string{"n1", "n2", "nobody"} {
@@ -101,8 +101,8 @@ func TestListedAddressesWithDataOnBothSides(t *testing.T) {
 	})
 }
 
-// TestListedAddressesKeepAWriteDuringTheMerge checks that a write is not lost if an empty cluster acknowledges it while
-// dissolving to merge into another cluster. Such a write must stop the merge.
+// TestListedAddressesKeepAWriteDuringTheMerge checks a write that an empty cluster acknowledges while its nodes are
+// moving to another cluster. The write must stop the merge, and must not be lost.
 func TestListedAddressesKeepAWriteDuringTheMerge(t *testing.T) {
 	withoutRaceDetector(t, func(t *testing.T) {
 		c, relist := startSplitCluster(t)
@@ -113,7 +113,7 @@ func TestListedAddressesKeepAWriteDuringTheMerge(t *testing.T) {
 		add(t, last.Store, 2)
 		testutil.Until(t, func() error {
 			if err := c.Nodes["n1"].Have(ctxFor(t, time.Second), id(2)); !errors.Is(err, wire.NotOK) {
-				return err // the write reached the merged cluster, or n1 cannot respond yet
+				return err // Succeed if n1 has the write, and retry if n1 cannot respond yet.
 			}
 			return reportsSplit(last)
 		})
@@ -122,8 +122,8 @@ func TestListedAddressesKeepAWriteDuringTheMerge(t *testing.T) {
 	})
 }
 
-// TestListedAddressGetsItsOldDirectoryBack checks that, when a node of an empty three-node cluster restarts with its
-// old standalone data directory, the other two nodes join it and get its data.
+// TestListedAddressGetsItsOldDirectoryBack restarts one node of an empty three-node cluster with its old standalone
+// data directory. It checks that the other two nodes join that node and get its data.
 func TestListedAddressGetsItsOldDirectoryBack(t *testing.T) {
 	withoutRaceDetector(t, func(t *testing.T) {
 		alone := testcluster.New(t).Add("n1", func(*raftstore.Config) {})

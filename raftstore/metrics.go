@@ -18,7 +18,7 @@ type Metrics struct {
 	LeaderChanges uint64 // the number of times this node has seen a new leader, including itself
 
 	BatchOperations Histogram // operations per log entry that this node proposed as the leader
-	BatchBytes      Histogram // size of each proposed log entry
+	BatchBytes      Histogram // size in bytes of each log entry that this node proposed
 	BatchSeconds    Histogram // time from proposing a log entry until it was applied or failed
 	WaitSeconds     Histogram // time that the oldest operation of each log entry spent queued
 	ApplySeconds    Histogram // time to apply committed log entries, on a leader or a follower

@@ -62,7 +62,8 @@ func testMetricsCountWhatANodeDoes(t *testing.T) {
 		if m.LeaderChanges == 0 {
 			t.Errorf("%s counts no leaders", n.Config.Name)
 		}
-		if m.Elections == 0 && m.BatchOperations.Sum != 0 { // this node has never been the leader
+		// A node that never started an election must not have proposed entries.
+		if m.Elections == 0 && m.BatchOperations.Sum != 0 {
 			t.Errorf("a follower counts %v operations in batches", m.BatchOperations.Sum)
 		}
 	}
@@ -74,7 +75,8 @@ func testMetricsCountWhatANodeDoes(t *testing.T) {
 		elections += n.Metrics().Elections
 		leaders += n.Metrics().LeaderChanges
 	}
-	if elections == 0 || leaders < 3 { // both nodes saw the first leader, and at least one saw the second
+	// Expect at least 3 leader changes: both survivors saw the old leader, and at least one saw the new leader.
+	if elections == 0 || leaders < 3 {
 		t.Errorf("after an election the others count %d elections, %d leaders", elections, leaders)
 	}
 }

@@ -17,9 +17,10 @@ type node struct {
 }
 
 // logTimeAhead returns how many milliseconds the log time (the clock by which data expires) is ahead of the voters'
-// wall clocks. Callers use it to convert expiry times to wall-clock time for operators and backups. It returns 0 if the
-// difference is at most a second. It also returns 0 if the log time is behind, because the next log entry corrects
-// that.
+// wall clocks. Callers use it to convert expiry times to wall-clock time for operators and backups.
+//
+// It returns 0 if the difference is at most a second. It also returns 0 if the log time is behind, because the next log
+// entry corrects that.
 func (n *node) logTimeAhead() int64 {
 	if d := -n.Clock.Behind(); d > logtime.MaxSkew {
 		return d.Milliseconds()

@@ -14,8 +14,8 @@ import (
 
 // This file holds the functions that inspect or change a data directory without opening a Store. See also Recover.
 
-// InUse reports whether a process has locked the data directory dir, as far as the current user has permission to tell.
-// It changes nothing.
+// InUse reports whether a process has locked the data directory dir. It may miss the lock if the current user lacks
+// permission to check. It changes nothing.
 func InUse(dir string) bool { return datadir.InUse(dir) }
 
 // NodeName returns the name of the node stored in dir, or "" if dir has no node yet. It may be called before Open.
@@ -68,7 +68,7 @@ func ConvertLog(ctx context.Context, dir string, to LogKind) (Conversion, error)
 	return raftlog.Convert(ctx, dir, to, func() (uint64, error) {
 		snapshots, err := snapstore.Open(filepath.Join(dir, datadir.SnapshotDir), nil)
 		if err != nil {
-			return 0, fmt.Errorf("snapshots: %w", err)
+			return 0, fmt.Errorf("cannot open the snapshot directory: %w", err)
 		}
 		return snapshots.Newest(), nil
 	})

@@ -17,17 +17,19 @@ func TestCheckDir(t *testing.T) {
 		files []string
 		want  string // a substring of the error, or empty if the directory is accepted
 	}{
-		"empty":             {nil, ""},
-		"a user's home":     {[]string{".profile", ".cache"}, ""},
-		"a file system":     {[]string{"lost+found"}, ""},
-		"stopped early":     {[]string{"lock"}, ""},
-		"killed early":      {[]string{"lock", "node.json.new"}, ""},
-		"alike":             {[]string{"walnuts"}, "it has walnuts, and no node.json"},
-		"a node's":          {[]string{"node.json", "notes", "raft.db"}, ""},
-		"a node's, in part": {[]string{"state.db"}, ""}, // left for Open to diagnose
-		"documents":         {[]string{"a.md", "b.md"}, "is not a node's directory: it has a.md, b.md, and no node.json"},
-		"many":              {[]string{"a", "b", "c", "d", "e"}, "it has a, b, c, …, and no node.json"},
-		"among ours":        {[]string{"lock", "x"}, "it has x, and no node.json"},
+		"empty":         {nil, ""},
+		"a user's home": {[]string{".profile", ".cache"}, ""},
+		"a file system": {[]string{"lost+found"}, ""},
+		"stopped early": {[]string{"lock"}, ""},
+		"killed early":  {[]string{"lock", "node.json.new"}, ""},
+		"alike":         {[]string{"walnuts"}, "it has walnuts, and no node.json"},
+		"a node's":      {[]string{"node.json", "notes", "raft.db"}, ""},
+		// CheckDir accepts an incomplete data directory, and leaves the diagnosis to Open.
+		"a node's, in part": {[]string{"state.db"}, ""},
+
+		"documents":  {[]string{"a.md", "b.md"}, "is not a node's directory: it has a.md, b.md, and no node.json"},
+		"many":       {[]string{"a", "b", "c", "d", "e"}, "it has a, b, c, …, and no node.json"},
+		"among ours": {[]string{"lock", "x"}, "it has x, and no node.json"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

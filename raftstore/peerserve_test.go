@@ -63,8 +63,8 @@ func dialPeerPort(t *testing.T, s *Store) (conn *client.Conn, done <-chan struct
 	return conn, c
 }
 
-// unprovenIndexRequest returns the payload of a read index request that does not prove the sender's term, so that the
-// leader has to run a quorum check.
+// unprovenIndexRequest returns the payload of a read index request that forces the leader to run a quorum check. The
+// payload lacks the proof of the sender's term that would let the leader skip the check.
 func unprovenIndexRequest() []byte {
 	return replica.TermProof{ID: "n2"}.Append(nil)
 }
@@ -76,7 +76,7 @@ func openWithBlockedQuorumChecks(t *testing.T) (s *Store, begun <-chan struct{},
 	l, b := make(chan struct{}), make(chan struct{}, 100)
 	s = openStandalone(t, func(cfg *Config) {
 		cfg.timing = defaultTiming()
-		cfg.timing.replica.Clock = 10 * time.Second // make the node's own periodic checks rare once it is ready
+		cfg.timing.replica.Clock = 10 * time.Second // keep background quorum checks from interfering with the test
 		cfg.hooks.BeforeQuorumCheck = func() {
 			b <- struct{}{}
 			<-l
@@ -103,7 +103,7 @@ func testServeWaitsForReads(t *testing.T) {
 		}
 	}
 	<-begun
-	// The response to this request shows that the store has received both reads.
+	// Send a third request and wait for its response. By then the store has received both earlier reads.
 	if _, err := conn.Do(t.Context(), peerrpc.OpTerm, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +151,8 @@ func TestCloseWaitsForMembership(t *testing.T) {
 		close(closed)
 	}()
 	<-n.Context.Done()
-	for !s.maintenanceMu.TryLock() { // spin until the replica has been closed
+	// Close holds maintenanceMu while it closes the replica, so spin until the lock is free.
+	for !s.maintenanceMu.TryLock() {
 		runtime.Gosched()
 	}
 	s.maintenanceMu.Unlock()
@@ -163,7 +164,7 @@ func TestCloseWaitsForMembership(t *testing.T) {
 func TestMembershipIsBounded(t *testing.T) { testutil.Bubble(t, testMembershipIsBounded) }
 
 func testMembershipIsBounded(t *testing.T) {
-	h, s, conn := startBlockedMove(t) // this request blocks the following ones
+	h, s, conn := startBlockedMove(t) // the blocked address change holds up all later membership requests
 	codes := make(chan byte, 2*peerrpc.MaxMemberRequests)
 	for range 2*peerrpc.MaxMemberRequests - 1 {
 		_, err := conn.Start(peerrpc.OpMember, []byte(`{"id":"`+s.node.Load().ID+`"}`), func(b []byte, err error) {

@@ -20,8 +20,8 @@ func removeAll(t *testing.T, s *raftstore.Store, n int) {
 	}
 }
 
-// TestPlaintextIsScrubbed checks that, once sealing (encryption at rest) is enabled and the last plaintext session is
-// gone, the running nodes remove all plaintext from their files. The cleanup must survive a restart, and must run only
+// TestPlaintextIsScrubbed checks that nodes erase leftover plaintext from their files after encryption at rest is
+// enabled. The cleanup starts when the last plaintext session is gone. It must survive a restart, and must run only
 // once.
 func TestPlaintextIsScrubbed(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {

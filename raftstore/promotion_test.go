@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// TestOnePromotionAtATime checks that no further node is promoted to voter while a reachable voter lacks the previous
-// promotion in its log.
+// TestOnePromotionAtATime checks that the leader promotes nodes to voters one at a time. The next promotion must wait
+// until every reachable voter has the previous promotion in its log.
 func TestOnePromotionAtATime(t *testing.T) { testutil.Bubble(t, testOnePromotionAtATime) }
 
 func testOnePromotionAtATime(t *testing.T) {

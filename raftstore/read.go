@@ -107,9 +107,9 @@ func (s *Store) NonBlocking(op store.Op) bool {
 	return n.Leads() && (s.cfg.Reads == ReadLeader || n.Raft.SoleVoter())
 }
 
-// WhomToAsk implements [store.Guide]. It recommends the leader, which responds faster to writes, and under write load
-// also to reads. A node in ReadLocal mode recommends no other node. The returned names include Config.Reads, so that a
-// client is never redirected to a node with weaker consistency.
+// WhomToAsk implements [store.Guide]. It returns an identifier for this node, and one for the node that clients should
+// prefer. The preferred node is the leader, which responds faster. A node in ReadLocal mode recommends no other node.
+// The identifiers include Config.Reads, so that a client is never redirected to a node with weaker consistency.
 func (s *Store) WhomToAsk() (self, better string) {
 	n := s.node.Load()
 	name := func(id serverid.ID) string { return fmt.Sprint(id, " ", int(s.cfg.Reads)) }
@@ -119,18 +119,18 @@ func (s *Store) WhomToAsk() (self, better string) {
 	return name(n.ID), ""
 }
 
-// A readRequest describes the ways to serve one client read; serveRead picks among them. Each function stores the
-// result for the caller. These are funcs rather than an interface, to avoid an allocation.
+// A readRequest holds the callbacks that can serve one client read, locally or through the leader. serveRead picks one,
+// and the callback stores the result for the caller. They are funcs rather than an interface, to avoid an allocation.
 type readRequest struct {
-	// readLocal reads from n's state, which is known to be up to date. Items that have expired by now, the log time in
-	// milliseconds, count as missing.
+	// readLocal reads from n's state, which is known to be up to date. now is the log time in milliseconds. Items that
+	// have expired by then count as missing.
 	readLocal func(n *node, now uint64) error
 	// readStale reads from n's state in ReadLocal mode. If catchingUp is true, a missing item may exist on other nodes.
 	readStale func(n *node, now uint64, catchingUp bool) error
 	// forwardToLeader sends the read to the leader.
 	forwardToLeader func(ctx context.Context, n *node, leader peernet.Peer) error
-	// turnKeys lists the records that the client is about to change. If it is not nil, the leader serves the read only
-	// after granting this node a turn, which is a short lease on those keys.
+	// turnKeys lists the keys that the client is about to change. If it is not nil, the leader first grants this node a
+	// short lease on those keys (a "turn"), and then serves the read.
 	turnKeys []state.Name
 }
 
@@ -159,14 +159,14 @@ func (s *Store) serveRead(ctx context.Context, q readRequest) error {
 			}
 			if n.appliedExactly(at.Index) {
 				err := q.readLocal(n, at.Time)
-				// If the local state changed or is damaged, fall through to the leader.
+				// Return the local result only if no entry was applied during the read and the state file is intact.
+				// Otherwise forward the read to the leader.
 				if n.appliedExactly(at.Index) && !errors.Is(err, boltfile.ErrDamaged) {
 					return err
 				}
 			}
 		}
-		// This node is behind. Forwarding the read is faster than waiting for the next AppendEntries to bring the
-		// commit index.
+		// This node cannot serve the read, so forward it to the leader. That is faster than waiting to catch up.
 		leader, ok := n.Raft.Leader()
 		if !ok {
 			return errRetry
@@ -175,9 +175,9 @@ func (s *Store) serveRead(ctx context.Context, q readRequest) error {
 	})
 }
 
-// serveStaleRead serves q from this node's own state, in ReadLocal mode. While the node is catching up, its state may
-// be far out of date, so it forwards q to the leader. If that fails, the node returns the items that it has, but never
-// reports an item as missing.
+// serveStaleRead serves q from this node's own state, in ReadLocal mode. While the node is catching up, it forwards q
+// to the leader instead, because its state may be far out of date. If forwarding fails, the node returns the items that
+// it has, but never reports an item as missing.
 func (s *Store) serveStaleRead(ctx context.Context, q readRequest) error {
 	n := s.node.Load()
 	catchingUp := n.isCatchingUp()
@@ -189,9 +189,9 @@ func (s *Store) serveStaleRead(ctx context.Context, q readRequest) error {
 	return q.readStale(n, n.Clock.Read(), catchingUp)
 }
 
-// appliedExactly reports whether index is the last log entry that this node has applied. Being ahead of a read index is
-// unsafe too: a follower can apply an entry before the leader does, and a later read on the leader would then return
-// older data.
+// appliedExactly reports whether index is the last log entry that this node has applied. A follower may serve a read
+// only at exactly the leader's read index. If the follower were ahead, a later read on the leader could return older
+// data.
 func (n *node) appliedExactly(index uint64) bool {
 	applied, _ := n.State.Applied()
 	return applied == index
@@ -394,7 +394,7 @@ func (s *Store) view(ctx context.Context, read func(n *node, now uint64) error) 
 	// A follower can apply an entry before the leader does. Hold the result until the leader has applied everything
 	// that read may have seen. Otherwise a later read at the leader could return older data.
 	err = s.retry(ctx, func(present *node) error {
-		if present != n { // this node has switched clusters
+		if present != n { // this node has joined another cluster, so the result is invalid
 			return wire.Disconnected
 		}
 		at, err := n.readIndex(ctx)

@@ -11,9 +11,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// TestLinearizableBehindAnotherMode checks that the read mode of the node that receives a request decides its
-// consistency. A follower with linearizable reads must not return stale data from a deposed leader that uses
-// ReadLeader, and so skips the quorum check, while both are partitioned from the majority.
+// TestLinearizableBehindAnotherMode checks that a follower's reads stay linearizable even if its leader uses the weaker
+// ReadLeader mode. The test partitions both nodes from the majority. The follower must not return the deposed leader's
+// stale data.
 func TestLinearizableBehindAnotherMode(t *testing.T) {
 	testutil.Bubble(t, testLinearizableBehindAnotherMode)
 }
@@ -21,7 +21,7 @@ func TestLinearizableBehindAnotherMode(t *testing.T) {
 func testLinearizableBehindAnotherMode(t *testing.T) {
 	l := newLinks()
 	c := testcluster.Start(t, 5, l.install, func(cfg *raftstore.Config) {
-		cfg.Heartbeat = 3 * time.Second // the old leader takes this long to notice the partition
+		cfg.Heartbeat = 3 * time.Second // a long heartbeat keeps the old leader unaware of the partition
 		if cfg.Name != "n2" {
 			cfg.Reads = raftstore.ReadLeader
 		}

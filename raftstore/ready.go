@@ -24,15 +24,15 @@ import (
 
 // A catchUpStatus is the cached result of a node's latest readiness check.
 type catchUpStatus struct {
-	leaderIndex uint64 // the leader's applied index at the latest check
+	leaderIndex uint64 // the leader's applied index at the latest readiness check
 	catchingUp  bool   // whether the node is behind, or has not caught up since it started
-	err         error  // a *notReadyError if the latest check failed, or nil
+	err         error  // why the latest readiness check failed (a *notReadyError), or nil
 }
 
 // A notReadyError explains why a node is not ready to serve clients. Its text is sent to Redis clients in LOADING and
 // MASTERDOWN replies.
 type notReadyError struct {
-	kind   error // matches store.ErrDown or store.ErrBehind
+	kind   error // the error's category; it matches store.ErrDown or store.ErrBehind
 	reason string
 }
 
@@ -180,7 +180,8 @@ func (s *Store) watchReadiness(n *node) {
 		err := s.CheckReady(ctx)
 		cancel()
 		next := s.cfg.timing.replica.Clock
-		// Level and split-brain errors are not cached, because notReadyReason checks them directly.
+		// Cache the failure and check again sooner. Errors about the format level or a split cluster are not cached,
+		// because notReadyReason checks for them directly.
 		if err != nil && err != errLevelUnknown && !errors.Is(err, errSplit) {
 			next /= 10
 			n.updateCatchUp(func(s *catchUpStatus) {

@@ -146,7 +146,8 @@ func testReasonOfANewNode(t *testing.T) {
 			}
 			return st.Role == raftstore.RoleLeader && s.Add(t.Context(), []byte("id"), []byte("data"), time.Hour) == nil
 		})
-		testutil.Until(t, func() error { // the reason may date from just before the election
+		// Poll, because Status.Reason may still hold a message from before the election.
+		testutil.Until(t, func() error {
 			if st := s.Status(); st.Reason != "" {
 				return fmt.Errorf("a serving node reports the reason %q", st.Reason)
 			}

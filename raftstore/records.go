@@ -30,8 +30,9 @@ func (s *Store) record(d *state.Data, now uint64) wire.Record {
 		Timeout: time.Duration(remainingTTL(d, max(now, stamp))) * time.Millisecond}
 }
 
-// remainingTTL returns the TTL of d in milliseconds at log time now, or 0 if d never expires. The result is capped at
-// wire.MaxRecordTimeout so that the record can be stored again with it; a restored backup may contain a later expiry.
+// remainingTTL returns the TTL of d in milliseconds, or 0 if d never expires. now is the current log time. The result
+// is capped at wire.MaxRecordTimeout, so that it is always valid in a write. Only a restored backup can contain a
+// longer TTL.
 func remainingTTL(d *state.Data, now uint64) uint64 {
 	if d.Forever() {
 		return 0
@@ -85,7 +86,8 @@ func (s *Store) records(ctx context.Context, names []state.Name, how store.How) 
 		if how&store.Values != 0 && !d.LeftOut {
 			switch r.Value, err = s.sealing.Open(name.In, name.ID, d); err {
 			case nil:
-			case wire.NotOK: // The record is about to expire, and its encryption key is already erased.
+			// Treat the record as missing: it is about to expire, and its encryption key is already erased.
+			case wire.NotOK:
 				continue
 			default:
 				return nil, err
@@ -121,7 +123,8 @@ func (s *Store) Count(ctx context.Context) (all [wire.Databases]store.Count, err
 	if err != nil && err != wire.UnknownRequest {
 		return all, err
 	}
-	// After UnknownRequest the caller falls back to Len, so this node has to catch up in that case too.
+	// Even if the cluster is too old for Count, catch up before returning the error. The caller then falls back to Len,
+	// which reads local state.
 	refusal := err
 	err = s.view(ctx, func(n *node, now uint64) error {
 		if refusal == nil {

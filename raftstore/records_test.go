@@ -16,7 +16,7 @@ import (
 // TestRecords runs the storetest conformance tests for records against a standalone plaintext node, and against all
 // nodes of a cluster that encrypts its data at rest.
 func TestRecords(t *testing.T) {
-	testutil.Large(t) // "make test" runs it without the race detector
+	testutil.Large(t) // mark the test as large, so that it runs only without the race detector
 	t.Parallel()
 	test := func(size int, change func(*raftstore.Config)) func(*testing.T) {
 		return func(t *testing.T) {
@@ -38,8 +38,8 @@ func TestRecords(t *testing.T) {
 	t.Run("sealed", test(3, newKeyring(t, time.Hour).install))
 }
 
-// TestUnknownCondition checks that Put and Erase reject an undefined condition from a program that embeds a node. No
-// node could decode a log entry with such a condition.
+// TestUnknownCondition checks that Put and Erase reject a wire.Condition with an undefined value. No node could decode
+// a log entry with such a condition.
 func TestUnknownCondition(t *testing.T) { testutil.Bubble(t, testUnknownCondition) }
 
 func testUnknownCondition(t *testing.T) {
@@ -82,8 +82,8 @@ func testTimeLeftAtNewNode(t *testing.T) {
 	}
 }
 
-// TestExpiringRecordRefusedWhenFull checks that a record with a TTL, such as a lock, is refused when records without a
-// TTL fill the store. The lock would be evicted immediately, so two clients could hold it.
+// TestExpiringRecordRefusedWhenFull checks that a store full of keys without a TTL refuses a new key that has a TTL.
+// The new key would be evicted immediately. If it were a lock, two clients could then hold it.
 func TestExpiringRecordRefusedWhenFull(t *testing.T) {
 	testutil.Bubble(t, testExpiringRecordRefusedWhenFull)
 }

@@ -17,9 +17,9 @@ type Recovery struct {
 	LastIndex uint64    `json:"last_index"`
 	LastTerm  uint64    `json:"last_term"`
 	Time      time.Time `json:"time"`     // the latest timestamp in the node's log
-	Sessions  int       `json:"sessions"` // the number of sessions at Time
+	Sessions  int       `json:"sessions"` // the number of sessions that were still valid at the log's latest timestamp
 	Removed   bool      `json:"removed"`  // whether the node had been removed from its cluster
-	Done      bool      `json:"done"`     // false after a dry run
+	Done      bool      `json:"done"`     // whether the recovery was performed; false after a dry run
 }
 
 // ErrNoHistory is returned by Recover if the node has no Raft history from which to recover a cluster.

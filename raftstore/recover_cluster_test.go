@@ -69,7 +69,7 @@ func testRecoverFromOne(t *testing.T) {
 	}
 	add(t, n2.Store, 9)
 	n1.Stop()
-	n1.Start() // restart on the log written since the recovery
+	n1.Start() // check that the node also starts from the log written after the recovery
 	wantSession(t, n1.Store, 9)
 
 	n2.Stop()
@@ -141,7 +141,7 @@ func testRecoverFromTwo(t *testing.T) {
 		wantSession(t, n.Store, 2)
 		wantNoSession(t, n.Store, 1)
 		wantNoSession(t, n.Store, 100)
-		// The term must reveal the recovery, so that record versions skip ahead.
+		// The new Raft term must mark that a recovery happened, which keeps record versions from being reused.
 		if !recovery.Between(b.LastTerm, n.Status().Term) {
 			t.Errorf("%s: term %d does not indicate a recovery", n.Config.Name, n.Status().Term)
 		}
@@ -193,7 +193,7 @@ func testRecoverByMistake(t *testing.T) {
 		cfg.Logger = slog.New(slog.NewTextHandler(said, nil))
 	})
 	n1, n2, n3 := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]
-	add(t, n1.Store, 2) // an empty node would merge with the others
+	add(t, n1.Store, 2) // Store some data, because a recovered node without data would merge back into the old cluster.
 	c.Agree()
 	n1.Stop()
 	mustRecover(t, n1)

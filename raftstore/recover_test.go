@@ -40,20 +40,20 @@ func (d crashedDir) snapshots() *snapstore.Store {
 	return s
 }
 
-// received leaves a snapshot that has been fully received and recorded in the snapshot store, but not installed.
+// received simulates a crash after a snapshot was fully received and recorded, but before it was installed.
 func (d crashedDir) received() {
 	d.t.Helper()
 	testutil.OK(d.t, receive(d.t, d.snapshots(), d.h, aheadIndex, d.content).Close())
 }
 
-// placed leaves a received snapshot whose file has already been renamed to the state file.
+// placed simulates a crash after a received snapshot's file was renamed to the state file.
 func (d crashedDir) placed() {
 	d.t.Helper()
 	d.received()
 	d.move(receivedFile, datadir.StateFile)
 }
 
-// noted leaves an installed snapshot that the snapshot store's metadata also marks as installed.
+// noted simulates a crash after a snapshot was installed, and was marked as installed in the snapshot metadata.
 func (d crashedDir) noted() {
 	d.t.Helper()
 	d.placed()
@@ -71,9 +71,9 @@ const (
 // leave function creates the files that a crash after that step leaves behind.
 var crashSteps = []struct {
 	name   string
-	counts bool // the snapshot is recorded as the newest one
-	placed bool // the snapshot has replaced the state file
-	noted  bool // the metadata marks the snapshot as installed
+	counts bool // whether the snapshot is already recorded as the newest snapshot
+	placed bool // whether the snapshot has already replaced the state file
+	noted  bool // whether the metadata already marks the snapshot as installed
 	leave  func(crashedDir)
 }{
 	{"begun", false, false, false, func(d crashedDir) { d.write(incomingFile, nil) }},
@@ -94,34 +94,36 @@ var crashSteps = []struct {
 		d.write(recordFile+".new", []byte(`{"meta":{"Versi`))
 	}},
 	{"noted", true, true, true, crashedDir.noted},
-	// Possible after a power failure on some file systems.
+	// The snapshot is installed, but its temporary file has reappeared. Some file systems do this after a power
+	// failure.
 	{"noted, its file there again", true, true, true, func(d crashedDir) {
 		d.noted()
 		d.write(receivedFile, d.content)
 	}},
 }
 
-// priorSnapshots holds, by description, functions that give a follower the snapshot that it had before the one under
-// test arrives.
+// priorSnapshots lists the snapshots that a follower may already have when the test sends it a new one. Each key is a
+// description, and each function gives the follower that snapshot.
 var priorSnapshots = map[string]func(*follower){
 	"no snapshot": func(*follower) {},
 	"a snapshot of its own": func(f *follower) {
 		testutil.OK(f.t, f.Raft.Snapshot(10240))
 	},
-	// In this case the follower's state is ahead of the incoming snapshot's index, but its log is not.
+	// The earlier snapshot came from the leader. The follower's state is then ahead of the new snapshot's index, but
+	// its log is not.
 	"a received one": func(f *follower) { f.install(aheadOwn, readStateFile(f.t, f.h.state(f.t, aheadIndex+1))) },
 }
 
-// TestCrashBetweenReceivingAndInstalling checks that a follower that crashes at any step of receiving or installing a
-// snapshot restarts either in its previous state or with the snapshot, and can then accept further entries.
+// TestCrashBetweenReceivingAndInstalling crashes a follower at each step of receiving and installing a snapshot. The
+// follower must restart with either its previous state or the snapshot, and must then accept further entries.
 func TestCrashBetweenReceivingAndInstalling(t *testing.T) {
-	testutil.Large(t) // "make test" runs it without the race detector
+	testutil.Large(t) // mark the test as large, so that it runs only without the race detector
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
 		content := readStateFile(t, h.state(t, aheadContent))
 		for i, had := range slices.Sorted(maps.Keys(priorSnapshots)) {
 			if kind != LogBolt && had != "no snapshot" {
-				continue // the other cases do not depend on the log backend
+				continue // the prior snapshot does not depend on the log backend, so test it with bbolt only
 			}
 			for j, step := range crashSteps {
 				if kind == LogBolt && i != j%len(priorSnapshots) && testutil.Times(1, 2) == 1 {
@@ -170,15 +172,16 @@ func (d crashedDir) wantNoLeftovers(had, step string) {
 	}
 }
 
-// TestStateBehindSnapshotIsRefused checks that a node refuses to open if its state file is older than its newest
-// snapshot and no received snapshot can replace the file. It must also refuse a received snapshot that is damaged or
-// too old, and missing or damaged snapshot metadata.
+// TestStateBehindSnapshotIsRefused checks that a node refuses to open in each of these cases:
+//   - Its state file is older than its newest snapshot, and no received snapshot can replace the file.
+//   - A received snapshot is damaged or too old.
+//   - The snapshot metadata is missing or damaged.
 func TestStateBehindSnapshotIsRefused(t *testing.T) {
 	t.Parallel()
 	h := aheadHistory()
 	content := readStateFile(t, h.state(t, aheadContent))
 	old := readStateFile(t, h.state(t, aheadOwn-1))
-	h.dump(t, aheadOwn) // fills the cache, which the parallel subtests then only read
+	h.dump(t, aheadOwn) // Fill h's cache of dumps now, so that the parallel subtests only read the cache.
 	for name, spoil := range map[string]func(crashedDir){
 		"state of before its own snapshot": func(d crashedDir) { d.write(datadir.StateFile, old) },
 		"no state": func(d crashedDir) {

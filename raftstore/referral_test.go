@@ -56,8 +56,8 @@ func testProxyFindsTheLeader(t *testing.T) {
 	}
 }
 
-// TestWhomToAsk checks that a follower refers its clients to the leader only if the leader would give the same
-// responses, that is, has the same server settings and read mode.
+// TestWhomToAsk checks that a follower refers its clients to the leader only if both nodes have the same server
+// settings and read mode.
 func TestWhomToAsk(t *testing.T) { testutil.Bubble(t, testWhomToAsk) }
 
 func testWhomToAsk(t *testing.T) {

@@ -88,8 +88,8 @@ func testExpiredClientIsRefused(t *testing.T) {
 	}
 }
 
-// TestManyClientsRegister checks that Register limits how many client sessions clients can open, because the nodes need
-// client sessions for their own writes.
+// TestManyClientsRegister checks that Register is rate-limited. Otherwise clients could use up the client sessions that
+// the nodes need for their own writes.
 func TestManyClientsRegister(t *testing.T) { testutil.Bubble(t, testManyClientsRegister) }
 
 func testManyClientsRegister(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestOldRingCanBeDropped checks that records are re-encrypted in the background: plaintext records when sealing is
-// enabled, and sealed records when a new key ring is added. Once the status shows that no record needs the old ring,
-// dropping that ring loses nothing.
+// TestOldRingCanBeDropped checks that records are re-encrypted in the background when encryption is first enabled, and
+// when a new key ring is added. Once the status shows that no record needs the old ring, dropping that ring must lose
+// nothing.
 func TestOldRingCanBeDropped(t *testing.T) { testutil.Bubble(t, testOldRingCanBeDropped) }
 
 func testOldRingCanBeDropped(t *testing.T) {
@@ -133,7 +133,7 @@ func testRecordsWithoutRoomToBeSealed(t *testing.T) {
 		cfg.MaxBytes, cfg.Logger = 4<<20, slog.New(slog.NewTextHandler(log, nil))
 	}).Nodes["n1"]
 	const records = 5
-	for i := range records { // fill MaxBytes except for 50 bytes
+	for i := range records { // fill the store until only 50 bytes of Config.MaxBytes remain
 		r := wire.Record{Value: make([]byte, (4<<20-50)/records-1)}
 		_, err := n.Put(ctxFor(t, requestTimeout), []byte{byte('a' + i)}, r, wire.Condition{})
 		testutil.OK(t, err)
@@ -141,7 +141,8 @@ func testRecordsWithoutRoomToBeSealed(t *testing.T) {
 	n.Stop()
 	newKeyring(t, time.Hour).install(&n.Config)
 	n.Start()
-	_, err := n.Load(ctxFor(t, requestTimeout), []byte("a"), false) // waits until the node is the leader
+	// A successful read shows that the node has become the leader.
+	_, err := n.Load(ctxFor(t, requestTimeout), []byte("a"), false)
 	testutil.OK(t, err)
 	testcluster.Eventually(t, func() error {
 		if s := n.Status(); !s.SealCommon {
@@ -159,9 +160,9 @@ func testRecordsWithoutRoomToBeSealed(t *testing.T) {
 	}
 }
 
-// TestRecordOfAnotherRing checks reads on a node that lacks the key ring needed to decrypt the data. Reading or
-// updating a record must fail immediately instead of reporting a missing record. A session is reported as missing, so
-// that its client does a full TLS handshake. The cause is logged once.
+// TestRecordOfAnotherRing checks a node that lacks the key ring needed to decrypt the data. Reading or updating a
+// record (a Redis or memcached key) must fail immediately. A TLS session is reported as missing instead, so that its
+// client does a full handshake. The cause must be logged once.
 func TestRecordOfAnotherRing(t *testing.T) { testutil.Bubble(t, testRecordOfAnotherRing) }
 
 func testRecordOfAnotherRing(t *testing.T) {

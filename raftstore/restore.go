@@ -46,8 +46,8 @@ func (s *Store) FlushRecords(ctx context.Context) (dropped int, err error) {
 	return restore.Log(s.writeClusterOp).Replace(ctx, op)
 }
 
-// hasDatabases reports whether the cluster's format level supports multiple databases and Redis data types. Like every
-// step of a flush or a restore, it times out if there is no leader.
+// hasDatabases reports whether the cluster's data format supports multiple databases and Redis data types. It times out
+// if there is no leader.
 func (s *Store) hasDatabases(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, restore.StepTimeout)
 	defer cancel()

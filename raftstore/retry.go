@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A failed request waits for retryPause before its first retry, or until the leader changes. The pause doubles with
-// each retry, up to maxRetryPause, because many requests may be retrying at once.
+// retryPause is how long a failed request waits before its first retry. The pause doubles with each retry, up to
+// maxRetryPause, because many requests may be retrying at once. A change of leader ends the pause early.
 const (
 	retryPause    = 20 * time.Millisecond
 	maxRetryPause = 160 * time.Millisecond
@@ -20,7 +20,9 @@ const (
 func (s *Store) retry(ctx context.Context, f func(*node) error) error {
 	for pause := retryPause; ; pause = min(2*pause, maxRetryPause) {
 		n := s.node.Load()
-		if ctx.Err() != nil { // Check after loading n, so that f never sees another cluster's node; see replicaContext.
+		// Check ctx only after loading n. If the store has joined another cluster, a ctx from replicaContext is
+		// canceled by now, so f never runs against the new cluster.
+		if ctx.Err() != nil {
 			return wire.Disconnected
 		}
 		leaderChanged := n.Raft.LeaderChanged()
@@ -52,7 +54,7 @@ func (s *Store) retry(ctx context.Context, f func(*node) error) error {
 func (s *Store) replicaContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	n := s.node.Load()
-	if !n.Go(func() { // Close waits for this goroutine, so ctx is canceled before the next replica starts.
+	if !n.Go(func() { // Closing n waits for this goroutine, so ctx is always canceled before the next replica starts.
 		select {
 		case <-n.Context.Done():
 			cancel(ErrNoLeader)

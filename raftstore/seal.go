@@ -66,7 +66,7 @@ func (s *Store) resealRecord(ctx context.Context, name state.Name) error {
 		return err
 	}
 	if !databases {
-		key := name.ID // At this cluster level, every record is a string in database 0.
+		key := name.ID // The cluster uses the old data format, which has only string keys in database 0.
 		r, err := s.Load(ctx, key, true)
 		if err != nil {
 			return err

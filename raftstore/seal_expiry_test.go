@@ -15,8 +15,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-// TestExpiredSessionsCannotBeDecrypted checks forward secrecy: after the key epoch in which a session expired, the
-// node's key file can no longer decrypt any copy of the session in the node's files. Before then, it can.
+// TestExpiredSessionsCannotBeDecrypted checks forward secrecy. The encryption key rotates once per epoch. After the
+// epoch in which a session expired, the node's key file must no longer decrypt any copy of that session. Before then,
+// it must.
 func TestExpiredSessionsCannotBeDecrypted(t *testing.T) {
 	testutil.Bubble(t, testExpiredSessionsCannotBeDecrypted)
 }
@@ -33,7 +34,7 @@ func testExpiredSessionsCannotBeDecrypted(t *testing.T) {
 	testutil.OK(t, err)
 	defer func() { s.Close() }()
 	data := []byte("these are the data of a session")
-	ids := map[string]bool{} // true for the sessions with a short TTL
+	ids := map[string]bool{} // maps each session ID to whether the session has a short TTL
 	for i := range 20 {
 		short, long := fmt.Sprintf("short-%02d", i), fmt.Sprintf("long-%02d", i)
 		ids[short], ids[long] = true, false

@@ -95,7 +95,7 @@ func TestSealed(t *testing.T) {
 				t.Errorf("%s has session data in %v", n.Config.Name, files)
 			}
 			if files := filesContaining(t, n.Config.Dir, id(1)); len(files) == 0 {
-				// IDs are plaintext, so the search itself must be broken.
+				// Session IDs are stored unencrypted, so not finding the ID means that the file search is broken.
 				t.Errorf("%s has no trace of the session", n.Config.Name)
 			}
 			n.Start()
@@ -126,9 +126,9 @@ func testLargestSealed(t *testing.T) {
 	}
 }
 
-// TestSealingIsTurnedOn checks that sealing (encryption at rest) can be enabled by a rolling restart, and that older
-// plaintext sessions stay readable. A node restarted without the key reports sealed sessions as missing, and still
-// serves the others.
+// TestSealingIsTurnedOn checks that encryption at rest can be enabled by a rolling restart, and that older plaintext
+// sessions stay readable. A node restarted without the key must report encrypted sessions as missing, and still serve
+// plaintext sessions.
 func TestSealingIsTurnedOn(t *testing.T) { testutil.Bubble(t, testSealingIsTurnedOn) }
 
 func testSealingIsTurnedOn(t *testing.T) {

@@ -49,8 +49,8 @@ func reloadSealKey(t *testing.T, n *testcluster.Node, key string) {
 	testutil.OK(t, errors.Join(err, n.ReloadSeal()))
 }
 
-// TestRingFromAClockAhead checks that a key ring created with a clock that was days ahead is not used for encryption,
-// and that the node's status names the ring. If it is the only ring, Add fails immediately.
+// TestRingFromAClockAhead checks a key ring that was created on a machine whose clock was days ahead. The node must not
+// encrypt with the ring, and its status must name the ring. If there is no other ring, Add must fail immediately.
 func TestRingFromAClockAhead(t *testing.T) { testutil.Bubble(t, testRingFromAClockAhead) }
 
 func testRingFromAClockAhead(t *testing.T) {
@@ -195,7 +195,7 @@ func testSealingBeginsWhenAllHaveAKey(t *testing.T) {
 func TestJoinNeedsTheSealKey(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		cluster, joiner string // the name of each side's seal key, or empty for none
+		cluster, joiner string // the names of the cluster's and the joiner's encryption keys; empty for none
 		want            string
 	}{
 		"no key":      {"a", "", "n4 has no seal key, and n1 has one"},
@@ -303,8 +303,8 @@ func testLeaderWithAnotherSealKey(t *testing.T) {
 	})
 }
 
-// TestSealingNodeJoinsWhereSomeHaveNoKey checks that a node that encrypts its sessions stores plaintext after it joins
-// a cluster in which some members have no seal key, and does not cause other members to start encrypting.
+// TestSealingNodeJoinsWhereSomeHaveNoKey checks a node with encryption at rest that joins a cluster in which some
+// members have no key. The node must switch to plaintext, and must not make other members start encrypting.
 func TestSealingNodeJoinsWhereSomeHaveNoKey(t *testing.T) {
 	testutil.Bubble(t, testSealingNodeJoinsWhereSomeHaveNoKey)
 }

@@ -91,7 +91,7 @@ func testJoiningNeedsAGrant(t *testing.T) {
 	wipe(t, n4, c.Nodes["n1"])
 	n4.Start()
 	testutil.Eventually(t, "n4 is a voter again", func() bool { return n4.Status().Voter })
-	// The grant was valid for one join only.
+	// A grant is valid for only one join, so n4 must be refused after it has left.
 	testutil.OK(t, n4.Leave(ctxFor(t, requestTimeout), nil))
 	n4.Stop()
 	wipe(t, n4, c.Nodes["n1"])

@@ -16,11 +16,11 @@ import (
 
 // A Session describes one stored session, for inspection by an operator.
 type Session struct {
-	ID      string    `json:"id"` // hex-encoded
+	ID      string    `json:"id"` // the session ID, in hex
 	Expires time.Time `json:"expires"`
 	Size    int       `json:"size"` // the size of the data in bytes
 	Sealed  bool      `json:"sealed,omitempty"`
-	Data    string    `json:"data,omitempty"` // hex-encoded; empty unless requested
+	Data    string    `json:"data,omitempty"` // the session data, in hex; empty unless requested
 }
 
 // Session describes the session with the given id, and includes its data if withData is true. The read is linearizable

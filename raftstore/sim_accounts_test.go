@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/lincheck"
 )
 
-// simAccountClients is the number of simulated clients that update several records atomically. They use their own
-// database, because other clients delete all records of database 0.
+// simAccountClients is the number of simulated clients that transfer amounts between accounts in transactions. They use
+// their own database, because other clients flush database 0.
 const simAccountClients = 4
 
 // accountClient sends requests to random nodes until ctx is done. Each request checks the sum of the accounts,
@@ -36,8 +36,8 @@ func (s *sim) accountClient(ctx context.Context, number int) {
 	}
 }
 
-// recordAccountResult counts a call that an account client made to p, and fails the simulation if err reports
-// inconsistent accounts.
+// recordAccountResult counts one call that a bank-account client made to the node process p. It fails the simulation if
+// err reports that the balances are inconsistent.
 func (s *sim) recordAccountResult(p *process, err error) {
 	s.calls.Add(1)
 	if errors.Is(err, lincheck.ErrAccounts) {
@@ -47,7 +47,8 @@ func (s *sim) recordAccountResult(p *process, err error) {
 	}
 }
 
-// checkAccounts checks the sum of all accounts through each running member.
+// checkAccounts reads the simulated bank accounts through each running member, and checks that their total is
+// unchanged.
 func (s *sim) checkAccounts() {
 	for _, n := range s.members() {
 		if p := n.running(); p != nil {

@@ -22,10 +22,11 @@ const (
 	simIDs         = 6 // number of keys in use at a time
 	simCallsPerID  = 40
 	simCallTimeout = 150 * time.Millisecond // how long a client waits for a response
-	// simEarly is how long before its expiry time a session may disappear. It covers the round-trip time of a query for
-	// a peer's clock.
+	// simEarly is how long before its expiry time a session may disappear. The tolerance is needed because nodes read
+	// each other's clocks over the network, with some delay.
 	simEarly = 40 * time.Millisecond
-	// simLate is how long after its expiry time a session may still be returned. It is a tenth of the documented limit.
+	// simLate is how long after its expiry time a session may still be returned. It is a tenth of the delay that the
+	// documentation allows.
 	simLate = 100 * time.Millisecond
 )
 
@@ -35,11 +36,11 @@ type clientHistory struct {
 	values atomic.Uint64
 
 	mu     sync.Mutex
-	ops    map[int][]lincheck.Op // calls by key id
+	ops    map[int][]lincheck.Op // the calls made on each key, indexed by key ID
 	global []globalOp
-	slots  [simIDs]int    // ids of the keys in use
-	begun  map[int]int    // number of calls started, by key id
-	seen   map[int]uint64 // newest record version that any client has seen, by key id
+	slots  [simIDs]int    // the IDs of the keys that clients currently use
+	begun  map[int]int    // the number of calls started on each key, indexed by key ID
+	seen   map[int]uint64 // the newest version of each key that any client has seen, indexed by key ID
 	next   int
 }
 
@@ -158,8 +159,8 @@ func (h *clientHistory) do(p *process, id int, o lincheck.Op, size int, timeout 
 	return h.record(id, o, err)
 }
 
-// maybeBatched returns p as a store. For two in five values of number, the store executes each request in a batch
-// between two unrelated requests, as a server does with pipelined requests.
+// maybeBatched returns the store of the process p. For 40% of the values of number, the store wraps each request in a
+// batch with two unrelated requests. This imitates a server that receives pipelined requests.
 func (p *process) maybeBatched(number int) store.Records {
 	if number%5 >= 2 {
 		return p
@@ -230,7 +231,7 @@ func (h *clientHistory) record(id int, o lincheck.Op, err error) (answered bool)
 	o.Ret = h.s.now()
 	o.SetOutcome(err)
 	if o.Kind == wire.OpLoad && o.Timeout != lincheck.Forever && strings.Contains(h.s.kinds, "weeks") {
-		o.Timeout = 0 // Do not check the remaining TTL, because the clock may be about to jump.
+		o.Timeout = 0 // Skip the check of the remaining TTL, because this simulation makes the clocks jump.
 	}
 	h.s.calls.Add(1)
 	if !o.Unknown {
@@ -260,7 +261,8 @@ func (h *clientHistory) check() {
 	}
 }
 
-// readAll reads every key that has been used once, each through a random one of nodes.
+// readAll reads every key that the clients have used. Each key is read once, through a node chosen at random from
+// nodes.
 func (h *clientHistory) readAll(rng *rand.Rand, nodes []*simNode) {
 	for id := range h.next {
 		if p := nodes[rng.IntN(len(nodes))].running(); p != nil && h.begun[id] > 0 {

@@ -117,7 +117,7 @@ type pipe struct {
 	mu       sync.Mutex
 	chunks   []chunk
 	last     time.Time // delivery time of the newest chunk
-	ended    bool      // the writer has closed the pipe
+	ended    bool      // whether the writer has closed the pipe
 	err      error     // if not nil, all reads and writes fail with this error
 	deadline time.Time // read deadline
 }
@@ -127,7 +127,8 @@ type chunk struct {
 	b       []byte
 	written time.Time
 	due     time.Time
-	until   *rule // if not nil, the chunk is held back while the link has this rule
+	// until is the network fault that holds this chunk back, or nil. The chunk is delivered once the fault ends.
+	until *rule
 }
 
 func newPipe(l *link) *pipe { return &pipe{link: l, wake: make(chan struct{}, 1)} }

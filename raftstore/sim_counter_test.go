@@ -17,7 +17,7 @@ type simCounter struct {
 	mu       sync.Mutex
 	seen     map[uint64]bool
 	last     uint64
-	replaced bool // a backup was restored, so the counter may have gone backward
+	replaced bool // whether a backup was restored, which may have lowered the counter
 }
 
 var counterName = store.Name{DB: 2, Key: "counter"}

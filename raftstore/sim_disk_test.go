@@ -19,17 +19,17 @@ import (
 var errProcessDead = errors.New("process was killed")
 
 // A simDisk is an in-memory disk for a node's Raft log and votes. It holds the synced data, which survives a restart of
-// the node. A placeholder file at the log's path stands for the disk: if that file is deleted, the next open erases the
-// disk.
+// the node. A real, placeholder file represents the disk in the data directory. If that file is deleted, the next open
+// erases the disk.
 type simDisk struct {
 	mu       sync.Mutex
 	changed  *sync.Cond
 	rng      *rand.Rand
 	latency  time.Duration // maximum latency of a write
 	hung     bool
-	failNext bool       // the next write fails with EIO
-	full     bool       // space reports a nearly full disk; writes still succeed
-	logs     []raft.Log // sorted by index; there may be gaps, for example after a snapshot
+	failNext bool       // if true, the next write fails with EIO
+	full     bool       // if true, the disk reports that it is nearly full, but writes still succeed
+	logs     []raft.Log // the log entries, sorted by index; there may be gaps after a snapshot
 	stable   map[string][]byte
 }
 
@@ -69,7 +69,8 @@ func (d *simDisk) space() (free, size int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.full {
-		return simReserve / 4, 1 << 30 // below the reserve, but enough to shrink small values
+		// Report less free space than Config.DiskReserve, but enough for writes that shrink small values.
+		return simReserve / 4, 1 << 30
 	}
 	return 1 << 29, 1 << 30
 }
@@ -123,8 +124,8 @@ func (d *simDisk) open(life *diskHandle, path string) (raftlog.Files, error) {
 	return life, nil
 }
 
-// format erases the disk and returns true. If the handle's process is dead, it returns false without erasing, because
-// the disk then belongs to the next process.
+// format erases the disk and reports whether it did so. It does nothing if the process that owns the given handle is
+// dead, because a restarted process may be using the disk.
 func (d *simDisk) format(life *diskHandle) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -137,7 +138,7 @@ func (d *simDisk) format(life *diskHandle) bool {
 // A diskHandle is one process's access to a simDisk. It implements raftlog.Files.
 type diskHandle struct {
 	d    *simDisk
-	dead bool // the process was killed; guarded by d.mu
+	dead bool // whether the owning process was killed; guarded by d.mu
 }
 
 // die makes all further operations on the handle fail. A write in flight is either applied completely or not at all.

@@ -64,8 +64,8 @@ var simFaults = map[string]fault{
 	"rollbackall": func(s *sim) { s.rollBack(0) },
 }
 
-// simKinds parses a list of fault names, separated by commas or spaces. A name with the prefix "-" is excluded. If the
-// list has no name without that prefix, simKinds starts from all faults.
+// simKinds parses a list of fault names, separated by commas or spaces, and returns the selected faults. A name with
+// the prefix "-" excludes that fault. A list with only exclusions selects all other faults.
 func simKinds(list string) (kinds []string, err error) {
 	all := slices.Sorted(maps.Keys(simFaults))
 	var only, but []string
@@ -86,8 +86,8 @@ func simKinds(list string) (kinds []string, err error) {
 	return slices.DeleteFunc(only, func(k string) bool { return slices.Contains(but, k) }), nil
 }
 
-// plan creates the nodes and schedules the faults. A schedule uses only a few kinds of faults, several times each,
-// because most bugs need no more and are found sooner that way. maxFaults limits the number of faults unless it is 0.
+// plan creates the nodes and schedules random faults. maxFaults limits the number of faults; 0 means no limit. Each run
+// repeats only a few kinds of faults, because that finds most bugs sooner.
 func (s *sim) plan(kinds []string, maxFaults int) {
 	var chosen []string
 	for range 1 + s.rng.IntN(4) {
@@ -105,14 +105,15 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 		s.planCluster()
 	}
 	if slices.Contains(chosen, "restore") {
-		// Only a leader that knows how long the node's log was can detect restored files. Other faults could replace
-		// that leader, so use no others.
+		// Run the "restore" fault alone. Only a leader that remembers the node's old log length can detect restored
+		// files, and other faults could replace that leader.
 		chosen = []string{"restore"}
 	}
 	if slices.Contains(chosen, "clock") {
 		chosen = slices.DeleteFunc(chosen, func(k string) bool { return !slices.Contains(withClock, k) })
 	}
-	if slices.Contains(chosen, "weeks") { // After a clock jump, restored data may or may not have expired.
+	// Do not combine backups with clock jumps, because the test could not predict which restored data has expired.
+	if slices.Contains(chosen, "weeks") {
 		chosen = slices.DeleteFunc(chosen, func(k string) bool { return k == "backup" })
 	}
 	if slices.Contains(chosen, "rekey") {
@@ -137,9 +138,8 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 // withMutual lists the faults that can be combined with the fault "mutual", in which standalone nodes join each other.
 var withMutual = []string{"mutual", "kill", "power", "cut", "oneway", "delay", "drop", "hang"}
 
-// withClock lists the faults that can be combined with a wrong wall clock. Faults that stop nodes are excluded: no node
-// measures the elapsed time while all are down, and if two of three restart and one of the two is hours behind, they
-// cannot tell which clock is right.
+// withClock lists the faults that can be combined with a wrong wall clock. Faults that stop nodes are excluded, because
+// restarted nodes cannot always tell which clock is right.
 var withClock = []string{"clock", "cut", "oneway", "refuse", "delay", "drop", "transfer", "hasten", "lease", "hang",
 	"hangall", "suspend", "join", "clear", "flush", "backup", "compact"}
 
@@ -200,8 +200,9 @@ func (s *sim) pick() *simNode {
 	return up[s.rng.IntN(len(up))]
 }
 
-// clock shifts one machine's wall clock by up to a day in either direction. Within a schedule it always picks the same
-// machine, because nodes still use the clock readings of the last few seconds and would otherwise see two wrong clocks.
+// clock shifts one machine's wall clock by up to a day in either direction. It picks the same machine throughout a
+// simulation run. Nodes remember recent clock readings, so picking another machine would look like two wrong clocks at
+// once.
 func (s *sim) clock() {
 	n := s.pick()
 	for _, m := range s.nodes {
@@ -224,8 +225,8 @@ func (s *sim) clock() {
 // the leader notices the jump.
 func (s *sim) weeks() {
 	maxHours := 30 * 24
-	// Limit the jump with encryption at rest: nodes check only once per tick whether a key epoch has ended, and can
-	// decrypt data only for epochs up to 8 days ahead.
+	// Limit the clock jump if data is encrypted. Nodes rotate their keys only periodically, and cannot decrypt data for
+	// more than 8 days ahead.
 	if s.sealKey != "" {
 		maxHours = 18
 	}
@@ -266,8 +267,8 @@ func (s *sim) stopOne() {
 	s.later(s.randomDuration(), func() { s.logf("start %s", n.name); n.restart() })
 }
 
-// changeLinks calls how on every link from a node in from to a node in to. If back is true, it also changes the links
-// in the opposite direction.
+// changeLinks calls how on every network link from a node in the first group to a node in the second group. If back is
+// true, it also changes the links in the opposite direction.
 func (s *sim) changeLinks(from, to []*simNode, back bool, how func(*link)) {
 	for _, a := range from {
 		for _, b := range to {
@@ -279,8 +280,8 @@ func (s *sim) changeLinks(from, to []*simNode, back bool, how func(*link)) {
 	}
 }
 
-// randomPartition splits the nodes into two random groups. Group a contains a running node, if there is one, and often
-// the leader.
+// randomPartition splits the nodes into two random groups. The first group contains a running node, if there is one,
+// and often contains the leader.
 func (s *sim) randomPartition() (a, b []*simNode) {
 	n := s.pick()
 	alone := s.rng.IntN(2) == 0

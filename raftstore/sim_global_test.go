@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A globalOp is a call that affects all keys, such as a clear or a restore. It returns the equivalent operation on the
-// key with the given id, or false if the call did not affect that key.
+// A globalOp represents a call that affects all keys, such as a flush or a restore. Given a key's id, it returns the
+// call's effect on that key, or false if the key was not affected.
 type globalOp func(id int) (lincheck.Op, bool)
 
 // recordGlobal adds a call that affects all keys to the history.
@@ -51,8 +51,8 @@ func (h *clientHistory) recordClear(o lincheck.Op, err error, records bool) {
 	h.recordGlobal(func(id int) (lincheck.Op, bool) { return o, isRecord(id) == records })
 }
 
-// goGlobalOp runs f, an operation on all keys, on node n in a new goroutine and passes its error to done. The
-// simulation waits for done to return before it checks the history. If n is down, goGlobalOp does nothing.
+// goGlobalOp runs f on node n in a new goroutine, and passes f's error to done. f is an operation on all keys, such as
+// a flush. The simulation waits for done before it checks linearizability. If n is down, goGlobalOp does nothing.
 func (s *sim) goGlobalOp(n *simNode, f func(context.Context, *process) error, done func(error)) {
 	p := n.running()
 	if p == nil {
@@ -113,7 +113,7 @@ func (p *process) parseBackup(b []byte) (map[string]backupValue, error) {
 		case err != nil:
 			return nil, err
 		}
-		if x.DB != 0 { // skip the accounts and the counter
+		if x.DB != 0 { // skip other databases, which separate workloads use
 			continue
 		}
 		data, err := p.unseal(&x)
@@ -172,8 +172,9 @@ func (s *sim) backUpAll() {
 	})
 }
 
-// restoreAll replaces all data with the backup b, whose parsed contents are all. The history records the restore as a
-// STORE of each key in the backup and a deletion of every other key. read is the call that took the backup.
+// restoreAll replaces all data with the backup b. The argument all holds the backup's parsed contents, and read is the
+// call that took the backup. The history records the restore as a write of each key in the backup, and a deletion of
+// every other key.
 func (s *sim) restoreAll(ctx context.Context, p *process, b []byte, all map[string]backupValue,
 	read lincheck.Op) error {
 	o := lincheck.Op{Kind: wire.OpStore, Call: s.now(), Since: read.Call, Until: read.Ret, By: "restore " + p.who}

@@ -13,7 +13,8 @@ type pulse struct{ late atomic.Int64 }
 // simTick is the interval at which a pulse samples the scheduling delay.
 const simTick = simHeartbeat / 8
 
-// startPulse starts a pulse that runs until the test ends. It returns after the first 50 samples.
+// startPulse starts measuring the process's scheduling delay, until the test ends. It returns after the first 50
+// samples.
 func startPulse(t *testing.T) *pulse {
 	p := new(pulse)
 	end, known := make(chan struct{}), make(chan struct{})

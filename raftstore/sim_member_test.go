@@ -34,9 +34,8 @@ func (s *sim) spareNode() *simNode {
 // isMe reports whether the Raft member m has this process's current server ID.
 func (p *process) isMe(m raftnode.Member) bool { return m.ID == p.dir.Identity().ID() }
 
-// allVoting reports whether the cluster has at least three members and all are running voters, according to both the
-// leader and the members themselves. Only then can one member safely lose its data, because no other member has lost
-// any.
+// allVoting reports whether the cluster is healthy enough for one member to lose its data safely. That requires at
+// least three members, all of them running voters. Both the leader and each member must confirm this.
 func (s *sim) allVoting() bool {
 	l := s.leader()
 	if l == nil {
@@ -66,8 +65,8 @@ func (s *sim) allVoting() bool {
 	return true
 }
 
-// join starts a node with an empty data directory and makes it join the cluster. The node gets the addresses of the
-// current nodes, because the nodes that bootstrapped the cluster may all be gone.
+// join starts the node with an empty data directory and makes it join the cluster. It uses the current members'
+// addresses, because the original members may all be gone.
 func (n *simNode) join() {
 	n.unused, n.moved = false, true
 	n.gone.Store(false)
@@ -76,7 +75,7 @@ func (n *simNode) join() {
 
 // startRemoved starts a removed node with its old files. The node may discover that it was removed, and exit.
 func (n *simNode) startRemoved() {
-	if n.disk.isHung() { // Retry later: starting on a hung disk would block the schedule.
+	if n.disk.isHung() { // Retry later, because starting a node on a hung disk would block the simulation.
 		n.s.later(20*time.Millisecond, n.startRemoved)
 		return
 	}
@@ -128,8 +127,8 @@ func (s *sim) restoreOne() {
 			return n.gone.Load() || !n.rolledBack ||
 				l.term() != term
 		})
-		// A newly elected leader (possible on a busy machine) does not know how long the node's log was and cannot
-		// detect the rollback, so ignore the schedule's failures.
+		// Ignore this run's failures if the leader has changed, which can happen on a busy machine. A new leader cannot
+		// detect that the node's log was rolled back.
 		s.void = s.void || l.term() != term
 	})
 }
@@ -197,7 +196,7 @@ func (s *sim) leaveOne() {
 	})
 }
 
-// joinOne makes a spare machine join the cluster, if one is left.
+// joinOne adds a machine that has never been a member to the cluster. It does nothing if no such machine is left.
 func (s *sim) joinOne() {
 	if n := s.spareNode(); n != nil {
 		s.logf("%s joins", n.name)
@@ -256,7 +255,7 @@ func (s *sim) moveOne() {
 func (s *sim) hangOne(suspend bool) {
 	n := s.pick()
 	if l := s.leader(); l != nil && s.rng.IntN(2) == 0 {
-		n = l // prefer the leader, whose disk matters most
+		n = l // target the leader more often, because its disk matters most
 	}
 	if n == nil {
 		return

@@ -14,12 +14,11 @@ import (
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
-// mutantSchedules is the maximum number of schedules that the simulation may run to detect one mutant.
+// mutantSchedules is the maximum number of simulation runs in which a deliberately injected bug must be detected.
 const mutantSchedules = 1500
 
-// mutants lists the safety mechanisms that mutation testing can disable. Each entry names the faults and workloads that
-// the mechanism protects against, and the rule that must be violated without it. A violation of any other rule does not
-// count.
+// mutants lists the safety mechanisms that mutation testing can disable. Each entry names the faults and workloads to
+// run, and the correctness rule that must then be violated. Violations of other rules are ignored.
 var mutants = []struct {
 	name     string
 	on       *bool
@@ -51,7 +50,8 @@ func TestSimMutants(t *testing.T) {
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
 			opts := newSimOptions(t, m.faults, m.workload)
-			if m.workload == workload.Starvation { // only the real clock advances while a script runs
+			// The starvation workload needs the real clock, because Lua scripts take no time on the fake clock.
+			if m.workload == workload.Starvation {
 				opts.pulse = startPulse(t)
 			}
 			began := time.Now()
@@ -79,13 +79,13 @@ func TestSimMutants(t *testing.T) {
 	}
 }
 
-// broke reports whether the schedule violated the named rule.
+// broke reports whether this simulation run violated the named correctness rule.
 func (s *sim) broke(rule string) bool {
 	return !s.void && slices.ContainsFunc(s.fails, func(f string) bool { return strings.HasPrefix(f, rule+":") })
 }
 
-// simulate runs the schedules for seeds 1, 2, 3 and so on, five at a time, until done returns true or limit schedules
-// have started. It returns the number of schedules that ran.
+// simulate runs simulations with seeds 1, 2, 3 and so on, five at a time. It stops when done returns true or limit
+// simulations have started. It returns the number of simulations that ran.
 func simulate(t *testing.T, opts simOptions, limit int, done func(*sim) bool) (count int) {
 	total := &simCount{}
 	var mu sync.Mutex

@@ -11,17 +11,16 @@ import (
 	"time"
 )
 
-// Timing of the simulated network: the dial timeout, how long data may stay unacknowledged before its connection
-// breaks, and the interval between checks for such connections.
+// These are the timeouts of the simulated network, and the interval at which it checks them. They cover dialing, and
+// data that stays unacknowledged.
 const (
 	simDialTimeout     = 50 * time.Millisecond
 	simAckTimeout      = 150 * time.Millisecond
 	simJanitorInterval = 15 * time.Millisecond
 )
 
-// A fabric is the simulated network between machines. Its connections are ordered streams, as in TCP: a dropped message
-// is retransmitted later or breaks the connection, and only messages on other connections can overtake a delayed
-// message.
+// A fabric is the simulated network between machines. Its connections are ordered streams, as in TCP. A dropped message
+// is either retransmitted later or breaks the connection. Messages are reordered only across different connections.
 type fabric struct {
 	mu        sync.Mutex
 	rng       *rand.Rand // decides which writes are delayed or dropped
@@ -36,9 +35,9 @@ type fabric struct {
 
 // A link is the one-way network path from one machine to another.
 type link struct {
-	cut    atomic.Bool // nothing is delivered, and connections time out
-	held   atomic.Bool // nothing is delivered, but connections stay open, as with a suspended process
-	refuse atomic.Bool // connections are refused
+	cut    atomic.Bool // if true, the link drops all data, and connections time out
+	held   atomic.Bool // if true, the link delivers nothing but keeps connections open
+	refuse atomic.Bool // if true, the link refuses new connections
 	rule   atomic.Pointer[rule]
 }
 
@@ -50,10 +49,10 @@ type rule struct {
 	minBytes int           // the rule applies only to messages of at least this size
 	delay    time.Duration // fixed delay of each message
 	jitter   time.Duration // maximum random delay added to the fixed delay
-	stalls   float64       // fraction of messages that are lost and retransmitted after stall
+	stalls   float64       // fraction of messages that are lost, and retransmitted after a delay
 	stall    time.Duration
 	resets   float64 // fraction of messages that reset the connection
-	holds    bool    // hold messages back until the rule is removed
+	holds    bool    // if true, messages are held back until this fault ends
 }
 
 // A msgKind is a bit mask of message types.
@@ -255,8 +254,8 @@ func (p *port) try(address string) (c net.Conn, lost bool, err error) {
 	return near, false, nil
 }
 
-// die closes all listeners and connections of a killed process. The peers get a connection reset, unless power is true:
-// that simulates a power failure, which the peers notice only by a timeout.
+// die closes all listeners and connections of a killed process. Normally the peers get a connection reset. If power is
+// true, die simulates a power failure, which the peers notice only by a timeout.
 func (p *port) die(power bool) {
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()

@@ -73,7 +73,7 @@ type simNode struct {
 	name    string
 	address string
 	sealKey string // path of the encryption key file, or empty for none
-	cluster []Node // Config.Cluster; nil for a standalone node
+	cluster []Node // the node's Config.Cluster; nil for a standalone node
 	disk    *simDisk
 	// gen is the suffix of the data directory's name. Each kill renames the directory, so that leftover goroutines of
 	// the killed process cannot find it.
@@ -81,18 +81,18 @@ type simNode struct {
 	copies []oldCopy
 
 	mu  sync.Mutex
-	run *process // nil while the node is down
+	run *process // the running process, or nil while the node is down
 
-	gone       atomic.Bool  // the node is not a member, so it need not respond
-	unused     bool         // the node has never been a member
+	gone       atomic.Bool  // whether the node has left or been removed, and so need not respond
+	unused     bool         // whether the node has never been a member
 	skew       atomic.Int64 // offset of the node's wall clock, in nanoseconds
-	moved      bool         // start with Config.Join, because Config.Cluster is outdated for this node
-	rolledBack bool         // the node's files were restored from an old copy, so the cluster may reject it
-	// removalRequested is set when the schedule requests this node's removal, and cleared when its data directory is
-	// wiped.
+	moved      bool         // whether the node must start with Config.Join, because its Config.Cluster is outdated
+	rolledBack bool         // whether the node's files were restored from an old copy, so the cluster may reject it
+	// removalRequested is set when the simulation asks the cluster to remove this node. It is cleared when the node's
+	// data directory is wiped.
 	removalRequested bool
-	// outsider is the machine's name if the node is not in sim.nodes, and otherwise empty. An outsider has no clients
-	// and is exempt from the Raft safety checks.
+	// outsider is the machine name of a node that is not part of the simulated cluster. It is empty for regular nodes.
+	// An outsider has no clients and is exempt from the Raft safety checks.
 	outsider string
 }
 
@@ -106,7 +106,7 @@ type process struct {
 	mu       sync.Mutex
 	machines []*state.Machine
 
-	stopServing func() // closes the servers for clients
+	stopServing func() // stops the node's Redis and distcache protocol servers
 }
 
 // machine is the name of the node's machine on the simulated network.
@@ -299,9 +299,12 @@ func copyDir(from, to string) error {
 	})
 }
 
-// handleExit cleans up if the node's process has exited by itself. A removed node is marked as gone, a node with a disk
-// error is left down for a later restart, and a rolled-back node is wiped and restarted. Any other exit fails the
-// simulation.
+// handleExit cleans up after the node's process has exited by itself:
+//   - A node that was removed from the cluster is marked as gone.
+//   - A node with a disk error stays down until a later restart.
+//   - A node whose files were rolled back is wiped and restarted.
+//
+// Any other exit fails the simulation.
 func (n *simNode) handleExit() {
 	p := n.running()
 	if p == nil {
@@ -327,7 +330,7 @@ func (n *simNode) handleExit() {
 }
 
 // removed records that the node exited with err because it is no longer a member. That fails the simulation, unless the
-// schedule requested the removal or rolled back the node's files.
+// simulation itself requested the removal or rolled back the node's files.
 func (n *simNode) removed(err error) {
 	if !n.removalRequested && !n.rolledBack {
 		n.s.fail("removed", "%s: %v", n.name, err)
@@ -341,7 +344,7 @@ func (n *simNode) restart() {
 	if n.gone.Load() || n.running() != nil {
 		return
 	}
-	if n.disk.isHung() { // Retry later: starting on a hung disk would block the schedule.
+	if n.disk.isHung() { // Retry later, because starting a node on a hung disk would block the simulation.
 		n.s.later(20*time.Millisecond, n.restart)
 		return
 	}

@@ -9,10 +9,11 @@ import (
 	"time"
 )
 
-// The faults in this file are operator mistakes: running copies of data directories, and growing from one node to three
-// in any order. Each of these faults blocks the schedule until it is over, so it happens only once per schedule.
+// The faults in this file simulate operator mistakes: running copies of data directories, and growing from one node to
+// three in any order. Each of these faults blocks the simulation until it is over, so it happens only once per run.
 
-// simMayMove is false under the race detector: hashicorp/raft has a data race when a member's address changes.
+// simMayMove reports whether the simulation may change a member's address. It is false under the race detector, because
+// hashicorp/raft has a data race on address changes.
 const simMayMove = simLeftOut == ""
 
 // newOutsider returns a machine at a new address that is not part of the simulated cluster.
@@ -46,8 +47,8 @@ func (s *sim) await(rule string, problem func() error) {
 }
 
 // runCopies starts copies of some members' data directories at other addresses, and checks that the original cluster
-// keeps its members. The copies may be behind a firewall at first, where they elect their own leader if they are a
-// majority.
+// keeps its members. Sometimes a firewall isolates the copies at first. If they are a majority, they then elect their
+// own leader.
 func (s *sim) runCopies() {
 	if s.faults["copies"] > 1 || s.sealKey != "" {
 		return
@@ -96,7 +97,8 @@ func (s *sim) runCopies() {
 		time.Sleep(2 * s.randomDuration())
 		firewall(false)
 	}
-	// The copies may have forgotten the originals' addresses, so they need not exit.
+	// If the copies were an isolated majority, do not require them to exit. They may have forgotten the original nodes'
+	// addresses, and so cannot discover that they are copies.
 	if isolated && count > len(originals)/2 {
 		time.Sleep(2 * simTiming(time.Millisecond*s.slowdown).cluster.Leaderless)
 	} else {
@@ -117,9 +119,9 @@ func (s *sim) runCopies() {
 	})
 }
 
-// grow turns a standalone node into a three-node cluster by restarting it with a member list before, between or after
-// the starts of the two new nodes. Writes and kills happen at random points. The three nodes must form one cluster or
-// report a split, and must keep every acknowledged write.
+// grow turns a standalone node into a three-node cluster. It starts two new nodes and restarts the old node with the
+// new member list, in a random order. Writes and kills happen at random points. The three nodes must form one cluster
+// or report a split, and must keep every acknowledged write.
 func (s *sim) grow() {
 	if s.faults["grow"] > 1 {
 		return
@@ -139,7 +141,7 @@ func (s *sim) grow() {
 	}
 	old := nodes[0]
 	if simMayMove && s.rng.IntN(3) > 0 {
-		old.address = "" // no peer port
+		old.address = "" // the node starts standalone, without a peer port
 	}
 	s.startOutsider(old)
 	if s.rng.IntN(4) > 0 {
@@ -172,7 +174,8 @@ func (s *sim) grow() {
 	s.await("split", func() error { return s.grown(nodes, written) })
 }
 
-// grown returns nil if the nodes are one cluster or all report a split, and no written session is lost.
+// grown returns nil if the nodes have formed one cluster, or all report a split cluster. It also requires that every
+// session in written still exists.
 func (s *sim) grown(nodes []*simNode, written [][]byte) error {
 	var states []string
 	merged, split := 0, 0

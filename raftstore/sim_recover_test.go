@@ -47,7 +47,7 @@ func (s *sim) recoverSome() {
 		return
 	}
 	ms := s.members()
-	s.healAll() // The scheduled repairs cannot run while this function waits for a leader, so repair everything now.
+	s.healAll() // Repair all faults now, because scheduled repairs cannot run while this function waits for a leader.
 	var best *simNode
 	var bestLog Recovery
 	for _, n := range ms {
@@ -101,8 +101,8 @@ func (n *simNode) recover(members []Node, do bool) (Recovery, error) {
 	})
 }
 
-// recovered forgets the leaders of past terms after a disaster recovery. The survivors may reuse the term of a leader
-// whose first entry never reached them.
+// recovered resets the record of which node led each term. Call it after a disaster recovery, because the survivors may
+// reuse a term that they never heard of.
 func (w *watch) recovered() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -18,23 +18,23 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// The Redis clients of a schedule run the workloads of package workload against every node and two proxies.
+// These constants configure the simulation's Redis clients, which run workloads against every node and two proxies.
 const (
 	simRedisPort, simOwnPort = ":6379", ":9001"
 
-	simWorkloads      = 4           // maximum number of workloads per schedule
+	simWorkloads      = 4           // maximum number of Redis workloads in one simulation run
 	simRequestTimeout = time.Second // request timeout of the servers and the proxies
 	simRedisPause     = 4 * time.Millisecond
 )
 
-// simProxies are the machines that run a proxy. The first proxy follows the leader. The second keeps to the order of
-// its servers, and its responses are delayed, so that its reads stay in flight while other clients write.
+// simProxies names the machines that run a proxy. The first proxy sends requests to the leader. The second uses its
+// servers in the configured order. Its responses are delayed, so that its reads overlap with other clients' writes.
 var simProxies = []string{"proxy1", "proxy2"}
 
 // deletingFaults are the kinds of faults that delete or replace records, which the workloads would report as lost.
 var deletingFaults = []string{"clear", "backup", "weeks"}
 
-// planWorkloads chooses the schedule's Redis workloads among names, unless the schedule deletes or evicts records.
+// planWorkloads chooses this run's Redis workloads from names. It chooses none if the run deletes or evicts records.
 func (s *sim) planWorkloads(names []string) {
 	deletes := slices.ContainsFunc(strings.Fields(s.kinds), func(k string) bool {
 		return slices.Contains(deletingFaults, k)
@@ -109,8 +109,8 @@ func (s *sim) startProxy(i int) (stop func()) {
 	}
 }
 
-// startRedis starts the proxies and the Redis workloads. After the faults, call finish to stop them, and pass whether
-// the cluster has recovered.
+// startRedis starts the proxies and the Redis workloads. Call the returned function after the faults to stop them. Its
+// argument says whether the cluster has recovered.
 func (s *sim) startRedis() (finish func(recovered bool)) {
 	if len(s.workloads) == 0 {
 		return func(bool) {}
@@ -148,7 +148,7 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 		cancel()
 		<-done
 		if recovered && slices.Contains(s.workloads, workload.Starvation) {
-			workload.Run(ctx, cfg, workload.Starvation) // runs one round, because ctx is already canceled
+			workload.Run(ctx, cfg, workload.Starvation) // ctx is already canceled, so the workload runs only one round
 		}
 		for _, stop := range stops {
 			stop()
@@ -164,8 +164,9 @@ func (s *sim) atOwnLevel() bool {
 	})
 }
 
-// resend drops the responses to the proxies while the disks fill up, and then resets the proxies' connections. The
-// proxies then retry writes that were already applied, on nodes that now refuse new writes.
+// resend tests retries on full disks. It drops the responses to the proxies while the disks fill up, and then resets
+// the proxies' connections. The proxies then retry writes that were already applied, on nodes that now refuse new
+// writes.
 func (s *sim) resend() {
 	s.logf("responses to the proxies are lost, and all disks fill up")
 	toProxies := func(how func(*link)) {
@@ -185,7 +186,7 @@ func (s *sim) resend() {
 	time.Sleep(s.slowdown * 5 * simRedisPause)
 	fill(true)
 	time.Sleep(noticed)
-	toProxies(func(l *link) { l.refuse.Store(true) }) // resets the open connections
+	toProxies(func(l *link) { l.refuse.Store(true) }) // refusing connections also resets the open ones
 	toProxies(func(l *link) {
 		l.refuse.Store(false)
 		l.held.Store(false)

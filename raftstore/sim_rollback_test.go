@@ -10,18 +10,19 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
 
-// A disk rollback loses acknowledged writes, so a schedule with a rollback is not checked for linearizability. It is
-// checked against the rule "diverged silently" instead: at the end, either all running members have the same state, or
-// they report the divergence and no state has a majority. In all other schedules, any reported divergence is a failure.
+// A disk rollback loses acknowledged writes, so a run with a rollback is not checked for linearizability. Instead, it
+// must not diverge silently. At the end, the running members must either have the same state, or report that they have
+// diverged with no state in the majority. In runs without a rollback, any reported divergence is a failure.
 
-// rollbackRules are the rules that also apply to a schedule with a rollback.
+// rollbackRules names the correctness rules that are still checked in a run that rolls disks back.
 var rollbackRules = []string{"diverged silently", "unexpected exit", "start", "goroutines", "simulation"}
 
-// isRollback reports whether a kind of fault rolls disks back. Such a fault is the only one in its schedule.
+// isRollback reports whether the named fault rolls disks back to an earlier state. Such a fault is never combined with
+// other faults.
 func isRollback(kind string) bool { return strings.HasPrefix(kind, "rollback") }
 
-// rollBack takes disk snapshots of count members at different moments, and later restores all of them at once. The
-// members start again in a random order. A count of 0 means all members.
+// rollBack takes disk snapshots of count members at different moments, and later restores all the snapshots at once.
+// The members restart in a random order. A count of 0 means all members.
 func (s *sim) rollBack(count int) {
 	members := s.members()
 	s.rng.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
@@ -48,7 +49,7 @@ func (s *sim) rollBack(count int) {
 		n.restore()
 	}
 	for _, n := range members {
-		// Any member may now differ from the majority. A member that exits for that reason is wiped.
+		// Allow this member to exit as diverged. If it does, the simulation wipes and restarts it.
 		n.rolledBack = true
 	}
 	for _, n := range down {
@@ -57,8 +58,8 @@ func (s *sim) rollBack(count int) {
 	s.later(600*time.Millisecond, func() {})
 }
 
-// checkDivergence runs at the end of a schedule. After a disk rollback, it checks that the members have not diverged
-// silently. In any other schedule, it checks that no member reports a divergence.
+// checkDivergence runs at the end of a simulation. After a disk rollback, it checks that the members have not diverged
+// silently. Otherwise it checks that no member reports a divergence.
 func (s *sim) checkDivergence() {
 	if !isRollback(s.kinds) {
 		for _, n := range s.members() {
@@ -109,7 +110,7 @@ func (s *sim) silentDivergence() error {
 	return nil
 }
 
-// applies reports whether a rule applies to this schedule.
+// applies reports whether the named correctness rule is checked in this run. Runs that roll disks back skip most rules.
 func (s *sim) applies(rule string) bool {
 	return !isRollback(s.kinds) || slices.Contains(rollbackRules, rule)
 }

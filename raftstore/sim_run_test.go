@@ -19,36 +19,37 @@ import (
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
-// A sim is one run of a schedule: a simulated cluster, its clients, and the faults derived from a seed.
+// A sim is one simulation run: a simulated cluster, its clients, and a schedule of faults derived from a seed.
 type sim struct {
-	seed            uint64
-	dir             string
-	verbose         bool
-	began           time.Time
-	rng             *rand.Rand // used only by the goroutine that injects the faults
-	fabric          *fabric
-	watch           *watch
-	history         *clientHistory
-	results         *workload.Results // shared by all schedules of a run
-	accounts        lincheck.Accounts
-	counter         simCounter
-	nodes           []*simNode
-	starts          int
-	logBytes        int64
-	maxBytes        int64        // size limit for sessions and records; 0 means no limit
-	sealKey         string       // path of the key file with all key rings; empty if data is not encrypted
-	rings           atomic.Int32 // number of key rings added to the key file
-	dataLosses      int          // number of times that a node has lost synced data
-	moves           int          // number of new addresses assigned
-	noClients       bool         // the schedule runs without clients
-	void            bool         // the faults exceeded the store's guarantees, so failures are ignored
-	starved         bool         // the test machine was too busy for the cluster to recover
+	seed       uint64
+	dir        string
+	verbose    bool
+	began      time.Time
+	rng        *rand.Rand // random source, used only by the goroutine that injects the faults
+	fabric     *fabric
+	watch      *watch
+	history    *clientHistory
+	results    *workload.Results // statistics of the Redis workloads, shared by concurrent simulations
+	accounts   lincheck.Accounts
+	counter    simCounter
+	nodes      []*simNode
+	starts     int
+	logBytes   int64
+	maxBytes   int64        // size limit for sessions and records; 0 means no limit
+	sealKey    string       // path of the key file with all key rings; empty if data is not encrypted
+	rings      atomic.Int32 // number of key rings added to the key file
+	dataLosses int          // number of times that a node has lost synced data
+	moves      int          // number of times that a node was given a new address
+	noClients  bool         // whether this simulation runs without clients
+	// Whether failures are ignored, because the faults exceeded what the store can tolerate.
+	void            bool
+	starved         bool // whether the test machine was too busy for the cluster to recover
 	pulse           *pulse
 	slowdown        time.Duration // factor by which all timeouts are multiplied
 	recoveryTimeout time.Duration // how long the nodes may take to respond after all faults have ended
 	early           time.Duration // how long before its expiry a session may disappear
 	late            time.Duration // how long after its expiry a session may still be returned
-	kinds           string        // names of the schedule's faults, separated by spaces
+	kinds           string        // names of the faults in this run, separated by spaces
 	queue           []action
 	faults          map[string]int
 	background      sync.WaitGroup // tracks servers, admin operations and the cleanup of killed processes
@@ -62,7 +63,7 @@ type sim struct {
 	fails []string
 }
 
-// An action is a step of a schedule: do runs at the offset at from the start of the simulation.
+// An action is a scheduled step of a simulation. It holds a function, and the time after the start at which to run it.
 type action struct {
 	at time.Duration
 	do func()
@@ -147,13 +148,16 @@ func (s *sim) drive() {
 	}
 }
 
-// runSim runs the schedule for seed and adds its statistics to total. Call broken on the result to get the failures.
+// runSim runs one simulation with the given seed and adds its statistics to total. Call broken on the result to get the
+// failures.
 func runSim(t *testing.T, seed uint64, opts simOptions, total *simCount) (s *sim) {
 	if opts.pulse != nil {
 		return runSchedule(t, seed, opts, total)
 	}
-	opts.pulse = new(pulse)                                     // a zero pulse never reports an overload
-	opts.workloads = workload.WithoutStarvation(opts.workloads) // scripts take no time on the fake clock
+	// On the fake clock, use a load monitor that never reports an overload.
+	opts.pulse = new(pulse)
+	// Skip the starvation workload, because Lua scripts take no time on the fake clock.
+	opts.workloads = workload.WithoutStarvation(opts.workloads)
 	testutil.SerialBubble(t, func(t *testing.T) { s = runSchedule(t, seed, opts, total) })
 	return s
 }
@@ -219,8 +223,8 @@ func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *s
 	return s
 }
 
-// broken returns a summary of the violated rules, or "" if the schedule passed. The summary is one line, unless it
-// includes a call history for a replayed seed or SIM_STORY.
+// broken returns a summary of the violated correctness rules, or "" if the simulation passed. The summary is normally
+// one line. It also includes a call history if a seed is being replayed or SIM_STORY is set.
 func (s *sim) broken() string {
 	if len(s.fails) == 0 || s.void {
 		return ""
@@ -234,12 +238,12 @@ func (s *sim) broken() string {
 	return b.String()
 }
 
-// simStuck is the watchdog timeout for one schedule, not counting the time spent waiting for the cluster to recover.
+// simStuck is the watchdog timeout for one simulation run, not counting the time spent waiting for the cluster to
+// recover.
 const simStuck = 90 * time.Second
 
-// simRecoveryTimeout is how long a cluster may take to respond after all faults have ended: 150 heartbeat timeouts. It
-// must exceed the longest interval that the simulation does not shorten, which is the 5s for which package peernet
-// remembers where it saw a node.
+// simRecoveryTimeout is how long a cluster may take to respond after all faults have ended. It must exceed 5s, which is
+// how long package peernet caches a node's address. The simulation does not shorten that interval.
 const simRecoveryTimeout = 150 * simHeartbeat
 
 // run runs the clients while it injects the planned faults. It then repairs all faults, waits for the cluster to
@@ -251,7 +255,8 @@ func (s *sim) run() {
 	if !s.settle("at the start") {
 		return
 	}
-	if !s.noClients { // Flush every state file, so that each contains the members' initial registrations.
+	// Before injecting faults, wait until all nodes are voters, and flush their initial state to disk.
+	if !s.noClients {
 		s.waitUntil(s.recoveryTimeout, "all nodes vote", s.allVoting)
 		for _, n := range s.members() {
 			if p := n.running(); p != nil {
@@ -268,7 +273,8 @@ func (s *sim) run() {
 		}
 		clients.Go(func() { s.history.client(ctx, i+1) })
 	}
-	if !s.noClients && s.maxBytes == 0 { // With a size limit, accounts could be evicted.
+	// Run the bank-account clients only without a size limit, which could evict accounts.
+	if !s.noClients && s.maxBytes == 0 {
 		for i := range simAccountClients {
 			clients.Go(func() { s.accountClient(ctx, i) })
 		}
@@ -313,7 +319,7 @@ func (s *sim) healAll() {
 }
 
 // settle restarts the members that are down and waits until all members respond. It reports whether they did so within
-// the recovery timeout. The argument when names the phase in failure messages.
+// the recovery timeout. The string argument labels failure messages.
 func (s *sim) settle(when string) bool {
 	deadline := time.Now().Add(s.recoveryTimeout)
 	for {

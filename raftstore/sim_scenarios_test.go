@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// waitUntil polls f until it returns true or d has passed, and reports whether f returned true. No scheduled action
-// runs in the meantime. The argument what describes the condition for the log.
+// waitUntil polls f until it returns true or d has passed, and reports whether f returned true. No scheduled fault runs
+// in the meantime. The string argument describes the condition for the log.
 func (s *sim) waitUntil(d time.Duration, what string, f func() bool) bool {
 	for end := s.now() + d; ; time.Sleep(2 * time.Millisecond) {
 		if f() {
@@ -75,9 +75,8 @@ func (s *sim) lease() {
 	})
 }
 
-// ghost restarts a node that does not know that it was removed, while another member has just been wiped and has
-// rejoined with an empty log. The two nodes were a majority of the old configuration, and must not be able to elect a
-// leader.
+// ghost tests that two outdated nodes cannot elect a leader, although they were a majority of an old configuration. One
+// node restarts without knowing that it was removed. The other has just been wiped, and has rejoined with an empty log.
 func (s *sim) ghost() {
 	l, y := s.leader(), s.spareNode()
 	if l == nil || y == nil || !s.allVoting() {
@@ -129,9 +128,9 @@ func (s *sim) ghost() {
 	})
 }
 
-// swap isolates one node while the others elect a new leader, and then kills that leader. The isolated node restarts at
-// the leader's address and requests votes for the same term. The voters must not mistake it for the node that they
-// voted for.
+// swap tests that voters identify candidates by ID and not by address. It isolates one node while the others elect a
+// new leader, and then kills that leader. The isolated node restarts at the dead leader's address and requests votes
+// for the same term.
 func (s *sim) swap() {
 	old := s.leader()
 	ms := s.members()
@@ -162,7 +161,7 @@ func (s *sim) swap() {
 	s.later(s.randomDuration(), func() { s.logf("start %s", a.name); a.restart() })
 }
 
-// mutual makes standalone nodes join each other concurrently. Schedules with this fault have no clients.
+// mutual makes standalone nodes join each other concurrently. Simulations with this fault have no clients.
 func (s *sim) mutual() {
 	for i, pair := range [][2]int{{0, 1}, {1, 0}, {2, s.rng.IntN(2)}} {
 		n, to := s.nodes[pair[0]], s.nodes[pair[1]]
@@ -177,7 +176,7 @@ func (s *sim) mutual() {
 	}
 }
 
-// planStandalone creates three standalone nodes, for schedules in which nodes join each other.
+// planStandalone creates three standalone nodes, for simulations in which nodes join each other.
 func (s *sim) planStandalone() {
 	for i := range 3 {
 		s.nodes = append(s.nodes, &simNode{s: s, name: fmt.Sprintf("n%d", i+1), address: fmt.Sprintf("10.0.0.%d:7000",

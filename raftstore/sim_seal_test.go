@@ -42,7 +42,8 @@ func (n *simNode) copyKey() {
 // rekey rotates the encryption key by adding a key ring, with which the records are then re-encrypted. Each node
 // receives the new key file after its own random delay.
 func (s *sim) rekey() {
-	if _, err := AddSealRing(s.sealKey, time.Hour); err != nil { // the key file already has the maximum number of rings
+	// This fails if the key file already has the maximum number of key rings.
+	if _, err := AddSealRing(s.sealKey, time.Hour); err != nil {
 		return
 	}
 	s.rings.Add(1)

@@ -68,16 +68,19 @@ import (
 // "false divergence", or "simulation" for an error in the simulation itself. Package internal/testkit/workload defines
 // the rules for the Redis clients.
 
-// simOptions are the settings that the schedules of a run share.
+// simOptions holds the settings that all simulations of one test share.
 type simOptions struct {
 	kinds     []string // names of the faults to choose from
 	workloads []string // names of the Redis workloads to choose from
-	maxFaults int      // maximum number of faults per schedule; 0 means no limit
+	maxFaults int      // maximum number of faults per simulation; 0 means no limit
 	verbose   bool
-	pulse     *pulse // measures the load for schedules on the real clock; nil selects the fake clock of synctest
+	// pulse measures the machine's load, for simulations on the real clock. If it is nil, the fake clock of synctest is
+	// used.
+	pulse *pulse
 }
 
-// newSimOptions returns options for the fake clock. Both lists are separated by commas.
+// newSimOptions returns options for simulations on the fake clock. faults and workloads are comma-separated lists of
+// names.
 func newSimOptions(t *testing.T, faults, workloads string) simOptions {
 	t.Helper()
 	kinds, err := simKinds(faults)
@@ -91,19 +94,20 @@ func newSimOptions(t *testing.T, faults, workloads string) simOptions {
 	return opts
 }
 
-// A simCount accumulates the statistics of all schedules in a simulation run.
+// A simCount accumulates statistics over all simulations of one test.
 type simCount struct {
 	mu              sync.Mutex
 	schedules       int
 	failed          int
-	starved         int // schedules whose recovery was not checked, because the machine was too busy
+	starved         int // number of simulations that skipped the recovery check, because the machine was too busy
 	faults          map[string]int
 	calls, answered int64
-	moves           int // acknowledged transfers between accounts
+	moves           int // number of acknowledged transfers between simulated bank accounts
 	results         workload.Results
 }
 
-// TestSimShort runs a few schedules on the fake clock, where no result depends on the speed or load of the machine.
+// TestSimShort runs a few fault simulations on the fake clock, where no result depends on the speed or load of the
+// machine.
 func TestSimShort(t *testing.T) {
 	for _, c := range []struct {
 		seed              uint64
@@ -122,7 +126,7 @@ func TestSimShort(t *testing.T) {
 			t.Parallel()
 			var total simCount
 			opts := newSimOptions(t, c.faults, c.workloads)
-			opts.kinds = slices.DeleteFunc(opts.kinds, isRollback) // TestRollback has these cases
+			opts.kinds = slices.DeleteFunc(opts.kinds, isRollback) // skip disk rollbacks, which TestRollback covers
 			opts.maxFaults = c.maxFaults
 			s := runSim(t, c.seed, opts, &total)
 			if s.broken() != "" {

@@ -21,7 +21,7 @@ import (
 type watch struct {
 	fail func(what, format string, args ...any)
 
-	standalone bool   // the nodes start standalone
+	standalone bool   // whether the nodes start as standalone nodes instead of as one cluster
 	maxBytes   uint64 // size limit that every state machine must respect; 0 means no limit
 
 	mu      sync.Mutex
@@ -30,7 +30,7 @@ type watch struct {
 
 // A clusterWatch holds the leaders, entries and states observed so far in one cluster.
 type clusterWatch struct {
-	leaders map[uint64]string      // each term's leader and its member list, by term
+	leaders map[uint64]string      // the leader of each term, with its member list
 	entries map[uint64]observation // hashes of committed entries, by index
 	states  map[uint64]observation // digests of the state machine, by applied index
 }
@@ -57,11 +57,11 @@ type nodeWatch struct {
 
 	mu      sync.Mutex
 	raft    *raftnode.Node        // nil until Raft has started
-	pending []func(*clusterWatch) // checks deferred while the replica is standalone
+	pending []func(*clusterWatch) // safety checks that are postponed until the replica has other members
 }
 
-// check runs f on the cluster-wide observations. While the replica is standalone, f is deferred until the replica has
-// other members.
+// check runs the safety check f against what all nodes have observed so far. While the replica is standalone, f is
+// postponed until the replica has other members.
 func (n *nodeWatch) check(f func(*clusterWatch)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -127,7 +127,8 @@ func (n *nodeWatch) digest() {
 	n.check(func(c *clusterWatch) { n.compare(c.states, "state mismatch", applied, observation{digest, 0, n.who}) })
 }
 
-// compare fails the simulation if seen differs from the first observation that any replica made at index.
+// compare fails the simulation if the hash in seen differs from the hash that another replica reported for the same log
+// index.
 func (n *nodeWatch) compare(all map[uint64]observation, what string, index uint64, seen observation) {
 	first, ok := all[index]
 	if !ok {

@@ -18,18 +18,18 @@ import (
 
 // These constants are log indexes and entry counts in the log that aheadHistory returns.
 const (
-	aheadOwn   = 4  // the last entry that the follower has before the snapshot
-	aheadIndex = 7  // the index at which the leader announces its snapshot
-	aheadBusy  = 12 // the last entry before the run of empty entries
-	// aheadQuiet is the number of empty entries that it takes to expire a client session: 11 minutes, at no more than 5
-	// s per entry.
+	aheadOwn   = 4  // index of the follower's last log entry before it receives the snapshot
+	aheadIndex = 7  // the log index given in the leader's InstallSnapshot request
+	aheadBusy  = 12 // index of the last log entry before a long series of empty entries
+	// aheadQuiet is the number of empty log entries needed to expire a client session. Each entry advances the time by
+	// 5 s, for a total of 11 minutes.
 	aheadQuiet   = 11 * 60 / 5
-	aheadContent = 14 + aheadQuiet // the last entry included in the snapshot's content
+	aheadContent = 14 + aheadQuiet // index of the last log entry that the snapshot's data includes
 )
 
-// aheadHistory returns a Raft log for testing snapshots whose content is newer than their announced index. The entries
-// between aheadIndex and aheadContent contain writes that must not be applied twice. Their client sessions have expired
-// by aheadContent, so request deduplication cannot hide a failure to skip these entries.
+// aheadHistory returns a Raft log for testing a snapshot whose data is newer than the index in its InstallSnapshot
+// request. The follower must skip the entries between aheadIndex and aheadContent, which the snapshot already includes.
+// Their client sessions have expired by then, so deduplication cannot hide a failure to skip them.
 func aheadHistory() *history {
 	h := &history{stamp: 1_000_000}
 	h.members("n1", "n3")
@@ -39,7 +39,7 @@ func aheadHistory() *history {
 	h.command(removeOp(1, 5, "own"))
 	h.members("n1", "n2", "n3")
 	h.command(addOp(1, 6, "last"))
-	// The snapshot is announced here.
+	// The entries from here on come after aheadIndex, the index in the InstallSnapshot request.
 	h.command(addOp(7, 1, "short"), removeOp(8, 1, "removed"))
 	h.command(removeOp(8, 2, "short"))
 	h.command(removeOp(7, 2, "again"))
@@ -51,8 +51,9 @@ func aheadHistory() *history {
 	}
 	h.command(addOp(9, 1, "later"))
 	h.members("n1", "n3", "n4")
-	// The snapshot's content ends here.
-	h.command(addOp(9, 1, "later"), removeOp(9, 2, "old")) // the first operation is a retry
+	// The entries from here on come after aheadContent, so the snapshot's data does not include them.
+	// The add repeats an earlier request, so it must be deduplicated.
+	h.command(addOp(9, 1, "later"), removeOp(9, 2, "old"))
 	h.command(addOp(9, 3, "removed"), addOp(9, 4, "again"), removeOp(9, 5, "short"))
 	h.members("n1", "n3")
 	h.command(addOp(9, 6, "end"))
@@ -77,8 +78,8 @@ func applyEntry(t testing.TB, m *state.Machine, e *raft.Log) string {
 	return fmt.Sprint(statuses)
 }
 
-// TestContentAheadOfTheIndex checks a snapshot whose content is newer than its announced index. Log entries that the
-// content already includes must be skipped, and later entries must give the same results as on a node that applied the
+// TestContentAheadOfTheIndex checks a snapshot whose data is newer than its nominal log index. Log entries that the
+// snapshot already includes must be skipped. Later entries must give the same results as on a node that applied the
 // whole log.
 func TestContentAheadOfTheIndex(t *testing.T) {
 	t.Parallel()
@@ -118,9 +119,9 @@ func receive(t *testing.T, snapshots *snapstore.Store, h *history, index uint64,
 	return sink.(*snapstore.Sink)
 }
 
-// replayFrom returns an iterator that sends the follower the entries of aheadHistory after index at. It yields at
-// first, and then the follower's last index after each step. Entries are sent one by one, except that the run of empty
-// entries is sent in one step.
+// replayFrom returns an iterator that sends the follower the log entries after the given index, in steps. It yields the
+// starting index, and then the follower's last index after each step. Each step sends one entry, except that all the
+// empty entries are sent together.
 func (f *follower) replayFrom(at uint64) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for yield(at) && at < f.h.last() {
@@ -133,15 +134,15 @@ func (f *follower) replayFrom(at uint64) iter.Seq[uint64] {
 	}
 }
 
-// TestFollowerWithContentAhead checks that a follower continues from a snapshot's announced index, even though the
-// snapshot's content is newer, and reaches the leader's state and membership. The follower is restarted at various
-// points along the way.
+// TestFollowerWithContentAhead checks a follower that receives a snapshot whose data is newer than its nominal log
+// index. The follower must continue from the nominal index, and reach the leader's state and membership. The test
+// restarts the follower at various points.
 func TestFollowerWithContentAhead(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
 		bytes := readStateFile(t, h.state(t, aheadContent))
-		// The follower restarts after the entry with index after, and takes its own snapshot after the entry with index
-		// own. Zero means never.
+		// In each round, "after" is the log index at which the follower restarts, and "own" is the index at which it
+		// takes its own snapshot. Zero means never.
 		own := uint64(0)
 		for _, after := range []uint64{0, aheadIndex, aheadIndex + 2, aheadContent - 2, aheadContent, aheadContent +
 			1, h.last()} {

@@ -10,10 +10,11 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// startSnapshotCluster starts three nodes and returns the leader, a follower that stays up, and a follower that the
-// test will take away. Only the last node uses the given Raft log backend. The others use the default, because raft-wal
-// still returns deleted entries while their segment file is in use, so a briefly absent follower would not need a
-// snapshot.
+// startSnapshotCluster starts three nodes. It returns the leader, a follower that stays up, and a follower that the
+// test will stop or isolate.
+//
+// Only the last follower uses the given Raft log backend. With raft-wal, the other nodes could still serve recently
+// trimmed entries, and the follower would not need a snapshot.
 func startSnapshotCluster(t *testing.T, kind raftstore.LogKind,
 	change ...func(*raftstore.Config)) (c *testcluster.Cluster,
 	leader, stays, away *testcluster.Node) {
@@ -32,14 +33,14 @@ func startSnapshotCluster(t *testing.T, kind raftstore.LogKind,
 	return c, leader, stays, away
 }
 
-// TestAwayLongerThanTheLog checks that a follower catches up by snapshot each time that it is stopped or isolated under
-// write load for so long that the other nodes trim the entries that it needs.
+// TestAwayLongerThanTheLog checks that a follower catches up from a snapshot after the other nodes have trimmed the log
+// entries that it missed. The test repeatedly stops or isolates the follower under write load.
 func TestAwayLongerThanTheLog(t *testing.T) { forEachLogKind(t, testAwayLongerThanTheLog) }
 
 func testAwayLongerThanTheLog(t *testing.T, kind raftstore.LogKind) {
 	c, leader, stays, away := startSnapshotCluster(t, kind)
 	w := startWorkload(t, leader, stays)
-	received := uint64(0) // the state index of the last snapshot received
+	received := uint64(0) // the applied index of the last snapshot that the follower received
 	for round := range 3 {
 		leave, back := away.Stop, away.Start
 		if round == 1 {
@@ -66,18 +67,18 @@ func testLeaderIsBusyWhileItSends(t *testing.T) {
 	away.Stop()
 	trimLogsPast(t, leader.Status().LastIndex, leader, stays)
 	hold := startWithPausedSnapshot(t, away, 100_000)
-	var gone uint64 // the log is trimmed up to this index, past the snapshot in flight
+	var gone uint64 // the index up to which the other nodes have trimmed their logs
 	for range 3 {
 		w.waitForAcks(100)
 		gone = leader.Status().LastIndex
-		trimLogsPast(t, gone, leader, stays) // also trim the follower, which may have become the leader
+		trimLogsPast(t, gone, leader, stays) // also trim the other follower's log, in case it has become the leader
 	}
 	if _, err := leader.Compact(ctxFor(t, requestTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	w.waitForAcks(100)
 	hold.Release()
-	waitForSnapshot(t, away, gone) // wait for a second, newer snapshot
+	waitForSnapshot(t, away, gone) // the first snapshot is outdated by now, so wait for a second one
 	waitForCatchUp(t, away, leader)
 	w.verify(c, away)
 	away.Restart()

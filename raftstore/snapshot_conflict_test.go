@@ -12,10 +12,11 @@ import (
 // These are the Raft terms that precede historyTerm in the tests of conflicting entries.
 const (
 	earlyTerm = historyTerm - 2
-	lostTerm  = historyTerm - 1 // the term of the entries that were never committed
+	lostTerm  = historyTerm - 1 // the Raft term of the conflicting entries, which are never committed
 )
 
-// conflictHistory returns the log of aheadHistory with the entries up to index aheadOwn moved to earlyTerm.
+// conflictHistory returns the same Raft log as aheadHistory, except that its first entries (up to index aheadOwn) have
+// the older term earlyTerm.
 func conflictHistory() *history {
 	h := aheadHistory()
 	for _, e := range h.entries[:aheadOwn] {
@@ -24,8 +25,9 @@ func conflictHistory() *history {
 	return h
 }
 
-// appendUncommitted sends the follower the history up to index aheadOwn, followed by conflicting entries from another
-// leader up to index to. The conflicting entries are never committed, and include a membership change.
+// appendUncommitted gives the follower a log that conflicts with the leader's. The entries up to index aheadOwn match.
+// The remaining entries, up to the given index, come from another leader, are never committed, and include a membership
+// change.
 func (f *follower) appendUncommitted(to uint64) {
 	f.t.Helper()
 	req := raft.AppendEntriesRequest{RPCHeader: f.header(), Term: lostTerm, Entries: f.h.entries[:aheadOwn],
@@ -74,8 +76,8 @@ func (f *follower) wantLastEntry(last, term uint64) {
 	}
 }
 
-// TestCommittedBeyondWhatWasCompared checks that a follower does not commit its own conflicting entries when the
-// leader's commit index is beyond the part of the log that the leader has matched so far.
+// TestCommittedBeyondWhatWasCompared checks that a follower commits only entries that are known to match the leader's
+// log. The leader's commit index may be higher, but the follower's entries up to that index may conflict.
 func TestCommittedBeyondWhatWasCompared(t *testing.T) {
 	testutil.Bubble(t, testCommittedBeyondWhatWasCompared)
 }
@@ -91,10 +93,10 @@ func testCommittedBeyondWhatWasCompared(t *testing.T) {
 }
 
 // TestSnapshotOverConflictingEntries checks that installing a snapshot discards a follower's log if the log has
-// uncommitted conflicting entries that end before, at or after the snapshot's index. The follower must then accept the
-// leader's next entries, with or without a restart in between.
+// uncommitted, conflicting entries. The test ends those entries before, at and after the snapshot's index. The follower
+// must then accept the leader's next entries, with or without a restart.
 func TestSnapshotOverConflictingEntries(t *testing.T) {
-	testutil.Large(t) // "make test" runs it without the race detector
+	testutil.Large(t) // mark the test as large, so that it runs only without the race detector
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := conflictHistory()
 		content := readStateFile(t, h.state(t, aheadContent))
@@ -139,18 +141,18 @@ func TestSnapshotKeepsEntriesThatFollow(t *testing.T) {
 	})
 }
 
-// TestCrashOverConflictingEntries checks a follower that crashes while installing a snapshot over uncommitted
-// conflicting entries. The entries must be gone after the restart. If the snapshot is already marked as installed, as
-// an older version would have left it, the next snapshot removes them.
+// TestCrashOverConflictingEntries crashes a follower while it installs a snapshot over uncommitted, conflicting log
+// entries. The entries must be gone after the restart. Older versions could leave the entries behind a fully installed
+// snapshot; in that case the next snapshot must remove them.
 func TestCrashOverConflictingEntries(t *testing.T) {
-	testutil.Large(t) // "make test" runs it without the race detector
+	testutil.Large(t) // mark the test as large, so that it runs only without the race detector
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := conflictHistory()
 		content := readStateFile(t, h.state(t, aheadContent))
 		for i, to := range []uint64{aheadIndex - 1, aheadIndex, aheadIndex + 2} {
 			for j, step := range crashSteps {
 				if (i+j)%testutil.Times(3, 1) != 0 {
-					continue // "make soak" tests every combination of step and log length
+					continue // skip this combination in a short run; "make soak" tests them all
 				}
 				t.Logf("up to %d, %s", to, step.name)
 				f := newFollower(t, h, kind)

@@ -34,7 +34,7 @@ func dump(t testing.TB, m *state.Machine) (lines []string) {
 	testutil.OK(t, err)
 	defer db.Close()
 	err = db.View(func(tx *bbolt.Tx) error {
-		// The clock that expires client sessions.
+		// Read the timestamp against which the state machine expires idle client sessions.
 		clock := binary.BigEndian.Uint64(tx.Bucket([]byte("meta")).Get([]byte("clock"))[16:])
 		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
 			return b.ForEach(func(k, v []byte) error {
@@ -74,7 +74,7 @@ func readStateFile(t testing.TB, m *state.Machine) []byte {
 	}
 }
 
-const minute = 60 * 1000 // in milliseconds
+const minute = 60 * 1000 // one minute, in milliseconds
 
 // DiffDumps returns nil if two results of Dump are equal, and otherwise an error that shows both.
 func DiffDumps(got, want []string) error {
@@ -85,8 +85,8 @@ func DiffDumps(got, want []string) error {
 	return fmt.Errorf("got state\n%.3000s\nwant\n%.3000s", a, b)
 }
 
-// ReceivedIndex returns the state index of the last snapshot that the node with data directory dir has received, or 0
-// if it has never received one.
+// ReceivedIndex returns the applied index of the last snapshot that a node has received, or 0 if it has received none.
+// dir is the node's data directory.
 func ReceivedIndex(t testing.TB, dir string) uint64 {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(dir, datadir.SnapshotDir, "meta.json"))

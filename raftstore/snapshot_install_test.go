@@ -45,7 +45,7 @@ func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
 		half := content[:len(content)/2]
 		for _, bad := range []struct {
 			name  string
-			size  int // the size announced in the request
+			size  int // the snapshot size that the InstallSnapshot request claims
 			bytes []byte
 			end   error
 		}{
@@ -61,7 +61,7 @@ func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
 			f.wantState(aheadOwn)
 			f.wantMembers(aheadOwn)
 		}
-		f.append(aheadOwn+1, aheadOwn+1) // the follower still accepts entries
+		f.append(aheadOwn+1, aheadOwn+1) // check that the follower still accepts log entries
 		f.wantState(aheadOwn + 1)
 		f.install(aheadIndex, content)
 		f.wantState(aheadContent)

@@ -24,7 +24,7 @@ func testInterruptedSnapshot(t *testing.T) {
 	hold := startWithPausedSnapshot(t, away, 300_000)
 	leader.Isolate()
 	hold.Release()
-	// The two connected nodes form a quorum, although one of them has almost no data.
+	// The other follower must become the leader and send its snapshot. It needs the lagging follower's vote for that.
 	waitForSnapshot(t, away, 0)
 	w.waitForAcks(50)
 	leader.Heal()

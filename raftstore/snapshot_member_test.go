@@ -13,7 +13,7 @@ import (
 // nodes joined and left while it was down. The changes happen either before or after the snapshot that the follower
 // receives.
 func TestMembersChangeWhileAway(t *testing.T) {
-	testutil.Large(t) // "make test" runs it without the race detector
+	testutil.Large(t) // mark the test as large, so that it runs only without the race detector
 	t.Parallel()
 	for name, before := range map[string]bool{"before the snapshot": true, "after": false} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
@@ -66,8 +66,8 @@ func testRemovedWhileAway(t *testing.T) {
 	}
 }
 
-// TestJoinerIsStartedAgain checks that a joining node becomes a voter even if it restarts, and the leader changes,
-// while it receives a snapshot that does not list it as a member yet.
+// TestJoinerIsStartedAgain checks that a joining node becomes a voter despite a restart and a change of leader. Both
+// happen while the node receives a snapshot that does not list it as a member yet.
 func TestJoinerIsStartedAgain(t *testing.T) { testutil.Bubble(t, testJoinerIsStartedAgain) }
 
 func testJoinerIsStartedAgain(t *testing.T) {

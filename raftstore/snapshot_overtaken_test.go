@@ -8,13 +8,13 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// TestOwnSnapshotIsOvertaken checks that a follower's own snapshot, started while it receives a newer snapshot from the
-// leader, does not replace the newer one. The follower's log lacks the entries between the two snapshots.
+// TestOwnSnapshotIsOvertaken checks that a follower's local snapshot does not replace a newer snapshot that arrives
+// from the leader at the same time. The follower's log lacks the entries between the two snapshots.
 func TestOwnSnapshotIsOvertaken(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
-		// Received is the index of the leader's snapshot. No membership change lies between aheadOwn and this index,
-		// because Raft would then abandon the follower's own snapshot.
+		// received is the log index of the leader's snapshot. It must precede the next membership change, or Raft would
+		// abandon the follower's local snapshot.
 		const received = aheadOwn + 1
 		f := newFollower(t, h, kind)
 		f.append(1, aheadOwn)
@@ -24,12 +24,13 @@ func TestOwnSnapshotIsOvertaken(t *testing.T) {
 		r, w := io.Pipe()
 		sent := make(chan error, 1)
 		go func() { sent <- f.send(received, len(b), r) }()
-		if _, err := w.Write(b[:len(b)/2]); err != nil { // Raft is now busy receiving the snapshot
+		// Send only half of the snapshot, which keeps Raft busy receiving it.
+		if _, err := w.Write(b[:len(b)/2]); err != nil {
 			t.Fatal(err)
 		}
 		own := make(chan error, 1)
-		// The follower's own snapshot uses the currently applied index, and then waits for Raft to supply the
-		// configuration.
+		// Start a local snapshot on the follower. It captures the current applied index, and then blocks until Raft has
+		// finished receiving the leader's snapshot.
 		go func() { own <- f.Raft.Snapshot(10240) }()
 		if _, err := io.Copy(w, bytes.NewReader(b[len(b)/2:])); err != nil {
 			t.Fatal(err)

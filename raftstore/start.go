@@ -31,7 +31,7 @@ func (s *Store) start() error {
 	fail := func(err error) { s.end(s.cfg.withAdvice(err)) }
 	r, err := replica.Open(s.ctx, s.cfg.replicaSettings(), id, layer, ask, fail)
 	if err != nil {
-		if layer != nil { // Without Raft to accept them, peers' connections would hang.
+		if layer != nil { // Close the Raft listener, because nothing will accept its connections and peers would hang.
 			layer.Close()
 		}
 		return s.cfg.withAdvice(err)
@@ -122,8 +122,8 @@ func (s *Store) restart(n *node, change func() error) error {
 	return s.start()
 }
 
-// checkSnapshotSupport and onLogRollback pass Raft's callbacks on to the current cluster.Member. They do nothing if the
-// first node has not started yet.
+// checkSnapshotSupport and onLogRollback forward callbacks from Raft to the current cluster.Member. They do nothing
+// until Open has started the replica.
 
 func (s *Store) checkSnapshotSupport(id serverid.ID, address string) error {
 	if n := s.node.Load(); n != nil {
@@ -138,8 +138,7 @@ func (s *Store) onLogRollback(id serverid.ID, acked, last uint64) {
 	}
 }
 
-// onUnreachable records that p could not be reached, so that the transport stops using the address at which it last saw
-// p.
+// onUnreachable records that the peer p could not be reached, so that the transport drops its cached address for p.
 func (s *Store) onUnreachable(p peernet.Peer) {
 	if n := s.node.Load(); n != nil && n.Layer != nil {
 		n.Layer.Unseen(p)

@@ -32,7 +32,7 @@ const (
 	RoleJoining     Role = "joining"
 	RoleRemoved     Role = "removed"     // the node has left its cluster or was removed
 	RoleStopped     Role = "stopped"     // the node is closing or has failed
-	RoleUnreachable Role = "unreachable" // the node did not respond to another node
+	RoleUnreachable Role = "unreachable" // the node did not respond to a status request
 )
 
 // Status is one node's own view of itself and its cluster.
@@ -40,7 +40,7 @@ type Status struct {
 	Node string `json:"node"`
 	// ID is the Raft server ID, NAME/INCARNATION. The incarnation changes whenever the data directory is emptied.
 	ID      string `json:"id"`
-	Address string `json:"address,omitempty"` // the peer address; empty without a peer port
+	Address string `json:"address,omitempty"` // the address for other nodes; empty if the node has no peer port
 	Role    Role   `json:"role"`
 	Reason  string `json:"reason,omitempty"` // why the node is not serving; empty if it is
 	// Doing describes the running maintenance task, if any: a compaction, backup, verification, join or leave.
@@ -49,32 +49,33 @@ type Status struct {
 	Leader    string `json:"leader,omitempty"`         // the leader's name, empty while there is none
 	LeaderAt  string `json:"leader_address,omitempty"` // the leader's peer address
 	Term      uint64 `json:"term"`
-	LogFirst  uint64 `json:"first_index"` // the oldest entry in the Raft log
+	LogFirst  uint64 `json:"first_index"` // index of the oldest Raft log entry
 	LastIndex uint64 `json:"last_index"`
 	LastTerm  uint64 `json:"last_term"` // the term of the entry at LastIndex
 	Commit    uint64 `json:"commit_index"`
-	Applied   uint64 `json:"applied_index"`                  // the last entry applied
-	Lag       uint64 `json:"lag"`                            // log entries behind the leader
-	Flushed   uint64 `json:"flushed_index"`                  // the last entry in the state file
-	Sessions  int    `json:"sessions"`                       // the count of sessions and records
-	Records   int    `json:"records,omitempty"`              // the count of records alone
-	Limit     uint64 `json:"sessions_limit"`                 // Config.Sessions; 0 means no limit
-	Bytes     uint64 `json:"sessions_bytes"`                 // total size of all IDs and data
-	MaxBytes  int64  `json:"sessions_bytes_limit,omitempty"` // Config.MaxBytes; 0 means no limit
-	StateSize int64  `json:"state_bytes"`                    // the size of the state file
-	LogKind   string `json:"log_kind"`                       // "bolt" or "wal"
-	LogSize   int64  `json:"log_bytes"`                      // the size of the Raft log's files
-	LogFree   int64  `json:"log_bytes_free,omitempty"`       // bytes that a restart reclaims
-	Reads     string `json:"reads"`                          // the name of the ReadMode
-	// RecordsBytes is the part of Bytes that records use.
+	Applied   uint64 `json:"applied_index"`                  // index of the last applied log entry
+	Lag       uint64 `json:"lag"`                            // number of log entries behind the leader
+	Flushed   uint64 `json:"flushed_index"`                  // last log index flushed to the state file
+	Sessions  int    `json:"sessions"`                       // number of stored items, of all protocols
+	Records   int    `json:"records,omitempty"`              // number of Redis and memcached keys
+	Limit     uint64 `json:"sessions_limit"`                 // maximum number of items; 0 means no limit
+	Bytes     uint64 `json:"sessions_bytes"`                 // total size of all keys and values
+	MaxBytes  int64  `json:"sessions_bytes_limit,omitempty"` // maximum size of all items; 0 means no limit
+	StateSize int64  `json:"state_bytes"`                    // size of the state file, in bytes
+	LogKind   string `json:"log_kind"`                       // the Raft log backend: "bolt" or "wal"
+	LogSize   int64  `json:"log_bytes"`                      // size of the Raft log's files, in bytes
+	LogFree   int64  `json:"log_bytes_free,omitempty"`       // unused log bytes; a restart frees them
+	Reads     string `json:"reads"`                          // the read consistency; see ReadMode
+	// RecordsBytes is the total size of the records (Redis and memcached keys and values). Bytes includes it.
 	RecordsBytes uint64 `json:"records_bytes,omitempty"`
-	// LevelHeld explains which members keep the cluster's format level (Level) below this program's ReadsLevel. If the
+	// LevelHeld explains which members prevent the cluster from upgrading to this program's newest data format. If the
 	// cause is a member that runs an older version, LevelHeldSince is when that began.
 	LevelHeld      string     `json:"level_held,omitempty"`
 	LevelHeldSince *time.Time `json:"level_held_since,omitempty"`
 	// Clocks names the nodes whose clocks differ from the median of the voters' clocks by more than a second.
 	Clocks string `json:"clocks,omitempty"`
-	// ConflictTerm is the current term if its leader lacks a log entry that this node has applied, and otherwise 0.
+	// ConflictTerm is nonzero if the current leader lacks a log entry that this node has applied. It then holds the
+	// current Raft term.
 	ConflictTerm uint64 `json:"conflict_term,omitempty"`
 	Process
 }
@@ -92,11 +93,13 @@ type Process struct {
 	// can read.
 	Level      int  `json:"level,omitempty"`
 	ReadsLevel int  `json:"reads_level,omitempty"`
-	HoldsLevel bool `json:"holds_level,omitempty"` // the value of Config.HoldLevel
+	HoldsLevel bool `json:"holds_level,omitempty"` // whether the node blocks format upgrades
 
-	Certificate string     `json:"certificate,omitempty"`         // the certificate's identity, if any
+	// Certificate is the identity in the node's TLS certificate, or empty if the node has no certificate.
+	Certificate string     `json:"certificate,omitempty"`
 	Expires     *time.Time `json:"certificate_expires,omitempty"` // when the certificate expires
-	Insecure    bool       `json:"insecure_peer,omitempty"`       // peers are remote and unauthenticated
+	// Insecure reports whether the node accepts unauthenticated peers on an address that is not a loopback address.
+	Insecure bool `json:"insecure_peer,omitempty"`
 
 	// ValidFrom is the start of the certificate's validity. Earlier versions do not report it.
 	ValidFrom time.Time `json:"certificate_valid_from,omitzero"`
@@ -107,21 +110,21 @@ type Process struct {
 	SealedBy string `json:"sealed_by,omitempty"`
 	// SealsWith is the key ring that encrypts new data. It is empty while new data is stored in plaintext.
 	SealsWith string `json:"seals_with,omitempty"`
-	// SealCommon reports whether all members are reachable and have the key ring SealsWith.
+	// SealCommon reports whether all members are reachable and have the key ring that encrypts new data.
 	SealCommon bool `json:"seal_common,omitempty"`
-	// SealedSince is the time since which none of the node's files has contained plaintext session data.
+	// SealedSince is when the last plaintext session data was gone from the node's files.
 	SealedSince *time.Time `json:"sealed_since,omitempty"`
 	// SealTrouble names the members whose encryption keys differ from this node's keys, and says how to fix that.
 	SealTrouble string `json:"seal_trouble,omitempty"`
-	// Plain is the number of sessions and records that are not encrypted. It is relevant only if SealedBy is set.
+	// Plain is the number of stored items that are not encrypted. It is relevant only if encryption at rest is enabled.
 	Plain int `json:"plain_sessions,omitempty"`
-	// OlderSessions and OlderRecords count the items that are encrypted with key rings other than SealsWith. Keep the
-	// older rings until both counts are zero.
+	// OlderSessions and OlderRecords count the items that are encrypted with a key ring other than the current ring.
+	// Keep the older rings until both counts are zero.
 	OlderSessions int `json:"older_ring_sessions"`
 	OlderRecords  int `json:"older_ring_records"`
 
 	DiskFree    int64 `json:"disk_bytes_free,omitempty"`    // free space on the data directory's file system
-	DiskReserve int64 `json:"disk_bytes_reserve,omitempty"` // space to keep free; 0 means no reserve
+	DiskReserve int64 `json:"disk_bytes_reserve,omitempty"` // disk space to keep free; 0 means none
 	// DiskTrouble is a warning that this node's disk is nearly full. On the leader, it also covers the other voters'
 	// disks.
 	DiskTrouble string `json:"disk_trouble,omitempty"`
@@ -144,9 +147,9 @@ type Member struct {
 	Role     Role   `json:"state"`
 	Reason   string `json:"reason,omitempty"` // why the member is not serving; empty if it is
 	Applied  uint64 `json:"applied_index"`
-	Lag      uint64 `json:"lag"`               // log entries behind the leader
-	Sessions int    `json:"sessions"`          // the count of sessions and records
-	Records  int    `json:"records,omitempty"` // the count of records alone
+	Lag      uint64 `json:"lag"`               // number of log entries behind the leader
+	Sessions int    `json:"sessions"`          // number of stored items, of all protocols
+	Records  int    `json:"records,omitempty"` // number of Redis and memcached keys
 	Error    string `json:"error,omitempty"`   // why the member is unreachable
 	Doing    string `json:"doing,omitempty"`   // the running maintenance task, if any
 	Term     uint64 `json:"term,omitempty"`
@@ -156,7 +159,7 @@ type Member struct {
 	// Instead is set if the member has lost its data directory. It is the Raft server ID of the node that now responds
 	// under the member's name and address.
 	Instead string `json:"instead,omitempty"`
-	// Elsewhere reports whether the server in Instead belongs to another cluster.
+	// Elsewhere reports whether the node that now responds at this member's address belongs to another cluster.
 	Elsewhere bool `json:"elsewhere,omitempty"`
 	Process
 }
@@ -195,7 +198,8 @@ func (s *Store) Status() Status {
 		return Status{Node: s.dir.Identity().Name, Role: RoleStopped}
 	}
 	reason, stuck := n.member.Reason()
-	// Read the identity after the reason, so that the identity is never the older of the two.
+	// Read the node's identity only after n.member.Reason, so that the reason never describes a newer identity than the
+	// status shows.
 	id, ended := s.dir.Identity(), s.Err()
 	st := Status{
 		Node:     id.Name,
@@ -318,7 +322,7 @@ func (s *Store) membersOf(answers probe.Results) []Member {
 		var st Status
 		if a.Hello != nil {
 			a.Err = json.Unmarshal(a.Hello.Status, &st)
-		} else if a.Err == nil { // This node does not send a request to itself.
+		} else if a.Err == nil { // This entry is the local node, which is not sent a request. Use its own status.
 			st = s.Status()
 		}
 		if a.Err != nil {
@@ -340,8 +344,8 @@ func (s *Store) membersOf(answers probe.Results) []Member {
 	return all
 }
 
-// markUnreachable records that m did not respond, with err as the reason. If there is not nil, a different node
-// responded at m's address, and that becomes the reason instead.
+// markUnreachable records that the member m did not respond, with err as the reason. The second argument is non-nil if
+// a different node responded at m's address. That is then reported as the reason instead.
 func (m *Member) markUnreachable(err error, there *probe.Hello) {
 	m.Role, m.Error = RoleUnreachable, err.Error()
 	switch {

@@ -29,7 +29,7 @@ import (
 // A Store is one node of a cluster. It is a durable [store.Store], which is replicated if the cluster has other
 // members. It is safe for concurrent use.
 type Store struct {
-	*storeState // a pointer keeps Store comparable, which is part of the API
+	*storeState // The state is behind a pointer so that Store stays comparable, which is part of its API.
 }
 
 type storeState struct {
@@ -37,7 +37,7 @@ type storeState struct {
 	log      *slog.Logger
 	opened   time.Time
 	dir      *datadir.Dir
-	mux      *peernet.Mux // nil without a peer port
+	mux      *peernet.Mux // the listener for other nodes; nil if Config.Peer is empty
 	peerPort *peerrpc.Service
 	peers    *peerrpc.Peers
 	others   *probe.Prober
@@ -48,7 +48,7 @@ type storeState struct {
 	registrations *rate.Limiter // limits how often clients may call Register
 	maintenanceLock
 	backups atomic.Int32           // the number of backups in progress
-	recent  atomic.Pointer[Recent] // nil until SetRecent is called
+	recent  atomic.Pointer[Recent] // the latest load statistics; nil until SetRecent is called
 
 	node atomic.Pointer[node]
 
@@ -145,8 +145,8 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	if id := s.dir.Identity(); id.Discard || id.Fresh() {
-		// A leader may have added this fresh node's ID to a cluster without the node learning of it. Continuing under a
-		// new ID is safe in either case.
+		// Start with an empty directory and a new Raft server ID. A leader may have added the old ID to a cluster
+		// without this node's knowledge. A new ID is safe whether or not that happened.
 		if err := s.newIncarnation(id.Join); err != nil {
 			return err
 		}
@@ -219,11 +219,11 @@ func (s *Store) RemoveNode(ctx context.Context, name string) error {
 }
 
 // Grant allows the named node to join the cluster once, within the next hour. A grant is needed only if Config.Security
-// is set and Config.OpenJoins is not. Even then, it is not needed for the name of a member or a name in a member's
-// Config.Cluster.
+// is set and Config.OpenJoins is not. Current members, and nodes listed in a member's Config.Cluster, never need a
+// grant.
 func (s *Store) Grant(name string) error {
 	if !serverid.ValidName(name) {
-		return refuse("%q is not a node's name", name)
+		return refuse("%q is not a valid node name", name)
 	}
 	return s.node.Load().member.Grant(name)
 }

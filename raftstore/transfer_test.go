@@ -52,9 +52,9 @@ func testTransferDoesNotComeBack(t *testing.T) {
 	}
 }
 
-// TestHandOverUnderLoad checks that leadership transfers under write load succeed at the first attempt, even when the
-// target node requests the transfer and then drops its connection to the old leader. A few extra terms are allowed for
-// a busy machine.
+// TestHandOverUnderLoad checks that leadership transfers under write load succeed at the first attempt. The target node
+// requests each transfer, and then drops its connection to the old leader. A few extra elections are tolerated on a
+// busy machine.
 func TestHandOverUnderLoad(t *testing.T) { testutil.Bubble(t, testHandOverUnderLoad) }
 
 func testHandOverUnderLoad(t *testing.T) {

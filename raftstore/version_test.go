@@ -20,7 +20,8 @@ func TestEarlierStateIsRefused(t *testing.T) { testutil.Bubble(t, testEarlierSta
 
 func testEarlierStateIsRefused(t *testing.T) {
 	n := testcluster.New(t).Add("one", func(cfg *raftstore.Config) {
-		cfg.HoldLevel = true // keeps the oldest format, so that the one before it is unsupported
+		// Use the oldest supported format, so that lowering its version below gives an unsupported format.
+		cfg.HoldLevel = true
 	})
 	n.Start()
 	add(t, n.Store, 1)

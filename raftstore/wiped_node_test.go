@@ -16,15 +16,16 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// wipe deletes the data directory of the stopped node n, and configures n to join the cluster via the node through.
+// wipe deletes the data directory of the stopped node n, and configures n to rejoin the cluster through the other given
+// node.
 func wipe(t *testing.T, n, through *testcluster.Node) {
 	t.Helper()
 	testutil.OK(t, os.RemoveAll(n.Config.Dir))
 	n.Config.Cluster, n.Config.Join = nil, []string{through.Config.Peer}
 }
 
-// TestWipedNodeDoesNotInheritVote checks that a wiped node that was admitted again, but has no log yet, does not vote
-// in place of the former voter of the same name. Its vote could elect a server that has been removed.
+// TestWipedNodeDoesNotInheritVote checks that a wiped and readmitted node does not vote under its former identity while
+// its log is still empty. Its vote could elect a server that has been removed.
 func TestWipedNodeDoesNotInheritVote(t *testing.T) {
 	testutil.Bubble(t, testWipedNodeDoesNotInheritVote)
 }
@@ -101,7 +102,7 @@ func testWipedNodeIsJoiningUntilItVotes(t *testing.T) {
 	waitForMember(t, leader, wiped.Config.Name, "joining", isJoining)
 	testutil.Until(t, func() error {
 		if ms, err := wiped.Members(ctxFor(t, 5*time.Second)); len(ms) == 0 {
-			return err // the node's log has no configuration yet
+			return err // An empty member list is fine here, because the node has not received a configuration yet.
 		}
 		return hasMember(wiped, wiped.Config.Name, isJoining)
 	})
@@ -176,7 +177,7 @@ func testNonvoterIsJoining(t *testing.T) {
 	wipe(t, wiped, leader)
 	wiped.Start()
 	waitForMember(t, leader, wiped.Config.Name, "a nonvoter", isNonvoter)
-	// The leader does not promote a node to voter while it cannot send peer requests to that node.
+	// Block the leader's peer requests to the node, which keeps the leader from promoting it to voter.
 	l.sever(func(from, to string, kind byte) bool {
 		return kind == linkPeer && from == leader.Config.Name && to == wiped.Config.Name
 	})
@@ -200,8 +201,8 @@ func isNonvoter(m raftstore.Member) bool { return !m.Voter }
 
 func isJoining(m raftstore.Member) bool { return !m.Voter && m.Role == raftstore.RoleJoining }
 
-// hasMember returns nil if the member list of the node by has a member with the given name for which is returns true.
-// Otherwise it returns an error.
+// hasMember returns nil if the given node lists a member that has the given name and satisfies the predicate. Otherwise
+// it returns an error.
 func hasMember(by *testcluster.Node, name string, is func(raftstore.Member) bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -212,8 +213,8 @@ func hasMember(by *testcluster.Node, name string, is func(raftstore.Member) bool
 	return fmt.Errorf("%s has the members %v, %v", by.Config.Name, members, err)
 }
 
-// waitForMember waits until the member list of the node by has a member with the given name for which is returns true.
-// The string as describes the condition in the failure message.
+// waitForMember waits until the given node lists a member that has the given name and satisfies the predicate. The
+// second string describes the predicate in the failure message.
 func waitForMember(t *testing.T, by *testcluster.Node, name, as string, is func(raftstore.Member) bool) {
 	t.Helper()
 	testutil.Until(t, func() error {

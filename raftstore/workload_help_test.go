@@ -27,7 +27,7 @@ type workload struct {
 	wg    sync.WaitGroup
 
 	mu sync.Mutex
-	// there records for each session whether it must exist or must not exist. A session whose last write was not
+	// there maps each session's number to whether the session must exist. A session whose last write was not
 	// acknowledged has no entry.
 	there map[int]bool
 }
@@ -67,8 +67,8 @@ func (w *workload) run(worker int) {
 	}
 }
 
-// recordResult records the result err of adding (there is true) or removing session k, and reports whether the write
-// was acknowledged.
+// recordResult records the outcome err of a write to session k, and reports whether the write was acknowledged. The
+// bool argument is true for an add and false for a removal.
 func (w *workload) recordResult(k int, there bool, err error) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -78,7 +78,7 @@ func (w *workload) recordResult(k int, there bool, err error) bool {
 		w.acked.Add(1)
 	case errors.Is(err, wire.Disconnected):
 		delete(w.there, k)
-	default: // unexpected, because no other worker uses this ID
+	default: // any other error is a failure, because no other worker uses this session ID
 		w.t.Errorf("session %d (should exist: %v): %v", k, there, err)
 	}
 	return err == nil
@@ -167,7 +167,8 @@ func addBulk(t *testing.T, n *testcluster.Node, bytes int) {
 	}
 }
 
-// waitForCatchUp waits until n has applied all log entries that the node with has applied at the time of the call.
+// waitForCatchUp waits until n has caught up with the other given node. The target is that node's applied index at the
+// time of the call.
 func waitForCatchUp(t *testing.T, n, with *testcluster.Node) {
 	t.Helper()
 	want := with.Status().Applied
@@ -193,8 +194,8 @@ func startWithPausedSnapshot(t *testing.T, n *testcluster.Node, bytes int) *test
 	return hold
 }
 
-// waitForSnapshot waits until n has received a snapshot whose state index is greater than beyond, and returns that
-// index.
+// waitForSnapshot waits until n has received a snapshot whose applied index is greater than the given index. It returns
+// the snapshot's applied index.
 func waitForSnapshot(t *testing.T, n *testcluster.Node, beyond uint64) (index uint64) {
 	t.Helper()
 	testcluster.Eventually(t, func() error {

@@ -64,7 +64,7 @@ func operation(r *store.Request) (op entry.Op, err error) {
 	default:
 		return entry.Op{Kind: entry.Remove, ID: r.ID}, wire.CheckID(r.ID)
 	}
-	// An unknown condition in the log would crash every node, again at each restart.
+	// Reject unknown conditions here. In the Raft log, such a condition would crash every node, even after a restart.
 	if err == nil && r.If.If > wire.IfVersion {
 		err = wire.Corrupt
 	}
@@ -105,8 +105,8 @@ func flushRank(p entry.Part) int {
 	return 0
 }
 
-// commit encodes parts as one atomic operation and writes it. It returns wire.DataRange if the operation is so large
-// that a snapshot could trim the Raft log while the entry is still in flight.
+// commit encodes parts as one atomic operation and writes it. It returns wire.DataRange if the operation is too large
+// for the Raft log, where a snapshot could trim it while it is still in flight.
 func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64, err error) {
 	size := 0
 	for i := range parts {
@@ -122,7 +122,8 @@ func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64,
 	if int64(len(data)+sealed) > min(entry.MaxChange, s.cfg.LogBytes/int64(s.cfg.InFlight+1)) {
 		return 0, wire.DataRange
 	}
-	if entry.CheckChange(data) != nil { // A malformed change in the log would crash every node, again at each restart.
+	// Reject a malformed change here. In the Raft log, it would crash every node, even after a restart.
+	if entry.CheckChange(data) != nil {
 		return 0, wire.Corrupt
 	}
 	return s.write(ctx, entry.Op{Kind: entry.Change, Data: data})
@@ -163,7 +164,8 @@ func (s *Store) operations(rs []*store.Request) ([]entry.Op, error) {
 			return ops, err
 		}
 		ops = append(ops, op)
-		// This operation may need a retry with re-encrypted data, so it must be the last.
+		// End the batch after an encrypted write that keeps the key's expiry. Such a write may need a retry, and only
+		// the last operation of a batch can be retried.
 		if op.Keep && s.sealing.HasKey() {
 			break
 		}

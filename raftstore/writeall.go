@@ -32,9 +32,11 @@ func (s *Store) writeClusterOp(ctx context.Context, op entry.Op) (uint64, error)
 	return s.write(ctx, op)
 }
 
-// errorOf converts a status from the state machine to the error for the client. state.SealAgain means that the data was
-// encrypted with a key that expires too early. It reaches this function only if later operations were already applied,
-// which rules out a retry. Only a clock jump causes that.
+// errorOf converts a status from the state machine to the error for the client.
+//
+// The status state.SealAgain means that the data was encrypted with a key that expires too early. Such a write is
+// normally retried. The status gets here only after a clock jump, if later operations were already applied and a retry
+// would reorder them.
 func errorOf(s wire.Status) error {
 	switch s {
 	case state.NotKept:
@@ -63,10 +65,11 @@ func (s *Store) writeAll(ctx context.Context, ops []entry.Op) (done []entry.Resu
 // A writeRequest holds the state of one writeAll call across its retries.
 type writeRequest struct {
 	*Store
-	plain             []entry.Op             // the operations that remain to be executed, in plaintext
-	ops               []entry.Op             // plain after encryption; nil until an attempt prepares it
+	plain []entry.Op // the operations that remain to be executed, in plaintext
+	// The remaining operations as they are sent, encrypted if necessary; nil until prepared.
+	ops               []entry.Op
 	hasClientIdentity bool                   // whether the client supplied its own request IDs
-	session           *clientsession.Session // the client session that numbered ops, or nil
+	session           *clientsession.Session // the client session that assigned the operations' request IDs, or nil
 	resealing         bool                   // whether the data must be encrypted again, with a longer-lived key
 	mayHaveApplied    bool                   // whether an earlier attempt had an unknown outcome
 	done              []entry.Result
@@ -99,9 +102,9 @@ func (r *writeRequest) try(ctx context.Context, n *node) (err error) {
 	return nil
 }
 
-// attemptError converts the error of a failed attempt to the error that try returns. If any attempt may have been
-// applied, a refusal becomes wire.Disconnected (outcome unknown), because the leader refuses without checking whether
-// it has already applied the request.
+// attemptError converts the error of a failed attempt to the error that try returns. If an earlier attempt may have
+// been applied, a refusal by the leader becomes wire.Disconnected (outcome unknown). The leader refuses requests
+// without checking for duplicates, so a refusal does not prove that the write failed.
 func (r *writeRequest) attemptError(ctx context.Context, err error) error {
 	r.mayHaveApplied = r.mayHaveApplied || errors.Is(err, errOutcomeUnknown)
 	switch {
@@ -141,10 +144,10 @@ func (r *writeRequest) releaseRequestIDs() {
 	r.session = nil
 }
 
-// checkSessionExpired handles operations that the state machine refused because it has forgotten their client session.
-// If no earlier attempt can have been applied, they are safe to retry in a new session: checkSessionExpired returns
-// errRetry, or sets their status to wire.UnknownClient if the client owns the session. Otherwise the outcome is
-// unknown, and their status stays wire.Disconnected.
+// checkSessionExpired handles operations that the state machine refused because their client session has expired:
+//   - If an earlier attempt may have been applied, the outcome is unknown, and the status stays wire.Disconnected.
+//   - Otherwise, if the client owns the session, the status becomes wire.UnknownClient.
+//   - Otherwise checkSessionExpired returns errRetry, and the retry uses a new session.
 func (r *writeRequest) checkSessionExpired(results []entry.Result) error {
 	switch {
 	case r.hasClientIdentity && !r.mayHaveApplied:
@@ -153,7 +156,8 @@ func (r *writeRequest) checkSessionExpired(results []entry.Result) error {
 				results[i].Status = wire.UnknownClient
 			}
 		}
-	// All operations share one session, so checking the first is enough.
+	// This node's client session has expired. All operations share that session, so checking the first result is
+	// enough.
 	case !r.hasClientIdentity && results[0].Status == wire.Disconnected:
 		r.sessions.markExpired(r.session)
 		if !r.mayHaveApplied {
@@ -195,11 +199,11 @@ func (r *writeRequest) sealedOps(ctx context.Context) ([]entry.Op, error) {
 	return ops, nil
 }
 
-// fillRemainingTTL sets the timeout of each write in op that keeps its record's expiry to the record's actual remaining
-// TTL. The timeout selects the encryption key, and the timeout in the client's request is arbitrary for such writes.
+// fillRemainingTTL prepares the writes in op that keep their record's current expiry. It sets each such write's timeout
+// to the record's remaining TTL, because the timeout selects the encryption key.
 //
-// It also makes these writes conditional on the record's existence. If the record disappears in the meantime, the
-// client's own timeout must apply, so the write has to fail and be retried; see failedOnExpiredRecord.
+// It also makes these writes conditional on the record's existence. If the record disappears in the meantime, the write
+// fails and is retried with the client's own timeout; see failedOnExpiredRecord.
 func (s *Store) fillRemainingTTL(ctx context.Context, op *entry.Op) error {
 	if op.Keep {
 		d, now, err := s.read(ctx, replica.Query{In: state.Records, ID: op.ID})
@@ -247,9 +251,8 @@ func requirePresent(c *wire.Condition) {
 	}
 }
 
-// failedOnExpiredRecord reports whether an operation failed only because of the existence condition that
-// fillRemainingTTL added. That is the case if the status refused is a failed condition, although the client's original
-// operation, asked, had no condition.
+// failedOnExpiredRecord reports whether a write failed only because of the "record must exist" condition that
+// fillRemainingTTL added. refused is the write's status, and asked is the client's original operation.
 func failedOnExpiredRecord(refused wire.Status, asked *entry.Op) bool {
 	switch {
 	case refused == wire.NotOK && asked.Kind == entry.Store:
@@ -269,13 +272,15 @@ func failedOnExpiredRecord(refused wire.Status, asked *entry.Op) bool {
 // errFull means that no operation was applied, so the caller may retry each operation alone.
 func (r *writeRequest) diskFullError() error {
 	switch kind := r.ops[0].Kind; {
-	case kind == entry.Stage: // A restore is aborted, whatever happened to earlier attempts.
+	// Always report a full disk to a restore, which is aborted even if an earlier attempt was applied.
+	case kind == entry.Stage:
 		return errFull
 	case r.mayHaveApplied:
 		return wire.Disconnected
 	case len(r.ops) > 1:
 		return errFull
-	case kind == entry.Store, kind == entry.Change: // For a record, NotOK would mean "not found".
+	// Redis and memcached writes need ErrFull, because NotOK would mean "key not found" to them.
+	case kind == entry.Store, kind == entry.Change:
 		return store.ErrFull
 	case kind == entry.Add:
 		return wire.NotOK
@@ -283,8 +288,9 @@ func (r *writeRequest) diskFullError() error {
 	return errFull
 }
 
-// sendToLeader makes one attempt to commit ops, locally if n is the leader and otherwise by forwarding them. After
-// errOutcomeUnknown the operations may have been applied; after any other errRetry they were not.
+// sendToLeader makes one attempt to commit ops, locally if n is the leader and otherwise by forwarding them. If it
+// returns errOutcomeUnknown, the operations may have been applied. Any other error that matches errRetry means that
+// they were not.
 func (s *Store) sendToLeader(ctx context.Context, n *node, ops []entry.Op) ([]entry.Result, error) {
 	if n.Leads() {
 		return n.Write(ctx, ops)
