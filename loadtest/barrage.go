@@ -14,8 +14,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// DefaultMargin is the time before and after a session's expiry during which the session may be either present or
-// absent. The servers of a cluster drop an expired session within a second, and their clocks may differ slightly.
+// DefaultMargin is the default tolerance around a session's expiry time. Within this margin, a test accepts the session
+// as either present or absent. A tolerance is needed because servers take up to a second to drop an expired session,
+// and their clocks may differ slightly.
 const DefaultMargin = time.Second
 
 // A BarrageConfig configures [RunBarrage], the randomized correctness check. Open, Sessions, Ops, DataMin and DataMax
@@ -24,8 +25,8 @@ type BarrageConfig struct {
 	// Open returns the store that the given worker checks. A store that implements io.Closer is closed at the end of
 	// the run. [Servers] and [EachTime] return suitable functions.
 	Open func(worker int) (Store, error)
-	// State makes the run check records (LOAD, STORE and ERASE) instead of sessions. The other settings then apply to
-	// records, and the stores must implement [store.Records].
+	// State makes the run test records (Redis and memcached keys) instead of sessions, using LOAD, STORE and ERASE. The
+	// other settings then apply to records, and the stores must implement [store.Records].
 	State bool
 	// Workers is the number of concurrent workers; the default is 1. Sessions is the number of sessions that each
 	// worker uses.
@@ -41,8 +42,8 @@ type BarrageConfig struct {
 	MinTimeout time.Duration
 	// RequestTimeout limits the wait for one response. The default is DefaultRequestTimeout.
 	RequestTimeout time.Duration
-	// Margin is the time before and after a session's expiry during which the session may be either present or absent.
-	// The default is DefaultMargin.
+	// Margin is the tolerance around a session's expiry time. Within this margin, the session may be either present or
+	// absent. The default is DefaultMargin.
 	Margin time.Duration
 	// Progress is the number of operations between progress lines, which are written to Out. Zero disables them.
 	Progress uint64
@@ -54,7 +55,8 @@ type BarrageConfig struct {
 func Servers(addresses []wire.Address) func(worker int) (Store, error) {
 	return func(worker int) (Store, error) {
 		a := addresses[worker%len(addresses)]
-		return client.At(a, client.WithDialer(a.Dial)) // skip the socket owner check: the test data is not secret
+		// A custom dialer skips the check of who owns a Unix socket. That is safe because the test data is not secret.
+		return client.At(a, client.WithDialer(a.Dial))
 	}
 }
 
@@ -150,7 +152,7 @@ type barrage struct {
 	out     sync.Mutex
 }
 
-// A checker is one worker of RunBarrage. It keeps a model of each of its sessions.
+// A checker is one worker of RunBarrage. It tracks the expected state of each session that it uses.
 type checker struct {
 	*barrage
 	worker    int
@@ -180,7 +182,7 @@ func (b *barrage) newChecker(worker int) (*checker, error) {
 		rng: rand.New(rand.NewPCG(c.seed, uint64(worker))), sessions: make([]model, b.cfg.Sessions)}
 	for i := range w.sessions {
 		w.sessions[i].id = c.id(nil, uint64(i))
-		if b.cfg.State { // give the records keys of random lengths
+		if b.cfg.State { // When testing records, pad each key to a random length.
 			w.sessions[i].id = append(w.sessions[i].id, c.text[:w.rng.IntN(wire.MaxKey-idLen+1)]...)
 		}
 	}
@@ -214,8 +216,8 @@ func (w *checker) run(ctx context.Context) {
 	}
 }
 
-// eraseAll erases the worker's records, because some of them never expire. It gives up if one erase gets no response
-// within RequestTimeout, including retries.
+// eraseAll deletes the worker's records from the store, because some of them would never expire. It retries each
+// deletion for up to RequestTimeout, and gives up on all records if that time passes without a response.
 func (w *checker) eraseAll() {
 	for _, m := range w.sessions {
 		ctx, cancel := context.WithTimeout(context.Background(), w.cfg.RequestTimeout)
@@ -282,8 +284,8 @@ func (w *checker) randomRequest(m *model) *store.Request {
 	return r
 }
 
-// randomizeRecordOptions sets random values for the fields of r that apply only to records, such as the condition and
-// the flags.
+// randomizeRecordOptions randomizes the fields of r that apply only to records (Redis and memcached keys), such as the
+// condition and the flags.
 func (w *checker) randomizeRecordOptions(r *store.Request, m *model) {
 	if r.Op == store.Load {
 		r.Brief = w.rng.IntN(4) == 0

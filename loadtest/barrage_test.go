@@ -32,8 +32,8 @@ func barrageConfig(store Store) BarrageConfig {
 	}
 }
 
-// TestBarrageOnCorrectStore checks that RunBarrage finds no error in a correct store. Sessions live for 10 to 50
-// seconds of fake time, while the store delays every Add, so sessions also expire during the run.
+// TestBarrageOnCorrectStore checks that RunBarrage finds no error in a correct store. The test also covers expiry:
+// sessions live for 10 to 50 seconds of fake time, and every Add advances the fake clock.
 func TestBarrageOnCorrectStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)
@@ -84,7 +84,7 @@ func TestBarrageFindsWrongStores(t *testing.T) {
 	}
 }
 
-// A minTimeoutStore raises every session timeout to at least the value of its field to.
+// A minTimeoutStore is a store that enforces a minimum session timeout, given by its field "to".
 type minTimeoutStore struct {
 	Store
 	to time.Duration

@@ -17,8 +17,10 @@ type BenchConfig struct {
 	// server is down.
 	Addresses []wire.Address
 	// Open, if not nil, returns the store that the given worker uses instead of Addresses. [Servers] returns a suitable
-	// function. Operations on records need a [store.Records]. At the end of a run, each worker waits for its request in
-	// flight without counting it, and closes its store if the store implements io.Closer.
+	// function. If Mix includes operations on records, the store must implement [store.Records].
+	//
+	// At the end of a run, each worker waits for its request in flight, but does not count it. The worker then closes
+	// its store if the store implements io.Closer.
 	Open func(worker int) (Store, error)
 	// Rate is the total number of requests per second across all workers, and requires Open. Zero means no limit.
 	// Latency is measured from the time when a request was due, even if its worker was still waiting for an earlier
@@ -33,8 +35,8 @@ type BenchConfig struct {
 	Mix        Mix
 	// DataMin and DataMax are the minimum and maximum size of a session's data, in bytes.
 	DataMin, DataMax int
-	// Sessions is the number of sessions to preload if Mix includes GET or HAVE, which read those sessions. It is also
-	// the number of records to preload if Mix includes LOAD, STORE or ERASE, which operate on those records.
+	// Sessions is how many entries to store before the benchmark starts. Sessions are preloaded if Mix includes GET or
+	// HAVE. Records are preloaded if Mix includes LOAD, STORE or ERASE.
 	Sessions int
 	// Timeout is the timeout of the sessions that ADD creates. PreloadTimeout is the timeout of preloaded sessions; by
 	// default they outlive the benchmark.
@@ -57,7 +59,7 @@ const (
 func (c *BenchConfig) check() error {
 	switch {
 	case len(c.Addresses) == 0 && c.Open == nil:
-		return errors.New("no address to connect to")
+		return errors.New("the benchmark has no address to connect to")
 	case c.Workers < 1 || c.Workers > MaxWorkers:
 		return fmt.Errorf("invalid number of workers %d: must be 1 to %d", c.Workers, MaxWorkers)
 	case c.Pipeline < 1 || c.Pipeline > MaxPipeline:
@@ -67,11 +69,11 @@ func (c *BenchConfig) check() error {
 	case c.Rate < 0 || c.Rate > 0 && c.Open == nil:
 		return fmt.Errorf("invalid rate %v: a rate must not be negative, and requires BenchConfig.Open", c.Rate)
 	case c.Duration <= 0:
-		return fmt.Errorf("the duration must be positive, not %v", c.Duration)
+		return fmt.Errorf("the benchmark duration must be positive, not %v", c.Duration)
 	case (c.Mix.reads() || c.Mix.state()) && c.Sessions < 1:
-		return fmt.Errorf("this mix needs at least 1 preloaded session or record, not %d", c.Sessions)
+		return fmt.Errorf("the operation mix needs at least 1 preloaded session or record, not %d", c.Sessions)
 	case c.Timeout < 0 || c.Timeout > wire.MaxTimeout:
-		return fmt.Errorf("timeout %v: it must be from 0 to %v", c.Timeout, wire.MaxTimeout)
+		return fmt.Errorf("invalid session timeout %v: must be 0 to %v", c.Timeout, wire.MaxTimeout)
 	}
 	return c.Mix.check()
 }
@@ -80,9 +82,11 @@ func (c *BenchConfig) check() error {
 // preloaded sessions.
 type Bench struct {
 	BenchConfig
-	up        []wire.Address // up lists the addresses that accepted a connection before the first run.
-	corpus    *corpus
-	streams   int // streams counts the streams created, so that each gets its own range of session numbers.
+	up     []wire.Address // up lists the addresses that accepted a connection before the first run.
+	corpus *corpus
+	// streams counts the request streams created so far. It is used to give each stream its own range of session
+	// numbers.
+	streams   int
 	recorders []*recorder
 	gap       gapTracker
 }

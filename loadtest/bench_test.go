@@ -67,8 +67,8 @@ func TestBench(t *testing.T) {
 	}
 }
 
-// TestBenchRunsRepeatedly checks that a rate-limited Bench can run several times with the same preloaded sessions, and
-// that Keep removes the right sessions.
+// TestBenchRunsRepeatedly checks that a rate-limited Bench can run several times with the same preloaded sessions. It
+// also checks that Bench.Keep removes only the sessions that it was not asked to keep.
 func TestBenchRunsRepeatedly(t *testing.T) {
 	m := newMemory(t)
 	a, _ := serve(t, m, "")
@@ -110,7 +110,8 @@ func TestBenchReallyAdds(t *testing.T) {
 	a, _ := serve(t, m, "")
 	r, err := RunBench(t.Context(), benchConfig(t, "add=1", a))
 	testutil.OK(t, err)
-	// Requests in flight at the end may have been executed without being counted.
+	// Allow the store to hold a few more sessions than were reported, because requests in flight at the end of the run
+	// are not counted.
 	if n := uint64(m.Len()); n < r.Total.Good || n > r.Total.Good+3*4 {
 		t.Errorf("%d sessions after %d ADDs", n, r.Total.Good)
 	}

@@ -54,8 +54,8 @@ func (s scale) at(v float64) float64 {
 	return (v - s.low) / (s.high - s.low)
 }
 
-// linear returns a linear scale and its ticks. The scale runs from 0 to a round number that is at least most, and label
-// formats the ticks.
+// linear returns a linear scale and its ticks. The scale runs from 0 to the argument most, rounded up. The function
+// label formats the ticks.
 func linear(most float64, label func(float64) string) (scale, []tick) {
 	step := roundUp(most / 4)
 	if step <= 0 {
@@ -88,7 +88,8 @@ func roundUp(v float64) float64 {
 // because the reciprocal of such a number has the same form.
 func roundDown(v float64) float64 { return 1 / roundUp(1/v) }
 
-// logarithmic returns a logarithmic scale and its ticks, for latencies from least to most microseconds.
+// logarithmic returns a logarithmic scale and its ticks. least and most are the lowest and highest latency to show, in
+// microseconds.
 func logarithmic(least, most float64) (scale, []tick) {
 	s := scale{low: roundDown(least), high: roundUp(most), log: true}
 	if s.high <= s.low {
@@ -141,7 +142,7 @@ func (p *pen) line(x, y float64) {
 	p.WriteString(verb + cx + " " + cy)
 }
 
-// bar draws a bar of height y that covers the x range between from and to.
+// bar draws a bar of height y. from and to are the x values of its left and right edges.
 func (p *pen) bar(from, to, y float64) {
 	x1, cy := p.point(from, y)
 	x2, _ := p.point(to, y)

@@ -32,8 +32,8 @@ func rateChart(r *Result, slices []slice) chart {
 	return c
 }
 
-// overTime gives c a time axis and returns its scale. It highlights the longest period without a successful response,
-// and labels the period with its length if named is set.
+// overTime gives the chart a time axis and returns the axis's scale. It also highlights the longest period without a
+// successful response. If named is set, it labels that period with its length.
 func (c *chart) overTime(r *Result, named bool) (x scale) {
 	c.OverTime = true
 	x, c.X = timeAxis(r.Seconds)

@@ -22,7 +22,7 @@ func (g *gapTracker) start() {
 	g.last.Store(0)
 }
 
-// recordSuccess records a successful response that arrived at the offset at from the start of the measurement.
+// recordSuccess records a successful response. at is its arrival time, measured from the start of the measurement.
 func (g *gapTracker) recordSuccess(at time.Duration) {
 	for {
 		last := g.last.Load()

@@ -73,8 +73,8 @@ func allOpsSucceeded(r *Result) bool {
 	return len(r.Ops) == 4 && !slices.ContainsFunc(r.Ops, func(o OpResult) bool { return o.Good == 0 })
 }
 
-// A badStore wraps a correct Store and injects the faults that its boolean fields select. Most faults occur once per
-// b.every opportunities.
+// A badStore wraps a correct Store and injects the faults that its boolean fields select. Most faults affect only one
+// in b.every of the requests that they could affect.
 type badStore struct {
 	Store
 	every int64

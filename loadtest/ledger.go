@@ -37,8 +37,8 @@ type LedgerConfig struct {
 	Seed uint64
 }
 
-// These are the percentages of a Ledger's operations that use an existing session. All other operations add a new
-// session.
+// These constants set how often, in percent, a Ledger chooses each operation on an existing session. All remaining
+// operations add a new session.
 const (
 	percentRemove       = 15
 	percentDuplicateAdd = 5 // an ADD of a session that already exists
@@ -111,7 +111,7 @@ type Counts struct {
 // NewLedger validates cfg and returns a Ledger. It does not connect to any server.
 func NewLedger(cfg LedgerConfig) (*Ledger, error) {
 	if len(cfg.Addresses) == 0 {
-		return nil, errors.New("a ledger needs the address of a server")
+		return nil, errors.New("LedgerConfig.Addresses must list at least one server")
 	}
 	cfg.Writers = cmp.Or(cfg.Writers, 4*len(cfg.Addresses))
 	cfg.DataMin = cmp.Or(cfg.DataMin, 100)
@@ -138,8 +138,8 @@ func (l *Ledger) Counts() Counts {
 	return l.counts
 }
 
-// LongestGap returns the longest period during Run, since the last ResetGap, in which no writer received a response. A
-// gap that is still open is counted only when it ends or Run returns.
+// LongestGap returns the longest period in which no writer received a response. It covers the time spent in Run since
+// the last ResetGap. A gap that is still open is counted only when it ends or Run returns.
 func (l *Ledger) LongestGap() time.Duration { return time.Duration(l.gap.longest.Load()) }
 
 // ResetGap resets LongestGap to zero, so that the outage caused by the next failure can be measured.

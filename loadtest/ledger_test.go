@@ -82,8 +82,8 @@ func TestLedgerCatchesWrongServers(t *testing.T) {
 	}
 }
 
-// TestVerify checks that Verify detects sessions that were lost, changed or resurrected after Run, and that it accepts
-// either state for a session whose last request had an unknown outcome.
+// TestVerify checks that Ledger.Verify detects sessions that were lost, changed or resurrected after Run. If the
+// outcome of a session's last request is unknown, Verify must accept the session as either present or absent.
 func TestVerify(t *testing.T) {
 	m := newMemory(t)
 	bad := &badStore{Store: m, every: 10, fail: true}

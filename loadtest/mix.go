@@ -52,9 +52,10 @@ func (m Mix) total() int {
 	return sum
 }
 
-// reads reports whether the mix includes GET or HAVE, which need preloaded sessions. Likewise, state reports whether it
-// needs preloaded records.
+// reads reports whether the mix includes GET or HAVE, which need preloaded sessions.
 func (m Mix) reads() bool { return m[wire.OpGet]+m[wire.OpHave] > 0 }
+
+// state reports whether the mix includes LOAD, STORE or ERASE, which need preloaded records.
 func (m Mix) state() bool { return m[store.Load]+m[store.Put]+m[store.Erase] > 0 }
 
 // MaxData returns the largest data size, in bytes, that every operation in the mix supports.

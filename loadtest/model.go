@@ -15,11 +15,14 @@ type model struct {
 	id       []byte
 	present  bool // present is whether the item existed after the last response.
 	noExpiry bool // noExpiry is set if the item never expires.
-	// record is the last content stored, and is kept after a deletion. Sessions use only its Value.
-	record         wire.Record
-	number         uint64    // number is the sequence number of the operation that stored the item.
-	earliestExpiry time.Time // earliestExpiry is the time of the request plus the item's timeout.
-	latestExpiry   time.Time // latestExpiry is the time of the response plus the item's timeout.
+	// record is the content last stored for this item. It is kept after the item is deleted. For a session, only its
+	// Value field is used.
+	record wire.Record
+	number uint64 // number is the sequence number of the operation that stored the item.
+	// earliestExpiry is the earliest time at which the item can expire: when its write was sent, plus its timeout.
+	earliestExpiry time.Time
+	// latestExpiry is the latest time at which the item can expire: when its write was acknowledged, plus its timeout.
+	latestExpiry time.Time
 }
 
 // An exchange is a request and its response, with the times when they were sent and received.
@@ -66,8 +69,8 @@ func (w *WrongAnswer) Error() string {
 // Unwrap returns the store's error.
 func (w *WrongAnswer) Unwrap() error { return w.Err }
 
-// validResponses returns the correct result of the request x in two cases: if the session or record exists, and if it
-// does not.
+// validResponses returns the two possible correct results of the request x. The first applies if the session or record
+// exists, and the second if it does not.
 func (m *model) validResponses(x *exchange) (there, absent error) {
 	switch x.Op {
 	case store.Add:
@@ -87,7 +90,8 @@ func (m *model) check(x exchange) *WrongAnswer {
 	mayBeThere := m.present && (m.noExpiry || !x.sent.After(m.latestExpiry.Add(x.margin)))
 	mayBeAbsent := !m.present || !m.noExpiry && !x.received.Before(m.earliestExpiry.Add(-x.margin))
 	there, absent := m.validResponses(&x)
-	// yes is set if the response is correct for an existing session, and no if it is correct for an absent session.
+	// yes is true if the response would be correct for an existing session. no is true if it would be correct for an
+	// absent session.
 	yes, no := errors.Is(x.result.Err, there), errors.Is(x.result.Err, absent)
 	switch {
 	case yes && mayBeThere:

@@ -24,8 +24,8 @@ type oneShot struct {
 	response  wire.Message
 }
 
-// newOneShot returns a Store that opens a new connection for each request. It starts with the address at index at,
-// modulo len(addresses).
+// newOneShot returns a Store that opens a new connection for each request. It connects to addresses[at%len(addresses)]
+// first.
 func newOneShot(addresses []wire.Address, at int) Store {
 	s := &oneShot{addresses: addresses, at: at, reader: wire.NewReader(nil, wire.Responses.WithState())}
 	return store.Func(s.execute)

@@ -48,7 +48,7 @@ func (b *Bench) preload(ctx context.Context) error {
 	})
 }
 
-// Keep keeps the preloaded sessions numbered 0 to few-1, and removes the rest from the servers.
+// Keep removes all preloaded sessions from the servers, except those numbered 0 to few-1.
 func (b *Bench) Keep(ctx context.Context, few int) error {
 	err := b.forEachPreloaded(ctx, few, "removing", func(s Store, n int) error {
 		id, _ := b.Session(n)
@@ -88,7 +88,8 @@ func (b *Bench) forEachPreloaded(ctx context.Context, from int, what string, do 
 	return context.Cause(ctx)
 }
 
-// A preloadStore is a Store used for preloading. The field at describes its address for error messages.
+// A preloadStore is a Store that is filled with sessions before a benchmark. Its "at" field describes the server's
+// address, for error messages.
 type preloadStore struct {
 	Store
 	at string
@@ -117,8 +118,8 @@ func (b *Bench) preloadStores() (stores []preloadStore, err error) {
 	return stores, nil
 }
 
-// retryOnce calls ask, and calls it a second time if the outcome of the first request is unknown. If the retry returns
-// the status done, the first request had been executed, and retryOnce returns nil.
+// retryOnce calls ask, and calls it a second time if the outcome of the first request is unknown. done is the status
+// that shows that the first request was executed after all. If the retry returns that status, retryOnce returns nil.
 func retryOnce(done wire.Status, ask func() error) error {
 	err := ask()
 	if errors.Is(err, wire.Disconnected) || errors.Is(err, client.ErrLost) || errors.Is(err, client.ErrTimeout) {

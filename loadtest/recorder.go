@@ -65,7 +65,7 @@ func (r *recorder) bad(op wire.Op, what string) {
 	r.mu.Unlock()
 }
 
-// count counts one error with the message what. The caller must hold r.mu.
+// count adds one to the number of errors whose message is what. The caller must hold r.mu.
 func (r *recorder) count(what string) {
 	what = what[:min(len(what), maxErrorText)]
 	if _, known := r.errors[what]; !known && len(r.errors) >= maxErrors {

@@ -142,7 +142,8 @@ func TestSlices(t *testing.T) {
 	if x := s[0]; x.P50 != 10 || x.P99 != 2 || x.Max != 4 || x.Good != 1 || x.Errors != 3 {
 		t.Errorf("the first three points were merged incorrectly: %+v", x)
 	}
-	// A late tick produces a long point followed by a short point, and the two must be merged.
+	// When the sampling timer fires late, a long interval is followed by a short interval. newSlices must merge the
+	// two.
 	s = newSlices([]Point{{At: 0.1}, {At: 0.29}, {At: 0.3}, {At: 0.4}})
 	if len(s) != 3 || s[1].At != 0.3 {
 		t.Errorf("got %+v, want the short point merged into the previous slice", s)

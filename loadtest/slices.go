@@ -5,8 +5,8 @@ import "slices"
 // maxSlices is the maximum number of points in a time chart. More points cannot be distinguished on a screen.
 const maxSlices = 400
 
-// A slice summarizes the period of a benchmark from From to At by merging one or more consecutive Points. Its P50 is
-// the weighted mean of their medians. Its P99 and Max are the highest among the Points.
+// A slice summarizes one or more consecutive Points of a benchmark, covering the time between its From and At fields.
+// Its P50 is the weighted mean of the Points' medians. Its P99 and Max are the highest among the Points.
 type slice struct {
 	From float64 // From is the start of the period, in seconds since the benchmark started.
 	Point
@@ -16,8 +16,8 @@ func (s *slice) rate() float64 { return float64(s.Good) / (s.At - s.From) }
 
 func pointsPerSlice(series []Point) int { return (len(series) + maxSlices - 1) / maxSlices }
 
-// newSlices downsamples series to at most maxSlices slices. A slice that is less than half the usual length, as the
-// last slice may be, is merged into the previous slice.
+// newSlices downsamples series to at most maxSlices time slices. A slice shorter than half the usual length is merged
+// into the previous slice.
 func newSlices(series []Point) []slice {
 	per := max(1, pointsPerSlice(series))
 	least := float64(per) * Interval.Seconds() / 2

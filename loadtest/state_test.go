@@ -13,8 +13,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// stateConfig returns a BarrageConfig that checks records in m. Each STORE sleeps for 10 ms, so that fake time
-// advances. Every request goes through change, which calls do to execute it and may alter the request or the result.
+// stateConfig returns a BarrageConfig that tests records (Redis and memcached keys) in m. Each STORE sleeps for 10 ms,
+// so that fake time advances. The hook change intercepts every request, and may alter the request or its result. It
+// calls do to execute the request.
 func stateConfig(m *store.Memory, change func(r *store.Request, do func() store.Result) store.Result) BarrageConfig {
 	cfg := barrageConfig(store.Func(func(ctx context.Context, r *store.Request) store.Result {
 		if r.Op == store.Put {

@@ -78,7 +78,7 @@ func (w *storeWorker) run(ctx context.Context) {
 	}
 }
 
-// execute sends the request that pick has chosen, and checks the response.
+// execute sends the worker's current request, as chosen by stream.pick, and checks the response.
 func (w *storeWorker) execute() error {
 	ctx, cancel := context.WithTimeout(context.Background(), w.b.RequestTimeout)
 	defer cancel()

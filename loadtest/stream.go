@@ -59,7 +59,8 @@ func (s *stream) pick() {
 func (s *stream) request() *store.Request {
 	c := s.b.corpus
 	s.req = store.Request{Op: store.Op(s.op.Index()), ID: c.id(s.id[:0], s.session), Data: c.data(s.session),
-		Timeout: max(s.b.Timeout, time.Millisecond)} // zero would mean no expiry
+		// Use a timeout of at least 1 ms, because a zero timeout means that the entry never expires.
+		Timeout: max(s.b.Timeout, time.Millisecond)}
 	return &s.req
 }
 
@@ -82,8 +83,8 @@ func (s *stream) recordResponse(answer []byte, err error) bool {
 	return s.recordResult(s.b.elapsed(), err)
 }
 
-// recordResult records that the current request finished with err, at the offset at from the start of the run. It
-// reports whether the request succeeded. "Not found" counts as a success.
+// recordResult records the outcome err of the current request. at is when the request finished, measured from the start
+// of the run. recordResult reports whether the request succeeded; "not found" counts as a success.
 func (s *stream) recordResult(at time.Duration, err error) bool {
 	missed := err == wire.NotOK && s.op != wire.OpAdd
 	if err != nil && !missed {

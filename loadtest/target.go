@@ -25,7 +25,7 @@ func newClient(a wire.Address, timeout time.Duration) (*client.Client, error) {
 func reachableAddresses(ctx context.Context, addresses []wire.Address) (up []wire.Address, err error) {
 	var errs []error
 	for _, a := range addresses {
-		if a.Network() == "fd" { // an inherited file descriptor can be dialed only once
+		if a.Network() == "fd" { // Do not test an inherited file descriptor, because it can be dialed only once.
 			up = append(up, a)
 			continue
 		}

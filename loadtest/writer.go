@@ -153,8 +153,8 @@ func (w *writer) addDuplicate(ctx context.Context) {
 	}
 }
 
-// wrongSecondAdd describes what is wrong with err as the response to an ADD of an existing session. It returns "" if
-// the response is correct.
+// wrongSecondAdd checks err, the response to an ADD of a session that already exists. It returns a description of what
+// is wrong, or "" if the response is correct.
 func wrongSecondAdd(err error) string {
 	if errors.Is(err, wire.MatchingSession) {
 		return ""
@@ -183,8 +183,8 @@ func (w *writer) get(ctx context.Context) {
 	w.count(func(c *Counts) { c.Checked++ })
 }
 
-// wrongGet describes what is wrong with data and err as the response to a GET of session number n, whose ledger entry
-// is e. It returns "" if the response is correct.
+// wrongGet checks data and err, the response to a GET of session number n, against the session's ledger entry e. It
+// returns a description of the mismatch, or "" if the response is correct.
 func (l *Ledger) wrongGet(n int, e entry, data []byte, err error) string {
 	there := err == nil
 	switch {

@@ -86,7 +86,8 @@ func backup(ctx context.Context, c *call) error {
 		"(%s) to %s.", backupContents(info), bytesize.Format(int64(info.Bytes)), sanitize(path))
 }
 
-// backupContents describes the number of sessions and records in the backup b.
+// backupContents returns text that says how many TLS sessions and records (Redis and memcached keys) the backup b
+// holds.
 func backupContents(b raftstore.BackupInfo) string {
 	return formatCounts(b.Sessions-b.Records, b.Records)
 }

@@ -77,7 +77,8 @@ func (c *call) initCerts(dir string) error {
 
 func (c *call) newCert(dir string, r tlsconf.Request) error {
 	r.Life, r.Force = time.Duration(c.days)*24*time.Hour, c.force
-	previous, _ := tlsconf.Show(filepath.Join(dir, r.Name)) // zero if there is no old certificate
+	// previous is the certificate about to be replaced, or the zero value if there is none.
+	previous, _ := tlsconf.Show(filepath.Join(dir, r.Name))
 	if len(r.Hosts) == 0 {
 		r.Hosts = previous.Hosts
 	}

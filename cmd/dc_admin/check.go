@@ -40,7 +40,7 @@ To check a dc_client, pass its -admin address to -connect.`,
 	}
 }
 
-// These problem kinds are reported only by the check command. Package admin defines the other kinds.
+// These constants are the kinds of problem that only "dc_admin check" reports. Package admin defines the other kinds.
 const (
 	kindError    = "error"     // the node is unreachable or returned an error
 	kindNotAlive = "not-alive" // the liveness check (-alive) failed
@@ -121,7 +121,8 @@ func (c *call) checkCluster(ctx context.Context) ([]loadstats.Problem, error) {
 	}
 	why, err := c.node.Ready(ctx)
 	if why != "" && raftstore.MajorityLost(members) != nil {
-		why = "no leader" // the no-leader problem already gives the details
+		// Keep the reason short, because the list of problems already explains why there is no leader.
+		why = "no leader"
 	}
 	if why != "" {
 		at := 0

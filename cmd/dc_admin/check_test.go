@@ -168,8 +168,8 @@ func TestCheckMemory(t *testing.T) {
 	}
 }
 
-// TestCheckWaitsForAnElection checks that "check" does not report a missing leader if an election completes shortly
-// afterwards.
+// TestCheckWaitsForAnElection checks that "dc_admin check" waits briefly for an election to finish before it reports
+// that the cluster has no leader.
 func TestCheckWaitsForAnElection(t *testing.T) {
 	f := healthyNode()
 	e := &electingNode{fakeNode: *f, next: "n3", done: true, left: 3}

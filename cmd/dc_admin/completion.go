@@ -31,8 +31,8 @@ file under their names.`,
 	}
 }
 
-// completionOffer returns the callbacks that shell completion uses to suggest dc_admin's commands and subcommands, and
-// to hide flags that a command does not accept.
+// completionOffer returns dc_admin's shell completion rules. They suggest commands and subcommands, and hide the flags
+// that a command does not accept.
 func completionOffer() config.Completer {
 	return config.Completer{
 		Operands: func(before []string) (words []string) {

@@ -30,7 +30,8 @@ func (o *options) checkConnect(cmd *command) error {
 			return config.Usagef("-connect: %v is a single connection, and cannot be one of several addresses", at)
 		}
 	}
-	// Falling back to a second address could make the wrong node leave, or report the wrong process as healthy.
+	// Refuse several addresses if the command targets one node. Otherwise a fallback to the second address could make
+	// the wrong node leave, or report the wrong process as healthy.
 	if len(o.connect) > 1 && (cmd.oneNode || o.alive || o.ready) {
 		return config.Usagef("this command applies to one particular node, but -connect has %d addresses: give only "+
 			"that node's address", len(o.connect))
@@ -41,7 +42,7 @@ func (o *options) checkConnect(cmd *command) error {
 // A connector dials one of the addresses given in the -connect flag.
 type connector struct {
 	addresses []wire.Address
-	// preferFor is how long to wait for a slow node before trying later addresses.
+	// preferFor is how long to wait for a slow node before falling back to an address later in the list.
 	preferFor time.Duration
 	used      atomic.Pointer[wire.Address] // used is the address dialed last, or nil before the first dial.
 	// announce is called with the address before each dial.
@@ -74,9 +75,9 @@ type probe struct {
 	err       error
 }
 
-// choose probes all addresses concurrently. It returns the first address whose node has a leader, or else the first
-// whose node responds. The address that is already in use has priority. Once c.preferFor has elapsed, choose stops
-// waiting for slow nodes if another node has responded.
+// choose picks the address to connect to, by requesting the status of all nodes concurrently. It prefers the first node
+// that knows a leader, and otherwise takes the first node that responds. The address already in use counts as first in
+// the list. After c.preferFor, choose stops waiting for slow nodes if another node has responded.
 func (c *connector) choose(ctx context.Context) (wire.Address, error) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -113,8 +114,9 @@ func (c *connector) choose(ctx context.Context) (wire.Address, error) {
 	return wire.Address{}, fmt.Errorf("none of the %d addresses responds:\n%w", len(order), errors.Join(errs...))
 }
 
-// bestProbe returns the index of the first node that has a leader, or else of the first node that responded. It returns
-// -1 if no choice is possible yet. Unfinished probes keep their priority unless overdue is true.
+// bestProbe returns the index of the first probe whose node knows a leader. If no node does, it returns the index of
+// the first successful probe. It returns -1 if no choice is possible yet. An unfinished probe blocks the choice of a
+// later probe, unless overdue is true.
 func bestProbe(probes []probe, overdue bool) int {
 	for i, p := range probes {
 		switch {

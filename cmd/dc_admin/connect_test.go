@@ -26,7 +26,7 @@ func TestSeveralAddresses(t *testing.T) {
 	if code != 1 || !strings.Contains(notes, dead) || !strings.Contains(notes, alsoDead) {
 		t.Errorf("without a live node: exit status %d, notes %q", code, notes)
 	}
-	// A repeated -connect flag replaces the earlier value.
+	// If -connect is given twice, the second value replaces the first, so this command must fail.
 	if code, _, notes = runWithStatus(t, "status", "-timeout", "1h", "-connect", live, "-connect", dead); code != 1 {
 		t.Errorf("with -connect twice: exit status %d, notes %q", code, notes)
 	}

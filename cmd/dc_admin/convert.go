@@ -49,8 +49,8 @@ func convertLog(ctx context.Context, c *call) error {
 	return c.printConversion(done)
 }
 
-// explainOfflineError adds a hint to err, an error from a command that works directly on dir, the data directory of a
-// stopped node.
+// explainOfflineError adds a hint to err. It is for commands that work directly on dir, the data directory of a stopped
+// node.
 func explainOfflineError(err error, dir string) error {
 	switch {
 	case errors.Is(err, raftstore.ErrForeign) && !pathExists(dir):

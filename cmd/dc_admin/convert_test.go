@@ -36,7 +36,8 @@ func TestConvertLog(t *testing.T) {
 		t.Errorf("while it runs: %s", got)
 	}
 	s.Close()
-	last, term := s.Status().LastIndex, s.Status().Term // read after Close, as an open node appends entries itself
+	// Read the last log index and term only after Close, because a running node appends log entries by itself.
+	last, term := s.Status().LastIndex, s.Status().Term
 
 	for _, step := range []struct{ to, file, want string }{
 		{"wal", "wal", "The log in DIR was of kind bolt and is now of kind wal.\nCopied and compared: LAST entries, " +

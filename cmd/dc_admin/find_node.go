@@ -19,7 +19,8 @@ func findNode(dirs ...string) (at wire.Address, err error) {
 		if at, err = wire.ParseAddress(config.AdminAddress(dir)); err != nil {
 			return at, err
 		}
-		// Treat errors such as "permission denied" as a match: the socket may exist in an unreadable directory.
+		// Use this address unless the socket is known not to exist. After an error such as "permission denied", the
+		// socket may still be there.
 		if _, err := os.Lstat(at.Path()); !errors.Is(err, fs.ErrNotExist) {
 			return at, nil
 		}
@@ -27,8 +28,8 @@ func findNode(dirs ...string) (at wire.Address, err error) {
 	return wire.ParseAddress(config.AdminAddress(dirs[0]))
 }
 
-// findConnect fills in o.connect with a local node's admin socket if -connect was not given. It returns the address
-// that the operator expects dc_admin to use, so that the caller can announce any other address.
+// findConnect sets o.connect to a local node's admin socket if -connect was not given. It returns the address that the
+// operator expects dc_admin to use. The caller prints a notice if it connects to a different address.
 func (o *options) findConnect() (usual wire.Address, err error) {
 	if len(o.connect) > 0 {
 		return o.connect[0], nil

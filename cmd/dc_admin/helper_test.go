@@ -16,20 +16,21 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A fakeNode is an admin.Node with preset responses. It records the last change requested in lastCall.
+// A fakeNode is an admin.Node with preset responses. Its lastCall field describes the most recent request to change the
+// node or cluster.
 type fakeNode struct {
 	status   raftstore.Status
 	members  []raftstore.Member
 	err      error
 	lastCall string
 
-	noLeader bool   // if set, changes fail with ErrNoLeader
+	noLeader bool   // If noLeader is set, requests to change the cluster fail with ErrNoLeader.
 	notReady string // if set, the readiness check fails with this message
 	stuck    string // if set, the liveness check fails with this message
 
 	compacted raftstore.Compacted
 
-	admin.Sessions // nil unless the test uses sessions
+	admin.Sessions // Sessions handles the requests about stored sessions. It is nil in tests that make none.
 }
 
 func (f *fakeNode) Status() raftstore.Status                            { return f.status }
@@ -95,8 +96,8 @@ func mustRun(t *testing.T, args ...string) string {
 	return out.String()
 }
 
-// errorOutput returns the text that dc_admin prints on stderr for err. It fails the test if err would give exit status
-// 0.
+// errorOutput returns the text that dc_admin prints on stderr for err. It fails the test if err maps to a successful
+// exit status.
 func errorOutput(t *testing.T, err error) string {
 	t.Helper()
 	var stderr bytes.Buffer

@@ -28,7 +28,7 @@ func (c *call) printNoLeader(s raftstore.Status, members []raftstore.Member) {
 func (c *call) warnIfLeaderless(ctx context.Context) {
 	s, err := c.node.Status(ctx)
 	if err != nil || s.Role != raftstore.RoleCandidate {
-		return // the request that follows will report any error
+		return // Ignore a failed status request here. The membership change that follows reports any error.
 	}
 	if members, err := c.node.Members(ctx); err == nil {
 		fmt.Fprintf(c.stderr, "%s: waiting for the cluster to have a leader: %s\n", program,
@@ -36,8 +36,8 @@ func (c *call) warnIfLeaderless(ctx context.Context) {
 	}
 }
 
-// waitForNewLeader polls the node until it reports a leader whose name differs from before, and returns that name. It
-// returns "" after newLeaderTimeout.
+// waitForNewLeader polls the node until the leader's name differs from the argument before, and returns the new name.
+// It gives up after newLeaderTimeout and returns "".
 func (c *call) waitForNewLeader(ctx context.Context, before string) string {
 	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()

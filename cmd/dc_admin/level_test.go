@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// TestCheckOfLevels checks that "check" tolerates an unfinished upgrade for an hour, but immediately reports a member
-// that is too old for the cluster's format level.
+// TestCheckOfLevels checks that "dc_admin check" tolerates an unfinished rolling upgrade for an hour. A member that is
+// too old to read the cluster's data format must be reported immediately.
 func TestCheckOfLevels(t *testing.T) {
 	level := func(now, reads int) func(*raftstore.Process) {
 		return func(p *raftstore.Process) { p.Level, p.ReadsLevel = now, reads }

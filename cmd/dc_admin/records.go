@@ -69,7 +69,8 @@ func records(ctx context.Context, c *call) error {
 	return c.printRecord(r)
 }
 
-// printRecord prints the record r. With -with-data, it prints a collection as one line per element.
+// printRecord prints r, a Redis or memcached key. With -with-data, it prints each element of a Redis collection on its
+// own line.
 func (c *call) printRecord(r admin.Record) error {
 	elements, isCollection := r.Elements()
 	if c.json {
@@ -94,7 +95,7 @@ func (c *call) printRecord(r admin.Record) error {
 	return tw.Flush()
 }
 
-// elementText formats the stream ID, data and score of e, separated by spaces.
+// elementText formats one element of a Redis collection as its stream ID, data and score, separated by spaces.
 func elementText(e admin.Element) string {
 	words := []string{e.ID}
 	for _, data := range e.Data {
@@ -132,8 +133,8 @@ func recordExpires(r admin.Record) string {
 	return formatExpiry(*r.Expires)
 }
 
-// quoteHex decodes the hex string digits for display. It returns printable ASCII without spaces as it is, and anything
-// else as a quoted Go string.
+// quoteHex decodes the hex string digits for display. If the result is printable ASCII without spaces, it is returned
+// unchanged. Otherwise it is returned as a quoted Go string.
 func quoteHex(digits string) string {
 	b, err := hex.DecodeString(digits)
 	if err != nil {

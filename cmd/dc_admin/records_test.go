@@ -85,8 +85,9 @@ func TestRecordsGetShowsElements(t *testing.T) {
 	testutil.OK(t, err)
 	stream.Add(collection.ID{MS: 5, Seq: 1}, [][]byte{[]byte("anna"), []byte("7")})
 	for _, test := range []struct {
-		kind  wire.Type
-		value []byte // if nil, the value is built from elements
+		kind wire.Type
+		// value is the stored value to test. If it is nil, the test builds the value from a list of elements.
+		value []byte
 		want  string
 	}{
 		{wire.TypeHash, nil, `elements 2 value anna "a b" value "\x1b" ""`},

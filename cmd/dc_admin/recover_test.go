@@ -35,7 +35,7 @@ func TestRecover(t *testing.T) {
 	if got := mustRun(t, "recover", "-data", dir, "-yes"); !regexp.MustCompile(want).MatchString(got) {
 		t.Errorf("got %s", got)
 	}
-	// Recovery can be repeated before the node has been restarted.
+	// Run "recover" a second time, which is allowed until the node restarts.
 	var r raftstore.Recovery
 	if err := json.Unmarshal([]byte(mustRun(t, "recover", "-data", dir, "-yes", "-json")), &r); err != nil || !r.Done ||
 		r.Sessions != 1 {

@@ -71,7 +71,8 @@ func (c *call) uploadReader(f *os.File, size int64) io.Reader {
 		}
 		return fmt.Sprintf("%d%% of %s sent", int64(n)*100/size, bytesize.Format(size))
 	})
-	r := watchedReader{f, &c.activity} // hides Close, so the HTTP client leaves f open
+	// Wrap f to track progress. The wrapper has no Close method, so the HTTP client cannot close f.
+	r := watchedReader{f, &c.activity}
 	if show == nil {
 		return r
 	}

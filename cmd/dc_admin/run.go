@@ -27,8 +27,8 @@ import (
 
 const program = "dc_admin"
 
-// These are the default values of -timeout. changeTimeout is longer than the one minute that the node itself allows for
-// a change of the cluster.
+// These constants are the default values of -timeout. changeTimeout is for changes to the cluster. It exceeds the
+// node's own limit of one minute for such a change.
 const (
 	readTimeout   = 10 * time.Second
 	changeTimeout = 75 * time.Second
@@ -45,11 +45,12 @@ type command struct {
 	subcommands       []string      // valid first arguments, for shell completion
 	summary           string        // one-line description for the list of commands
 	about             string        // full description for "help COMMAND"
-	flags             []string      // accepted flags, in addition to the global flags
+	flags             []string      // flags lists the flags that the command accepts, in addition to the global flags.
 	timeout           time.Duration // default for -timeout; 0 means no timeout
 	timeoutPerRequest bool          // the timeout applies to each request, not to the whole command
-	oneNode           bool          // the command acts on the connected node, so -connect must be a single address
-	run               func(ctx context.Context, c *call) error
+	// oneNode is true if the command acts on one specific node. -connect must then be a single address.
+	oneNode bool
+	run     func(ctx context.Context, c *call) error
 	// interrupted is the hint printed if the command is interrupted or times out. If it is empty, interruptHint picks a
 	// default.
 	interrupted string
@@ -80,10 +81,10 @@ type call struct {
 	node        *admin.Client
 	operands    []string
 	out         io.Writer
-	stderr      io.Writer         // receives progress, prompts and warnings
+	stderr      io.Writer         // stderr is where progress, prompts and warnings are printed.
 	terminal    bool              // true if stderr is a terminal
 	promptInput io.Reader         // source of replies to confirmation prompts; nil without a terminal
-	explain     func(error) error // adds a hint to an error from the admin client
+	explain     func(error) error // explain adds a troubleshooting hint to an error from the admin client.
 	screen      *os.File          // standard output if it is a terminal, otherwise nil
 	activity    activity
 	// interrupted is the hint printed if the command is interrupted or times out. It tells the operator whether
@@ -175,8 +176,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return suggestWord(cmd, c.operands, c.execute(ctx, cmd, usual))
 }
 
-// execute runs cmd with its timeout and adds hints to its error. usual is the address that the operator expects;
-// execute prints a notice if it connects to a different address.
+// execute runs cmd with its timeout, and adds hints to any error. If it connects to an address other than usual, which
+// the operator expects, it prints a notice.
 func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) error {
 	c.timeout = cmp.Or(c.timeout, cmd.timeout)
 	conn := &connector{addresses: c.connect, preferFor: preferenceWait}
@@ -188,9 +189,11 @@ func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) er
 		ctx, cancel = context.WithTimeout(ctx, c.timeout)
 		defer cancel()
 	}
-	quiet := cmd.name == "check" && !c.terminal // cron mails any output, so print only problems
+	// Without a terminal, "check" prints only problems, because cron mails any output of a job.
+	quiet := cmd.name == "check" && !c.terminal
 	var announced sync.Once
-	defer announced.Do(func() {}) // suppress notices from a dial that outlives the command
+	// On return, use up the sync.Once, so that a dial that finishes late prints no notice.
+	defer announced.Do(func() {})
 	conn.announce = func(at wire.Address) {
 		announced.Do(func() {
 			if at.String() != usual.String() && cmd.name != "check" {
@@ -310,7 +313,8 @@ func newOptions() (*options, *config.Set) {
 	set.Duration(&opts.every, "every", "the key rotation interval, 10s to 720h")
 	set.Duration(&opts.life, "life", "the ticket lifetime, up to 168h; match the TLS servers' setting")
 	set.Bool(&opts.dropOld, "drop-old", "replace all keys, which invalidates all existing tickets")
-	// Command-specific flags ignore the environment, where a forgotten variable would affect later commands.
+	// Do not read command-specific flags from environment variables. A forgotten variable would silently affect later
+	// commands.
 	for name := range commandsByFlag() {
 		set.MarkActions(name)
 	}
@@ -366,7 +370,7 @@ func commandNames() (names []string) {
 	return names
 }
 
-// explain adds a troubleshooting hint or an exit status to err, the error of a command that used the address at.
+// explain adds a troubleshooting hint or an exit status to err. at is the address that the failed command connected to.
 // interruptHint is the hint to add if the command was interrupted or timed out.
 func explain(err error, at wire.Address, timeout time.Duration, interruptHint string) error {
 	var nodeErr *admin.Error

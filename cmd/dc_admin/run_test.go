@@ -17,8 +17,9 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// checkUsageErrors runs each command line in lines, and checks that it fails with exit status 2 and the corresponding
-// message. No node is listening, so the error must be detected before connecting.
+// checkUsageErrors runs each command line that is a key of lines. It checks that the command exits with status 2 and
+// prints the message that the key maps to. No node is listening, so dc_admin must detect the mistake before it
+// connects.
 func checkUsageErrors(t *testing.T, lines map[string]string) {
 	t.Helper()
 	t.Setenv("DC_ADMIN_CONNECT", "UNIX:"+filepath.Join(t.TempDir(), "nobody"))
@@ -149,8 +150,8 @@ func TestNoAdminListener(t *testing.T) {
 	}
 }
 
-// TestNodeExitsBeforeResponding checks that, if the connection closes without a response, the error suggests that
-// dc_server may have exited. That hint must not appear if a different service responds.
+// TestNodeExitsBeforeResponding checks the hint that dc_server may have exited. The hint must appear if the connection
+// closes without a response, but not if a different service responds.
 func TestNodeExitsBeforeResponding(t *testing.T) {
 	serveRaw(t, func(c net.Conn) {
 		_, _ = http.ReadRequest(bufio.NewReader(c))
@@ -179,7 +180,8 @@ func TestAdminOfDcClient(t *testing.T) {
 		defer c.Close()
 		r, err := http.ReadRequest(bufio.NewReader(c))
 		if err == nil {
-			_, err = io.Copy(io.Discard, r.Body) // closing with unread data would reset the connection
+			// Read the whole request body, because closing a connection with unread data resets it.
+			_, err = io.Copy(io.Discard, r.Body)
 		}
 		if err != nil {
 			return
@@ -201,7 +203,8 @@ func TestAdminOfDcClient(t *testing.T) {
 			t.Errorf("%q: got %s", args, got)
 		}
 	}
-	for _, first := range []bool{true, false} { // version 0.1.0 has no /v1/overview
+	// The first pass simulates dc_client 0.1.0, which has no /v1/overview route.
+	for _, first := range []bool{true, false} {
 		if out, status := runCheck(t); status != map[bool]int{true: 0, false: 1}[first] ||
 			!first && out != "IP:b:9001: it is down\n" {
 			t.Errorf("check: exit status %d, got %s", status, out)
@@ -255,7 +258,7 @@ func TestCompactInterrupted(t *testing.T) {
 		select {
 		case c := <-held:
 			c.Close()
-		default: // the command timed out before it connected
+		default: // There is no connection to close, because the command timed out before it connected.
 		}
 	}
 }

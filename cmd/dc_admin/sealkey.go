@@ -69,13 +69,13 @@ func sealKey(_ context.Context, c *call) error {
 	return c.showRings(path)
 }
 
-// A sealRing is the JSON output of seal-key for one key ring.
+// A sealRing describes one key ring, a group of keys for encryption at rest, in the JSON output of "dc_admin seal-key".
 type sealRing struct {
 	Ring        string    `json:"ring"`
 	Fingerprint string    `json:"fingerprint"`
 	Epoch       float64   `json:"epoch_seconds"`
 	Until       time.Time `json:"epoch_ends"`
-	Seals       bool      `json:"seals"` // true for the ring that encrypts new sessions
+	Seals       bool      `json:"seals"` // Seals is true if new sessions are encrypted with this key ring.
 }
 
 func (c *call) showRings(path string) error {

@@ -40,10 +40,11 @@ func status(ctx context.Context, c *call) error {
 		return c.printJSON(s)
 	}
 	if admin.Leaderless(s) {
-		list, _ := c.node.Members(ctx) // on error, the explanation just has less detail
+		// Ignore the error: the member list only adds detail to the explanation of why there is no leader.
+		list, _ := c.node.Members(ctx)
 		c.printNoLeader(s, list)
 		if raftstore.MajorityLost(list) != nil {
-			s.Reason = "" // printNoLeader has already printed the reason
+			s.Reason = "" // Clear the reason so that it is not printed twice: printNoLeader has already printed it.
 		}
 	}
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
@@ -108,8 +109,8 @@ func status(ctx context.Context, c *call) error {
 	return tw.Flush()
 }
 
-// lagSuffix returns the text that follows the applied index if the node is lag entries behind the leader. It returns ""
-// if lag is 0.
+// lagSuffix returns a note that the node is lag log entries behind the leader, to print after its applied index. It
+// returns "" if lag is 0.
 func lagSuffix(lag uint64) string {
 	if lag == 0 {
 		return ""
@@ -135,8 +136,8 @@ func logKindSuffix(s raftstore.Status) string {
 	return " (" + sanitize(s.LogKind) + ")"
 }
 
-// freeSpaceSuffix returns the text that follows the Raft log's size if its file contains unused space. free is that
-// space in bytes.
+// freeSpaceSuffix returns a note about unused space in the Raft log's file, to print after the log's size. free is the
+// unused space in bytes.
 func freeSpaceSuffix(free int64) string {
 	if free == 0 {
 		return ""
@@ -178,14 +179,15 @@ func formatSealing(s raftstore.Status) string {
 		s.SealedSince.Format(time.RFC3339))
 }
 
-// olderRings describes whether the key rings that no longer encrypt new data are still needed to decrypt existing data.
-// It returns "" if there are no such rings.
+// olderRings returns text that says whether stored data still needs the older encryption key rings, which no longer
+// encrypt new data. It returns "" if there are no older rings.
 func olderRings(s raftstore.Status) string {
 	rings := strings.Fields(s.SealedBy)
 	switch {
 	case len(rings) == 0 || s.SealsWith == "":
 		return ""
-	case !strings.HasPrefix(rings[len(rings)-1], s.SealsWith): // the newest ring is not in use yet
+	// The node does not encrypt with the newest key ring yet, so no ring counts as older.
+	case !strings.HasPrefix(rings[len(rings)-1], s.SealsWith):
 		return ""
 	case s.OlderSessions+s.OlderRecords > 0:
 		return fmt.Sprintf("needed by %d sessions and %d records", s.OlderSessions, s.OlderRecords)

@@ -95,8 +95,9 @@ func ticketKeys(ctx context.Context, c *call) error {
 	return c.showTickets(ctx, name)
 }
 
-// keyLimitWarnings returns warnings about the TLS servers that hold too few keys to resume a ticket for its whole
-// lifetime. every is the key rotation interval, and life is the ticket lifetime.
+// keyLimitWarnings returns warnings about TLS server programs that can load only a few ticket keys. Such a server drops
+// a key before the tickets that it encrypted expire. every is the key rotation interval, and life is the ticket
+// lifetime.
 func keyLimitWarnings(every, life time.Duration) string {
 	by := map[int][]string{}
 	for i := range tickets.Formats {
@@ -112,7 +113,8 @@ func keyLimitWarnings(every, life time.Duration) string {
 			fmt.Fprintf(&b, "%s: these servers hold only one key, so each rotation invalidates all tickets.\n", names)
 			continue
 		}
-		old := time.Duration(keeps - 2) // not counting the current key and the next key
+		// old is how many past keys the server can hold, besides the current key and the next key.
+		old := time.Duration(keeps - 2)
 		fmt.Fprintf(&b, "%s: these servers hold %d keys, so tickets last only %s; use -every %s to reach %s.\n",
 			names, keeps, formatDuration(old*every), formatDuration(life/old), formatDuration(life))
 	}

@@ -80,7 +80,8 @@ func TestTickets(t *testing.T) {
 		Targets: []tickets.Target{{Set: "web", Format: &tickets.Formats[0], File: t.TempDir() + "/key"}},
 		Owner:   tickets.Owner{UID: -1, GID: -1, Mode: 0o600}, Logger: slog.New(slog.DiscardHandler)})
 	ctx, stop := context.WithCancel(t.Context())
-	agent.Run(ctx, afterPut{node, stop}) // returns once the agent has stored its report
+	// Run returns once the agent has stored its status report, because afterPut then calls stop.
+	agent.Run(ctx, afterPut{node, stop})
 	for _, args := range [][]string{{"tickets"}, {"tickets", "web"}, {"tickets", "-json"}} {
 		if got := mustRun(t, args...); !strings.Contains(got, "-tickets-run failed: exit status 1: refused") {
 			t.Errorf("%v does not show the failed command:\n%s", args, got)

@@ -20,8 +20,8 @@ import (
 
 const (
 	topInterval = time.Second
-	// topRefreshTimeout is how long top waits for each refresh before it reports the node as unresponsive. The node
-	// itself waits up to a second for members that hang.
+	// topRefreshTimeout is how long "dc_admin top" waits for new data before it reports the node as unresponsive. The
+	// node may need up to a second to respond, because it waits that long for hung members.
 	topRefreshTimeout = 3 * time.Second
 	// topWidth and topHeight are the display size to assume if the terminal's size is unknown.
 	topWidth, topHeight = 80, 24
@@ -67,15 +67,17 @@ func top(ctx context.Context, c *call) error {
 		_, err := io.WriteString(c.out, strings.Join(g.lines(topWidth), "\n")+"\n")
 		return err
 	}
-	defer c.activity.pause()() // top's own display reports an unresponsive node
+	// Suppress the "still running" notices, because the display already shows when the node is unresponsive.
+	defer c.activity.pause()()
 	return c.refresh(ctx, c.screen, g)
 }
 
 // A topView is the content of the top command's display, for either a cluster or a dc_client. It marshals to the same
 // JSON as the admin API's response.
 type topView interface {
-	lines(width int) []string // renders the display, headline first, in lines of at most width
-	source() string           // returns the name of the process that was queried
+	// lines renders the display as lines of at most width characters, starting with the headline.
+	lines(width int) []string
+	source() string // returns the name of the process that was queried
 }
 
 func (c *call) fetchView(ctx context.Context, timeout time.Duration) (topView, error) {
@@ -89,8 +91,8 @@ func (c *call) fetchView(ctx context.Context, timeout time.Duration) (topView, e
 	return clusterView{o}, err
 }
 
-// These are terminal escape sequences. The first pair switches to the alternate screen and back, which restores the
-// previous screen contents. The others work on every terminal since the VT100.
+// These constants are terminal escape sequences. The first two switch to the terminal's alternate screen and back,
+// which restores the previous screen contents. The others work on every terminal since the VT100.
 const (
 	enterAltScreen, leaveAltScreen               = "\x1b[?1049h\x1b[?25l", "\x1b[?25h\x1b[?1049l"
 	cursorHome, eraseToLineEnd, eraseToScreenEnd = "\x1b[H", "\x1b[K", "\x1b[J"
@@ -222,8 +224,8 @@ func nameWidth(o admin.Overview) int {
 	return min(width, maxNameWidth)
 }
 
-// slowestTable renders the slowest requests, including the latency of each stage of a write. nodeWidth is the width of
-// the NODE column. It is 0 for a proxy, whose table shows only the request and its duration.
+// slowestTable renders a table of the slowest requests, with the latency of each stage of a write. nodeWidth is the
+// width of the NODE column. For a proxy, nodeWidth is 0, and the table shows only each request and its duration.
 func slowestTable(all []loadstats.Slow, width, nodeWidth int) []string {
 	if len(all) == 0 {
 		return nil
@@ -244,7 +246,8 @@ func slowestTable(all []loadstats.Slow, width, nodeWidth int) []string {
 	return columns(rows, width, -2-maxRequestWidth, 5)
 }
 
-// loadCells returns the table cells from REQ/S to LAG for the member m. Unknown values are dashes.
+// loadCells returns the load statistics of member m as table cells, for the columns REQ/S through LAG. An unknown value
+// is shown as a dash.
 func loadCells(m raftstore.Member) []string {
 	cells := slices.Repeat([]string{"-"}, 9)
 	if m.Role == raftstore.RoleUnreachable {

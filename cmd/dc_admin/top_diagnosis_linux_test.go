@@ -24,9 +24,9 @@ import (
 // A slowCluster is a three-node cluster under light load, in which a test can slow down a disk, a CPU or the network.
 type slowCluster struct {
 	nodes []*procs.Server
-	disk  *atomic.Bool  // if true, the first node's disk is slow
+	disk  *atomic.Bool  // While disk is true, the disk of the cluster's first node is slowed down.
 	delay *atomic.Int64 // one-way latency between nodes, in nanoseconds
-	group string        // path of the cgroup that contains the first node
+	group string        // group is the path of the cgroup that limits the CPU time of the cluster's first node.
 }
 
 func newSlowCluster(t *testing.T) *slowCluster {
@@ -72,8 +72,8 @@ func (c *slowCluster) limitCPU(t *testing.T, µs int) {
 	testutil.OK(t, os.WriteFile(filepath.Join(c.group, "cpu.cfs_quota_us"), []byte(strconv.Itoa(µs)), 0o644))
 }
 
-// relay starts a TCP proxy for the address to, which delays traffic in both directions by c.delay. It returns the
-// proxy's address.
+// relay starts a TCP proxy that forwards connections to the given address, and returns the proxy's own address. The
+// proxy delays traffic in both directions by c.delay.
 func (c *slowCluster) relay(t *testing.T, to string) (at string) {
 	l := testutil.Listen(t, "tcp")
 	t.Cleanup(func() { l.Close() })
@@ -120,8 +120,8 @@ func (c *slowCluster) copyDelayed(to, from net.Conn) {
 	}
 }
 
-// startLoad starts the given number of clients, which connect to n from the local IP address from. Each client adds
-// sessions, sleeping for pause between them, until stop is called.
+// startLoad starts the given number of clients, which keep adding sessions to node n until stop is called. from is the
+// clients' local IP address. pause is the delay between two requests of a client.
 func startLoad(t *testing.T, n *procs.Server, from string, clients int, pause time.Duration) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -165,7 +165,8 @@ func TestTopNamesTheCause(t *testing.T) {
 		return mustRun(t, "-connect", "UNIX:"+filepath.Join(c.nodes[2].Dir, "admin.sock"), "top", "-once")
 	}
 	var flood func()
-	// Statistics cover several seconds, so consecutive cases must slow down different resources.
+	// Consecutive cases must slow down different resources, because the statistics of one case stay visible for several
+	// seconds.
 	for _, one := range []struct {
 		name, says string
 		leader     *procs.Server

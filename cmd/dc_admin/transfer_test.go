@@ -50,13 +50,13 @@ func TestTransferJSON(t *testing.T) {
 	}
 }
 
-// An electingNode is a fake node that briefly reports no leader after a leadership transfer, and then reports next as
-// the leader.
+// An electingNode is a fake node that simulates an election after a leadership transfer. It briefly reports no leader,
+// and then reports the node named in its next field.
 type electingNode struct {
 	fakeNode
 	next string
 	mu   sync.Mutex
-	left int // remaining Status calls that report no leader
+	left int // left is how many more Status calls will report that there is no leader.
 	done bool
 }
 

@@ -15,15 +15,16 @@ import (
 // These variables control the notices that dc_admin prints when a command stalls. They are variables so that tests can
 // change them.
 var (
-	firstNotice      = 3 * time.Second  // time without progress before the first notice
-	noticeInterval   = 30 * time.Second // time between later notices
+	// firstNotice is how long a command may stall before the first "still running" notice.
+	firstNotice      = 3 * time.Second
+	noticeInterval   = 30 * time.Second // noticeInterval is the time between repeated "still running" notices.
 	diagnosisTimeout = 3 * time.Second  // time allowed to find out why the command has stalled
 )
 
 // An activity tracks whether a command makes progress. It is safe for concurrent use.
 type activity struct {
 	steps   atomic.Uint64 // incremented whenever the command makes progress
-	paused  atomic.Int32  // positive while the command waits for the user or for a reader of its output
+	paused  atomic.Int32  // paused is positive while the command is blocked on a prompt or on writing its output.
 	reading atomic.Int32  // positive while the command is blocked reading its input
 }
 
@@ -36,8 +37,8 @@ func (a *activity) pause() (resume func()) {
 	}
 }
 
-// watch calls notify once the command has made no progress for firstNotice, and then every noticeInterval while it
-// stays stalled. It passes the result of reason to notify. It returns when ctx is done.
+// watch calls notify when the command stalls, and returns when ctx is done. The first call comes after firstNotice
+// without progress, and further calls come every noticeInterval. The argument of notify is the result of reason.
 func (a *activity) watch(ctx context.Context, reason func(context.Context) string, notify func(reason string)) {
 	for delay := firstNotice; ; {
 		steps := a.steps.Load()
@@ -84,7 +85,8 @@ func (c *call) waitReason(ctx context.Context, conn *connector) string {
 		return "waiting for input"
 	case conn.used.Load() == nil:
 		return "working on local files"
-	case at.Network() == "fd": // an inherited descriptor allows no second connection
+	// The node cannot be asked why: an inherited file descriptor does not allow a second connection.
+	case at.Network() == "fd":
 		return fmt.Sprintf("waiting for %v", at)
 	}
 	ctx, cancel := context.WithTimeout(ctx, diagnosisTimeout)
@@ -100,7 +102,8 @@ func (c *call) waitReason(ctx context.Context, conn *connector) string {
 	case s.Doing != "":
 		return s.Node + " is " + s.Doing
 	case admin.Leaderless(s):
-		members, _ := client.Members(ctx) // on error, the explanation just has less detail
+		// Ignore the error: the member list only adds detail to the explanation of the stall.
+		members, _ := client.Members(ctx)
 		if len(members) == 0 && s.Voter {
 			return "waiting for the cluster to have a leader"
 		}

@@ -56,7 +56,8 @@ func TestNoticesOnlyWithoutProgress(t *testing.T) {
 	})
 }
 
-// A stalledNode is a fake node that reports its status, but blocks in Backup and Compact until they are canceled.
+// A stalledNode is a fake node whose Backup and Compact methods block until they are canceled. Its Status method works
+// normally.
 type stalledNode struct{ fakeNode }
 
 func (*stalledNode) Backup(ctx context.Context, _ io.Writer) error {

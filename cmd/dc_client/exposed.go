@@ -15,13 +15,14 @@ import (
 // read through the proxy.
 const exposureInterval = 30 * time.Second
 
-// watchExposure logs one warning if the cluster has TLS ticket keys and other users can connect to any of listeners,
-// the sockets of -listen. It returns immediately if other users cannot connect, or if -private-tickets is set.
+// watchExposure logs one warning if other users could read the cluster's TLS ticket keys through this proxy. listeners
+// holds the sockets of -listen. watchExposure returns immediately if other users cannot connect to them, or if
+// -private-tickets is set.
 func (s *service) watchExposure(ctx context.Context, listeners []net.Listener) {
 	var open []string
 	for i, l := range listeners {
-		// TLS listeners expose nothing new: their clients have certificates, and so could read the keys directly from a
-		// node.
+		// Skip TLS listeners. Their clients have certificates, so they could read the ticket keys directly from a node
+		// anyway.
 		if !s.opts.listen[i].Secure() && openToOthers(l.Addr()) {
 			open = append(open, l.Addr().String())
 		}
@@ -43,7 +44,9 @@ func openToOthers(addr net.Addr) bool {
 	}
 	info, err := os.Stat(addr.String())
 	if err != nil {
-		return len(addr.String()) > 1 // an unnamed socket is an inherited connection, so it is private
+		// The socket has no file to check. Assume that a named socket is open to others. An unnamed socket is an
+		// inherited connection, so it is private.
+		return len(addr.String()) > 1
 	}
 	owner, ok := info.Sys().(*syscall.Stat_t)
 	return info.Mode()&0o022 != 0 || ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid()

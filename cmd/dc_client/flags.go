@@ -29,11 +29,12 @@ const defaultListen = "UNIX:/tmp/scache"
 
 // options holds dc_client's settings.
 type options struct {
-	listen     []wire.Address
-	front      *frontend.Options
-	servers    []wire.Address // in order of preference
-	keepOrder  bool
-	sockUser   int // additional user ID allowed to listen on a server's Unix socket, or -1
+	listen    []wire.Address
+	front     *frontend.Options
+	servers   []wire.Address // in order of preference
+	keepOrder bool
+	// sockUser is one more user ID that is trusted to run a server's Unix socket, or -1 if there is none.
+	sockUser   int
 	retry      time.Duration
 	idle       time.Duration
 	timeout    time.Duration

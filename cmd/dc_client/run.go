@@ -24,7 +24,7 @@ const (
 	// settleTimeout is how long startup waits for a server connection. After this time, dc_client starts without a
 	// server.
 	settleTimeout = time.Second
-	// drainTimeout is how much longer than -timeout a shutdown waits for requests in flight.
+	// drainTimeout is added to -timeout to get the time that a shutdown waits for requests in flight.
 	drainTimeout = time.Second
 	// shutdownStepTimeout limits each of two shutdown steps: waiting for downstream proxies to leave, and waiting for
 	// admin HTTP requests.
@@ -135,7 +135,8 @@ func (o *options) loadCertificates(log *slog.Logger) error {
 	if err := o.tls.Load(o.daemon.User(), log); err != nil {
 		return err
 	}
-	// A TLS server address implies that certificates were loaded.
+	// If any server uses TLS, check that the servers will accept this proxy's certificate. The certificate is always
+	// loaded in that case.
 	if slices.ContainsFunc(o.servers, wire.Address.Secure) {
 		if id := o.tls.Source().Identity(); id.Role == tlsconf.Monitor {
 			return config.Usagef("-certs: servers will refuse the certificate of %v, which may only read metrics: "+
@@ -159,7 +160,7 @@ func (s *service) reload() {
 		return
 	}
 	now, err := s.opts.reparse()
-	// The config file now sets -certs, which was unset at startup.
+	// Reject the reloaded settings if they add a TLS server but no certificates were loaded at startup.
 	if err == nil && s.opts.tls.RequireCerts("-server", now.servers) != nil {
 		err = errors.New("-certs takes effect only at startup: restart dc_client")
 	}

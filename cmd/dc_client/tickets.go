@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"net/http"
 	"strconv"
@@ -42,7 +43,7 @@ func (o *ticketOptions) flags(set *config.Set) {
 			}
 			for _, other := range o.targets {
 				if other.File == t.File {
-					return errors.New("the same file is given twice")
+					return fmt.Errorf("ticket key file %s is given twice", t.File)
 				}
 			}
 			o.targets = append(o.targets, t)

@@ -44,7 +44,8 @@ func (o *options) check(log *slog.Logger, stdout io.Writer) error {
 	return nil
 }
 
-// describeNewStore describes the store that a start would create. The text completes the sentence "starting would …".
+// describeNewStore returns text about the empty store that starting the node would create. The text completes the
+// sentence "starting would …".
 func (o *options) describeNewStore(b *pendingStore) string {
 	text := "create a new, empty store in " + b.dir
 	if len(o.Cluster)+len(o.Join) > 0 {
@@ -71,8 +72,9 @@ func (o *options) checkSeal() error {
 	return config.UnusableFile("-seal", err)
 }
 
-// checkDataDir checks that the data directory is empty, missing or belongs to a node. It must run before any file is
-// created, because files left by a failed start would block the next start with corrected flags.
+// checkDataDir checks that the data directory is empty, is missing, or already holds a node's data. It must run before
+// any file is created. Otherwise the files left by a failed start would block the next start, even with corrected
+// flags.
 func (o *options) checkDataDir() error {
 	var known []os.FileInfo
 	for _, path := range append(o.daemon.Files(), "/dev/stdout", "/dev/stderr") {

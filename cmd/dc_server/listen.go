@@ -44,7 +44,8 @@ func (s *service) listen(ctx context.Context) error {
 			return withDataDirHint(fmt.Errorf("data directory: %w", err))
 		}
 	}
-	// Admin listeners are opened separately, because access to them allows changing the cluster.
+	// Open the admin listeners separately from the client listeners. They need stricter access, because they allow
+	// changing the cluster.
 	return s.ListenAdmins(ctx, "dc_admin", s.opts.admin, s.adminListenError)
 }
 
@@ -74,7 +75,8 @@ const lookupRetryInterval = 500 * time.Millisecond
 func (o *options) awaitHost(ctx context.Context, lookup lookupFunc, log *slog.Logger) error {
 	host, _, err := net.SplitHostPort(o.Peer)
 	if err != nil || host == "" {
-		return nil // raftstore.Open reports a malformed address
+		// Skip the wait if the address has no host or is malformed. raftstore.Open reports a malformed address later.
+		return nil
 	}
 	for warned := false; ; warned = true {
 		addresses, err := lookup(ctx, host)
@@ -94,9 +96,9 @@ func (o *options) awaitHost(ctx context.Context, lookup lookupFunc, log *slog.Lo
 	}
 }
 
-// adminListenError explains a failure to listen on the admin address at. If the address is a socket in the data
-// directory, "address in use" means that the directory is in use, and "permission denied" means that the directory is
-// not writable. These two errors therefore name the directory instead of the socket.
+// adminListenError explains a failure to listen on the admin address at. For a socket in the data directory, it reports
+// two errors as problems of the directory. "Address in use" means that another process uses the directory. "Permission
+// denied" means that the directory is not writable.
 func (s *service) adminListenError(at wire.Address, err error) error {
 	if !s.opts.memory && at.Path() != "" && filepath.Dir(filepath.Clean(at.Path())) == filepath.Clean(s.opts.Dir) {
 		switch {

@@ -29,7 +29,8 @@ import (
 type pendingStore struct {
 	dir     string // dir is the absolute path of the data directory.
 	missing bool   // missing is true if dir does not exist.
-	// previous is a directory where this node had, or may still have, a store. It is empty if none is known.
+	// previous is the directory that this node's data was stored in before. The data may still be there. previous is
+	// empty if no such directory is known.
 	previous string
 	// missingMount is the mount point of the disk that held the store, if that disk is not mounted now.
 	missingMount string
@@ -40,7 +41,7 @@ type pendingStore struct {
 func (o *options) detectNewStore() *pendingStore {
 	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
-		return nil // raftstore.Open reports the error
+		return nil // Ignore the error here; raftstore.Open reports it later.
 	}
 	if name, err := raftstore.NodeName(dir); err != nil || name != "" {
 		return nil
@@ -60,8 +61,8 @@ func (o *options) detectNewStore() *pendingStore {
 	return b
 }
 
-// findSiblingStore looks in the parent of dir for a data directory that belongs to a node with this node's name and is
-// not in use. It returns the path, or "" if there is none.
+// findSiblingStore looks for this node's data in the directories next to dir. It returns the path of a data directory
+// that has this node's name and is not in use, or "" if there is none.
 func (o *options) findSiblingStore(dir string) string {
 	list, err := os.ReadDir(filepath.Dir(dir))
 	if err != nil {
@@ -76,9 +77,12 @@ func (o *options) findSiblingStore(dir string) string {
 	return ""
 }
 
-// checkNewStoreAllowed returns an error if a systemd service is about to create an empty store, probably by mistake:
-// its disk is not mounted, its earlier store is gone or elsewhere, or -data is a relative path that does not exist. The
-// error tells the operator how to proceed.
+// checkNewStoreAllowed returns an error if a systemd service is about to create an empty store, probably by mistake.
+// The error tells the operator how to proceed. These cases count as mistakes:
+//
+//   - The disk of the data directory is not mounted.
+//   - The service's earlier store is gone, or is in another directory.
+//   - The -data flag is a relative path that does not exist.
 func (o *options) checkNewStoreAllowed() error {
 	b := o.detectNewStore()
 	if b == nil || config.StateDir() == "" {
@@ -105,9 +109,9 @@ func (o *options) checkNewStoreAllowed() error {
 	return nil
 }
 
-// locationFile is the file in systemd's state directory that records the data directory and its mount point, when the
-// data is stored somewhere else. The name starts with a dot so that the state directory can still be used as a data
-// directory.
+// locationFile names a file in systemd's state directory. The file records the path and mount point of the data
+// directory, if the data is stored elsewhere. The name starts with a dot, so that the file does not prevent using the
+// state directory as a data directory later.
 const locationFile = ".data-directory"
 
 func locationPath() string { return filepath.Join(config.StateDir(), locationFile) }

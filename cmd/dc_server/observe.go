@@ -48,9 +48,9 @@ func (s *service) alive(ctx context.Context) error {
 	return nil
 }
 
-// ready is the readiness check. It passes if the cluster has a leader and this node has applied everything that the
-// leader had committed when the check began. A node with a slow or nearly full disk still serves reads, so it passes
-// with a remark.
+// ready is the readiness check. It passes if the cluster has a leader, and this node has applied all entries that were
+// committed when the check began. A node with a slow or nearly full disk still serves reads, so it passes with a
+// warning.
 func (s *service) ready(ctx context.Context) error {
 	if s.Stopping() {
 		return errors.New("stopping")

@@ -37,7 +37,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if opts.daemon.CheckOnly() {
 		return opts.daemon.Check(program, stdout, stderr, func(log *slog.Logger) error {
 			err := opts.check(log, stdout)
-			// The data is from a newer version, which is not a configuration error.
+			// If a newer version wrote the data, use the exit status for a permanent failure, not the status for a
+			// configuration error.
 			if errors.Is(err, raftstore.ErrLater) {
 				err = permanentExit(err)
 			}
@@ -181,8 +182,7 @@ func (s *service) serve(stdout io.Writer) {
 	s.Watch(s.sampler.Run)
 	s.Watch(s.admin.RecordHistory)
 	s.Watch(func(ctx context.Context) { watchEvictions(ctx, s.back.dropped, s.opts.Sessions, s.log) })
-	// A node with a peer port keeps running after an inherited client connection closes, because other nodes may depend
-	// on it.
+	// If the node has a peer port, keep it running even when no more clients can connect. Other nodes may depend on it.
 	s.clients.Serve(s.opts.Peer != "")
 	s.ServeAdmins("dc_admin", s.admin.Serve)
 	if s.opts.progress > 0 {
@@ -255,8 +255,8 @@ func (s *service) announceShutdown() {
 	s.clients.Announce(ctx)
 }
 
-// abandon shuts down after a disk failure. It waits at most hungTimeout, because the disk may hang and the node should
-// be restartable soon. If the timeout expires, the files are left as they would be after a crash.
+// abandon shuts the service down after a disk failure. It waits at most hungTimeout, so that a hung disk cannot delay a
+// restart. If the timeout expires, the files are left as they would be after a crash.
 func (s *service) abandon() error {
 	s.process.Stopping()
 	stopped := make(chan error, 1)

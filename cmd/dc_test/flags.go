@@ -60,7 +60,7 @@ type options struct {
 // A sizeRange is an inclusive range of data sizes in bytes. It is the value of the -size flag.
 type sizeRange struct{ min, max uint64 }
 
-// These are the upper limits of -sessions, and of -timeout plus -timevar.
+// maxSessions is the upper limit of -sessions. maxSeconds is the upper limit of the sum of -timeout and -timevar.
 const (
 	maxSessions = 100_000_000
 	maxSeconds  = uint64(wire.MaxTimeout / time.Second)

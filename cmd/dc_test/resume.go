@@ -67,8 +67,9 @@ func checkResumption(ctx context.Context, o *options, out io.Writer) error {
 	return nil
 }
 
-// showResumption prints one table per resumption mechanism, with a row for the server that issued a session and a
-// column for the server asked to resume it. It then prints one line per cause of failure.
+// showResumption prints which servers resume each other's TLS sessions, as one table per resumption mechanism. A row is
+// the server that issued a session, and a column is the server asked to resume it. One line per cause of failure
+// follows the tables.
 func showResumption(out io.Writer, servers []*resumecheck.Server, results []resumecheck.Result) error {
 	tw := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	var causes []*cause

@@ -87,8 +87,8 @@ func (o *options) explain(ctx context.Context, err error) error {
 	return err
 }
 
-// noSuccessError returns the error for a benchmark in which no request succeeded. It includes the cause if only one of
-// an address and its server uses TLS.
+// noSuccessError returns the error for a benchmark in which no request succeeded. If the cause is a plaintext
+// connection to a TLS server, or the reverse, the error says so.
 func (o *options) noSuccessError(ctx context.Context) error {
 	err := errors.New("no request succeeded")
 	for _, a := range o.connect {
@@ -99,7 +99,7 @@ func (o *options) noSuccessError(ctx context.Context) error {
 	return err
 }
 
-// runBench is a variable so that tests can replace it.
+// runBench runs the benchmark. It is a variable so that tests can replace it.
 var runBench = loadtest.RunBench
 
 func bench(ctx context.Context, o *options, stdout, stderr io.Writer) error {

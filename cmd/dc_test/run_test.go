@@ -142,8 +142,8 @@ func (n *timeoutRecorder) Add(ctx context.Context, id, data []byte, timeout time
 	return n.Memory.Add(ctx, id, data, timeout)
 }
 
-// TestBenchTimeout checks that an explicit -timeout also applies to preloaded sessions, and that by default they
-// outlive the benchmark.
+// TestBenchTimeout checks the expiry of the sessions that a benchmark preloads. They must use -timeout if it is given,
+// and otherwise outlive the benchmark.
 func TestBenchTimeout(t *testing.T) {
 	benchByCount(t)
 	for _, try := range []struct {
@@ -158,7 +158,7 @@ func TestBenchTimeout(t *testing.T) {
 		n := &timeoutRecorder{Memory: newMemory(t)}
 		args := []string{"-bench", "-connect", serve(t, n), "-duration", "150ms", "-sessions", "20"}
 		status, out, errs := dcTest(t.Context(), append(args, try.args...)...)
-		n.mu.Lock() // a request may still be in flight
+		n.mu.Lock() // Lock the store before reading its fields, because the server may still be executing a request.
 		if n.shortest != try.shortest || n.longest != try.longest {
 			t.Errorf("%q: timeouts from %v to %v, want %v to %v (status %d)\n%s%s",
 				try.args, n.shortest, n.longest, try.shortest, try.longest, status, out, errs)
@@ -248,14 +248,14 @@ func TestInterruptedBench(t *testing.T) {
 	}
 }
 
-// An interruptingStore calls enough on every Add once it holds 100 sessions.
+// An interruptingStore is a store that calls its enough callback on every Add, once it holds at least 100 sessions.
 type interruptingStore struct {
 	*store.Memory
 	enough func()
 }
 
 func (i interruptingStore) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
-	if i.Len() >= 100 { // concurrent Adds may skip past exactly 100
+	if i.Len() >= 100 { // Compare with >=, because concurrent Adds may take the count past 100 in one step.
 		i.enough()
 	}
 	return i.Memory.Add(ctx, id, data, timeout)
@@ -348,8 +348,8 @@ func TestUsageErrors(t *testing.T) {
 	}
 }
 
-// TestEnvironmentOfTheOtherMode checks that environment variables for check mode do not cause a usage error with
-// -bench, and vice versa.
+// TestEnvironmentOfTheOtherMode checks that dc_test accepts environment variables meant for its other mode. The two
+// modes are the correctness check and the benchmark.
 func TestEnvironmentOfTheOtherMode(t *testing.T) {
 	t.Setenv("DC_TEST_CONNECT", "UNIX:/nobody/listens")
 	t.Setenv("DC_TEST_OPS", "1")

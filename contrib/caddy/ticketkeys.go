@@ -70,7 +70,7 @@ func (t *TicketKeys) Validate() error {
 	return nil
 }
 
-// A sharedKeys holds the keys of one key set, and the client that keeps them up to date.
+// A sharedKeys holds one named set of TLS session ticket keys, and the distcache client that keeps the keys up to date.
 type sharedKeys struct {
 	*tlsresume.Keys
 	cache *client.Client
@@ -79,9 +79,8 @@ type sharedKeys struct {
 // Destruct implements [caddy.Destructor].
 func (f *sharedKeys) Destruct() error { return errors.Join(f.Close(), f.cache.Close()) }
 
-// sets holds the key sets in use, and shares them between the Caddy configurations before and after a reload. The keys
-// therefore survive a reload while the cluster is unreachable, and keep rotating if Caddy rejects the new
-// configuration.
+// sets holds the ticket key sets in use, and keeps them across Caddy configuration reloads. A reload therefore works
+// while the cluster is unreachable. The keys also keep rotating if Caddy rejects the new configuration.
 var sets = caddy.NewUsagePool()
 
 func (t *TicketKeys) name() string { return t.Set + " " + t.Cache }
@@ -91,7 +90,7 @@ func (t *TicketKeys) Initialize(*caddytls.SessionTicketService) ([][32]byte, err
 	f, _, err := sets.LoadOrNew(t.name(), func() (caddy.Destructor, error) {
 		cache, err := client.New(t.Cache)
 		if err != nil {
-			return nil, fmt.Errorf("cache: %w", err)
+			return nil, fmt.Errorf("cannot create a distcache client for %q: %w", t.Cache, err)
 		}
 		return &sharedKeys{tlsresume.Follow(cache, t.Set, t.log), cache}, nil
 	})
@@ -113,7 +112,9 @@ func (t *TicketKeys) Next(done <-chan struct{}) <-chan [][32]byte {
 		defer sets.Delete(t.name())
 		ticks := time.NewTicker(pollInterval)
 		defer ticks.Stop()
-		var last [][32]byte // nil at first, because the keys may have changed since Initialize
+		// Last holds the keys most recently sent to Caddy. It starts as nil, so that a change since Initialize is not
+		// missed.
+		var last [][32]byte
 		for {
 			if now := t.keys.Current(); !slices.Equal(now, last) {
 				select {

@@ -72,7 +72,7 @@ func configuration(t *testing.T, dir, at, cache, set, certPEM, keyPEM string) []
 	return b
 }
 
-// resumes reports whether a TLS session negotiated with the server at from is resumed by the server at to.
+// resumes reports whether a TLS session started with one server (from) can be resumed with another server (to).
 func resumes(t *testing.T, from, to string) bool {
 	t.Helper()
 	cfg := &tls.Config{ServerName: "test", InsecureSkipVerify: true,

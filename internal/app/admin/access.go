@@ -24,8 +24,8 @@ func authorize(r *http.Request) *Error {
 		return nil
 	}
 	reading := r.Method == http.MethodGet || r.Method == http.MethodHead
-	// Prevent cross-site request forgery: a browser presents the admin's certificate even when another site's page
-	// makes the request.
+	// Refuse cross-origin requests, to prevent cross-site request forgery. A browser presents the admin's certificate
+	// even when another site's page makes the request.
 	if err := http.NewCrossOriginProtection().Check(r); err != nil {
 		return &Error{Code: http.StatusForbidden, Message: "cross-origin request refused"}
 	}

@@ -23,9 +23,9 @@ type fakeNode struct {
 	members []raftstore.Member
 	calls   chan string
 	err     error
-	block   chan struct{} // if set, changes block until it is closed or they are canceled
+	block   chan struct{} // If block is set, requests to change the node wait until it is closed or they are canceled.
 
-	Sessions // nil unless the test uses sessions
+	Sessions // Sessions handles the requests about stored sessions. It is nil in tests that make none.
 }
 
 func (f *fakeNode) Status() raftstore.Status { return f.status }
@@ -113,8 +113,8 @@ func TestReading(t *testing.T) {
 	}
 }
 
-// changes lists the client calls that change a node or its cluster, each with the description that fakeNode records for
-// it.
+// changes lists the Client calls that change a node or its cluster. Each entry includes the description that fakeNode
+// should record for the call.
 var changes = []struct {
 	call func(context.Context, *Client) error
 	note string
@@ -261,7 +261,7 @@ func TestOneChangeAtATime(t *testing.T) {
 
 func TestShutdownAbortsChange(t *testing.T) {
 	node := newFake()
-	node.block = make(chan struct{}) // never closed
+	node.block = make(chan struct{}) // The channel is never closed, so the node blocks until the request is canceled.
 	s, client := serve(t, node, "unix")
 	first := make(chan error, 1)
 	go func() { first <- client.Leave(context.Background()) }()
@@ -278,7 +278,7 @@ func TestShutdownAbortsChange(t *testing.T) {
 // hour.
 func TestShutdownCancelsCompact(t *testing.T) {
 	node := newFake()
-	node.block = make(chan struct{}) // never closed
+	node.block = make(chan struct{}) // The channel is never closed, so the node blocks until the request is canceled.
 	s, client := serve(t, node, "unix")
 	first := make(chan error, 1)
 	go func() { first <- compactCall(context.Background(), client) }()

@@ -62,7 +62,8 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 func (c *Client) Status(ctx context.Context) (raftstore.Status, error) {
 	var reply struct {
 		raftstore.Status
-		Servers json.RawMessage `json:"servers"` // present only in a dc_client's response
+		// Servers is present only if the response comes from a dc_client, which is how a proxy is detected.
+		Servers json.RawMessage `json:"servers"`
 	}
 	err := c.call(ctx, http.MethodGet, statusPath, nil, &reply)
 	switch {
@@ -86,7 +87,8 @@ func (c *Client) Members(ctx context.Context) (members []raftstore.Member, err e
 func (c *Client) Overview(ctx context.Context) (Overview, error) {
 	var reply struct {
 		Overview
-		Servers json.RawMessage `json:"servers"` // present only in a dc_client's response
+		// Servers is present only if the response comes from a dc_client, which is how a proxy is detected.
+		Servers json.RawMessage `json:"servers"`
 	}
 	err := c.call(ctx, http.MethodGet, "/v1/overview", nil, &reply)
 	if err == nil && reply.Servers != nil {
@@ -95,8 +97,8 @@ func (c *Client) Overview(ctx context.Context) (Overview, error) {
 	return reply.Overview, err
 }
 
-// Join asks the node to join the cluster that peers belong to. If discard is set, the node deletes its own data to do
-// so.
+// Join asks the node to join an existing cluster. peers holds addresses of that cluster's nodes. If discard is set, the
+// node deletes its own data in order to join.
 func (c *Client) Join(ctx context.Context, peers []string, discard bool) error {
 	return c.call(ctx, http.MethodPost, "/v1/join", joinRequest{peers, discard}, nil)
 }
@@ -243,7 +245,7 @@ func readResponse(ctx context.Context, resp *http.Response, into any) error {
 		return nil
 	}
 	if err := json.Unmarshal(reply, into); err != nil {
-		return fmt.Errorf("%w: %w", ErrNotAdmin, err)
+		return fmt.Errorf("%w: cannot decode the response as JSON: %w", ErrNotAdmin, err)
 	}
 	return nil
 }
@@ -252,8 +254,9 @@ func readResponse(ctx context.Context, resp *http.Response, into any) error {
 // captures the field's name.
 var unknownField = regexp.MustCompile(`unknown field "(\w+)"`)
 
-// explainUnsupported returns an error that says the node's version does not support the route or field named what. If
-// the node's status is unavailable, it returns the original error, why.
+// explainUnsupported returns an error saying that the node's version does not support a feature. what names the
+// unsupported route or request field. If the node's version cannot be fetched, explainUnsupported returns why, the
+// original error.
 func (c *Client) explainUnsupported(ctx context.Context, what string, why error) error {
 	s, err := c.Status(ctx)
 	switch {
@@ -267,8 +270,8 @@ func (c *Client) explainUnsupported(ctx context.Context, what string, why error)
 		"version."}
 }
 
-// transportError strips the URL from an HTTP client error, because that URL is internal and the operator never typed
-// it. It wraps the error in ErrNotAdmin unless the dial failed or ctx is done.
+// transportError removes the URL from an HTTP client error, because the operator never typed that URL. It also wraps
+// the error in ErrNotAdmin, unless the dial failed or ctx is done.
 func transportError(ctx context.Context, err error) error {
 	var outer *url.Error
 	if errors.As(err, &outer) {

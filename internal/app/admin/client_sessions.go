@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// Flush deletes all of the cluster's sessions, or all of its records if records is set. It returns the number of
-// entries deleted.
+// Flush deletes all of the cluster's TLS sessions. If records is set, it deletes all records (Redis and memcached keys)
+// instead. It returns the number of entries deleted.
 func (c *Client) Flush(ctx context.Context, records bool) (dropped int, err error) {
 	var reply flushResponse
 	err = c.call(ctx, http.MethodPost, "/v1/flush", flushRequest{records}, &reply)

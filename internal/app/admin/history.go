@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// historyStep is the interval between samples. It equals the period covered by a raftstore.Recent, so that the
-	// samples leave no gaps.
+	// historyStep is the interval between two samples of the cluster's statistics. Each sample (a raftstore.Recent)
+	// covers exactly this long, so the history has no gaps.
 	historyStep = 5 * time.Second
 	// historyLength is the number of samples in an hour.
 	historyLength = int(time.Hour / historyStep)
@@ -76,7 +76,7 @@ func (s *Server) sample(ctx context.Context) clusterSample {
 	ctx, cancel := context.WithTimeout(ctx, historyStep)
 	defer cancel()
 	members, err := s.node.Members(ctx)
-	if err != nil || len(members) == 0 { // without a cluster, record only this node
+	if err != nil || len(members) == 0 { // If there is no member list, sample only this node.
 		own := s.node.Status()
 		members = []raftstore.Member{{Name: own.Node, Process: own.Process}}
 	}

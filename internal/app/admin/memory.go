@@ -22,7 +22,8 @@ type Memory struct {
 	Version  string     // version of dc_server
 	Started  time.Time
 	Recent   func() *raftstore.Recent // returns recent load statistics; may be nil
-	Records  store.Keyspace           // if nil, the routes for records are not served
+	// Records holds the Redis and memcached keys. If it is nil, the /v1/records routes are not served.
+	Records store.Keyspace
 }
 
 // Status returns the server's status. The fields that describe a cluster are left empty.

@@ -19,7 +19,8 @@ type Overview struct {
 	Version string `json:"version,omitempty"`
 	Leader  string `json:"leader,omitempty"` // empty if there is no leader
 	Term    uint64 `json:"term"`
-	Summary string `json:"summary"` // result of ServiceState; older nodes omit it
+	// Summary says whether the cluster is serving (see ServiceState). Older nodes omit it.
+	Summary string `json:"summary"`
 	// Problems lists the cluster's problems, starting with the most likely cause of failed or slow requests. It is
 	// empty if the cluster is healthy.
 	Problems []loadstats.Problem `json:"problems"`
@@ -27,8 +28,8 @@ type Overview struct {
 	Slowest  []loadstats.Slow    `json:"slowest"` // slowest requests of the last minute
 }
 
-// These problem kinds are derived from the members' load statistics. They appear in an Overview, but not in the result
-// of Problems.
+// These constants are the kinds of problem that are diagnosed from load statistics. Only an Overview reports them; the
+// function Problems does not.
 const (
 	kindFailures       = "failures"
 	kindDominantClient = "client"
@@ -47,18 +48,20 @@ var kindsByUrgency = []string{kindDiverged, NoLeader, kindUnreachable, NotReady,
 const (
 	// maxFailureRatio is the fraction of requests that may fail before that is reported as a problem.
 	maxFailureRatio = 0.01
-	// highCPUWaitRatio is the fraction of its runnable time spent waiting for a CPU at which a node may be starved.
+	// highCPUWaitRatio is a threshold for CPU starvation. A node may be starved if it spends at least this fraction of
+	// its runnable time waiting for a CPU.
 	highCPUWaitRatio = 0.5
-	// highCPUUsage is the number of CPU cores at which dc_server counts as heavily loaded.
+	// highCPUUsage is the CPU usage, in cores, from which dc_server counts as heavily loaded.
 	highCPUUsage = 0.5
-	// dominantClientShare is the fraction of a CPU-starved node's requests at which a single client is named as the
-	// cause.
+	// dominantClientShare is the fraction of a node's requests that one client must send to be named as the cause of
+	// the node's CPU shortage.
 	dominantClientShare = 0.75
-	// slowResponse is the p99 latency, or the round-trip time to a quorum, at which a node counts as slow.
+	// slowResponse is the latency from which a node counts as slow. It applies to the p99 request latency and to the
+	// round trip to a quorum.
 	slowResponse = 10 * time.Millisecond
 	// slowSync is the fsync latency of the Raft log at which a disk counts as slow.
 	slowSync = 20 * time.Millisecond
-	// slowdownFactor is the ratio at which one latency counts as much worse than another.
+	// slowdownFactor is how many times larger one latency must be than another to count as much worse.
 	slowdownFactor = 4
 	// slowRound is the leader's round-trip time to a quorum at which the network is suspected of being slow.
 	slowRound = 20 * time.Millisecond
@@ -79,7 +82,8 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 		performance := performanceProblems(&judged[i], members)
 		o.Problems = append(o.Problems, performance...)
 		if slices.ContainsFunc(performance, func(p loadstats.Problem) bool { return p.Kind == kindSlowDisk }) {
-			judged[i].DiskSlow = "" // avoid reporting the slow disk twice
+			// Clear the member's own slow-disk warning, because performanceProblems has already reported the disk.
+			judged[i].DiskSlow = ""
 		}
 	}
 	o.Summary, o.Slowest = o.ServiceState(), slowestRequests(o.Members)
@@ -150,15 +154,17 @@ func performanceProblems(m *raftstore.Member, members []raftstore.Member) (found
 	return found
 }
 
-// cpuStarved reports whether a node is slow because it lacks CPU time. The node must spend much of its time waiting for
-// a CPU, and also either use a lot of CPU or respond slowly.
+// cpuStarved reports whether the statistics r show a node that is short of CPU time. Two conditions must hold: the node
+// often waits for a CPU, and it either uses a lot of CPU or responds slowly.
 func cpuStarved(r *raftstore.Recent) bool {
 	return r.Waits >= highCPUWaitRatio && (r.Processors >= highCPUUsage || seconds(max(r.P99, r.Round)) >= slowResponse)
 }
 
-// waitsForVoters reports whether the leader waits for a quorum longer than the members' disks and CPUs can explain,
-// which suggests a slow network. If a member is short of CPU, the wait must far exceed the slowest fsync, because CPU
-// starvation inflates both measurements.
+// waitsForVoters reports whether the network seems to slow down replication. That is the case if the leader waits long
+// for a quorum, and no member has a slow disk.
+//
+// CPU starvation lengthens both that wait and every fsync. So if a member is short of CPU, the wait must also be much
+// longer than the slowest fsync.
 func waitsForVoters(leader *raftstore.Member, members []raftstore.Member) bool {
 	if leader.Role != raftstore.RoleLeader || seconds(leader.Recent.Round) < slowRound {
 		return false
@@ -175,8 +181,10 @@ func waitsForVoters(leader *raftstore.Member, members []raftstore.Member) bool {
 	return !short || sync > 0 && leader.Recent.Round >= slowdownFactor*sync
 }
 
-// syncsSlowly reports whether the member m has a slow disk. CPU starvation makes an fsync look slow on any disk. So if
-// m is short of CPU, its fsync must also be much slower than on another voter that is similarly starved.
+// syncsSlowly reports whether member m has a slow disk, judging by its fsync latency.
+//
+// CPU starvation makes an fsync look slow on any disk. So if m is short of CPU, it is compared with other voters that
+// are also short of CPU. Its fsync must be much slower than on one of them.
 func syncsSlowly(m *raftstore.Member, members []raftstore.Member) bool {
 	if m.Recent == nil || seconds(m.Recent.LogSync) < slowSync {
 		return false
@@ -188,8 +196,8 @@ func syncsSlowly(m *raftstore.Member, members []raftstore.Member) bool {
 	})
 }
 
-// slowDiskImpact describes how the disk of the member slow affects writes. A write needs the leader's disk and the
-// disks of a quorum.
+// slowDiskImpact returns text that says how one member's slow disk affects writes. A write must reach the leader's disk
+// and the disks of a quorum.
 func slowDiskImpact(slow *raftstore.Member, members []raftstore.Member) string {
 	voters, fast := 0, []string{}
 	for i := range members {

@@ -11,9 +11,10 @@ import (
 
 // These are the values of a problem's Kind field. They appear in JSON output and must not change.
 const (
-	NoLeader        = "no-leader"
-	NotReady        = "not-ready" // the queried node is not ready
-	kindDiverged    = "diverged"  // the members' data differs
+	NoLeader = "no-leader"
+	// NotReady means that the node that was asked for its problems fails its readiness check.
+	NotReady        = "not-ready"
+	kindDiverged    = "diverged" // the members' data differs
 	kindClock       = "clock"
 	kindUnreachable = "unreachable"
 	kindNotServing  = "state" // a member does not vote, is not ready, or has no leader
@@ -79,7 +80,8 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 		if !m.Voter {
 			add(kindNotServing, "it does not vote")
 		}
-		if m.Reason != "" && m.Name != s.Node { // the queried node's readiness is reported separately
+		// Report a member that is not ready. Skip the local node, whose readiness is reported separately.
+		if m.Reason != "" && m.Name != s.Node {
 			add(kindNotServing, "it is not ready: %s", m.Reason)
 		}
 	case raftstore.RoleCandidate:
@@ -92,7 +94,8 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 	if m.Divergence != "" {
 		add(kindDiverged, "the members' data has diverged: %s", m.Divergence)
 	}
-	if m.Lag > MaxLag && m.Reason == "" { // older versions do not report lag as a reason
+	// Report a lagging member that gives no reason for being unready. Older versions do not report their own lag.
+	if m.Lag > MaxLag && m.Reason == "" {
 		add(kindLag, "%d log entries behind", m.Lag)
 	}
 	if m.Certificate != "" && m.Expires != nil &&
@@ -149,8 +152,9 @@ func WhyNoLeader(s raftstore.Status, members []raftstore.Member) string {
 	return joining
 }
 
-// Level describes the cluster's format level, which is the version of the data formats that it writes, and what
-// prevents the level from rising. It returns "" if the cluster is at the first level and no upgrade is pending.
+// Level returns text that describes the cluster's format level, which is the version of the data formats that it
+// writes. The text also says what blocks an upgrade to a higher level. Level returns "" if the cluster is at the lowest
+// level and no upgrade is pending.
 func Level(s raftstore.Status) string {
 	switch {
 	case s.LevelHeld != "":

@@ -18,10 +18,12 @@ var ErrProxy error = fmt.Errorf("%w: this address belongs to a dc_client", errNo
 
 // A Proxy is the status of a dc_client, as reported by its admin listener.
 type Proxy struct {
-	Summary  string              `json:"summary,omitempty"` // result of ServiceState; older proxies omit it
+	// Summary says whether the proxy is serving (see ServiceState). Older proxies omit it.
+	Summary  string              `json:"summary,omitempty"`
 	Problems []loadstats.Problem `json:"problems"`
-	Recent   *loadstats.Recent   `json:"recent,omitempty"` // nil for version 0.1.0
-	Servers  []ProxyServer       `json:"servers"`          // in order of preference
+	// Recent holds the proxy's load statistics. It is nil for version 0.1.0, which does not report them.
+	Recent  *loadstats.Recent `json:"recent,omitempty"`
+	Servers []ProxyServer     `json:"servers"` // in order of preference
 	// Refused counts requests that failed with DISCONNECTED because no server was available.
 	Refused uint64 `json:"refused"`
 	Again   uint64 `json:"again"` // number of retried requests
@@ -44,7 +46,7 @@ type ProxyServer struct {
 // Proxy returns the status of the connected dc_client and its upstream servers.
 func (c *Client) Proxy(ctx context.Context) (p Proxy, err error) {
 	err = c.call(ctx, http.MethodGet, "/v1/overview", nil, &p)
-	if errors.Is(err, ErrProxy) { // version 0.1.0 has no /v1/overview
+	if errors.Is(err, ErrProxy) { // The listener is a dc_client without the /v1/overview route, such as version 0.1.0.
 		err = c.call(ctx, http.MethodGet, statusPath, nil, &p)
 		if !slices.ContainsFunc(p.Servers, func(s ProxyServer) bool { return s.State == "ready" }) {
 			p.Problems = []loadstats.Problem{{Kind: "no-server", Text: "no server is available"}}

@@ -15,7 +15,7 @@ import (
 
 // A Record describes one Redis or memcached key and, optionally, its value.
 type Record struct {
-	Key     string     `json:"key"` // hex-encoded
+	Key     string     `json:"key"` // Key is the record's key, in hex.
 	Type    string     `json:"type"`
 	Expires *time.Time `json:"expires,omitempty"`
 	Size    *int       `json:"size,omitempty"` // value size in bytes; omitted in listings
@@ -31,12 +31,12 @@ type RecordList struct {
 type (
 	recordsRequest struct {
 		DB     uint8  `json:"db"`
-		Prefix string `json:"prefix,omitempty"` // hex-encoded
+		Prefix string `json:"prefix,omitempty"` // Prefix restricts the list to keys that start with it. It is in hex.
 		Limit  int    `json:"limit"`
 	}
 	recordRequest struct {
 		DB   uint8  `json:"db"`
-		Key  string `json:"key"` // hex-encoded
+		Key  string `json:"key"` // Key is the record's key, in hex.
 		Data bool   `json:"data,omitempty"`
 	}
 )

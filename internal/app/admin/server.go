@@ -28,15 +28,17 @@ const (
 
 // A Server serves the admin API for one node. It can serve several listeners concurrently.
 type Server struct {
-	node          Node
-	log           *slog.Logger
-	mux           *http.ServeMux
-	http          *httpd.Server
-	changeCtx     context.Context // context of changes; canceled when Shutdown returns
+	node Node
+	log  *slog.Logger
+	mux  *http.ServeMux
+	http *httpd.Server
+	// changeCtx is the parent context of requests that change the cluster. It is canceled when Shutdown returns.
+	changeCtx     context.Context
 	cancelChanges context.CancelFunc
-	readCtx       context.Context // context of requests that are safe to abort; canceled when Shutdown starts
-	cancelReads   context.CancelFunc
-	changeMu      sync.Mutex // held during a membership or leadership change
+	// readCtx is the parent context of requests that are safe to abort. It is canceled when Shutdown starts.
+	readCtx     context.Context
+	cancelReads context.CancelFunc
+	changeMu    sync.Mutex // held during a membership or leadership change
 
 	recorder recorder // samples collected by RecordHistory
 }
@@ -110,7 +112,9 @@ func (s *Server) join(ctx context.Context, req joinRequest) error {
 		return badRequest("join needs the address of at least one peer")
 	}
 	err := s.node.Join(ctx, req.Peers, req.Discard)
-	if errors.Is(err, raftstore.ErrNoLeader) { // the error is about the cluster being joined, not this one
+	// It is the cluster being joined that has no leader. Return a plain error, so that no hint about this node's own
+	// cluster is added.
+	if errors.Is(err, raftstore.ErrNoLeader) {
 		return &Error{Code: http.StatusConflict, Message: err.Error()}
 	}
 	return err
@@ -133,11 +137,13 @@ func (s *Server) remove(ctx context.Context, req removeRequest) error {
 // checkNodeIsDown returns an error if the named member still responds. A running node should leave by itself, because a
 // removed node keeps running until it notices the removal.
 func (s *Server) checkNodeIsDown(ctx context.Context, name string) error {
-	members, _ := s.node.Members(ctx) // on error, the removal itself will fail and report it
+	// Ignore the error: if the members cannot be listed, the removal fails too and reports the cause.
+	members, _ := s.node.Members(ctx)
 	for _, m := range members {
 		if m.Name == name && m.Error == "" && m.Role != raftstore.RoleUnreachable {
 			hint := fmt.Sprintf("Run \"dc_admin leave\" on %s itself.", name)
-			if m.Role != raftstore.RoleLeader { // a leader cannot remove itself
+			// Suggest -force only if the node is not the leader, because a leader cannot remove itself.
+			if m.Role != raftstore.RoleLeader {
 				hint += " On the leader, -force removes it anyway."
 			}
 			return &Error{Code: http.StatusConflict, Message: fmt.Sprintf("%s is still running, in "+
@@ -197,9 +203,9 @@ func (s *Server) compact(ctx context.Context, _ compactRequest) (any, error) {
 	return s.node.Compact(ctx)
 }
 
-// operationHandler returns an HTTP handler that decodes a JSON request, logs it, runs call, and sends the result. The
-// context passed to call derives from parent and expires after timeout. It is not tied to the client's connection, so
-// that a disconnect does not leave an operation half done.
+// operationHandler returns an HTTP handler that decodes a JSON request, logs it, runs call, and sends the result. call
+// gets a context that derives from parent and expires after timeout. A client disconnect does not cancel that context,
+// so the operation is not left half done.
 func operationHandler[T any](s *Server, parent context.Context, timeout time.Duration,
 	call func(context.Context, T) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {

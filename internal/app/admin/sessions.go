@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Sessions is the part of [Node] that reads and changes the stored data. The rules for Node's errors apply.
+// Sessions is the part of [Node] that reads and changes the stored data. Its error messages are shown to the operator,
+// so they must not contain session data.
 type Sessions interface {
 	// Backup writes a backup of all sessions and records to w.
 	Backup(ctx context.Context, w io.Writer) error
@@ -50,11 +51,12 @@ type (
 	}
 	backupRequest  struct{}
 	sessionRequest struct {
-		ID   string `json:"id"` // hex-encoded
+		ID   string `json:"id"` // ID is the session ID, in hex.
 		Data bool   `json:"data,omitempty"`
 	}
 	sessionsRequest struct {
-		Prefix string `json:"prefix,omitempty"` // hex-encoded
+		// Prefix restricts the list to session IDs that start with it. It is in hex.
+		Prefix string `json:"prefix,omitempty"`
 		Limit  int    `json:"limit"`
 		Data   bool   `json:"data,omitempty"`
 	}
@@ -65,7 +67,7 @@ type (
 	}
 )
 
-// String formats the request for the audit log. It truncates the ID, because the full ID is what a client presents to
+// String formats the request for the audit log. It truncates the session ID, because a client uses the full ID to
 // resume the session.
 func (r sessionRequest) String() string {
 	return fmt.Sprintf("{ID:%s Data:%t}", truncateID(r.ID), r.Data)
@@ -210,7 +212,8 @@ type idleTimeoutStream struct {
 func (p *idleTimeoutStream) Write(b []byte) (int, error) {
 	_ = p.control.SetWriteDeadline(time.Now().Add(transferIdleTimeout))
 	n, err := p.w.Write(b)
-	if p.bytes == 0 && err == nil { // flush early, so that the client gets the headers even if we abort
+	// Flush after the first write, so that the client gets the HTTP headers even if the transfer is aborted later.
+	if p.bytes == 0 && err == nil {
 		err = p.control.Flush()
 	}
 	p.bytes += int64(n)

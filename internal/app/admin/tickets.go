@@ -30,7 +30,7 @@ type TicketKey struct {
 
 type (
 	ticketsRequest struct {
-		Name string `json:"name,omitempty"` // empty selects all sets
+		Name string `json:"name,omitempty"` // Name is the name of a ticket key set. An empty name selects all sets.
 	}
 	ticketsCreateRequest struct {
 		Name  string `json:"name"`
@@ -54,7 +54,8 @@ func (s *Server) handleTickets() {
 			sets, err := ticketSets(ctx, lister, req.Name)
 			return sets, ticketSetError(err)
 		}))
-	s.mux.HandleFunc("GET /v1/tickets", func(w http.ResponseWriter, r *http.Request) { // used by the web page
+	// The status page uses this GET route to list the ticket key sets.
+	s.mux.HandleFunc("GET /v1/tickets", func(w http.ResponseWriter, r *http.Request) {
 		sets, err := ticketSets(r.Context(), lister, "")
 		if err != nil {
 			respondError(w, s.explainNoLeader(r.Context(), err))

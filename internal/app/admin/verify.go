@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// verifyTimeout limits the duration of "dc_admin verify", because every member keeps a read transaction open until it
-// finishes.
+// verifyTimeout limits the duration of "dc_admin verify". A limit is needed because every member keeps a read
+// transaction open during the verification.
 const verifyTimeout = time.Hour
 
 // A Verifier is a Node that can compare the contents of its cluster's members.

@@ -7,9 +7,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// Votes describes whether members can elect a leader: which voters respond, and how many a quorum needs. A voter that
-// has lost its data directory does not count as responding. If such losses make a quorum impossible, the text also
-// explains how to recover.
+// Votes returns text that says whether members can elect a leader: which voters respond, and how many a quorum needs. A
+// voter that has lost its data directory does not count as responding. If too many voters have lost their data, the
+// text also explains how to recover.
 func Votes(members []raftstore.Member) string {
 	var up, down, lost []string
 	for _, m := range members {

@@ -24,8 +24,8 @@ func ParseAddress(text string) (wire.Address, error) {
 	return wire.ParseAddress(text)
 }
 
-// isHostPort reports whether text has the form HOST:PORT with no prefix such as IP:. Text like TCP:9001 is treated as
-// an invalid prefix and not as a host named TCP, which gives a clearer error than a failed DNS lookup.
+// isHostPort reports whether text has the form HOST:PORT, with no prefix such as IP:. It returns false for text like
+// TCP:9001. The user then gets an error about an invalid prefix, not a failed DNS lookup of a host named TCP.
 func isHostPort(text string) bool {
 	host, port, err := net.SplitHostPort(text)
 	return err == nil && port != "" && strings.Trim(port, "0123456789") == "" && !strings.Contains(host, "/") &&
@@ -72,13 +72,15 @@ func ParseHostPort(text string, optionalHost bool) (string, error) {
 	return hostPort, nil
 }
 
-// Addresses adds a repeatable flag, and optional aliases for it, that appends addresses to *p. One value may list
-// several addresses, separated by commas or white space. A socket path on the command line or in quotes may itself
-// contain commas and white space, so there they separate addresses only if another address follows.
+// Addresses adds a repeatable flag that appends addresses to *p. aliases are other names for the flag.
+//
+// One value may list several addresses, separated by commas or white space. On the command line or in quotes, a socket
+// path may itself contain those characters. There they act as separators only if another address follows.
 func (s *Set) Addresses(p *[]wire.Address, name, usage string, aliases ...string) {
-	var from source // the source that supplied the addresses in *p
+	var from source // from records whether the addresses in *p came from the command line, the environment or the file.
 	add := func(text string) (err error) {
-		if len(*p) > 0 && from != s.source { // already set through an alias by a higher-precedence source
+		// Ignore this value if a source with higher precedence has already set the flag under another of its names.
+		if len(*p) > 0 && from != s.source {
 			return nil
 		}
 		from = s.source

@@ -7,19 +7,20 @@ import (
 	"strings"
 )
 
-// completeFlag is the hidden flag that the shell completion scripts pass to a tool to get completion candidates. It is
-// followed by the words typed so far; the last word is the prefix to complete.
+// completeFlag is the hidden flag with which a shell completion script asks a tool for candidates. The script passes
+// the words typed so far after the flag. The last word is the prefix to complete.
 const completeFlag = "-complete"
 
 // A Completer supplies the shell completion rules of a tool that has subcommands.
 type Completer struct {
 	// Operands returns the candidates for the next operand, given the operands already typed.
 	Operands func(before []string) []string
-	// Refuses reports whether flag is invalid for the subcommand that operands name.
+	// Refuses reports whether flag is invalid for a subcommand. operands holds the words that name the subcommand.
 	Refuses func(operands []string, flag string) bool
 }
 
-// shellCompletions maps a flag's argument placeholder to a marker that tells the shell to complete the value itself.
+// shellCompletions maps an argument placeholder, such as DIR, to a marker, such as ":dirs". The marker tells the shell
+// to complete the value itself.
 var shellCompletions = map[string]string{"DIR": ":dirs", "FILE": ":files", "PATH": ":files", "USER": ":users",
 	"GROUP": ":groups"}
 

@@ -77,7 +77,8 @@ func testZshCompletion(t *testing.T, dir string, env []string) {
 	}
 	for _, try := range completionCases {
 		if try.want == "" || strings.Contains(try.want, " ") {
-			continue // only a unique match completes the line
+			// Skip cases without exactly one candidate, because zsh completes the line only for a unique match.
+			continue
 		}
 		cmd := exec.Command(zsh, "-f", "-c", `zmodload zsh/zpty
 			zpty shell zsh -f -i

@@ -77,7 +77,8 @@ var ErrAlreadyReported = errors.New("error already reported")
 // SIGTERM, passes the error to [Exit], and returns the exit status. A second signal kills the process immediately.
 func Main(program string, run func(ctx context.Context, args []string, stdout, stderr io.Writer) error) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // restore default handling for the second signal
+	// After the first signal, restore default signal handling, so that a second signal kills the process.
+	context.AfterFunc(ctx, stop)
 	return Exit(program, run(ctx, os.Args[1:], os.Stdout, os.Stderr), os.Stderr)
 }
 
@@ -123,12 +124,13 @@ type Set struct {
 	groups   []*group
 	flags    map[string]*value
 	file     string
-	template bool   // -settings was given: print a configuration template and exit
-	source   source // the source that is currently being parsed
+	template bool // -settings was given: print a configuration template and exit
+	// source is the input that is being parsed: the command line, the environment or the configuration file.
+	source source
 }
 
-// A source identifies where a setting came from. The constants are listed from highest to lowest precedence, after the
-// zero value, which means that the flag is not set.
+// A source identifies where a setting came from: the command line, the environment or the configuration file. The zero
+// value means that the flag is not set. The other values are in order of decreasing precedence.
 type source int
 
 const (
@@ -164,9 +166,10 @@ func (s *Set) File() {
 // Call it after Parse.
 func (s *Set) Given(name string) bool { return s.flags[name] != nil && s.flags[name].from != nowhere }
 
-// OnCommandLine reports whether the named flag was set on the command line. Call it after Parse. A tool with
-// subcommands uses it to reject the flags of other subcommands, which are a mistake on the command line but harmless in
-// the environment or a file.
+// OnCommandLine reports whether the named flag was set on the command line. Call it after Parse.
+//
+// A tool with subcommands uses it to reject flags that belong to another subcommand. Such flags are a mistake on the
+// command line, but harmless in the environment or a file.
 func (s *Set) OnCommandLine(name string) bool {
 	return s.flags[name] != nil && s.flags[name].from == commandLine
 }
@@ -313,10 +316,12 @@ func (s *Set) parseEnv() error {
 	return nil
 }
 
-// set assigns each of values to flag f, and records the source that is currently being parsed as the flag's source.
+// set assigns each of values to flag f. It also records whether they came from the command line, the environment or the
+// configuration file.
 func (s *Set) set(f *value, values ...string) error {
 	for _, val := range values {
-		if strings.Contains(f.arg, "|") { // choice flags are case-insensitive
+		// A flag with a fixed list of choices, shown as a|b in the help, is case-insensitive.
+		if strings.Contains(f.arg, "|") {
 			val = strings.ToLower(val)
 		}
 		f.from = s.source

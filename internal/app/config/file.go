@@ -69,7 +69,8 @@ func (v *value) read(raw string) (values []string, err error) {
 	if v.isList {
 		return textfile.Fields(raw)
 	}
-	if !v.freeText && !strings.Contains(raw, "/") { // not a file name
+	// Convert the value to ASCII, unless it may be a file name or other free text.
+	if !v.freeText && !strings.Contains(raw, "/") {
 		raw = textfile.ToASCII(raw)
 	}
 	raw = strings.TrimSpace(raw)
@@ -86,10 +87,12 @@ func (v *value) read(raw string) (values []string, err error) {
 	return []string{val}, nil
 }
 
-// resolveAmbiguousPath chooses between two readings of a path setting: raw, the literal text, and meant, the text
-// without quotes and comments. err is the error from parsing raw. Version 0.1.0 treated quotes and comments as part of
-// the name, so a directory with the literal name may hold all the data. If such a file exists and both readings are
-// valid, the user must choose, unless the program creates the file itself.
+// resolveAmbiguousPath decides whether quotes and comments in a path setting are part of the file name. raw is the
+// literal text, meant is the text without quotes and comments, and err is the error from parsing raw.
+//
+// Version 0.1.0 used the literal text, so a directory with that name may hold all the data. If a file named raw exists
+// and err is nil, resolveAmbiguousPath returns an error that asks the user to choose. The exception is a file that the
+// program creates itself.
 func (v *value) resolveAmbiguousPath(raw, meant string, err error) (string, error) {
 	_, missing := os.Lstat(raw)
 	switch {
@@ -97,7 +100,8 @@ func (v *value) resolveAmbiguousPath(raw, meant string, err error) (string, erro
 		return meant, err
 	case err != nil:
 		return raw, nil
-	case v.arg == "PATH": // the program creates this file itself
+	// The program creates this file itself, so it can safely ignore an old file with the literal name.
+	case v.arg == "PATH":
 		return meant, nil
 	}
 	return "", fmt.Errorf("is ambiguous, because a file or directory exists with the literal name %q: to use that "+

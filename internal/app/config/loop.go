@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// CheckNoLoop returns a usage error if one of servers is an address that the tool itself listens on. The tool would
-// otherwise forward every request to itself in an endless loop.
+// CheckNoLoop returns a usage error if the tool is configured to forward requests to itself, which would loop forever.
+// That is the case if an address in servers is also one of the listen addresses.
 func CheckNoLoop(listen []ListenAddr, servers []wire.Address) error {
 	for _, s := range servers {
 		for _, l := range listen {

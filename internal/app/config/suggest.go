@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Nearest returns the name that typed is most likely a misspelling or an abbreviation of. It returns "" if no name is
-// close. Of equally close names, it returns the first.
+// Nearest returns the element of names that is closest to typed, allowing for misspellings and abbreviations. It
+// returns "" if no name is close. In a tie, it returns the earlier name.
 func Nearest(typed string, names []string) string {
 	const minPrefix = 3
 	typed = strings.ToLower(typed)
@@ -53,7 +53,7 @@ func editDistance(a, b string) int {
 	return d[len(a)][len(b)]
 }
 
-// nearestFlag returns the flag name that typed is most likely a misspelling of, or "" if there is none.
+// nearestFlag returns the flag name that is closest to the misspelled name typed, or "" if no name is close.
 func (s *Set) nearestFlag(typed string) string {
 	return Nearest(typed, append(slices.Sorted(maps.Keys(s.flags)), "help", "version"))
 }

@@ -35,8 +35,8 @@ const templateStart = `# Configuration file for dc_tool. Each setting is shown c
 #dir DIR
 `
 
-// TestTemplate checks that loading the output of -settings leaves every setting at its default, both as printed and
-// after uncommenting the lines that show a default.
+// TestTemplate checks that the configuration template printed by -settings changes no setting when it is loaded. The
+// same must hold after uncommenting the lines that show a default.
 func TestTemplate(t *testing.T) {
 	_, set := newSettings()
 	var out bytes.Buffer

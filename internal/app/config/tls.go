@@ -18,10 +18,12 @@ type TLS struct {
 	server string
 	allow  []string
 	min    string
-	source *tlsconf.Source // nil before Load, or if no certificates are configured
-	log    *slog.Logger    // nil until Load
+	// source provides the loaded certificates. It is nil before Load, or if no certificates are configured.
+	source *tlsconf.Source
+	log    *slog.Logger // log receives warnings about the certificates. Load sets it.
 
-	hostErr error // error for the first listener whose host the certificate does not cover
+	// hostErr is set if the certificate does not cover a listener's host name. It describes the first such listener.
+	hostErr error
 }
 
 // TLS adds the certificate flags. If listens is true, it also adds -tls-allow, which applies only to listeners.
@@ -88,8 +90,9 @@ func (t *TLS) Load(user int, log *slog.Logger) error {
 	return nil
 }
 
-// UnusableFile wraps err, a problem with the file that flag names, in a usage error and adds advice if there is any. It
-// returns nil if err is nil. A usage error tells the service manager that restarting would not help.
+// UnusableFile returns a usage error saying that the file given with flag is unusable because of err. It adds advice if
+// there is any, and returns nil if err is nil. The exit status of a usage error tells the service manager that
+// restarting would not help.
 func UnusableFile(flag string, err error) error {
 	if err == nil {
 		return nil
@@ -179,8 +182,8 @@ func (t *TLS) checkHost(flag string, a wire.Address) {
 	}
 }
 
-// CheckHosts returns an error if ConfigureListeners found a listener whose host the certificate is not valid for. A
-// normal start only warns about this, but -check fails.
+// CheckHosts returns an error if the certificate does not cover the host name of every TLS listener. Call it after
+// ConfigureListeners. A normal start only warns about such a mismatch, but -check fails.
 func (t *TLS) CheckHosts() error { return t.hostErr }
 
 // CanConnect returns an error if servers contains a TLS address and the local certificate cannot be used as a client

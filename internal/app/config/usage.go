@@ -22,7 +22,8 @@ func (s *Set) Usage(w io.Writer) {
 	s.Flags(w)
 	example := s.Variable(s.groups[0].flags[0].name)
 	flag := "Flags"
-	if s.Completer.Refuses != nil { // with subcommands, only global flags are read from the environment
+	// A tool with subcommands reads only its global flags from the environment, so the help says "Global flags".
+	if s.Completer.Refuses != nil {
 		flag = "Global flags"
 	}
 	last := flag + " can also be set with environment variables such as " + example

@@ -20,16 +20,18 @@ type value struct {
 	defaultText string // the default, as shown in the help
 	arg         string // argument placeholder in the help, such as ADDR
 	takes       string // description of the valid values, for error messages
-	// set parses and stores a value. It returns ErrInvalidValue, or an error with more detail than takes gives.
+	// set parses and stores the flag's value. For a bad value, it returns either ErrInvalidValue or a more specific
+	// error.
 	set           func(string) error
-	isBool        bool   // the flag needs no argument
-	isList        bool   // the flag is repeatable, and each value may be a list
-	repeatable    bool   // the flag is repeatable, with one value each time
-	freeText      bool   // the value may contain any characters
-	isAction      bool   // the flag triggers an action and is valid only on the command line
-	hostDependent bool   // the default depends on the machine
-	from          source // the source that set the flag
-	line          int    // the last line of the configuration file that named the flag
+	isBool        bool // the flag needs no argument
+	isList        bool // the flag is repeatable, and each value may be a list
+	repeatable    bool // the flag is repeatable, with one value each time
+	freeText      bool // the value may contain any characters
+	isAction      bool // the flag triggers an action and is valid only on the command line
+	hostDependent bool // the default depends on the machine
+	// from says where the flag was set: on the command line, in the environment or in the configuration file.
+	from source
+	line int // the last line of the configuration file that named the flag
 }
 
 // ErrInvalidValue is returned by a flag's set function to reject a value without further detail. The user then sees a
@@ -58,8 +60,8 @@ func (s *Set) add(name, usage, deflt string, v *value) {
 	g.flags = append(g.flags, v)
 }
 
-// Func adds a flag whose value is parsed by calling set. arg is the placeholder in the help, and takes describes the
-// valid values. Error messages already include takes, so the errors of set need not repeat it.
+// Func adds a flag whose value is parsed by calling set. arg is the value's placeholder in the help, such as ADDR. The
+// parameter takes describes the valid values. That description is added to every error that set returns.
 func (s *Set) Func(name, arg, takes, deflt, usage string, set func(text string) error) {
 	s.add(name, usage, deflt, &value{arg: arg, takes: takes, set: set})
 }

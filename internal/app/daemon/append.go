@@ -13,15 +13,15 @@ import (
 var errNoReader = errors.New("named pipe has no reader")
 
 // Append opens path for appending, creating the file if necessary. If path is a named pipe, it must have a reader.
-// While the process is still root and -user is set, Append does not follow a symbolic link that a non-root user could
-// have created.
+//
+// With -user, Append is stricter until the process drops root privileges: it refuses a symbolic link that a non-root
+// user could have created.
 func (p *Process) Append(path string, perms fs.FileMode) (*os.File, error) {
 	return openToAppend(path, perms, p.account == nil || os.Geteuid() != 0)
 }
 
 // openToAppend opens path for appending, creating the file if necessary. It fails instead of blocking on a named pipe
-// that has no reader. If followLinks is false, it follows a symbolic link only if no user but root could have created
-// it.
+// that has no reader. If followLinks is false, it refuses a symbolic link that a non-root user could have created.
 func openToAppend(path string, perms fs.FileMode, followLinks bool) (*os.File, error) {
 	fail := func(err error) (*os.File, error) { return nil, &fs.PathError{Op: "open", Path: path, Err: err} }
 	flags := unix.O_WRONLY | unix.O_APPEND | unix.O_CREAT | unix.O_CLOEXEC | unix.O_NONBLOCK

@@ -22,7 +22,9 @@ const (
 //  4. Lines that do not fit in maxBacklog bytes are dropped, and their number is logged later.
 type backlog struct {
 	reportDropped func(lines uint64) // logs the number of dropped lines
-	failedLines   uint64             // lines whose write failed since the last success; used only by run
+	// failedLines counts the log lines that could not be written since the last successful write. Only the run method
+	// uses it.
+	failedLines uint64
 
 	mu           sync.Mutex
 	lines        []logLine

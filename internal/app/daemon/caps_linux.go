@@ -18,7 +18,8 @@ func execWithRemoveCaps(env []string) error {
 	}
 	for c := uintptr(0); c <= unix.CAP_LAST_CAP; c++ {
 		if c != unix.CAP_DAC_OVERRIDE && c != unix.CAP_FOWNER {
-			_ = unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0) // older kernels lack some capabilities
+			// Ignore the error, because older kernels do not know every capability.
+			_ = unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0)
 		}
 	}
 	return syscall.Exec("/proc/self/exe", os.Args, env)

@@ -12,9 +12,9 @@ import (
 // CheckOnly reports whether -check was given. If so, the tool must call Check instead of Run.
 func (o *Options) CheckOnly() bool { return o.check }
 
-// Check implements -check: it validates the configuration and, if it is valid, prints "configuration OK". It checks the
-// daemon flags itself and calls rest for the tool's other settings. rest must have no side effects, except for logging
-// the warnings that a real start would log.
+// Check implements the -check flag: it validates the configuration and prints "configuration OK" if it is valid. It
+// validates the shared daemon flags itself, and calls the function rest to validate the tool's own settings. That
+// function may log warnings, but must have no other side effects.
 func (o *Options) Check(program string, stdout, stderr io.Writer, rest func(*slog.Logger) error) error {
 	_, err := o.resolveUser()
 	if err == nil {

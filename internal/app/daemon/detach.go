@@ -27,17 +27,17 @@ func (s exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)
 func startDetached(ctx context.Context) error {
 	path, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("-daemon: %w", err)
+		return fmt.Errorf("-daemon: cannot find this program's executable: %w", err)
 	}
 	r, w, err := os.Pipe()
 	if err != nil {
-		return fmt.Errorf("-daemon: %w", err)
+		return fmt.Errorf("-daemon: cannot create a pipe to the background process: %w", err)
 	}
 	defer r.Close()
 	defer w.Close()
 	fd := int(w.Fd())
 	if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0); err != nil {
-		return fmt.Errorf("-daemon: %w", err)
+		return fmt.Errorf("-daemon: cannot pass a pipe to the background process: %w", err)
 	}
 	child, err := os.StartProcess(path, os.Args, &os.ProcAttr{
 		Env:   append(os.Environ(), parentPipeVariable+"="+strconv.Itoa(fd)),
@@ -45,7 +45,7 @@ func startDetached(ctx context.Context) error {
 		Sys:   &syscall.SysProcAttr{Setsid: true},
 	})
 	if err != nil {
-		return fmt.Errorf("-daemon: %w", err)
+		return fmt.Errorf("-daemon: cannot start the background process: %w", err)
 	}
 	w.Close()
 	giveUp := context.AfterFunc(ctx, func() { _ = child.Signal(syscall.SIGTERM) })
@@ -55,12 +55,13 @@ func startDetached(ctx context.Context) error {
 	}
 	state, err := child.Wait()
 	if err != nil {
-		return fmt.Errorf("-daemon: %w", err)
+		return fmt.Errorf("-daemon: cannot wait for the background process: %w", err)
 	}
 	if ws, ok := state.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
 		return fmt.Errorf("-daemon: the background process was killed by a signal: %v", ws.Signal())
 	}
-	if state.Success() { // stopped by a signal before it became ready
+	// The child exited with status 0 before it was ready, so a signal stopped it. Report that as a failure.
+	if state.Success() {
 		return exitStatus(1)
 	}
 	return exitStatus(state.ExitCode())
@@ -97,19 +98,19 @@ func (p *Process) detach() error {
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
-		return fmt.Errorf("-daemon: %w", err)
+		return fmt.Errorf("-daemon: cannot detach from the terminal: %w", err)
 	}
 	defer null.Close()
 	for fd := range 3 {
 		if err := unix.Dup2(int(null.Fd()), fd); err != nil {
-			return fmt.Errorf("-daemon: %w", err)
+			return fmt.Errorf("-daemon: cannot redirect standard input and output to /dev/null: %w", err)
 		}
 	}
 	_, err = p.parent.Write([]byte{'\n'})
 	err = errors.Join(err, p.parent.Close())
 	p.parent = nil
 	if errors.Is(err, syscall.EPIPE) {
-		return nil // the parent has already exited
+		return nil // The parent process has already exited, so nobody is waiting for the notification.
 	}
 	return err
 }

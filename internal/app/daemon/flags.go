@@ -19,7 +19,8 @@ type Options struct {
 
 	sockOwner string
 	sockGroup string
-	sockPerms *fs.FileMode // nil means that the umask decides
+	// sockPerms is the value of -sockperms. If it is nil, the umask determines the socket's permissions.
+	sockPerms *fs.FileMode
 
 	logging *config.Logging
 	logFile string

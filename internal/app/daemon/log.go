@@ -60,8 +60,10 @@ func (s stream) Close() error          { s.backlog.wait(); return nil }
 
 // A logFile is a log output that writes to a file. SIGHUP reopens the file, to support log rotation.
 type logFile struct {
-	path    string
-	owner   *account // the user that will reopen the file; nil means the current user
+	path string
+	// owner is the -user account, which must be able to reopen the file. It is nil if the process keeps its current
+	// user.
+	owner   *account
 	logging *config.Logging
 	backlog *backlog
 

@@ -154,7 +154,8 @@ func startDetachedTestd(t *testing.T, dir string, args ...string) int {
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("%v: %s", err, stderr.String())
 	}
-	pid := pidOf(filepath.Join(dir, "up.sock")) // no need to poll: -daemon returns only when ready
+	// There is no need to poll, because the -daemon command returns only once the daemon is ready.
+	pid := pidOf(filepath.Join(dir, "up.sock"))
 	if pid == 0 {
 		t.Fatal("-daemon returned, but the daemon does not respond")
 	}

@@ -12,15 +12,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A pidFile is this process's PID file. It stays locked while the process runs, so two processes that start
-// concurrently cannot both own it. The process keeps only a read-only descriptor: after dropping privileges, it must
-// not be able to modify a file that root's scripts trust.
+// A pidFile is this process's PID file. The file stays locked while the process runs, so two processes cannot both own
+// it. The process keeps it open read-only. Root's scripts trust the file, so the process must not be able to modify it
+// after dropping privileges.
 type pidFile struct {
 	path string // absolute path
 	f    *os.File
 }
 
-// maxPIDFile is the maximum number of bytes to read from an existing PID file, which could be an unrelated large file.
+// maxPIDFile is the maximum number of bytes to read from an existing PID file. The limit matters if -pidfile names an
+// unrelated large file by mistake.
 const maxPIDFile = 64
 
 // takePIDFile writes this process's ID to path and locks the file. It replaces a stale file whose process has exited.
@@ -63,7 +64,8 @@ func tryPIDFile(path string) (*pidFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer os.Remove(next.Name()) // fails harmlessly after a rename
+	// Delete the temporary file on return. If it has been renamed by then, Remove fails harmlessly.
+	defer os.Remove(next.Name())
 	if old == nil {
 		err = os.Link(next.Name(), path)
 	} else {
@@ -79,9 +81,10 @@ func tryPIDFile(path string) (*pidFile, error) {
 	return &pidFile{path, next}, nil
 }
 
-// checkStale returns nil if the existing PID file old may be replaced, and leaves it locked. The file is stale if it
-// can be locked, because its writer holds the lock until it exits. Checking whether the PID exists would be unreliable:
-// after a reboot, the PID may belong to another program.
+// checkStale returns nil if old, an existing PID file, is stale and may be replaced. It then leaves the file locked.
+//
+// A running daemon holds the lock on its PID file, so a file that can be locked is stale. Checking whether the PID
+// exists would be unreliable: after a reboot, the PID may belong to another program.
 func checkStale(old *os.File, path string) error {
 	info, err := old.Stat()
 	if err != nil {

@@ -24,8 +24,10 @@ import (
 const duplicateSignalWindow = 100 * time.Millisecond
 
 // Main is the entry point of a daemon. It calls run with a context that is canceled on SIGINT or SIGTERM, prints any
-// error to standard error, and returns the exit status. A second signal kills the process immediately, unless it
-// arrives within duplicateSignalWindow: timeout(1) signals both the process and its process group.
+// error to standard error, and returns the exit status.
+//
+// A second signal kills the process immediately. A signal within duplicateSignalWindow of the first is ignored, because
+// timeout(1) signals both the process and its process group.
 func Main(program string, run func(ctx context.Context, args []string, stdout, stderr io.Writer) error) int {
 	if isRemover() {
 		return runRemover()
@@ -38,7 +40,8 @@ func Main(program string, run func(ctx context.Context, args []string, stdout, s
 	if errors.As(err, &status) {
 		return int(status)
 	}
-	return config.Exit(program, err, new(backlog).to(os.Stderr)) // writing to standard error may block
+	// Print the error through a queue with a timeout, so that a blocked standard error cannot prevent the exit.
+	return config.Exit(program, err, new(backlog).to(os.Stderr))
 }
 
 // A Process represents the running daemon. A single goroutine must call its methods in this order: Listen,
@@ -50,7 +53,7 @@ type Process struct {
 	account      *account // the user to switch to, or nil
 	access       access   // ownership and permissions of the client sockets
 	output       output   // the log destination
-	separateLog  bool     // true if the log does not go to standard error, where Main prints errors
+	separateLog  bool     // separateLog is true if the log goes to a file or syslog instead of standard error.
 	parent       *os.File // the pipe on which the parent process waits; nil unless detached
 	detached     bool
 	pid          *pidFile
@@ -168,8 +171,8 @@ func (p *Process) OwnDirectory(path string) error {
 	return os.Lchown(path, p.account.uid, p.account.gid)
 }
 
-// DropPrivileges switches to the user named by -user. If that user could not delete the sockets or the PID file at
-// shutdown, it first starts a small helper process, the remover, that stays root to delete them.
+// DropPrivileges switches to the user named by -user. That user may lack permission to delete the sockets or the PID
+// file at shutdown. In that case, DropPrivileges first starts a small helper process that stays root to delete them.
 func (p *Process) DropPrivileges() error {
 	if p.account == nil || os.Geteuid() != 0 {
 		return nil
@@ -214,9 +217,9 @@ func owns(uid int, dir fs.FileInfo) bool {
 	return ok && int(st.Uid) == uid && dir.Mode().Perm()&0o300 == 0o300
 }
 
-// Stopping notifies systemd that the service is stopping, and asks the privileged helper process to delete the sockets
-// that this user cannot delete. Call it before closing the listeners: afterwards, another process could have taken over
-// a socket's path.
+// Stopping notifies systemd that the service is stopping. It also asks the root helper process to delete the Unix
+// sockets that the daemon's user cannot delete. Call it before closing the listeners, because afterwards another
+// process could reuse a socket's path.
 func (p *Process) Stopping() {
 	if p.stopping {
 		return

@@ -22,10 +22,12 @@ const removerVariable = "DISTCACHE_REMOVER"
 // deletes only files from a list that is fixed when it starts, and it exits with the daemon. A nil *remover deletes
 // nothing.
 type remover struct {
-	paths     []string
-	requests  *os.File // each line written is the index in paths of a file to delete
+	paths []string
+	// requests is the pipe to the helper process. Each line holds an index into paths, and asks the helper to delete
+	// that file.
+	requests  *os.File
 	replies   *bufio.Reader
-	replyPipe *os.File // the pipe that replies reads from
+	replyPipe *os.File // replyPipe is the pipe from the helper process. The replies field is a buffered reader for it.
 	proc      *os.Process
 }
 
@@ -56,7 +58,8 @@ func startRemover(paths []string) (*remover, error) {
 		return nil, err
 	}
 	defer null.Close()
-	// Starting the helper through /proc/self/exe gives it a different process name, so killall on the daemon misses it.
+	// The helper process is started through /proc/self/exe, so that its process name differs from the daemon's. Running
+	// killall on the daemon then leaves the helper alive.
 	name := filepath.Base(os.Args[0]) + ": cleanup helper"
 	proc, err := os.StartProcess("/proc/self/exe", append([]string{name}, paths...), &os.ProcAttr{
 		Dir:   "/",
@@ -73,7 +76,7 @@ func startRemover(paths []string) (*remover, error) {
 	replyW.Close()
 	if _, err := r.replies.ReadString('\n'); err != nil {
 		r.close()
-		return nil, fmt.Errorf("helper exited: %w", err)
+		return nil, fmt.Errorf("the cleanup helper process exited during startup: %w", err)
 	}
 	return r, nil
 }
@@ -112,7 +115,8 @@ func runRemover() int {
 		syscall.SIGPIPE)
 	if os.Getenv(removerVariable) == "1" {
 		env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, removerVariable+"=") })
-		_ = execWithRemoveCaps(append(env, removerVariable+"=2")) // on failure, continue with all capabilities
+		// Re-execute with fewer Linux capabilities. If that fails, continue with all of them.
+		_ = execWithRemoveCaps(append(env, removerVariable+"=2"))
 	}
 	_ = os.WriteFile("/proc/self/comm", []byte("dc-remover"), 0)
 	return removeOnDemand(os.Args[1:], os.Stdin, os.Stdout)

@@ -15,12 +15,13 @@ import (
 // A Service manages a daemon's client and admin listeners. A single goroutine must call its methods in this order: the
 // Listen methods, the Serve methods, Wait, CloseClients, CloseAll. Call the last two even after a failure.
 type Service struct {
-	process  *Process
-	clients  []clientListener
-	admins   []net.Listener
-	failed   chan error // receives a listener's error, or nil when no more clients can connect
+	process *Process
+	clients []clientListener
+	admins  []net.Listener
+	// failed tells Wait to return. It receives a listener's error, or nil when no more clients can connect.
+	failed   chan error
 	stopping atomic.Bool
-	watch    context.Context // canceled by CloseAll
+	watch    context.Context // watch is the context of the goroutines that Watch starts. CloseAll cancels it.
 	endWatch context.CancelFunc
 	wg       sync.WaitGroup
 }
@@ -38,8 +39,8 @@ func NewService(p *Process) *Service {
 	return s
 }
 
-// ListenClients opens a client listener on each of addresses, which come from the given flag, such as "-listen". who
-// describes the clients in the log message.
+// ListenClients opens a client listener on each of addresses. flag is the flag that supplied the addresses, such as
+// "-listen". The parameter who names the kind of client, for the log message.
 func (s *Service) ListenClients(ctx context.Context, who, flag string, addresses []wire.Address) error {
 	for _, at := range addresses {
 		l, err := s.process.Listen(ctx, at)
@@ -52,8 +53,8 @@ func (s *Service) ListenClients(ctx context.Context, who, flag string, addresses
 	return nil
 }
 
-// ListenAdmins opens an admin listener on each of addresses. who describes the clients in the log message. If listening
-// fails, explain is called to add advice to the error.
+// ListenAdmins opens an admin listener on each of addresses. The parameter who names the kind of client, for the log
+// message. If listening fails, explain is called to add advice to the error.
 func (s *Service) ListenAdmins(ctx context.Context, who string, addresses []wire.Address,
 	explain func(wire.Address, error) error) error {
 	for _, at := range addresses {
@@ -76,9 +77,11 @@ func (s *Service) Listeners() []net.Listener {
 	return append(all, s.admins...)
 }
 
-// ServeClients serves each client listener in a new goroutine, using the function that serve maps its flag to. A
-// function returns nil if its listener was a single inherited connection that has now closed. When the last listener
-// finishes that way, the service stops, unless keepRunning is true.
+// ServeClients serves each client listener in a new goroutine. serve maps a listener's flag, such as "-listen", to the
+// function that serves the listener.
+//
+// A listener may be a single inherited connection. Its function returns nil when that connection closes. Once all
+// listeners have finished in this way, the service stops, unless keepRunning is true.
 func (s *Service) ServeClients(serve map[string]func(net.Listener) error, keepRunning bool) {
 	var left atomic.Int32
 	left.Store(int32(len(s.clients)))
@@ -94,7 +97,8 @@ func (s *Service) ServeClients(serve map[string]func(net.Listener) error, keepRu
 	}
 }
 
-// ServeAdmins calls serve for each admin listener in a new goroutine. who describes the listeners in errors.
+// ServeAdmins calls serve for each admin listener in a new goroutine. The parameter who names the kind of client, for
+// error messages.
 func (s *Service) ServeAdmins(who string, serve func(net.Listener) error) {
 	for _, l := range s.admins {
 		s.wg.Go(func() { s.listenerStopped(who, l, serve(l)) })
@@ -106,7 +110,7 @@ func (s *Service) ServeAdmins(who string, serve func(net.Listener) error) {
 func (s *Service) ServePackets(c net.PacketConn, serve func() error) {
 	s.wg.Go(func() {
 		if err := serve(); err != nil && !s.stopping.Load() {
-			s.requestStop(fmt.Errorf("socket for clients on %v: %w", c.LocalAddr(), err))
+			s.requestStop(fmt.Errorf("the UDP socket for clients on %v failed: %w", c.LocalAddr(), err))
 		}
 	})
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func TestSignals(t *testing.T) {
-	nohup := hangupIgnored // the daemons started below inherit this
+	nohup := hangupIgnored // If this test process ignores SIGHUP, the daemons that it starts ignore it too.
 	for _, c := range []struct {
 		name  string
 		nohup bool
@@ -97,7 +97,8 @@ func TestLogFileIsReopened(t *testing.T) {
 	dir := testutil.ShortDir(t)
 	log := filepath.Join(dir, "log")
 	pid := startDetachedTestd(t, dir, "-log-file", "log")
-	testutil.Eventually(t, "the daemon logs that it is ready", func() bool { // -daemon may return before this is logged
+	// Poll the log, because the -daemon command may return before the daemon logs this line.
+	testutil.Eventually(t, "the daemon logs that it is ready", func() bool {
 		b, err := os.ReadFile(log)
 		return err == nil && strings.Contains(string(b), "msg=ready")
 	})

@@ -14,8 +14,8 @@ import (
 
 // access specifies the owner, group and permissions of a Unix socket.
 type access struct {
-	uid, gid int          // -1 leaves the ID unchanged
-	perms    *fs.FileMode // nil means that the umask decides
+	uid, gid int          // uid and gid are the socket's owner and group. A value of -1 leaves that ID unchanged.
+	perms    *fs.FileMode // perms is the socket's mode. If it is nil, the umask determines the mode.
 }
 
 // clientAccess returns the owner, group and permissions for client sockets, from -sockowner, -sockgroup and -sockperms.
@@ -38,8 +38,9 @@ func (o *Options) clientAccess() (access, error) {
 // umask is locked while a socket is being created, because that temporarily changes the process-wide umask.
 var umask sync.Mutex
 
-// listen opens a listener on at. A Unix socket never has wider permissions than intended, even briefly: it is created
-// with its final mode or, if its ownership must change first, with mode 0.
+// listen opens a listener on at. A Unix socket never has wider permissions than intended, even briefly. It is normally
+// created with its final mode. If its owner or group must change, it is created with mode 0 and gets its final mode
+// afterwards.
 func (a access) listen(ctx context.Context, at wire.Address) (net.Listener, error) {
 	if at.Path() == "" || a == (access{uid: -1, gid: -1}) {
 		return at.Listen(ctx)

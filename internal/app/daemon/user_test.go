@@ -81,8 +81,8 @@ func TestDropPrivileges(t *testing.T) {
 					t.Errorf("%s is user %s's, %v; want %s's, %v", name, got, info.Mode(), want.uid, want.mode)
 				}
 			}
-			// Only root can delete these three files, and the daemon has dropped its privileges, so the helper must
-			// delete them.
+			// Stop the daemon and check that its PID file and sockets are deleted. Only root can delete them, so this
+			// tests the root helper process.
 			cmd.Process.Signal(syscall.SIGTERM)
 			testutil.Ended(t, cmd.Process.Pid)
 			for _, name := range []string{"run.pid", "up.sock", "admin.sock"} {

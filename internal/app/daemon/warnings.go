@@ -38,8 +38,8 @@ func (o *Options) socketFlags() (flags []string) {
 	return flags
 }
 
-// lockedOut returns descriptions of the socket's owner and group if the flags suggest that they should be able to
-// connect, but mode does not give them the write permission that connecting requires.
+// lockedOut returns the parties ("the socket's group", for example) that cannot connect to a socket with the given
+// mode, although the flags suggest that they should. Connecting requires write permission.
 func (o *Options) lockedOut(mode fs.FileMode) (list []string) {
 	for _, who := range []struct {
 		name string

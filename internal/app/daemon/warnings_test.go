@@ -23,7 +23,7 @@ func TestLockedOut(t *testing.T) {
 		{Options{sockPerms: perms(0o440)}, 0o440, "the socket's owner, the socket's group"},
 		{Options{sockPerms: perms(0o640)}, 0o640, "the socket's group"},
 		{Options{sockPerms: perms(0o600), sockGroup: "www"}, 0o600, "the socket's group"},
-		{Options{sockGroup: "www"}, 0o755, "the socket's group"}, // mode set by the umask
+		{Options{sockGroup: "www"}, 0o755, "the socket's group"}, // -sockperms is not given, so the umask sets the mode
 		{Options{sockOwner: "www"}, 0o755, ""},
 	} {
 		if got := strings.Join(test.options.lockedOut(test.mode), ", "); got != test.want {

@@ -145,7 +145,7 @@ func (c *textClient) do(r request) response {
 		var got response
 		delete(c.versions, r.key)
 		for line := c.Line(); line != "END"; line = c.Line() {
-			words := strings.Fields(line) // VALUE key flags size version
+			words := strings.Fields(line) // The line has the form "VALUE key flags size version".
 			flags, _ := strconv.ParseUint(words[2], 10, 32)
 			c.versions[r.key] = words[4]
 			got = response{true, c.Line(), uint32(flags)}
@@ -207,7 +207,7 @@ func (c *metaClient) do(r request) response {
 	}
 	if r.do == "get" {
 		delete(c.versions, r.key)
-		if got.ok { // VA size fFLAGS cVERSION
+		if got.ok { // A hit has the form "VA size fFLAGS cVERSION".
 			flags, _ := strconv.ParseUint(words[2][1:], 10, 32)
 			got.flags, c.versions[r.key] = uint32(flags), words[3][1:]
 		}
@@ -238,7 +238,8 @@ func (c *binaryClient) do(r request) response {
 		line += fmt.Sprintf(" e=%08x", r.ttl)
 	case "incr":
 		by, _ := strconv.Atoi(r.value)
-		line += fmt.Sprintf(" e=%016x%016xffffffff", by, 0) // expiry ffffffff means: do not create a missing key
+		// In the binary protocol, the expiry ffffffff tells the server not to create a missing key.
+		line += fmt.Sprintf(" e=%016x%016xffffffff", by, 0)
 	}
 	c.Send(fronttest.Binary{}.Request(line + " k=" + r.key))
 	head := make([]byte, 24)
@@ -356,8 +357,8 @@ type stunnelClient struct {
 	server *sessiond.Server
 }
 
-// do serves a new UDP socket just long enough to execute r. A goroutine blocked on a socket that stayed open would keep
-// the fake clock of synctest from advancing.
+// do executes r on a new UDP socket, and closes the socket afterwards. If the socket stayed open, the goroutine reading
+// it would keep the fake clock of synctest from advancing.
 func (c stunnelClient) do(r request) response {
 	l, err := net.ListenPacket("udp", "127.0.0.1:0")
 	testutil.OK(c, err)
@@ -378,7 +379,9 @@ func (c stunnelClient) do(r request) response {
 		send(map[string]byte{"add": 0, "delete": 2}[r.do])
 		r.value = ""
 	}
-	send(1) // the response to this get proves that the previous datagram was read
+	// Send a get (type 1). Writes have no response, so the response to the get also shows that the server has read an
+	// earlier write.
+	send(1)
 	b := make([]byte, 1000)
 	n, err := nc.Read(b)
 	testutil.OK(c, err)

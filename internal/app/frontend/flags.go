@@ -20,7 +20,8 @@ import (
 type Options struct {
 	memcached []wire.Address
 	redis     []wire.Address
-	sessiond  []wire.Address // UDP addresses, stored with the IP: prefix
+	// sessiond holds the UDP addresses of -sessiond. They use the IP: prefix, because wire.Address has no UDP form.
+	sessiond []wire.Address
 
 	allowFlush   bool
 	allowRemove  bool
@@ -146,7 +147,8 @@ func (o *Options) readPassword(user int) error {
 			maxPassword)
 	}
 	dir := filepath.Dir(o.passwordFile)
-	// Do not print the value: it may be the password itself.
+	// Replace the error with one that omits the file name. The user may have given the password itself instead of a
+	// path.
 	if errors.Is(err, fs.ErrNotExist) && (dir == "." || dir == "/") {
 		err = errors.New("no such file: the flag takes the path of a file that contains the password")
 	}

@@ -42,11 +42,13 @@ func (a response) String() string { return fmt.Sprintf("%v %q flags %d", a.ok, a
 type testClient struct {
 	name string
 	protocol
-	redis    bool // has no flags, and incr and append create a missing key
-	sessions bool // has no flags, and supports only add, get and delete, on TLS sessions
-	silent   bool // only get receives a response
+	// redis marks the Redis protocol. It stores no memcached flags, and its incr and append create a missing key.
+	redis bool
+	// sessions marks a protocol for TLS sessions. It supports only add, get and delete, and stores no memcached flags.
+	sessions bool
+	silent   bool // silent marks a protocol in which only get requests receive a response.
 
-	key  string // the key of the last get, until a cas uses it
+	key  string // key is the key that this client last read with get. A cas request clears it.
 	seen int    // the version returned by the last get, or 0 if the key was missing
 }
 
@@ -91,7 +93,7 @@ func (m *model) do(f *testClient, r request) response {
 	case "touch":
 		next.value, next.flags = old.value, old.flags
 		if f.redis && r.ttl == 0 && old.expires.IsZero() {
-			return response{ok: found} // no change, so the version stays the same
+			return response{ok: found} // The request does not change the key, so the key keeps its version.
 		}
 	case "append":
 		next = old
@@ -192,7 +194,8 @@ func TestProtocolsMatchModel(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := store.NewMemory(0)
 			t.Cleanup(func() { m.Close() })
-			compareWithModel(t, m, 50, func() { time.Sleep(3 * time.Second) }) // never lands exactly on an expiry time
+			// Advance the clock in steps of 3 s, so that it never lands exactly on the end of a 10 s TTL.
+			compareWithModel(t, m, 50, func() { time.Sleep(3 * time.Second) })
 		})
 	})
 	t.Run("raftstore", func(t *testing.T) {

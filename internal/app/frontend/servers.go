@@ -70,11 +70,12 @@ type Config struct {
 	Store      store.Records
 	Logger     *slog.Logger
 	Registry   prometheus.Registerer // where the servers register their metrics
-	MinTimeout time.Duration         // see server.Config.MinTimeout
+	MinTimeout time.Duration         // MinTimeout is the minimum session timeout; see server.Config.MinTimeout.
 	// PrivateRecords hides internal records, such as TLS ticket keys, from clients of distcache's own protocol. They
 	// are always hidden from clients of the other protocols.
 	PrivateRecords bool
-	// The limits on connections and memory apply to all servers combined. The other limits apply to each server.
+	// Limits bounds the resources that clients can use. The limits on connections and memory apply to all protocol
+	// servers combined. The other limits apply to each server.
 	Limits
 }
 
@@ -192,7 +193,7 @@ func (s *Servers) Shutdown(ctx context.Context) error {
 	}
 	wg.Wait()
 	for _, c := range s.sockets {
-		c.Close() // in case the socket was never served
+		c.Close() // Close the UDP socket here too, in case no server was started on it.
 	}
 	return errors.Join(errs...)
 }

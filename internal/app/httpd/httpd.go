@@ -69,7 +69,8 @@ func (s *Server) Serve(l net.Listener) error {
 // Shutdown closes the listeners and waits for in-flight requests. When ctx is done, it closes the remaining
 // connections.
 func (s *Server) Shutdown(ctx context.Context) error {
-	defer context.AfterFunc(ctx, s.conns.closeAll)() // a TLS peer that stops reading would block Shutdown and Close
+	// Close all connections when ctx is done. Otherwise a TLS client that stops reading would block Shutdown and Close.
+	defer context.AfterFunc(ctx, s.conns.closeAll)()
 	if s.http.Shutdown(ctx) != nil {
 		return s.http.Close()
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/distcache/distcache/internal/base/ratelog"
 )
 
-// errorLog receives the connection errors that net/http logs. It logs a failed TLS handshake as a rate-limited warning,
-// because a client whose certificate is rejected is not told the reason. Everything else, such as a port probe that
-// disconnects during the handshake, is logged at debug level.
+// errorLog is a writer that receives the connection errors that net/http logs. It logs a failed TLS handshake as a
+// rate-limited warning, because the rejected client is not told the reason. It logs all other errors at debug level,
+// such as those caused by port scans.
 type errorLog struct {
 	log     *slog.Logger
 	refused *ratelog.Logger

@@ -20,7 +20,8 @@ var Latencies = []float64{
 // as server.Config.Observe.
 type Latency struct {
 	byOp [wire.ClientOps]prometheus.Observer
-	// lazyByOp holds the histograms of operations that only newer clients send. Each is created on first use.
+	// lazyByOp holds the latency histograms of the operations that only newer clients send. Each histogram is created
+	// on first use.
 	lazyByOp [endOfOps - wire.OpRead]func() prometheus.Observer
 	slowest
 }
@@ -82,8 +83,8 @@ func Observe[Command any](reg prometheus.Registerer, protocol string) func(Comma
 	}
 }
 
-// slowest tracks the slowest request of the last minute for each command. A request is recorded only if it is the
-// slowest of any command since the last scrape, so most requests cost just one atomic load and a comparison.
+// slowest tracks slow requests of the last minute, keeping one per command. It records a request only if no request
+// since the last Prometheus scrape was slower. Most requests therefore cost just one atomic load and a comparison.
 type slowest struct {
 	maxNanos atomic.Int64 // the longest request duration since the last scrape
 

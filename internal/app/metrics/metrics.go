@@ -39,9 +39,9 @@ func New() *prometheus.Registry {
 	return reg
 }
 
-// Handler returns the /metrics handler, which serves reg plus the standard process and Go runtime metrics. The standard
-// metrics are kept out of reg because a [Sampler] reads reg every second, and their cost grows with the number of open
-// connections.
+// Handler returns the /metrics handler. It serves the metrics in reg, plus the standard process and Go runtime metrics.
+// The standard metrics are not in reg, which a [Sampler] reads every second, because they are expensive to collect with
+// many open connections.
 func Handler(reg *prometheus.Registry) http.Handler {
 	process := prometheus.NewRegistry()
 	process.MustRegister(
@@ -62,13 +62,16 @@ func AddServer(reg prometheus.Registerer, stats func() server.Stats) {
 		for i := range s.Answers {
 			op := wire.OpAt(i)
 			for i, n := range s.Answers[i] {
-				if n == 0 && op.Class() == wire.ClassState { // omit unused operations that most servers never receive
+				// Omit zero counters for operations on records (Redis and memcached keys), which most servers never
+				// receive.
+				if n == 0 && op.Class() == wire.ClassState {
 					continue
 				}
 				out.Counter("requests_total", requestsHelp, float64(n), "operation", operation(op), "status", status(i))
 			}
 		}
-		statuses := append(slices.Clone(server.Statuses()), wire.Full) // an extra entry, reported as status "other"
+		// Append one extra element, which stands for all remaining statuses and gets the label "other".
+		statuses := append(slices.Clone(server.Statuses()), wire.Full)
 		for op := wire.OpRead; op < endOfOps; op++ {
 			for i, one := range statuses {
 				if n := s.Answered(op, one); n > 0 {

@@ -12,10 +12,11 @@ import (
 // A resourceUsage holds the CPU and memory counters of this process and the machine. A field is 0 if the operating
 // system does not provide it.
 type resourceUsage struct {
-	cpuTime     time.Duration // user plus system CPU time of this process
-	ran, waited float64       // nanoseconds that this process's threads ran, and waited for a CPU
-	busy, all   float64       // busy and total time of all the machine's CPUs, in clock ticks
-	memory      int64         // resident set size, in bytes
+	cpuTime time.Duration // user plus system CPU time of this process
+	// ran and waited are the total nanoseconds that this process's threads spent running and waiting for a CPU.
+	ran, waited float64
+	busy, all   float64 // busy and total time of all the machine's CPUs, in clock ticks
+	memory      int64   // resident set size, in bytes
 }
 
 func readResourceUsage() (u resourceUsage) {

@@ -20,11 +20,12 @@ import (
 )
 
 const (
-	sampleInterval   = time.Second
-	recentSamples    = 5    // number of samples that loadstats.Recent covers
-	samplesPerStep   = 10   // number of samples that each history point covers
+	sampleInterval = time.Second
+	// recentSamples is how many one-second samples the recent statistics (loadstats.Recent) cover.
+	recentSamples    = 5
+	samplesPerStep   = 10   // samplesPerStep is how many one-second samples each point of the history covers.
 	historySteps     = 360  // number of history points kept, one hour in total
-	slowWriteSamples = 60   // number of samples searched for the slowest writes
+	slowWriteSamples = 60   // slowWriteSamples is how many one-second samples are searched for the slowest writes.
 	maxSlowRequests  = 3    // maximum number of commands listed in loadstats.Recent.Slowest
 	minSlowSeconds   = 1e-3 // faster requests are not listed as slow
 )
@@ -47,8 +48,8 @@ type Sampler struct {
 }
 
 // NewSampler returns a Sampler that reads reg. If onSample is not nil, it is called every second with the new
-// statistics, which are not modified afterwards. callers must call add with each client's total request count; several
-// calls for one client are summed.
+// statistics, which are not modified afterwards. The function callers reports the total request count of each client,
+// by calling add. Several counts for the same client are summed.
 func NewSampler(reg *prometheus.Registry, onSample func(*loadstats.Recent),
 	callers func(add func(caller string, requests uint64))) *Sampler {
 	return &Sampler{reg: reg, onSample: onSample, callers: callers}
@@ -92,8 +93,8 @@ func (s *Sampler) add(next *sample, endsStep bool) {
 	}
 }
 
-// slowest returns the slowest commands of the last minute, followed by the latency breakdown of the second with the
-// slowest writes. It omits entries faster than minSlowSeconds.
+// slowest returns the slowest commands of the last minute. It appends a breakdown of write latency, taken from the
+// one-second sample in which writes were slowest. It omits entries faster than minSlowSeconds.
 func (s *Sampler) slowest(next, last *sample) []loadstats.Slow {
 	s.writes = append(s.writes, next.writes(last))
 	s.writes = s.writes[max(0, len(s.writes)-slowWriteSamples):]
@@ -231,7 +232,7 @@ func (s *histogram) add(h *dto.Histogram) {
 func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstats.Protocol) {
 	seconds := s.at.Sub(before.at).Seconds()
 	if seconds <= 0 {
-		seconds = 1 // first sample: all differences are 0
+		seconds = 1 // This is the first sample, so no time has passed. Avoid a division by zero.
 	}
 	var all, allBefore tally
 	for _, name := range slices.Sorted(maps.Keys(s.protocols)) {
@@ -253,7 +254,8 @@ func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstat
 		DiskFree:   s.diskFree,
 	}
 	ran, waited := s.ran-before.ran, s.waited-before.waited
-	if ran > 0 && waited > 0 { // the sums can shrink when threads exit
+	// Skip differences that are not positive. The totals over all threads can shrink when a thread exits.
+	if ran > 0 && waited > 0 {
 		r.Waits = roundTo3Digits(waited / (ran + waited))
 	}
 	if ticks := s.all - before.all; ticks > 0 {
@@ -263,9 +265,9 @@ func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstat
 	return r, protocols
 }
 
-// writes breaks down the mean latency of the Raft log entries that this node proposed since the sample before into
-// queueing, local fsync, waiting for a quorum, and applying. The leader fsyncs and replicates concurrently, so only the
-// wait after the fsync is attributed to the quorum.
+// writes returns the mean latency of the Raft log entries that this node proposed between the samples before and s. It
+// splits the latency into four stages: queueing, local fsync, waiting for a quorum, and applying. The leader fsyncs and
+// replicates concurrently, so only the wait after the fsync counts as waiting for a quorum.
 func (s *sample) writes(before *sample) loadstats.Slow {
 	entries := s.entries.since(&before.entries).mean()
 	if entries == 0 {
@@ -279,13 +281,14 @@ func (s *sample) writes(before *sample) loadstats.Slow {
 	return w
 }
 
-// busiest returns the client that sent more than half of the requests since the sample before, and its fraction of
-// them. It returns "" if there is no such client, or if fewer than two clients were active.
+// busiest returns the client that sent more than half of the requests between the samples before and s, and that
+// client's share of the requests. It returns "" if there is no such client, or if fewer than two clients were active.
 func (s *sample) busiest(before *sample) (caller string, part float64) {
 	var all, highest uint64
 	callers := 0
 	for name, n := range s.callers {
-		if was := before.callers[name]; n > was { // the count drops when a connection closes
+		// Count only increases, because a client's total drops when one of its connections closes.
+		if was := before.callers[name]; n > was {
 			n -= was
 		} else {
 			continue
