@@ -64,7 +64,8 @@ func TestConvertLog(t *testing.T) {
 func TestConvertLogEmptyDirectory(t *testing.T) {
 	dir := t.TempDir()
 	got := errorOutput(t, run(t.Context(), []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
-	if want := "dc_admin: unusable data directory: " + dir + " is not a node's directory: it has no node.json\n"; got != want {
+	if want := "dc_admin: unusable data directory: " + dir +
+		" is not a node's directory: it has no node.json\n"; got != want {
 		t.Errorf("got %s", got)
 	}
 }

@@ -47,7 +47,8 @@ func TestUsageErrors(t *testing.T) {
 		"status -conect x": "unknown flag -conect: did you mean -connect?",
 		"flush recods": "flush takes one argument: sessions or records\n" +
 			`Did you mean "dc_admin flush records"?`,
-		"status -connect IP:9":  `-connect: address "IP:9": it names no host to connect to, so it can be used only for listening`,
+		"status -connect IP:9": `-connect: address "IP:9": it names no host to connect to, ` +
+			`so it can be used only for listening`,
 		"help stat":             `unknown command "stat": did you mean "status"?`,
 		"status now":            `status takes no arguments, but was given "now"`,
 		"members all":           `members takes no arguments, but was given "all"`,

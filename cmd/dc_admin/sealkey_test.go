@@ -47,8 +47,9 @@ func TestSealKeyUsageErrors(t *testing.T) {
 	})
 	mustRun(t, "seal-key", path)
 	for args, want := range map[string]string{
-		"seal-key " + path:                                       "Use -add to add a new key ring to it.",
-		"seal-key " + path + "2 -epoch 5s":                       "the epoch must be 1m0s to 24h0m0s, in whole seconds, not 5s",
+		"seal-key " + path: "Use -add to add a new key ring to it.",
+		"seal-key " + path + "2 -epoch 5s": "the epoch must be 1m0s to 24h0m0s, " +
+			"in whole seconds, not 5s",
 		"seal-key " + path + " -drop x":                          "is not a key ring ID",
 		"seal-key " + path + "2 -show":                           "no such file",
 		"seal-key " + path + " -drop " + strings.Repeat("0", 16): "has no ring 0000000000000000",

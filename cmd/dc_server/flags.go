@@ -187,7 +187,8 @@ func (o *options) read(set *config.Set, args []string, stdout io.Writer) (*optio
 		return nil, err
 	}
 	if len(o.listen) == 0 && !o.front.Given() {
-		return nil, config.Usagef("-listen is required: give an address for clients, such as -listen IP:127.0.0.1:9001 " +
+		return nil, config.Usagef("-listen is required: give an address for clients, " +
+			"such as -listen IP:127.0.0.1:9001 " +
 			"or -listen UNIX:/run/distcache.sock, or use -memcached, -redis or -sessiond")
 	}
 	if err := o.requireCerts(); err != nil {

@@ -259,7 +259,8 @@ func (s *secureDemo) search(id []byte) error {
 	if err != nil {
 		return err
 	}
-	s.logf("searched %d files, %d KiB; the session's id, which is not secret, is in %d of them", files, size>>10, withID)
+	s.logf("searched %d files, %d KiB; the session's id, which is not secret, is in %d of them",
+		files, size>>10, withID)
 	if withID < len(s.nodes) {
 		return errors.New("the session is not in the files of three nodes: the search looks in the wrong place")
 	}
