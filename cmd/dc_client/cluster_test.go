@@ -148,7 +148,7 @@ type farm struct {
 	servers procs.Cluster
 	path    string // path of the proxy's Unix socket
 	admin   string
-	used    *procs.Server // the proxy's active server, as of the last call to allReady
+	used    *procs.Server // used is the server that the proxy was sending requests to when allReady was last called.
 }
 
 func newFarm(t *testing.T, ctx context.Context, flags ...string) *farm {

@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// TestWritesOutliveTheirServer kills the proxy's active server with writes in flight, and checks that every write is
-// applied exactly once.
+// TestWritesOutliveTheirServer kills the server that the proxy is using while writes are in flight. It checks that
+// every write is applied exactly once.
 func TestWritesOutliveTheirServer(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {

@@ -65,8 +65,8 @@ func TestFromEnvironmentAndFile(t *testing.T) {
 	}
 }
 
-// TestServersFromOneSource checks that the whole server list comes from the highest-priority source (flags,
-// environment, config file) that sets -server or its alias -connect.
+// TestServersFromOneSource checks that server lists from flags, the environment and the config file are not merged. The
+// whole list comes from the highest-priority source that sets -server or its alias -connect.
 func TestServersFromOneSource(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "dc_client.conf")
 	testutil.OK(t, os.WriteFile(path, []byte("connect IP:file:1\nserver IP:file:2\n"), 0o600))

@@ -26,8 +26,8 @@ func wantReply(t *testing.T, c net.Conn, request, want string) {
 	}
 }
 
-// connect dials the listening address that p logged with the given log message. The message must have been logged
-// exactly once.
+// connect finds the given message in the log of p, and dials the listening address that the message reports. The
+// message must have been logged exactly once.
 func connect(t *testing.T, p *process, network, message string) net.Conn {
 	t.Helper()
 	at := p.Logged[message]

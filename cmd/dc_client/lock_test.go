@@ -24,8 +24,9 @@ type lock struct {
 
 	mu    sync.Mutex
 	holds []hold
-	late  int             // number of release attempts made after the lock had expired
-	lost  map[string]bool // tokens that may be stored in the key, although their owners gave up
+	late  int // number of release attempts made after the lock had expired
+	// lost holds the tokens whose requests had an unknown outcome. Such a token may still be stored in the lock's key.
+	lost map[string]bool
 }
 
 // A hold is an interval during which the owner of token definitely held the lock.
@@ -41,8 +42,8 @@ func newLock(t *testing.T, name string, redis bool, life time.Duration) *lock {
 // expires reports whether the lock's TTL is short enough that some clients deliberately let it expire.
 func (l *lock) expires() bool { return l.ttl < time.Minute }
 
-// take tries to acquire the lock with token. version is the key's CAS value, for memcached only. known is false if the
-// outcome is unknown.
+// take tries to acquire the lock with token. For memcached, version is the CAS value of the lock's key. known is false
+// if the outcome of the request is unknown.
 func (l *lock) take(c *textClient, token string) (taken bool, version string, known bool) {
 	if l.redis {
 		answer, _, known := c.roundTrip(command("SET", l.name, token, "NX", "PX", fmt.Sprint(l.ttl.Milliseconds())))
@@ -102,7 +103,8 @@ func pause() { <-time.After(rand.N(60 * time.Millisecond)) }
 // client takes or releases the lock before it expires.
 func (l *lock) hold(c *textClient, token, version string, began time.Time) {
 	h := hold{token: token, from: time.Since(l.began)}
-	// Rely on only the first half of the TTL, to allow for clock differences between the servers.
+	// mine reports whether this client certainly still holds the lock. It trusts only the first half of the TTL, to
+	// allow for clock differences between the servers.
 	mine := func() bool { return time.Since(began) < l.ttl/2 }
 	if !mine() {
 		return

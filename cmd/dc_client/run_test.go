@@ -82,7 +82,7 @@ func TestProxy(t *testing.T) {
 			Used               bool
 		}
 	}
-	for { // poll until the proxy has tried the second server
+	for { // Poll until the proxy's status shows an error for the second of its two servers.
 		getJSON(t, dir+"/admin", "/v1/status", &status)
 		if s := status.Servers; len(s) != 2 || s[1].Error != "" || ctx.Err() != nil {
 			break

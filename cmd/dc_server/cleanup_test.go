@@ -47,7 +47,8 @@ func TestCleanup(t *testing.T) {
 		return strings.Contains(servers[0].Log()+servers[1].Log(), "removed a voter that was unreachable")
 	})
 	add(leader, "id")
-	// Both remaining voters are up, so the restarted node learns of its removal without waiting for a timeout.
+	// Restart the removed node, which must exit. Both remaining voters are up, so it learns of its removal without
+	// waiting for a timeout.
 	testutil.OK(t, servers[2].Start())
 	wantExit(t, ctx, servers[2], 3, "this node was removed from its cluster")
 }

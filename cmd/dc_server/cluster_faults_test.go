@@ -43,8 +43,8 @@ func startSingle(t *testing.T, ctx context.Context, name string) *procs.Server {
 	return s
 }
 
-// retryDisconnected calls ask until it returns something other than wire.Disconnected. A node returns that error when a
-// leader election takes longer than the request timeout.
+// retryDisconnected calls ask until the result is not wire.Disconnected. A node returns Disconnected when a leader
+// election takes longer than the request timeout.
 func retryDisconnected(ask func() error) error {
 	for {
 		if err := ask(); !errors.Is(err, wire.Disconnected) {
@@ -120,7 +120,8 @@ func TestFrozenLeaderServesNoStaleReads(t *testing.T) {
 		testutil.OK(t, old.Signal(syscall.SIGSTOP))
 		for i := range n {
 			err := here.Remove(ctx, id(i))
-			// The outcome is unknown, so the retry may find the session already removed.
+			// After a Disconnected error, it is unknown whether the session was removed. A retry may find it already
+			// gone.
 			for errors.Is(err, wire.Disconnected) {
 				err = here.Remove(ctx, id(i))
 			}
@@ -163,7 +164,8 @@ func TestMinorityRespondsAndRecovers(t *testing.T) {
 	if err != nil && !errors.Is(err, wire.MatchingSession) { // an earlier attempt may have succeeded despite its error
 		t.Fatal(err)
 	}
-	for _, down := range []bool{true, false} { // down is whether the leader is among the killed nodes
+	// Run once with the leader among the killed nodes (down is true), and once without.
+	for _, down := range []bool{true, false} {
 		leader := waitLeader(t, ctx, servers...)
 		left := leader
 		if down {
@@ -249,7 +251,7 @@ func TestKillDuringJoin(t *testing.T) {
 		case st.Sessions == 1 && st.Leader == s.Name:
 			alone++
 			s.Kill()
-		case st.Sessions == 3: // either node may be the leader
+		case st.Sessions == 3: // The node has joined and has the cluster's sessions. Either node may be the leader.
 			member++
 			a := s.Admin()
 			testutil.OK(t, a.Leave(ctx))

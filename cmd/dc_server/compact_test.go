@@ -29,7 +29,9 @@ func compactContinuously(t *testing.T, ctx context.Context, servers procs.Cluste
 				if _, err := a.Compact(ctx); err == nil {
 					done.Add(1)
 				}
-				select { // the server may be down, or still closing its old file
+				// Pause before the next request, since the server may be down or still closing the file that it just
+				// replaced.
+				select {
 				case <-retry.C:
 				case <-ctx.Done():
 				}

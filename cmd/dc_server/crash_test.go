@@ -35,7 +35,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// crashes and crashesWAL are the number of kills in each crash test, with the default Raft log and with -raft-log wal.
+// crashes and crashesWAL set how many times each crash test kills servers. crashes applies to the default Raft log, and
+// crashesWAL to -raft-log wal.
 var (
 	crashes    = testutil.Times(4, 10)
 	crashesWAL = testutil.Times(2, 3)
@@ -112,7 +113,7 @@ func startLoad(t *testing.T, ctx context.Context, servers procs.Cluster) (*loadt
 		addresses = append(addresses, s.Listen)
 	}
 	ledger, err := loadtest.NewLedger(loadtest.LedgerConfig{Addresses: addresses, Writers: 2 * len(addresses),
-		Pause: 2 * time.Millisecond}) // limits CPU use, since several tests run in parallel
+		Pause: 2 * time.Millisecond}) // The pause limits CPU use, since several tests run in parallel.
 	testutil.OK(t, err)
 	run, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)

@@ -82,14 +82,14 @@ func TestDiskUnreadableBlock(t *testing.T) {
 	}
 	waitFlushed(t, ctx, s)
 	disk.Break(filepath.Join(s.Dir, "state.db"), 512<<10)
-	// Every read fails if the broken block holds only keys.
+	// At least one read must fail. All reads may fail, if the unreadable disk block holds only keys.
 	if there, unknown := countSessions(t, ctx, s); unknown == 0 {
 		t.Errorf("%d sessions are there, although the disk can't read a part of the file", there)
 	}
 	wantLog(t, s, `msg="store failed"`)
 	wantLog(t, s, "read state file "+s.Dir+"/state.db: the disk can't read the block of the file at byte ")
 	c := connect(t, s)
-	for i := range faultSessions { // deleting the sessions requires the broken block
+	for i := range faultSessions { // Delete sessions until a deletion needs the unreadable disk block and fails.
 		if c.Remove(ctx, fmt.Append(nil, "id", i)) != nil {
 			break
 		}
@@ -102,7 +102,7 @@ func TestDiskUnreadableBlock(t *testing.T) {
 
 func TestDiskLosesAWrite(t *testing.T) {
 	t.Parallel()
-	// The first 8 KiB hold bbolt's meta pages.
+	// With the bolt log, lose the writes to the first 8 KiB of the file, which hold bbolt's meta pages.
 	t.Run("bolt", func(t *testing.T) { diskLosesAWrite(t, "bolt", "raft.db", 8<<10) })
 	t.Run("wal", func(t *testing.T) { diskLosesAWrite(t, "wal", "wal/*.wal", 32<<20) })
 }

@@ -10,9 +10,11 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// mountNodeDisks mounts a small disk for each named server, and must be called before the servers are created. It
-// returns nil unless the test runs as root. The disks have 288 MiB because the reserve is a quarter of the disk, and
-// freeing space on a full disk needs a reserve of 64 MiB with -raft-log wal.
+// mountNodeDisks mounts a 288 MiB disk for each named server. Call it before the servers are created. It returns nil
+// unless the test runs as root.
+//
+// The size follows from the disk space that a node keeps in reserve, which is a quarter of its disk. With -raft-log
+// wal, a node needs a reserve of 64 MiB to free space on a full disk.
 func mountNodeDisks(t *testing.T, cfg procs.Config, servers ...string) (disks []nodeDisk) {
 	if os.Geteuid() != 0 {
 		return nil

@@ -44,8 +44,8 @@ type reply struct {
 	err            error
 }
 
-// startProbes starts one writing and one reading client for each of nodes. The writers have the indexes 0 to
-// len(nodes)-1, and the readers follow.
+// startProbes starts one writing and one reading client for each of nodes. The writers are numbered 0 to len(nodes)-1,
+// and the readers are numbered from len(nodes).
 func (f *failoverCluster) startProbes(ctx context.Context, nodes procs.Cluster) (*probeLoad, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	q := &probeLoad{clients: 2 * len(nodes), replies: make(chan reply, 1<<12), cancel: cancel}

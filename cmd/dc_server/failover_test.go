@@ -19,9 +19,11 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// These environment variables configure TestFailovers, and "make bench-failover" sets them. failoverKills is the number
-// of leaders to kill for each kind of Raft log. failoverOther is the path of a second dc_server binary to compare with.
-// failoverLogs enables printing the survivors' logs for slow failovers.
+// These environment variables configure TestFailovers. "make bench-failover" sets them.
+//
+//   - failoverKills is the number of leaders to kill for each kind of Raft log.
+//   - failoverOther is the path of a second dc_server binary to compare with.
+//   - failoverLogs makes the test print the surviving nodes' logs after a slow failover.
 const (
 	failoverKills = "DISTCACHE_FAILOVERS"
 	failoverOther = "DISTCACHE_FAILOVER_OTHER"
@@ -90,12 +92,13 @@ func newFailoverCluster(t *testing.T, ctx context.Context, name string, cfg proc
 type killResult struct {
 	victim    string
 	survivors procs.Cluster
-	// add and get hold, for each survivor, the time from the kill to its first successful ADD and GET.
+	// add and get hold, for each surviving node, the time from killing the leader to that node's first successful ADD
+	// and GET.
 	add, get [2]time.Duration
 	logs     string
 }
 
-// slowest returns the time from the kill until both survivors had served both an ADD and a GET.
+// slowest returns the time from killing the leader until each of the two surviving nodes had served an ADD and a GET.
 func (k *killResult) slowest() time.Duration { return max(slices.Max(k.add[:]), slices.Max(k.get[:])) }
 
 func (k *killResult) String() string {

@@ -94,7 +94,8 @@ func TestNameOfTheDataDirectory(t *testing.T) {
 	args := []string{"-listen", "IP:9001", "-data", dir, "-insecure-peer"}
 	for want, more := range map[string][]string{
 		"other": {"-cluster", "n1=h1:1,other=h2:2"},
-		// Parse accepts the mismatch; raftstore.Open rejects it.
+		// Here -node differs from the name stored in the data directory. parse accepts this, and raftstore.Open rejects
+		// it later.
 		"n1": {"-cluster", "n1=h1:1,other=h2:2", "-node", "n1"},
 	} {
 		if got, err := parse(append(args, more...), io.Discard); err != nil || got.Name != want {

@@ -20,8 +20,8 @@ func runCheck(t *testing.T, args ...string) (out string, status int) {
 	return b.String(), status
 }
 
-// TestServiceDoesNotLoseItsStore checks that a systemd service refuses to start with an empty store in place of its
-// earlier store, until the operator confirms by creating the new directory.
+// TestServiceDoesNotLoseItsStore checks that a systemd service that already had a store refuses to start with a new,
+// empty store. The operator must confirm the new store by creating its directory.
 func TestServiceDoesNotLoseItsStore(t *testing.T) {
 	home, disks := t.TempDir(), t.TempDir()
 	t.Setenv("STATE_DIRECTORY", home)
@@ -55,7 +55,7 @@ func TestServiceDoesNotLoseItsStore(t *testing.T) {
 	began(wrong)
 	refused("the store before, gone too", "service's data is in "+wrong, "-data", filepath.Join(disks, "x"))
 
-	// Record a mount point that is not mounted now.
+	// Pretend that the service's previous store was on a file system that is no longer mounted.
 	testutil.OK(t, os.WriteFile(locationPath(), []byte(disks+"/disk\n"+disks+"\n"), 0o600))
 	testutil.OK(t, os.Mkdir(disks+"/disk", 0o700))
 	refused("not mounted", "is not mounted at "+disks, "-data", disks+"/disk")

@@ -175,7 +175,7 @@ func TestHangupWhileTheStoreOpens(t *testing.T) {
 			}, stdout)
 		})
 	})
-	// Only a reload triggered by SIGHUP logs this message.
+	// The server logs this message only for a certificate reload that SIGHUP triggered.
 	const missed = "cannot reload certificates; keeping the current certificates"
 	testutil.Eventually(t, "the certificate is read again", func() bool {
 		return len(p.Logged[missed]) > 0 || strings.Contains(p.Log.String(), missed)

@@ -62,13 +62,15 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 	leader := waitLeader(t, ctx, servers...)
 	var free []func()
 	for _, disk := range disks {
-		free = append(free, testutil.FillDisk(t, disk, 48<<20)) // leaves 48 MiB free, including the 40 MiB reserve
+		// Fill the disk until 48 MiB are free. The node keeps 40 MiB of that in reserve.
+		free = append(free, testutil.FillDisk(t, disk, 48<<20))
 	}
 	data := bytes.Repeat([]byte("0123456789"), 3000)
 	stored := fillUntilRefused(t, ctx, servers[0], "first", data)
 	t.Logf("%d sessions stored", stored)
 	waitDiskWarning(t, ctx, leader)
-	testutil.Eventually(t, "a leader logs that it refuses sessions", func() bool { // the leader may have changed
+	// Search the logs of all servers, because the leader may have changed.
+	testutil.Eventually(t, "a leader logs that it refuses sessions", func() bool {
 		return slices.ContainsFunc(servers, func(s *procs.Server) bool {
 			return strings.Contains(s.Log(), "refusing new data")
 		})

@@ -64,7 +64,7 @@ func wantResponse(t *testing.T, c net.Conn, op wire.Op, payload []byte, want str
 }
 
 func TestMemoryServer(t *testing.T) {
-	at := testcluster.FreeAddress(t) // a reserved port, which no other test can take after the server stops
+	at := testcluster.FreeAddress(t) // Use a reserved port, so that no other test can take it after the server stops.
 	p := start(t, "-memory", "-listen", "IP:"+at, "-listen", "UNIX:"+filepath.Join(t.TempDir(), "sock"), "-progress",
 		"2")
 	if len(p.clients) != 2 || len(p.admins) != 0 {
@@ -256,8 +256,8 @@ func TestStoreFailsToClose(t *testing.T) {
 	wantFailure(t, withBackend(t, back).Stop(), 1, "closing the store: no space")
 }
 
-// TestStoreHangs checks that the server exits after a disk failure even if closing the store hangs. A process that
-// waited for its disk would remain the leader and prevent the cluster from electing another.
+// TestStoreHangs checks that the server exits after a disk failure even if closing the store hangs. Otherwise the
+// server would remain the leader, and the cluster could not elect a new leader.
 func TestStoreHangs(t *testing.T) {
 	done, thaw := make(chan struct{}), make(chan struct{})
 	defer close(thaw)

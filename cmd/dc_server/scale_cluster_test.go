@@ -14,10 +14,12 @@ import (
 )
 
 const (
-	scaleData    = 1024
-	scaleClients = 64             // scaleClients is the number of concurrent clients in a load.
+	scaleData = 1024
+	// scaleClients is the number of concurrent clients that generate the benchmark's load.
+	scaleClients = 64
 	scaleTimeout = 24 * time.Hour // scaleTimeout is the TTL of the preloaded sessions.
-	// addTimeout is the TTL of sessions added by a load. It is short so that the store barely grows.
+	// addTimeout is the TTL of the sessions that the benchmark adds while it measures. It is short so that the store
+	// barely grows.
 	addTimeout = time.Second
 )
 
@@ -77,7 +79,7 @@ func (f *benchCluster) fill(ctx context.Context, sessions int) (err error) {
 	return err
 }
 
-// runLoad runs load k against all nodes until the function other returns.
+// runLoad sends the requests described by k to all nodes. It calls other meanwhile, and stops when other returns.
 func (f *benchCluster) runLoad(ctx context.Context, k loadSpec, other func()) (*loadResult, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -198,8 +198,8 @@ func (s *scaleBench) measureBackups() {
 	})
 }
 
-// measureUnderLoad runs the admin operation do on a follower several times while f serves load k. It records the
-// operation's duration and its effect on p99 latency under the label what.
+// measureUnderLoad runs the admin operation do on a follower several times, while cluster f serves the load k. It
+// records the operation's duration and its effect on p99 latency. The parameter what labels the results.
 func (s *scaleBench) measureUnderLoad(f *benchCluster, k loadSpec, what string, do func(*admin.Client) error) {
 	var seconds series
 	var get, add [2]series

@@ -156,8 +156,8 @@ func (s *scaleBench) fill(sessions []int) {
 	s.recordMemory("after the fill")
 }
 
-// measureThroughput runs load k alternately on the small and the large cluster, and records throughput, latency and
-// resource usage under the label what.
+// measureThroughput runs the load k alternately on the small and the large cluster, and records throughput, latency and
+// resource usage. The parameter what labels the results.
 func (s *scaleBench) measureThroughput(what string, k loadSpec) {
 	var rate, p50, p99, cpu, faults [2]series
 	for round := range scaleRounds {
@@ -188,8 +188,8 @@ func (s *scaleBench) run(f *benchCluster, k loadSpec, d time.Duration) *loadResu
 	return s.runDuring(f, k, func() { s.sleep(d) })
 }
 
-// runDuring warms f up, and then runs load k against it until the function other returns. Wrong responses fail the
-// test.
+// runDuring warms up cluster f, and then runs the load k against it. It calls other meanwhile, and stops when other
+// returns. Wrong responses fail the test.
 func (s *scaleBench) runDuring(f *benchCluster, k loadSpec, other func()) *loadResult {
 	s.Helper()
 	s.check(f.warm("state.db"))
@@ -218,7 +218,8 @@ func (s *scaleBench) sleep(d time.Duration) {
 	}
 }
 
-// recordMemory records, for both clusters, the resident memory of the node that uses the most anonymous memory.
+// recordMemory records the resident memory of one node in the small cluster and one in the large cluster. In each
+// cluster it picks the node that uses the most anonymous memory.
 func (s *scaleBench) recordMemory(when string) {
 	var anon, file [2]series
 	for i, f := range []*benchCluster{s.few, s.many} {

@@ -19,13 +19,14 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// These constants shape the workload of TestSchedules. Each client makes one call at a time on one of a few active IDs.
-// An ID is replaced after scheduleCalls calls, so that its history stays short enough to check. Odd IDs are Redis-style
-// keys (records), and even IDs are distcache sessions.
+// These constants shape the workload of TestSchedules. Each client makes one call at a time, on one of a few active
+// cache entries. An entry is replaced after scheduleCalls calls, so that its history stays short enough to check.
+// Entries with odd IDs are Redis keys, and entries with even IDs are distcache sessions.
 const (
 	scheduleClients = 6
 	scheduleIDs     = 6
-	scheduleCalls   = 40 // scheduleCalls is the number of calls on an ID before the ID is replaced.
+	// scheduleCalls is the number of calls on a cache entry before the clients move on to a new entry.
+	scheduleCalls = 40
 )
 
 // A history runs the clients of TestSchedules and records their calls and results for the linearizability check.
@@ -38,9 +39,10 @@ type history struct {
 	accounts   lincheck.Accounts
 	violations []string // violations describes the inconsistent account balances that clients observed.
 
-	mu          sync.Mutex
-	ops         [][]lincheck.Op // ops holds the recorded calls, indexed by ID.
-	lastVersion []uint64        // lastVersion holds the highest version that any client has seen, indexed by ID.
+	mu  sync.Mutex
+	ops [][]lincheck.Op // ops holds the recorded calls for each cache entry, indexed by the entry's ID.
+	// lastVersion holds the highest version of each cache entry that any client has seen, indexed by the entry's ID.
+	lastVersion []uint64
 	slotID      [scheduleIDs]int
 	slotCalls   [scheduleIDs]int
 	values      uint64
@@ -77,8 +79,8 @@ func (h *history) pauseClients() (goOn func()) {
 	return h.calls.Unlock
 }
 
-// choose prepares a call on the given slot. It returns the slot's current ID, a unique value to write, and the highest
-// version seen for that ID. The slot gets a new ID after scheduleCalls calls.
+// choose prepares a call on one of the active cache entries, selected by slot. It returns the entry's ID, a unique
+// value to write, and the highest version seen for the entry. After scheduleCalls calls, the slot gets a new entry.
 func (h *history) choose(slot int) (id int, value, version uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -129,8 +131,8 @@ func (h *history) client(ctx context.Context, number uint64) {
 	}
 }
 
-// do executes o on the given ID and records the call in the history. It omits calls that had no effect and reveal
-// nothing about the state.
+// do executes the operation o on the cache entry with the given ID, and records the call in the history. It omits calls
+// that had no effect and reveal nothing about the entry.
 func (h *history) do(ctx context.Context, d nodeClient, id int, o lincheck.Op) (err error) {
 	key, data := fmt.Append(nil, "session ", id), binary.BigEndian.AppendUint64(nil, o.Value)
 	o.Call = time.Since(h.began)
@@ -140,7 +142,7 @@ func (h *history) do(ctx context.Context, d nodeClient, id int, o lincheck.Op) (
 		err = o.Do(ctx, d, key, data)
 	}
 	o.Ret = time.Since(h.began)
-	// NotOK means that the disk is full.
+	// Do not record a request that was never sent, or an ADD that was refused (NotOK) because the disk is full.
 	if errors.Is(err, client.ErrNotSent) || o.Kind == wire.OpAdd && errors.Is(err, wire.NotOK) {
 		return err
 	}
@@ -181,7 +183,8 @@ func (d nodeClient) swap(ctx context.Context, key, data []byte) (old uint64, err
 	return binary.BigEndian.Uint64(answer[4:]), nil
 }
 
-// readAll reads every ID once, spreading the reads over the servers, so that the history includes the final state.
+// readAll reads every cache entry once, so that the history includes the final state. It spreads the reads over the
+// servers.
 func (h *history) readAll(ctx context.Context, t *testing.T) {
 	t.Helper()
 	for i, s := range h.servers {
@@ -199,8 +202,9 @@ func (h *history) readAll(ctx context.Context, t *testing.T) {
 	}
 }
 
-// check calls broken for each ID whose history is not linearizable, and for each duplicate version or inconsistent
-// account balance. It returns the total number of calls and the number with an unknown outcome.
+// check calls broken for each cache entry whose history is not linearizable. It also calls broken for each duplicate
+// version and each inconsistent account balance. It returns the total number of calls, and the number of calls with an
+// unknown outcome.
 func (h *history) check(verdicts *lincheck.Tally, broken func(what string, ops []lincheck.Op)) (calls, unknown int) {
 	byID := map[int][]lincheck.Op{}
 	for id, ops := range h.ops {

@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// faults lists the faults that TestSchedules injects. All nodes are voters when a fault begins, and each fault leaves
-// the cluster able to return to that state.
+// faults lists the faults that TestSchedules injects. All nodes are voters when a fault begins, and they must be able
+// to become voters again after it.
 var faults = []struct {
 	name    string
 	happens func(*schedule)
@@ -56,7 +56,7 @@ var faults = []struct {
 	}},
 	{"recover", recoverOne},
 	{"transfer", func(s *schedule) {
-		// The transfer may fail, for example if the target node is lagging.
+		// Ignore the error, because a leadership transfer may fail, for example if the target node is lagging.
 		_ = adminClient(s.t, s.randomNodes()[0]).Transfer(s.ctx, s.randomNodes()[0].Name)
 	}},
 	{"compact", func(s *schedule) {

@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// startRedis starts the dc_client binary in the directory programs, and runs every Redis workload against that proxy
-// and against the nodes. Call finish when the cluster has recovered from the last fault.
+// startRedis starts a dc_client proxy, whose binary is in the directory programs. It runs every Redis workload against
+// the proxy and against the nodes. Call finish when the cluster has recovered from the last fault.
 func (s *schedule) startRedis(programs string, results *workload.Results) (finish func()) {
 	cfg := workload.Config{Seed: s.history.seed, Timeout: 5 * time.Second, Pause: 20 * time.Millisecond,
 		Gate: s.history.calls.RLocker(), Results: results,
@@ -46,7 +46,8 @@ func (s *schedule) startRedis(programs string, results *workload.Results) (finis
 	s.t.Cleanup(stop) // stops the workloads if the test fails early
 	return func() {
 		stop()
-		workload.Run(ctx, cfg, workload.Starvation) // runs only one round, since ctx is already canceled
+		// Run the starvation workload last. It runs only one round, since ctx is already canceled.
+		workload.Run(ctx, cfg, workload.Starvation)
 		testutil.OK(s.t, proxy.Died())
 	}
 }

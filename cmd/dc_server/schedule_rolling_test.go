@@ -20,16 +20,17 @@ import (
 )
 
 const (
-	rollingLink     = 200e6 / 8 // rollingLink is the bandwidth between nodes, in bytes per second in each direction.
-	rollingMissed   = 350 << 20 // rollingMissed is the number of bytes written while the first node is down.
-	rollingSession  = 32_000    // rollingSession is the size of each session in bytes.
+	rollingLink = 200e6 / 8 // rollingLink is the bandwidth between nodes, in bytes per second in each direction.
+	// rollingMissed is how many bytes the clients write while the first node to be restarted is down.
+	rollingMissed   = 350 << 20
+	rollingSession  = 32_000 // rollingSession is the size of each session in bytes.
 	rollingWriters  = 8
 	maxWriteLatency = time.Second // maxWriteLatency is the longest that any write may take during the rolling restart.
 )
 
 // TestSchedulesRollingRestart checks that no write fails or stalls during a rolling restart. Like an orchestrator, it
-// stops the next node as soon as the previous node reports ready. The first node has a large backlog to catch up on,
-// and the links between nodes have limited bandwidth.
+// stops the next node as soon as the previous node reports ready. The node that restarts first has a large backlog to
+// catch up on, and the links between nodes have limited bandwidth.
 func TestSchedulesRollingRestart(t *testing.T) {
 	if os.Getenv(scheduleCount) == "" {
 		t.Skipf("%s is not set; make soak sets it", scheduleCount)
@@ -145,8 +146,8 @@ func startWriting(t *testing.T, servers procs.Cluster) *writeLoad {
 	return w
 }
 
-// throttledAddress starts a TCP proxy that forwards to the address to at rollingLink bytes per second in each
-// direction. It returns the proxy's address.
+// throttledAddress starts a TCP proxy for the given address, and returns the proxy's address. The proxy forwards
+// rollingLink bytes per second in each direction.
 func throttledAddress(t *testing.T, to string) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testutil.OK(t, err)
@@ -183,8 +184,9 @@ type link struct {
 	free time.Time // free is when the link will have transmitted all the bytes queued so far.
 }
 
-// linkBurst is how much idle time a simulated link may make up for by sending faster. Timers fire late by about the
-// transmission time of one chunk, so without this allowance the link would run at half its nominal speed.
+// linkBurst is the amount of idle time for which a simulated network link may compensate by sending faster. Timers fire
+// late by about the time needed to send one chunk. Without this allowance, the link would run at half its nominal
+// speed.
 const linkBurst = 10 * time.Millisecond
 
 // transmit blocks for as long as the link needs to transmit n more bytes.

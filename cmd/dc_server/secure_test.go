@@ -135,7 +135,7 @@ func TestAdminOverTLS(t *testing.T) {
 	web.CloseIdleConnections()
 }
 
-// TestCheckCertificateHost checks that -check rejects a certificate that is not valid for a listener's host.
+// TestCheckCertificateHost checks that -check fails if the certificate does not cover the host that a listener uses.
 func TestCheckCertificateHost(t *testing.T) {
 	t.Parallel()
 	certs := filepath.Join(certificates(t, map[string]tlsconf.Role{"n1": tlsconf.Node}), "n1")

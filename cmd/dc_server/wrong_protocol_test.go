@@ -31,7 +31,8 @@ func TestForeignProtocols(t *testing.T) {
 		{"memcached's protocol", "get x\r\n", "text"},
 	} {
 		for own, at := range ports {
-			// Redis also accepts plain text commands.
+			// Skip the ports that accept this request. Both the memcached port and the Redis port accept plain text
+			// commands.
 			if own == c.not || c.not == "text" && own != "distcache's protocol" {
 				continue
 			}

@@ -118,8 +118,8 @@ func (b *bench) runEntrant(ctx context.Context, round int, e entrant, workloads 
 	return done, nil
 }
 
-// runWorkload measures workload w against participant t. It first preloads sessions if this is t's first workload with
-// that session size.
+// runWorkload measures workload w against the running servers of t. If this is t's first workload with w's session
+// size, it preloads sessions first.
 func (b *bench) runWorkload(ctx context.Context, t *participant, w workload) (*measurement, error) {
 	if t.loads[w.size] == nil {
 		reads := func(other workload) bool { return other.size == w.size && other.reads() }
@@ -156,7 +156,8 @@ func (b *bench) load(ctx context.Context, f *serverGroup, size int, reads bool) 
 	return loadtest.NewBench(ctx, cfg)
 }
 
-// A measurement is the result of running one workload. Errors include the warm-up, and all other values exclude it.
+// A measurement is the result of running one workload. Its error counts include the warm-up period. All other values
+// exclude the warm-up.
 type measurement struct {
 	*loadtest.Result
 	errors   errorCounts

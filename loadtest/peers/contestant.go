@@ -14,8 +14,8 @@ import (
 const nodes = 3
 
 const (
-	requestTimeout = 5 * time.Second  // per request; longer than any server's own timeout
-	readyTimeout   = 30 * time.Second // for servers to become ready after they start
+	requestTimeout = 5 * time.Second  // requestTimeout limits each request. It is longer than any server's own timeout.
+	readyTimeout   = 30 * time.Second // readyTimeout is how long servers may take to become ready after they start.
 )
 
 // idLen is the length in bytes of the session IDs that package loadtest generates. It matches a TLS session ID.
@@ -26,16 +26,18 @@ const sessionTimeout = time.Hour
 
 // A kind describes one server configuration that can be benchmarked.
 type kind struct {
-	name         string // the name in flags and tables
-	about        string // the description in the report
-	program      string // the name of the server binary
-	debian       string // the Debian package that provides the binary; "" for dc_server
-	version      string // the flag that prints the program's version
-	new          func(program, dir string) (contestant, error)
-	comparedWith []string // names of the kinds that the report compares this kind with
-	fronts       bool     // whether the kind is measured with -fronts
-	group        string   // kinds with the same nonempty value share their servers
-	speaks       protocol // the protocol that workers use to talk to dc_server
+	name    string // the name in flags and tables
+	about   string // the description in the report
+	program string // the name of the server binary
+	debian  string // the Debian package that provides the binary; "" for dc_server
+	version string // the flag that prints the program's version
+	new     func(program, dir string) (contestant, error)
+	// comparedWith names the other server configurations that the report compares with this configuration.
+	comparedWith []string
+	fronts       bool // whether the kind is measured with -fronts
+	// group, if not empty, names a set of server processes that all configurations with the same group share.
+	group  string
+	speaks protocol // the protocol that workers use to talk to dc_server
 }
 
 // kinds lists all server configurations, in the order of the report.
@@ -76,7 +78,8 @@ var kinds = []kind{
 		"reads from the master", program: "redis-server", debian: "redis-server", version: "--version", new: newRedis},
 }
 
-// competes reports whether k is measured when the -fronts flag has the given value. etcd is measured in both modes.
+// competes reports whether the server configuration k is benchmarked, given the value of the -fronts flag. etcd is
+// benchmarked with and without the flag.
 func (k kind) competes(fronts bool) bool { return k.fronts == fronts || k.name == "etcd" }
 
 // ours reports whether k is a configuration of distcache.
@@ -84,9 +87,10 @@ func (k kind) ours() bool { return k.debian == "" }
 
 // A contestant is a set of servers to benchmark, not yet started, with the functions to connect to them.
 type contestant struct {
-	servers []*procs.Process // each server uses a directory named after it
-	// ready returns nil once all servers are ready to be measured, and is polled until then. If ready is nil, every
-	// node must instead respond "not found" to a lookup, which requires a leader.
+	// servers holds the server processes. Each stores its data in a directory named after the process.
+	servers []*procs.Process
+	// ready is polled until it returns nil, which means that all servers can be benchmarked. If the field is nil, the
+	// benchmark instead waits until every node responds "not found" to a lookup, which requires a leader.
 	ready func(ctx context.Context) error
 	// connect opens the connections for the given number of workers, in node order.
 	connect func(workers int) ([]client, error)
@@ -109,8 +113,8 @@ type client interface {
 	Close() error
 }
 
-// connector returns a function that opens shared connections for a number of workers. It opens enough to give each
-// worker its own, but at most perNode per node.
+// connector returns a function that opens the connections for a given number of workers. That function opens one
+// connection per worker, but at most perNode connections per node. Beyond that limit, workers share connections.
 func connector(perNode int, connect func(node, workers int) (client, error)) func(workers int) ([]client, error) {
 	return func(workers int) (list []client, err error) {
 		for i := range nodes * min(perNode, (workers+nodes-1)/nodes) {
@@ -151,7 +155,7 @@ func (c *contestant) askAll(ctx context.Context) error {
 type worker struct {
 	clients []client
 	at      int // index of the next client to use, modulo len(clients)
-	step    int // 1 for round-robin, 0 to stick to one client
+	step    int // step is added to the client index after each request: 1 for round-robin, or 0 to stick to one client.
 }
 
 // workersOf returns a function that creates the workers that share clients. If there are fewer workers than nodes, each

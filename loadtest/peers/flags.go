@@ -34,7 +34,8 @@ type options struct {
 const (
 	maxRounds   = 1000
 	maxSessions = 10_000_000
-	maxSize     = 30_000 // bytes of data per session; close to distcache's limit
+	// maxSize is the largest allowed session data size in bytes. It is close to distcache's own limit.
+	maxSize = 30_000
 )
 
 func newOptions() (*options, *config.Set) {

@@ -29,7 +29,7 @@ type protocol struct {
 // keeps comparisons fair.
 type plain struct {
 	protocol
-	mu   sync.Mutex // workers share connections if there are fewer workers than nodes
+	mu   sync.Mutex // mu serializes requests, because workers share connections if there are fewer workers than nodes.
 	conn net.Conn
 	in   *bufio.Reader
 	out  []byte

@@ -56,8 +56,8 @@ type entrant struct {
 	path string // path of the server binary
 }
 
-// findPrograms locates the server binary for each kind in list, and logs the missing ones. It returns nil if
-// third-party servers were requested and none is installed. It returns an error if dc_server is missing.
+// findPrograms locates the server binary for each configuration in list, and logs which binaries are missing. It
+// returns nil if third-party servers were requested and none is installed. It returns an error if dc_server is missing.
 func findPrograms(list []kind, find func(string) (string, error), logf func(string, ...any)) ([]entrant, error) {
 	var entrants []entrant
 	var missing error // set if dc_server is not found

@@ -49,7 +49,8 @@ func TestDefaults(t *testing.T) {
 	if got := strings.Trim(strings.ReplaceAll(fmt.Sprint(o.workloads), " ", ","), "[]"); got != defaultWorkloads {
 		t.Errorf("got workloads %s, want the defaults", got)
 	}
-	if n := len(o.wanted()); n != 4 { // distcache with each kind of Raft log, etcd and Redis
+	// The defaults are distcache with the bolt log, distcache with the wal log, etcd, and Redis.
+	if n := len(o.wanted()); n != 4 {
 		t.Errorf("got %d contestants, want 4", n)
 	}
 	if len(o.adds()) != 3 {

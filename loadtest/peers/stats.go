@@ -78,7 +78,8 @@ func (list samples) of(kind string, w workload) samples {
 	return slices.DeleteFunc(slices.Clone(list), func(s sample) bool { return s.kind != kind || s.workload != w })
 }
 
-// spread returns the median, minimum and maximum of the metric that figure extracts from each sample.
+// spread returns the median, minimum and maximum of one metric over the samples. The function figure selects the
+// metric.
 func (list samples) spread(figure func(metrics) float64) spread {
 	var values []float64
 	for _, s := range list {
@@ -87,8 +88,8 @@ func (list samples) spread(figure func(metrics) float64) spread {
 	return newSpread(values)
 }
 
-// ratio divides a metric of the contestant over by the same metric of the contestant under, round by round, and returns
-// the median, minimum and maximum of these ratios.
+// ratio compares two contestants, named by over (the numerator) and under (the denominator). For each round it divides
+// their values of the metric that figure selects. It returns the median, minimum and maximum of these ratios.
 func (list samples) ratio(over, under string, w workload, figure func(metrics) float64) spread {
 	var values []float64
 	for _, a := range list.of(over, w) {

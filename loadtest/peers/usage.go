@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// A usage holds the resources that the servers and the load generator have consumed. Disk writes are counted per
-// device, not per process, because write_bytes in /proc/PID/io charges a whole folio, which can be hundreds of pages,
-// for each dirty page.
+// A usage holds the resources that the servers and the load generator have consumed.
+//
+// Disk writes are counted per device, because the per-process counter (write_bytes in /proc/PID/io) is too high. For
+// each dirty page, that counter charges the page's whole folio, a group of up to hundreds of pages.
 type usage struct {
 	servers time.Duration // total CPU time of the servers
 	load    time.Duration // CPU time of this process

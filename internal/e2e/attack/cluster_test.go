@@ -52,8 +52,8 @@ func scaled(n int) int {
 	return n / 4
 }
 
-// onlyWithMakeAttack skips a test unless "make attack" runs it. Such a test saturates the machine, and its result
-// depends on how the victim is scheduled meanwhile.
+// onlyWithMakeAttack skips the test unless it runs under "make attack". It is for tests that saturate the machine, so
+// that their results depend on how much CPU time the attacked process gets.
 func onlyWithMakeAttack(t *testing.T) {
 	t.Helper()
 	if os.Getenv("DISTCACHE_ATTACK") == "" {
@@ -259,8 +259,9 @@ func memberList(t *testing.T) string {
 	return b.String()
 }
 
-// verify checks that the cluster still serves requests, that it has the same processes, members and planted session as
-// before the attack, and that no process grew by more than maxGrowth bytes.
+// verify checks that the attack did no harm. The cluster must still serve requests. Its processes, its members and the
+// session stored before the attack must be unchanged. No process's peak memory may have grown by more than maxGrowth
+// bytes.
 func (w *baseline) verify(maxGrowth int64) {
 	t := w.t
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)

@@ -15,8 +15,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// flood keeps opening connections to the address at from 127.0.0.2, which stands in for another machine, and holds up
-// to 800 of them open. The returned function stops the flood and returns the number of connections made.
+// flood keeps opening connections to the given address, and holds up to 800 of them open. It connects from 127.0.0.2,
+// which stands in for another machine. The returned function stops the flood and returns the number of connections
+// made.
 func flood(t *testing.T, at string) (stop func() int64) {
 	ctx, cancel := context.WithCancel(t.Context())
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}

@@ -64,7 +64,8 @@ func (c *peerClient) roundTrip(op wire.Op, payload []byte) (byte, string) {
 	return c.receive()
 }
 
-// These constants mirror raftstore's encoding: two kinds of log operation, and the read mode that returns the data.
+// These constants copy values from the encoding in package raftstore: two kinds of Raft log operation, and the mode of
+// a read that returns the stored data.
 const (
 	remove      = 2
 	openSession = 3
@@ -133,7 +134,8 @@ func TestInventedSessions(t *testing.T) {
 		for range n {
 			code, result := c.receive()
 			if code == 0 {
-				code = result[0] // the status of the operation
+				// The RPC succeeded, so count the status of the operation, which is the first byte of the result.
+				code = result[0]
 			}
 			codes[code]++
 		}
@@ -162,7 +164,8 @@ func TestForgedJoins(t *testing.T) {
 	onlyWithMakeAttack(t)
 	expectUnharmed(t, 100<<20)
 	leader, others := cluster.findLeader(t)
-	inside := testutil.Listen(t, "tcp") // stands in for a service that the attacker cannot reach directly
+	// This listener stands in for an internal service that the attacker cannot reach directly.
+	inside := testutil.Listen(t, "tcp")
 	var calls atomic.Int64
 	go func() {
 		for {
@@ -178,7 +181,7 @@ func TestForgedJoins(t *testing.T) {
 	for i := range scaled(180) {
 		m := rogueNode{t, "n9", fmt.Sprintf("n9/%08x", i)}
 		if i%2 == 0 {
-			// A member's name is allowed to join.
+			// Send every second request under the name of an existing member, because such a name is allowed to join.
 			m = rogueNode{t, others[0].Name, fmt.Sprintf("%s/%08x", others[0].Name, i)}
 		}
 		c := m.dialPeerRPC(leader)

@@ -27,7 +27,8 @@ type rogueNode struct {
 // connHeader returns the header that opens a Raft connection to the node whose server ID is to.
 func (m rogueNode) connHeader(to string) []byte {
 	address := "127.0.0.1:1"
-	for _, s := range cluster.servers { // a member is rejected unless it announces its real address
+	// Announce the real address of the impersonated member, because nodes reject a member with any other address.
+	for _, s := range cluster.servers {
 		if s.Name == m.cert {
 			address = s.Peer
 		}
@@ -82,7 +83,8 @@ func (m rogueNode) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(m.id), Addr: []byte(m.id)}
 }
 
-// rogueMember returns an attacker that impersonates one follower, and the other two nodes as its targets.
+// rogueMember returns an attacker that impersonates one follower. It also returns the other two nodes, which are the
+// targets of the attack.
 func rogueMember(t *testing.T) (rogueNode, procs.Cluster) {
 	t.Helper()
 	_, others := cluster.findLeader(t)
@@ -242,7 +244,7 @@ func TestManyConnections(t *testing.T) {
 	to := serverID(t, victim)
 	open := func(what string, n int, f func() (net.Conn, error)) {
 		for range n {
-			_, _ = f() // the node may already have closed it to stay within its limit
+			_, _ = f() // Ignore errors, because the node may close new connections to stay within its connection limit.
 		}
 		t.Logf("%d connections %s: %s has %d open files", n, what, victim.Name, countOpenFiles(t, victim))
 	}

@@ -136,7 +136,7 @@ func (a *api) addNamedType(name string, t types.Type) {
 				a.addInternalTypes(f.Type())
 			}
 		}
-	default: // an interface is one line, because adding a method breaks its implementations
+	default: // List an interface as a single line, because even adding a method to it breaks its implementations.
 		a.add("type %s %s", name, a.typeString(u))
 	}
 	if types.IsInterface(t) {

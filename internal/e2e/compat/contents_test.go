@@ -17,7 +17,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// contents lists the data that a recorded node must have, and the data that it must not have.
+// contents describes the test data that an earlier release stored in a node. It lists the entries that the node must
+// have, and the entries that it must not have.
 type contents struct {
 	Sessions []session `json:"sessions"`
 	Records  []record  `json:"records"`
@@ -25,7 +26,7 @@ type contents struct {
 		Sessions []string `json:"sessions"` // IDs of removed or expired sessions, in hex
 		Records  []string `json:"records"`  // keys of deleted records
 	} `json:"absent"`
-	Keyspace *keyspace `json:"keyspace,omitempty"` // nil for the first release
+	Keyspace *keyspace `json:"keyspace,omitempty"` // Keyspace is nil in recordings of the first release.
 }
 
 type session struct {
@@ -98,7 +99,7 @@ func (c *contents) add(ctx context.Context, to store.Store, name string, idSize,
 	return checkStatus("ADD "+name, to.Add(ctx, id(name, idSize), value, week))
 }
 
-// addInitialSessions stores the three sessions that the recorder later backs up, flushes and restores.
+// addInitialSessions stores three sessions. TestRecord later backs them up, flushes them and restores them.
 func (c *contents) addInitialSessions(ctx context.Context, to store.Records) error {
 	for i := range 3 {
 		if err := c.add(ctx, to, fmt.Sprintf("r%d", i), 32, 100); err != nil {
@@ -136,7 +137,8 @@ func (c *contents) fill(ctx context.Context, to store.Records) error {
 	if err == nil {
 		err = c.fillRecords(ctx, to)
 	}
-	for err == nil && to.Have(ctx, gone[2]) == nil { // wait for the session to expire, so that the log has its removal
+	// Wait for the session to expire, so that the Raft log contains its removal.
+	for err == nil && to.Have(ctx, gone[2]) == nil {
 		time.Sleep(10 * time.Millisecond)
 	}
 	return err

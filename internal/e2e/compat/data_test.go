@@ -63,7 +63,8 @@ func (n node) open(t *testing.T) *raftstore.Store {
 	var s *raftstore.Store
 	testutil.Until(t, func() (err error) {
 		s, err = raftstore.Open(n.Config)
-		if err != nil && !errors.Is(err, raftstore.ErrInUse) { // another test's child process may still hold the lock
+		// Retry on ErrInUse, because another test's child process may still hold the data directory's lock.
+		if err != nil && !errors.Is(err, raftstore.ErrInUse) {
 			t.Fatal(err)
 		}
 		return err
@@ -151,7 +152,9 @@ func TestBackups(t *testing.T) {
 		testutil.OK(t, err)
 		_, err = s.Restore(t.Context(), backup, false)
 		testutil.OK(t, err)
-		if n.Seal != "" { // sealed (encrypted) sessions use key epochs far ahead of the real clock
+		// With encryption at rest, do not check the sessions. They were recorded with a clock far in the future, so
+		// their key epochs are far ahead of the real clock.
+		if n.Seal != "" {
 			n.held.Sessions = nil
 		}
 		n.held.mustBeIn(t, s, true)

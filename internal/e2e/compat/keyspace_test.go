@@ -18,9 +18,10 @@ import (
 // databases, Redis functions, and TLS ticket keys. The recorded release writes this data itself, so that the archives
 // use its encodings.
 type keyspace struct {
-	Records int     `json:"records"` // the number of stored records that hold this data
+	// Records is the number of store entries that hold the Redis keys, Redis functions and ticket keys.
+	Records int     `json:"records"`
 	Queries []query `json:"queries"`
-	Tickets string  `json:"tickets"` // the result of ticketsDigest
+	Tickets string  `json:"tickets"` // Tickets is a hash of the TLS ticket keys, as computed by ticketsDigest.
 }
 
 // A query is a Redis command together with the response that the recorded release gave.
@@ -35,8 +36,8 @@ const ticketSet = "web"
 const library = `#!lua name=recorded
 redis.register_function('field', function(keys, args) return redis.call('HGET', keys[1], args[1]) end)`
 
-// keyspaceWrites returns the Redis commands that create the recorded data. Together they use every kind of change that
-// a transaction can commit.
+// keyspaceWrites returns the Redis commands that create the recorded Redis data. Together they cover every kind of
+// change that a transaction can commit.
 func keyspaceWrites() [][]string {
 	return append(splitCommands(
 		"HSET hash a 1 b two c 3.5", "HDEL hash a",
@@ -77,8 +78,8 @@ func splitCommands(lines ...string) (commands [][]string) {
 	return commands
 }
 
-// fillKeyspace runs keyspaceWrites on conn, and records the responses to keyspaceQueries. The store s must already have
-// the set of ticket keys.
+// fillKeyspace sends the commands of keyspaceWrites on conn, and then records the responses to keyspaceQueries. The
+// store s must already contain the TLS ticket key set named by ticketSet.
 func fillKeyspace(ctx context.Context, conn *redisConn, s store.Records) (k *keyspace, err error) {
 	for _, command := range keyspaceWrites() {
 		if _, err := conn.do(command...); err != nil {
@@ -111,8 +112,8 @@ func ticketsDigest(ctx context.Context, s store.Records) (string, error) {
 	return sumOf(fmt.Append(nil, set.Every, set.Life, ring.Next.From.UnixMilli(), ring.Go())), nil
 }
 
-// check returns an error unless the current Redis server, backed by s, gives the recorded response to every query, and
-// s has the recorded TLS ticket keys.
+// check verifies that the store s still has the recorded data. The current Redis server, backed by s, must give the
+// recorded response to every query. s must also have the recorded TLS ticket keys.
 func (k *keyspace) check(ctx context.Context, s store.Records) (err error) {
 	server, err := resp.New(resp.Config{Store: s, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
 	if err != nil {

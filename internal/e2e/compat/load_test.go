@@ -31,8 +31,8 @@ type load struct {
 	ledger   *loadtest.Ledger
 	counters []*counterClient
 	stop     context.CancelFunc
-	ended    chan error // receives once from the ledger and once from each counter client
-	stalled  bool       // whether there was ever a gap of silenceLimit without a response
+	ended    chan error // ended receives the final error of the session workload and of each counter client.
+	stalled  bool       // stalled is true if the clients ever went without a response for silenceLimit.
 }
 
 // startProxy starts the dc_client in bin, and returns its addresses for distcache's protocol and for Redis clients.
@@ -57,8 +57,8 @@ func (f *upgradeCluster) startProxy(name, bin string, flags []string) (listen wi
 }
 
 // startLoad starts clients that write sessions through a proxy of the older version. If that version supports Redis
-// transactions, it also runs transactions through an older and a newer proxy. The newer binaries are in the directory
-// after.
+// transactions, it also runs transactions through an older and a newer proxy. The parameter after is the directory of
+// the newer binaries.
 func (f *upgradeCluster) startLoad(after string, proxyFlags []string) *load {
 	f.t.Helper()
 	l := &load{upgradeCluster: f}

@@ -34,7 +34,8 @@ func TestNames(t *testing.T) {
 	compareWithReleases(t, namesFile, namesOf(t, bin, testutil.SourcePath(".")))
 }
 
-// compareWithReleases fails the test for each line that is in the named file of a recorded release but not in now.
+// compareWithReleases checks that no name of an earlier release has disappeared. It reads the named file of each
+// recorded release, and fails the test for each line that is missing from now.
 func compareWithReleases(t *testing.T, file string, now []string) {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join("testdata", "*", file))
@@ -173,7 +174,9 @@ func (n *nameCollector) addRuntimeNames(source string) {
 
 	testutil.Eventually(t, "the status includes recent statistics", func() bool {
 		st, err := s.Status(ctx)
-		return err == nil && (st.Recent != nil || st.ReadsLevel == 0) // the first release reports neither field
+		// Wait for the recent request statistics, unless the server is the first release. That release reports neither
+		// Recent nor ReadsLevel.
+		return err == nil && (st.Recent != nil || st.ReadsLevel == 0)
 	})
 
 	node := filepath.Join(s.Dir, "admin.sock")
@@ -232,7 +235,7 @@ func (n *nameCollector) addRoutes(source, socket string) {
 	}
 }
 
-// addJSONFields records the path of every field in the JSON text, labeled with the prefix of.
+// addJSONFields records the path of every field in the JSON text. The parameter of is the prefix that labels each path.
 func (n *nameCollector) addJSONFields(of, text string) {
 	d := json.NewDecoder(bytes.NewReader([]byte(text)))
 	for d.More() {

@@ -140,7 +140,8 @@ func (r recorder) redisFlags() (flags []string, address string) {
 	return []string{"-redis", "IP:" + free[0]}, free[0]
 }
 
-// fill writes the test data through server s and notes it in held. redis is the address of the server's Redis listener.
+// fill writes the test data through server s, and records in held what it wrote. redis is the address of the server's
+// Redis listener.
 func (r recorder) fill(held *contents, s *procs.Server, redis string) {
 	r.t.Helper()
 	ctx, c := r.t.Context(), r.connect(s)
@@ -234,10 +235,12 @@ func (r recorder) recordCertificates() {
 	r.pack(dir, "certs")
 }
 
-// pack archives dir as name.tar.bz2. It omits the files listed in without, and sockets, lock files and spare files.
+// pack archives dir as name.tar.bz2. It omits the files named by the parameter without. It also omits the admin socket,
+// the lock file and the file named "spare".
 func (r recorder) pack(dir, name string, without ...string) {
 	r.t.Helper()
-	sparse := filepath.Join(r.t.TempDir(), "sparse") // tar skips zeros only in files that already have holes
+	// Archive a sparse copy of dir, because tar skips zeros only in files that already have holes.
+	sparse := filepath.Join(r.t.TempDir(), "sparse")
 	r.run(dir, "cp", "-r", "--sparse=always", ".", sparse)
 	args := []string{"-c", "--sparse", "--sort=name", "--owner=0", "--group=0", "--numeric-owner",
 		"--exclude=admin.sock", "--exclude=spare", "--exclude=lock"}

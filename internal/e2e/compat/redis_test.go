@@ -70,8 +70,8 @@ func (c *redisConn) read() (string, error) {
 }
 
 // A counterClient runs transactions that increment three counters together: a string, a hash field and the length of a
-// list. It alternates between MULTI and a Lua script, and is the only writer of its keys. So the counters are equal if
-// transactions are atomic, and they grow by one if each transaction runs exactly once.
+// list. It alternates between MULTI and a Lua script, and is the only writer of its keys. If transactions are atomic,
+// the three counters are always equal. If each transaction runs exactly once, they grow by one each time.
 type counterClient struct {
 	name    string // the prefix of its keys
 	address string

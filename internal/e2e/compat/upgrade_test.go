@@ -34,12 +34,15 @@ func TestUpgrades(t *testing.T) {
 	}
 	now := build(t, testutil.SourcePath("."), "now")
 	next := build(t, testutil.SourcePath("."), "next", "-tags", "next")
-	t.Run("first to now", func(t *testing.T) { // skipped in a clone without history
+	// Upgrade from the first release to the current source. This is skipped in a Git clone without history.
+	t.Run("first to now", func(t *testing.T) {
 		before := build(t, sourceOf(t, first), first)
 		t.Run("bolt", func(t *testing.T) { upgrade(t, before, now, "bolt", false) })
 		t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
 	})
-	t.Run("second to now", func(t *testing.T) { // the second release recognizes newer formats
+	// Upgrade from the second release. That release recognizes newer formats, so also check that it refuses a
+	// downgrade.
+	t.Run("second to now", func(t *testing.T) {
 		before := build(t, sourceOf(t, second), second)
 		t.Run("bolt", func(t *testing.T) {
 			checkDowngradeRefused(t, before, upgrade(t, before, now, "bolt", false, checkOldNodeCannotJoin))
@@ -167,8 +170,8 @@ func checkOldNodeCannotJoin(f *upgradeCluster) {
 	})
 }
 
-// upgrade performs a rolling upgrade under load, from the binaries in the directory before to the binaries in after. It
-// then calls each function in then, stops the cluster, and returns it.
+// upgrade performs a rolling upgrade under load. The parameters before and after are the directories of the older and
+// the newer binaries. After the upgrade it calls each function in then, stops the cluster, and returns the cluster.
 func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(*upgradeCluster)) *upgradeCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
@@ -194,8 +197,9 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	})
 	l.step("upgrade n2", func() { f.restartWith(after, n2) })
 	l.step("rotate leadership", l.rotateLeadership)
-	// n3 is the leader and still runs the older version, which may not include the cluster format level in its read
-	// index responses. n1 must determine the level anyway.
+	// Check that the upgraded node n1 serves COUNT only if the older version supports it. n1 must determine the
+	// cluster's format level for this, although the leader n3 still runs the older version and may not report the level
+	// in its read index responses.
 	var want error
 	if !f.hasKeyspace(n3) {
 		want = wire.UnknownRequest
@@ -253,8 +257,9 @@ func checkDowngradeRefused(t *testing.T, bin string, f *upgradeCluster) {
 	try("recover", "dc_admin", "recover", "-data", n1.Dir)
 	try("backup -verify", "dc_admin", "backup", "-verify", f.newerBackup)
 
-	// The state file and the Raft log must each be rejected on their own, even if node.json still names the old format.
-	// Ignore changes to raft.db from here on: opening a bolt log writes pages, though no entries.
+	// Put the old format number into node.json. The older programs must still reject the newer state file, and then the
+	// newer Raft log on its own. Ignore changes to raft.db from here on, because merely opening a bolt log writes to
+	// the file.
 	opened = "raft.db"
 	path := filepath.Join(n1.Dir, "node.json")
 	b, err := os.ReadFile(path)

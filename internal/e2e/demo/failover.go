@@ -12,14 +12,14 @@ import (
 
 const (
 	writers         = 12
-	sessionsPerStep = 1000 // sessionsPerStep is how many sessions the clients add between two events.
+	sessionsPerStep = 1000 // sessionsPerStep is how many sessions the clients add between two steps of the demo.
 )
 
 // A failoverDemo is a cluster under load. The ledger generates the load, and records which writes were acknowledged.
 type failoverDemo struct {
 	*demo
 	proxy  wire.Address
-	spare  *procs.Server // spare is the node that joins.
+	spare  *procs.Server // spare is an additional node that joins the cluster during the demo.
 	ledger *loadtest.Ledger
 }
 
@@ -74,7 +74,9 @@ func (f *failoverDemo) underLoad(steps ...func() error) error {
 			return err
 		}
 	}
-	unknown := f.ledger.Counts().Unknown // read first, since stopping abandons the requests in flight
+	// Count the writes with an unknown outcome before stopping the clients, because stopping abandons the requests in
+	// flight.
+	unknown := f.ledger.Counts().Unknown
 	stop()
 	if err := <-done; err != nil {
 		return err
@@ -122,7 +124,7 @@ func (f *failoverDemo) killLeader() error {
 	return nil
 }
 
-// join starts the spare node and adds it to the cluster.
+// join starts an additional node, f.spare, and adds it to the cluster.
 func (f *failoverDemo) join() error {
 	f.spare.Flags("-peer", f.spare.Peer, "-join", f.nodes[0].Peer+","+f.nodes[1].Peer)
 	f.nodes = append(f.nodes, f.spare)
@@ -136,7 +138,7 @@ func (f *failoverDemo) join() error {
 	return nil
 }
 
-// leave removes the first node from the cluster.
+// leave removes the first of the demo's nodes from the cluster.
 func (f *failoverDemo) leave() error {
 	node := f.nodes[0]
 	if err := f.runAdmin(node, "leave", "-yes"); err != nil {

@@ -65,7 +65,7 @@ func run(mode func(*demo) error) error {
 // A demo holds the processes and files of one run.
 type demo struct {
 	ctx         context.Context // ctx is canceled by a signal, or after stepsTimeout.
-	interrupted <-chan struct{} // interrupted is closed by a signal only.
+	interrupted <-chan struct{} // interrupted is closed when a signal arrives. Unlike ctx, it ignores the timeout.
 	started     time.Time
 	bin         string // bin is the directory that contains the programs.
 	dir         string // dir is the temporary directory for all data.

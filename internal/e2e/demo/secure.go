@@ -19,17 +19,19 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A secureDemo is three nodes and two proxies, with certificates and a seal key. They reach each other through relays,
-// which record the traffic.
+// A secureDemo is a cluster of three nodes and two proxies that uses TLS and encryption at rest. The processes reach
+// each other through relays, which record the traffic.
 type secureDemo struct {
 	*demo
 	relays  []*relay
 	servers []string // servers lists the addresses at which the proxies reach the nodes.
 	sockets []string // sockets lists the addresses on which the proxies listen.
-	secrets [][]byte // secrets must not appear in plaintext, except in the ticket key files.
+	// secrets holds the values that must not appear in plaintext anywhere, except in the TLS ticket key files.
+	secrets [][]byte
 }
 
-// secure stores a session and creates ticket keys, and then searches all network traffic and all files for them.
+// secure stores a session and creates TLS ticket keys. It then checks that neither appears in plaintext in network
+// traffic or in the cluster's files.
 func secure(d *demo) error {
 	s := &secureDemo{demo: d}
 	id, data := rand.Text(), rand.Text()
@@ -179,8 +181,8 @@ const ticketDir = "memory"
 
 func (s *secureDemo) ticketKeys(name string) string { return s.path(filepath.Join(ticketDir, name)) }
 
-// shareTicketKeys creates a set of ticket keys, and waits until both proxies have written it. It adds the keys, and
-// the secrets from which they are derived, to s.secrets.
+// shareTicketKeys creates a set of TLS ticket keys, and waits until both proxies have written the keys to files. It
+// adds the keys to s.secrets, together with the secrets from which they are derived.
 func (s *secureDemo) shareTicketKeys() error {
 	leader := s.nodes[0].Admin()
 	defer leader.Close()

@@ -247,7 +247,8 @@ func TestCompose(t *testing.T) {
 	}
 	read(t, "compose.yaml", &file)
 	f := newDeployment(t)
-	for _, name := range slices.Sorted(maps.Keys(file.Services)) { // the proxy sorts last
+	// Add the services in name order, which puts the proxy last, as checkRollingRestart requires.
+	for _, name := range slices.Sorted(maps.Keys(file.Services)) {
 		s := file.Services[name]
 		if s.Entrypoint == nil {
 			s.Entrypoint = f.image.entrypoint

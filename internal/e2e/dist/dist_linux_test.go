@@ -59,7 +59,8 @@ func TestPackage(t *testing.T) {
 		echo '# new' >>next/etc/distcache/dc_server.conf; echo '# new' >>next/etc/distcache/dc_client.conf
 		dpkg-deb --root-owner-group -Znone --build next second.deb >/dev/null`, "")
 
-	m.expectOutput("rm -f /var/lib/man-db/auto-update", "") // otherwise each installation reindexes all man pages
+	// Disable man-db's automatic update, which would reindex all man pages at each installation.
+	m.expectOutput("rm -f /var/lib/man-db/auto-update", "")
 	if said := m.install("/tmp/first.deb"); !strings.Contains(said, "no service is running yet") {
 		t.Errorf("unexpected output from the installation: %s", said)
 	}

@@ -42,7 +42,8 @@ func newMachine(t *testing.T) *machine {
 	// The mounts and the network live in new namespaces, which disappear when this process exits.
 	cmd := exec.Command("unshare", "--mount", "--net", "--propagation", "private", "sh", "-c", mountScript, "sh", dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
+	// Stay on this thread, because the kernel sends Pdeathsig to the child when the thread that started it exits.
+	runtime.LockOSThread()
 	t.Cleanup(runtime.UnlockOSThread)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

@@ -31,7 +31,7 @@ import (
 // A step is one thing to check in a guide: either a command to run, or lines that a daemon must log.
 type step struct {
 	line    int      // the line of the guide where the step starts, counting from 1
-	command string   // empty if output is expected in a daemon's log
+	command string   // command is the command to run. It is empty if the step only checks a daemon's log.
 	output  []string // the output that the guide shows
 	shown   bool     // whether the guide shows the command's output
 	status  int      // the expected exit status

@@ -126,7 +126,7 @@ func (r *guideRunner) compare(command string) {
 }
 
 // waitForLog waits until a daemon has logged the lines of the current step. If the step has a nonzero exit status, the
-// daemon must also exit with that status. Daemons whose exit has already been handled are ignored.
+// daemon must also exit with that status. waitForLog ignores daemons whose exit was expected or already reported.
 func (r *guideRunner) waitForLog() {
 	r.t.Helper()
 	found := pollUntil(func() bool {

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// variableParts lists the parts of the output that may differ between runs. The regular expression shown finds such a
-// part in a guide, and like matches it in the actual output. If two entries match at the same position, the first wins.
+// variableParts lists the parts of a command's output that may differ between runs. Each entry has two regular
+// expressions: "shown" finds the part in a guide, and "like" matches it in the actual output. If two entries match at
+// the same position, the first wins.
 var variableParts = []struct{ shown, like string }{
 	{`…`, `.*`},
 	{` +`, ` +`},

@@ -162,8 +162,8 @@ func pollUntil(f func() bool) bool {
 }
 
 var (
-	// isDaemon matches commands that start a long-running process. It excludes a leading -check flag, with which a
-	// daemon only validates its configuration.
+	// isDaemon matches commands that start a long-running process. It does not match if the first flag is -check,
+	// because the program then only validates its configuration.
 	isDaemon = regexp.MustCompile(`^(?:bin/)?dc_(?:server|client|snoop) (?:[^-]|-[^c]|-c[^h])`)
 	// isUp matches a log line that shows that a daemon has started or has logged a warning.
 	isUp = regexp.MustCompile(`level=WARN|msg=(?:started|ready)\n`)

@@ -52,7 +52,8 @@ func TestResumeDiagnosis(t *testing.T) {
 		var said string
 		testutil.Eventually(t, "both servers respond", func() bool {
 			ask := exec.CommandContext(t.Context(), filepath.Join(bin, "dc_test"), "-resume", first+","+second)
-			out, _ := ask.CombinedOutput() // exits with status 1 unless all servers resume
+			// Ignore the exit status, which is 1 unless all servers resume the TLS session.
+			out, _ := ask.CombinedOutput()
 			said = string(out)
 			return !strings.Contains(said, "refused\n")
 		})

@@ -22,14 +22,14 @@ import (
 // A fleet simulates two machines that share TLS session ticket keys. On each machine, a dc_client delivers the keys to
 // one TLS server of each kind.
 type fleet struct {
-	period   time.Duration // the key rotation period; a ticket is valid for twice as long
+	period   time.Duration // period is the time between two ticket key rotations. A ticket is valid for two periods.
 	machines [2]*machine
 }
 
 type machine struct {
 	up      sync.RWMutex // write-locked while the machine boots
 	agent   *procs.Process
-	dir     string // stands in for a tmpfs, and is emptied at each boot
+	dir     string // dir holds the machine's ticket key files. Like a tmpfs, it is emptied at each boot.
 	servers []*tlsServer
 }
 
@@ -105,7 +105,8 @@ func (m *machine) boot(t *testing.T) {
 	m.up.Lock()
 	defer m.up.Unlock()
 	for _, s := range m.servers {
-		_ = s.Stop() // killing a master process would orphan its workers
+		// Stop the server gracefully, because killing its master process would orphan the worker processes.
+		_ = s.Stop()
 	}
 	m.agent.Kill()
 	old, err := filepath.Glob(m.dir + "/*")
@@ -143,8 +144,8 @@ func (m *machine) stop(t *testing.T) {
 	m.agent.Kill()
 }
 
-// waitForRotations waits until the first machine's ticket encryption key has changed the given number of times. After
-// each change it waits half a rotation period, so that all machines also learn the next key.
+// waitForRotations waits until the key that encrypts session tickets has changed the given number of times on machine
+// 0. After each change it waits half a rotation period, so that all machines also learn the next key.
 func (fl *fleet) waitForRotations(t *testing.T, times int) {
 	t.Helper()
 	read := func() string {
@@ -225,7 +226,8 @@ func TestFleet(t *testing.T) {
 	slowly.verify(t, freezeEvents{}, rotations)
 
 	f.nodes.Kill()
-	fl.machines[1].boot(t) // the cluster is down, so the machine generates its own keys
+	// Reboot a machine while the cluster is down, so that it has to generate its own ticket keys.
+	fl.machines[1].boot(t)
 	f.ensureRunning(t)
 	fl.waitForSameKeys(t)
 }

@@ -17,8 +17,9 @@ import (
 // A framework is a self-checking script that uses a web framework's Redis features (databases, transactions, scripts
 // and collections) through two proxies. The script fails if a result is wrong.
 type framework struct {
-	name    string
-	command []string // the Redis ports of the two proxies are appended as arguments
+	name string
+	// command is the command line that runs the script. The Redis ports of the two proxies are appended to it.
+	command []string
 	needs   []string
 	modules []string // npm modules to install
 }
@@ -62,7 +63,8 @@ func TestFrameworks(t *testing.T) {
 		})
 	}
 	t.Run("with the leader killed", func(t *testing.T) {
-		var whole atomic.Bool // set when all nodes are back; each script then runs once more
+		// Whole is set when the killed leader is running again. Each script then runs one last time.
+		var whole atomic.Bool
 		var running sync.WaitGroup
 		for _, run := range all {
 			running.Go(func() {
@@ -82,8 +84,8 @@ func TestFrameworks(t *testing.T) {
 	})
 }
 
-// runner installs the framework's npm modules and returns a function that runs its script against cluster f. If the
-// installation fails, runner skips the subtest skipped.
+// runner installs the framework's npm modules, and returns a function that runs the framework's script against cluster
+// f. If the installation fails, runner skips the subtest that is passed as the parameter skipped.
 func (w *framework) runner(t, skipped *testing.T, f *testCluster) func(context.Context) error {
 	modules := t.TempDir()
 	if w.modules != nil {

@@ -43,7 +43,7 @@ func measureFrozenWaits(t *testing.T, our *testCluster, ours []*visit, their sto
 	}
 	with := make(map[string]wait)
 	t.Run("with all nodes frozen", func(t *testing.T) {
-		// Run slow-starting clients separately, since they would delay the others.
+		// Measure the clients that start slowly in a separate pass, since they would delay the other clients.
 		for _, heavy := range []bool{false, true} {
 			some := slices.DeleteFunc(slices.Clone(ours), func(v *visit) bool { return v.heavy != heavy })
 			for name, w := range measure(t, some, limit, nodes) {
@@ -84,7 +84,8 @@ func (w wait) String() string {
 	return fmt.Sprintf("%.1f s", w.took.Seconds())
 }
 
-// measure suspends the processes in frozen, runs all visits concurrently, and returns how long each visit waited.
+// measure suspends the processes in frozen, runs all user scenarios (visits) concurrently, and returns how long each
+// user waited.
 func measure(t *testing.T, visits []*visit, limit time.Duration, frozen []*procs.Process) map[string]wait {
 	defer freeze(t, frozen...)()
 	found := make(map[string]wait)

@@ -50,7 +50,8 @@ func (p phpPage) open(ctx context.Context, at endpoints, session string) (int, e
 	}
 	var args []string
 	for _, s := range append([]string{"session.use_cookies=0", "session.cache_limiter=", "display_errors=0",
-		"max_execution_time=10", // also bounds how long a lock is held if its reply was lost
+		// This limit also bounds how long a session lock stays held if the reply that granted it was lost.
+		"max_execution_time=10",
 		"session.save_path=" + path}, p.settings...) {
 		args = append(args, "-d", s)
 	}
@@ -64,13 +65,15 @@ func (p phpPage) open(ctx context.Context, at endpoints, session string) (int, e
 	return strconv.Atoi(strings.TrimSpace(string(out)))
 }
 
-// pages returns a function that creates one visit per PHP page. Each visit starts a session through one proxy and
-// continues it through the other.
+// pages returns a function that creates one user scenario (visit) per PHP page. Each scenario starts a PHP session
+// through one proxy and continues it through the other proxy.
 func pages(all ...phpPage) func(*testing.T, [2]string, [2]endpoints) []*visit {
 	return func(t *testing.T, _ [2]string, places [2]endpoints) (visits []*visit) {
 		for _, p := range all {
 			var sessions atomic.Int32
-			var known, unknown int // the last confirmed count, and the failed runs that may have added to it
+			// Known is the last confirmed value of the PHP session's counter. unknown is the number of failed requests
+			// since then, each of which may have incremented the counter.
+			var known, unknown int
 			session := func() string { return fmt.Sprintf("%s%d", strings.Map(letters, p.name), sessions.Load()) }
 			v := &visit{
 				name: p.name, heavy: true,
@@ -84,7 +87,9 @@ func pages(all ...phpPage) func(*testing.T, [2]string, [2]endpoints) []*visit {
 					return err
 				},
 				lookup: func(ctx context.Context) (bool, error) {
-					if known == 0 { // an earlier lookup found the session missing and created a new one
+					// Report "not found" again if an earlier lookup found the PHP session missing. That lookup created
+					// a new session.
+					if known == 0 {
 						return false, nil
 					}
 					n, err := p.open(ctx, places[1], session())

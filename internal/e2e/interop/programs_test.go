@@ -111,8 +111,9 @@ func originals(t *testing.T) stores {
 // An instanceGroup is a list of program instances that run until the test ends.
 type instanceGroup []*instance
 
-// open starts two instances of p, one for each element of places, and returns the user scenarios for them. If an
-// instance does not start, open skips the subtest skipped, because such a failure is unrelated to distcache.
+// open starts two instances of program p, one for each element of places, and returns their user scenarios. A failure
+// to start an instance is unrelated to distcache, so open then skips the subtest that is passed as the parameter
+// skipped.
 func (c *instanceGroup) open(t, skipped *testing.T, p program, places [2]endpoints) []*visit {
 	var at [2]string
 	if p.start == nil {

@@ -19,8 +19,8 @@ type serverKind struct {
 	noKeyName     bool          // whether the server's tickets omit the key name
 }
 
-// signalCommand returns a shell command that sends the named signal to the process in the file PID. The command does
-// nothing if that file does not exist yet, as during boot.
+// signalCommand returns a shell command that sends the named signal to a server. The placeholder PID stands for the
+// server's PID file. The command does nothing if that file does not exist yet, as during boot.
 func signalCommand(name string) string { return "test ! -e PID || kill -" + name + " $(cat PID)" }
 
 var serverKinds = []serverKind{

@@ -15,8 +15,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// ticketsOf returns a function that creates visits in which a client gets a TLS session ticket from one server instance
-// and resumes at the other. Resumption succeeds only if the instances share ticket keys through the store.
+// ticketsOf returns a function that creates user scenarios (visits) for TLS session tickets. In each scenario, a client
+// gets a ticket from one server instance and resumes the session at the other. This succeeds only if the instances
+// share ticket keys through the store.
 func ticketsOf(name string) func(*testing.T, [2]string, [2]endpoints) []*visit {
 	return func(t *testing.T, at [2]string, places [2]endpoints) []*visit {
 		all := tls(name, browsers...)(t, at, places)
@@ -47,7 +48,8 @@ var nghttpxTickets = program{
 		all := ticketsOf("nghttpx tickets")(t, at, places)
 		for _, v := range all {
 			leave := v.write
-			v.write = func(ctx context.Context) error { // rotate after each ticket, so that resuming needs an older key
+			// Rotate the keys after getting each ticket, so that resuming the session needs an older key.
+			v.write = func(ctx context.Context) error {
 				if err := leave(ctx); err != nil {
 					return err
 				}

@@ -18,9 +18,9 @@ import (
 	"github.com/distcache/distcache/internal/tls/tickets"
 )
 
-// A watch gets TLS session tickets from every server of a fleet once per second, and presents each ticket to the
-// matching server on the other machine three times: immediately, shortly before its key may expire, and after its key
-// must have expired.
+// A watch checks that TLS servers on two machines accept each other's session tickets. Once per second it gets a ticket
+// from every server. It presents each ticket to the same kind of server on the other machine three times: immediately,
+// shortly before the ticket's key may expire, and after the key must have expired.
 type watch struct {
 	fleet   *fleet
 	records []*ticketHistory
@@ -76,8 +76,8 @@ func (fl *fleet) watch(t *testing.T) *watch {
 		}
 		r.maxLifetime = r.minLifetime + fl.period
 		if s.pollInterval > 0 {
-			// lighttpd loads the next key well before it encrypts with it, so its three keys stay valid for longer than
-			// minLifetime: at most until the expiry time in the key file.
+			// lighttpd may accept a ticket for longer than minLifetime, because it loads each ticket key well before it
+			// starts to encrypt with the key. The upper bound is the expiry time in the key file.
 			r.maxLifetime = set.Life + fl.period
 		}
 		w.records = append(w.records, r)
@@ -142,8 +142,8 @@ func (w *watch) round(ctx context.Context, r *ticketHistory) error {
 	return nil
 }
 
-// compare records whether the two servers currently encrypt with the same key, by opening or closing a period in
-// r.differ.
+// compare records whether the two TLS servers currently encrypt tickets with the same key. It starts a period in
+// r.differ when the keys begin to differ, and ends the period when they match again.
 func (r *ticketHistory) compare(same bool) {
 	now := time.Now()
 	last := len(r.differ) - 1
@@ -163,14 +163,16 @@ func isTransient(err error) bool {
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF)
 }
 
-// freezeEvents records when the second machine's dc_client was suspended, which explains some rejected tickets. missed
-// holds the times of the two key rotations that the machine missed, and thawed is when dc_client was resumed.
+// freezeEvents records when the test suspended the dc_client on one of its two machines, which explains some rejected
+// tickets. missed holds the times of the two key rotations that this machine missed. thawed is when dc_client was
+// resumed.
 type freezeEvents struct {
 	missed [2]time.Time
 	thawed time.Time
 }
 
-// recoveredAt returns the time by which the second machine must have all current keys again.
+// recoveredAt returns the time by which the machine whose dc_client was suspended must have all current ticket keys
+// again.
 func (e *freezeEvents) recoveredAt(r *ticketHistory) time.Time {
 	return e.thawed.Add(2*slack + r.pair[0].pollInterval)
 }
@@ -183,23 +185,27 @@ func (e *freezeEvents) wantResumed(r *ticketHistory, x attempt) *bool {
 	switch {
 	case age > r.maxLifetime+slack+r.pair[0].pollInterval:
 		if frozen && x.from == 0 && x.at.After(e.missed[0]) && x.at.Before(e.recoveredAt(r)) {
-			return nil // the second machine still has expired keys
+			return nil // The machine whose dc_client was suspended may still accept tickets with expired keys.
 		}
 		return no
 	case age > r.minLifetime-slack:
 		return nil
 	case frozen && x.from == 0 && x.made.After(e.missed[1].Add(-slack)) && x.at.Before(e.recoveredAt(r)):
-		return nil // the second machine cannot have received the key
+		return nil // The machine whose dc_client was suspended may not have received this ticket's key yet.
 	case frozen && x.from == 1 && x.made.After(e.missed[0].Add(-slack)) && x.made.Before(e.recoveredAt(r)) &&
 		(x.at.After(e.missed[0].Add(r.minLifetime-slack)) || x.made.After(e.missed[1].Add(-slack))):
-		return nil // the second machine encrypted with an expired or locally generated key
+		// The machine whose dc_client was suspended may have encrypted this ticket with an expired or locally generated
+		// key.
+		return nil
 	}
 	return yes
 }
 
-// verify stops the watch and checks its results. Each ticket must have been accepted during its key's lifetime and
-// rejected afterwards. The servers must have used more than half of the expected number of keys, and may have used
-// different keys only briefly.
+// verify stops the watch and checks its results:
+//
+//   - Each ticket was accepted during its key's lifetime, and rejected afterwards.
+//   - The servers used more than half of the expected number of keys.
+//   - The servers encrypted with different keys only briefly.
 func (w *watch) verify(t *testing.T, e freezeEvents, rotations int) {
 	t.Helper()
 	w.stop()
@@ -233,7 +239,8 @@ func (w *watch) verify(t *testing.T, e freezeEvents, rotations int) {
 		if longest > w.fleet.period*2/3 {
 			t.Errorf("%s: the servers encrypted with different keys for %v", name, longest)
 		}
-		// On a busy machine, the test may not get a ticket for every key.
+		// Require only about half of the expected keys, because on a busy machine the test may not get a ticket for
+		// every key.
 		if len(r.keys) <= rotations/2+1 || resumed == 0 && r.minLifetime > 0 {
 			t.Errorf("%s: too few keys (%d) or resumed tickets (%d)", name, len(r.keys), resumed)
 		}
@@ -242,8 +249,8 @@ func (w *watch) verify(t *testing.T, e freezeEvents, rotations int) {
 	t.Log(table.String())
 }
 
-// longestMismatch returns the longest period in which the two servers encrypted with different keys. It ignores periods
-// that overlap the suspension of the second machine's dc_client.
+// longestMismatch returns the longest period in which the two TLS servers encrypted tickets with different keys. It
+// ignores periods during which a dc_client was suspended.
 func (r *ticketHistory) longestMismatch(e freezeEvents) (d time.Duration) {
 	for _, s := range r.differ {
 		if s.to.IsZero() {

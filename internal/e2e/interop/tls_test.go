@@ -53,7 +53,8 @@ func comma(at string) string { return strings.Replace(at, ":", ",", 1) }
 type client struct {
 	name    string
 	options []string
-	say     string // a request to send; with TLS 1.3 the session arrives with the response
+	// say is a request to send after the handshake. With TLS 1.3, the session ticket arrives with the response.
+	say string
 }
 
 // page is a minimal HTTP request.
@@ -65,8 +66,8 @@ var browsers = []client{{"TLS 1.2", []string{"-tls1_2"}, page}, {"TLS 1.3", []st
 // withoutTicket is a client that resumes by session ID, which only TLS 1.2 supports.
 var withoutTicket = client{"TLS 1.2", []string{"-tls1_2", "-no_ticket"}, page}
 
-// tls returns a function that creates one visit per client. In each visit, the client gets a TLS session from one
-// server instance and resumes it at the other.
+// tls returns a function that creates one user scenario (visit) per client. In each scenario, the client gets a TLS
+// session from one server instance and resumes it at the other.
 func tls(name string, clients ...client) func(*testing.T, [2]string, [2]endpoints) []*visit {
 	return func(t *testing.T, at [2]string, _ [2]endpoints) (all []*visit) {
 		for _, c := range clients {
@@ -93,8 +94,8 @@ func tls(name string, clients ...client) func(*testing.T, [2]string, [2]endpoint
 	}
 }
 
-// handshake connects with "openssl s_client" and reports whether a TLS session was resumed. It loads the session to
-// resume from the file in, and saves the new session to the file out. Either name may be empty.
+// handshake connects with "openssl s_client" and reports whether a TLS session was resumed. The parameter in names the
+// file of the session to resume, and out names the file for saving the new session. Either name may be empty.
 func (c client) handshake(ctx context.Context, at, in, out string) (resumed bool, err error) {
 	args := append([]string{"s_client", "-connect", at, "-servername", host, "-ign_eof"}, c.options...)
 	if network(at) == "unix" {

@@ -133,7 +133,8 @@ func conversations(t *testing.T, at endpoints, client bool) {
 		fronttest.Compare(t, testutil.SourcePath("wire/resp/testdata/commands.txt"), string(docs), theirs,
 			func(t *testing.T, c *fronttest.Conversation) string {
 				answer := ours(t, c)
-				if client && c.Name == "DBSIZE" { // dc_client does not know how many keys its servers hold
+				// DBSIZE is a special case through dc_client, which does not know how many keys its servers hold.
+				if client && c.Name == "DBSIZE" {
 					return strings.NewReplacer(unknown+"\n+OK\n"+unknown, ":0\n+OK\n:1").Replace(answer)
 				}
 				return answer

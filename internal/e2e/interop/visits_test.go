@@ -15,11 +15,14 @@ import (
 // A visit is a user scenario for two instances of a program: the user creates some state, such as a session, at the
 // first instance, and then looks it up at the second.
 type visit struct {
-	name       string
-	write      func(context.Context) error
-	lookup     func(context.Context) (bool, error)
-	keysOnly   bool // whether the store holds only ticket keys, which the instances cache
-	heavy      bool // whether each step starts a slow process; if so, write is not timed
+	name   string
+	write  func(context.Context) error
+	lookup func(context.Context) (bool, error)
+	// keysOnly is true if the program stores only TLS ticket keys. It caches them, so flushing the store loses no
+	// state.
+	keysOnly bool
+	// heavy is true if each step of the scenario starts a slow process. The write step is then not timed.
+	heavy      bool
 	concurrent func(context.Context) error
 }
 
@@ -27,7 +30,8 @@ type visit struct {
 func forEachVisit(t *testing.T, what string, visits []*visit, do func(*visit, context.Context) error) {
 	t.Helper()
 	t.Run(what, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout) // h2o polls for keys only once per minute
+		// Allow twice the usual timeout, because h2o polls for ticket keys only once per minute.
+		ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
 		defer cancel()
 		var all sync.WaitGroup
 		for _, v := range visits {
@@ -43,7 +47,8 @@ func forEachVisit(t *testing.T, what string, visits []*visit, do func(*visit, co
 
 var errNotFound = errors.New("not found at the second instance")
 
-// expectFound returns an error unless the second instance finds the state that the user created at the first.
+// expectFound returns an error unless the user's state, created at one instance of the program, is found at the other
+// instance.
 func (v *visit) expectFound(ctx context.Context) error {
 	found, err := v.lookup(ctx)
 	if err == nil && !found {
@@ -64,8 +69,8 @@ func (v *visit) writeWithRetry(ctx context.Context) (err error) {
 	return err
 }
 
-// writeAndFind creates state at the first instance and looks it up at the second, retrying until it is found. Some
-// servers write to their store asynchronously, so the lookup can arrive before the write.
+// writeAndFind creates the user's state at one instance of the program, and looks it up at the other instance. It
+// retries until the state is found, because some servers write to their store asynchronously.
 func (v *visit) writeAndFind(ctx context.Context) (err error) {
 	for ctx.Err() == nil {
 		if err = v.writeWithRetry(ctx); err != nil {
@@ -88,8 +93,9 @@ func (v *visit) runConcurrent(ctx context.Context) error {
 	return v.concurrent(ctx)
 }
 
-// rounds writes the state of every visit, calls happens to disturb the cluster, and then checks each visit with ends. A
-// visit that fails is tried up to five times, because a program that writes asynchronously may have written too late.
+// rounds runs all user scenarios (visits) around a disturbance of the cluster. It writes each scenario's state, calls
+// the function happens to cause the disturbance, and then calls the function ends to check each scenario. A scenario
+// that fails is tried up to five times, because a program that writes asynchronously may have written too late.
 func rounds(t *testing.T, our *testCluster, visits []*visit, happens func(), ends func(*visit, context.Context) error) {
 	for range 5 {
 		forEachVisit(t, "leave", visits, (*visit).writeWithRetry)

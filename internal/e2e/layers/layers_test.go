@@ -15,14 +15,15 @@ import (
 
 const module = "github.com/distcache/distcache/"
 
-// layers lists the directories of each root from top to bottom. A package may import only its own layer and lower ones.
+// layers maps each root directory to its subdirectories, ordered from the highest layer to the lowest. A package may
+// import only from its own layer and lower layers.
 var layers = map[string][]string{
 	"internal/":           {"e2e", "testkit", "app", "core", "tls", "base"},
 	"raftstore/internal/": {"cluster", "replica", "consensus", "state", "storage", "format", "base"},
 }
 
-// layerOf returns the root that contains dir and the index of its layer, which is -1 if dir is in no layer of that
-// root. The root is empty if dir is in no root.
+// layerOf returns the key of the layers map that is a prefix of dir, and the index of dir's layer under that key. The
+// index is -1 if dir is in none of those layers. root is empty if no key matches.
 func layerOf(dir string) (root string, index int) {
 	for root, names := range layers {
 		if rest, ok := strings.CutPrefix(dir, root); ok {
@@ -33,8 +34,8 @@ func layerOf(dir string) (root string, index int) {
 	return "", 0
 }
 
-// violation returns the rule that forbids the package in the directory from to import the package in the directory to,
-// or "" if the import is allowed.
+// violation checks an import between the packages in the directories from and to. It returns the rule that the import
+// breaks, or "" if the import is allowed.
 func violation(from, to string) string {
 	fromRoot, fromLayer := layerOf(from)
 	toRoot, toLayer := layerOf(to)
@@ -76,7 +77,8 @@ func TestImportDirection(t *testing.T) {
 			return err
 		}
 		for _, spec := range file.Imports {
-			imported, _ := strconv.Unquote(spec.Path.Value) // the parser has checked the literal
+			// The error can be ignored, because the parser has already validated the string literal.
+			imported, _ := strconv.Unquote(spec.Path.Value)
 			if to, ok := strings.CutPrefix(imported, module); ok {
 				checked++
 				if rule := violation(dir, to); rule != "" {

@@ -31,7 +31,7 @@ func TestEveryRedisCommandHasACase(t *testing.T) {
 	l := testutil.Listen(t, "unix")
 	testutil.Serve(t, l, s)
 	c := fronttest.Dial(t, l.Addr().String())
-	c.Send("ACL CAT all\r\n") // the reply includes subcommands
+	c.Send("ACL CAT all\r\n") // List all Redis commands, including subcommands.
 	n, err := strconv.Atoi(c.Line()[1:])
 	testutil.OK(t, err)
 	commands := make([]string, n)

@@ -18,7 +18,8 @@ const (
 	opNoop       = 0x0a
 )
 
-// memcachedLoads returns the largest request for each text command and each opcode. A no-op ends each request.
+// memcachedLoads returns the largest request for each memcached text command and each binary opcode. Each request is
+// followed by a no-op command, whose response marks the end of the responses.
 func memcachedLoads() (all []load) {
 	text := func(line string, valueSize int) {
 		all = append(all, load{protocol: "memcached", name: line[:min(len(line), 30)], read: readText,

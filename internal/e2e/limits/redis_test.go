@@ -240,7 +240,8 @@ func redisLoads() (all []load) {
 			all = append(all, l)
 		}
 	}
-	// Each command in this pipeline is small, but its parsed arguments use much more memory than their encoded size.
+	// pipelined is the number of commands in a pipeline test case. Each command is small, but its parsed arguments use
+	// much more memory than their encoded size.
 	const pipelined = 500
 	return append(all, load{protocol: "redis", name: "pipeline", read: readRedis,
 		commands: slices.Repeat([]string{"sadd"}, pipelined),

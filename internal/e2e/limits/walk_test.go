@@ -31,9 +31,10 @@ const (
 type load struct {
 	protocol, name string
 	commands       []string // the names of the commands in the request
-	words          []string // the words of a Redis case, which name the fixtures it needs
-	fails          bool     // whether even a single client gets an error
-	request        func() string
+	// words holds the words of a line of redisCases. They determine which test values must be stored first.
+	words   []string
+	fails   bool // fails is true if the request is expected to fail even when only one client sends it.
+	request func() string
 	// read reads the replies to n commands, and returns the error among them, if there is one.
 	read func(r *bufio.Reader, n int) (refusal string, err error)
 }
@@ -44,8 +45,8 @@ type target struct {
 	processes []*procs.Process
 }
 
-// TestWalk sends every case first from one client, which must be served, and then from 100 concurrent clients. It
-// checks that all clients get a reply, that not all are rejected, and that no process exceeds its memory limit by more
+// TestWalk sends each large request first from one client, which must be served, and then from 100 concurrent clients.
+// All clients must get a reply, and not all of them may be rejected. No process may exceed its memory limit by more
 // than 50%.
 func TestWalk(t *testing.T) {
 	if os.Getenv("DISTCACHE_LIMITS") == "" {
@@ -172,7 +173,8 @@ func (at *target) walk(t *testing.T, l load) {
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 		t.Errorf("%d clients got no reply: %v", clients-served-busy-late, errs[i])
 	}
-	if busy == clients { // timeouts are tolerated, because they depend on CPU speed
+	// Fail only if every client was refused. Timeouts are tolerated, because they depend on CPU speed.
+	if busy == clients {
 		t.Error("all clients were refused")
 	}
 	for i, p := range at.processes {
@@ -240,7 +242,8 @@ func readRedis(r *bufio.Reader, n int) (refusal string, err error) {
 		if len(line) > 0 && line[0] == '-' && refusal == "" {
 			refusal = string(line[:min(len(line), 100)])
 		}
-		if err == bufio.ErrBufferFull { // an error that quotes a long argument
+		// Skip the rest of a line that exceeds the buffer, such as an error reply that quotes a long argument.
+		if err == bufio.ErrBufferFull {
 			_, err = r.ReadString('\n')
 		} else if err == nil && (line[0] == '*' || line[0] == '$') {
 			size, _ := strconv.Atoi(string(line[1 : len(line)-2]))

@@ -8,9 +8,9 @@ import (
 	"sync"
 )
 
-// FreeAddresses returns n unused loopback addresses. It never returns an address twice, or an address that it has
-// returned in another process that is still running. The ports are below the kernel's ephemeral port range, so outgoing
-// connections cannot take them later.
+// FreeAddresses returns n unused loopback addresses. It never returns the same address twice, even across processes
+// that run at the same time. The ports are below the kernel's ephemeral port range, so outgoing connections cannot take
+// them later.
 func FreeAddresses(n int) ([]string, error) {
 	ports.Lock()
 	defer ports.Unlock()
@@ -36,8 +36,8 @@ var ports = struct {
 	claims []net.PacketConn
 }{next: 20000 + os.Getpid()*16%12000}
 
-// claim tries to reserve address for this process, and reports whether it succeeded. The caller must hold the lock of
-// ports.
+// claim tries to reserve address for this process, and reports whether it succeeded. The caller must hold the mutex of
+// the ports variable.
 func claim(address string) bool {
 	mark, err := net.ListenPacket("udp", address)
 	if err != nil {

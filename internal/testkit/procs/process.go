@@ -27,7 +27,8 @@ const (
 type Process struct {
 	Name    string
 	Command []string
-	// Env is added to the inherited environment, from which the ETCD* and DC_SERVER_* variables are removed.
+	// Env holds additional environment variables for the process. The process also inherits this process's environment,
+	// except for the ETCD* and DC_SERVER_* variables.
 	Env []string
 
 	cmd    *exec.Cmd
@@ -55,7 +56,7 @@ func (p *Process) Start() error {
 	return nil
 }
 
-// filterEnv removes the variables that would configure etcd or dc_server from the environment all.
+// filterEnv returns the given environment without the variables that would configure etcd or dc_server.
 func filterEnv(all []string) []string {
 	return slices.DeleteFunc(all, func(v string) bool {
 		return strings.HasPrefix(v, "ETCD") || strings.HasPrefix(v, "DC_SERVER_")

@@ -17,8 +17,8 @@ const procTick = 10 * time.Millisecond
 type Usage struct {
 	CPU        time.Duration // CPU is the user plus system time, including the time of children that have exited.
 	Anon, File int64         // Anon and File are the resident anonymous and file-mapped memory, in bytes.
-	// Written is the number of bytes that the process caused to be written to disk. A dirty page counts as its whole
-	// folio.
+	// Written is the number of bytes that the process caused to be written to disk. For each dirty page, the kernel
+	// counts the whole group of pages (folio) that contains it.
 	Written int64
 	Faults  int64 // Faults is the number of major page faults, which read pages of mapped files from disk.
 }

@@ -70,7 +70,8 @@ func Start(t testing.TB, n int, change ...func(*raftstore.Config)) *Cluster {
 		names = append(names, m.Name)
 	}
 	c.Leader()
-	for _, n := range c.Running() { // Wait until each node knows all voters and has applied its own promotion.
+	// Wait until each node knows all voters and has applied the log entry that made it a voter.
+	for _, n := range c.Running() {
 		n.Voters(names...)
 		testutil.Eventually(t, "the node has joined", func() bool { return n.Status().Role != raftstore.RoleJoining })
 	}
@@ -88,7 +89,7 @@ func (c *Cluster) Add(name string, change func(*raftstore.Config)) *Node {
 		// The heartbeat timeout is long, because several nodes share a machine that may be busy and may run the race
 		// detector. A test that waits for this timeout can shorten it.
 		Heartbeat: 3 * time.Second,
-		// The disk reserve is small, because each node preallocates part of it at startup.
+		// Keep little disk space in reserve, because each node preallocates part of the reserve at startup.
 		DiskReserve: 1 << 20,
 	}
 	change(&cfg)

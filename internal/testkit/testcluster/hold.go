@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A Hold pauses the traffic to a node after a number of bytes, for example in the middle of a snapshot. It affects the
-// connections that are opened to the node after the Hold was created. Each connection delivers that number of bytes,
-// and then blocks until Release is called or either end is closed.
+// A Hold pauses the traffic to a node after a number of bytes, for example in the middle of a snapshot. It affects only
+// connections that are opened to the node after the Hold was created. Each such connection delivers the given number of
+// bytes, and then blocks until Release is called or the connection is closed.
 type Hold struct {
 	bytes    int
 	fabric   *fabric
@@ -87,7 +87,7 @@ func (h *Hold) wait(c *conn) {
 // peerClosed reports whether the other end has closed the connection.
 func peerClosed(c net.Conn) (closed bool) {
 	tcp, ok := c.(*net.TCPConn)
-	if !ok { // in memnet, even an empty write fails once the other end is closed
+	if !ok { // This is an in-memory connection, on which even an empty write fails once the other end is closed.
 		_, err := c.Write(nil)
 		return err != nil
 	}

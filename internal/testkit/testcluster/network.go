@@ -24,7 +24,7 @@ type fabric struct {
 	owner map[string]string // maps a listen address to the node's name
 	cut   map[string]bool   // names of the isolated nodes
 	conns map[*conn]struct{}
-	holds map[string]*Hold // by receiving node
+	holds map[string]*Hold // holds maps a node's name to the Hold that pauses the traffic to that node.
 }
 
 func newFabric(network testutil.Network) *fabric {
@@ -97,8 +97,9 @@ type conn struct {
 	fabric   *fabric
 	from, to string
 
-	hold   *Hold // nil if no Hold applies to this connection
-	sent   int   // bytes sent under hold; only Write uses it, and one Write runs at a time
+	hold *Hold // nil if no Hold applies to this connection
+	// sent counts the bytes written while hold applies. It needs no lock, because only one Write runs at a time.
+	sent   int
 	closed chan struct{}
 	once   sync.Once
 }
