@@ -33,7 +33,8 @@ type options struct {
 	front     *frontend.Options
 	servers   []wire.Address // in order of preference
 	keepOrder bool
-	// sockUser is one more user ID that is trusted to run a server's Unix socket, or -1 if there is none.
+	// sockUser is an additional user ID that this proxy trusts as the owner of a server's Unix socket, or -1 if there
+	// is none.
 	sockUser   int
 	retry      time.Duration
 	idle       time.Duration

@@ -66,7 +66,8 @@ func (l *lock) holder(c *textClient) (token, version string, known bool) {
 	return token, version, known
 }
 
-// release frees the lock if it still holds token (for Redis) or still has the CAS value version (for memcached).
+// release frees the lock if the caller still holds it. With Redis, the lock's key must still hold the given token. With
+// memcached, the key's CAS value must still equal version.
 func (l *lock) release(c *textClient, token, version string) (released, known bool) {
 	if l.redis {
 		answer, _, known := c.roundTrip(command("EVAL", releaseScript, "1", l.name, token))
@@ -141,15 +142,16 @@ func (l *lock) hold(c *textClient, token, version string, began time.Time) {
 	}
 }
 
-// lose records that a request for token had an unknown outcome. The token may be stored in the lock now or later, but
-// its owner does not act as the holder.
+// lose records that a lock request with the given token had an unknown outcome. The request may still store the token
+// in the lock's key, but the client that sent it does not act as the lock's holder.
 func (l *lock) lose(token string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lost[token] = true
 }
 
-// clear releases the lock if it holds a token that its owner abandoned after a request with an unknown outcome.
+// clear releases the lock if it is held under an abandoned token. A client abandons its token when a lock request has
+// an unknown outcome.
 func (l *lock) clear(c *textClient) {
 	token, version, known := l.holder(c)
 	l.mu.Lock()
@@ -161,7 +163,7 @@ func (l *lock) clear(c *textClient) {
 }
 
 // progressCheck returns a function that reports whether the lock has been held at least three more times since
-// progressCheck was called. For an expiring lock, it also requires one more late release.
+// progressCheck was called. If the lock has a short TTL, a client must also have tried to release it after it expired.
 func (l *lock) progressCheck() func() bool {
 	count := func() (holds, late int) {
 		l.mu.Lock()

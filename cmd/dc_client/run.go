@@ -24,7 +24,8 @@ const (
 	// settleTimeout is how long startup waits for a server connection. After this time, dc_client starts without a
 	// server.
 	settleTimeout = time.Second
-	// drainTimeout is added to -timeout to get the time that a shutdown waits for requests in flight.
+	// drainTimeout is a grace period. A shutdown waits for requests in flight for the value of the -timeout flag plus
+	// drainTimeout.
 	drainTimeout = time.Second
 	// shutdownStepTimeout limits each of two shutdown steps: waiting for downstream proxies to leave, and waiting for
 	// admin HTTP requests.
@@ -80,7 +81,7 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	if err := s.ListenClients(ctx, "clients", "-listen", s.opts.listen); err != nil {
 		return err
 	}
-	listeners := s.Listeners() // at this point, only the sockets of -listen are open
+	listeners := s.Listeners() // So far, only the client sockets given by the -listen flag are open.
 	if err := s.clients.Listen(ctx, s.log); err != nil {
 		return err
 	}

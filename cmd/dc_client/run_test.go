@@ -134,7 +134,8 @@ func TestServerComesLater(t *testing.T) {
 	})
 }
 
-// A gate is a store whose Have blocks for four-byte IDs, such as "slow", until the open channel is closed.
+// A gate is a test store whose Have method blocks for any four-byte ID, such as "slow", until the test closes the
+// gate's channel.
 type gate struct {
 	store.Store
 	entered chan struct{}

@@ -104,8 +104,8 @@ func (m *Machine) RunAudit(ctx context.Context, a *Audit) (AuditResult, error) {
 			return AuditResult{}, err
 		}
 		a.done.Store(totals.Items)
-		// Pause to limit CPU use. The pause is doubled because another goroutine reads the next batch during its first
-		// half.
+		// Pause to limit CPU use. Pause for twice the batch's duration, because another goroutine is still busy reading
+		// the next batch during the first half of the pause.
 		boltfile.Pause(ctx, 2*time.Since(began))
 	}
 	return AuditResult{}, ctx.Err()
@@ -141,7 +141,8 @@ func (m *Machine) startAudit() {
 type auditView struct {
 	salt []byte
 	meta uint64 // digest of all state except the items
-	// generations is the set of generation numbers in use. Items of other generations count as deleted.
+	// generations holds the generation numbers in use. A namespace gets a new generation number whenever it is emptied
+	// or replaced, so items with any other number count as deleted.
 	generations map[uint64]bool
 	// stale lists the keys in the state file whose items may have been changed or deleted in memory.
 	stale     [][keySize]byte

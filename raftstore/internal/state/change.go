@@ -28,8 +28,8 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 	for p := range entry.Parts(op.Data) {
 		switch at := Database(p.DB); p.Do {
 		case wire.DoEmpty:
-			// Skip a database that is already empty, because emptying it would use up one of the limited generation
-			// numbers.
+			// Skip a database that is already empty. Each emptying allocates a generation number, and those numbers are
+			// limited.
 			if s := m.c.spaces[at]; s != nil && m.c.flushable(s) > 0 {
 				dropped += m.clear(at)
 			}

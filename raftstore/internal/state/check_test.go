@@ -38,8 +38,8 @@ func TestCheckRefusesWhatInstallDoes(t *testing.T) {
 	}
 }
 
-// TestInstallAfterCheck checks that Install accepts a checked snapshot that has since been renamed, and does not reuse
-// the checked contents for a different file.
+// TestInstallAfterCheck checks that Install accepts a snapshot file that was renamed after it passed Machine.Check.
+// Install must not reuse the contents that Check parsed when it is given a different file.
 func TestInstallAfterCheck(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, id string) string {

@@ -52,10 +52,12 @@ type clientSession struct {
 	low      uint64 // low is the number of the oldest request whose result is retained, which is window[0].
 	lastSeen uint64 // lastSeen is when the last request was applied, in milliseconds on clientSessions.clock.
 	dirty    bool   // dirty is true if the client session has changed since the last flush.
-	// window holds one result per request, starting at request low: 0 if not applied yet, otherwise the status plus 1.
+	// window holds one byte per request, starting at the request number in the low field. The byte is 0 if the request
+	// has not been applied yet, and otherwise the request's status plus 1.
 	window []byte
 
-	// versions holds the record version that each recent write created. It may include some requests older than low.
+	// versions holds the result of each recent write: the version number of the record that it stored. It may still
+	// include results that the sender no longer awaits.
 	versions []version
 	// pruneAt is the length of the versions slice at which old elements are dropped. It is at most maxVersions.
 	pruneAt int
@@ -98,9 +100,9 @@ func (s *clientSession) record(counter uint64, r entry.Result) {
 	s.versions = append(s.versions, version{counter, r.Version})
 }
 
-// pruneVersions drops the record versions of requests whose results are no longer awaited. If too many versions remain,
-// it also drops the older half. A retry of those requests then gets wire.Disconnected (outcome unknown). All replicas
-// drop that half after the same request, regardless of when they last pruned.
+// pruneVersions discards the saved results (record versions) of writes that the sender no longer awaits. If too many
+// results remain, it also discards the older half; a retry of such a write then gets wire.Disconnected (outcome
+// unknown). All replicas discard that half after the same request, regardless of when they last pruned.
 func (s *clientSession) pruneVersions() {
 	s.versions = s.liveVersions()
 	if len(s.versions) >= maxVersions {

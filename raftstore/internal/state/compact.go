@@ -207,9 +207,8 @@ func (m *Machine) streamsOf(db *bbolt.DB) (open []*stream) {
 	return open
 }
 
-// retire waits for the streams that are reading the old state file, closes that file and releases its disk space.
-// Calling bbolt's Close without waiting first would block ordinary reads until the streams end. Those reads should
-// instead fail at once and retry on the new file.
+// retire waits for the streams that are reading the old state file, closes that file and releases its disk space. It
+// waits first because bbolt's Close would otherwise block ordinary reads until the streams end.
 func (c *compaction) retire(ctx context.Context, readers []*stream) {
 	defer c.end()
 	for _, s := range readers {

@@ -98,7 +98,8 @@ func (c *compaction) take() [][keySize]byte {
 }
 
 // takeIfLarge returns and resets the list of keys that changed during the compaction. It returns nil if the list has
-// fewer than largeBatchKeys entries. Keys from next on are omitted, because the compaction has not reached them yet.
+// fewer than largeBatchKeys entries. It omits keys that are >= the key next, because the compaction has not copied them
+// yet.
 func (c *compaction) takeIfLarge(next []byte) [][keySize]byte {
 	c.m.flushMu.Lock()
 	many := len(c.changed) >= largeBatchKeys
@@ -132,8 +133,9 @@ func (c *compaction) recopy(ctx context.Context, changed [][keySize]byte, hurry 
 	return nil
 }
 
-// catchUp repeatedly recopies the changed keys that take returns, until few enough remain to be copied while flushes
-// are blocked. It returns ErrBehind if the backlog stays large.
+// catchUp recopies the keys that have changed during the compaction, in rounds, until few enough remain to be copied
+// while flushes are blocked. The take function returns the keys for each round. catchUp returns ErrBehind if the
+// backlog stays large.
 func (c *compaction) catchUp(ctx context.Context, take func() [][keySize]byte) error {
 	smallest := math.MaxInt
 	for stuck := 0; stuck < catchUpRounds; stuck++ {

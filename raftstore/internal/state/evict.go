@@ -13,8 +13,8 @@ import (
 type surplus struct {
 	// items and bytes are the amounts by which the store exceeds its two limits. They are negative if it is below them.
 	items, bytes int
-	// maxItems and maxBytes are how much this eviction pass may still remove. While the store exceeds its byte limit,
-	// the pass continues until both allowances are used up.
+	// maxItems and maxBytes are the number of items and of bytes that this eviction pass may still remove. While the
+	// store exceeds its byte limit, the pass continues until both fields are used up.
 	maxItems, maxBytes int
 }
 
@@ -74,8 +74,8 @@ type demand struct {
 	first        uint64    // first is the earliest expiry time among the records to be stored.
 	replaced     []itemRef // existing records that the operation overwrites or deletes
 
-	// internal is the number and size of distcache's own records in the group. They have separate limits, so the other
-	// fields exclude them.
+	// internal is the number and size of the records to be stored that are for distcache's own use. Such records have
+	// separate limits, so the other fields exclude them.
 	internal internalkey.Usage
 }
 
@@ -136,8 +136,8 @@ func (m *Machine) fits(h entry.Header, n *demand) bool {
 	return !x.remains()
 }
 
-// evictUntil simulates eviction from s, without removing anything. It reduces the surplus x by the items that would be
-// evicted before any of the new records described by n.
+// evictUntil simulates making space in s for the new records described by n, without removing anything. Each item that
+// would be evicted before the new records is subtracted from x, the amount by which the store is over its limits.
 func (m *Machine) evictUntil(x *surplus, s *space, n *demand) {
 	for r := range s.index.expiringBy(n.first) {
 		if !x.remains() {

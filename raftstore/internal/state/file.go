@@ -37,7 +37,8 @@ const formatTitle = "distcache state "
 const (
 	sealedFormat = 1 // sealedFormat is the first state file format that can hold encrypted sessions.
 	spacesFormat = 2 // spacesFormat is the first state file format that can hold records and multiple generations.
-	// levelFormat is the state file format for cluster level level.First+1. Each further level adds one format.
+	// levelFormat is the number of the state file format that goes with the second cluster format level, level.First+1.
+	// Each higher level uses the next format number.
 	levelFormat = 3
 )
 

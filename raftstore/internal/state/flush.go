@@ -220,7 +220,8 @@ func (m *Machine) takeFlushSet() *flushSet {
 	return set
 }
 
-// find returns the namespace and index entry of a, or nil, nil if the item has been removed or overwritten.
+// find returns the namespace and index entry of a recently added item. It returns nil, nil if the item has since been
+// removed or overwritten.
 func (m *Machine) find(a added) (*space, *session) {
 	in := m.c.find(generationOf(a.seq))
 	if in == nil || in.index.at(a.r).seq != a.seq {
@@ -234,7 +235,8 @@ func (m *Machine) finishFlush(set *flushSet) {
 	for _, w := range set.writes {
 		m.unflushedBytes -= len(dataOf(w.value))
 		in, s := m.find(w.added)
-		// The item was removed or re-encrypted during the flush, so the copy just written is outdated.
+		// If the item was removed or re-encrypted during the flush, the copy just written is outdated and must be
+		// deleted.
 		if s == nil || s.place != flushing {
 			m.dirty.deletes = append(m.dirty.deletes, w.key)
 			m.dirty.any = true

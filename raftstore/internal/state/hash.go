@@ -28,8 +28,8 @@ type Checkpoint struct {
 // keptCheckpoints is the minimum number of recent log entries for which a machine remembers the running hash.
 const keptCheckpoints = 1 << 13
 
-// extendHash adds the log entry just applied to the running hash. before is the cluster's format level before that
-// entry.
+// extendHash adds the log entry just applied to the running hash of all applied entries. The before parameter is the
+// format level that the cluster had until this entry.
 func (m *Machine) extendHash(index, term uint64, data []byte, before int) {
 	if m.c.hash == 0 && (before >= level.RunningHash || m.c.level < level.RunningHash) {
 		return

@@ -244,7 +244,8 @@ func (g *generator) op() entry.Op {
 	if len(g.past) > 0 && g.r.IntN(6) == 0 {
 		op := g.past[g.r.IntN(len(g.past))]
 		if o := g.clientSessions[op.Origin-1]; g.r.IntN(2) == 0 && o.Low <= op.Counter {
-			// Give the retry a current Low, as a real retry has. A delayed duplicate would keep the old value.
+			// Update Low, the client's oldest pending request number, as a real retry would. Otherwise the operation
+			// simulates a delayed duplicate.
 			op.Low = o.Low
 		}
 		return op

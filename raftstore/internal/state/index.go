@@ -187,7 +187,7 @@ func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) re
 	return r
 }
 
-// count adds e to the index's totals if by is 1, and subtracts it if by is -1.
+// count updates the index's statistics for entry e. The by parameter is 1 to add the entry, or -1 to subtract it.
 func (x *index) count(e *session, by int) {
 	expiring, expirySum := 0, uint64(0)
 	if e.expiry != never {

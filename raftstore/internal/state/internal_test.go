@@ -30,8 +30,8 @@ func TestFlushKeepsInternalRecords(t *testing.T) {
 	empty := entry.AppendPart(nil, &entry.Part{Part: wire.Part{Do: wire.DoEmpty}})
 	for _, version := range []byte{level.KeyspaceFirst, level.InternalRecords} {
 		for _, op := range []entry.Op{{Kind: entry.ClearRecords}, {Kind: entry.Change, Data: empty}} {
-			// Store the internal records before the cluster reaches the format level that protects them. The replica
-			// receives them only through a snapshot.
+			// Store distcache's internal records while the cluster's format level is still too low to protect them from
+			// deletion. The second machine, replica, receives the records only through a snapshot.
 			m, replica := newMachine(t, manualFlush), newMachine(t, manualFlush)
 			applyNext(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storeOpWithTTL(ticketKey, 1000),
 				storeOpWithTTL(internalkey.Functions, 0), storeOpWithTTL("client", 0))

@@ -10,7 +10,8 @@ import (
 // byte per item. The number 0 means plaintext.
 type ringNumbers []seal.RingID
 
-// otherRings is the number shared by all key rings after the first 254. A key file has at most 8 rings.
+// otherRings is the number that stands for every encryption key ring after the first 254, which get unique numbers. A
+// key file has at most 8 rings.
 const otherRings = 255
 
 func (r *ringNumbers) of(x item) uint8 {
@@ -93,8 +94,8 @@ func (m *Machine) NotSealedWith(ring seal.RingID, plain bool, from uint64) (name
 	return names, uint64(at+1) << 32
 }
 
-// hasOthers reports whether s has items that need re-encryption. done marks the numbers of the key rings whose items do
-// not.
+// hasOthers reports whether s has items that need re-encryption. done is indexed by key ring number, and is true for
+// the rings whose items can stay as they are.
 func (s *space) hasOthers(done *[256]bool) bool {
 	left := s.index.len()
 	for i, n := range s.sealedBy {
@@ -105,8 +106,9 @@ func (s *space) hasOthers(done *[256]bool) bool {
 	return left > 0
 }
 
-// others returns a batch of the items in s that need re-encryption, starting at index slot r. done marks the numbers of
-// the key rings whose items do not. last is the last slot examined, or 0 at the end of the index.
+// others returns a batch of the items in s that need re-encryption, starting at index slot r. done is indexed by key
+// ring number, and is true for the rings whose items can stay as they are. The result last is the last slot examined,
+// or 0 at the end of the index.
 func (s *space) others(at Space, done *[256]bool, r ref) (names []Name, last ref) {
 	size := 0
 	end := min(r+chunkSize, s.index.used+1)

@@ -6,9 +6,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// keySetChanges holds one number per database that grows whenever a write creates or deletes a key. It provides the
-// version of the virtual record [virtualkey.KeySet]. All numbers are 0 below level.KeySetVersions, because the state
-// files of earlier levels do not store them.
+// keySetChanges holds one counter per database, which grows whenever a write creates or deletes a key. Clients read the
+// counter as the version of the computed record [virtualkey.KeySet]. All counters are 0 while the cluster's format
+// level is below level.KeySetVersions, because older state files do not store them.
 type keySetChanges [wire.Databases]uint64
 
 // keySetsKey is the key of the keySetChanges in the meta bucket.
@@ -29,8 +29,8 @@ func (m *Machine) keySetChanged(in Space) {
 	if in == Sessions || m.c.level < level.KeySetVersions {
 		return
 	}
-	// Keep the key set's version in step with the write sequence number, which jumps after a recovery or a restore. A
-	// version issued in a lost part of the log is then never reused for a different set of keys.
+	// Raise the version number of the database's key set to at least the write counter, which jumps ahead after a
+	// recovery or a restore. Version numbers from lost log entries are then never reused.
 	last := &m.c.keySets[in.DB()]
 	*last = max(*last+1, m.c.seq)
 }

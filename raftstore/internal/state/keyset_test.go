@@ -50,8 +50,9 @@ func TestKeySetVersionIsInFileAndSnapshot(t *testing.T) {
 	}
 }
 
-// TestKeySetVersionIsNotReusedAfterRecovery checks that a key set version is not issued twice after a recovery loses
-// the end of the log. A client may still hold a version from the lost part.
+// TestKeySetVersionIsNotReusedAfterRecovery checks the version number that tracks a database's set of keys. No number
+// may be issued twice after a recovery loses the last log entries, because a client may still hold a number from those
+// entries.
 func TestKeySetVersionIsNotReusedAfterRecovery(t *testing.T) {
 	h := entry.Header{Stamp: 1, Version: level.KeySetVersions}
 	lost, recovered := newMachine(t, manualFlush), newMachine(t, manualFlush)

@@ -237,8 +237,9 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	return results, nil
 }
 
-// mustFlush reports whether Apply must wait for the flusher. Apply waits if too much data is unflushed. It also waits
-// if few generation numbers are free, since the flusher frees them by deleting old items from the state file.
+// mustFlush reports whether Apply must wait for the background flusher. That is the case if too much data is unflushed.
+// It is also the case if few generation numbers, which are needed to empty a namespace, are free. The flusher frees
+// them by deleting old items from the state file.
 func (m *Machine) mustFlush() bool {
 	return m.unflushedBytes > m.opts.HoldBytes ||
 		m.c.hasGarbage && m.c.free < minFreeGenerations && m.opts.HoldBytes < math.MaxInt

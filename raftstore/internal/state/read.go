@@ -85,7 +85,7 @@ func (m *Machine) errMissing() error {
 
 // A lookup is a point-in-time copy of an item's index entry, with what is needed to read its data without the lock.
 type lookup struct {
-	// The embedded metadata is copied from the index entry. Its seq is 0 if the item does not exist.
+	// metadata is a copy of the item's attributes from the index. Its seq field is 0 if the item does not exist.
 	metadata
 	size uint32 // length of the data in bytes
 	// value is the item's encoded value if it is in memory, or nil if it must be read from the state file.

@@ -171,8 +171,8 @@ func (m *Machine) sweep() {
 	}
 }
 
-// A sweep is one step of the incremental garbage collection that deletes items of retired generations from the state
-// file.
+// A sweep is one step of the state file's incremental garbage collection, which deletes the items left over from
+// emptied or replaced namespaces.
 type sweep struct {
 	db *bbolt.DB
 	generations
@@ -218,8 +218,8 @@ func (m *Machine) endSweep(s *sweep, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	defer m.progress.Broadcast()
-	// Discard the result if the file was replaced, or a generation was started or retired, during the scan. The scan
-	// would mistake the items of a new generation for garbage.
+	// Discard the scan's result if the state file was replaced during the scan, or if a generation number was allocated
+	// or retired. The scan could have mistaken items with a new generation number for garbage.
 	if err != nil || m.db != s.db || m.retiredGenerations != s.retiredGenerations || m.c.last != s.last {
 		return
 	}

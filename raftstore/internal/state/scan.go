@@ -109,7 +109,8 @@ const (
 	// maxScanRecords caps the number of records that one SCAN call may ask for. A call may return more in order to
 	// finish its last bucket.
 	maxScanRecords = 10_000
-	// emptyBuckets is the number of empty buckets that count as one record against a scan's work limit.
+	// emptyBuckets is how many empty hash buckets a SCAN call may visit for the same cost as one record. It limits the
+	// work per call in a sparse table.
 	emptyBuckets = 64
 )
 

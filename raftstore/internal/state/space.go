@@ -102,8 +102,8 @@ func (s *spaces) plain() (n int) {
 // next returns the item that expires first in any namespace. r is 0 if there are no items.
 func (s *spaces) next() (in *space, r ref) { return first(s[:], (*index).next) }
 
-// first returns the item that expires first among one candidate per namespace. The function next picks each namespace's
-// candidate.
+// first calls the next function to pick one candidate item from each of the given namespaces, and returns the candidate
+// that expires first.
 func first(of []*space, next func(*index) ref) (in *space, r ref) {
 	for _, s := range of {
 		if s == nil {
@@ -130,7 +130,7 @@ func (c *contents) evictionCandidate() (in *space, r ref) {
 	return first(s[Records:], (*index).next)
 }
 
-// at returns the namespace that uses generation, and reports whether there is one.
+// at returns the namespace that has the given generation number, and reports whether there is one.
 func (s *spaces) at(generation uint64) (at Space, there bool) {
 	for at, in := range s {
 		if in != nil && in.generation == generation {
@@ -140,7 +140,7 @@ func (s *spaces) at(generation uint64) (at Space, there bool) {
 	return 0, false
 }
 
-// of returns the space that uses generation, or nil.
+// of returns the space that has the given generation number, or nil if there is none.
 func (s *spaces) of(generation uint64) *space {
 	if at, there := s.at(generation); there {
 		return s[at]
@@ -163,8 +163,8 @@ const never = math.MaxUint64
 const (
 	generationBits = 16
 	allGenerations = 1 << generationBits
-	// minFreeGenerations is how many generation numbers must be free before a log entry is applied. One entry cannot
-	// use that many.
+	// minFreeGenerations is how many generation numbers must be free before a log entry is applied. Emptying or
+	// replacing a namespace uses one such number, and no single entry can use this many.
 	minFreeGenerations = allGenerations / 2
 )
 
@@ -194,8 +194,8 @@ func (m *Machine) syncVersionsToTime() {
 }
 
 // recoveryVersionGap is the number of record versions skipped after a recovery from quorum loss, so that versions
-// issued by the lost members are not reused. The gap is larger than a cluster can outrun versionsPerMs while a member
-// is down. It is small enough to allow a hundred recoveries.
+// issued by the lost members are not reused. The gap covers the extra versions that a cluster can issue, beyond
+// versionsPerMs per millisecond, while a member is down. It is small enough to allow a hundred recoveries.
 const recoveryVersionGap = 1 << 40
 
 // SkipVersions jumps the version counter past every record version that the cluster may have issued before it lost its
@@ -212,8 +212,9 @@ func (m *Machine) SkipVersions(index, term uint64) error {
 
 func (m *Machine) skipVersions() { m.c.seq = max(m.c.seq, min(m.c.seq+recoveryVersionGap, maxSeq/8*7)) }
 
-// enterTerm is called with each log entry's term before the entry is applied. If the jump in terms marks a recovery
-// from quorum loss, it skips the record versions that lost entries may have used. All nodes do so at the same entry.
+// enterTerm is called with each log entry's Raft term before the entry is applied. A recovery from quorum loss shows up
+// as a large jump in the term. enterTerm then advances the record version counter past any versions that lost entries
+// may have used. All nodes do so at the same entry.
 func (m *Machine) enterTerm(term uint64) {
 	if m.c.level >= level.KeyspaceFirst && recovery.Between(m.c.appliedTerm, term) {
 		m.skipVersions()
@@ -233,8 +234,8 @@ type generations struct {
 	last       uint64 // most recently allocated generation number
 	staged     *staged
 	hasGarbage bool // hasGarbage is true if the state file may still hold items from emptied or replaced namespaces.
-	// free is how many more generation numbers can safely be allocated. The number after those may still have old items
-	// in the state file. free is valid only if hasGarbage is set.
+	// free is how many more generation numbers can be allocated before reaching one that deleted items in the state
+	// file may still use. free is valid only if hasGarbage is set.
 	free uint64
 
 	// plaintextGarbage is the approximate number of unencrypted items from emptied or replaced namespaces that are
@@ -246,11 +247,11 @@ func newGenerations() generations {
 	return generations{spaces: spaces{Sessions: newSpace(Sessions, 0), Records: newSpace(Records, 1)}, last: 1}
 }
 
-// begin returns new, empty contents for the given namespace, with a newly allocated generation number.
+// begin creates an empty space to hold the items of the given namespace, and allocates a new generation number for it.
 func (g *generations) begin(at Space) *space {
 	for {
-		// Skip generation numbers 0 and 1 on wraparound, because encode takes last == 1 to mean that no namespace was
-		// ever replaced.
+		// Skip generation numbers 0 and 1 on wraparound. The encode method interprets g.last == 1 as "no namespace was
+		// ever replaced".
 		g.last = max((g.last+1)%allGenerations, 2)
 		g.free -= min(g.free, 1)
 		if g.find(g.last) == nil {
@@ -259,7 +260,8 @@ func (g *generations) begin(at Space) *space {
 	}
 }
 
-// space returns the contents of a namespace, of[at], creating them if necessary.
+// space returns the space that holds the items of a namespace. It looks in the given table, and adds an empty space to
+// the table if the namespace has none.
 func (g *generations) space(of *spaces, at Space) *space {
 	if of[at] == nil {
 		of[at] = g.begin(at)

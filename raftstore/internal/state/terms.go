@@ -20,8 +20,8 @@ var termsKey = []byte("terms")
 // keptTerms is the number of recent Raft terms whose first entry the state records.
 const keptTerms = 256
 
-// A termStart identifies the first command entry of a Raft term, and holds the running hash after that entry. Entries
-// from before the running hash was enabled do not count.
+// A termStart identifies the first command entry of a Raft term, and holds the hash of all applied entries up to that
+// one. Entries applied before the cluster began to keep that hash are ignored.
 type termStart struct{ term, index, hash uint64 }
 
 // termStarts lists the first log entry of each recent Raft term, oldest first.
@@ -73,8 +73,8 @@ func (m *Machine) checkHistory(received *contents) error {
 		return nil
 	}
 	i := slices.Index(received.terms, own)
-	// The histories differ if the snapshot has another start for this machine's last term, or if it ends that term
-	// before this machine's last entry.
+	// The log histories differ if the snapshot disagrees about the first entry of this machine's last term. They also
+	// differ if the snapshot's next term begins at an index that this machine has already applied.
 	if i < 0 || i+1 < len(received.terms) && own.term == m.c.appliedTerm && received.terms[i+1].index <= m.c.applied {
 		return fmt.Errorf("%w: entry %d of term %d", ErrOtherHistory, m.c.applied, m.c.appliedTerm)
 	}

@@ -80,7 +80,8 @@ func storeOps(count int, number *uint64) (ops []entry.Op) {
 // that lacks the last log entries. This must hold even if the cluster issued more than versionsPerMs versions per
 // millisecond.
 func TestVersionsAfterARecovery(t *testing.T) {
-	const start, perEntry, lost = 1_700_000_000_000, 2*versionsPerMs + 1, 5 // one entry per millisecond
+	// The test applies one log entry per millisecond.
+	const start, perEntry, lost = 1_700_000_000_000, 2*versionsPerMs + 1, 5
 	all, survivor := newMachine(t, manualFlush), newMachine(t, manualFlush)
 	stamp, n := uint64(start), uint64(0)
 	put := func(m ...*Machine) (versions []uint64) {

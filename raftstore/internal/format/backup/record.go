@@ -170,7 +170,7 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 	}
 	r.Data = b[:len(b):len(b)]
 	if uint64(size) != uint64(len(b)) || len(b) < minData || len(b) > maxData {
-		return nil, fmt.Errorf("%w: the data length is %d bytes, but %d remain", ErrFormat, size, len(b))
+		return nil, fmt.Errorf("%w: invalid data length %d with %d bytes left in the item", ErrFormat, size, len(b))
 	}
 	return rest, nil
 }

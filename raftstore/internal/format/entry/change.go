@@ -73,11 +73,11 @@ func CheckChange(b []byte) error {
 		case err != nil:
 			return err
 		case n == wire.MaxParts:
-			return fmt.Errorf("%w: a change has too many parts", ErrFormat)
+			return fmt.Errorf("%w: a CHANGE operation has too many parts", ErrFormat)
 		case p.Do != wire.DoEmpty:
 			others = true
 		case others || emptied[p.DB]:
-			return fmt.Errorf("%w: a change flushes a database after its other parts", ErrFormat)
+			return fmt.Errorf("%w: a CHANGE operation empties a database twice, or after a part on a record", ErrFormat)
 		default:
 			emptied[p.DB] = true
 		}

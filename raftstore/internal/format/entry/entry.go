@@ -80,11 +80,11 @@ const (
 	Add     Kind = 1
 	Remove  Kind = 2
 	Session Kind = 3 // Session opens the client session Origin (Raft thesis, section 6.3). It ignores all other fields.
-	// Stage adds a batch of items to the backup restore named by ID. Reads cannot see the items until a Replace
-	// completes the restore. A Stage without Data starts a new restore.
+	// Stage is the operation that delivers one batch of items for a backup restore. Op.ID identifies the restore. Reads
+	// cannot see the items until a Replace operation completes the restore. A Stage without Data starts a new restore.
 	Stage Kind = 5
-	// Replace completes the backup restore named by ID: the restored items replace all items in the store. The result
-	// is the number of items restored.
+	// Replace is the operation that completes a backup restore: the restored items replace all items in the store.
+	// Op.ID identifies the restore. The result is the number of items restored.
 	Replace Kind = 6
 	Store   Kind = 7 // Store writes a record if the condition in Op.If holds.
 	Erase   Kind = 9 // Erase deletes a record if the condition in Op.If holds.
@@ -153,11 +153,11 @@ type Op struct {
 	Flags   uint32 // Flags holds the opaque client flags that a Store saves with the record.
 	// If is the condition that the existing record must meet for a Store or Erase to take effect.
 	If wire.Condition
-	// Keep makes a Store preserve the expiry time of the record that it overwrites. Timeout is then approximately the
-	// remaining TTL.
+	// Keep is true if a Store operation must preserve the expiry time of the record that it overwrites. The Timeout
+	// field is then approximately the remaining TTL.
 	Keep bool
-	// Reseal is true if a Store only re-encrypts the record's existing value, so the record keeps its version. It
-	// applies only together with Keep.
+	// Reseal is true if a Store operation only re-encrypts the record's existing value, so the record keeps its
+	// version. Reseal has no effect unless the Keep field is also true.
 	Reseal bool
 }
 
@@ -461,8 +461,8 @@ func Check(b []byte) error {
 	return End(ops)
 }
 
-// End returns an error if any bytes follow an entry's last operation. rest is the remainder that the last NextOp call
-// returned.
+// End returns an error if any bytes follow a log entry's last operation. rest holds the bytes that remain after NextOp
+// has decoded that operation.
 func End(rest []byte) error {
 	if len(rest) > 0 {
 		return fmt.Errorf("%w: %d bytes after the last operation", ErrFormat, len(rest))

@@ -166,8 +166,8 @@ func TestChangedBit(t *testing.T) {
 	}
 }
 
-// TestWaitingIsBounded checks the encoding of an operation's Counter minus its Low. A difference that does not fit in
-// the 32-bit field must saturate instead of wrapping around.
+// TestWaitingIsBounded checks the 32-bit field that encodes how far a request's number (Counter) is ahead of the oldest
+// pending request (Low). A difference that is too large must saturate instead of wrapping around.
 func TestWaitingIsBounded(t *testing.T) {
 	op := Op{Kind: Remove, Identity: Identity{Origin: 1, Counter: 1 << 40, Low: 1}, ID: []byte("id")}
 	_, ops, err := decode(build(Header{}, op))

@@ -49,8 +49,8 @@ type Recovery struct {
 	From    serverid.ID   `json:"from"` // the server's ID before the recovery
 	Term    uint64        `json:"term"` // Term is the Raft term of the server's last log entry before the recovery.
 	Members []raft.Server `json:"members"`
-	// Ahead is the index of the last entry before the recovery, if the state file was ahead of the Raft log and only
-	// the state file had that entry. Otherwise Ahead is 0.
+	// Ahead is set if, at the time of the recovery, the state file had applied entries beyond the end of the Raft log.
+	// It is then the index of the last applied entry, and otherwise 0.
 	Ahead uint64 `json:"ahead,omitempty"`
 	// Replaced lists the members of the old cluster that are not part of the new one.
 	Replaced []serverid.ID `json:"replaced"`
@@ -72,8 +72,8 @@ func (r *Recovery) Snapshot(m *raft.SnapshotMeta) {
 	}
 }
 
-// Continues reports whether owner is this server's own ID from before the recovery. If so, this server may take over a
-// Raft log that belongs to owner.
+// Continues reports whether owner is the ID that this server had before the recovery from quorum loss. If so, this
+// server may take over a Raft log that belongs to owner.
 func (r *Recovery) Continues(owner serverid.ID) bool {
 	return r != nil && owner != "" && owner == r.From
 }

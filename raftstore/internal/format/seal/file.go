@@ -368,7 +368,7 @@ func Drop(path string, id RingID) error {
 		case len(left) == len(rings):
 			return nil, fmt.Errorf("%s has no ring %s", path, id)
 		case len(left) == 0:
-			return nil, fmt.Errorf("cannot drop %s: it is the only ring in %s", id, path)
+			return nil, fmt.Errorf("cannot drop %s: it is the only ring in key file %s", id, path)
 		}
 		return left, nil
 	})

@@ -28,18 +28,18 @@ const (
 // the ring's permanent root key and the current day, so that no single key encrypts too many messages.
 const Forever = 1<<64 - 1
 
-// longLivedFlag is the bit in a ciphertext header's epoch-end field that marks data encrypted with the expiry Forever.
-// The rest of the field is then the day of encryption, counted from 1970.
+// longLivedFlag marks a ciphertext whose key is never destroyed (see Forever). It is the top bit of the header field
+// that normally holds the key's expiry time. The other bits then hold the day of encryption, counted from 1970.
 const longLivedFlag = 1 << 63
 
 const day = uint64(24 * time.Hour / time.Millisecond)
 
-// maxEnd is the latest valid end of an epoch, in Unix milliseconds. It is far beyond any real time, yet small enough
-// that sums cannot overflow.
+// maxEnd is the latest valid end time of an epoch (the period covered by one encryption key), in Unix milliseconds. It
+// is far beyond any real time, yet small enough that sums cannot overflow.
 const maxEnd = 1 << 53
 
-// maxAhead is how far into the future encryption keys may be derived. It exceeds the longest session TTL, which is a
-// week.
+// maxAhead limits how far in the future an expiry time may be for its encryption key to be derived. It exceeds the
+// longest session TTL, which is a week.
 const maxAhead = 8 * 24 * time.Hour
 
 // maxSteps is the maximum number of epochs by which [Keys.Advance] advances a key chain in one call.
@@ -362,8 +362,8 @@ func additionalData(buf *[maxAAD]byte, header []byte, namespace byte, id []byte)
 	return append(append(b, namespace), id...)
 }
 
-// cipherOf returns the cipher for encrypted data, given the epoch-end field of the data's header. The caller must hold
-// Keys.mu for reading.
+// cipherOf returns the cipher that decrypts a ciphertext. end comes from the ciphertext's header: it is normally the
+// time at which the key's validity period ends. The caller must hold Keys.mu for reading.
 func (r *ringKeys) cipherOf(end uint64) (cipher.AEAD, error) {
 	switch {
 	case end&longLivedFlag != 0:
@@ -393,8 +393,8 @@ func (r *ringKeys) cipher(epoch uint64) (cipher.AEAD, error) {
 	}), nil
 }
 
-// cached returns the cipher that is cached under the given number. On a miss, it creates a cipher from the key that
-// derived returns, and caches that cipher.
+// cached returns the cipher that is cached under the given number. If there is none, it calls the derived function to
+// get a key, and creates and caches a cipher for that key.
 func (r *ringKeys) cached(number uint64, derived func() key) cipher.AEAD {
 	r.mu.RLock()
 	a := r.ciphers[number]
@@ -414,7 +414,8 @@ func (r *ringKeys) cached(number uint64, derived func() key) cipher.AEAD {
 	return a
 }
 
-// chainAt derives the chain key of the current or a future epoch. The caller must hold r.mu.
+// chainAt derives the chain key for the given epoch (key period), which must not be in the past. An epoch's encryption
+// key is derived from its chain key. The caller must hold r.mu.
 func (r *ringKeys) chainAt(epoch uint64) key {
 	at, chain := r.epoch, r.chain
 	if mark := epoch / checkpointInterval * checkpointInterval; mark > at {
@@ -485,8 +486,8 @@ func header(sealed []byte) (id RingID, end uint64, err error) {
 	return RingID(sealed[1:9]), end, nil
 }
 
-// expirySlack is how many milliseconds, in addition to MaxEpoch, an encryption key may outlive the item that it
-// encrypts.
+// expirySlack is a safety margin in milliseconds. An encryption key may outlive the item that it encrypts by at most
+// MaxEpoch plus this margin.
 const expirySlack = uint64(5 * time.Minute / time.Millisecond)
 
 // Covers reports whether the key that encrypted sealed has the right lifetime for an item that expires at expiry. The

@@ -43,8 +43,8 @@ type walker struct {
 	bucket []byte // bucket is the name of the top-level bucket being traversed.
 }
 
-// checkTree validates the tree that m points to, and returns the number of pages in use. f must be at least as long as
-// m says.
+// checkTree validates the B+tree of the bbolt file f, starting at the root named in the meta page m. It returns the
+// number of pages in use. f must be at least as large as the size recorded in m.
 func checkTree(f *os.File, m meta, visit Visit) (used int64, err error) {
 	if visit == nil {
 		visit = func(_, _, _ []byte) error { return nil }
@@ -129,8 +129,8 @@ func (w *walker) elements(id uint64, p []byte) (n int, err error) {
 	return n, nil
 }
 
-// part returns e[offset:offset+length], where e is the rest of a page from one of its elements on. It returns false if
-// that range extends past the page.
+// part returns e[offset:offset+length], or false if that range is out of bounds. e holds the bytes from one element of
+// a bbolt page to the end of that page.
 func part(e []byte, offset uint64, length uint32) ([]byte, bool) {
 	end := offset + uint64(length)
 	if end > uint64(len(e)) {
@@ -139,7 +139,8 @@ func part(e []byte, offset uint64, length uint32) ([]byte, bool) {
 	return e[offset:end:end], true
 }
 
-// checkKey checks that key is non-empty, sorts after the previous key (before), and lies in the range [low, high).
+// checkKey checks that key is non-empty, sorts after the previous key, and lies in the range [low, high). The before
+// parameter is the previous key.
 func checkKey(id uint64, key, before, low, high []byte) error {
 	switch {
 	case len(key) == 0:
@@ -217,7 +218,8 @@ func (w *walker) leaf(id uint64, p, low, high []byte) error {
 	return nil
 }
 
-// element visits one key and value of leaf page id, and descends into the value if it is a bucket.
+// element visits one key and value of the leaf page with the given id. If the value is a bucket, element also validates
+// the bucket's contents.
 func (w *walker) element(id uint64, flags uint32, key, value []byte) error {
 	if flags&bucketFlag == 0 {
 		return w.visit(w.bucket, key, value)
@@ -234,7 +236,8 @@ func (w *walker) element(id uint64, flags uint32, key, value []byte) error {
 	return w.inside(id, value)
 }
 
-// inside validates the contents of a bucket. value is the bucket's encoding, found in leaf page id.
+// inside validates the contents of a bbolt bucket. value is the encoded bucket, and id is the number of the leaf page
+// that holds it.
 func (w *walker) inside(id uint64, value []byte) error {
 	if len(value) < bucketSize {
 		return damaged(id, "has a bucket without a header")
@@ -263,7 +266,7 @@ func (w *walker) freelist(id uint64) error {
 	}
 	p = p[pageHeader:]
 	n := uint64(binary.NativeEndian.Uint16(w.file[id*w.pageSize+10:]))
-	if n == 1<<16-1 { // the count overflowed the header and is stored as the first element
+	if n == 1<<16-1 { // A count that is too large for the page header is stored in the page's first element.
 		n = binary.NativeEndian.Uint64(p)
 		p = p[8:]
 	}

@@ -95,12 +95,15 @@ func (d *Dir) ResetIdentity(join []string, seals bool) error {
 		id.Join, id.Discard = join, true
 		if seals {
 			now := time.Now().UTC().Truncate(time.Second)
-			id.SealedSince = &now // The node starts with no data files, so it is free of plaintext from now on.
+			// The node restarts with no data files and encrypts all new data, so its files hold no plaintext from now
+			// on.
+			id.SealedSince = &now
 		}
 	})
 }
 
-// Empty deletes the Raft log, state file and snapshots after ResetIdentity. Any error wraps raftlog.ErrDisk.
+// Empty deletes the node's Raft log, state file and snapshots. Call it after ResetIdentity. Any error wraps
+// raftlog.ErrDisk.
 func (d *Dir) Empty() error {
 	for _, name := range append(raftlog.Names(), StateFile, SnapshotDir) {
 		if err := os.RemoveAll(filepath.Join(d.path, name)); err != nil {

@@ -89,8 +89,9 @@ func (p Phase) known() bool {
 	return false
 }
 
-// format is the Identity.Format value at the first cluster format level. At higher levels, Identity.Format is the level
-// itself, so that an older release rejects the directory before it reads any other file.
+// format is the value of Identity.Format while the cluster uses its oldest data format, level.First. At higher format
+// levels, Identity.Format is the level itself, so that an older release rejects the directory before it reads any other
+// file.
 const format = 2
 
 // FormatAt returns the Identity.Format value for a directory whose files are at cluster format level l.
@@ -224,8 +225,8 @@ func (id Identity) Save(dir string) error {
 	return nil
 }
 
-// Departed returns the error for a node that is no longer in its cluster. It wraps why and adds instructions for
-// rejoining.
+// Departed returns the error for a node that is no longer in its cluster. The error wraps the given cause and adds
+// instructions for rejoining.
 func Departed(why error, dir string) error {
 	return fmt.Errorf("%w; to join again, empty %s and start it with the address of a member to join", why, dir)
 }

@@ -44,8 +44,9 @@ func (l *Log) onlyVoter(servers []raft.Server) bool {
 	return len(servers) > 0
 }
 
-// trackConfigurations records the configuration entries in es, which are about to be stored. changes reports whether es
-// contains a configuration, and sole whether this node will be the only voter once es is stored.
+// trackConfigurations notes any Raft membership changes among the log entries es, which are about to be stored. The
+// result changes is true if there is such an entry. The result sole is true if this node will be the only voter
+// afterwards.
 func (l *Log) trackConfigurations(es []*raft.Log) (sole, changes bool) {
 	for _, e := range es {
 		if e.Type != raft.LogConfiguration {
@@ -106,8 +107,8 @@ func (l *Log) dropConflicting(index, term uint64) error {
 // Stale reports whether Raft's cached last log entry is an entry that DropConflicting has deleted.
 func (l *Log) Stale() bool { return l.stale.Load() }
 
-// FakeLastEntry makes Raft replace its cached last log entry, which DropConflicting has deleted. hashicorp/raft offers
-// no direct way to do so. e is the last entry of the installed snapshot.
+// FakeLastEntry works around hashicorp/raft's lack of a way to reset its cached last log entry. It is needed after
+// DropConflicting has deleted that entry. e is the last entry of the installed snapshot.
 //
 // Until FakeLastEntry is called with nil, GetLog returns an entry of a different term at e's index. Raft resolves that
 // conflict by replacing the entry with e, after which Stale returns false.

@@ -138,7 +138,8 @@ func TestConvertInterrupted(t *testing.T) {
 				t.Run(fmt.Sprintf("to %s, %d steps, %v", to, done, within), func(t *testing.T) {
 					t.Parallel()
 					for i, next := range []string{"again", "back", "start"} {
-						if i == done%2 && testutil.Times(1, 2) == 1 { // short runs test only one of the two directions
+						// In a short test run, retry the conversion in only one of the two directions.
+						if i == done%2 && testutil.Times(1, 2) == 1 {
 							continue
 						}
 						c := conversion{Conversion: Conversion{From: to.other(), To: to},
@@ -167,9 +168,9 @@ func TestConvertInterrupted(t *testing.T) {
 	}
 }
 
-// continueWith simulates what an operator does after an interrupted log conversion, and checks that the log is intact.
-// next is the action: "again", "back" or "start". to is the conversion's target format. past says whether the
-// conversion had already switched to the new log.
+// continueWith simulates what an operator does after an interrupted conversion of the log to another file format, and
+// checks that the log is intact. The next parameter names the action: "again" (repeat the conversion), "back" (convert
+// back) or "start" (start the node). The past parameter is true if the conversion had already switched to the new log.
 func continueWith(t *testing.T, dir, next string, to Kind, past bool) {
 	t.Helper()
 	kind := to.other()

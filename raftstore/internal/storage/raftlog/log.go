@@ -28,7 +28,8 @@ type Log struct {
 	disk *disk
 	// mayBeUnsynced reports whether StoreLogs may return before the fsync. The Started method sets this field.
 	mayBeUnsynced func() bool
-	// grown is the size in bytes of the entries after the snapshot found at startup, plus all entries stored since.
+	// grown is the total size in bytes of the log entries stored since startup, plus those that were newer than the
+	// latest snapshot at startup.
 	grown atomic.Int64
 
 	mu          sync.Mutex // mu guards cache, numUnsynced, err and closed.
@@ -50,7 +51,8 @@ type Log struct {
 	configIndex atomic.Uint64 // configIndex is the index of the newest configuration entry seen.
 	// stale is true while Raft still believes that an entry deleted by DropConflicting is the last in the log.
 	stale atomic.Bool
-	// fakeLast is the installed snapshot's last entry while FakeLastEntry is making Raft adopt it, and nil otherwise.
+	// fakeLast is the entry that Raft must adopt as its last log entry after installing a snapshot, or nil. See
+	// FakeLastEntry.
 	fakeLast atomic.Pointer[raft.Log]
 }
 

@@ -36,8 +36,8 @@ type Options struct {
 	Covered     func() uint64 // Covered, if not nil, returns the last log index that a snapshot covers.
 	// Recovered describes the cluster's recovery from quorum loss, or is nil if there was none.
 	Recovered *recovery.Recovery
-	// Look is true if the caller only inspects the log. It disables compaction at Open, because such a tool may run as
-	// root.
+	// Look is true if the caller is a tool that only inspects the log. Open then does not compact the log, because such
+	// a tool may run as root.
 	Look bool
 
 	Fail func(error) // Fail, if not nil, is called when a disk error forces the node to stop.

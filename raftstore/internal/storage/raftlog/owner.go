@@ -24,13 +24,13 @@ func CheckExists(dir string, kind Kind) error {
 	return VotesLost(kind)
 }
 
-// Claim checks that the Raft log belongs to this server. fresh says that the node has never voted or acknowledged
+// Claim checks that the Raft log belongs to this server. fresh must be true if the node has never voted or acknowledged
 // entries.
 //
-// Claim records this server as the owner in two cases: the log is new and the node is fresh, or the log is the node's
+// Claim records this server as the log's owner in two cases: the log is new and fresh is true, or the log is the node's
 // own from before a cluster recovery.
 //
-// It returns ErrForeign if another server owns the log. It also does so if the log is new but the node is not fresh,
+// Claim returns ErrForeign if another server owns the log. It also does so if the log is new but fresh is false,
 // because the node has then lost its votes and acknowledged entries.
 func (l *Log) Claim(fresh bool) error {
 	owner, err := l.Owner()

@@ -7,8 +7,9 @@ import (
 )
 
 const (
-	// maxUnsynced is the maximum number of entries that may wait in memory for their fsync. At the limit, StoreLogs
-	// blocks. The limit is reached only if Config.InFlight is above 200.
+	// maxUnsynced is the maximum number of log entries that may wait in memory for their fsync. At the limit, StoreLogs
+	// blocks. The limit is reached only if the node is configured to allow more than 200 entries in flight
+	// (Config.InFlight).
 	maxUnsynced = 1024
 	// maxCachedEntries and maxCachedBytes limit the in-memory cache of the newest entries. The cache is useful because
 	// Raft replicates and applies entries soon after it stores them.

@@ -112,7 +112,7 @@ func checkSealed(path string, si types.SegmentInfo) error {
 		return err
 	}
 	if s.index == 0 || s.index != si.IndexStart || s.entries < si.MaxIndex-si.BaseIndex+1 {
-		return fmt.Errorf("%w: the segment is incomplete", ErrDamaged)
+		return fmt.Errorf("%w: the segment file is missing log entries or its index", ErrDamaged)
 	}
 	return nil
 }

@@ -233,8 +233,8 @@ func (sealed) StoreLogs([]*raft.Log) error { return types.ErrSealed }
 // TestTornWrite checks that a crash that leaves only some sectors of the last write on disk rolls the log back to its
 // state before that write.
 func TestTornWrite(t *testing.T) {
-	// Fill is the number of entries in the torn write. Eight entries fill the segment, so that write also has an index
-	// frame.
+	// fill is the number of log entries in the write that the simulated crash interrupts. Eight entries fill the
+	// segment, so that write also includes the segment's index frame.
 	for _, fill := range []uint64{2, 8} {
 		for seed := range uint64(20) {
 			t.Run(fmt.Sprintf("%d entries, seed %d", fill, seed), func(t *testing.T) {
