@@ -116,8 +116,8 @@ func testBatchOfLargeValues(t *testing.T) {
 	}
 }
 
-// TestBatchIsResealedAfterClockJump checks that a batched write is encrypted again if the clock jumps just after the
-// write was first encrypted. The write's position in the batch must not matter.
+// TestBatchIsResealedAfterClockJump checks that a write in a batch is re-encrypted if the clock jumps just after the
+// write was first encrypted. This must work at any position in the batch.
 func TestBatchIsResealedAfterClockJump(t *testing.T) {
 	testutil.Bubble(t, testBatchIsResealedAfterClockJump)
 }

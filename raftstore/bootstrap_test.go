@@ -108,9 +108,9 @@ func testElectedFounderIsGone(t *testing.T) {
 	c.Agree()
 }
 
-// TestFounderMayHaveBegun checks that five nodes cannot bootstrap two separate clusters. One node has promised to
-// bootstrap with a founder (the node that writes the first log entry), which is now unreachable. The node must not
-// bootstrap with two other nodes instead, because the founder may already have started a cluster with the fifth node.
+// TestFounderMayHaveBegun checks that five nodes cannot bootstrap two separate clusters. Node A has promised to
+// bootstrap with node B, which then becomes unreachable. A must not bootstrap with two other nodes instead, because B
+// may already have started a cluster with the fifth node.
 func TestFounderMayHaveBegun(t *testing.T) { testutil.Bubble(t, testFounderMayHaveBegun) }
 
 func testFounderMayHaveBegun(t *testing.T) {

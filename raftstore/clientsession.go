@@ -91,8 +91,9 @@ func (c *clientSessions) markExpired(session *clientsession.Session) {
 	c.current.CompareAndSwap(session, nil)
 }
 
-// newRegistrationLimiter returns the rate limiter for [Store.Register] calls. It allows half the rate at which the
-// leader lets one node open client sessions. The other half is reserved for the node's own client sessions.
+// newRegistrationLimiter returns the rate limiter for [Store.Register], which opens client sessions for external
+// clients. The leader limits how fast each node may open client sessions. The limiter allows half of that rate, and
+// leaves the other half for the node's own writes.
 func newRegistrationLimiter() *rate.Limiter {
 	return rate.NewLimiter(rate.Every(2*peerrpc.SessionEvery), peerrpc.SessionBurst/2)
 }
@@ -112,9 +113,9 @@ func (s *Store) Register(ctx context.Context) (client uint64, err error) {
 	return client, err
 }
 
-// applyClientIdentities copies the request IDs that the client supplied from ctx into ops. It reports whether ctx had
-// any. The client's request number n is stored as 2n in the Raft log. 2n+1 is reserved for a retry of the request after
-// its data has been encrypted again.
+// applyClientIdentities copies client-supplied request IDs from ctx into ops, and reports whether ctx had any. The
+// client's request number n is stored as 2n in the Raft log. The number 2n+1 is reserved for retrying the same request
+// with re-encrypted data.
 func applyClientIdentities(ctx context.Context, ops []entry.Op) (bool, error) {
 	ids := store.Identities(ctx)
 	if len(ids) < len(ops) {

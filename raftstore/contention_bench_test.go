@@ -36,7 +36,8 @@ func increment(ctx context.Context, e *keyspace.Engine, n store.Name) error {
 // BenchmarkOneKey measures contention on one key that clients on all three nodes increment continuously. It reports the
 // increments per second of each node, and the highest latency.
 func BenchmarkOneKey(b *testing.B) {
-	// Measure two code paths: only strings in database 0 are updated by single-key writes.
+	// Benchmark databases 0 and 1, because they use different code paths. Only in database 0 is a string updated with a
+	// simple single-key write.
 	for _, db := range []uint8{0, 1} {
 		b.Run(fmt.Sprint("database=", db), func(b *testing.B) {
 			c := testcluster.Start(b, 3)

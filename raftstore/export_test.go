@@ -23,8 +23,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// ProvenIndex reports whether the leader s can skip the quorum check for a read from the given follower. The leader can
-// skip it if the follower's current term confirms its leadership.
+// ProvenIndex reports whether the leader s can serve a read for the given follower without first confirming its
+// leadership with a quorum. That is possible if the follower's current Raft term is enough to confirm it.
 func (s *Store) ProvenIndex(by *Store) bool {
 	_, ok := s.node.Load().ProvenIndex(by.node.Load().TermProof())
 	return ok
@@ -169,9 +169,9 @@ func (s *Store) Bootstrap(others ...string) error {
 	return n.Raft.Bootstrap(voters)
 }
 
-// ReadFromLeader reads a record through the leader twice, first with a single-key lookup and then with a multi-key
-// lookup. It returns both values. own reports whether both came from this node's local copy, so that the leader did not
-// have to send them.
+// ReadFromLeader reads a record through the leader twice, with a single-key lookup and with a multi-key lookup, and
+// returns both values. The bool result reports whether this node used its local copy both times, so that the leader did
+// not have to send the value.
 func (s *Store) ReadFromLeader(ctx context.Context, key []byte) (values [][]byte, own bool, err error) {
 	n := s.node.Load()
 	leader, _ := n.Raft.Leader()

@@ -40,12 +40,14 @@ func (s *Store) Join(ctx context.Context, addresses []string, discard bool) erro
 		}
 		return cmp.Or(n.member.CheckStandalone(), ctx.Err())
 	}
-	if err := veto(); err != nil { // Check early, so that a refusal does not interrupt clients.
+	// Check first whether joining is allowed, so that a refused Join does not interrupt clients.
+	if err := veto(); err != nil {
 		return err
 	}
 	drain(ctx, n)
 	err := s.reopen(n, addresses, func() error {
-		err := veto() // Check again: a write or a new member may have arrived.
+		// Check again whether joining is allowed, because a write or a new member may have arrived in the meantime.
+		err := veto()
 		if err == nil {
 			s.log.Info("giving up this node's own state to join a cluster", "through", addresses)
 		}
@@ -134,9 +136,9 @@ func (s *Store) reopen(n *node, join []string, veto func() error) error {
 	return why
 }
 
-// withdraw abandons a cluster bootstrap that did not complete. The callback harmless reports whether the node's state
-// may be discarded. If so, the node restarts under a new Raft server ID, and bootstraps or joins again. withdraw
-// returns false if another maintenance task is running.
+// withdraw abandons a cluster bootstrap that did not complete. It first asks the callback whether the node's state may
+// be discarded. If so, the node restarts with a new Raft server ID, and then bootstraps or joins a cluster again.
+// withdraw returns false if another maintenance task is running.
 func (s *Store) withdraw(harmless func() bool) bool {
 	if s.beginMaintenance(taskJoin) != nil {
 		return false
@@ -145,7 +147,7 @@ func (s *Store) withdraw(harmless func() bool) bool {
 	// The error can be ignored, because reopen stops the store if it fails.
 	_ = s.reopen(s.node.Load(), nil, func() error {
 		done := harmless()
-		s.log.Info("withdrawing from a cluster bootstrap that did not complete",
+		s.log.Info("abandoning a cluster bootstrap that did not complete",
 			"founder", s.dir.Identity().Founder, "done", done)
 		if !done {
 			return errRetry

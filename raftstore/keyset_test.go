@@ -56,8 +56,9 @@ func readKeySetBesideWriter(t *testing.T, reader, writer store.Keyspace) {
 			return err
 		}
 		time.Sleep(runTime)
-		// Overwrite an existing key. This write must not wait for the transaction's lease on the set of keys. If it
-		// waited, the lease would expire and the transaction would never commit.
+		// Overwrite an existing key. The running transaction has reserved the set of keys with a short lease, but an
+		// overwrite must not wait for that lease. If it waited, the lease would expire and the transaction would never
+		// commit.
 		if err := put([]byte("existing")); err != nil {
 			return err
 		}

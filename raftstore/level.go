@@ -43,7 +43,8 @@ func (s *Store) hasLevel(ctx context.Context, want int) (has bool, err error) {
 		}
 		err = n.waitForIndex(ctx, at.Index)
 		if has = n.State.Level() >= want; err == nil && !has && at.Level != 0 {
-			// The leader reported a level that it reached just after at.Index, so retry with a newer read index.
+			// The leader reached the reported format level only after the log entry at.Index, so this node does not
+			// have that level yet. Retry with a newer read index.
 			return errRetry
 		}
 		return err

@@ -78,9 +78,9 @@ func testLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 	func() {
 		gates["n3"].Lock()
 		defer gates["n3"].Unlock()
-		// Commit a write that the follower has not applied. The follower can still refuse requests, because the leader
-		// confirms that the format level is too low. Only Count must wait, because its caller falls back to the
-		// follower's local count.
+		// Commit a write that the blocked follower cannot apply. The follower must still refuse Read at once, because
+		// the leader confirms that the cluster's data format is too old. Count must instead wait for the write, because
+		// after a refusal its caller would count the follower's local data.
 		add(t, leader.Store, 1)
 		for name, want := range map[string]error{"Read": wire.UnknownRequest, "Count": wire.Disconnected} {
 			if err := keyspaceRequests[name](ctxFor(t, blockedTimeout), lagging.Store); err != want {

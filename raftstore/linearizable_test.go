@@ -28,8 +28,8 @@ type ackedState struct {
 
 // A writer adds and removes sessions through one node. No other writer modifies its sessions.
 type writer struct {
-	// facts holds the acknowledged state of each of the writer's sessions. An element is nil while a write is in
-	// flight, or if the write's outcome is unknown.
+	// facts holds the last acknowledged state (present or removed) of each of the writer's sessions. An element is nil
+	// while a write is in flight, or if the write's outcome is unknown.
 	facts  [slots]atomic.Pointer[ackedState]
 	newest atomic.Int64
 	acked  atomic.Int64
@@ -173,8 +173,8 @@ func readSession(ctx context.Context, s *raftstore.Store, session int) (there bo
 	return err == nil, err
 }
 
-// waitForProgress waits for 25 more acknowledged writes. It also waits until each node has served 25 more checked reads
-// of existing sessions, and 25 of removed sessions.
+// waitForProgress waits until 25 more writes have been acknowledged. It also waits until each node has served 50 more
+// reads whose results were verified: 25 of existing sessions and 25 of removed sessions.
 func (h *readChecker) waitForProgress(nodes ...*testcluster.Node) {
 	h.t.Helper()
 	const enough = 25

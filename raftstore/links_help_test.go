@@ -34,8 +34,8 @@ func (l *links) install(cfg *raftstore.Config) {
 	cfg.Network = linkNetwork{cfg.Network, l, cfg.Name}
 }
 
-// sever closes the connections for which cut returns true, and refuses new connections for which it returns true. Each
-// call replaces the previous cut function.
+// sever closes the connections that match the given predicate, and refuses new connections that match it. Each call
+// replaces the previous predicate.
 func (l *links) sever(cut func(from, to string, kind byte) bool) {
 	l.mu.Lock()
 	l.cut = cut

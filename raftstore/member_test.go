@@ -451,7 +451,7 @@ func testChangesWithoutALeader(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	left := c.Nodes["n1"]
 	c.Stop()
-	// A short heartbeat also shortens the time that requests wait for a leader.
+	// Shorten the heartbeat timeout, which also shortens how long requests wait for a leader.
 	left.Config.Heartbeat = 100 * time.Millisecond
 	left.Start()
 	for name, change := range map[string]func(context.Context) error{

@@ -49,7 +49,7 @@ func (s *Store) leaveAndJoin(n *node, addresses []string) error {
 // cluster.
 func (s *Store) rejoin(n *node) {
 	if s.beginMaintenance(taskJoin) != nil {
-		return // The node will notice its removal again, and retry then.
+		return // Another maintenance task is running. The node will notice its removal again later, and retry then.
 	}
 	defer s.endMaintenance()
 	if !n.Halted() {
@@ -59,6 +59,7 @@ func (s *Store) rejoin(n *node) {
 
 func (s *Store) joinAfterLeaving(n *node) error {
 	addresses := s.dir.Identity().Join
-	s.log.Info("left an empty cluster to join the other cluster of the -cluster list", "through", addresses)
+	s.log.Info("the nodes in -cluster formed two clusters; this node left the empty one to join the other",
+		"through", addresses)
 	return s.reopen(n, addresses, func() error { return nil })
 }

@@ -13,7 +13,7 @@ import (
 type node struct {
 	*replica.Replica
 	member  *cluster.Member
-	catchUp atomic.Pointer[catchUpStatus] // never nil
+	catchUp atomic.Pointer[catchUpStatus] // the result of the latest readiness check; never nil
 }
 
 // logTimeAhead returns how many milliseconds the log time (the clock by which data expires) is ahead of the voters'

@@ -63,14 +63,15 @@ func dialPeerPort(t *testing.T, s *Store) (conn *client.Conn, done <-chan struct
 	return conn, c
 }
 
-// unprovenIndexRequest returns the payload of a read index request that forces the leader to run a quorum check. The
-// payload lacks the proof of the sender's term that would let the leader skip the check.
+// unprovenIndexRequest returns the payload of a read index request that forces the leader to confirm its leadership
+// with a quorum. A normal request includes proof of the sender's Raft term, which can let the leader skip that step.
+// This payload omits the proof.
 func unprovenIndexRequest() []byte {
 	return replica.TermProof{ID: "n2"}.Append(nil)
 }
 
-// openWithBlockedQuorumChecks opens a standalone node whose quorum checks for reads block. Each check sends on begun,
-// and then waits to receive from let.
+// openWithBlockedQuorumChecks opens a standalone node whose quorum checks for reads block. Each check signals the first
+// returned channel, and then waits for a value on the second.
 func openWithBlockedQuorumChecks(t *testing.T) (s *Store, begun <-chan struct{}, let chan<- struct{}) {
 	t.Helper()
 	l, b := make(chan struct{}), make(chan struct{}, 100)
@@ -111,8 +112,8 @@ func testServeWaitsForReads(t *testing.T) {
 	testutil.WaitedFor(t, done, let)
 }
 
-// blockingLogHandler is a slog.Handler that blocks any goroutine that logs a membership change. It sends on asked, and
-// then waits to receive from let.
+// blockingLogHandler is a slog.Handler that blocks any goroutine that logs a membership change. It signals the channel
+// "asked", and then waits for a value on the channel "let".
 type blockingLogHandler struct {
 	slog.Handler
 	asked, let chan struct{}

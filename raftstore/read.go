@@ -119,8 +119,9 @@ func (s *Store) WhomToAsk() (self, better string) {
 	return name(n.ID), ""
 }
 
-// A readRequest holds the callbacks that can serve one client read, locally or through the leader. serveRead picks one,
-// and the callback stores the result for the caller. They are funcs rather than an interface, to avoid an allocation.
+// A readRequest holds the callbacks that can serve one client read, either locally or through the leader. serveRead
+// calls the appropriate callback, which stores the result. Using func fields instead of an interface avoids an
+// allocation.
 type readRequest struct {
 	// readLocal reads from n's state, which is known to be up to date. now is the log time in milliseconds. Items that
 	// have expired by then count as missing.
@@ -129,8 +130,8 @@ type readRequest struct {
 	readStale func(n *node, now uint64, catchingUp bool) error
 	// forwardToLeader sends the read to the leader.
 	forwardToLeader func(ctx context.Context, n *node, leader peernet.Peer) error
-	// turnKeys lists the keys that the client is about to change. If it is not nil, the leader first grants this node a
-	// short lease on those keys (a "turn"), and then serves the read.
+	// turnKeys lists the keys that the client is about to change, or is nil. Before it serves the read, the leader
+	// grants this node a short lease on those keys (called a turn).
 	turnKeys []state.Name
 }
 
@@ -175,9 +176,9 @@ func (s *Store) serveRead(ctx context.Context, q readRequest) error {
 	})
 }
 
-// serveStaleRead serves q from this node's own state, in ReadLocal mode. While the node is catching up, it forwards q
-// to the leader instead, because its state may be far out of date. If forwarding fails, the node returns the items that
-// it has, but never reports an item as missing.
+// serveStaleRead serves the read q from this node's own state, in ReadLocal mode. A node that is catching up may be far
+// out of date, so it forwards q to the leader instead. If forwarding fails, the node returns any item that it has
+// locally, but does not claim that the other items are missing.
 func (s *Store) serveStaleRead(ctx context.Context, q readRequest) error {
 	n := s.node.Load()
 	catchingUp := n.isCatchingUp()
@@ -204,8 +205,8 @@ func (n *node) hasUnappliedEntries() bool {
 	return applied < n.Raft.LastIndex()
 }
 
-// A lookup holds the query and the result of a read of one item. Its field now is the approximate log time of the read,
-// in milliseconds.
+// A lookup holds the query and the result of a read of one item, including the approximate time of the read (on the
+// Raft log's clock, in milliseconds).
 type lookup struct {
 	*Store
 	replica.Query
@@ -264,8 +265,8 @@ func (l *lookup) hasLargeValue(n *node) bool {
 	return mine.Size > fair.Large
 }
 
-// A multiLookup holds the query and the result of an atomic read of several records. Its field now is the approximate
-// log time of the read, in milliseconds.
+// A multiLookup holds the query and the result of an atomic read of several records, including the approximate time of
+// the read (on the Raft log's clock, in milliseconds).
 type multiLookup struct {
 	*Store
 	replica.QueryAll
@@ -373,9 +374,9 @@ func (n *node) readIndex(ctx context.Context) (replica.ReadIndex, error) {
 // readsLocally reports whether n may answer any read from its own state, without asking the leader.
 func (s *Store) readsLocally(n *node) bool { return s.cfg.Reads == ReadLocal && !n.isCatchingUp() }
 
-// view calls read once, with this node and the log time in milliseconds. It serves the reads that cannot be forwarded
-// to the leader, such as scans. Unless Config.Reads is ReadLocal, the read is linearizable. view returns the error from
-// read, or wire.Disconnected.
+// view runs the callback "read" once on this node's state, and passes it the current time of the Raft log in
+// milliseconds. It is for reads that cannot be forwarded to the leader, such as scans. The read is linearizable unless
+// Config.Reads is ReadLocal. view returns the callback's error, or wire.Disconnected.
 func (s *Store) view(ctx context.Context, read func(n *node, now uint64) error) error {
 	if n := s.node.Load(); s.readsLocally(n) {
 		return read(n, n.Clock.Read())
@@ -391,8 +392,8 @@ func (s *Store) view(ctx context.Context, read func(n *node, now uint64) error) 
 	if seen == at.Index || n.Leads() {
 		return nil
 	}
-	// A follower can apply an entry before the leader does. Hold the result until the leader has applied everything
-	// that read may have seen. Otherwise a later read at the leader could return older data.
+	// A follower can apply a log entry before the leader does. Delay the result until the leader has applied every
+	// entry that this read may have seen. Otherwise a later read at the leader could return older data.
 	err = s.retry(ctx, func(present *node) error {
 		if present != n { // this node has joined another cluster, so the result is invalid
 			return wire.Disconnected

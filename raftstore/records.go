@@ -123,8 +123,8 @@ func (s *Store) Count(ctx context.Context) (all [wire.Databases]store.Count, err
 	if err != nil && err != wire.UnknownRequest {
 		return all, err
 	}
-	// Even if the cluster is too old for Count, catch up before returning the error. The caller then falls back to Len,
-	// which reads local state.
+	// If the cluster's data format is too old to support Count, still wait until this node is up to date before
+	// returning the error. On that error the caller falls back to Len, which reads only this node's state.
 	refusal := err
 	err = s.view(ctx, func(n *node, now uint64) error {
 		if refusal == nil {

@@ -109,8 +109,8 @@ var priorSnapshots = map[string]func(*follower){
 	"a snapshot of its own": func(f *follower) {
 		testutil.OK(f.t, f.Raft.Snapshot(10240))
 	},
-	// The earlier snapshot came from the leader. The follower's state is then ahead of the new snapshot's index, but
-	// its log is not.
+	// The follower has already received a snapshot from the leader. That snapshot's data is newer than the log index of
+	// the next snapshot, although the follower's log ends before that index.
 	"a received one": func(f *follower) { f.install(aheadOwn, readStateFile(f.t, f.h.state(f.t, aheadIndex+1))) },
 }
 

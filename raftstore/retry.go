@@ -20,8 +20,8 @@ const (
 func (s *Store) retry(ctx context.Context, f func(*node) error) error {
 	for pause := retryPause; ; pause = min(2*pause, maxRetryPause) {
 		n := s.node.Load()
-		// Check ctx only after loading n. If the store has joined another cluster, a ctx from replicaContext is
-		// canceled by now, so f never runs against the new cluster.
+		// Check ctx after loading the node n, not before. If the store has joined another cluster in the meantime, a
+		// context from replicaContext is already canceled. f then never runs against the new cluster.
 		if ctx.Err() != nil {
 			return wire.Disconnected
 		}

@@ -37,8 +37,8 @@ func (k keyring) install(cfg *raftstore.Config) {
 	testutil.CopyFile(k.t, k.path, cfg.Seal)
 }
 
-// plainAndSealed runs f in two subtests: one for nodes that store plaintext, and one for nodes that seal (encrypt)
-// their data. f must apply change to each node's Config.
+// plainAndSealed runs f in two subtests: one without and one with encryption at rest (sealing). It passes f a function
+// that f must apply to each node's Config.
 func plainAndSealed(t *testing.T, f func(t *testing.T, change func(*raftstore.Config))) {
 	t.Parallel()
 	testutil.RunBubble(t, "plain", func(t *testing.T) { f(t, func(*raftstore.Config) {}) })
@@ -55,7 +55,7 @@ func filesContaining(t testing.TB, dir string, what []byte) (files []string) {
 				files = append(files, filepath.Base(path))
 			}
 		}
-		if errors.Is(err, fs.ErrNotExist) { // the node has just deleted it
+		if errors.Is(err, fs.ErrNotExist) { // the running node has just deleted this file
 			return nil
 		}
 		return err

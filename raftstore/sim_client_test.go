@@ -52,8 +52,8 @@ func newHistory(s *sim) *clientHistory {
 	return h
 }
 
-// idForSlot returns the id of the key in the given slot and counts a call on that key. After simCallsPerID calls, the
-// slot gets a new key.
+// idForSlot returns the ID of the key that clients currently use at the given position of h.slots, and counts one more
+// call on that key. After simCallsPerID calls, the key is replaced by a new key.
 func (h *clientHistory) idForSlot(slot int) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -159,8 +159,9 @@ func (h *clientHistory) do(p *process, id int, o lincheck.Op, size int, timeout 
 	return h.record(id, o, err)
 }
 
-// maybeBatched returns the store of the process p. For 40% of the values of number, the store wraps each request in a
-// batch with two unrelated requests. This imitates a server that receives pipelined requests.
+// maybeBatched returns the store of the node process p. In 40% of the cases, chosen by the argument, it returns a
+// wrapper that sends each request in a batch with two unrelated requests. This imitates a server that receives
+// pipelined requests.
 func (p *process) maybeBatched(number int) store.Records {
 	if number%5 >= 2 {
 		return p

@@ -124,8 +124,8 @@ func (d *simDisk) open(life *diskHandle, path string) (raftlog.Files, error) {
 	return life, nil
 }
 
-// format erases the disk and reports whether it did so. It does nothing if the process that owns the given handle is
-// dead, because a restarted process may be using the disk.
+// format erases the simulated disk on behalf of the process that owns the given handle, and reports whether it did so.
+// It does nothing if that process has been killed, because its successor may be using the disk.
 func (d *simDisk) format(life *diskHandle) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -105,8 +105,8 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 		s.planCluster()
 	}
 	if slices.Contains(chosen, "restore") {
-		// Run the "restore" fault alone. Only a leader that remembers the node's old log length can detect restored
-		// files, and other faults could replace that leader.
+		// Do not combine the "restore" fault with other faults. Only a leader that remembers the node's previous log
+		// length can detect that its files were restored, and another fault could replace that leader.
 		chosen = []string{"restore"}
 	}
 	if slices.Contains(chosen, "clock") {
@@ -221,8 +221,8 @@ func (s *sim) clock() {
 	n.skew.Store(int64(by))
 }
 
-// weeks advances all wall clocks by up to 30 days, even while requests are in flight. All data with a TTL expires once
-// the leader notices the jump.
+// weeks injects a fault that advances all wall clocks by up to 30 days, even while requests are in flight. All data
+// with a TTL expires once the leader notices the jump.
 func (s *sim) weeks() {
 	maxHours := 30 * 24
 	// Limit the clock jump if data is encrypted. Nodes rotate their keys only periodically, and cannot decrypt data for
@@ -267,8 +267,8 @@ func (s *sim) stopOne() {
 	s.later(s.randomDuration(), func() { s.logf("start %s", n.name); n.restart() })
 }
 
-// changeLinks calls how on every network link from a node in the first group to a node in the second group. If back is
-// true, it also changes the links in the opposite direction.
+// changeLinks applies the given function to every network link from a node in the first group to a node in the second
+// group. If the bool argument is true, it also changes the links in the opposite direction.
 func (s *sim) changeLinks(from, to []*simNode, back bool, how func(*link)) {
 	for _, a := range from {
 		for _, b := range to {

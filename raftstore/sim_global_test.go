@@ -172,9 +172,9 @@ func (s *sim) backUpAll() {
 	})
 }
 
-// restoreAll replaces all data with the backup b. The argument all holds the backup's parsed contents, and read is the
-// call that took the backup. The history records the restore as a write of each key in the backup, and a deletion of
-// every other key.
+// restoreAll replaces all data with the backup b. The map holds the backup's parsed contents, and the last argument is
+// the client call that took the backup. In the linearizability history, the restore counts as a write of each key in
+// the backup and a deletion of every other key.
 func (s *sim) restoreAll(ctx context.Context, p *process, b []byte, all map[string]backupValue,
 	read lincheck.Op) error {
 	o := lincheck.Op{Kind: wire.OpStore, Call: s.now(), Since: read.Call, Until: read.Ret, By: "restore " + p.who}

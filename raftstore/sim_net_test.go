@@ -121,7 +121,8 @@ func (f *fabric) link(from, to string) *link {
 	return l
 }
 
-// change calls how on the link from one machine to another, and wakes the readers that are blocked on that link.
+// change applies the given function to the network link from one machine to another, and wakes the readers that are
+// blocked on that link.
 func (f *fabric) change(from, to string, how func(*link)) {
 	if from == to {
 		return
@@ -254,8 +255,8 @@ func (p *port) try(address string) (c net.Conn, lost bool, err error) {
 	return near, false, nil
 }
 
-// die closes all listeners and connections of a killed process. Normally the peers get a connection reset. If power is
-// true, die simulates a power failure, which the peers notice only by a timeout.
+// die closes all listeners and connections of a killed process. Normally the peers see a connection reset. If the
+// argument is true, the machine has lost power instead, and the peers notice only through a timeout.
 func (p *port) die(power bool) {
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()

@@ -97,8 +97,9 @@ func (s *sim) runCopies() {
 		time.Sleep(2 * s.randomDuration())
 		firewall(false)
 	}
-	// If the copies were an isolated majority, do not require them to exit. They may have forgotten the original nodes'
-	// addresses, and so cannot discover that they are copies.
+	// The nodes started from copied data directories normally must exit. Do not require that if they were a majority
+	// and were isolated by the firewall. They may then have forgotten the original nodes' addresses, and so cannot
+	// discover that they are copies.
 	if isolated && count > len(originals)/2 {
 		time.Sleep(2 * simTiming(time.Millisecond*s.slowdown).cluster.Leaderless)
 	} else {

@@ -81,7 +81,8 @@ func (s *sim) recoverSome() {
 	for _, n := range survivors {
 		n.restart()
 	}
-	// Wait for a leader first. Otherwise a majority of wiped nodes might bootstrap a separate cluster.
+	// Wait until the recovered nodes have a leader before restarting the wiped nodes. Otherwise a majority of wiped
+	// nodes might bootstrap a separate cluster.
 	s.waitUntil(s.recoveryTimeout, "the survivors have a leader", func() bool { return s.leader() != nil })
 	for _, n := range ms {
 		if n.running() == nil {

@@ -27,8 +27,9 @@ const (
 	simRedisPause     = 4 * time.Millisecond
 )
 
-// simProxies names the machines that run a proxy. The first proxy sends requests to the leader. The second uses its
-// servers in the configured order. Its responses are delayed, so that its reads overlap with other clients' writes.
+// simProxies names the machines that run a proxy. The first proxy sends requests to the leader. The second proxy tries
+// the servers in their configured order. Responses to the second proxy are delayed, so that its reads overlap with
+// other clients' writes.
 var simProxies = []string{"proxy1", "proxy2"}
 
 // deletingFaults are the kinds of faults that delete or replace records, which the workloads would report as lost.
@@ -164,9 +165,9 @@ func (s *sim) atOwnLevel() bool {
 	})
 }
 
-// resend tests retries on full disks. It drops the responses to the proxies while the disks fill up, and then resets
-// the proxies' connections. The proxies then retry writes that were already applied, on nodes that now refuse new
-// writes.
+// resend injects a fault that tests retries on full disks. It drops the responses to the proxies while the disks fill
+// up, and then resets the proxies' connections. The proxies then retry writes that were already applied, on nodes that
+// now refuse new writes.
 func (s *sim) resend() {
 	s.logf("responses to the proxies are lost, and all disks fill up")
 	toProxies := func(how func(*link)) {

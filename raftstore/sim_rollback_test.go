@@ -14,7 +14,8 @@ import (
 // must not diverge silently. At the end, the running members must either have the same state, or report that they have
 // diverged with no state in the majority. In runs without a rollback, any reported divergence is a failure.
 
-// rollbackRules names the correctness rules that are still checked in a run that rolls disks back.
+// rollbackRules names the correctness checks that still apply in a simulation that rolls disks back to an earlier
+// state.
 var rollbackRules = []string{"diverged silently", "unexpected exit", "start", "goroutines", "simulation"}
 
 // isRollback reports whether the named fault rolls disks back to an earlier state. Such a fault is never combined with

@@ -41,7 +41,8 @@ type sim struct {
 	dataLosses int          // number of times that a node has lost synced data
 	moves      int          // number of times that a node was given a new address
 	noClients  bool         // whether this simulation runs without clients
-	// Whether failures are ignored, because the faults exceeded what the store can tolerate.
+	// void is true if this run's failures are ignored, because the injected faults exceeded what the store can
+	// tolerate.
 	void            bool
 	starved         bool // whether the test machine was too busy for the cluster to recover
 	pulse           *pulse
@@ -154,7 +155,7 @@ func runSim(t *testing.T, seed uint64, opts simOptions, total *simCount) (s *sim
 	if opts.pulse != nil {
 		return runSchedule(t, seed, opts, total)
 	}
-	// On the fake clock, use a load monitor that never reports an overload.
+	// The fake clock is unaffected by machine load, so use a load monitor that never reports an overload.
 	opts.pulse = new(pulse)
 	// Skip the starvation workload, because Lua scripts take no time on the fake clock.
 	opts.workloads = workload.WithoutStarvation(opts.workloads)

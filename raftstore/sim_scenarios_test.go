@@ -56,8 +56,8 @@ func (s *sim) hastenOne() {
 	}
 }
 
-// lease delays the responses to the leader, and then drops everything that the leader sends. The late responses keep
-// the leader's lease alive while the other nodes may elect a new leader.
+// lease injects a fault that tests the leader's lease. It delays the responses to the leader, and then drops everything
+// that the leader sends. The late responses keep renewing the lease while the other nodes may elect a new leader.
 func (s *sim) lease() {
 	l := s.leader()
 	if l == nil {
@@ -75,8 +75,9 @@ func (s *sim) lease() {
 	})
 }
 
-// ghost tests that two outdated nodes cannot elect a leader, although they were a majority of an old configuration. One
-// node restarts without knowing that it was removed. The other has just been wiped, and has rejoined with an empty log.
+// ghost injects a fault in which two outdated nodes, once a majority of an old configuration, must not elect a leader.
+// One node restarts without knowing that it was removed. The other has just been wiped, and has rejoined with an empty
+// log.
 func (s *sim) ghost() {
 	l, y := s.leader(), s.spareNode()
 	if l == nil || y == nil || !s.allVoting() {
@@ -128,9 +129,9 @@ func (s *sim) ghost() {
 	})
 }
 
-// swap tests that voters identify candidates by ID and not by address. It isolates one node while the others elect a
-// new leader, and then kills that leader. The isolated node restarts at the dead leader's address and requests votes
-// for the same term.
+// swap injects a fault that tests whether voters identify candidates by ID rather than by address. It isolates one node
+// while the others elect a new leader, and then kills that leader. The isolated node restarts at the dead leader's
+// address and requests votes for the same term.
 func (s *sim) swap() {
 	old := s.leader()
 	ms := s.members()
@@ -161,7 +162,8 @@ func (s *sim) swap() {
 	s.later(s.randomDuration(), func() { s.logf("start %s", a.name); a.restart() })
 }
 
-// mutual makes standalone nodes join each other concurrently. Simulations with this fault have no clients.
+// mutual injects the fault in which standalone nodes join each other concurrently. Simulations with this fault have no
+// clients.
 func (s *sim) mutual() {
 	for i, pair := range [][2]int{{0, 1}, {1, 0}, {2, s.rng.IntN(2)}} {
 		n, to := s.nodes[pair[0]], s.nodes[pair[1]]

@@ -30,7 +30,7 @@ type watch struct {
 
 // A clusterWatch holds the leaders, entries and states observed so far in one cluster.
 type clusterWatch struct {
-	leaders map[uint64]string      // the leader of each term, with its member list
+	leaders map[uint64]string      // the leader of each Raft term, and the members that this leader knew
 	entries map[uint64]observation // hashes of committed entries, by index
 	states  map[uint64]observation // digests of the state machine, by applied index
 }
@@ -56,7 +56,7 @@ type nodeWatch struct {
 	raftnode.Machine
 
 	mu      sync.Mutex
-	raft    *raftnode.Node        // nil until Raft has started
+	raft    *raftnode.Node        // the replica's Raft node; nil until Raft has started
 	pending []func(*clusterWatch) // safety checks that are postponed until the replica has other members
 }
 
@@ -127,8 +127,8 @@ func (n *nodeWatch) digest() {
 	n.check(func(c *clusterWatch) { n.compare(c.states, "state mismatch", applied, observation{digest, 0, n.who}) })
 }
 
-// compare fails the simulation if the hash in seen differs from the hash that another replica reported for the same log
-// index.
+// compare checks an observed hash against the hash that another replica reported for the same log index, and fails the
+// simulation if they differ.
 func (n *nodeWatch) compare(all map[uint64]observation, what string, index uint64, seen observation) {
 	first, ok := all[index]
 	if !ok {

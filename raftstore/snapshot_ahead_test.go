@@ -27,9 +27,9 @@ const (
 	aheadContent = 14 + aheadQuiet // index of the last log entry that the snapshot's data includes
 )
 
-// aheadHistory returns a Raft log for testing a snapshot whose data is newer than the index in its InstallSnapshot
-// request. The follower must skip the entries between aheadIndex and aheadContent, which the snapshot already includes.
-// Their client sessions have expired by then, so deduplication cannot hide a failure to skip them.
+// aheadHistory returns a Raft log for testing a snapshot whose data (up to index aheadContent) is newer than the index
+// in its InstallSnapshot request (aheadIndex). The follower must skip the entries between the two indexes. The client
+// sessions of those entries expire in the log, so that deduplication cannot mask a follower that applies them twice.
 func aheadHistory() *history {
 	h := &history{stamp: 1_000_000}
 	h.members("n1", "n3")
@@ -51,8 +51,8 @@ func aheadHistory() *history {
 	}
 	h.command(addOp(9, 1, "later"))
 	h.members("n1", "n3", "n4")
-	// The entries from here on come after aheadContent, so the snapshot's data does not include them.
-	// The add repeats an earlier request, so it must be deduplicated.
+	// The snapshot's data ends at index aheadContent, so it does not include the following entries. The first add
+	// operation repeats an earlier request, and must be recognized as a duplicate.
 	h.command(addOp(9, 1, "later"), removeOp(9, 2, "old"))
 	h.command(addOp(9, 3, "removed"), addOp(9, 4, "again"), removeOp(9, 5, "short"))
 	h.members("n1", "n3")

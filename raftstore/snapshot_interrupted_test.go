@@ -24,7 +24,8 @@ func testInterruptedSnapshot(t *testing.T) {
 	hold := startWithPausedSnapshot(t, away, 300_000)
 	leader.Isolate()
 	hold.Release()
-	// The other follower must become the leader and send its snapshot. It needs the lagging follower's vote for that.
+	// The remaining follower must become the leader and send its own snapshot to the lagging node. To win the election,
+	// it needs the lagging node's vote.
 	waitForSnapshot(t, away, 0)
 	w.waitForAcks(50)
 	leader.Heal()

@@ -68,14 +68,14 @@ type Status struct {
 	Reads     string `json:"reads"`                          // the read consistency; see ReadMode
 	// RecordsBytes is the total size of the records (Redis and memcached keys and values). Bytes includes it.
 	RecordsBytes uint64 `json:"records_bytes,omitempty"`
-	// LevelHeld explains which members prevent the cluster from upgrading to this program's newest data format. If the
-	// cause is a member that runs an older version, LevelHeldSince is when that began.
+	// LevelHeld names the members that prevent the cluster from upgrading to this program's newest data format. If such
+	// a member runs an older version, LevelHeldSince is the time since which it has blocked the upgrade.
 	LevelHeld      string     `json:"level_held,omitempty"`
 	LevelHeldSince *time.Time `json:"level_held_since,omitempty"`
 	// Clocks names the nodes whose clocks differ from the median of the voters' clocks by more than a second.
 	Clocks string `json:"clocks,omitempty"`
-	// ConflictTerm is nonzero if the current leader lacks a log entry that this node has applied. It then holds the
-	// current Raft term.
+	// ConflictTerm is the current Raft term if the leader lacks a log entry that this node has already applied.
+	// Otherwise it is 0.
 	ConflictTerm uint64 `json:"conflict_term,omitempty"`
 	Process
 }
@@ -89,8 +89,8 @@ type Process struct {
 	Uptime  int64  `json:"uptime_seconds,omitempty"`
 	Page    string `json:"page,omitempty"` // the URL of the node's status page
 
-	// Level is the version of the formats that the cluster writes. ReadsLevel is the newest version that this program
-	// can read.
+	// Level is the version of the data formats that the cluster currently writes. ReadsLevel is the newest format
+	// version that this program can read.
 	Level      int  `json:"level,omitempty"`
 	ReadsLevel int  `json:"reads_level,omitempty"`
 	HoldsLevel bool `json:"holds_level,omitempty"` // whether the node blocks format upgrades
@@ -112,7 +112,7 @@ type Process struct {
 	SealsWith string `json:"seals_with,omitempty"`
 	// SealCommon reports whether all members are reachable and have the key ring that encrypts new data.
 	SealCommon bool `json:"seal_common,omitempty"`
-	// SealedSince is when the last plaintext session data was gone from the node's files.
+	// SealedSince is the time since which the node's files have held no plaintext session data.
 	SealedSince *time.Time `json:"sealed_since,omitempty"`
 	// SealTrouble names the members whose encryption keys differ from this node's keys, and says how to fix that.
 	SealTrouble string `json:"seal_trouble,omitempty"`
@@ -156,8 +156,8 @@ type Member struct {
 	// LastIndex and LastTerm identify the last entry in the member's Raft log.
 	LastIndex uint64 `json:"last_index,omitempty"`
 	LastTerm  uint64 `json:"last_term,omitempty"`
-	// Instead is set if the member has lost its data directory. It is the Raft server ID of the node that now responds
-	// under the member's name and address.
+	// Instead is the Raft server ID of a new node that now responds under this member's name and address. It is set
+	// only if the member has lost its data directory.
 	Instead string `json:"instead,omitempty"`
 	// Elsewhere reports whether the node that now responds at this member's address belongs to another cluster.
 	Elsewhere bool `json:"elsewhere,omitempty"`
@@ -198,8 +198,8 @@ func (s *Store) Status() Status {
 		return Status{Node: s.dir.Identity().Name, Role: RoleStopped}
 	}
 	reason, stuck := n.member.Reason()
-	// Read the node's identity only after n.member.Reason, so that the reason never describes a newer identity than the
-	// status shows.
+	// Read the node's identity after its status reason, not before. Otherwise the reason could refer to a newer
+	// identity than the status shows.
 	id, ended := s.dir.Identity(), s.Err()
 	st := Status{
 		Node:     id.Name,
@@ -344,8 +344,8 @@ func (s *Store) membersOf(answers probe.Results) []Member {
 	return all
 }
 
-// markUnreachable records that the member m did not respond, with err as the reason. The second argument is non-nil if
-// a different node responded at m's address. That is then reported as the reason instead.
+// markUnreachable records that the member m did not respond. The reason is err, unless the second argument is non-nil.
+// In that case a different node responded at m's address, and m reports that as the reason.
 func (m *Member) markUnreachable(err error, there *probe.Hello) {
 	m.Role, m.Error = RoleUnreachable, err.Error()
 	switch {

@@ -31,7 +31,8 @@ func testRecentReachesTheMembers(t *testing.T) {
 	})
 }
 
-// blockedWriter is an io.Writer that signals begun and then blocks until goOn is closed.
+// blockedWriter is an io.Writer that blocks. Write signals the channel "begun", and then waits until the channel "goOn"
+// is closed.
 type blockedWriter struct{ begun, goOn chan struct{} }
 
 func (b blockedWriter) Write(p []byte) (int, error) {

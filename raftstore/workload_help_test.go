@@ -67,8 +67,8 @@ func (w *workload) run(worker int) {
 	}
 }
 
-// recordResult records the outcome err of a write to session k, and reports whether the write was acknowledged. The
-// bool argument is true for an add and false for a removal.
+// recordResult records the outcome err of a write to test session k, and reports whether the write was acknowledged.
+// The bool argument is true if the write added the session, and false if it removed the session.
 func (w *workload) recordResult(k int, there bool, err error) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -105,8 +105,9 @@ func flushRank(p entry.Part) int {
 	return 0
 }
 
-// commit encodes parts as one atomic operation and writes it. It returns wire.DataRange if the operation is too large
-// for the Raft log, where a snapshot could trim it while it is still in flight.
+// commit encodes parts as one atomic operation and writes it to the Raft log. It returns wire.DataRange if the
+// operation is too large. The size is limited because a snapshot could otherwise trim the log entry while it is still
+// being replicated.
 func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64, err error) {
 	size := 0
 	for i := range parts {
@@ -152,8 +153,8 @@ func (s *Store) Change(ctx context.Context, rs []*store.Request) []store.Result 
 	return results
 }
 
-// operations converts the longest prefix of rs that fits into one log entry. If the prefix ends at an invalid request,
-// operations also returns that request's error.
+// operations converts the write requests in rs to Raft log operations, as many as fit into one log entry. If it stops
+// at an invalid request, it also returns that request's error.
 func (s *Store) operations(rs []*store.Request) ([]entry.Op, error) {
 	ops := make([]entry.Op, 0, min(len(rs), peerrpc.MaxWriteOps))
 	bytes := 0
@@ -164,8 +165,8 @@ func (s *Store) operations(rs []*store.Request) ([]entry.Op, error) {
 			return ops, err
 		}
 		ops = append(ops, op)
-		// End the batch after an encrypted write that keeps the key's expiry. Such a write may need a retry, and only
-		// the last operation of a batch can be retried.
+		// End the batch after a write that is encrypted and leaves its key's expiry time unchanged. Such a write may
+		// need a retry, and only the last operation of a batch can be retried.
 		if op.Keep && s.sealing.HasKey() {
 			break
 		}

@@ -35,8 +35,8 @@ func (s *Store) writeClusterOp(ctx context.Context, op entry.Op) (uint64, error)
 // errorOf converts a status from the state machine to the error for the client.
 //
 // The status state.SealAgain means that the data was encrypted with a key that expires too early. Such a write is
-// normally retried. The status gets here only after a clock jump, if later operations were already applied and a retry
-// would reorder them.
+// normally re-encrypted and retried. errorOf sees this status only if a retry would reorder the write with later
+// operations that were already applied, which can happen after a clock jump.
 func errorOf(s wire.Status) error {
 	switch s {
 	case state.NotKept:
@@ -66,7 +66,8 @@ func (s *Store) writeAll(ctx context.Context, ops []entry.Op) (done []entry.Resu
 type writeRequest struct {
 	*Store
 	plain []entry.Op // the operations that remain to be executed, in plaintext
-	// The remaining operations as they are sent, encrypted if necessary; nil until prepared.
+	// ops holds the remaining operations in the form in which they are sent, encrypted if necessary. It is nil until
+	// they have been prepared.
 	ops               []entry.Op
 	hasClientIdentity bool                   // whether the client supplied its own request IDs
 	session           *clientsession.Session // the client session that assigned the operations' request IDs, or nil
@@ -168,10 +169,11 @@ func (r *writeRequest) checkSessionExpired(results []entry.Result) error {
 	return nil
 }
 
-// retryResealed prepares to retry the last operation with its data encrypted again. before holds the results of the
-// preceding operations. Only the last operation can be retried like this without reordering writes.
+// retryResealed prepares to re-encrypt and retry the last operation of the request. The argument holds the results of
+// the preceding operations. Retrying any operation other than the last would reorder writes.
 func (r *writeRequest) retryResealed(before []entry.Result) error {
-	r.releaseRequestIDs() // The refusal is cached under the old request ID, so the retry needs a new ID.
+	// The state machine remembers its refusal under the old request ID, so the retry needs a new ID.
+	r.releaseRequestIDs()
 	r.done, r.plain, r.ops, r.resealing = append(r.done, before...), r.plain[len(before):], nil, true
 	if r.hasClientIdentity && !useResealCounter(&r.plain[0]) {
 		return wire.Disconnected
@@ -217,7 +219,7 @@ func (s *Store) fillRemainingTTL(ctx context.Context, op *entry.Op) error {
 	if op.Kind != entry.Change {
 		return nil
 	}
-	var names []state.Name // the records whose expiry op keeps
+	var names []state.Name // the records whose current expiry time must stay unchanged
 	for p := range entry.Parts(op.Data) {
 		if p.KeepExpiry {
 			names = append(names, state.Name{In: state.Database(p.DB), ID: p.Key})
@@ -251,8 +253,9 @@ func requirePresent(c *wire.Condition) {
 	}
 }
 
-// failedOnExpiredRecord reports whether a write failed only because of the "record must exist" condition that
-// fillRemainingTTL added. refused is the write's status, and asked is the client's original operation.
+// failedOnExpiredRecord reports whether a write failed only because its record no longer exists, although the client
+// did not require it to exist. fillRemainingTTL adds that requirement. The arguments are the write's status and the
+// client's original operation.
 func failedOnExpiredRecord(refused wire.Status, asked *entry.Op) bool {
 	switch {
 	case refused == wire.NotOK && asked.Kind == entry.Store:
@@ -268,11 +271,12 @@ func failedOnExpiredRecord(refused wire.Status, asked *entry.Op) bool {
 	return false
 }
 
-// diskFullError returns the error for operations that the leader refused because disks are nearly full. The result
-// errFull means that no operation was applied, so the caller may retry each operation alone.
+// diskFullError returns the error for a request that the leader refused because disks are nearly full. If it returns
+// errFull, no operation was applied, and the caller may retry the operations one at a time.
 func (r *writeRequest) diskFullError() error {
 	switch kind := r.ops[0].Kind; {
-	// Always report a full disk to a restore, which is aborted even if an earlier attempt was applied.
+	// A Stage operation is part of a restore. Always report the full disk, because the restore is aborted whether or
+	// not an earlier attempt was applied.
 	case kind == entry.Stage:
 		return errFull
 	case r.mayHaveApplied:

@@ -25,7 +25,7 @@ const (
 type results struct {
 	samples  samples
 	syncs    samples  // samples from the pass that counts fsync calls
-	noSyncs  string   // the reason why fsync calls were not counted, if they were not
+	noSyncs  string   // why fsync calls could not be counted; empty if they were counted
 	failures []string // errors other than failed requests
 }
 
@@ -161,7 +161,7 @@ func (b *bench) load(ctx context.Context, f *serverGroup, size int, reads bool) 
 type measurement struct {
 	*loadtest.Result
 	errors   errorCounts
-	used     *usage // nil if the resource usage is unknown
+	used     *usage // the resource usage during the measurement; nil if unknown
 	usageErr error  // the reason why the resource usage is unknown
 }
 

@@ -26,7 +26,7 @@ const sessionTimeout = time.Hour
 
 // A kind describes one server configuration that can be benchmarked.
 type kind struct {
-	name    string // the name in flags and tables
+	name    string // the contestant's name in flags and in the report's tables
 	about   string // the description in the report
 	program string // the name of the server binary
 	debian  string // the Debian package that provides the binary; "" for dc_server
@@ -34,7 +34,7 @@ type kind struct {
 	new     func(program, dir string) (contestant, error)
 	// comparedWith names the other server configurations that the report compares with this configuration.
 	comparedWith []string
-	fronts       bool // whether the kind is measured with -fronts
+	fronts       bool // whether this server configuration is benchmarked in -fronts mode
 	// group, if not empty, names a set of server processes that all configurations with the same group share.
 	group  string
 	speaks protocol // the protocol that workers use to talk to dc_server

@@ -15,7 +15,7 @@ import (
 type fakeStore struct {
 	mu       sync.Mutex
 	sessions map[string][]byte
-	asked    map[int]int // the number of calls, by node
+	asked    map[int]int // the number of requests that each node has received
 	forget   bool
 }
 

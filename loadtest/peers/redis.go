@@ -44,7 +44,7 @@ func replicated(ctx context.Context, master string) error {
 		return err
 	}
 	if n := strings.Count(info, "state=online"); n != nodes-1 {
-		return fmt.Errorf("%d of %d replicas are in sync", n, nodes-1)
+		return fmt.Errorf("only %d of %d Redis replicas are in sync with the master", n, nodes-1)
 	}
 	return nil
 }

@@ -88,8 +88,9 @@ func (list samples) spread(figure func(metrics) float64) spread {
 	return newSpread(values)
 }
 
-// ratio compares two contestants, named by over (the numerator) and under (the denominator). For each round it divides
-// their values of the metric that figure selects. It returns the median, minimum and maximum of these ratios.
+// ratio compares two contestants on one metric. For each round, it divides the first contestant's value by the second
+// contestant's value. It returns the median, minimum and maximum of these ratios. The function argument selects the
+// metric.
 func (list samples) ratio(over, under string, w workload, figure func(metrics) float64) spread {
 	var values []float64
 	for _, a := range list.of(over, w) {

@@ -36,8 +36,8 @@ func TestRatio(t *testing.T) {
 		list = append(list, sample{round, "a", add, metrics{rate: r[0]}}, sample{round, "b", add, metrics{rate: r[1]}})
 	}
 	list = append(list,
-		sample{3, "a", add, metrics{rate: 1e9}},                              // b failed in this round
-		sample{4, "a", add, metrics{rate: 7}},                                //
+		sample{3, "a", add, metrics{rate: 1e9}}, // b failed in this round
+		sample{4, "a", add, metrics{rate: 7}},
 		sample{4, "b", add, metrics{rate: 0}},                                // no successful requests
 		sample{0, "b", workload{op: opGet, workers: 1}, metrics{rate: 1e-9}}, // a different workload
 	)

@@ -64,8 +64,8 @@ func (c *peerClient) roundTrip(op wire.Op, payload []byte) (byte, string) {
 	return c.receive()
 }
 
-// These constants copy values from the encoding in package raftstore: two kinds of Raft log operation, and the mode of
-// a read that returns the stored data.
+// These constants duplicate values from the encoding in package raftstore. Two are kinds of Raft log operations, and
+// the third is the read mode that returns the stored data.
 const (
 	remove      = 2
 	openSession = 3

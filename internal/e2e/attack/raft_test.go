@@ -20,8 +20,8 @@ import (
 // A rogueNode is an attacker that holds a valid node certificate and sends arbitrary messages.
 type rogueNode struct {
 	t    *testing.T
-	cert string // the name on the certificate that it presents
-	id   string // the Raft server ID that it claims
+	cert string // the node name on the attacker's certificate
+	id   string // the Raft server ID that the attacker claims
 }
 
 // connHeader returns the header that opens a Raft connection to the node whose server ID is to.

@@ -26,11 +26,12 @@ type contents struct {
 		Sessions []string `json:"sessions"` // IDs of removed or expired sessions, in hex
 		Records  []string `json:"records"`  // keys of deleted records
 	} `json:"absent"`
-	Keyspace *keyspace `json:"keyspace,omitempty"` // Keyspace is nil in recordings of the first release.
+	// Keyspace describes the recorded Redis data. It is nil for the first release.
+	Keyspace *keyspace `json:"keyspace,omitempty"`
 }
 
 type session struct {
-	ID     string `json:"id"` // in hex
+	ID     string `json:"id"` // the session ID, in hex
 	Size   int    `json:"size"`
 	SHA256 string `json:"sha256"`
 }
@@ -109,8 +110,8 @@ func (c *contents) addInitialSessions(ctx context.Context, to store.Records) err
 	return nil
 }
 
-// fill sends requests of every kind to the store, using every size that affects a storage format, and notes the
-// expected result in c.
+// fill writes test data to the store with every kind of request, and with every data size that is stored differently.
+// It records the expected contents of the store in c.
 func (c *contents) fill(ctx context.Context, to store.Records) error {
 	sizes := [][2]int{ // sizes of the ID and of the data, in bytes
 		{32, 1}, {32, 160}, {32, 200}, {16, 2000}, {64, 2048}, {1, 2049}, {32, 5000}, {32, wire.MaxAddData},
@@ -174,8 +175,8 @@ func (c *contents) fillRecords(ctx context.Context, to store.Records) error {
 		checkStatus("ERASE", to.Erase(ctx, []byte("erased"), wire.Condition{})))
 }
 
-// verify returns an error that lists every difference between c and the store. If restored is true, it ignores record
-// versions, because restoring a backup changes them.
+// verify returns an error that lists every difference between the expected contents c and the store. If the data was
+// restored from a backup, it ignores record versions, because a restore changes them.
 func (c *contents) verify(ctx context.Context, in store.Records, restored bool) error {
 	var wrong []error
 	bad := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }

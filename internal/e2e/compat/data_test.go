@@ -152,8 +152,8 @@ func TestBackups(t *testing.T) {
 		testutil.OK(t, err)
 		_, err = s.Restore(t.Context(), backup, false)
 		testutil.OK(t, err)
-		// With encryption at rest, do not check the sessions. They were recorded with a clock far in the future, so
-		// their key epochs are far ahead of the real clock.
+		// Do not check restored sessions if they are encrypted. They were recorded with a clock far in the future, so
+		// their encryption keys belong to time periods that the real clock has not reached.
 		if n.Seal != "" {
 			n.held.Sessions = nil
 		}

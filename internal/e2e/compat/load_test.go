@@ -57,8 +57,8 @@ func (f *upgradeCluster) startProxy(name, bin string, flags []string) (listen wi
 }
 
 // startLoad starts clients that write sessions through a proxy of the older version. If that version supports Redis
-// transactions, it also runs transactions through an older and a newer proxy. The parameter after is the directory of
-// the newer binaries.
+// transactions, other clients run transactions through an older and a newer proxy. The first argument is the directory
+// of the newer binaries.
 func (f *upgradeCluster) startLoad(after string, proxyFlags []string) *load {
 	f.t.Helper()
 	l := &load{upgradeCluster: f}

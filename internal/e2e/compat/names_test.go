@@ -34,8 +34,8 @@ func TestNames(t *testing.T) {
 	compareWithReleases(t, namesFile, namesOf(t, bin, testutil.SourcePath(".")))
 }
 
-// compareWithReleases checks that no name of an earlier release has disappeared. It reads the named file of each
-// recorded release, and fails the test for each line that is missing from now.
+// compareWithReleases checks that no flag, metric or other public name of an earlier release has disappeared. It reads
+// the given file from each release's test data, and fails the test for each line that is missing from the current list.
 func compareWithReleases(t *testing.T, file string, now []string) {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join("testdata", "*", file))
@@ -235,7 +235,8 @@ func (n *nameCollector) addRoutes(source, socket string) {
 	}
 }
 
-// addJSONFields records the path of every field in the JSON text. The parameter of is the prefix that labels each path.
+// addJSONFields records the path of every field in the JSON text. The first argument is a label that is prefixed to
+// each path.
 func (n *nameCollector) addJSONFields(of, text string) {
 	d := json.NewDecoder(bytes.NewReader([]byte(text)))
 	for d.More() {

@@ -140,8 +140,8 @@ func (r recorder) redisFlags() (flags []string, address string) {
 	return []string{"-redis", "IP:" + free[0]}, free[0]
 }
 
-// fill writes the test data through server s, and records in held what it wrote. redis is the address of the server's
-// Redis listener.
+// fill writes the test data through server s, and records the expected contents in the first argument. The last
+// argument is the address of the server's Redis listener.
 func (r recorder) fill(held *contents, s *procs.Server, redis string) {
 	r.t.Helper()
 	ctx, c := r.t.Context(), r.connect(s)
@@ -173,8 +173,9 @@ func (r recorder) sealFlags(dir, name, seal string) []string {
 	return append(flags, "-seal", filepath.Join(dir, name))
 }
 
-// recordStandalone archives a standalone node whose Raft log contains every kind of operation. With the bolt log it
-// also archives a backup. With the wal log it first compacts the node, so that the archive includes a snapshot.
+// recordStandalone archives the files of a standalone node whose Raft log contains every kind of operation. If the log
+// backend is "bolt", it also archives a backup. If the backend is "wal", it first compacts the node, so that the
+// archive includes a snapshot.
 func (r recorder) recordStandalone(log, seal string) {
 	ctx, dir := r.t.Context(), r.t.TempDir()
 	s, err := procs.NewServer(r.config(dir), "one")
@@ -235,8 +236,8 @@ func (r recorder) recordCertificates() {
 	r.pack(dir, "certs")
 }
 
-// pack archives dir as name.tar.bz2. It omits the files named by the parameter without. It also omits the admin socket,
-// the lock file and the file named "spare".
+// pack archives dir as name.tar.bz2. It leaves out the files named in the variadic argument, the admin socket, the lock
+// file and the file named "spare".
 func (r recorder) pack(dir, name string, without ...string) {
 	r.t.Helper()
 	// Archive a sparse copy of dir, because tar skips zeros only in files that already have holes.

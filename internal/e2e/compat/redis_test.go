@@ -73,7 +73,7 @@ func (c *redisConn) read() (string, error) {
 // list. It alternates between MULTI and a Lua script, and is the only writer of its keys. If transactions are atomic,
 // the three counters are always equal. If each transaction runs exactly once, they grow by one each time.
 type counterClient struct {
-	name    string // the prefix of its keys
+	name    string // the prefix of this client's Redis keys
 	address string
 
 	committed atomic.Int64 // transactions that were acknowledged

@@ -170,8 +170,9 @@ func checkOldNodeCannotJoin(f *upgradeCluster) {
 	})
 }
 
-// upgrade performs a rolling upgrade under load. The parameters before and after are the directories of the older and
-// the newer binaries. After the upgrade it calls each function in then, stops the cluster, and returns the cluster.
+// upgrade performs a rolling upgrade of a cluster under load. The parameters "before" and "after" are the directories
+// of the older and the newer binaries. Once all nodes are upgraded, it runs the optional callbacks, stops the cluster,
+// and returns the cluster.
 func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(*upgradeCluster)) *upgradeCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
@@ -197,9 +198,9 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	})
 	l.step("upgrade n2", func() { f.restartWith(after, n2) })
 	l.step("rotate leadership", l.rotateLeadership)
-	// Check that the upgraded node n1 serves COUNT only if the older version supports it. n1 must determine the
-	// cluster's format level for this, although the leader n3 still runs the older version and may not report the level
-	// in its read index responses.
+	// Check that the upgraded node n1 serves the COUNT request only if the older version supports COUNT too. The leader
+	// n3 still runs the older version, and may not tell n1 which data format the cluster uses. n1 must find that out
+	// anyway.
 	var want error
 	if !f.hasKeyspace(n3) {
 		want = wire.UnknownRequest
@@ -257,9 +258,9 @@ func checkDowngradeRefused(t *testing.T, bin string, f *upgradeCluster) {
 	try("recover", "dc_admin", "recover", "-data", n1.Dir)
 	try("backup -verify", "dc_admin", "backup", "-verify", f.newerBackup)
 
-	// Put the old format number into node.json. The older programs must still reject the newer state file, and then the
-	// newer Raft log on its own. Ignore changes to raft.db from here on, because merely opening a bolt log writes to
-	// the file.
+	// Write the old format number into node.json, so that the older programs accept that file. They must still reject
+	// the newer state file, and also the newer Raft log. Ignore changes to raft.db from here on, because merely opening
+	// a bbolt file writes to it.
 	opened = "raft.db"
 	path := filepath.Join(n1.Dir, "node.json")
 	b, err := os.ReadFile(path)

@@ -83,7 +83,7 @@ type parser struct {
 	steps    []step
 }
 
-// take consumes and returns the current line, and the following lines for as long as wanted returns true.
+// take consumes and returns the current line, plus all immediately following lines that satisfy the predicate.
 func (p *parser) take(wanted func(line string) bool) []string {
 	from := p.at
 	for p.at++; p.at < len(p.lines) && wanted(p.lines[p.at]); p.at++ {

@@ -48,7 +48,7 @@ type shell struct {
 	in        io.Writer
 	responses chan string
 	steps     int
-	daemons   []*daemon // in the order in which they were started
+	daemons   []*daemon // the background processes, in the order in which they were started
 }
 
 // A daemon is a background process that was started by a command in a guide.

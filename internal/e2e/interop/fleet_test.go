@@ -27,7 +27,7 @@ type fleet struct {
 }
 
 type machine struct {
-	up      sync.RWMutex // write-locked while the machine boots
+	up      sync.RWMutex // up is write-locked while the simulated machine boots.
 	agent   *procs.Process
 	dir     string // dir holds the machine's ticket key files. Like a tmpfs, it is emptied at each boot.
 	servers []*tlsServer

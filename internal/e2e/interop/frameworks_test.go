@@ -63,7 +63,7 @@ func TestFrameworks(t *testing.T) {
 		})
 	}
 	t.Run("with the leader killed", func(t *testing.T) {
-		// Whole is set when the killed leader is running again. Each script then runs one last time.
+		// This flag is set once the killed leader is running again. Each script then runs one last time.
 		var whole atomic.Bool
 		var running sync.WaitGroup
 		for _, run := range all {
@@ -85,7 +85,7 @@ func TestFrameworks(t *testing.T) {
 }
 
 // runner installs the framework's npm modules, and returns a function that runs the framework's script against cluster
-// f. If the installation fails, runner skips the subtest that is passed as the parameter skipped.
+// f. If the installation fails, runner skips a subtest instead of failing it. The second *testing.T is that subtest.
 func (w *framework) runner(t, skipped *testing.T, f *testCluster) func(context.Context) error {
 	modules := t.TempDir()
 	if w.modules != nil {

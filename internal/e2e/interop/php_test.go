@@ -50,7 +50,8 @@ func (p phpPage) open(ctx context.Context, at endpoints, session string) (int, e
 	}
 	var args []string
 	for _, s := range append([]string{"session.use_cookies=0", "session.cache_limiter=", "display_errors=0",
-		// This limit also bounds how long a session lock stays held if the reply that granted it was lost.
+		// The execution time limit also bounds how long a PHP session stays locked if the reply that granted the lock
+		// is lost.
 		"max_execution_time=10",
 		"session.save_path=" + path}, p.settings...) {
 		args = append(args, "-d", s)
@@ -71,8 +72,8 @@ func pages(all ...phpPage) func(*testing.T, [2]string, [2]endpoints) []*visit {
 	return func(t *testing.T, _ [2]string, places [2]endpoints) (visits []*visit) {
 		for _, p := range all {
 			var sessions atomic.Int32
-			// Known is the last confirmed value of the PHP session's counter. unknown is the number of failed requests
-			// since then, each of which may have incremented the counter.
+			// The variable "known" is the last confirmed value of the PHP session's counter. The variable "unknown" is
+			// the number of failed requests since then, each of which may have incremented the counter.
 			var known, unknown int
 			session := func() string { return fmt.Sprintf("%s%d", strings.Map(letters, p.name), sessions.Load()) }
 			v := &visit{
@@ -87,8 +88,8 @@ func pages(all ...phpPage) func(*testing.T, [2]string, [2]endpoints) []*visit {
 					return err
 				},
 				lookup: func(ctx context.Context) (bool, error) {
-					// Report "not found" again if an earlier lookup found the PHP session missing. That lookup created
-					// a new session.
+					// known is 0 if an earlier lookup found the PHP session missing. Keep reporting "not found",
+					// although the earlier lookup created a new session as a side effect.
 					if known == 0 {
 						return false, nil
 					}

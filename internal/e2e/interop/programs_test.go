@@ -111,9 +111,9 @@ func originals(t *testing.T) stores {
 // An instanceGroup is a list of program instances that run until the test ends.
 type instanceGroup []*instance
 
-// open starts two instances of program p, one for each element of places, and returns their user scenarios. A failure
-// to start an instance is unrelated to distcache, so open then skips the subtest that is passed as the parameter
-// skipped.
+// open starts two instances of program p, one for each element of places, and returns their user scenarios. If an
+// instance fails to start, distcache is not at fault, so open skips a subtest instead of failing it. The second
+// *testing.T is that subtest.
 func (c *instanceGroup) open(t, skipped *testing.T, p program, places [2]endpoints) []*visit {
 	var at [2]string
 	if p.start == nil {

@@ -10,7 +10,7 @@ type serverKind struct {
 	format string
 	// conf is the template of the configuration file. configureServer replaces the uppercase placeholders.
 	conf    string
-	command []string // CONF is replaced by the path of the configuration file
+	command []string // the server's command line; CONF stands for the configuration file
 	// reloadCommand is the shell command that makes the server reload its key file. It is empty if the server needs no
 	// such command.
 	reloadCommand string

@@ -19,8 +19,8 @@ import (
 )
 
 // A watch checks that TLS servers on two machines accept each other's session tickets. Once per second it gets a ticket
-// from every server. It presents each ticket to the same kind of server on the other machine three times: immediately,
-// shortly before the ticket's key may expire, and after the key must have expired.
+// from every server, and later presents the ticket to the corresponding server on the other machine. Each ticket is
+// presented three times: immediately, shortly before its key may expire, and after its key must have expired.
 type watch struct {
 	fleet   *fleet
 	records []*ticketHistory
@@ -94,7 +94,8 @@ func (fl *fleet) watch(t *testing.T) *watch {
 	return w
 }
 
-// round gets new tickets from both servers of r, and tries to resume with each held ticket that is due for an attempt.
+// round does one pass of the ticket check. It gets a new TLS session ticket from both servers of r, and tries to resume
+// a session with each saved ticket whose next attempt is due.
 func (w *watch) round(ctx context.Context, r *ticketHistory) error {
 	for _, m := range w.fleet.machines {
 		m.up.RLock()
@@ -163,9 +164,9 @@ func isTransient(err error) bool {
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF)
 }
 
-// freezeEvents records when the test suspended the dc_client on one of its two machines, which explains some rejected
-// tickets. missed holds the times of the two key rotations that this machine missed. thawed is when dc_client was
-// resumed.
+// freezeEvents records when the test suspended the dc_client on one of its two machines. The suspension explains some
+// rejected TLS tickets. The field "missed" holds the times of the two key rotations during the suspension, and "thawed"
+// is when dc_client was resumed.
 type freezeEvents struct {
 	missed [2]time.Time
 	thawed time.Time
@@ -194,8 +195,8 @@ func (e *freezeEvents) wantResumed(r *ticketHistory, x attempt) *bool {
 		return nil // The machine whose dc_client was suspended may not have received this ticket's key yet.
 	case frozen && x.from == 1 && x.made.After(e.missed[0].Add(-slack)) && x.made.Before(e.recoveredAt(r)) &&
 		(x.at.After(e.missed[0].Add(r.minLifetime-slack)) || x.made.After(e.missed[1].Add(-slack))):
-		// The machine whose dc_client was suspended may have encrypted this ticket with an expired or locally generated
-		// key.
+		// One machine's dc_client was suspended, so that machine may have encrypted this ticket with an expired key or
+		// with a key that it generated itself.
 		return nil
 	}
 	return yes

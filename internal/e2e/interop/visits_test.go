@@ -18,15 +18,17 @@ type visit struct {
 	name   string
 	write  func(context.Context) error
 	lookup func(context.Context) (bool, error)
-	// keysOnly is true if the program stores only TLS ticket keys. It caches them, so flushing the store loses no
-	// state.
+	// keysOnly is true if the program keeps only TLS ticket keys in the store. The program also caches those keys, so
+	// it keeps working after the store is flushed.
 	keysOnly bool
-	// heavy is true if each step of the scenario starts a slow process. The write step is then not timed.
+	// heavy is true if each step of the scenario starts a slow process. The test then does not measure how long the
+	// scenario's write takes.
 	heavy      bool
 	concurrent func(context.Context) error
 }
 
-// forEachVisit runs a subtest named what, which calls do concurrently for all visits.
+// forEachVisit runs one subtest, in which it calls the given function concurrently for each user scenario in visits.
+// The string argument is the name of the subtest.
 func forEachVisit(t *testing.T, what string, visits []*visit, do func(*visit, context.Context) error) {
 	t.Helper()
 	t.Run(what, func(t *testing.T) {
@@ -85,7 +87,7 @@ func (v *visit) writeAndFind(ctx context.Context) (err error) {
 	return err
 }
 
-// runConcurrent runs the visit's concurrency check, if it has one.
+// runConcurrent runs the user scenario's optional check of concurrent access.
 func (v *visit) runConcurrent(ctx context.Context) error {
 	if v.concurrent == nil {
 		return nil
@@ -93,9 +95,9 @@ func (v *visit) runConcurrent(ctx context.Context) error {
 	return v.concurrent(ctx)
 }
 
-// rounds runs all user scenarios (visits) around a disturbance of the cluster. It writes each scenario's state, calls
-// the function happens to cause the disturbance, and then calls the function ends to check each scenario. A scenario
-// that fails is tried up to five times, because a program that writes asynchronously may have written too late.
+// rounds checks that all user scenarios in visits survive a disturbance of the cluster. It writes each scenario's
+// state, calls the first callback to cause the disturbance, and calls the second callback to check each scenario. It
+// tries a failing scenario up to five times, because a program that writes asynchronously may have written too late.
 func rounds(t *testing.T, our *testCluster, visits []*visit, happens func(), ends func(*visit, context.Context) error) {
 	for range 5 {
 		forEachVisit(t, "leave", visits, (*visit).writeWithRetry)

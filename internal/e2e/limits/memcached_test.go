@@ -12,8 +12,7 @@ import (
 )
 
 const (
-	// memcachedKey is the key of a test value of half the maximum size, which get commands return and append commands
-	// extend.
+	// memcachedKey is the key that the memcached get and append test cases use. Its value has half the maximum size.
 	memcachedKey = "value"
 	opNoop       = 0x0a
 )

@@ -221,8 +221,8 @@ func payload(word string) string {
 	return string(b)
 }
 
-// keyOf returns the Redis key for a fixture placeholder. The suffix "1" lets a SORT pattern derive the key from a list
-// element.
+// keyOf returns the Redis key for a placeholder in a test case, such as LIST. Keys end in "1", so that a SORT pattern
+// can build the key from a list element.
 func keyOf(word string) string { return strings.ToLower(word) + "1" }
 
 // redisLoads returns a load for each command of each line of redisCases.

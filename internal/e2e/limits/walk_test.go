@@ -208,7 +208,8 @@ func isBusy(refusal string) bool {
 	return strings.Contains(refusal, "too many large commands") || strings.Contains(refusal, "out of memory")
 }
 
-// watchMemory samples the anonymous memory of the processes. stop returns their peaks in MiB.
+// watchMemory starts sampling the anonymous (not file-backed) memory of the target's processes. The returned function
+// stops the sampling and returns each process's peak usage in MiB.
 func (at *target) watchMemory() (stop func() []int64) {
 	peaks, done := make([]int64, len(at.processes)), make(chan struct{})
 	var wg sync.WaitGroup
