@@ -284,8 +284,8 @@ func (s *session) binaryStats(what string, reply binaryReply) {
 	s.conn.Answer(reply)
 }
 
-// A binaryReply is a binary protocol response that has no key and no extras section. Its body is value on success, and
-// an error message otherwise.
+// A binaryReply is a response in memcached's binary protocol that has no key and no extras section. Its body is the
+// value field on success, and an error message otherwise.
 type binaryReply struct {
 	opcode byte
 	opaque uint32
@@ -311,8 +311,8 @@ func (r *binaryReply) appendHeader(dst []byte, extras, key, value int, version u
 	return binary.BigEndian.AppendUint64(dst, version)
 }
 
-// appendBinary appends the binary protocol response for the outcome out to dst. A quiet get omits the response to a
-// miss, and other quiet commands omit the response to a success.
+// appendBinary appends the binary protocol response for the given outcome to dst. A quiet get sends no response to a
+// miss, and other quiet commands send no response on success.
 func (o *op) appendBinary(dst []byte, out *outcome) []byte {
 	get := o.command.returnsValue()
 	if o.quiet && (get && out.err == wire.NotOK || !get && out.err == nil) {

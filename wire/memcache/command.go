@@ -125,7 +125,8 @@ func (sc *storeCommand) request() (r store.Request, one bool) {
 	return r, true
 }
 
-// outcomeOf converts the store's result for a single-request command to an outcome.
+// outcomeOf converts the store's result r to the command's outcome. It is used for commands that were executed as one
+// store request, without a transaction.
 func (sc *storeCommand) outcomeOf(r store.Result) outcome {
 	if sc.oversized && (r.Err == nil || r.Err == wire.NotOK) {
 		r.Err = wire.DataRange
@@ -225,9 +226,9 @@ func (out *outcome) join(a, b []byte, maxValue int) error {
 	return nil
 }
 
-// count applies an Increment or Decrement command to the counter in out. If created is true, the counter is new and
-// gets its initial value instead. The counter is stored as decimal digits without padding, as in distcache's other
-// protocols.
+// count applies an Increment or Decrement command to the counter in the given outcome. If created is true, the counter
+// is new and gets its initial value instead. The counter is stored as decimal digits without padding, as in distcache's
+// other protocols.
 func (sc *storeCommand) count(out *outcome, created bool) error {
 	if created {
 		out.number, out.Timeout = sc.initial, sc.initialTimeout
@@ -254,8 +255,8 @@ func (sc *storeCommand) count(out *outcome, created bool) error {
 // a Unix timestamp.
 const maxRelativeExpiry = 30 * 24 * 60 * 60
 
-// timeout converts a memcached expiry, which is relative seconds or a Unix timestamp, to a TTL that starts at now. It
-// returns 0 for no expiry, and alreadyExpired for an expiry in the past.
+// timeout converts a memcached expiry to a TTL, measured from the time now. The expiry is a number of seconds or a Unix
+// timestamp. timeout returns 0 for no expiry, and alreadyExpired for an expiry in the past.
 func timeout(expiry int64, now time.Time) time.Duration {
 	switch {
 	case expiry == 0:
@@ -265,7 +266,7 @@ func timeout(expiry int64, now time.Time) time.Duration {
 	case expiry <= maxRelativeExpiry:
 		return time.Duration(expiry) * time.Second
 	}
-	// Compute in seconds, because a time.Duration could overflow.
+	// Compute the remaining TTL in whole seconds, because a time.Duration could overflow.
 	left := expiry - now.Unix()
 	if left <= 0 {
 		return alreadyExpired

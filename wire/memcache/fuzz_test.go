@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// responses sends in to a new server with an empty store, in chunks of piece bytes, and returns the server's responses.
+// responses sends the given input bytes to a new server with an empty store, and returns the server's responses. The
+// parameter piece is the number of bytes sent at a time.
 func responses(t *testing.T, in []byte, piece int) []byte {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -25,8 +26,8 @@ func responses(t *testing.T, in []byte, piece int) []byte {
 
 var digits = regexp.MustCompile(`\d+`)
 
-// checkChunkingIndependent sends the input in to a server twice: once whole, and once in chunks of piece+1 bytes. It
-// fails the test if the responses differ, and returns the responses to the whole input.
+// checkChunkingIndependent sends the given input bytes to a server twice: once whole, and once in chunks of piece+1
+// bytes. It fails the test if the responses differ, and returns the responses to the whole input.
 func checkChunkingIndependent(t *testing.T, in []byte, piece uint8) []byte {
 	if len(in) > 2000 {
 		t.Skip() // Skip long inputs. The response to an overlong line may depend on how the line is split into chunks.

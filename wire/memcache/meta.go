@@ -31,9 +31,9 @@ const (
 	badOpaque   = staticReply("CLIENT_ERROR opaque token too long\r\n")
 )
 
-// meta handles a memcached meta command, such as "mg" or "ms". letter is the second letter of the command's name, t
-// holds the words of line, and b holds the input after the line. meta returns the number of bytes of b consumed, or
-// needMore.
+// meta handles a memcached meta command, such as "mg" or "ms". It returns the number of bytes of b consumed, or
+// needMore if the command's data has not fully arrived. letter is the second letter of the command's name, t holds the
+// words of line, and b holds the input after the line.
 func (s *session) meta(letter byte, line []byte, t [][]byte, b []byte) int {
 	switch letter {
 	case 'n':
@@ -202,9 +202,9 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 	return ""
 }
 
-// flagError returns the error response for an invalid flag of the meta command "m"+letter. As in memcached, mg and ms
-// respond with refusal, which describes the specific problem. md and ma respond with a generic error, unless the
-// problem is an opaque token that is too long.
+// flagError returns the error response for an invalid flag in a meta command. letter is the second letter of the
+// command's name. As in memcached, the commands mg and ms return the specific error in the parameter refusal. The
+// commands md and ma return a generic error, unless the flag is an opaque token that is too long.
 func flagError(letter byte, refusal staticReply) staticReply {
 	if letter == 'g' || letter == 's' || refusal == badOpaque {
 		return refusal

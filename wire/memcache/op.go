@@ -20,7 +20,8 @@ type op struct {
 	arrival  time.Time
 	lease    budget.Lease // lease is this request's share of the server's memory budget for executing commands.
 	requests *budget.Pool
-	admitted int // admitted is the number of bytes of memory reserved for the request's value.
+	// admitted is the number of bytes of memory reserved for the value that the client sent with this request.
+	admitted int
 	// record is the record that the request's transaction read or wrote. Its version is final only after the commit.
 	record *wire.Record
 }
@@ -30,7 +31,8 @@ type replyFormat struct {
 	// appendReply appends the encoded response to a buffer. It must use the outcome argument rather than the op's own
 	// outcome. If the command has failed, the op's byte slices may no longer be valid.
 	appendReply func(*op, []byte, *outcome) []byte
-	quiet       bool // whether to suppress some responses: noreply, the flag q or a quiet opcode
+	// quiet is true if the client asked to omit some responses, with noreply, the meta flag q or a quiet binary opcode.
+	quiet bool
 
 	versions bool         // text protocol: include the CAS token (gets and gats)
 	end      bool         // text protocol: append END after the value
@@ -93,7 +95,8 @@ func (o *op) Lease() *budget.Lease { return &o.lease }
 // Request returns the command as a single store request, if possible. It implements [keyspace.Command].
 func (o *op) Request() (store.Request, bool) { return o.storeCommand.request() }
 
-// OnResult records the store's result for a single request. It implements [keyspace.Command].
+// OnResult records the store's result for a command that was executed as one store request, without a transaction. It
+// implements [keyspace.Command].
 func (o *op) OnResult(r store.Result) { o.set(o.outcomeOf(r)) }
 
 // Do executes the command in its own transaction. It implements [keyspace.Command].
@@ -146,8 +149,8 @@ func (o *op) Writes() bool { return o.command != Get }
 // InDoubt reports whether it is unknown if the command took effect. It implements [keyspace.Command].
 func (o *op) InDoubt() bool { return o.outcome.err == wire.Disconnected }
 
-// set stores out as the op's outcome, after mapping its error to one that memcached clients understand. A key that
-// holds a Redis collection is reported as missing.
+// set stores the given outcome in o, after converting its error to an error that memcached clients understand. A key
+// that holds a Redis collection is reported as missing.
 func (o *op) set(out outcome) {
 	out.err = o.s.engine.Status(o.command.String(), out.err, errNumber, errResultTooLarge, budget.ErrTooLarge)
 	switch out.err {

@@ -284,7 +284,7 @@ func TestStatsGroups(t *testing.T) {
 	wantStats(t, p.Rest(), "item_size_max 1000", "flush_enabled no", "maxbytes 0")
 }
 
-// wantStats fails the test unless the stats response all contains each of the given "name value" pairs.
+// wantStats fails the test unless the given response to a stats command contains every "name value" pair in stats.
 func wantStats(t *testing.T, all string, stats ...string) {
 	t.Helper()
 	for _, want := range stats {

@@ -259,8 +259,9 @@ func (s *session) expiry(word []byte) bool {
 	return true
 }
 
-// store handles a text storage command: NAME KEY FLAGS EXPIRY SIZE [VERSION]. t holds the words of the line, and b
-// holds the input after the line. It returns the number of bytes of b consumed, or needMore.
+// store handles a text storage command, such as set, of the form NAME KEY FLAGS EXPIRY SIZE [VERSION]. t holds the
+// words of the line, and b holds the input after the line. store returns the number of bytes of b consumed, or needMore
+// if the value has not fully arrived.
 func (s *session) store(c Command, t [][]byte, b []byte) int {
 	o := &s.current
 	o.command, o.checkVersion = c, c == CompareAndSet
@@ -382,7 +383,7 @@ func (s *session) flushAll(args [][]byte) {
 	s.dispatch()
 }
 
-// appendText appends the text protocol response for the outcome out to dst.
+// appendText appends the text protocol response for the given outcome to dst.
 func (o *op) appendText(dst []byte, out *outcome) []byte {
 	if o.quiet {
 		return dst

@@ -34,7 +34,8 @@ type call struct {
 	err          error // error that prevented a normal reply, or nil
 
 	lease budget.Lease // lease is this call's share of the server's memory budget for executing commands.
-	// memory points to the lease of the top-level command. Commands nested in a transaction or script share that lease.
+	// memory points to the memory reservation that this command is charged to. A command inside a transaction or script
+	// uses the reservation of the enclosing EXEC or script call.
 	memory  *budget.Lease
 	scratch int // bytes of scratch space that are charged to the memory budget
 	// copied is the size in bytes of the largest value that this write command has read. Memory for modifying a value
@@ -43,16 +44,18 @@ type call struct {
 	starved bool // starved is set if the command must wait for memory that other commands hold.
 
 	// direct is set if the command takes the fast path: a single store request, without a transaction.
-	direct       bool
-	found        wire.Record  // found is the record read on the fast path. Its Version is 0 if the key does not exist.
-	transaction  *transaction // the queued commands if this call is an EXEC, otherwise nil
-	watched      map[store.Name]uint64
-	blocking     bool          // whether the command may block until data arrives, as BLPOP does
-	waited       bool          // whether this attempt is a retry after the command has blocked
-	blockedFor   time.Duration // total time that the command has spent blocked
-	changed      []waitKey     // changed lists the modified keys on which other clients may be blocked.
-	afterReply   func()        // afterReply, if not nil, updates the connection's state once the command has succeeded.
-	requestBytes int           // bytes taken from the memory pool for pending requests
+	direct bool
+	// found is the record that the command has read without a transaction. Its Version is 0 if the key does not exist.
+	found       wire.Record
+	transaction *transaction // the queued commands if this call is an EXEC, otherwise nil
+	watched     map[store.Name]uint64
+	blocking    bool          // whether the command may block until data arrives, as BLPOP does
+	waited      bool          // whether this attempt is a retry after the command has blocked
+	blockedFor  time.Duration // total time that the command has spent blocked
+	changed     []waitKey     // changed lists the modified keys on which other clients may be blocked.
+	afterReply  func()        // afterReply, if not nil, updates the connection's state once the command has succeeded.
+	// requestBytes is the memory in bytes reserved for this command's arguments until the command finishes.
+	requestBytes int
 	// scriptKeys lists the keys that a Lua script has accessed so far. If the script is retried, these keys are
 	// prefetched.
 	scriptKeys []store.Name
@@ -161,9 +164,9 @@ func (c *call) putAnySize(key []byte, r *wire.Record) error {
 	return c.tx.Put(n, r)
 }
 
-// execNested executes cmd on behalf of a script, inside c's transaction, and returns the reply encoded in the RESP
-// version d. If the reply is a RESP error, cmd has changed nothing. A non-nil err aborts the whole script, and the
-// caller must return it immediately.
+// execNested executes cmd for a Lua script, inside c's transaction. It returns the command's reply, encoded as RESP2 or
+// RESP3 according to d. If the reply is a RESP error, cmd has changed nothing. A non-nil err aborts the whole script,
+// and the caller must return it immediately.
 func (c *call) execNested(cmd *command, args [][]byte, d dialect) (answer []byte, err error) {
 	if refused := c.s.checkWritable(cmd); refused != "" && !(c.allowOOM && refused == outOfMemory) {
 		c.noteResult(nestedResult{command: cmd, refused: true}, []byte(refused))

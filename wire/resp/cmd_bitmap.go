@@ -57,7 +57,8 @@ func (c *call) getBit() error {
 	return err
 }
 
-// growBits returns a copy of old's value, padded with zero bytes so that it holds at least end bits.
+// growBits returns a copy of the value of the record old, padded with zero bytes if necessary. The parameter end is the
+// minimum length of the result in bits.
 func (c *call) growBits(old *wire.Record, end int64) ([]byte, error) {
 	value := valueOf(old)
 	size := (end + 7) / 8

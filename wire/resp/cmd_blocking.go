@@ -71,8 +71,8 @@ func (c *command) blockTimeout(args [][]byte) (time.Duration, error) {
 	}
 }
 
-// blocking returns a handler for a blocking command that validates the timeout argument and then calls do, the
-// non-blocking handler. The waiting itself happens in blockedCall.Do.
+// blocking turns the given non-blocking handler into the handler of a blocking command, which first validates the
+// timeout argument. The handler does not wait: blockedCall.Do does that.
 func blocking(do func(*call) error) func(*call) error {
 	return func(c *call) error {
 		if _, err := c.command.blockTimeout(c.args); err != nil {
@@ -232,8 +232,8 @@ const unblockedByStop = staticReply("-UNBLOCKED force unblock from blocking oper
 // overflows the server's input buffer.
 const unblockedByBacklog = staticReply("-UNBLOCKED too much input is queued behind the blocking command\r\n")
 
-// await waits until the blocked command should be retried, and then returns true. The channel look delivers polling
-// ticks, and the channel over fires at the command's timeout.
+// await waits until the blocked command should be retried, and then returns true. Of the two channel parameters, the
+// first fires at the command's timeout, and the second fires whenever it is time to poll the store.
 //
 // await returns false if the command times out, or if the client is unblocked or loses its permissions. It also returns
 // false if the client disconnects, because an element popped for that client would be lost.

@@ -17,8 +17,8 @@ const (
 	notPositive    = staticReply("-ERR value is out of range, must be positive\r\n")
 )
 
-// on adapts do to a command handler. The handler opens the collection at the command's key, checks that its type is
-// kind, and passes the collection to do.
+// on returns a command handler that opens the collection at the command's key, checks that it has the type kind, and
+// calls the given function with it.
 func on(kind wire.Type, do func(*call, *openCollection) error) func(*call) error {
 	return func(c *call) error {
 		h, err := c.open(c.args[1], kind)
@@ -135,7 +135,8 @@ func integers(a, b []byte) (n, m int64, err error) {
 	return n, m, nil
 }
 
-// parseCount parses a non-negative integer. It returns refused as the error if arg is negative or not an integer.
+// parseCount parses arg as a non-negative integer. If arg is negative or not an integer, it returns the given error
+// reply.
 func parseCount(arg []byte, refused staticReply) (int64, error) {
 	if n, isNumber := integer(arg); isNumber && n >= 0 {
 		return n, nil
@@ -302,8 +303,8 @@ func (c *call) random(kind wire.Type, with string) error {
 	return nil
 }
 
-// elements appends the collection elements in all to the reply, as an array. The parameter with says whether to include
-// each element's value or score. The parameter nested says whether each such pair forms its own array.
+// elements appends the given collection elements to the reply, as an array. If the parameter with is true, each element
+// is followed by its value or score. If nested is also true, each such pair forms its own array.
 func (c *call) elements(kind wire.Type, all []collection.Element, with, nested bool) {
 	c.elementsHeader(len(all), with, nested)
 	for _, e := range all {

@@ -27,7 +27,7 @@ func (c *call) dump() error {
 	return nil
 }
 
-// reserveDump reserves memory for the DUMP payload of r and for the scratch space needed to encode it.
+// reserveDump reserves memory for the DUMP payload of the record r, and for the temporary buffers needed to encode it.
 func (c *call) reserveDump(r *wire.Record) error {
 	size := 2 * len(r.Value)
 	if r.Type == wire.TypeStream {

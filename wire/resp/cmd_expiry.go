@@ -18,8 +18,8 @@ const alreadyExpired time.Duration = -1
 
 // An expiry is the expiry argument of a command, such as "EX 60" or "PXAT 1700000000000".
 type expiry struct {
-	unit     int64 // milliseconds per unit of number, or 0 if no expiry was given
-	absolute bool  // whether number is a Unix time rather than a duration
+	unit     int64 // unit is the time unit of the number field, in milliseconds. It is 0 if no expiry was given.
+	absolute bool  // absolute is true if the number field holds a Unix time rather than a duration.
 	number   []byte
 }
 
@@ -73,8 +73,8 @@ func badExpiry(command string) staticReply {
 	return staticReply("-ERR invalid expire time in '" + command + "' command\r\n")
 }
 
-// timeout returns the TTL that t specifies, or 0 if no expiry was given. It returns an error reply unless t's argument
-// is a positive integer.
+// timeout converts the expiry argument t to a TTL, or returns 0 if no expiry was given. It returns an error reply if
+// the client's number is not a positive integer.
 func (c *call) timeout(t expiry) (time.Duration, error) {
 	if t.unit == 0 {
 		return 0, nil
@@ -152,7 +152,7 @@ func (c *call) expire() error {
 	return c.setTTL(old, left)
 }
 
-// setTTL changes the TTL of the existing record old to the duration left. A duration of 0 means no expiry, and
+// setTTL changes the TTL of the existing record old. The parameter left is the new TTL: 0 means no expiry, and
 // alreadyExpired deletes the key.
 func (c *call) setTTL(old *wire.Record, left time.Duration) error {
 	if left == alreadyExpired {

@@ -133,8 +133,8 @@ func (c *call) storeFunctions(libraries []*script.Library) error {
 }
 
 // keepFunctions returns the record that stores the Redis function libraries, or nil if there is none. FLUSHDB and
-// FLUSHALL write this record back, so that functions survive a flush. The transaction depends on the record even if it
-// is absent, so a concurrent FUNCTION LOAD is not lost.
+// FLUSHALL write this record back, so that functions survive a flush. If a concurrent FUNCTION LOAD creates or changes
+// the record, the flush conflicts with it, so the new library is not lost.
 func (c *call) keepFunctions() (*wire.Record, error) {
 	if err := c.tx.Fetch([]store.Name{functionsName}, true); err != nil {
 		return nil, err

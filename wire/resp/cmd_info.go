@@ -143,7 +143,8 @@ func (c *call) info() error {
 		stats = stats.since(before)
 	}
 	for _, s := range sections {
-		usual := s.name != "Commandstats" // Commandstats is long, so it is not among the default sections.
+		// usual is true for the sections that INFO returns by default. Commandstats is omitted because it is long.
+		usual := s.name != "Commandstats"
 		if len(c.args) == 1 && usual || slices.ContainsFunc(c.args[1:], func(arg []byte) bool {
 			return is(arg, s.name) || usual && is(arg, "default") || is(arg, "all") || is(arg, "everything")
 		}) {

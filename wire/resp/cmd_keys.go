@@ -72,7 +72,8 @@ func (c *call) countKeys() error {
 	return nil
 }
 
-// sum replies with the count n. A count of 0 is recorded as a miss in the statistics.
+// sum replies with n, the number of keys or elements that the command has counted. A reply of 0 is recorded as a miss
+// in the statistics.
 func (c *call) sum(n int) {
 	c.number(int64(n))
 	if c.outcome = wire.OK; n == 0 {

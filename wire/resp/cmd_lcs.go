@@ -77,8 +77,8 @@ func (c *call) lcs() error {
 	return nil
 }
 
-// longestCommon returns the longest common subsequence of a and b, using dynamic programming. It also returns the runs
-// of the subsequence that are contiguous in both strings, from last to first.
+// longestCommon returns the longest common subsequence of a and b, using dynamic programming. It also returns the
+// pieces of the subsequence that are contiguous in both strings, from last to first.
 func longestCommon(a, b []byte) (common []byte, matches []match) {
 	width := len(b) + 1
 	// sizes[i*width+j] is the length of the longest common subsequence of a[:i] and b[:j]. It fits in 16 bits because

@@ -18,8 +18,8 @@ func (c *call) popCount() (int64, error) {
 	return 0, syntaxError
 }
 
-// pop removes and returns up to n elements of a list or sorted set, from the end if last is true and from the front
-// otherwise.
+// pop removes and returns up to n elements of the list or sorted set h. It takes them from the end if the parameter
+// last is true, and otherwise from the front.
 func (c *call) pop(h *openCollection, n int64, last bool) ([]collection.Element, error) {
 	i, j := 0, int(min(n, int64(h.Len())))
 	if last {
@@ -64,7 +64,7 @@ func (c *call) popMany(kind wire.Type, at int, first, last string) error {
 }
 
 // parseMPop parses the arguments "numkeys key [key ...] direction [COUNT count]" of LMPOP and ZMPOP, starting at
-// args[at]. The direction must be one of the words first and last.
+// args[at]. The parameters first and last are the two valid directions, such as "LEFT" and "RIGHT".
 func parseMPop(args [][]byte, at int, first, last string) (keys [][]byte, fromEnd bool, n int64, err error) {
 	keys, rest, err := keysAt(args, at, syntaxError)
 	switch {

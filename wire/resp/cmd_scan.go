@@ -82,8 +82,9 @@ func (c *call) scan() error {
 	return nil
 }
 
-// scanStep returns one page of keys from the selected database, and the cursor for the next page. In a transaction or
-// script, the commit then conflicts, and is retried, if another client creates or deletes a key.
+// scanStep returns one page of keys from the selected database, and the cursor for the next page. If scanStep is used
+// in a transaction or script, that transaction or script is retried when another client creates or deletes a key before
+// the commit.
 func (c *call) scanStep(cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
 	if inScript := c.scriptConn != nil; inScript || c.transaction != nil {
 		return c.tx.Scan(c.db, cursor, count, prefix)
@@ -177,7 +178,7 @@ func (c *call) dbSize() error {
 	return err
 }
 
-// count returns the key counts of all databases, excluding the internal record that stores the function libraries.
+// count returns the number of keys in each database. It excludes the internal key that stores the FUNCTION libraries.
 func (c *call) count() (all dbCounts, err error) {
 	if all, err = c.tx.Count(); err != nil || all[functionsName.DB].Records == 0 {
 		return all, err

@@ -102,8 +102,8 @@ func (cc *clientConn) loadScript(text []byte) (*script.Script, error) {
 	return cc.s.scripts.Load(text)
 }
 
-// keyCount parses and validates the numkeys argument of EVAL or FCALL. It returns noNumber as the error if the argument
-// is not an integer.
+// keyCount parses and validates the numkeys argument of EVAL or FCALL. If the argument is not an integer, it returns
+// the given error reply.
 func (c *call) keyCount(noNumber staticReply) (int, error) {
 	keys, isNumber := integer(c.args[2])
 	switch {
@@ -135,8 +135,9 @@ func (c *call) eval() error {
 	})
 }
 
-// runScript checks that a script or function with the given flags may run, calls run to execute it, and makes its
-// result the command's reply. keys is the numkeys argument, and name identifies the script in error messages.
+// runScript executes a Lua script or function by calling run, after checking that its flags allow it to run now. The
+// script's result becomes the command's reply. keys is the number of key arguments, and name identifies the script in
+// error messages.
 func (c *call) runScript(name string, flags script.Flags, keys int, run func(*script.Call) ([]byte, error)) error {
 	if !c.command.writes && flags&(script.Declared|script.NoWrites) == script.Declared {
 		return errorReply("Can not execute a script with write flag using *_ro command.")
@@ -180,7 +181,7 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		},
 	})
 	switch {
-	case failed != nil: // A command that the script called hit a store error, or must wait for memory.
+	case failed != nil: // A command that the script called has failed in the store, or must wait for memory.
 		return failed
 	case err == overMemoryLimit:
 		return errorReply(script.ErrMemory.Error() + " script: " + name)
@@ -188,7 +189,8 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		return errorReply(err.Error() + " script: " + name)
 	}
 	c.out = out
-	// Release the script's scratch memory, which includes its result. The next line accounts for the result as a reply.
+	// Release the script's temporary memory, which includes its result. c.fits then charges the result to the memory
+	// budget as a reply.
 	c.releaseScratch(scratch)
 	c.fits(0)
 	return nil

@@ -50,7 +50,7 @@ func (s *Server) busy(c *command) staticReply {
 	return ""
 }
 
-// kill executes FUNCTION KILL if function is true, and SCRIPT KILL otherwise. The killed script's writes are rolled
+// kill executes SCRIPT KILL, or FUNCTION KILL if the parameter function is true. The killed script's writes are rolled
 // back.
 func (s *Server) kill(function bool) staticReply {
 	switch {

@@ -43,7 +43,7 @@ func (b *bound) before(e collection.Element) bool {
 	return n < 0 || n == 0 && b.exclusive
 }
 
-// within reports whether e satisfies the upper bound b.
+// within reports whether the sorted set member e is within a range whose upper bound is b.
 func (b *bound) within(e collection.Element) bool {
 	n := b.compare(e)
 	return n < 0 || n == 0 && !b.exclusive
@@ -87,7 +87,8 @@ type zrange struct {
 	reverse     bool
 }
 
-// parse parses the two limits of the range. A reversed score range or lexicographic range gives its upper limit first.
+// parse parses the two range limits that the client sent, first and last, into z. In a reversed range by score or by
+// member name, the client sends the upper limit first.
 func (z *zrange) parse(first, last []byte) (err error) {
 	if z.by == byRank {
 		z.first, z.last, err = integers(first, last)

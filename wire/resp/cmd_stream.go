@@ -352,7 +352,8 @@ func (c *call) xadd() error {
 		return err
 	}
 	var id collection.ID
-	// An entry ID has the form "ms-seq". timed is true if the client chose ms, and numbered is true if it chose seq.
+	// An entry ID has the form "ms-seq". timed is true if the client specified the ms part, and numbered is true if the
+	// client specified the seq part.
 	var timed, numbered bool
 	if len(args) > 0 && string(args[0]) != "*" {
 		ms, anyNumber := bytes.CutSuffix(args[0], []byte("-*"))

@@ -31,8 +31,8 @@ var xgroupSubcommands = newSubcommands("xgroup",
 		"SETID <key> <groupname> <id|$> [ENTRIESREAD entries_read]",
 		"    Set the current group ID and entries_read counter."))
 
-// helpSubcommand returns a HELP subcommand that replies with the given lines, between Redis's standard header and
-// footer. The parameter of is the name of the parent command.
+// helpSubcommand returns the HELP subcommand of the command named by the first parameter. The subcommand replies with
+// the given lines, between Redis's standard header and footer.
 func helpSubcommand(of string, lines ...string) *command {
 	all := appendHeader(nil, '*', len(lines)+3)
 	all = fmt.Appendf(all, "+%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n", of)
@@ -48,8 +48,8 @@ func badSubcommand(args [][]byte) staticReply {
 		args[1], strings.ToUpper(string(args[0]))))
 }
 
-// entriesRead parses the options of XGROUP CREATE and XGROUP SETID. read is the value of ENTRIESREAD, and makes reports
-// whether MKSTREAM was given.
+// entriesRead parses the options of XGROUP CREATE and XGROUP SETID. It returns the value of the ENTRIESREAD option, and
+// whether the MKSTREAM option was given.
 func (c *call) entriesRead() (read int64, makes bool, err error) {
 	read = collection.Unknown
 	for rest := c.args[5:]; len(rest) > 0; rest = rest[1:] {

@@ -146,8 +146,8 @@ func (c *call) fullGroup(s *openStream, g *collection.Group, count int64) {
 	}
 }
 
-// pending appends the "pending" field of XINFO STREAM FULL, which lists the given entries. If whose is true, each entry
-// includes its consumer's name.
+// pending appends the "pending" field of XINFO STREAM FULL, which lists the given entries. If the boolean parameter is
+// true, each entry includes its consumer's name.
 func (c *call) pending(all []collection.Pending, whose bool) {
 	c.text("pending")
 	c.array(len(all))

@@ -100,7 +100,7 @@ func readKeys(args [][]byte) (indexes []int) {
 }
 
 // A streamCursor is the position from which XREAD or XREADGROUP reads one stream. The command returns the entries whose
-// IDs are greater than after.
+// IDs are greater than the ID in the field named after.
 type streamCursor struct {
 	*openStream
 	after   collection.ID
@@ -233,8 +233,8 @@ func (c *call) reserveRead(r *xreadOptions, p *streamCursor) error {
 	if r.count > 0 {
 		n = min(n, r.count)
 	} else if n*streamItemCost > budget.Allowance {
-		// Refine the estimate by excluding the entries before the read position. Small estimates skip this scan,
-		// because they are not charged to the memory budget.
+		// Lower the estimated number of entries by excluding those before the read position. This takes a scan of the
+		// stream, so it is done only if the estimate is large enough to be charged to the memory budget.
 		n -= p.Before(after)
 	}
 	return c.reserve(int(n) * streamItemCost)

@@ -202,7 +202,8 @@ func (c *call) plainSet(r *store.Request) bool {
 		len(s.value) <= min(c.s.cfg.MaxValue, wire.MaxValue)
 }
 
-// replyStored replies OK if done is true, or null if the write's NX or XX condition did not hold.
+// replyStored replies to a SET-like command: with OK if the value was stored (done is true), or with null if the NX or
+// XX condition did not hold.
 func (c *call) replyStored(done bool) {
 	if done {
 		c.ok()
@@ -325,8 +326,8 @@ func (c *call) setRange() error {
 	return c.overwrite(old, at, c.args[3])
 }
 
-// overwrite writes part into the string old at byte offset at, padding the string with zeros if necessary. It replies
-// with the new length.
+// overwrite copies the bytes of part into the string value of the record old, starting at the given byte offset. It
+// pads the string with zeros if necessary, and replies with the new length.
 func (c *call) overwrite(old *wire.Record, at int64, part []byte) error {
 	if at > int64(c.s.cfg.MaxValue-len(part)) {
 		return tooLarge

@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	maxQueued  = 32 << 20 // maximum bytes of memory for a transaction's queued commands and watched keys
-	queuedCost = 512      // bytes charged per queued command, in addition to its arguments
+	maxQueued = 32 << 20 // maximum bytes of memory for a transaction's queued commands and watched keys
+	// queuedCost is the memory in bytes charged for each command queued after MULTI, in addition to its arguments.
+	queuedCost = 512
 	// smallReply is the size in bytes up to which a command's reply within a transaction is never rejected as too
 	// large.
 	smallReply = 256
@@ -156,7 +157,7 @@ func (cc *clientConn) runQueued(c queued) staticReply {
 // exec executes the queued commands of a transaction atomically. A command that fails with an error reply changes
 // nothing, and the remaining commands still run.
 func (c *call) exec() error {
-	t, sub := c.transaction, *c // Work on a copy of c, because a timeout reply may read c concurrently.
+	t, sub := c.transaction, *c // Work on a copy of c, because another goroutine may read c to send a timeout reply.
 	sub.out = appendHeader(sub.out, '*', len(t.steps))
 	for i := range t.steps {
 		st := &t.steps[i]

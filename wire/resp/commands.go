@@ -62,8 +62,8 @@ type command struct {
 
 	noScript bool // whether scripts are forbidden to call the command
 
-	// acl lists extra ACL categories of the command, separated by spaces. The categories implied by the command's group
-	// and its other fields are added automatically.
+	// acl lists extra ACL categories of the command, separated by spaces. Categories that follow from the command's
+	// data type or other fields, such as "hash" and "blocking", are added automatically.
 	acl        string
 	categories []string
 
@@ -83,11 +83,12 @@ type command struct {
 	// commands.
 	blocks int
 
-	// request, if not nil, lets a command on a string in database 0 run as a single store request, without a
-	// transaction. It fills in the store request, and reports whether that request is equivalent to the command.
+	// request, if not nil, translates a command on a string in database 0 to one store request, so that the command
+	// needs no transaction. It fills in the store request, and reports whether that request is equivalent to the
+	// command.
 	//
-	// After the store has responded, the do field builds the reply to a read. The stored field builds the reply to a
-	// write, and is told whether the write's condition held.
+	// After the store has responded, the reply is built by one of two other fields of this struct: the function do for
+	// a read, or the function stored for a write. The latter is told whether the write's condition held.
 	request func(*call, *store.Request) bool
 	stored  func(*call, bool)
 
@@ -100,7 +101,8 @@ type command struct {
 	// returns an empty reply. Inside a transaction or script, only do is called.
 	run func(n *clientConn, args [][]byte) staticReply
 
-	// scratch, if not nil, returns the bytes of memory that run needs beyond a few copies of the arguments.
+	// scratch, if not nil, returns how many bytes of temporary memory the handler in the run field needs, beyond a few
+	// copies of the arguments.
 	scratch func(s *Server, args [][]byte) int
 
 	stats *commandCounter
@@ -147,8 +149,8 @@ func numKeysAt(at int) func(args [][]byte) []int {
 	}
 }
 
-// commandGroups returns the rows of the command table, keyed by the ACL category of their group. The server commands
-// have the key "", because they share no category.
+// commandGroups returns the definitions of all Redis commands, grouped by ACL category, such as "hash" or "list".
+// Commands that manage the server are under the key "", because they share no category.
 func commandGroups() map[string][]*command {
 	return map[string][]*command{
 		"string": stringCommands(), "bitmap": bitCommands(), "keyspace": keyCommands(), "hash": hashCommands(),
@@ -177,8 +179,8 @@ func newCommandTable() map[string]*command {
 	return byName
 }
 
-// finish initializes the derived fields of c: its counters, singleRead and its ACL categories. category is the ACL
-// category of the command's group.
+// finish initializes the fields of c that are derived from its definition, such as its statistics counters and ACL
+// categories. category is the ACL category that c shares with related commands, such as "hash", or "" for none.
 func (c *command) finish(category string) {
 	c.stats = new(commandCounter)
 	c.singleRead = !c.writes && c.keys == oneKey && c.moreKeys == nil && !c.metaOnly && !c.undeclaredKeys

@@ -51,7 +51,8 @@ func (c *call) load(r *store.Request) bool {
 	return true
 }
 
-// OnResult implements [keyspace.Command]. It saves the store's response to the fast-path request.
+// OnResult implements [keyspace.Command]. It saves the store's result for a command that was executed as one store
+// request, without a transaction.
 func (c *call) OnResult(r store.Result) {
 	c.outcome = wire.OK
 	c.found = wire.Record{Value: r.Data, Flags: r.Flags, Timeout: r.Timeout, Version: r.Version}
@@ -109,7 +110,7 @@ const maxDirectValue = 4 << 10
 // than waiting for memory.
 func (c *call) tryRead(ctx context.Context) (err error) {
 	c.direct, c.starved = false, false
-	if checkKey(c.args[1]) == "" { // An invalid key is rejected by execute below.
+	if checkKey(c.args[1]) == "" { // If the key is invalid, skip the read. c.execute below sends the error reply.
 		name := store.Name{DB: c.db, Key: string(c.args[1])}
 		if err = c.s.engine.Expect(c.memory, name); err != nil {
 			return err
@@ -194,8 +195,8 @@ func (c *call) Txn() *keyspace.Txn {
 	w.Run = func(tx *keyspace.Tx) error {
 		err := run(tx)
 		if err == nil && (string(c.out) == string(replyTooLarge) || string(c.out) == string(overMemoryLimit)) {
-			// The command ran out of memory in a batch. Abort, so that it is retried alone, when more memory may be
-			// available.
+			// The command ran out of memory while batched with other commands. Abort it, so that it is retried by
+			// itself, when more memory may be available.
 			return keyspace.ErrMemoryLimit
 		}
 		return err
@@ -256,7 +257,8 @@ func (c *call) AppendAnswer(dst []byte) []byte {
 		dst = c.out
 	default:
 		c.out = dst
-		c.execute() // This cannot fail or block, because the record has been read already.
+		// Execute only builds the reply here. It cannot fail or block, because the key's value has already been read.
+		c.execute()
 		dst = c.out
 	}
 	if c.afterReply != nil && c.err == nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// runInput sends in to a new, empty server in chunks of piece bytes, and returns everything that the server replies.
+// runInput sends the given input bytes to a new, empty server, and returns all of the server's replies. The parameter
+// piece is the number of bytes sent at a time.
 func runInput(t *testing.T, in []byte, piece int) []byte {
 	m := store.NewMemory(0)
 	defer m.Close()

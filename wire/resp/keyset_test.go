@@ -20,7 +20,8 @@ import (
 // An interleavedStore lets a test write at exact points between the store calls of a command.
 type interleavedStore struct {
 	store.Keyspace
-	// hook is called with "Read" or "Scan" after the method of that name, and with "Commit" before Commit or Put.
+	// hook is called with the argument "Read" after each Read, "Scan" after each Scan, and "Commit" before each Commit
+	// or Put.
 	hook atomic.Pointer[func(method string)]
 	// noKeySet makes the store imitate an older release, which cannot detect that keys were created or deleted during a
 	// transaction.
@@ -66,7 +67,7 @@ func (s *interleavedStore) Put(ctx context.Context, key []byte, r wire.Record, c
 	return s.Keyspace.Put(ctx, key, r, c)
 }
 
-// always calls f at every call of method.
+// always arranges for f to be called each time the named store method is called.
 func (s *interleavedStore) always(method string, f func()) {
 	hook := func(m string) {
 		if m == method {
@@ -76,7 +77,7 @@ func (s *interleavedStore) always(method string, f func()) {
 	s.hook.Store(&hook)
 }
 
-// once calls f at the next call of method.
+// once arranges for f to be called the next time that the named store method is called, and only then.
 func (s *interleavedStore) once(method string, f func()) {
 	s.always(method, func() { s.hook.Store(nil); f() })
 }

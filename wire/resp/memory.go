@@ -24,11 +24,11 @@ const (
 	argumentCost   = 128
 	argumentWork   = 320 // bytes of scratch space per argument of a running command
 	elementCost    = 56  // bytes per collection.Element
-	indexCost      = 56  // bytes per map key
+	indexCost      = 56  // bytes of memory per map key
 	sliceCost      = 24  // bytes per slice header
-	streamItemCost = 96  // bytes per stream entry in a growing slice
+	streamItemCost = 96  // bytes of memory per stream entry in a growing slice
 	compileFactor  = 128 // bytes needed to compile each byte of script source
-	foundCost      = 320 // bytes per key returned by a scan
+	foundCost      = 320 // bytes of memory per key returned by a scan
 	// maxScanCost is the memory in bytes reserved for the largest possible result of one scan request.
 	maxScanCost = 16 << 20
 )
@@ -67,7 +67,8 @@ func (cc *clientConn) admit(pool *budget.Pool, size int) (taken int, ok bool) {
 	return size, true
 }
 
-// runCost returns the bytes of memory to reserve before calling c.run, whose reply may echo the arguments.
+// runCost returns how many bytes of memory to reserve before calling the handler c.run. The estimate includes copies of
+// the arguments, because the handler's reply may repeat them.
 func (c *command) runCost(s *Server, args [][]byte) int {
 	size := 4*sizeOf(args) + argumentWork*len(args)
 	if c.scratch != nil {
@@ -79,7 +80,8 @@ func (c *command) runCost(s *Server, args [][]byte) int {
 // Lease implements [keyspace.Command]. It returns the call's share of the memory budget.
 func (c *call) Lease() *budget.Lease { return &c.lease }
 
-// grow charges n bytes to the command's memory lease. The handler must return any error unchanged.
+// grow reserves n more bytes of the memory budget for the command. If it fails, the command's handler must return the
+// error unchanged.
 func (c *call) grow(n int) error {
 	switch err := c.memory.Grow(n); err {
 	case budget.ErrTooLarge:
@@ -91,11 +93,11 @@ func (c *call) grow(n int) error {
 	return nil
 }
 
-// reserve charges n bytes of scratch space that the handler is about to allocate. The handler must return any error
-// unchanged.
+// reserve reserves n bytes of the memory budget for temporary data that the command's handler is about to allocate. If
+// it fails, the handler must return the error unchanged.
 func (c *call) reserve(n int) error {
-	// A command that runs as a single store request is not charged. Either its value and arguments are small, or it
-	// needs no scratch space.
+	// Do not charge the memory budget for a command that is executed as one store request. Such a command either has a
+	// small value and small arguments, or needs no temporary memory.
 	if c.direct {
 		return nil
 	}
@@ -106,7 +108,8 @@ func (c *call) reserve(n int) error {
 	return err
 }
 
-// releaseScratch returns the command's scratch space to the memory budget, except for keep bytes.
+// releaseScratch returns the command's temporary memory to the memory budget. The parameter keep is the number of bytes
+// that stay reserved.
 func (c *call) releaseScratch(keep int) {
 	if c.scratch > keep {
 		c.memory.Shrink(c.scratch - keep)
@@ -114,7 +117,8 @@ func (c *call) releaseScratch(keep int) {
 	}
 }
 
-// slice returns the elements of h in the index range [i, j), and charges the slice as scratch space.
+// slice returns the elements of the collection h in the index range [i, j), and reserves temporary memory for the
+// result.
 func (c *call) slice(h *openCollection, i, j int) ([]collection.Element, error) {
 	if err := c.reserve(max(j-i, 0) * elementCost); err != nil {
 		return nil, err
@@ -163,7 +167,8 @@ func (c *call) prepareReply(n int) {
 	}
 }
 
-// releaseReply returns the reply's memory to the budget. The first keep bytes of the reply stay charged.
+// releaseReply returns the memory reserved for the command's reply to the memory budget. The parameter keep is the
+// number of reply bytes that stay reserved.
 func (c *call) releaseReply(keep int) {
 	if c.replyCharged > keep {
 		c.memory.Shrink(replyCopies * (c.replyCharged - keep))

@@ -13,9 +13,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// This file is the fallback for stores that cannot change several records atomically, such as a cluster that still has
-// nodes of the first release. On such a store, a transaction executes its commands one after another, and a command
-// like DEL executes once per key.
+// This file is the fallback for stores that cannot change several keys atomically, such as a cluster in which some
+// nodes still run distcache's first release. On such a store, a transaction executes its commands one after another,
+// and a command like DEL executes once per key.
 
 // executeNonAtomic executes a transaction or multi-key command in separate steps, because the store cannot apply it
 // atomically. It returns [keyspace.ErrNeedsUpgrade] if the command cannot be split.
@@ -29,8 +29,8 @@ func (c *call) executeNonAtomic(ctx context.Context) error {
 	return c.executeInChunks(ctx, 1)
 }
 
-// executeInChunks executes a multi-key command such as DEL on up to size keys at a time, and replies with the sum of
-// the results.
+// executeInChunks splits the keys of a command such as DEL into chunks of at most size keys, and executes the command
+// on each chunk. It replies with the sum of the results.
 func (c *call) executeInChunks(ctx context.Context, size int) error {
 	var sum atomic.Int64
 	some := func(keys [][]byte) error {
@@ -67,11 +67,11 @@ func (c *call) executeInChunks(ctx context.Context, size int) error {
 	if err := errors.Join(errs...); !errors.Is(err, budget.ErrBusy) {
 		return err
 	}
-	return wire.Disconnected // The outcome is unknown, because other chunks may have been applied.
+	return wire.Disconnected // The command's outcome is unknown, because it may have been applied to some of its keys.
 }
 
-// inheritWatch makes c fail if key has changed since the client's WATCH. watched maps the watched keys to their
-// versions at that time. inheritWatch does nothing if key is not watched.
+// inheritWatch applies the client's WATCH on key to the call c, so that c fails if the key has changed. watched maps
+// each watched key to its version at the time of WATCH. inheritWatch does nothing if key is not watched.
 func (c *call) inheritWatch(watched map[store.Name]uint64, key []byte) {
 	n := store.Name{DB: c.db, Key: string(key)}
 	if version, is := watched[n]; is {
@@ -123,7 +123,8 @@ func (c *call) execStepwise(ctx context.Context) error {
 	return nil
 }
 
-// step executes one command of a non-atomic transaction, and returns the finished call that holds its reply.
+// step executes st, one command of a transaction that the store cannot apply atomically. It returns the finished call,
+// which holds the command's reply.
 func (c *call) step(ctx context.Context, st *step) *call {
 	sub := c.subcall(st.command, st.args)
 	sub.dialect = st.dialect
@@ -136,8 +137,8 @@ func (c *call) step(ctx context.Context, st *step) *call {
 		for _, i := range st.keysOf(st.args) {
 			sub.inheritWatch(c.watched, st.args[i])
 		}
-		// Stop watching the keys that this command writes. This needs no lock, because commands that run concurrently
-		// have no watched keys and never enter the loop.
+		// Stop watching the keys that this command writes. No lock is needed: only commands without watched keys run
+		// concurrently, and for them this loop is empty.
 		for name := range sub.watched {
 			delete(c.watched, name)
 		}

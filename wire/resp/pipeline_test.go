@@ -144,8 +144,8 @@ func TestPipelineRepliesLikeSingleCommands(t *testing.T) {
 	}
 }
 
-// refusesGroups is a store that fails some batched commits with err. Every second call to Commit fails if it has more
-// than three parts. In this test, only a batch of several commands has that many parts.
+// refusesGroups is a store that fails every second call to Commit with err, if the commit has more than three parts. In
+// this test, only a batch of several commands has that many parts.
 type refusesGroups struct {
 	store.Keyspace
 	err   error

@@ -163,7 +163,8 @@ var vocabulary = map[string][]string{
 	"F": strings.Fields("a b c 1 ff"),
 	"M": strings.Fields("a b c d 1 2 -3 07 1.5 ab aa"),
 	"N": strings.Fields("0 1 2 3 -1 -2 -3 100 -100 x 1.0 9223372036854775807 -9223372036854775808 9223372036854775808"),
-	// These integers omit math.MinInt64, because Redis's behaviour is undefined for that rank.
+	// "I" lists integer arguments. It omits math.MinInt64, because Redis's behaviour is undefined for that value as a
+	// rank.
 	"I": strings.Fields("0 1 2 -1 -2 100 -9223372036854775807 x"),
 	"C": strings.Fields("100 0 -1 x"),
 	"D": strings.Fields("0 1 2 2.5 -1 1e3 0.1 3 +inf -inf x 1e400 1.5e-7 nan 12345678901234567 3.0"),

@@ -193,8 +193,8 @@ func TestWatchedCounter(t *testing.T) {
 						p.Want("+OK\r\n")
 						n := 0
 						if size := p.Line(); size == ":0" {
-							// STRLEN found no key. If GETEX finds one, another client has just created it, so start
-							// again.
+							// STRLEN found no key. If GETEX then finds the key, another client has just created it, so
+							// retry.
 							if got := p.Line(); got != "$-1" {
 								p.Line()
 								p.Send("UNWATCH\r\n")
@@ -603,7 +603,7 @@ func TestExpiryIsKept(t *testing.T) {
 		{"SET n 5 KEEPTTL", "+OK", true},
 		{"EXPIRE n 100", ":1", false},
 		{"PERSIST n", ":1", false},
-		// GETSET normally clears the TTL, but this key has none, so the expiry is kept.
+		// GETSET normally clears the TTL. This key has no TTL to clear, so the write still sets KeepExpiry.
 		{"GETSET n 1", "$1\r\n5", true},
 	} {
 		p.Send(c.command + "\r\n")

@@ -123,8 +123,8 @@ type nestedResult struct {
 	refused bool   // whether the command was rejected before execution
 }
 
-// noteResult records the outcome of a nested command. The outcome is added to the server's statistics when the
-// enclosing transaction or script replies.
+// noteResult records the outcome of a command that ran inside a transaction or script. The outcome is added to the
+// server's statistics when the transaction or script replies.
 func (c *call) noteResult(e nestedResult, answer []byte) {
 	if c.results == nil {
 		c.results = make(map[nestedResult]int)
@@ -133,8 +133,9 @@ func (c *call) noteResult(e nestedResult, answer []byte) {
 	c.results[e]++
 }
 
-// count adds a finished call to the statistics, including the commands nested in it, which each get an equal share of
-// its latency. If a script fails with the error of a nested command, the error is counted only once.
+// count adds the finished command c to the server's statistics. If c is a transaction or script, count also adds the
+// commands inside it, each with an equal share of c's latency. If a script fails with the error of one of its commands,
+// that error is counted only once.
 func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
 	code, took, within := codeOf(answer), time.Since(c.arrival)-c.blockedFor, 0
 	for e, n := range c.results {

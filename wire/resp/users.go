@@ -78,8 +78,8 @@ func (us *users) names() []string {
 	return slices.Sorted(maps.Keys(us.byName))
 }
 
-// set creates or updates the named user by applying the given ACL rules. If any rule is invalid, nothing changes and
-// wrong is that rule. If a size limit is exceeded, wrong is the user's name.
+// set creates or updates the named user by applying the given ACL rules. If a rule is invalid, set changes nothing and
+// returns that rule as the first result. If a size limit is exceeded, the first result is the user's name.
 func (us *users) set(name string, rules []string, table map[string]*command) (wrong string, err error) {
 	us.mu.Lock()
 	defer us.mu.Unlock()

@@ -40,7 +40,8 @@ func Compare(a, b Element) int {
 	return bytes.Compare(a.Key, b.Key)
 }
 
-// An edit replaces the byte range [from, to) of an encoded collection with the elements in with.
+// An edit describes one change to an encoded collection: the bytes in the range [from, to) are replaced by a list of
+// new elements.
 type edit struct {
 	from, to int
 	with     []Element
@@ -82,8 +83,9 @@ func (c *Collection) append(dst []byte, e *Element) []byte {
 	return dst
 }
 
-// Replace returns a new encoded collection in which the elements at indexes [i, j) are replaced by others. It returns
-// nil if no elements remain. For a sorted set, others must be empty.
+// Replace returns a new encoded collection in which the elements at indexes [i, j) are replaced by the given elements.
+// It returns nil if no elements remain. For a sorted set, Replace can only delete, so no replacement elements may be
+// given.
 func (c *Collection) Replace(i, j int, others ...Element) []byte {
 	from := c.skip(1, i)
 	to := len(c.b)

@@ -95,8 +95,8 @@ func (c *Collection) Len() int { return c.n }
 // Size returns the size of the encoded collection in bytes.
 func (c *Collection) Size() int { return len(c.b) }
 
-// text decodes the length-prefixed string at byte offset at, and returns it with the offset that follows it. It relies
-// on Open having validated the bytes.
+// text decodes the length-prefixed string at the given byte offset, and returns the string and the offset that follows
+// it. It assumes that Open has validated the encoding.
 func (c *Collection) text(at int) (text []byte, next int) {
 	size := int(c.b[at])
 	at++
@@ -107,7 +107,7 @@ func (c *Collection) text(at int) (text []byte, next int) {
 	return c.b[at : at+size : at+size], at + size
 }
 
-// element decodes the element at byte offset at, and returns it with the offset of the next element.
+// element decodes the element at the given byte offset, and returns it with the offset of the next element.
 func (c *Collection) element(at int) (e Element, next int) {
 	if c.kind == wire.TypeSortedSet {
 		e.Score = scoreOf(binary.BigEndian.Uint64(c.b[at:]))
@@ -120,7 +120,7 @@ func (c *Collection) element(at int) (e Element, next int) {
 	return e, at
 }
 
-// skip starts at the element at byte offset at, skips i elements, and returns the byte offset of the next element.
+// skip returns the byte offset of the element that lies i elements after the element at the given byte offset.
 func (c *Collection) skip(at, i int) int {
 	for range i {
 		_, at = c.element(at)

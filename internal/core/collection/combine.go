@@ -54,7 +54,8 @@ func Union(sets []Source, aggregate func(a, b float64) float64) []Element {
 				all[at].Score = aggregate(all[at].Score, e.Score)
 				continue
 			}
-			// Remember the member's position, in case a later set contains the same member. The last set can skip this.
+			// Remember the member's position, in case a later set contains the same member. This is unnecessary for the
+			// last set.
 			if i < len(sets)-1 {
 				places[string(e.Key)] = len(all)
 			}

@@ -9,15 +9,16 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Slot is the editable state of one key in a hash, set or sorted set. Has initially reports whether the key exists.
-// To change the collection, modify Has, Value or Score, and then call [Slots.Value].
+// A Slot is the editable state of one key in a hash, set or sorted set. The field Has is initially true if the key
+// exists. To change the collection, modify the fields Has, Value or Score, and then call [Slots.Value].
 type Slot struct {
 	Element
 	Has bool
 
-	had      bool
-	score    float64 // score is the member's score before any edits.
-	from, to int     // from and to are the byte offsets of the unedited element in the encoded collection.
+	had   bool
+	score float64 // score is the member's score before any edits.
+	// from and to are the start and end offsets, in bytes, of the original element in the encoded collection.
+	from, to int
 }
 
 // Slots is a batch of keys of one collection that are looked up and modified together.
@@ -105,8 +106,8 @@ func (s *Slots) Value() []byte {
 	return s.c.splice(edits)
 }
 
-// insert adds new members to a sorted set. For the members in added, it appends to edits the insertions that keep the
-// set in order.
+// insert appends to edits one insertion for each new member of the sorted set c, at the position that keeps the set in
+// order. added holds the new members.
 func (c *Collection) insert(edits []edit, added []Element) []edit {
 	slices.SortFunc(added, Compare)
 	for at := 1; at < len(c.b) && len(added) > 0; {

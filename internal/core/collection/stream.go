@@ -228,7 +228,8 @@ func (s *Stream) Range(from, to ID, limit int64, backwards bool) (all []Entry) {
 		if e.ID.Compare(from) < 0 {
 			continue
 		}
-		// A backwards range returns only the last limit matches, so drop older matches to bound memory use.
+		// A backwards range returns only its newest entries, as many as limit. Drop the older entries to bound memory
+		// use.
 		if n := int64(len(all)); backwards && limit > 0 && n/2 >= limit {
 			all = append(all[:0], all[n-limit:]...)
 		}

@@ -85,7 +85,7 @@ func Decode(payload []byte, maxBytes int, reserve func(bytes int) error) (wire.T
 // A quota protects against decompression bombs. It limits the number of bytes to which one DUMP payload may expand
 // during decoding.
 type quota struct {
-	left    int // remaining bytes; negative once the quota is exceeded
+	left    int // left is how many more bytes the payload may expand to. It is negative once the quota is exceeded.
 	factor  int // bytes of memory to reserve per decoded byte
 	reserve func(bytes int) error
 	err     error // error returned by reserve, if any
@@ -294,8 +294,8 @@ func (r *reader) decompress(packed []byte, size uint64) []byte {
 	return all
 }
 
-// texts reads a length-prefixed sequence of elements, and returns it as an encoded collection. The parameter each is
-// the number of strings per element.
+// texts reads an element count and that many elements, and returns them as an encoded collection. The parameter is the
+// number of strings per element: 2 for a hash, and 1 for a list or set.
 func (r *reader) texts(each uint64) []byte {
 	value := make([]byte, 0, len(r.b))
 	for n := r.length(); n > 0 && !r.corrupt; n-- {
@@ -306,7 +306,7 @@ func (r *reader) texts(each uint64) []byte {
 	return value
 }
 
-// sorted encodes the elements in all as a sorted set. If a score is NaN, it marks the payload as corrupt.
+// sorted encodes the given elements as a sorted set. If a score is NaN, it marks the payload as corrupt.
 func (r *reader) sorted(all []collection.Element) []byte {
 	for _, e := range all {
 		r.corrupt = r.corrupt || math.IsNaN(e.Score)

@@ -161,8 +161,8 @@ func (r *reader) listpackEntry() (entry []byte) {
 // backwards. Each byte holds 7 bits, and all bytes but the first have the high bit set.
 func appendBacklen(dst []byte, size int) []byte {
 	n := 1
-	// Count the bytes of the length suffix. The "+1" matches Redis, which uses a longer suffix for the largest size
-	// that would still fit.
+	// Compute n, the size in bytes of the listpack entry's length suffix. The "+1" matches Redis, which switches to a
+	// longer suffix one value earlier than necessary.
 	for size > 127 && size+1 >= 1<<(7*n) {
 		n++
 	}
