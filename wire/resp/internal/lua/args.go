@@ -5,8 +5,8 @@ import "math"
 // This file contains the helpers that library functions use to check and convert their arguments. Argument indexes
 // start at 0 in Go code and at 1 in error messages.
 
-// ArgError raises a Lua "bad argument" error for argument i of the running library function. what describes the
-// problem.
+// ArgError raises a Lua "bad argument" error for argument i of the running library function. The parameter what
+// describes the problem.
 func (t *Thread) ArgError(i int, what string) {
 	if !t.byNative && t.depth > 0 && t.frames[t.depth-1].method {
 		if i--; i < 0 {

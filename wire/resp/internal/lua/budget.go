@@ -35,11 +35,11 @@ const stepsPerCheck = 1000
 // A budget tracks how many steps and how much memory a run may still use.
 type budget struct {
 	interrupt func() error
-	// steps is the number of interpreter steps left in the budget, excluding the steps in stepsUntilCheck.
+	// steps is the number of interpreter steps that the program may still use, in addition to stepsUntilCheck.
 	steps           int
-	stepsUntilCheck int // steps until the next call to checkLimits
+	stepsUntilCheck int // interpreter steps left until the next call to checkLimits
 	memory          int
-	reservedLeft    int // bytes that are reserved but not yet allocated
+	reservedLeft    int // reservedLeft is how many bytes of memory the program has reserved but not yet allocated.
 	reserve         func(bytes int) error
 }
 
@@ -51,7 +51,8 @@ func newBudget(l Limits) budget {
 // Abort stops the run with err. The Lua program cannot catch the error.
 func (b *budget) Abort(err error) { panic(abortError{err}) }
 
-// Spend deducts steps from the budget, and periodically checks whether the run must be aborted.
+// Spend deducts the given number of interpreter steps from the budget. It periodically checks the limits, and aborts
+// the program if one is exceeded.
 func (b *budget) Spend(steps int) {
 	if b.stepsUntilCheck -= steps; b.stepsUntilCheck < 0 {
 		b.checkLimits()
@@ -60,7 +61,8 @@ func (b *budget) Spend(steps int) {
 
 // checkLimits aborts the run if it has used up its steps or if the interrupt callback returns an error.
 func (b *budget) checkLimits() {
-	// Deduct any steps that were spent after this check became due. stepsUntilCheck is zero or negative here.
+	// stepsUntilCheck is zero or negative here. A negative value means that extra interpreter steps were spent before
+	// this call, so deduct them from the budget.
 	b.steps += b.stepsUntilCheck
 	if b.steps < 0 {
 		panic(abortError{ErrSteps})
@@ -99,5 +101,5 @@ func (b *budget) reserveMore() {
 	b.reservedLeft += n
 }
 
-// longString is the number of bytes that cost one step to copy or compare.
+// longString is the number of bytes of a string that can be copied or compared for the cost of one interpreter step.
 const longString = 1024

@@ -15,8 +15,8 @@ func (c *compiler) multi(n node) multi {
 	return func(f *frame) []Value { return f.rest }
 }
 
-// list compiles a list of Lua expressions to a function that evaluates them onto the thread's stack. The parameter free
-// is the number of unset slots to leave before the values, for the caller to fill.
+// list compiles a list of Lua expressions to a function that evaluates them and pushes their values on the thread's
+// stack. The parameter free is the number of stack slots to leave before the values, for the caller to fill.
 func (c *compiler) list(nodes []node, free int) func(f *frame) []Value {
 	var last multi
 	if n := len(nodes); n > 0 && isMulti(nodes[n-1]) {
@@ -93,7 +93,8 @@ func (c *compiler) expr(n node) expr {
 }
 
 func (c *compiler) global(n *global) expr {
-	// Resolve a predefined global variable at compile time. It has the same index in the globals table in every run.
+	// Look up a predefined global variable at compile time. Its index in the globals table is the same each time the
+	// program runs.
 	if i := c.globals.find(n.name); i >= 0 {
 		return func(f *frame) Value { return f.t.globals.pairs[i].value }
 	}

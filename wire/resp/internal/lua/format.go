@@ -9,7 +9,8 @@ import (
 // stringFormat implements Lua's string.format, which follows C's printf.
 func stringFormat(t *Thread, args []Value) []Value {
 	format := t.StringArg(args, 0)
-	t.Charge(3*len(format) + 16) // Charge three times the size, to cover the garbage left when the output buffer grows.
+	// Charge the memory budget three times the format's size, to cover the garbage left when the output buffer grows.
+	t.Charge(3*len(format) + 16)
 	var out strings.Builder
 	next := 0
 	for i := 0; i < len(format); i++ {

@@ -114,8 +114,8 @@ func (t *Thread) mapBytes(args []Value, f func(byte) byte) []Value {
 	return t.Return(string(b))
 }
 
-// find implements Lua's string.find if places is true, and string.match otherwise. Both return the pattern's captures,
-// but string.find first returns the position of the match.
+// find implements Lua's string.find if the parameter places is true, and string.match otherwise. Both return the
+// pattern's captures, but string.find first returns the position of the match.
 func (t *Thread) find(args []Value, places bool) []Value {
 	s, pattern := t.StringArg(args, 0), t.StringArg(args, 1)
 	at := min(max(absolutePosition(len(s), t.OptInt(args, 2, 1)), 1)-1, len(s))
@@ -175,12 +175,15 @@ func stringGsub(t *Thread, args []Value) []Value {
 	m := matcher{t: t, src: s, pat: strings.TrimPrefix(pattern, "^")}
 	var out strings.Builder
 	add := func(piece string) {
-		t.Charge(3 * len(piece)) // Charge three times the size, to cover the garbage left when the output buffer grows.
+		// Charge the memory budget three times the appended size, to cover the garbage left when the output buffer
+		// grows.
+		t.Charge(3 * len(piece))
 		out.WriteString(piece)
 	}
 	at, n, copied := 0, 0, 0
 	for n < limit {
-		t.Spend(1) // Count one step per iteration, so that even an empty pattern is subject to the step limit.
+		// Count one interpreter step per iteration, so that even an empty pattern is subject to the step limit.
+		t.Spend(1)
 		m.level = 0
 		end := m.match(at, 0)
 		if end >= 0 {
@@ -198,8 +201,8 @@ func stringGsub(t *Thread, args []Value) []Value {
 	return t.Return(out.String(), number(float64(n)))
 }
 
-// replacement returns the text that string.gsub substitutes for the match m.src[from:end]. by is gsub's replacement
-// argument: a string, table or function.
+// replacement returns the text that string.gsub substitutes for the match m.src[from:end]. The parameter by is gsub's
+// replacement argument: a string, table or function.
 func (t *Thread) replacement(m *matcher, by Value, from, end int) string {
 	var v Value
 	switch by := by.(type) {
@@ -220,7 +223,8 @@ func (t *Thread) replacement(m *matcher, by Value, from, end int) string {
 	return s
 }
 
-// expand returns the gsub replacement string by, with %0 replaced by the whole match and %1 to %9 by the captures.
+// expand returns a copy of gsub's replacement string (the parameter by) in which %0 is replaced by the whole match, and
+// %1 to %9 by the captures.
 func (t *Thread) expand(m *matcher, by string, from, end int) string {
 	t.Spend(len(by) / 16)
 	if strings.IndexByte(by, '%') < 0 {

@@ -60,7 +60,8 @@ func tableConcat(t *Thread, args []Value) []Value {
 		if !is {
 			t.Fail("invalid value (%s) at index %d in table for 'concat'", TypeName(table.Get(float64(i))), i)
 		}
-		// Charge three times the size, to cover the garbage left when the output buffer grows.
+		// Charge the memory budget three times the appended size, to cover the garbage left when the output buffer
+		// grows.
 		t.Charge(3 * (len(s) + len(separator)))
 		out.WriteString(s)
 		if i < to {

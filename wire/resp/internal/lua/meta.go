@@ -74,15 +74,15 @@ func nameOf(n node) string {
 	return ""
 }
 
-// spendOnKey deducts steps for hashing or comparing key, if key is a long string.
+// spendOnKey counts the work of hashing or comparing key against the program's step limit, if key is a long string.
 func (t *Thread) spendOnKey(key Value) {
 	if s, is := key.(string); is && len(s) >= longString {
 		t.Spend(len(s) / longString)
 	}
 }
 
-// index evaluates o[key], following __index metamethods. at is the source expression for error messages, and may be
-// nil.
+// index evaluates the Lua expression o[key], following __index metamethods. The parameter at is the expression's syntax
+// node, for error messages, and may be nil.
 func (t *Thread) index(o, key Value, at *index) Value {
 	t.spendOnKey(key)
 	for range maxMetaChain {
@@ -112,8 +112,8 @@ func (t *Thread) index(o, key Value, at *index) Value {
 	return nil
 }
 
-// setIndex performs o[key] = value, following __newindex metamethods. at is the source expression for error messages,
-// and may be nil.
+// setIndex performs the Lua assignment o[key] = value, following __newindex metamethods. The parameter at is the syntax
+// node of o[key], for error messages, and may be nil.
 func (t *Thread) setIndex(o, key, value Value, at *index) {
 	for range maxMetaChain {
 		table, is := o.(*Table)
@@ -200,8 +200,9 @@ var byEvent = func() map[string]func(a, b float64) float64 {
 	return all
 }()
 
-// arithmetic is the slow path for an arithmetic operator whose operands are not both numbers. It converts numeric
-// strings or calls the metamethod name. left and right are the source expressions, for error messages.
+// arithmetic applies an arithmetic operator to a and b when they are not both numbers. It converts numeric strings to
+// numbers, or else calls the operator's metamethod, such as "__add", given by name. left and right are the operands'
+// source expressions, for error messages.
 func (t *Thread) arithmetic(name string, a, b Value, left, right node) Value {
 	x, isX := ToNumber(a)
 	y, isY := ToNumber(b)

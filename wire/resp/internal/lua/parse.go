@@ -35,8 +35,8 @@ type scope struct {
 	names []*variable // names lists the outer variables that the function captures, in the same order as proto.up.
 }
 
-// A binding is a local variable in scope, together with the function that declares it. hides is the index in
-// parser.active of the variable that it shadows, or 0 if it shadows none.
+// A binding is a local variable in scope, together with the function that declares it. The field hides is the index in
+// parser.active of the outer variable that this variable shadows, or 0 if there is none.
 type binding struct {
 	*variable
 	owner *scope
@@ -101,7 +101,7 @@ func (p *parser) expect(kind string) {
 }
 
 // expectClosing consumes a closing token of the given kind, such as "end", and reports a syntax error if it is missing.
-// opened and line identify the matching opening token in the error message.
+// The parameters opened and line are the matching opening token and its line number, for the error message.
 func (p *parser) expectClosing(kind, opened string, line int) {
 	if p.t.kind != kind && line != p.t.line {
 		p.unexpected(fmt.Sprintf("'%s' expected (to close '%s' at line %d)", kind, opened, line))
@@ -118,8 +118,8 @@ func (p *parser) expectName() string {
 	return name
 }
 
-// nest enters one level of syntactic nesting, and reports a syntax error beyond maxNesting. The caller must call leave
-// afterwards.
+// nest increments the parser's nesting depth, and reports a syntax error if the depth exceeds maxNesting. The caller
+// must call p.leave afterwards.
 func (p *parser) nest() {
 	if p.nesting++; p.nesting > maxNesting {
 		p.fail(p.t.line, "chunk has too many syntax levels", "")
@@ -144,7 +144,8 @@ func (p *parser) allocSlots(slots int) int {
 	return first
 }
 
-// tooMany reports a syntax error because function s exceeds a limit. what names the limited items, such as "upvalues".
+// tooMany reports a syntax error because the function s exceeds a limit. The parameter what names the limited items,
+// such as "upvalues".
 func (p *parser) tooMany(s *scope, limit int, what string) {
 	name := "main function"
 	if s.outer != nil {
@@ -188,8 +189,8 @@ func (p *parser) resolve(name string) node {
 	return &upvalue{p.capture(p.fn, b), name}
 }
 
-// capture returns the index of the outer variable b among the upvalues of function s. If s does not capture b yet,
-// capture adds b to the upvalues of s, and of any enclosing functions that must pass it on.
+// capture returns the index of b, a variable of an enclosing function, among the upvalues of the function s. If b is
+// not an upvalue of s yet, capture adds it to s and to every function nested between b's function and s.
 func (p *parser) capture(s *scope, b binding) int {
 	if i := slices.Index(s.names, b.variable); i >= 0 {
 		return i

@@ -22,7 +22,7 @@ type matcher struct {
 // A captureSpan is the part of the subject string that a parenthesized group of the pattern has matched.
 type captureSpan struct {
 	from int
-	size int // length in bytes, or unclosed, or positionCapture
+	size int // size is the capture's length in bytes, or one of the negative constants unclosed and positionCapture.
 }
 
 const (
@@ -321,8 +321,8 @@ func inClass(c, class byte) bool {
 	return is == (class >= 'a')
 }
 
-// values appends the captures to the slice to. If the pattern has no captures and whole is true, it appends the whole
-// match instead.
+// values appends the pattern's captures to the given slice, and returns the result. If the pattern has no captures and
+// whole is true, it appends the whole match, m.src[from:end], instead.
 func (m *matcher) values(to []Value, from, end int, whole bool) []Value {
 	if m.level == 0 && whole {
 		return append(to, m.t.String(m.src[from:end]))
@@ -352,8 +352,8 @@ func (m *matcher) value(i, from, end int) Value {
 	}
 }
 
-// search returns the bounds of the first match that starts at or after offset at. It returns -1, -1 if there is no
-// match.
+// search returns the start and end offsets of the first match that starts at or after the given offset. It returns -1,
+// -1 if there is no match.
 func (m *matcher) search(at int) (from, end int) {
 	p := 0
 	if strings.HasPrefix(m.pat, "^") {

@@ -20,7 +20,7 @@ const (
 
 type token struct {
 	kind   string
-	text   string // set for names and string literals
+	text   string // text is the identifier or the string's contents, if the token is a name or a string literal.
 	number float64
 	line   int
 }
@@ -41,8 +41,8 @@ type scanner struct {
 	line int
 }
 
-// fail aborts compilation by panicking with a SyntaxError. If near is not empty, the message quotes it as the location
-// of the error.
+// fail aborts compilation by panicking with a SyntaxError. If the parameter near is not empty, the message quotes it as
+// the location of the error.
 func (s *scanner) fail(line int, message, near string) {
 	message = fmt.Sprintf("%s:%d: %s", s.name, line, message)
 	if near != "" {

@@ -20,9 +20,9 @@ type pair struct{ key, value Value }
 const (
 	maxUnindexedPairs = 8 // up to this many pairs are searched linearly, without an index
 
-	tableSize = 144 // bytes charged for an empty table
-	itemSize  = 40  // bytes charged per array element, including garbage from growth
-	pairSize  = 160 // bytes charged per key-value pair, including its index entry
+	tableSize = 144 // bytes of memory charged for an empty table
+	itemSize  = 40  // bytes of memory charged per array element, including garbage left by growth
+	pairSize  = 160 // bytes of memory charged per key-value pair of a table, including its index entry
 )
 
 // NewTable returns a table that holds list under the keys 1, 2, 3, ... The table takes ownership of the slice.
@@ -244,7 +244,7 @@ func (t *Table) Each(f func(key, value Value) bool) {
 	}
 }
 
-// next is like [Table.next], but also deducts steps for skipping empty slots.
+// next is like [Table.next], but also counts the skipped empty slots against the program's step limit.
 func (t *Thread) next(table *Table, at cursor) (key, value Value, nextCursor cursor) {
 	key, value, nextCursor = table.next(at)
 	if passed := table.slotsBefore(nextCursor) - table.slotsBefore(at); passed >= longString {
@@ -253,7 +253,8 @@ func (t *Thread) next(table *Table, at cursor) (key, value Value, nextCursor cur
 	return key, value, nextCursor
 }
 
-// Each is like [Table.Each], but also deducts steps for scanning the table's slots, including the empty slots.
+// Each is like [Table.Each], but also counts every slot of the table, even an empty one, against the program's step
+// limit.
 func (t *Thread) Each(table *Table, f func(key, value Value) bool) {
 	t.Spend((len(table.list) + len(table.pairs)) / longString)
 	table.Each(f)

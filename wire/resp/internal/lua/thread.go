@@ -25,8 +25,8 @@ type Thread struct {
 	frames []*frame // active frames, followed by spare frames for reuse
 	depth  int      // number of active frames
 	levels int
-	// peak is the greatest nesting depth reached so far. The Go stack for that depth is already charged to the memory
-	// budget.
+	// peak is the greatest depth of nested calls and expressions that the thread has reached. The Go stack for that
+	// depth is already charged to the memory budget.
 	peak int
 
 	stack *chunk
@@ -99,8 +99,8 @@ func (t *Thread) grow(n int) {
 	t.stack, t.top = t.stack.next, 0
 }
 
-// extend appends more to a, which must be the most recent allocation on the value stack, and returns the combined
-// slice.
+// extend appends the values in the second slice to the slice a, and returns the combined slice. The slice a must be the
+// most recent allocation on the value stack.
 func (t *Thread) extend(a, more []Value) []Value {
 	t.Spend(len(more) / 16)
 	all := len(a) + len(more)
@@ -224,8 +224,8 @@ func (t *Thread) callNative(fn *Function, args []Value, byNative bool) []Value {
 	return ret
 }
 
-// Call calls the Lua value v with args. It is for use by library functions. The results are valid only until the thread
-// runs other code.
+// Call calls the Lua value v with args. It lets a library function written in Go call back into Lua. The results are
+// valid only until the thread runs other code.
 func (t *Thread) Call(v Value, args ...Value) []Value {
 	fn, is := v.(*Function)
 	if !is {
@@ -258,8 +258,8 @@ func (t *Thread) Call1(v Value, args ...Value) Value {
 func (t *Thread) Protect(v Value, args ...Value) (ret []Value, err *Error) {
 	m := t.mark()
 	defer func() {
-		// Recover only from Lua errors. If none was thrown, the call succeeded, or the panic is an abort that must
-		// propagate.
+		// Recover only from Lua errors. If t.thrown is nil, either the call has succeeded, or the panic aborts the
+		// whole program and must propagate.
 		if t.thrown == nil {
 			return
 		}
@@ -277,8 +277,8 @@ func (t *Thread) Return(values ...Value) []Value {
 	return t.results
 }
 
-// returnAfter is like [Thread.Return], but returns first followed by rest. rest may be the results of the previous
-// call.
+// returnAfter is like [Thread.Return], but its results are one leading value followed by the values in rest. It is safe
+// to pass the results of the previous call as rest.
 func (t *Thread) returnAfter(first Value, rest []Value) []Value {
 	t.results = append(t.results[:0], rest...)
 	t.results = append(t.results, nil)
@@ -437,11 +437,11 @@ func (e *Environment) Compile(name, src string) (p *Program, err error) {
 	return &Program{&Function{proto: main}, e}, nil
 }
 
-// Run runs the program within the limits l, and passes its first result to done. variables are the values of the
-// environment's per-run globals.
+// Run runs the program within the limits l, and calls the function done with the program's first result. variables
+// holds the values for the globals, such as KEYS, that were named when the environment was created.
 //
-// The error is an [*Error] if the program raised an error and did not catch it. If the run was aborted, the error is
-// [ErrSteps], [ErrMemory], or the error returned by Limits.Interrupt or Limits.Reserve.
+// The error is an [*Error] if the program raised an error and did not catch it. If the program was aborted, the error
+// is [ErrSteps], [ErrMemory], or the error returned by Limits.Interrupt or Limits.Reserve.
 func (p *Program) Run(l Limits, host any, done func(t *Thread, result Value), variables ...Value) (err error) {
 	t := p.env.thread()
 	t.budget, t.Host = newBudget(l), host
@@ -488,8 +488,9 @@ func (e *Environment) thread() *Thread {
 // maxIdleFrames is the maximum number of call frames that a thread may have allocated and still be pooled for reuse.
 const maxIdleFrames = 32
 
-// resetForReuse clears all state of the finished run from t, and reports whether t may be pooled. It returns false if t
-// has grown too large or has created coroutines.
+// resetForReuse clears t after its program has finished, and reports whether t may be pooled for reuse. It returns
+// false if t has grown too large or has created coroutines. variables is the number of globals, such as KEYS, that are
+// set for each run and must be cleared.
 func (t *Thread) resetForReuse(variables int) bool {
 	if t.stack.next != nil || len(t.stack.values) > firstChunk || len(t.frames) > maxIdleFrames || t.coroutines != nil {
 		return false

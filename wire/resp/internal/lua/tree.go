@@ -76,11 +76,12 @@ type proto struct {
 	up       []capture // where each upvalue in Function.up comes from
 	levels   int       // maximum nesting depth, which determines the Go stack used per call
 	block    []statement
-	body     step // compiled form of block
+	body     step // the function's statements, compiled to a Go closure
 }
 
-// A capture describes where a new Lua closure finds one of its upvalues (captured variables). If from is not nil, it is
-// a local variable of the enclosing function. Otherwise i is an index into the enclosing function's own upvalues.
+// A capture describes where a new Lua closure finds one of its upvalues (captured variables). If the field from is not
+// nil, the upvalue is that local variable of the enclosing function. Otherwise i is an index into the enclosing
+// function's own upvalues.
 type capture struct {
 	from *variable
 	i    int

@@ -175,7 +175,8 @@ const hexDigits = "0123456789abcdef"
 const jsonEscapes = "\"\"\\\\//\bb\tt\nn\ff\rr"
 
 func (e *encoder) string(s string) {
-	// Charge four times the size, to cover escape sequences and the garbage left when the output buffer grows.
+	// Charge the memory budget four times the string's size, to cover escape sequences and the garbage left when the
+	// output buffer grows.
 	e.t.Charge(4 * len(s))
 	e.out = append(e.out, '"')
 	for _, c := range []byte(s) {
@@ -301,7 +302,7 @@ func jsonDecode(t *lua.Thread, args []lua.Value) []lua.Value {
 		t.ArgError(0, "expected 1 argument")
 	}
 	d := decoder{t: t, c: config(t), src: t.StringArg(args, 0)}
-	// Count steps in proportion to the input's length, to cover the time spent skipping white space.
+	// Charge interpreter steps in proportion to the input's length, to cover the time spent skipping white space.
 	t.Spend(len(d.src) / 32)
 	if len(d.src) >= 2 && (d.src[0] == 0 || d.src[1] == 0) {
 		t.Fail("JSON parser does not support UTF-16 or UTF-32")
@@ -353,7 +354,8 @@ func (d *decoder) next() jsonToken {
 	return token
 }
 
-// number scans the number at the start of rest into token. If there is no valid number, it marks the token as invalid.
+// number parses the JSON number at the start of the string rest, and stores it in token. If there is no valid number,
+// it marks the token as invalid.
 func (d *decoder) number(token *jsonToken, rest string) {
 	word := rest
 	if i := strings.IndexAny(rest, " \t\n\r,]}:\x00\""); i >= 0 {
@@ -391,7 +393,8 @@ func (d *decoder) string() (s, problem string) {
 			d.t.Charge(size + 16)
 			return strings.Clone(piece), ""
 		}
-		// Charge three times the size, to cover the garbage left when the output buffer grows.
+		// Charge the memory budget three times the appended size, to cover the garbage left when the output buffer
+		// grows.
 		d.t.Charge(3 * (size + utf8.UTFMax))
 		out = append(out, piece...)
 		if d.src[d.at] == '"' {

@@ -25,8 +25,10 @@ type Function struct {
 	Description *string // nil if the function has no description
 	Flags       Flags
 
-	library  *Library
-	callback lua.Value // valid only during the run that registered the function
+	library *Library
+	// callback is the function's Lua implementation. It is valid only during the execution of the library code that
+	// registered it.
+	callback lua.Value
 }
 
 // loadTimeout is the maximum time that a library may take to register its functions.
@@ -98,7 +100,8 @@ func isName(s string) bool {
 	return s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == ""
 }
 
-// Compile compiles l and runs it once to fill in l.Functions. reserve is called to reserve memory, like Call.Reserve.
+// Compile compiles the library l and runs its top-level code once to fill in l.Functions. It calls reserve to reserve
+// memory, as described at Call.Reserve.
 func (r *Runner) Compile(ctx context.Context, l *Library, reserve func(bytes int) error) error {
 	const name = "user_function"
 	text := l.Text[strings.IndexByte(l.Text, '\n'):] // keep the newline, so that line numbers stay correct

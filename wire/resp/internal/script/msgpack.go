@@ -48,7 +48,9 @@ func (p *packer) value(v lua.Value, depth int) {
 	p.t.Charge(24)
 	switch v := v.(type) {
 	case string:
-		p.t.Charge(3 * len(v)) // Charge three times the size, to cover the garbage left when the output buffer grows.
+		// Charge the memory budget three times the string's size, to cover the garbage left when the output buffer
+		// grows.
+		p.t.Charge(3 * len(v))
 		switch n := len(v); {
 		case n < 32:
 			p.out = append(p.out, 0xa0|byte(n))
@@ -75,8 +77,8 @@ func (p *packer) value(v lua.Value, depth int) {
 	}
 }
 
-// size appends the type byte code and the length n in 16 bits. If n does not fit, it appends code+1 and a 32-bit length
-// instead.
+// size appends a MessagePack header: the type byte given by code, then the length n in 16 bits. If n needs more than 16
+// bits, it appends code+1 and a 32-bit length instead.
 func (p *packer) size(code byte, n int) {
 	if n <= math.MaxUint16 {
 		p.out = binary.BigEndian.AppendUint16(append(p.out, code), uint16(n))
@@ -158,9 +160,9 @@ type unpacker struct {
 	rest string
 }
 
-// unpackAll decodes up to limit MessagePack values from the string args[0], starting at byte offset. The first result
-// is the offset of the next value, or -1 at the end of the input. If limit and offset are both 0, unpackAll decodes all
-// values and omits that first result.
+// unpackAll decodes up to limit MessagePack values from the string args[0], starting at the given byte offset. The
+// first result is the offset of the next value, or -1 at the end of the input. If limit and offset are both 0,
+// unpackAll decodes all values and omits that first result.
 func unpackAll(t *lua.Thread, args []lua.Value, limit, offset int) []lua.Value {
 	s := t.StringArg(args, 0)
 	if limit < 0 || offset < 0 {

@@ -192,8 +192,8 @@ func errorTable(t *lua.Thread, text string) *lua.Table {
 	return tagged(t, "err", strings.TrimRight(text, "\r\n"))
 }
 
-// tagged returns the Lua table {name = v}. Scripts use such tables for RESP types that Lua lacks, such as {ok =
-// "PONG"}.
+// tagged returns a Lua table with one field, which has the given name and the value v. Scripts use such tables for RESP
+// types that Lua lacks, such as {ok="PONG"}.
 func tagged(t *lua.Thread, name string, v lua.Value) *lua.Table {
 	if s, is := v.(string); is {
 		v = t.String(s)

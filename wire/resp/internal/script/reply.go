@@ -126,7 +126,9 @@ func (w *replyWriter) append(v lua.Value, depth int) {
 	}
 	switch v := v.(type) {
 	case string:
-		w.t.Charge(3 * len(v)) // Charge three times the size, to cover the garbage left when the output buffer grows.
+		// Charge the memory budget three times the string's size, to cover the garbage left when the output buffer
+		// grows.
+		w.t.Charge(3 * len(v))
 		w.bulk('$', v)
 	case bool:
 		w.bool(v)

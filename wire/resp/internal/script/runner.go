@@ -120,7 +120,7 @@ func (r *run) tick() error {
 	return nil
 }
 
-// unregister removes a finished run from the Runner's set of long runs.
+// unregister removes the finished script execution r from the Runner's set of long-running scripts.
 func (r *run) unregister() {
 	if r.slot.ticks > 1 {
 		r.r.mu.Lock()
@@ -129,8 +129,9 @@ func (r *run) unregister() {
 	}
 }
 
-// oldest returns the longest-running function call if function is true, and otherwise the longest-running script. It
-// returns nil if no such run has exceeded about 1,000 steps. The caller must hold r.mu.
+// oldest returns the script that has been running longest. If the parameter function is true, it considers FCALL
+// function calls instead of scripts. It returns nil if none has executed more than about 1,000 interpreter steps. The
+// caller must hold r.mu.
 func (r *Runner) oldest(function bool) (oldest *run) {
 	for one := range r.longRuns {
 		if (one.Function != "") == function && (oldest == nil || one.began.Before(oldest.began)) {
@@ -140,8 +141,9 @@ func (r *Runner) oldest(function bool) (oldest *run) {
 	return oldest
 }
 
-// Kill stops the longest-running function call if function is true, and otherwise the longest-running script. It
-// reports whether it found a run to stop. Runs of fewer than about 1,000 steps are ignored.
+// Kill stops the script that has been running longest, and reports whether it found one. If the parameter function is
+// true, Kill considers FCALL function calls instead of scripts. It ignores any that have executed fewer than about
+// 1,000 interpreter steps.
 func (r *Runner) Kill(function bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -152,8 +154,8 @@ func (r *Runner) Kill(function bool) bool {
 	return one != nil
 }
 
-// Busy reports whether a script has been running for longer than threshold. If function is true, it checks function
-// calls instead of scripts.
+// Busy reports whether any script has been running for longer than threshold. If the parameter function is true, Busy
+// considers FCALL function calls instead of scripts.
 func (r *Runner) Busy(function bool, threshold time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -226,7 +228,7 @@ func (r *Runner) execute(ctx context.Context, p *lua.Program, host *run, done fu
 	return p.Run(limits, host, done, variables...)
 }
 
-// stringList returns a Lua array that holds the elements of all as strings.
+// stringList converts the given byte slices to a Lua array of strings.
 func stringList(all [][]byte) *lua.Table {
 	list := make([]lua.Value, len(all))
 	for i, s := range all {

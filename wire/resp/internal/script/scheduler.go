@@ -19,8 +19,8 @@ import (
 // ms.
 const ticksPerSlice = 10
 
-// A scheduler limits how many scripts use the CPUs at once. It has one FIFO semaphore for scripts in their first time
-// slice (short) and one for all other scripts (long).
+// A scheduler limits how many scripts use the CPUs at once. It has two FIFO semaphores: short is for scripts in their
+// first time slice, and long is for all other scripts.
 type scheduler struct {
 	short, long chan struct{}
 }
@@ -34,7 +34,7 @@ func newScheduler() *scheduler {
 // A slot is the scheduling state of one running script.
 type slot struct {
 	scheduler *scheduler
-	ticks     int           // number of ticks that the script has used
+	ticks     int           // ticks is how much CPU the script has used, in units of 1,000 interpreter steps.
 	heldFrom  chan struct{} // semaphore that the script currently holds, or nil
 }
 
@@ -53,7 +53,8 @@ func (s *slot) acquire(ctx context.Context) error {
 	}
 }
 
-// release returns the script's slot to the scheduler. It does nothing if the script holds no slot.
+// release gives up the script's permission to use a CPU, so that another script can run. It does nothing if the script
+// does not hold that permission.
 func (s *slot) release() {
 	if s.heldFrom != nil {
 		<-s.heldFrom
@@ -61,8 +62,8 @@ func (s *slot) release() {
 	}
 }
 
-// tick records 1,000 interpreter steps. At the end of a time slice it yields to other scripts and waits to be scheduled
-// again.
+// tick records that the script has executed another 1,000 interpreter steps. If the script's time slice is used up,
+// tick lets other scripts run and blocks until this script is scheduled again.
 func (s *slot) tick(ctx context.Context) error {
 	if s.ticks++; s.ticks%ticksPerSlice != 0 {
 		return nil

@@ -27,7 +27,8 @@ const maxItem = 1 << 30
 
 func newLayout(t *lua.Thread, args []lua.Value) layout {
 	format := t.StringArg(args, 0)
-	// Count steps in proportion to the format string's length, to cover the time spent scanning long numbers.
+	// Charge interpreter steps in proportion to the format string's length, to cover the time spent scanning long
+	// numbers.
 	t.Spend(len(format) / 32)
 	return layout{t: t, format: format, align: 1}
 }
@@ -116,7 +117,8 @@ func structPack(t *lua.Thread, args []lua.Value) []lua.Value {
 	var out []byte
 	for arg := 1; ; {
 		item, size, padding := l.next()
-		// Charge three times the size, to cover the garbage left when the output buffer grows.
+		// Charge the memory budget three times the appended size, to cover the garbage left when the output buffer
+		// grows.
 		t.Charge(3 * (padding + size))
 		out = append(out, make([]byte, padding)...)
 		switch item {
@@ -137,7 +139,7 @@ func structPack(t *lua.Thread, args []lua.Value) []lua.Value {
 				t.Charge(3 * size)
 			}
 			if len(s) < size {
-				// Report argument number arg+1, to match the error message of Redis's struct library.
+				// Report the position as arg+1, to match the error message of Redis's struct library.
 				t.ArgError(arg+1, "string too short")
 			}
 			out = append(out, s[:size]...)
@@ -157,7 +159,8 @@ func structPack(t *lua.Thread, args []lua.Value) []lua.Value {
 	}
 }
 
-// append appends the low size bytes of n to out, in the layout's byte order.
+// append appends the least significant bytes of n to out, in the layout's byte order. size is the number of bytes to
+// append.
 func (l *layout) append(out []byte, n uint64, size int) []byte {
 	from := len(out)
 	for i := range size {
@@ -236,7 +239,7 @@ func (l *layout) readCounted(data string, values []lua.Value) (string, []lua.Val
 	return data[from:l.at], values[:len(values)-1]
 }
 
-// integer decodes piece as an integer in the layout's byte order, and returns the low 64 bits.
+// integer decodes the given bytes as an integer in the layout's byte order, and returns the low 64 bits.
 func (l *layout) integer(piece string) uint64 {
 	var b [8]byte
 	if l.big {
