@@ -25,7 +25,7 @@ type BarrageConfig struct {
 	// Open returns the store that the given worker checks. A store that implements io.Closer is closed at the end of
 	// the run. [Servers] and [EachTime] return suitable functions.
 	Open func(worker int) (Store, error)
-	// State makes the run test records (Redis and memcached keys) instead of sessions, using LOAD, STORE and ERASE. The
+	// State selects a test of records (Redis and memcached keys) instead of sessions, using LOAD, STORE and ERASE. The
 	// other settings then apply to records, and the stores must implement [store.Records].
 	State bool
 	// Workers is the number of concurrent workers; the default is 1. Sessions is the number of sessions that each
@@ -74,8 +74,8 @@ func EachTime(addresses []wire.Address) func(worker int) (Store, error) {
 type BarrageResult struct {
 	Ops     uint64
 	Elapsed time.Duration
-	// Yes and No count the responses by operation. Yes counts successes. No counts the correct negative responses: the
-	// write was refused, or the session was absent.
+	// Yes counts the successful responses for each operation. No counts the correct negative responses, such as a
+	// refused write or an absent session.
 	Yes, No [wire.ClientOps]uint64
 }
 
@@ -147,8 +147,8 @@ func RunBarrage(ctx context.Context, cfg BarrageConfig) (BarrageResult, error) {
 type barrage struct {
 	cfg     BarrageConfig
 	stop    context.CancelCauseFunc
-	started atomic.Uint64 // started counts the operations started by all workers.
-	live    atomic.Int64  // live counts the sessions believed to exist.
+	started atomic.Uint64 // started counts the operations that all workers together have started.
+	live    atomic.Int64  // live counts the sessions that the workers expect to exist in the store.
 	out     sync.Mutex
 }
 
@@ -293,7 +293,8 @@ func (w *checker) randomizeRecordOptions(r *store.Request, m *model) {
 	}
 	r.If.If = wire.If(w.rng.IntN(4))
 	if r.If.If == wire.IfVersion {
-		r.If.Version = m.record.Version - w.rng.Uint64N(4)/3 // one time in four, use a wrong version
+		// One time in four, make the condition name a wrong record version.
+		r.If.Version = m.record.Version - w.rng.Uint64N(4)/3
 	}
 	if r.Op == store.Erase {
 		return
@@ -308,8 +309,8 @@ func (w *checker) randomizeRecordOptions(r *store.Request, m *model) {
 	}
 }
 
-// timeout returns a random session timeout within TimeoutVar of Timeout. It varies in whole milliseconds, the
-// protocol's resolution.
+// timeout returns a random session timeout that differs from the configured Timeout by at most TimeoutVar. It varies in
+// whole milliseconds, the protocol's resolution.
 func (w *checker) timeout() time.Duration {
 	span := 2*w.cfg.TimeoutVar.Milliseconds() + 1
 	return max(0, w.cfg.Timeout+time.Duration(w.rng.Int64N(span)-span/2)*time.Millisecond)

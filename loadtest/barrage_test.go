@@ -193,7 +193,7 @@ func TestBarrageLosesServer(t *testing.T) {
 	}
 }
 
-// A stoppingStore calls stop, which stops its server, on the 20th Have request.
+// A stoppingStore is a test store that stops its own server when it receives the 20th Have request.
 type stoppingStore struct {
 	Store
 	n    atomic.Int64

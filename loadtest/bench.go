@@ -43,7 +43,7 @@ type BenchConfig struct {
 	Timeout, PreloadTimeout time.Duration
 	// RequestTimeout limits the wait for one response. The default is DefaultRequestTimeout.
 	RequestTimeout time.Duration
-	// Say, if not nil, is called with progress messages before the measurement starts.
+	// Say, if not nil, receives messages about the benchmark's preparation, before the measurement starts.
 	Say func(line string)
 	// Live, if not nil, is called with the latest statistics about twice per second.
 	Live func(Live)
@@ -78,8 +78,8 @@ func (c *BenchConfig) check() error {
 	return c.Mix.check()
 }
 
-// A Bench is a benchmark that is ready to run. Its settings may be changed between runs, except for the settings of the
-// preloaded sessions.
+// A Bench is a benchmark that is ready to run. Its configuration may be changed between runs, except for the fields
+// that describe the preloaded sessions.
 type Bench struct {
 	BenchConfig
 	up     []wire.Address // up lists the addresses that accepted a connection before the first run.
@@ -186,7 +186,8 @@ func (b *Bench) measure(ctx context.Context) (*Result, error) {
 	return r, nil
 }
 
-// collectSeries records one Point per Interval until ctx is done, and returns the points. It also calls b.Live.
+// collectSeries samples the benchmark's statistics once per Interval until ctx is done, and returns the samples. It
+// also reports progress to the callback b.Live.
 func (b *Bench) collectSeries(ctx context.Context) []Point {
 	const perLive = int(500 * time.Millisecond / Interval)
 	s := newSeries(b.recorders)
@@ -209,5 +210,5 @@ func (b *Bench) collectSeries(ctx context.Context) []Point {
 	}
 }
 
-// elapsed returns the time since the current run started.
+// elapsed returns the time since the current benchmark run started.
 func (b *Bench) elapsed() time.Duration { return time.Since(b.gap.origin) }

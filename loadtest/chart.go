@@ -38,7 +38,7 @@ type shape struct {
 type band struct {
 	At, Width float64
 	Label     string
-	Side      string // Side positions the label: "left", "inside", or empty for the right.
+	Side      string // Side is where the label is drawn: "left", "inside", or "" for the right side.
 }
 
 // A scale maps values from low to high onto the range 0 to 1, either linearly or logarithmically.
@@ -88,8 +88,8 @@ func roundUp(v float64) float64 {
 // because the reciprocal of such a number has the same form.
 func roundDown(v float64) float64 { return 1 / roundUp(1/v) }
 
-// logarithmic returns a logarithmic scale and its ticks. least and most are the lowest and highest latency to show, in
-// microseconds.
+// logarithmic returns a logarithmic chart axis and its tick marks. The parameters least and most are the lowest and
+// highest latency to show, in microseconds.
 func logarithmic(least, most float64) (scale, []tick) {
 	s := scale{low: roundDown(least), high: roundUp(most), log: true}
 	if s.high <= s.low {

@@ -164,7 +164,8 @@ func distributionChart(r *Result) chart {
 	bars := pen{x: scale{high: float64(n)}, y: y}
 	for i, v := range bins {
 		if v > 0 {
-			bars.bar(float64(i), float64(i+1), max(v, y.high/150)) // keep small bars visible
+			// Give small bars a minimum height, so that they stay visible.
+			bars.bar(float64(i), float64(i+1), max(v, y.high/150))
 		}
 	}
 	c.Lines = []shape{{Class: "bars", Path: bars.String()}}

@@ -32,8 +32,8 @@ type LedgerConfig struct {
 	RequestTimeout time.Duration
 	// StaleReads indicates that servers may return stale data. If it is set, Run sends no reads.
 	StaleReads bool
-	// Seed seeds the writers' choice of operations. Session IDs and data differ for every Ledger regardless. The
-	// default is a random seed.
+	// Seed is the random seed for the writers' choice of operations; by default it is chosen at random. It does not
+	// affect session IDs and data, which differ for every Ledger.
 	Seed uint64
 }
 
@@ -45,7 +45,7 @@ const (
 	percentGet          = 10
 )
 
-// A state is what a Ledger knows about whether a session exists.
+// A state records whether a test session exists on the servers, as far as the responses received so far show.
 type state uint8
 
 const (
@@ -138,11 +138,13 @@ func (l *Ledger) Counts() Counts {
 	return l.counts
 }
 
-// LongestGap returns the longest period in which no writer received a response. It covers the time spent in Run since
-// the last ResetGap. A gap that is still open is counted only when it ends or Run returns.
+// LongestGap returns the longest period in which no writer received a response. Only time during calls to [Ledger.Run]
+// counts, and [Ledger.ResetGap] restarts the measurement. A period still in progress is counted only when it ends or
+// Run returns.
 func (l *Ledger) LongestGap() time.Duration { return time.Duration(l.gap.longest.Load()) }
 
-// ResetGap resets LongestGap to zero, so that the outage caused by the next failure can be measured.
+// ResetGap resets the longest recorded period without a response (see LongestGap) to zero, so that the next outage can
+// be measured.
 func (l *Ledger) ResetGap() { l.gap.longest.Store(0) }
 
 // newEntry appends an entry for a new session and returns its index.

@@ -37,7 +37,7 @@ func ParseMix(s string) (Mix, error) {
 func (m Mix) check() error {
 	switch {
 	case m.total() == 0:
-		return errors.New("a mix needs an operation with a weight above 0")
+		return errors.New("the operation mix needs at least one operation with a weight above 0")
 	case m[wire.OpRemove] > m[wire.OpAdd]:
 		return errors.New("the weight of remove must not exceed the weight of add, which creates the sessions")
 	}
@@ -55,7 +55,8 @@ func (m Mix) total() int {
 // reads reports whether the mix includes GET or HAVE, which need preloaded sessions.
 func (m Mix) reads() bool { return m[wire.OpGet]+m[wire.OpHave] > 0 }
 
-// state reports whether the mix includes LOAD, STORE or ERASE, which need preloaded records.
+// state reports whether the mix includes LOAD, STORE or ERASE. These operations act on records (Redis and memcached
+// keys), which must be preloaded.
 func (m Mix) state() bool { return m[store.Load]+m[store.Put]+m[store.Erase] > 0 }
 
 // MaxData returns the largest data size, in bytes, that every operation in the mix supports.

@@ -13,15 +13,15 @@ import (
 // record.
 type model struct {
 	id       []byte
-	present  bool // present is whether the item existed after the last response.
-	noExpiry bool // noExpiry is set if the item never expires.
+	present  bool // present is true if the session or record existed after the last response.
+	noExpiry bool // noExpiry is true if the session or record never expires.
 	// record is the content last stored for this item. It is kept after the item is deleted. For a session, only its
 	// Value field is used.
 	record wire.Record
 	number uint64 // number is the sequence number of the operation that stored the item.
 	// earliestExpiry is the earliest time at which the item can expire: when its write was sent, plus its timeout.
 	earliestExpiry time.Time
-	// latestExpiry is the latest time at which the item can expire: when its write was acknowledged, plus its timeout.
+	// latestExpiry is the latest time at which the entry can expire: the time its write was acknowledged, plus its TTL.
 	latestExpiry time.Time
 }
 
@@ -31,7 +31,7 @@ type exchange struct {
 	sent, received time.Time
 	*store.Request
 	result  store.Result
-	timeout time.Duration // timeout is the TTL of an Add or a Put, after the server's minimum is applied.
+	timeout time.Duration // timeout is the TTL of a write request, raised to the server's minimum TTL if necessary.
 	margin  time.Duration
 }
 
@@ -40,7 +40,7 @@ type WrongAnswer struct {
 	Number        uint64 // Number is the operation's sequence number, starting at 1.
 	Worker        int
 	Op            wire.Op
-	ID            string // ID holds the first bytes of the session ID or record key, in hex.
+	ID            string // ID holds the first bytes of the session ID or of the Redis or memcached key, in hex.
 	Expected, Got string
 	Err           error // Err is the error that the store returned, if any.
 	Outlived      bool  // Outlived is set if the session still existed after its timeout.
@@ -69,8 +69,8 @@ func (w *WrongAnswer) Error() string {
 // Unwrap returns the store's error.
 func (w *WrongAnswer) Unwrap() error { return w.Err }
 
-// validResponses returns the two possible correct results of the request x. The first applies if the session or record
-// exists, and the second if it does not.
+// validResponses returns the two errors (nil for success) that a correct server can return for the request x. The first
+// applies if the session or record exists, and the second if it does not.
 func (m *model) validResponses(x *exchange) (there, absent error) {
 	switch x.Op {
 	case store.Add:
@@ -84,8 +84,9 @@ func (m *model) validResponses(x *exchange) (there, absent error) {
 	return x.If.Check(m.record.Version), wire.NotOK
 }
 
-// check compares the response in x with the model. If the response is correct, check updates the model and returns nil.
-// Close to its expiry, a session may be either present or absent. At other times only one response is correct.
+// check compares the response in x with the expected state of the session, m. If the response is correct, check updates
+// m and returns nil. A session that is close to its expiry may be either present or absent; otherwise only one response
+// is correct.
 func (m *model) check(x exchange) *WrongAnswer {
 	mayBeThere := m.present && (m.noExpiry || !x.sent.After(m.latestExpiry.Add(x.margin)))
 	mayBeAbsent := !m.present || !m.noExpiry && !x.received.Before(m.earliestExpiry.Add(-x.margin))
@@ -175,7 +176,7 @@ func (m *model) expected(x exchange, mayBeThere, mayBeAbsent bool) string {
 	return fmt.Sprintf("%s: it was removed, has expired, or was never added", absent)
 }
 
-// describeResponse describes the response in x for an error message, without revealing its data.
+// describeResponse describes the server's response in x for an error message, without revealing the session data.
 func describeResponse(x exchange) string {
 	var status wire.Status
 	switch err := x.result.Err; {

@@ -21,7 +21,7 @@ type pipeliner struct {
 	ended bool
 }
 
-// A slot holds the state of one of a pipeliner's concurrent requests.
+// A slot is one position in a benchmark worker's request pipeline. It has at most one request in flight.
 type slot struct {
 	*stream
 	uid  uint32
@@ -71,11 +71,11 @@ func (w *pipeliner) run(ctx context.Context) {
 	}
 }
 
-// idleSlotInterval is how often a pipeliner restarts the slots that are idle after a failed request.
+// idleSlotInterval is how often a pipelining benchmark worker sends new requests to replace those that failed.
 const idleSlotInterval = 10 * time.Millisecond
 
-// driveSlots periodically sends requests for idle slots and cancels requests that have timed out. It returns when conn
-// is lost or ctx is done.
+// driveSlots keeps the worker's pipeline full. It periodically cancels requests that have timed out, and sends a new
+// request for each slot that has none in flight. It returns when conn is lost or ctx is done.
 func (w *pipeliner) driveSlots(ctx context.Context, conn *client.Conn) {
 	tick := time.NewTicker(idleSlotInterval)
 	defer tick.Stop()
@@ -103,7 +103,7 @@ func (w *pipeliner) driveSlots(ctx context.Context, conn *client.Conn) {
 	}
 }
 
-// send sends the next request of slot s. The caller must hold w.mu.
+// send sends the next request for the pipeline slot s. The caller must hold w.mu.
 func (w *pipeliner) send(s *slot) {
 	op, payload := s.pickAndEncode()
 	uid, err := w.conn.Start(op, payload, s.done)

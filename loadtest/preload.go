@@ -48,7 +48,8 @@ func (b *Bench) preload(ctx context.Context) error {
 	})
 }
 
-// Keep removes all preloaded sessions from the servers, except those numbered 0 to few-1.
+// Keep removes preloaded sessions from the servers, so that only the first ones remain. The parameter few is the number
+// of sessions to keep.
 func (b *Bench) Keep(ctx context.Context, few int) error {
 	err := b.forEachPreloaded(ctx, few, "removing", func(s Store, n int) error {
 		id, _ := b.Session(n)
@@ -58,8 +59,8 @@ func (b *Bench) Keep(ctx context.Context, few int) error {
 	return err
 }
 
-// forEachPreloaded calls do concurrently for each session number n with from <= n < b.Sessions, and stops at the first
-// error. what names the activity in the error message.
+// forEachPreloaded calls the function do concurrently for each preloaded session whose number is in [from, b.Sessions).
+// It stops at the first error. The string what names the activity in the error message.
 func (b *Bench) forEachPreloaded(ctx context.Context, from int, what string, do func(s Store, n int) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -88,8 +89,8 @@ func (b *Bench) forEachPreloaded(ctx context.Context, from int, what string, do 
 	return context.Cause(ctx)
 }
 
-// A preloadStore is a Store that is filled with sessions before a benchmark. Its "at" field describes the server's
-// address, for error messages.
+// A preloadStore is a Store that is filled with sessions before a benchmark, together with its address for error
+// messages.
 type preloadStore struct {
 	Store
 	at string

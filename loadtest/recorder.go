@@ -29,12 +29,13 @@ const Interval = 100 * time.Millisecond
 // A recorder collects the latencies and errors of a benchmark. Workers are sharded across several recorders to reduce
 // lock contention.
 type recorder struct {
-	mu             sync.Mutex
-	latency        [wire.ClientOps]*hdrhistogram.Histogram // latency holds the latencies of successful responses.
-	missed         [wire.ClientOps]uint64                  // missed counts "not found" responses.
-	errors         map[string]uint64
-	failed         [wire.ClientOps]uint64
-	interval       *hdrhistogram.Histogram // interval holds the latencies recorded since the last Point.
+	mu      sync.Mutex
+	latency [wire.ClientOps]*hdrhistogram.Histogram // latency holds the latencies of successful responses.
+	missed  [wire.ClientOps]uint64                  // missed counts "not found" responses.
+	errors  map[string]uint64
+	failed  [wire.ClientOps]uint64
+	// interval holds the latencies recorded since the last sample of the time series.
+	interval       *hdrhistogram.Histogram
 	intervalErrors uint64
 }
 
@@ -65,7 +66,7 @@ func (r *recorder) bad(op wire.Op, what string) {
 	r.mu.Unlock()
 }
 
-// count adds one to the number of errors whose message is what. The caller must hold r.mu.
+// count increments the counter for the given error message. The caller must hold r.mu.
 func (r *recorder) count(what string) {
 	what = what[:min(len(what), maxErrorText)]
 	if _, known := r.errors[what]; !known && len(r.errors) >= maxErrors {
@@ -74,7 +75,7 @@ func (r *recorder) count(what string) {
 	r.errors[what]++
 }
 
-// connError counts an error that belongs to no request, such as a failure to connect.
+// connError counts an error that is not tied to a request, such as a failure to connect.
 func (r *recorder) connError(what string) {
 	r.mu.Lock()
 	r.count(what)
@@ -96,8 +97,8 @@ func newSeries(recorders []*recorder) *series {
 		recent: hdrhistogram.New(minLatency, maxLatency, 2)}
 }
 
-// addPoint appends a Point with the responses recorded since the previous Point. at is the time since the benchmark
-// started.
+// addPoint appends one sample to the time series. The sample covers the responses recorded since the previous sample.
+// The parameter at is the total running time of the benchmark.
 func (s *series) addPoint(at time.Duration) {
 	s.merged.Reset()
 	var bad uint64
@@ -118,8 +119,8 @@ func (s *series) addPoint(at time.Duration) {
 	s.points = append(s.points, p)
 }
 
-// live returns the statistics recorded since its previous call. at is the time since the benchmark started, and since
-// is the time since the previous call.
+// live returns the benchmark statistics recorded since live was last called. The parameter at is the total running time
+// of the benchmark, and the parameter since is the time elapsed after that last call.
 func (s *series) live(at, since time.Duration) Live {
 	l := Live{At: at, Rate: float64(s.recent.TotalCount()) / since.Seconds(), Errors: s.bad}
 	if s.recent.TotalCount() > 0 {

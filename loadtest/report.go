@@ -43,7 +43,7 @@ type tile struct {
 
 type pair struct{ Name, Value string }
 
-// row returns the cells of o's row in the summary table. It formats counts with number.
+// row returns the table cells that show o in the benchmark summary. The callback number formats the request counts.
 func (o *OpResult) row(number func(uint64) string) []string {
 	cells := []string{o.Op, number(o.Good), number(o.Missed), number(o.Errors), number(uint64(o.PerSecond + 0.5))}
 	for _, us := range []float64{o.Latency.P50, o.Latency.P90, o.Latency.P99, o.Latency.P999, o.Latency.Max} {

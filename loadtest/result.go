@@ -44,7 +44,7 @@ type Result struct {
 type OpResult struct {
 	Op        string  `json:"operation"`
 	Good      uint64  `json:"good"`
-	Missed    uint64  `json:"missed"` // Missed counts the Good responses that were "not found".
+	Missed    uint64  `json:"missed"` // Missed counts the "not found" responses, which are also included in Good.
 	Errors    uint64  `json:"errors"`
 	PerSecond float64 `json:"per_second"`
 	Latency   Latency `json:"latency_us"`
@@ -169,7 +169,7 @@ func (r *Result) connections() string {
 	return fmt.Sprintf("%d requests in flight on each connection", r.Pipeline)
 }
 
-// formatLatency formats a latency of us microseconds. It returns "-" if o had no successful responses.
+// formatLatency formats a latency given in microseconds. It returns "-" if o had no successful responses.
 func (o *OpResult) formatLatency(us float64) string {
 	if o.Good == 0 {
 		return "-"

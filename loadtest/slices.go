@@ -2,11 +2,11 @@ package loadtest
 
 import "slices"
 
-// maxSlices is the maximum number of points in a time chart. More points cannot be distinguished on a screen.
+// maxSlices is the maximum number of points in a chart over time. A screen is too narrow to show more.
 const maxSlices = 400
 
-// A slice summarizes one or more consecutive Points of a benchmark, covering the time between its From and At fields.
-// Its P50 is the weighted mean of the Points' medians. Its P99 and Max are the highest among the Points.
+// A slice is one point of a chart over time. It merges the consecutive benchmark samples (Points) between the times
+// From and At. P50 is the weighted mean of the samples' medians. P99 and Max are the highest values among the samples.
 type slice struct {
 	From float64 // From is the start of the period, in seconds since the benchmark started.
 	Point
@@ -16,8 +16,8 @@ func (s *slice) rate() float64 { return float64(s.Good) / (s.At - s.From) }
 
 func pointsPerSlice(series []Point) int { return (len(series) + maxSlices - 1) / maxSlices }
 
-// newSlices downsamples series to at most maxSlices time slices. A slice shorter than half the usual length is merged
-// into the previous slice.
+// newSlices merges consecutive samples of series, so that at most maxSlices chart points (slices) remain. A slice that
+// covers less than half the usual time is merged into the previous slice.
 func newSlices(series []Point) []slice {
 	per := max(1, pointsPerSlice(series))
 	least := float64(per) * Interval.Seconds() / 2

@@ -18,7 +18,8 @@ type storeWorker struct {
 	due    time.Duration // due is when the next request should be sent, relative to the start of the run.
 }
 
-// startStoreWorkers starts b.Workers goroutines in wg. Each sends requests to the store that open returns for it.
+// startStoreWorkers starts b.Workers worker goroutines and adds them to wg. Each worker gets its store by calling open,
+// and sends its requests to that store.
 func (b *Bench) startStoreWorkers(ctx context.Context, wg *sync.WaitGroup, open func(worker int) (Store, error)) error {
 	var workers []*storeWorker
 	for i := range b.Workers {
@@ -78,7 +79,7 @@ func (w *storeWorker) run(ctx context.Context) {
 	}
 }
 
-// execute sends the worker's current request, as chosen by stream.pick, and checks the response.
+// execute sends the request that the worker has most recently chosen, and checks the response.
 func (w *storeWorker) execute() error {
 	ctx, cancel := context.WithTimeout(context.Background(), w.b.RequestTimeout)
 	defer cancel()

@@ -83,8 +83,9 @@ func (s *stream) recordResponse(answer []byte, err error) bool {
 	return s.recordResult(s.b.elapsed(), err)
 }
 
-// recordResult records the outcome err of the current request. at is when the request finished, measured from the start
-// of the run. recordResult reports whether the request succeeded; "not found" counts as a success.
+// recordResult adds the outcome of the current request to the benchmark statistics, and reports whether the request
+// succeeded. "Not found" counts as a success. The parameter at is when the request finished, measured from the start of
+// the benchmark.
 func (s *stream) recordResult(at time.Duration, err error) bool {
 	missed := err == wire.NotOK && s.op != wire.OpAdd
 	if err != nil && !missed {

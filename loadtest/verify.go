@@ -16,7 +16,7 @@ import (
 // wrong response.
 type Violations struct {
 	Total int
-	First []string // First describes the first few violations.
+	First []string // First holds descriptions of the first few wrong responses.
 }
 
 // maxShown is the maximum number of violations that a Violations error describes.
@@ -29,7 +29,7 @@ func violations(all []string) error {
 	return &Violations{Total: len(all), First: all[:min(len(all), maxShown)]}
 }
 
-// Error describes the first few violations.
+// Error describes the first few wrong responses.
 func (v *Violations) Error() string {
 	s := fmt.Sprintf("%d wrong answers:\n  %s", v.Total, strings.Join(v.First, "\n  "))
 	if v.Total == 1 {

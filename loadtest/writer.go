@@ -47,7 +47,7 @@ type writer struct {
 	*Ledger
 	stop    context.CancelFunc
 	clients []*client.Client
-	at      int // at is the index of the current client, modulo len(clients).
+	at      int // at selects the client in use: clients[at%len(clients)].
 	rng     *rand.Rand
 	present []int // present holds the numbers of this writer's sessions that exist.
 	gone    []int // gone holds the numbers of up to maxGone sessions that this writer has removed.
@@ -240,7 +240,7 @@ func countUnknown(err error) func(*Counts) {
 	}
 }
 
-// violation records a wrong response for session number n, and stops the run.
+// violation records that a server gave a wrong response for session number n, and stops the load test.
 func (w *writer) violation(n int, format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -249,7 +249,8 @@ func (w *writer) violation(n int, format string, args ...any) {
 	w.stop()
 }
 
-// responseName returns the name of the status or error kind of err, which is OK if err is nil.
+// responseName returns a short name for the protocol status or the kind of failure that err represents. It returns "OK"
+// if err is nil.
 func responseName(err error) string {
 	if err == nil {
 		return wire.OK.Name()

@@ -48,7 +48,7 @@ func certs(_ context.Context, c *call) error {
 	switch verb := c.operands[0]; verb {
 	case "init":
 		if len(rest) > 0 {
-			return config.Usagef("certs init takes one directory, and was given %q too", rest[0])
+			return config.Usagef("certs init takes one directory, but got the extra argument %q", rest[0])
 		}
 		return c.initCerts(dir)
 	case "new":
@@ -58,7 +58,7 @@ func certs(_ context.Context, c *call) error {
 		return c.newCert(dir, tlsconf.Request{Role: tlsconf.Role(rest[0]), Name: rest[1], Hosts: rest[2:]})
 	case "show":
 		if len(rest) > 0 {
-			return config.Usagef("certs show takes one directory, and was given %q too", rest[0])
+			return config.Usagef("certs show takes one directory, but got the extra argument %q", rest[0])
 		}
 		return c.showCert(dir, tlsconf.Info{})
 	default:
@@ -103,8 +103,8 @@ type certificate struct {
 	Serial    string    `json:"serial"`
 }
 
-// showCert prints the certificate in dir, and warns if peers would refuse it. previous is the certificate that was just
-// replaced, or the zero value.
+// showCert prints the certificate in dir, and warns if other nodes or clients would refuse it. If the certificate has
+// just replaced another, previous describes the old certificate; otherwise previous is the zero value.
 func (c *call) showCert(dir string, previous tlsconf.Info) error {
 	info, err := tlsconf.Show(dir)
 	if err != nil {

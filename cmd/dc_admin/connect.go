@@ -45,7 +45,7 @@ type connector struct {
 	// preferFor is how long to wait for a slow node before falling back to an address later in the list.
 	preferFor time.Duration
 	used      atomic.Pointer[wire.Address] // used is the address dialed last, or nil before the first dial.
-	// announce is called with the address before each dial.
+	// announce is called before each connection attempt, with the address being dialed.
 	announce func(wire.Address)
 }
 
@@ -114,9 +114,11 @@ func (c *connector) choose(ctx context.Context) (wire.Address, error) {
 	return wire.Address{}, fmt.Errorf("none of the %d addresses responds:\n%w", len(order), errors.Join(errs...))
 }
 
-// bestProbe returns the index of the first probe whose node knows a leader. If no node does, it returns the index of
-// the first successful probe. It returns -1 if no choice is possible yet. An unfinished probe blocks the choice of a
-// later probe, unless overdue is true.
+// bestProbe chooses a node to connect to, given one status request (probe) per address in order of preference. It
+// returns the index of the first node that knows a leader, or else of the first node that responded, or else -1.
+//
+// Unless overdue is true, bestProbe also returns -1 when it reaches a probe that is still running, so that the caller
+// waits for the preferred node.
 func bestProbe(probes []probe, overdue bool) int {
 	for i, p := range probes {
 		switch {

@@ -51,8 +51,8 @@ type command struct {
 	// oneNode is true if the command acts on one specific node. -connect must then be a single address.
 	oneNode bool
 	run     func(ctx context.Context, c *call) error
-	// interrupted is the hint printed if the command is interrupted or times out. If it is empty, interruptHint picks a
-	// default.
+	// interrupted is the hint to print if the command is interrupted or times out. If it is empty, a default hint is
+	// used.
 	interrupted string
 }
 
@@ -192,7 +192,8 @@ func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) er
 	// Without a terminal, "check" prints only problems, because cron mails any output of a job.
 	quiet := cmd.name == "check" && !c.terminal
 	var announced sync.Once
-	// On return, use up the sync.Once, so that a dial that finishes late prints no notice.
+	// Mark the sync.Once as done on return, so that a dial that finishes later does not print the "using the node"
+	// notice.
 	defer announced.Do(func() {})
 	conn.announce = func(at wire.Address) {
 		announced.Do(func() {

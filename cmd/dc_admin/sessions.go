@@ -112,7 +112,7 @@ func (c *call) sessionID(command string) ([]byte, error) {
 	}
 	id, err := c.parseID(c.operands[0])
 	if err == nil && wire.CheckID(id) != nil {
-		err = config.Usagef("an ID must have 1 to %d bytes, not %d", wire.MaxID, len(id))
+		err = config.Usagef("a session ID must have 1 to %d bytes, not %d", wire.MaxID, len(id))
 	}
 	return id, err
 }
@@ -124,7 +124,7 @@ func (c *call) parseID(text string) ([]byte, error) {
 	}
 	b, err := hex.DecodeString(text)
 	if err != nil {
-		return nil, config.Usagef("the ID must be in hex, two digits per byte; use -raw for literal text")
+		return nil, config.Usagef("the session ID must be in hex, two digits per byte; use -raw for literal text")
 	}
 	return b, nil
 }

@@ -222,7 +222,7 @@ func TestBackupToALink(t *testing.T) {
 }
 
 func TestSessionUsageErrors(t *testing.T) {
-	const notHex = "the ID must be in hex, two digits per byte; use -raw for literal text"
+	const notHex = "the session ID must be in hex, two digits per byte; use -raw for literal text"
 	checkUsageErrors(t, map[string]string{
 		"backup":                               "backup takes one file, or - for standard output",
 		"restore":                              "restore takes one file, or - for standard input",
@@ -235,6 +235,6 @@ func TestSessionUsageErrors(t *testing.T) {
 		"restore f -yes":                       "-yes applies only to leave, flush and recover",
 		"flush n1 -yes":                        "flush takes one argument: sessions or records",
 		"flush -yes":                           "flush takes one argument: sessions or records",
-		"have -raw " + strings.Repeat("x", 65): "an ID must have 1 to 64 bytes, not 65",
+		"have -raw " + strings.Repeat("x", 65): "a session ID must have 1 to 64 bytes, not 65",
 	})
 }

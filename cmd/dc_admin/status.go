@@ -60,7 +60,7 @@ func status(ctx context.Context, c *call) error {
 	if s.Doing != "" {
 		line("in progress", "%s", sanitize(s.Doing))
 	}
-	if s.Version != "" { // older nodes report neither version nor uptime
+	if s.Version != "" { // nodes of older versions report neither version nor uptime
 		line("version", "%s, up %s", sanitize(s.Version), formatSeconds(s.Uptime))
 	}
 	if s.Certificate != "" && s.Expires != nil {
@@ -131,7 +131,7 @@ func formatState(s raftstore.Status) string {
 // logKindSuffix returns the kind of the Raft log in parentheses, such as " (wal)", to print after the log's size.
 func logKindSuffix(s raftstore.Status) string {
 	if s.LogKind == "" {
-		return "" // older nodes do not report the kind
+		return "" // Nodes of older versions do not report the kind of Raft log.
 	}
 	return " (" + sanitize(s.LogKind) + ")"
 }
@@ -186,7 +186,7 @@ func olderRings(s raftstore.Status) string {
 	switch {
 	case len(rings) == 0 || s.SealsWith == "":
 		return ""
-	// The node does not encrypt with the newest key ring yet, so no ring counts as older.
+	// The node does not yet encrypt with the newest set of keys (key ring), so no key ring is obsolete.
 	case !strings.HasPrefix(rings[len(rings)-1], s.SealsWith):
 		return ""
 	case s.OlderSessions+s.OlderRecords > 0:

@@ -57,7 +57,7 @@ func ticketKeys(ctx context.Context, c *call) error {
 	}
 	switch {
 	case len(c.operands) > 2, verb == "" && len(c.operands) > 1, verb != "" && name == "":
-		return config.Usagef("tickets takes no arguments, NAME, create NAME, rotate NAME, or delete NAME")
+		return config.Usagef("invalid arguments: use \"tickets [NAME]\" or \"tickets create|rotate|delete NAME\"")
 	case name != "":
 		if err := tickets.CheckName(name); err != nil {
 			return config.Usagef("%w", err)
@@ -96,8 +96,8 @@ func ticketKeys(ctx context.Context, c *call) error {
 }
 
 // keyLimitWarnings returns warnings about TLS server programs that can load only a few ticket keys. Such a server drops
-// a key before the tickets that it encrypted expire. every is the key rotation interval, and life is the ticket
-// lifetime.
+// a key before the tickets encrypted with that key expire. The parameter every is the key rotation interval, and life
+// is the ticket lifetime.
 func keyLimitWarnings(every, life time.Duration) string {
 	by := map[int][]string{}
 	for i := range tickets.Formats {
@@ -113,7 +113,8 @@ func keyLimitWarnings(every, life time.Duration) string {
 			fmt.Fprintf(&b, "%s: these servers hold only one key, so each rotation invalidates all tickets.\n", names)
 			continue
 		}
-		// old is how many past keys the server can hold, besides the current key and the next key.
+		// old is how many earlier ticket keys the TLS server can keep for decryption, besides the current and the
+		// next key.
 		old := time.Duration(keeps - 2)
 		fmt.Fprintf(&b, "%s: these servers hold %d keys, so tickets last only %s; use -every %s to reach %s.\n",
 			names, keeps, formatDuration(old*every), formatDuration(life/old), formatDuration(life))

@@ -80,7 +80,7 @@ func TestTickets(t *testing.T) {
 		Targets: []tickets.Target{{Set: "web", Format: &tickets.Formats[0], File: t.TempDir() + "/key"}},
 		Owner:   tickets.Owner{UID: -1, GID: -1, Mode: 0o600}, Logger: slog.New(slog.DiscardHandler)})
 	ctx, stop := context.WithCancel(t.Context())
-	// Run returns once the agent has stored its status report, because afterPut then calls stop.
+	// agent.Run returns once the agent has stored its status report, because the afterPut wrapper then cancels ctx.
 	agent.Run(ctx, afterPut{node, stop})
 	for _, args := range [][]string{{"tickets"}, {"tickets", "web"}, {"tickets", "-json"}} {
 		if got := mustRun(t, args...); !strings.Contains(got, "-tickets-run failed: exit status 1: refused") {
@@ -100,7 +100,7 @@ func TestTickets(t *testing.T) {
 			t.Errorf("%q: %s", args, got)
 		}
 	}
-	const takes = "tickets takes no arguments, NAME, create NAME, rotate NAME, or delete NAME"
+	const takes = `invalid arguments: use "tickets [NAME]" or "tickets create|rotate|delete NAME"`
 	checkUsageErrors(t, map[string]string{
 		"tickets create":                takes,
 		"tickets a b":                   takes,

@@ -92,7 +92,7 @@ func (c *call) fetchView(ctx context.Context, timeout time.Duration) (topView, e
 }
 
 // These constants are terminal escape sequences. The first two switch to the terminal's alternate screen and back,
-// which restores the previous screen contents. The others work on every terminal since the VT100.
+// which restores the previous screen contents. The cursor and erase sequences work on every terminal since the VT100.
 const (
 	enterAltScreen, leaveAltScreen               = "\x1b[?1049h\x1b[?25l", "\x1b[?25h\x1b[?1049l"
 	cursorHome, eraseToLineEnd, eraseToScreenEnd = "\x1b[H", "\x1b[K", "\x1b[J"
@@ -225,7 +225,8 @@ func nameWidth(o admin.Overview) int {
 }
 
 // slowestTable renders a table of the slowest requests, with the latency of each stage of a write. nodeWidth is the
-// width of the NODE column. For a proxy, nodeWidth is 0, and the table shows only each request and its duration.
+// width of the NODE column. When the table describes a proxy, nodeWidth is 0, and the table shows only each request and
+// its duration.
 func slowestTable(all []loadstats.Slow, width, nodeWidth int) []string {
 	if len(all) == 0 {
 		return nil

@@ -165,8 +165,8 @@ func TestTopNamesTheCause(t *testing.T) {
 		return mustRun(t, "-connect", "UNIX:"+filepath.Join(c.nodes[2].Dir, "admin.sock"), "top", "-once")
 	}
 	var flood func()
-	// Consecutive cases must slow down different resources, because the statistics of one case stay visible for several
-	// seconds.
+	// Consecutive test cases must slow down different resources, because a slowdown stays visible in the statistics for
+	// several seconds.
 	for _, one := range []struct {
 		name, says string
 		leader     *procs.Server

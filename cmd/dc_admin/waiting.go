@@ -37,8 +37,9 @@ func (a *activity) pause() (resume func()) {
 	}
 }
 
-// watch calls notify when the command stalls, and returns when ctx is done. The first call comes after firstNotice
-// without progress, and further calls come every noticeInterval. The argument of notify is the result of reason.
+// watch calls notify whenever the command has stalled, until ctx is done. The first call comes after firstNotice
+// without progress, and further calls come every noticeInterval. Each time, watch asks the callback reason for the
+// cause of the stall and passes that text to notify.
 func (a *activity) watch(ctx context.Context, reason func(context.Context) string, notify func(reason string)) {
 	for delay := firstNotice; ; {
 		steps := a.steps.Load()
@@ -85,7 +86,7 @@ func (c *call) waitReason(ctx context.Context, conn *connector) string {
 		return "waiting for input"
 	case conn.used.Load() == nil:
 		return "working on local files"
-	// The node cannot be asked why: an inherited file descriptor does not allow a second connection.
+	// Do not ask the node why the command has stalled: an inherited file descriptor allows no second connection.
 	case at.Network() == "fd":
 		return fmt.Sprintf("waiting for %v", at)
 	}

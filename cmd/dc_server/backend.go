@@ -20,8 +20,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A backend is the store that serves client requests (replicated or in-memory), together with the hooks that the daemon
-// uses to monitor and stop that store.
+// A backend holds the store (replicated or in-memory) that serves client requests, and the functions that the daemon
+// calls to monitor and stop the store.
 type backend struct {
 	store store.Records
 	node  admin.Node

@@ -43,8 +43,8 @@ func startSingle(t *testing.T, ctx context.Context, name string) *procs.Server {
 	return s
 }
 
-// retryDisconnected calls ask until the result is not wire.Disconnected. A node returns Disconnected when a leader
-// election takes longer than the request timeout.
+// retryDisconnected repeats a request, by calling the function ask, until the result is not wire.Disconnected. A node
+// returns Disconnected when a leader election takes longer than the request timeout.
 func retryDisconnected(ask func() error) error {
 	for {
 		if err := ask(); !errors.Is(err, wire.Disconnected) {
@@ -65,7 +65,7 @@ func addMany(t *testing.T, ctx context.Context, s *procs.Server, n int, data []b
 			err := retryDisconnected(func() error {
 				return c.Add(ctx, fmt.Append(nil, "id", i), data, time.Hour+time.Duration(i)*time.Second)
 			})
-			if errors.Is(err, wire.MatchingSession) { // an earlier attempt succeeded despite its error
+			if errors.Is(err, wire.MatchingSession) { // an earlier ADD attempt succeeded despite its error
 				return nil
 			}
 			return err
@@ -82,8 +82,8 @@ func waitLeader(t *testing.T, ctx context.Context, servers ...*procs.Server) *pr
 	return leader
 }
 
-// wantExit waits for s to exit by itself. It checks that the exit status is status, that the final error message
-// contains part, and that no stack trace was printed.
+// wantExit waits for the server s to exit by itself. It checks that s exits with the given status, that its final error
+// message contains the substring part, and that it printed no stack trace.
 func wantExit(t *testing.T, ctx context.Context, s *procs.Server, status int, part string) {
 	t.Helper()
 	code, err := s.Wait(ctx)
@@ -164,7 +164,7 @@ func TestMinorityRespondsAndRecovers(t *testing.T) {
 	if err != nil && !errors.Is(err, wire.MatchingSession) { // an earlier attempt may have succeeded despite its error
 		t.Fatal(err)
 	}
-	// Run once with the leader among the killed nodes (down is true), and once without.
+	// Kill two of the three nodes. The leader is one of the two only in the first iteration.
 	for _, down := range []bool{true, false} {
 		leader := waitLeader(t, ctx, servers...)
 		left := leader

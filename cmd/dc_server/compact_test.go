@@ -29,8 +29,8 @@ func compactContinuously(t *testing.T, ctx context.Context, servers procs.Cluste
 				if _, err := a.Compact(ctx); err == nil {
 					done.Add(1)
 				}
-				// Pause before the next request, since the server may be down or still closing the file that it just
-				// replaced.
+				// Pause before the next compaction request. The server may be down, or may still be closing the file
+				// that the previous compaction replaced.
 				select {
 				case <-retry.C:
 				case <-ctx.Done():

@@ -125,7 +125,7 @@ func startLoad(t *testing.T, ctx context.Context, servers procs.Cluster) (*loadt
 	}
 }
 
-// waitAcknowledged waits until the ledger has counted n more acknowledged ADD requests.
+// waitAcknowledged waits until the servers have acknowledged n more ADD requests from the load generator ledger.
 func waitAcknowledged(t *testing.T, ledger *loadtest.Ledger, n uint64) {
 	t.Helper()
 	goal := ledger.Counts().Added + n

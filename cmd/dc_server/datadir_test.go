@@ -104,8 +104,8 @@ func TestDirectoryWithItsOwnLog(t *testing.T) {
 	testutil.OK(t, opts.checkDataDir())
 }
 
-// TestAdminSocketThatIsRefused checks that errors about the default admin socket are reported as errors about the data
-// directory, since the directory is the path that the operator configured.
+// TestAdminSocketThatIsRefused checks that a failure to create the default admin socket is reported as a problem with
+// the data directory. The socket is in that directory, and the operator configured only the directory.
 func TestAdminSocketThatIsRefused(t *testing.T) {
 	opts, err := parse([]string{"-listen", "IP:127.0.0.1:0", "-data", "/d/x/"}, io.Discard)
 	testutil.OK(t, err)

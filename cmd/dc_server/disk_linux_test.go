@@ -49,8 +49,8 @@ const faultSessions = 100
 
 var faultData = bytes.Repeat([]byte("0123456789"), 1000)
 
-// countSessions reads the test sessions from s. It returns how many were read intact, and how many reads failed with
-// Disconnected. Any other result fails the test.
+// countSessions reads the sessions that startOnFaultyDisk added to the server s. It returns how many sessions were read
+// intact, and how many reads failed with wire.Disconnected. Any other result fails the test.
 func countSessions(t *testing.T, ctx context.Context, s *procs.Server) (there, unknown int) {
 	c := connect(t, s)
 	for i := range faultSessions {
@@ -82,7 +82,8 @@ func TestDiskUnreadableBlock(t *testing.T) {
 	}
 	waitFlushed(t, ctx, s)
 	disk.Break(filepath.Join(s.Dir, "state.db"), 512<<10)
-	// At least one read must fail. All reads may fail, if the unreadable disk block holds only keys.
+	// At least one read must fail. Every read may fail, since the unreadable disk block may hold keys that all lookups
+	// need.
 	if there, unknown := countSessions(t, ctx, s); unknown == 0 {
 		t.Errorf("%d sessions are there, although the disk can't read a part of the file", there)
 	}

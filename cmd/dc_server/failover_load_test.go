@@ -28,7 +28,7 @@ func newFailoverClient(s *procs.Server) (*client.Client, error) {
 }
 
 // A probeLoad runs two clients per node to detect when the nodes respond again after a failover. One client writes and
-// the other reads, each sending one request at a time.
+// the other reads. Each client sends one request at a time.
 type probeLoad struct {
 	clients int
 	replies chan reply
@@ -114,8 +114,8 @@ func (q *probeLoad) runClient(ctx context.Context, caller int, request func() er
 	}
 }
 
-// waitFirstReplies waits until every client has received a response to a request sent at or after since. It returns,
-// for each client, the time from since to that response.
+// waitFirstReplies waits until every client has received a response to a request that it sent at or after the given
+// time. It returns, for each client, how long after that time the response arrived.
 func (q *probeLoad) waitFirstReplies(ctx context.Context, since time.Time) ([]time.Duration, error) {
 	took := make([]time.Duration, q.clients)
 	for missing := q.clients; missing > 0; {

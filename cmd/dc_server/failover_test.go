@@ -31,8 +31,9 @@ const (
 )
 
 const (
-	slowFailover        = 300 * time.Millisecond
-	failoverStepTimeout = time.Minute // failoverStepTimeout is how long each step may take before the test fails.
+	slowFailover = 300 * time.Millisecond
+	// failoverStepTimeout is how long each step of the failover benchmark may take before the test fails.
+	failoverStepTimeout = time.Minute
 	failoverPhase       = 50 * time.Millisecond
 )
 
@@ -128,7 +129,8 @@ func (f *failoverCluster) measure(t *testing.T, ctx context.Context) {
 	}
 }
 
-// killAndMeasure kills victim while clients send requests to both survivors, and stores the recovery times in k.
+// killAndMeasure kills the node victim while clients send requests to the two other nodes. It stores in k how long each
+// of them took to respond again.
 func (f *failoverCluster) killAndMeasure(ctx context.Context, victim *procs.Server, k *killResult) error {
 	q, err := f.startProbes(ctx, k.survivors)
 	if err != nil {

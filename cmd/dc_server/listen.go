@@ -96,9 +96,11 @@ func (o *options) awaitHost(ctx context.Context, lookup lookupFunc, log *slog.Lo
 	}
 }
 
-// adminListenError explains a failure to listen on the admin address at. For a socket in the data directory, it reports
-// two errors as problems of the directory. "Address in use" means that another process uses the directory. "Permission
-// denied" means that the directory is not writable.
+// adminListenError adds an explanation to err, a failure to listen on an admin address. If the address is a socket in
+// the data directory, two errors are reported as problems with that directory:
+//
+//   - "address in use", because another process is using the directory;
+//   - "permission denied", because the directory is not writable.
 func (s *service) adminListenError(at wire.Address, err error) error {
 	if !s.opts.memory && at.Path() != "" && filepath.Dir(filepath.Clean(at.Path())) == filepath.Clean(s.opts.Dir) {
 		switch {

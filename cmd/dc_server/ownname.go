@@ -15,7 +15,7 @@ import (
 // debianOwnAddress is the loopback address that Debian and Ubuntu assign to the machine's own host name in /etc/hosts.
 const debianOwnAddress = "127.0.1.1"
 
-// peerLookupTimeout bounds the lookups of the other nodes' names at startup.
+// peerLookupTimeout limits the DNS lookups of the other nodes' host names at startup.
 const peerLookupTimeout = 2 * time.Second
 
 // A lookupFunc returns the IP addresses of a host.

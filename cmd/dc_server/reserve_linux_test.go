@@ -120,7 +120,7 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 	testutil.Until(t, func() error {
 		err := connect(t, servers[0]).Add(ctx, []byte("more"), data, time.Hour)
 		if errors.Is(err, wire.MatchingSession) {
-			return nil // an earlier attempt succeeded despite its error
+			return nil // an earlier attempt of this request succeeded despite its error
 		}
 		return err
 	})

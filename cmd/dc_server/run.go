@@ -137,7 +137,7 @@ func (s *service) start(ctx context.Context, open opener, stdout io.Writer) erro
 	return nil
 }
 
-// open opens the store and creates the client and admin servers on top of it.
+// open opens the store by calling the given opener, and creates the client and admin servers that use the store.
 func (s *service) open(open opener) (err error) {
 	if s.back, err = open(s.opts, s.log); err != nil {
 		return err

@@ -113,7 +113,8 @@ func dialAdmin(t *testing.T, socket string) *admin.Client {
 
 // startError runs dc_server with arguments that should make it fail to start, and returns its error.
 func startError(t *testing.T, args ...string) error {
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout) // stops the server if it does start
+	// The timeout stops the server if it starts unexpectedly.
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	return run(ctx, args, io.Discard, io.Discard)
 }
@@ -150,7 +151,7 @@ func TestAddressInUse(t *testing.T) {
 	wantHint(t, err, "is not a socket")
 }
 
-// wantHint checks that err has a hint for the operator, and that the hint contains part.
+// wantHint checks that err has a hint for the operator, and that the hint contains the substring part.
 func wantHint(t *testing.T, err error, part string) {
 	t.Helper()
 	var hint *config.HintError
@@ -171,7 +172,7 @@ func TestBadNodeName(t *testing.T) {
 	wantFailure(t, startError(t, "-listen", "IP:127.0.0.1:0", "-node", "n 1", "-data", t.TempDir()), 2, "-node: ")
 }
 
-// withBackend starts dc_server inside the test process, with back as its store.
+// withBackend starts dc_server inside the test process, and makes it use the given backend as its store.
 func withBackend(t *testing.T, back *backend) *process {
 	t.Helper()
 	opts, err := parse([]string{"-memory", "-listen", "IP:" + testcluster.FreeAddress(t), "-admin",

@@ -52,7 +52,8 @@ func (o *loadResult) perRequest(sum int64) float64 {
 // refused returns the number of requests that failed with DISCONNECTED.
 func (o *loadResult) refused() uint64 { return o.Errors[wire.Disconnected.Name()] }
 
-// p99 returns the 99th percentile latency of op in milliseconds, or 0 if the load had no such requests.
+// p99 returns the 99th percentile latency of the operation op in milliseconds, or 0 if the benchmark sent no such
+// requests.
 func (o *loadResult) p99(op wire.Op) float64 {
 	for _, r := range o.Ops {
 		if r.Op == op.String() {
@@ -79,7 +80,7 @@ func (f *benchCluster) fill(ctx context.Context, sessions int) (err error) {
 	return err
 }
 
-// runLoad sends the requests described by k to all nodes. It calls other meanwhile, and stops when other returns.
+// runLoad sends the workload described by k to all nodes for as long as the callback other runs.
 func (f *benchCluster) runLoad(ctx context.Context, k loadSpec, other func()) (*loadResult, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -102,8 +102,8 @@ func (s *scaleBench) timeToFirstResponse(f *benchCluster, server *procs.Server) 
 	}
 }
 
-// thirdOfCapacity measures the maximum throughput of f with adds percent writes, and returns a load at a third of that
-// rate. The remaining capacity is left for the operation being measured.
+// thirdOfCapacity measures the maximum throughput of the cluster f, and returns a workload with a third of that rate.
+// This leaves capacity for an operation such as a backup. The parameter adds is the percentage of writes.
 func (s *scaleBench) thirdOfCapacity(f *benchCluster, adds int) loadSpec {
 	s.Helper()
 	o := s.run(f, loadSpec{adds: adds}, scaleTime)
@@ -198,8 +198,9 @@ func (s *scaleBench) measureBackups() {
 	})
 }
 
-// measureUnderLoad runs the admin operation do on a follower several times, while cluster f serves the load k. It
-// records the operation's duration and its effect on p99 latency. The parameter what labels the results.
+// measureUnderLoad runs an admin operation on a follower several times, while the cluster f serves the workload k. It
+// records the operation's duration and its effect on p99 latency. The callback do performs the operation, and the
+// string what labels the results.
 func (s *scaleBench) measureUnderLoad(f *benchCluster, k loadSpec, what string, do func(*admin.Client) error) {
 	var seconds series
 	var get, add [2]series

@@ -53,11 +53,12 @@ func formatNumber(x float64) string {
 // A table holds benchmark results that compare two cases side by side.
 type table struct {
 	title    string
-	one, two string // one and two are the column headings of the two cases.
+	one, two string // one and two are the column headings of the two benchmark cases that the table compares.
 	rows     []row
 }
 
-// A row holds the measurements of one metric in the two cases being compared. Either series may be empty.
+// A row is one line of a benchmark table. It holds the measurements of one metric in the two cases that the table
+// compares. Either case may have no measurements.
 type row struct {
 	metric   string
 	one, two series

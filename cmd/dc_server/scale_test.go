@@ -30,8 +30,9 @@ const (
 	scaleRounds  = 5
 	scaleRepeats = 3 // scaleRepeats is the number of repetitions of slow operations, such as a backup.
 	scaleTime    = 4 * time.Second
-	scaleLonger  = 10 * time.Second // scaleLonger is the duration of runs whose latency percentiles are compared.
-	ramp         = 500 * time.Millisecond
+	// scaleLonger is the duration of the benchmark runs that measure latency percentiles.
+	scaleLonger = 10 * time.Second
+	ramp        = 500 * time.Millisecond
 )
 
 // TestScale compares the performance of a single node, and of a three-node cluster, with few and with many sessions. It
@@ -52,15 +53,17 @@ func TestScale(t *testing.T) {
 	}
 }
 
-// A scaleBench holds the state of TestScale for one cluster size: a cluster with few sessions, a cluster with many, and
-// the result tables.
+// A scaleBench holds the state of the benchmark TestScale for one number of nodes: a cluster with few sessions, a
+// cluster with many sessions, and the result tables.
 type scaleBench struct {
 	*testing.T
 	ctx       context.Context
 	cfg       procs.Config
 	few, many *benchCluster
 	bySize    table // bySize compares the results with few and with many sessions.
-	during    table // during compares the results before and during an operation such as a backup.
+	// during is the table that compares performance before an operation, such as a backup, with performance while the
+	// operation runs.
+	during table
 }
 
 func runScaleBench(ctx context.Context, t *testing.T, nodes, many int) {
@@ -126,8 +129,8 @@ func (s *scaleBench) startBenchCluster(name string, nodes int) *benchCluster {
 	return &benchCluster{servers: servers}
 }
 
-// fill preloads the small cluster with sessions[0] sessions and the large cluster with sessions[1]. It records the
-// time, disk space and memory used.
+// fill preloads the benchmark's two clusters, the first with sessions[0] sessions and the second with sessions[1]. It
+// records the time, disk space and memory used.
 func (s *scaleBench) fill(sessions []int) {
 	perSession := func(f *benchCluster, figure func(*procs.Server) int64) series {
 		var most int64
@@ -156,8 +159,8 @@ func (s *scaleBench) fill(sessions []int) {
 	s.recordMemory("after the fill")
 }
 
-// measureThroughput runs the load k alternately on the small and the large cluster, and records throughput, latency and
-// resource usage. The parameter what labels the results.
+// measureThroughput sends the workload k alternately to the cluster with few sessions and the cluster with many. It
+// records throughput, latency and resource usage under the label given by the parameter what.
 func (s *scaleBench) measureThroughput(what string, k loadSpec) {
 	var rate, p50, p99, cpu, faults [2]series
 	for round := range scaleRounds {
@@ -188,8 +191,8 @@ func (s *scaleBench) run(f *benchCluster, k loadSpec, d time.Duration) *loadResu
 	return s.runDuring(f, k, func() { s.sleep(d) })
 }
 
-// runDuring warms up cluster f, and then runs the load k against it. It calls other meanwhile, and stops when other
-// returns. Wrong responses fail the test.
+// runDuring warms up the cluster f, and then sends it the workload k for as long as the callback other runs. Wrong
+// responses fail the test.
 func (s *scaleBench) runDuring(f *benchCluster, k loadSpec, other func()) *loadResult {
 	s.Helper()
 	s.check(f.warm("state.db"))

@@ -19,9 +19,10 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// These constants shape the workload of TestSchedules. Each client makes one call at a time, on one of a few active
-// cache entries. An entry is replaced after scheduleCalls calls, so that its history stays short enough to check.
-// Entries with odd IDs are Redis keys, and entries with even IDs are distcache sessions.
+// These constants configure the clients of the fault-injection test TestSchedules. Each client sends one request at a
+// time, to one of a few active cache entries. After scheduleCalls requests an entry is replaced, so that its history
+// stays short enough for the linearizability check. Entries with odd IDs are Redis keys, and entries with even IDs are
+// distcache sessions.
 const (
 	scheduleClients = 6
 	scheduleIDs     = 6
@@ -34,7 +35,8 @@ type history struct {
 	seed    uint64
 	servers procs.Cluster
 	began   time.Time
-	calls   sync.RWMutex // calls is read-locked during each call, so that locking it pauses all clients.
+	// calls is read-locked during each client request, so that write-locking it pauses all clients.
+	calls sync.RWMutex
 
 	accounts   lincheck.Accounts
 	violations []string // violations describes the inconsistent account balances that clients observed.
@@ -73,7 +75,8 @@ func (h *history) run() (stop func()) {
 	}
 }
 
-// pauseClients waits until no call is in flight, and blocks new calls until the returned function is called.
+// pauseClients waits until no client request is in flight, and blocks new requests until the returned function is
+// called.
 func (h *history) pauseClients() (goOn func()) {
 	h.calls.Lock()
 	return h.calls.Unlock
@@ -202,9 +205,9 @@ func (h *history) readAll(ctx context.Context, t *testing.T) {
 	}
 }
 
-// check calls broken for each cache entry whose history is not linearizable. It also calls broken for each duplicate
-// version and each inconsistent account balance. It returns the total number of calls, and the number of calls with an
-// unknown outcome.
+// check verifies the recorded client calls and reports each violation to the callback broken. A violation is a cache
+// entry whose history is not linearizable, a duplicate version number, or an inconsistent account balance. check
+// returns the total number of client calls, and how many of them have an unknown outcome.
 func (h *history) check(verdicts *lincheck.Tally, broken func(what string, ops []lincheck.Op)) (calls, unknown int) {
 	byID := map[int][]lincheck.Op{}
 	for id, ops := range h.ops {

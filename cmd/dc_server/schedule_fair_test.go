@@ -24,7 +24,7 @@ import (
 const (
 	smallClients     = 64 // smallClients is the number of clients that read and write small values.
 	fairnessDuration = 10 * time.Second
-	// maxSmallLatency is the limit on the 99th percentile latency of a small write plus read.
+	// maxSmallLatency is the highest acceptable 99th percentile latency for writing a small value and reading it back.
 	maxSmallLatency = time.Second
 )
 

@@ -122,8 +122,8 @@ func (s *schedule) restart(list procs.Cluster, end func(*procs.Server)) {
 	}
 }
 
-// setClusterFlags sets every node's flags, with a -cluster list of the current peer addresses. The flags take effect at
-// each node's next start.
+// setClusterFlags sets the command-line flags of every node, including a -cluster flag that lists the nodes' current
+// peer addresses. The flags take effect when each node next starts.
 func (s *schedule) setClusterFlags() {
 	for _, n := range s.servers {
 		n.Flags("-cluster", s.servers.Members(), "-raft-log", s.logKind, "-redis", "UNIX:"+redisSocket(n),

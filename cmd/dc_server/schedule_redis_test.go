@@ -52,8 +52,8 @@ func (s *schedule) startRedis(programs string, results *workload.Results) (finis
 	}
 }
 
-// awaitLevel waits until node n reports that the cluster's format level has been raised to the highest level that this
-// build supports.
+// awaitLevel waits until node n reports that the cluster uses the newest data format version (level) that this build
+// supports.
 func (s *schedule) awaitLevel(n *procs.Server) {
 	testutil.Eventually(s.t, n.Name+" is at this build's level", func() bool {
 		st, err := n.Status(s.ctx)

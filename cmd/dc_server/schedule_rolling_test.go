@@ -184,9 +184,9 @@ type link struct {
 	free time.Time // free is when the link will have transmitted all the bytes queued so far.
 }
 
-// linkBurst is the amount of idle time for which a simulated network link may compensate by sending faster. Timers fire
-// late by about the time needed to send one chunk. Without this allowance, the link would run at half its nominal
-// speed.
+// linkBurst is how far a simulated network link may fall behind schedule and still catch up by sending faster. Timers
+// fire late by about the time needed to send one chunk, so without this allowance the link would run at half its
+// nominal speed.
 const linkBurst = 10 * time.Millisecond
 
 // transmit blocks for as long as the link needs to transmit n more bytes.

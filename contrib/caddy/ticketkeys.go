@@ -79,8 +79,8 @@ type sharedKeys struct {
 // Destruct implements [caddy.Destructor].
 func (f *sharedKeys) Destruct() error { return errors.Join(f.Close(), f.cache.Close()) }
 
-// sets holds the ticket key sets in use, and keeps them across Caddy configuration reloads. A reload therefore works
-// while the cluster is unreachable. The keys also keep rotating if Caddy rejects the new configuration.
+// sets holds the TLS session ticket key sets in use, and keeps them across Caddy configuration reloads. A reload
+// therefore works while the cluster is unreachable. The keys also keep rotating if Caddy rejects the new configuration.
 var sets = caddy.NewUsagePool()
 
 func (t *TicketKeys) name() string { return t.Set + " " + t.Cache }
@@ -112,8 +112,8 @@ func (t *TicketKeys) Next(done <-chan struct{}) <-chan [][32]byte {
 		defer sets.Delete(t.name())
 		ticks := time.NewTicker(pollInterval)
 		defer ticks.Stop()
-		// Last holds the keys most recently sent to Caddy. It starts as nil, so that a change since Initialize is not
-		// missed.
+		// The variable last holds the ticket keys most recently sent to Caddy. It starts as nil, so that the current
+		// keys are always sent once, in case they changed after Initialize.
 		var last [][32]byte
 		for {
 			if now := t.keys.Current(); !slices.Equal(now, last) {

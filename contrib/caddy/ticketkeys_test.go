@@ -44,8 +44,8 @@ func certificate(t *testing.T) (cert tls.Certificate, certPEM, keyPEM string) {
 		string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER}))
 }
 
-// configuration returns a Caddy JSON configuration for an HTTPS server on the address at. The server takes its ticket
-// keys from the key set named set, at the distcache address cache.
+// configuration returns a Caddy JSON configuration for an HTTPS server. The parameter at is the server's listen
+// address, cache is the distcache address, and set is the name of the ticket key set.
 func configuration(t *testing.T, dir, at, cache, set, certPEM, keyPEM string) []byte {
 	t.Helper()
 	type object = map[string]any

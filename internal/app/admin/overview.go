@@ -61,7 +61,7 @@ const (
 	slowResponse = 10 * time.Millisecond
 	// slowSync is the fsync latency of the Raft log at which a disk counts as slow.
 	slowSync = 20 * time.Millisecond
-	// slowdownFactor is how many times larger one latency must be than another to count as much worse.
+	// slowdownFactor is the ratio between two latencies at which the diagnosis treats the higher latency as a slowdown.
 	slowdownFactor = 4
 	// slowRound is the leader's round-trip time to a quorum at which the network is suspected of being slow.
 	slowRound = 20 * time.Millisecond
@@ -183,8 +183,8 @@ func waitsForVoters(leader *raftstore.Member, members []raftstore.Member) bool {
 
 // syncsSlowly reports whether member m has a slow disk, judging by its fsync latency.
 //
-// CPU starvation makes an fsync look slow on any disk. So if m is short of CPU, it is compared with other voters that
-// are also short of CPU. Its fsync must be much slower than on one of them.
+// CPU starvation makes an fsync look slow on any disk. So if m is short of CPU, its disk counts as slow only if another
+// voter that is also short of CPU has a much lower fsync latency.
 func syncsSlowly(m *raftstore.Member, members []raftstore.Member) bool {
 	if m.Recent == nil || seconds(m.Recent.LogSync) < slowSync {
 		return false

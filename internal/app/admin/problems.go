@@ -12,7 +12,7 @@ import (
 // These are the values of a problem's Kind field. They appear in JSON output and must not change.
 const (
 	NoLeader = "no-leader"
-	// NotReady means that the node that was asked for its problems fails its readiness check.
+	// NotReady means that the queried node fails its own readiness check.
 	NotReady        = "not-ready"
 	kindDiverged    = "diverged" // the members' data differs
 	kindClock       = "clock"

@@ -13,17 +13,18 @@ import (
 
 // A TicketSet describes a set of TLS session ticket keys for display. It contains no secret key material.
 type TicketSet struct {
-	Name   string           `json:"name"`
-	Every  int64            `json:"every_seconds"` // key rotation interval
-	Life   int64            `json:"life_seconds"`  // ticket lifetime
-	Keys   []TicketKey      `json:"keys"`
-	Agents []tickets.Report `json:"agents"` // reports from the dc_clients that deliver the keys
+	Name  string      `json:"name"`
+	Every int64       `json:"every_seconds"` // key rotation interval
+	Life  int64       `json:"life_seconds"`  // ticket lifetime
+	Keys  []TicketKey `json:"keys"`
+	// Status reports from the dc_client processes that deliver the ticket keys to TLS servers.
+	Agents []tickets.Report `json:"agents"`
 }
 
 // A TicketKey describes one key of a TicketSet.
 type TicketKey struct {
 	ID    string    `json:"id"`
-	State string    `json:"state"` // "decrypts", "encrypts" or "next"
+	State string    `json:"state"` // the key's use: "decrypts" (old), "encrypts" (current) or "next" (future)
 	From  time.Time `json:"from"`
 	Until time.Time `json:"until"`
 }

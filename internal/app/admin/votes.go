@@ -47,8 +47,8 @@ func Votes(members []raftstore.Member) string {
 	return text
 }
 
-// recoveryAdvice returns instructions for recovering from the permanent loss of a quorum, to be appended to l.String().
-// It returns "" if no reachable node has data to recover from.
+// recoveryAdvice returns instructions for recovering from the permanent loss of a quorum. The caller appends them to
+// the description of the loss, l. It returns "" if no reachable node has data to recover from.
 func recoveryAdvice(l *raftstore.MajorityLoss) (text string) {
 	switch {
 	case l.Best.Name == "":

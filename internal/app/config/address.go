@@ -128,9 +128,9 @@ func splitUnprefixed(text string) []string {
 	return []string{text}
 }
 
-// Alternatives adds a flag that takes one or more addresses, separated by commas or white space. Unlike with
-// [Set.Addresses], repeating the flag replaces the earlier value. deflt is only shown in the help: *p stays empty if
-// the flag is not given.
+// Alternatives adds a flag that takes one or more addresses, separated by commas or white space. Repeating the flag
+// replaces the earlier value, unlike with [Set.Addresses]. The default value deflt is only shown in the help: *p stays
+// empty if the flag is not given.
 func (s *Set) Alternatives(p *[]wire.Address, deflt, name, usage string) {
 	s.Func(name, "ADDR", addressSyntax, deflt, usage, func(text string) (err error) {
 		*p, err = appendAddresses(nil, text)

@@ -87,12 +87,13 @@ func (v *value) read(raw string) (values []string, err error) {
 	return []string{val}, nil
 }
 
-// resolveAmbiguousPath decides whether quotes and comments in a path setting are part of the file name. raw is the
-// literal text, meant is the text without quotes and comments, and err is the error from parsing raw.
+// resolveAmbiguousPath decides whether quotes and a trailing comment in a path setting are part of the file name. The
+// parameter raw is the literal text, meant is the text without quotes and comment, and err is the error from parsing
+// raw.
 //
-// Version 0.1.0 used the literal text, so a directory with that name may hold all the data. If a file named raw exists
-// and err is nil, resolveAmbiguousPath returns an error that asks the user to choose. The exception is a file that the
-// program creates itself.
+// Version 0.1.0 used the literal text, so a directory with that name may hold all the data. If such a path exists and
+// err is nil, resolveAmbiguousPath returns an error that asks the user to choose, unless the setting names a file that
+// the program creates itself.
 func (v *value) resolveAmbiguousPath(raw, meant string, err error) (string, error) {
 	_, missing := os.Lstat(raw)
 	switch {
@@ -100,7 +101,7 @@ func (v *value) resolveAmbiguousPath(raw, meant string, err error) (string, erro
 		return meant, err
 	case err != nil:
 		return raw, nil
-	// The program creates this file itself, so it can safely ignore an old file with the literal name.
+	// A PATH flag names a file that the program creates itself, so an old file with the literal name can be ignored.
 	case v.arg == "PATH":
 		return meant, nil
 	}

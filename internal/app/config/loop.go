@@ -22,7 +22,8 @@ func CheckNoLoop(listen []ListenAddr, servers []wire.Address) error {
 	return nil
 }
 
-// reaches reports whether a connection to server would arrive at listen, judging only by the two addresses.
+// reaches reports whether a client that dials the address server would reach a listener bound to the address listen. It
+// only compares the two addresses.
 func reaches(server, listen wire.Address) bool {
 	switch {
 	case server.Network() != listen.Network():

@@ -39,7 +39,7 @@ type logLine struct {
 	text []byte
 }
 
-// to returns a writer that queues each Write as one log line, to be written to w.
+// to returns a writer that adds log lines to the queue q, one line per Write call. The queue later writes them to w.
 func (q *backlog) to(w io.Writer) io.Writer { return backlogWriter{q, w} }
 
 type backlogWriter struct {

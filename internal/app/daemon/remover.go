@@ -23,8 +23,8 @@ const removerVariable = "DISTCACHE_REMOVER"
 // nothing.
 type remover struct {
 	paths []string
-	// requests is the pipe to the helper process. Each line holds an index into paths, and asks the helper to delete
-	// that file.
+	// requests is the pipe to the helper process that deletes files as root. Each line holds the index, in the paths
+	// field, of a file to delete.
 	requests  *os.File
 	replies   *bufio.Reader
 	replyPipe *os.File // replyPipe is the pipe from the helper process. The replies field is a buffered reader for it.

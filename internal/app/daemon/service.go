@@ -18,7 +18,7 @@ type Service struct {
 	process *Process
 	clients []clientListener
 	admins  []net.Listener
-	// failed tells Wait to return. It receives a listener's error, or nil when no more clients can connect.
+	// failed signals Service.Wait to return. It receives a listener's error, or nil when no more clients can connect.
 	failed   chan error
 	stopping atomic.Bool
 	watch    context.Context // watch is the context of the goroutines that Watch starts. CloseAll cancels it.
@@ -77,11 +77,11 @@ func (s *Service) Listeners() []net.Listener {
 	return append(all, s.admins...)
 }
 
-// ServeClients serves each client listener in a new goroutine. serve maps a listener's flag, such as "-listen", to the
-// function that serves the listener.
+// ServeClients serves each client listener in a new goroutine. The map serve gives the serving function for each
+// listener flag, such as "-listen".
 //
-// A listener may be a single inherited connection. Its function returns nil when that connection closes. Once all
-// listeners have finished in this way, the service stops, unless keepRunning is true.
+// A listener may be a single inherited connection, whose serving function returns nil when the connection closes. Once
+// all listeners have finished in this way, the service stops, unless keepRunning is true.
 func (s *Service) ServeClients(serve map[string]func(net.Listener) error, keepRunning bool) {
 	var left atomic.Int32
 	left.Store(int32(len(s.clients)))
@@ -97,8 +97,8 @@ func (s *Service) ServeClients(serve map[string]func(net.Listener) error, keepRu
 	}
 }
 
-// ServeAdmins calls serve for each admin listener in a new goroutine. The parameter who names the kind of client, for
-// error messages.
+// ServeAdmins calls serve for each admin listener in a new goroutine. The string who, such as "dc_admin", names the
+// expected client in error messages.
 func (s *Service) ServeAdmins(who string, serve func(net.Listener) error) {
 	for _, l := range s.admins {
 		s.wg.Go(func() { s.listenerStopped(who, l, serve(l)) })

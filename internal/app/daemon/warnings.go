@@ -38,8 +38,8 @@ func (o *Options) socketFlags() (flags []string) {
 	return flags
 }
 
-// lockedOut returns the parties ("the socket's group", for example) that cannot connect to a socket with the given
-// mode, although the flags suggest that they should. Connecting requires write permission.
+// lockedOut returns who ("the socket's owner", "the socket's group") cannot connect to a Unix socket with the given
+// mode, although the socket flags suggest that they need access. Connecting requires write permission.
 func (o *Options) lockedOut(mode fs.FileMode) (list []string) {
 	for _, who := range []struct {
 		name string

@@ -121,8 +121,8 @@ func (c *recordClient) do(r request) response {
 	return toResponse(c.T, got, err)
 }
 
-// toResponse combines got with the request's error. A rejection by the server becomes a response with ok set to false;
-// any other error fails the test.
+// toResponse returns the response got, adjusted for the request's error err. If the server rejected the request, the
+// result has ok set to false. Any other error fails the test.
 func toResponse(t *testing.T, got response, err error) response {
 	if status := wire.Status(0); errors.As(err, &status) && status != wire.Disconnected {
 		return response{}
@@ -379,8 +379,8 @@ func (c stunnelClient) do(r request) response {
 		send(map[string]byte{"add": 0, "delete": 2}[r.do])
 		r.value = ""
 	}
-	// Send a get (type 1). Writes have no response, so the response to the get also shows that the server has read an
-	// earlier write.
+	// Always finish with a get (packet type 1). The server does not respond to writes, so the response to the get is
+	// the only sign that the server has read the preceding write.
 	send(1)
 	b := make([]byte, 1000)
 	n, err := nc.Read(b)

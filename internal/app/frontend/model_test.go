@@ -28,7 +28,7 @@ type request struct {
 // example because the key was missing.
 type response struct {
 	ok    bool
-	value string // set by get and incr
+	value string // the value returned by a get or incr request
 	flags uint32 // set by get
 }
 
@@ -93,7 +93,7 @@ func (m *model) do(f *testClient, r request) response {
 	case "touch":
 		next.value, next.flags = old.value, old.flags
 		if f.redis && r.ttl == 0 && old.expires.IsZero() {
-			return response{ok: found} // The request does not change the key, so the key keeps its version.
+			return response{ok: found} // The request does not modify the key, so the key's version stays the same.
 		}
 	case "append":
 		next = old

@@ -91,7 +91,8 @@ func TestHandler(t *testing.T) {
 	}
 }
 
-// TestAwait checks that Await returns when the check passes, with or without a Remark, or when its context expires.
+// TestAwait checks that Await returns when the health check passes, with or without a warning (a Remark), or when the
+// context expires.
 func TestAwait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

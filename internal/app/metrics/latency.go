@@ -83,8 +83,9 @@ func Observe[Command any](reg prometheus.Registerer, protocol string) func(Comma
 	}
 }
 
-// slowest tracks slow requests of the last minute, keeping one per command. It records a request only if no request
-// since the last Prometheus scrape was slower. Most requests therefore cost just one atomic load and a comparison.
+// slowest tracks slow requests of the last minute, at most one per command. To keep the cost low, it records a request
+// only if the request is the slowest since the last Prometheus scrape. Most requests therefore cost just one atomic
+// load and a comparison.
 type slowest struct {
 	maxNanos atomic.Int64 // the longest request duration since the last scrape
 

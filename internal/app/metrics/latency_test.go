@@ -17,8 +17,8 @@ func BenchmarkObserve(b *testing.B) {
 	}
 }
 
-// TestSlowest checks that a request is reported as its command's slowest only if it was slower than all earlier
-// requests since the last scrape.
+// TestSlowest checks that the list of slowest requests, which has one entry per command, accepts a request only if it
+// is slower than every other request since the last Prometheus scrape.
 func TestSlowest(t *testing.T) {
 	reg := New()
 	observe := Observe[string](reg, "redis")

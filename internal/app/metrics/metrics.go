@@ -70,7 +70,7 @@ func AddServer(reg prometheus.Registerer, stats func() server.Stats) {
 				out.Counter("requests_total", requestsHelp, float64(n), "operation", operation(op), "status", status(i))
 			}
 		}
-		// Append one extra element, which stands for all remaining statuses and gets the label "other".
+		// wire.Full is only a placeholder here. It stands for every unlisted status, and gets the label "other".
 		statuses := append(slices.Clone(server.Statuses()), wire.Full)
 		for op := wire.OpRead; op < endOfOps; op++ {
 			for i, one := range statuses {

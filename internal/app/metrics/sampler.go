@@ -22,12 +22,13 @@ import (
 const (
 	sampleInterval = time.Second
 	// recentSamples is how many one-second samples the recent statistics (loadstats.Recent) cover.
-	recentSamples    = 5
-	samplesPerStep   = 10   // samplesPerStep is how many one-second samples each point of the history covers.
-	historySteps     = 360  // number of history points kept, one hour in total
-	slowWriteSamples = 60   // slowWriteSamples is how many one-second samples are searched for the slowest writes.
+	recentSamples  = 5
+	samplesPerStep = 10  // samplesPerStep is how many one-second samples each point of the history covers.
+	historySteps   = 360 // number of history points kept, one hour in total
+	// slowWriteSamples is how many seconds of history are searched for the highest write latency.
+	slowWriteSamples = 60
 	maxSlowRequests  = 3    // maximum number of commands listed in loadstats.Recent.Slowest
-	minSlowSeconds   = 1e-3 // faster requests are not listed as slow
+	minSlowSeconds   = 1e-3 // Requests that take less than minSlowSeconds are not listed as slow.
 )
 
 // A Sampler computes the process's load statistics for the last few seconds and the last hour. Once per second it reads
@@ -38,8 +39,8 @@ type Sampler struct {
 	onSample func(*loadstats.Recent)
 	callers  func(add func(caller string, requests uint64))
 
-	samples []*sample        // the most recent samples; used only by Run
-	writes  []loadstats.Slow // write latency for each second of the last minute; used only by Run
+	samples []*sample        // the most recent samples of the metrics; accessed only by the Run method
+	writes  []loadstats.Slow // write latency for each second of the last minute; accessed only by the Run method
 
 	mu        sync.Mutex
 	recent    loadstats.Recent
@@ -47,9 +48,11 @@ type Sampler struct {
 	history   []loadstats.Recent
 }
 
-// NewSampler returns a Sampler that reads reg. If onSample is not nil, it is called every second with the new
-// statistics, which are not modified afterwards. The function callers reports the total request count of each client,
-// by calling add. Several counts for the same client are summed.
+// NewSampler returns a Sampler that reads the metrics in reg.
+//
+// If onSample is not nil, the Sampler calls it every second with the new statistics, which it may keep. The Sampler
+// gets per-client request totals from the callback callers, which must call add for each client. Several totals for the
+// same client are summed.
 func NewSampler(reg *prometheus.Registry, onSample func(*loadstats.Recent),
 	callers func(add func(caller string, requests uint64))) *Sampler {
 	return &Sampler{reg: reg, onSample: onSample, callers: callers}
@@ -69,8 +72,8 @@ func (s *Sampler) Run(ctx context.Context) {
 	}
 }
 
-// add stores a new sample and updates the recent statistics. If endsStep is true, it also appends a point to the
-// history.
+// add stores a new sample and updates the recent statistics. If endsStep is true, the sample completes one interval of
+// the hour-long history, and add also appends a point to that history.
 func (s *Sampler) add(next *sample, endsStep bool) {
 	s.samples = append(s.samples, next)
 	if len(s.samples) > samplesPerStep+1 {
@@ -93,8 +96,8 @@ func (s *Sampler) add(next *sample, endsStep bool) {
 	}
 }
 
-// slowest returns the slowest commands of the last minute. It appends a breakdown of write latency, taken from the
-// one-second sample in which writes were slowest. It omits entries faster than minSlowSeconds.
+// slowest returns the slowest commands of the last minute. It adds one entry that breaks down write latency by stage,
+// for the second in which writes were slowest. Entries faster than minSlowSeconds are omitted.
 func (s *Sampler) slowest(next, last *sample) []loadstats.Slow {
 	s.writes = append(s.writes, next.writes(last))
 	s.writes = s.writes[max(0, len(s.writes)-slowWriteSamples):]
@@ -254,7 +257,8 @@ func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstat
 		DiskFree:   s.diskFree,
 	}
 	ran, waited := s.ran-before.ran, s.waited-before.waited
-	// Skip differences that are not positive. The totals over all threads can shrink when a thread exits.
+	// Skip the ratio unless both times have grown. They are sums over all threads, so they can shrink when a thread
+	// exits.
 	if ran > 0 && waited > 0 {
 		r.Waits = roundTo3Digits(waited / (ran + waited))
 	}
@@ -281,8 +285,9 @@ func (s *sample) writes(before *sample) loadstats.Slow {
 	return w
 }
 
-// busiest returns the client that sent more than half of the requests between the samples before and s, and that
-// client's share of the requests. It returns "" if there is no such client, or if fewer than two clients were active.
+// busiest returns the client that sent more than half of the requests between an earlier sample (before) and s, and
+// that client's share of the requests. It returns "" if there is no such client, or if fewer than two clients were
+// active.
 func (s *sample) busiest(before *sample) (caller string, part float64) {
 	var all, highest uint64
 	callers := 0

@@ -14,7 +14,7 @@ func Add(reg prometheus.Registerer, status func() proxy.Status) {
 		s := status()
 		seen := map[string]bool{}
 		for _, one := range s.Servers {
-			if seen[one.Name] { // the same address was configured twice
+			if seen[one.Name] { // the same server address was configured twice
 				continue
 			}
 			seen[one.Name] = true
