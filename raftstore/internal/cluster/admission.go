@@ -118,9 +118,9 @@ func (a *admission) isMember(ctx context.Context, req *request) (out response, e
 	return out, nil
 }
 
-// validate checks a membership request, possibly by contacting other nodes. It returns the function ready, which
-// executes the request. The caller must not call ready if the Raft configuration has changed since validate was called.
-// Only one join or move request per node is validated at a time.
+// validate checks a membership request, possibly by contacting other nodes, and returns a function that executes the
+// request. The caller must not call that function if the Raft configuration has changed in the meantime. Only one join
+// or move request per node is validated at a time.
 func (a *admission) validate(ctx context.Context, op wire.Op, req *request) (ready func() error, err error) {
 	switch op {
 	case peerrpc.OpDrop:
@@ -195,8 +195,9 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 			return nil
 		}
 		if known {
-			// Give the node permission to join before removing its old server. If leadership changes after the removal,
-			// the new leader finds no member with this name, and would refuse a node without permission.
+			// Give the node permission to join before removing its previous server ID from the cluster. If leadership
+			// changes after the removal, the new leader sees the node as a stranger, and would refuse it without that
+			// permission.
 			_ = a.grants.give(name, time.Now())
 			if err := a.Raft.Remove(old.ID); err != nil {
 				return err

@@ -36,8 +36,8 @@ func (a *autopilot) tick() {
 	a.yieldLeadership()
 }
 
-// remove removes the member id and reports whether it succeeded. because describes the member's fault, for the warning
-// that is logged on failure.
+// remove removes the member id from the cluster and reports whether it succeeded. The last argument describes what is
+// wrong with the member, and is logged if the removal fails.
 func (a *autopilot) remove(id serverid.ID, because string) bool {
 	ctx, cancel := context.WithTimeout(a.Context, a.Timing.Change)
 	defer cancel()

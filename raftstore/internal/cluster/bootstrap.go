@@ -141,12 +141,13 @@ func (b bootstrapper) run() {
 // joinExisting joins the cluster that other nodes of the -cluster list already belong to. It returns false if the
 // caller must retry.
 //
-// This node may have promised to bootstrap with a node that is not in that cluster (see split.go), and one server ID
-// must never be in two clusters. So this node makes no further promises. It also withdraws an earlier promise, unless
-// the cluster already has this node as a member.
+// One server ID must never be in two clusters, but this node may have promised to bootstrap a different cluster (see
+// split.go). So joinExisting blocks further promises, and revokes an earlier promise unless the existing cluster
+// already has this node as a member.
 func (b bootstrapper) joinExisting(v listSurvey) (done bool) {
 	var founder serverid.ID
-	// Set foundCluster inside ChangeIfServer, which waits until any concurrent promise to bootstrap has been persisted.
+	// Set the foundCluster flag while holding the lock on the node's identity file. Any concurrent promise to bootstrap
+	// a cluster has then been persisted, and is visible here.
 	err := b.Dir.ChangeIfServer(b.ID, func(id *datadir.Identity) {
 		b.foundCluster.Store(true)
 		founder = id.Founder
@@ -166,9 +167,11 @@ func (b bootstrapper) joinExisting(v listSurvey) (done bool) {
 	return true
 }
 
-// reason describes what a new node is waiting for before it can bootstrap a cluster. late says that the node has
-// already waited for a while. kind is the description without the list of unreachable nodes. kind is empty, so that
-// nothing is logged, unless late is set or a misconfiguration was found.
+// reason describes what a new node is waiting for before it can bootstrap a cluster. The parameter late is true if the
+// node has already waited for a while.
+//
+// The result kind is a shorter description that omits the unreachable nodes. The caller logs a warning when kind
+// changes. kind is empty unless late is true or a misconfiguration was found.
 func (v listSurvey) reason(late bool) (kind, reason string) {
 	reason = "waiting for the cluster's nodes to be up"
 	switch {
@@ -209,9 +212,9 @@ func leavesMajority(list int) bool {
 	return list-(voters/2+1) > list/2
 }
 
-// propose tries to bootstrap the cluster from this node, unless another new node's name sorts first. It asks the other
-// nodes to promise that they will bootstrap only with this node. It returns true once it has written the cluster's
-// first log entry.
+// propose tries to bootstrap the cluster from this node, unless another new node has a name that sorts before this
+// node's name. It asks the other nodes to promise that they will bootstrap only with this node. It returns true once it
+// has written the cluster's first log entry.
 func (b bootstrapper) propose(v *listSurvey) (done bool, err error) {
 	for _, l := range v.fresh {
 		if l.Name() < b.Name || l.Founder != "" && l.Founder != b.ID {

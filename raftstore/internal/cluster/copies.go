@@ -58,7 +58,7 @@ type copyGuard struct {
 	hadLeader atomic.Bool // hadLeader is set once this node has known a leader.
 
 	mu sync.Mutex
-	// stored is the highest committed index that each member is known to have had in its Raft log.
+	// stored maps each member to the highest committed index that its Raft log is known to have reached.
 	stored   map[serverid.ID]uint64
 	accepted map[serverid.ID]acceptance
 }
@@ -83,7 +83,7 @@ func newCopyGuard(o *Options) *copyGuard {
 func (g *copyGuard) moved() bool { return g.origin != g.Address }
 
 // release checks that this node is not running on a copy of another member's data directory, and then enables Raft
-// traffic. It returns false if this node is a copy.
+// traffic. It returns false if the directory is a copy.
 func (g *copyGuard) release() bool {
 	if g.stopIfCopy() {
 		return false
@@ -211,9 +211,9 @@ func (g *copyGuard) checkMove(ctx context.Context, m raftnode.Member, address st
 	return &h, nil
 }
 
-// checkLeadersMove is like checkMove, but runs on the leader. It also refuses a node whose Raft log has entries from a
-// term newer than the leader's term. Such entries can only come from a second leader, elected by nodes that run on
-// copied data directories.
+// checkLeadersMove is the leader's version of checkMove: it verifies that the member m has really moved to address. It
+// also refuses a node whose Raft log has entries from a term newer than the leader's term. Such entries can only come
+// from a second leader, elected by nodes that run on copied data directories.
 func (g *copyGuard) checkLeadersMove(ctx context.Context, m raftnode.Member, address string) error {
 	h, err := g.checkMove(ctx, m, address)
 	if err != nil || h == nil || h.LastTerm <= g.Raft.Term() {
@@ -254,11 +254,12 @@ func (g *copyGuard) accepts(p peernet.Peer) bool {
 	return h == nil || !g.waitsForMove(p)
 }
 
-// waitsForMove reports whether this node must refuse the member p at a new address until the leader has recorded that
-// address (rule 4 at the top of this file). A node that has a leader refuses every such member except the leader.
+// waitsForMove reports whether this node must refuse connections from the member p, which has a new address, until the
+// leader has recorded that address (rule 4 at the top of this file). If this node has a leader, it refuses every such
+// member except the leader.
 //
-// A node without a leader refuses p only briefly after startup. It accepts p immediately if it has changed its own
-// address too, or if its -cluster list has p at the new address.
+// If this node has no leader, it refuses p only briefly after startup. It accepts p immediately if its own address has
+// changed too, or if its -cluster list has p at the new address.
 func (g *copyGuard) waitsForMove(p peernet.Peer) bool {
 	if leader := g.Raft.LeaderID(); leader != "" {
 		return leader != p.ID
@@ -271,8 +272,8 @@ func (g *copyGuard) waitsForMove(p peernet.Peer) bool {
 	return !g.hadLeader.Load() && !g.moved() && time.Since(g.started) < startGrace*g.Timing.Leaderless
 }
 
-// seen records the address that the member p announces, so that this node dials p there. It ignores an address that
-// fails the check for copied data directories.
+// seen records the address that the member p announces, so that this node dials p there. It ignores the address if the
+// process there may be running on a copy of the member's data directory.
 func (g *copyGuard) seen(p peernet.Peer) {
 	if g.accepts(p) {
 		g.Layer.Seen(p)
@@ -323,8 +324,9 @@ func (w copyWatch) Observe(all probe.Results) {
 			continue
 		}
 		g.noteStored(m.ID, m.Hello.Applied)
-		// Ask a member that reports a different leader whether that leader regards this node as a copy. If the data
-		// directories of a majority were copied, the copies have elected their own leader, which accepts them all.
+		// If a member reports a different leader, ask that leader whether this node runs on a copied data directory.
+		// This node's own leader may not notice: if the directories of a majority were copied, the copies have elected
+		// their own leader.
 		if !g.moved() || own.ID == "" || m.Hello.Leader.ID == "" || m.Hello.Leader == own {
 			continue
 		}

@@ -66,7 +66,7 @@ func (a *admission) mayJoin(ctx context.Context, name string) bool {
 	return !a.Grants || member || a.isListed(name) || a.granted(ctx, request{Name: name, Dry: true, By: a.ID})
 }
 
-// useGrant consumes, on all members, the join permission of a node that has just been admitted.
+// useGrant tells all members to delete the named node's one-time permission to join, after the node has joined.
 func (a *admission) useGrant(name string) {
 	if a.Grants {
 		a.granted(a.Context, request{Name: name, By: a.ID})

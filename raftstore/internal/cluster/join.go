@@ -71,7 +71,7 @@ func (m *Member) requestJoin(ctx context.Context, addresses []string, req reques
 // error if the join would be refused, as far as that can be known in advance.
 func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
 	if len(addresses) == 0 {
-		return errs.Refuse("cannot join: the peer address of a member is needed")
+		return errs.Refuse("cannot join a cluster without the peer address of one of its members")
 	}
 	for _, a := range addresses {
 		if err := peernet.CheckAddress(a); err != nil {
@@ -181,7 +181,7 @@ func (m *Member) Stepdown(ctx context.Context) error {
 	if m.Raft.Role() != raftnode.Leader || m.Raft.SoleVoter() {
 		return nil
 	}
-	// Limit the wait, because no node takes over if the whole cluster is shutting down.
+	// Limit the wait for a new leader, because no node takes over if the whole cluster is shutting down.
 	ctx, cancel := context.WithTimeout(ctx, 3*m.Heartbeat)
 	defer cancel()
 	handOver, err := m.admission.transfer(ctx, "")

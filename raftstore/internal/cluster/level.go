@@ -17,8 +17,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// levelSpeedup is how many times more often than usual a node polls the members for their supported format level just
-// after a leader change.
+// levelSpeedup is the factor by which a node polls the members more often just after a leader change. The polls ask
+// which format level (version of the data formats) each member supports.
 const levelSpeedup = 16
 
 // levelWaitRounds is how many Timing.Level intervals a node waits for unreachable members before it stops expecting the
@@ -46,8 +46,8 @@ type HeldLevel struct {
 	Reads bool
 	Since time.Time
 
-	// lasting is set if the format level cannot rise until an operator acts, because a member pins the level or runs an
-	// older release. It is false if members are merely unreachable.
+	// lasting is set if the cluster cannot upgrade its format level until an operator acts, because a member is
+	// configured to stay at its level or runs an older release. It is false if members are merely unreachable.
 	lasting bool
 }
 
@@ -61,9 +61,9 @@ func (m *Member) LevelSettled() bool {
 	return m.levels.settled.Load() || m.State.Level() >= level.Newest
 }
 
-// limitWait makes this node stop waiting for the cluster's format level to rise once the cluster has had a leader for a
-// while. The time limit is short if members are unreachable. It is longer if this node sees nothing that blocks the
-// upgrade, although the leader may see an obstacle.
+// limitWait ends this node's wait for an upgrade of the cluster's format level (the version of its data formats) after
+// a timeout. The timeout starts when the node first sees a leader. It is short if a member is known to block the
+// upgrade, for example by being unreachable, and longer otherwise.
 func (l *levelRaiser) limitWait() {
 	if !l.hasLeader() {
 		return
@@ -181,7 +181,7 @@ func (m *Member) CheckSnapshotReadable(id serverid.ID, address string) error {
 	}
 	h, err := m.Others.Probe(m.Context, peernet.Peer{ID: id, Address: address})
 	if err == nil && h.KnowsRequester() && h.Reads() < now {
-		return fmt.Errorf("%s supports only level %d, but the state has level %d: upgrade that node", id.Name(),
+		return fmt.Errorf("%s supports only format level %d, but the data has level %d: upgrade that node", id.Name(),
 			h.Reads(), now)
 	}
 	return nil // Allow the snapshot even if the probe failed. Raft will get the same connection error itself.

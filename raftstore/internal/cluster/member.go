@@ -98,8 +98,8 @@ func New(o Options) *Member {
 // Start launches the background membership tasks, which run until the replica stops. It also bootstraps or joins a
 // cluster if needed.
 //
-// If another is true, the caller must first give the node a new server ID. The node then took part in a bootstrap under
-// earlier settings, and its current ID may be a voter of that other cluster.
+// The result another is true if the node needs a new server ID before it can continue. That happens if the node agreed
+// to bootstrap a cluster under earlier settings, because that cluster may count the current ID as a voter.
 func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 	m.Go((&loop{Member: m, autopilot: autopilot{admission: m.admission}}).run)
 	m.Go(func() {

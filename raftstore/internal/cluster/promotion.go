@@ -52,8 +52,8 @@ func (p *promotion) Observe(all probe.Results) {
 	}
 }
 
-// laggingVoter returns the name of a voter that has not yet stored the last promotion in its Raft log, or "" if there
-// is none. An unreachable voter is ignored once Timing.Promotion has passed since that promotion.
+// laggingVoter returns the name of a voter whose Raft log still lacks the latest promotion of a nonvoter, or "" if
+// there is none. An unreachable voter is ignored once Timing.Promotion has passed since that promotion.
 func (p *promotion) laggingVoter(all probe.Results) string {
 	for _, m := range all {
 		if p.last == 0 || !m.Voter || m.ID == p.ID {

@@ -25,7 +25,8 @@ type quorumLossDetector struct {
 // Interval implements [probe.Watcher].
 func (d *quorumLossDetector) Interval() time.Duration { return d.Timing.Leaderless }
 
-// Observe implements [probe.Watcher]. It checks which nodes now respond at the addresses of unreachable members.
+// Observe implements [probe.Watcher]. It checks whether different servers now respond at the addresses of unreachable
+// members.
 func (d *quorumLossDetector) Observe(all probe.Results) {
 	if d.hasLeader() {
 		d.lastLeader = time.Now()
@@ -50,8 +51,8 @@ func (d *quorumLossDetector) Observe(all probe.Results) {
 	d.setStuck(why)
 }
 
-// replaced reports whether an operator has recovered the cluster without the server self. The evidence is by, the hello
-// response of a node that has the name of a member.
+// replaced reports whether an operator has recovered the cluster from quorum loss and excluded this node, whose ID is
+// self. The last argument is the evidence: the hello response of a node that has the name of a member.
 //
 // The caller must not stop this node while it has a leader or is electing one. A working majority has all acknowledged
 // writes, and must survive both a mistaken recovery and a faulty member.

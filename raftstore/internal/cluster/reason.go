@@ -32,7 +32,7 @@ const maxReason = 4 << 10
 func (m *Member) setJoinReason(kind, why string) {
 	// Put the reason on one line. An error from errors.Join has one line per address.
 	why = strings.ReplaceAll(why, "\n", "; ")
-	// Limit the length, because the text may come from peers and is sent on to peers.
+	// Truncate the reason, because it may contain text from other nodes and is sent to other nodes in turn.
 	why = why[:min(len(why), maxReason)]
 	m.reason.mu.Lock()
 	// Discard the reason if this node has become a member in the meantime.

@@ -31,8 +31,8 @@ import (
 // Rule 4 has one exception. A cluster with data stays ready if all nodes of the other cluster have the names of its own
 // members. It reports those members as unreachable, so that one misconfigured node does not stop the service.
 
-// A splitWatch detects that nodes of the -cluster list belong to a different cluster, and merges this node's cluster
-// into that cluster if possible.
+// A splitWatch detects that the nodes named in the -cluster flag have formed two separate clusters. If possible, it
+// merges this node's cluster into the other cluster.
 type splitWatch struct {
 	*Member
 	// problem explains why this node is not ready while the nodes of its -cluster list form two clusters.

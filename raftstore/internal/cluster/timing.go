@@ -14,8 +14,8 @@ type Timing struct {
 	JoinTimeout time.Duration
 	// DryRun is the timeout for asking a cluster whether it would admit this node.
 	DryRun time.Duration
-	// Agreement is how long a node refuses to join another cluster after it has told a second node, in a dry run, that
-	// the second node may join it. The second node's real join request follows immediately.
+	// Agreement is how long this node refuses to join another cluster after it has approved a dry-run join request. The
+	// pause keeps this node in its cluster until the real join request arrives.
 	Agreement      time.Duration
 	BootstrapRetry time.Duration // BootstrapRetry is the delay between attempts to bootstrap a cluster.
 	// BootstrapTimeout is how long a new node waits for all nodes of the -cluster list before it bootstraps with only a
@@ -24,8 +24,9 @@ type Timing struct {
 	// Replace is how long a member must be unreachable before a node at another address may take its name. It is longer
 	// than a restart takes.
 	Replace time.Duration
-	// Promotion is how long the leader waits for an unreachable voter to store the previous promotion before it
-	// promotes the next node. The wait is bounded so that the cluster can grow or be repaired while a voter is down.
+	// Promotion limits the leader's wait between two promotions of nonvoters to voters. The leader waits for every
+	// voter to store the first promotion, but gives up on an unreachable voter after this time, so that the cluster can
+	// still grow or be repaired.
 	Promotion time.Duration
 	// Level is how often members are polled for the format level that they support. Polling is faster just after a
 	// leader change, so that a new cluster reaches the newest level as soon as it starts serving.

@@ -31,8 +31,8 @@ import (
 
 const (
 	// moveAllowance is how many bytes an operation may add on a nearly full disk if it also shrinks or deletes a
-	// record. LMOVE, SMOVE, RENAME and scripts may move data into a new record. The allowance covers that record's key,
-	// header and encryption overhead.
+	// record. Redis commands such as LMOVE, SMOVE and RENAME, and scripts, may move data into a new record. The
+	// allowance covers the new record's key, header and encryption overhead.
 	moveAllowance = 512
 	// deletionDivisor sets the part of the disk reserve that is kept for deletions and expiry: reserve/deletionDivisor
 	// bytes.
@@ -46,7 +46,8 @@ const (
 )
 
 // drainSpace returns how many bytes can be written to both the Raft log and the state file without filling the disk.
-// free is the free space of the file system; log and state are the bytes preallocated in the two files.
+// The parameter free is the free space of the file system. The parameters log and state are the bytes preallocated in
+// the two files.
 func drainSpace(free, log, state int64) int64 {
 	return min(min(log, state)+free, (log+state+free)/2)
 }
@@ -62,8 +63,8 @@ type admission struct {
 	self    serverid.ID
 	records recordIndex
 	health  *memberhealth.Members
-	// reserve is the size, in bytes, of the disk reserve: the free space that only writes admitted here may use. It is
-	// 0 if the node keeps no reserve.
+	// reserve is how many bytes of disk space the node keeps free. Only writes that Admit accepts may use that space.
+	// It is 0 if the node keeps no reserve.
 	reserve atomic.Int64
 }
 
@@ -88,7 +89,8 @@ func (a *admission) Admit(op *entry.Op) bool {
 		return false
 	}
 	need := writeAmplification * int64(len(op.Data))
-	// Require extra free space for a write that grows the data, so that it cannot lock out the writes that free space.
+	// Require extra free disk space for a write that grows the data, so that such writes cannot use up the space that
+	// deletions need.
 	if g.bytes > 0 {
 		need += a.reserve.Load() / deletionDivisor
 	}
@@ -96,12 +98,13 @@ func (a *admission) Admit(op *entry.Op) bool {
 	return room.Known && need <= room.Bytes
 }
 
-// Rate returns how many bytes per second admitted operations may write.
+// Rate returns the limit, in bytes per second, on the writes that are still accepted while disks are nearly full.
 func (a *admission) Rate() int64 {
 	return max(1, cmp.Or(a.reserve.Load(), defaultReserve)/drainRateDivisor)
 }
 
-// growth adds up how the parts of one operation change the size of the data.
+// A growth accumulates how much one write operation, which may change several records, grows or shrinks the stored
+// data.
 type growth struct {
 	records recordIndex
 
@@ -110,12 +113,13 @@ type growth struct {
 	shrinks bool // shrinks is set if the operation makes a record smaller or deletes it.
 	// conflict is set if the operation expects a version of a record that is not the record's current version.
 	conflict bool
-	// reseals is set if a part of the operation only re-encrypts a value, which can wait until disk space is free.
+	// reseals is set if the operation re-encrypts a value without changing it. Re-encryption can wait until disk space
+	// is free.
 	reseals bool
 }
 
-// add adds the change in data size that p, one part of an operation, would cause. Emptying a database does not count as
-// shrinking the data, because the space is freed only later.
+// add adds to g the change in data size that p, one part of an operation, would cause. Emptying a database does not
+// count as shrinking the data, because the space is freed only later.
 func (g *growth) add(p *entry.Part) {
 	if p.Do == wire.DoEmpty {
 		return
@@ -142,9 +146,9 @@ func (g *growth) add(p *entry.Part) {
 	}
 }
 
-// drains reports whether the operation may run on a nearly full disk. It may if it does not grow the data, apart from a
-// small allowance for moving elements and for pending stream entries. It also may if it will fail with a version
-// conflict anyway.
+// drains reports whether the operation may run on a nearly full disk. An operation may run if it does not grow the
+// data, apart from a small allowance for moving elements and for pending stream entries. An operation that will fail
+// with a version conflict may also run.
 func (g *growth) drains() bool {
 	allowed := g.pending
 	if g.shrinks {

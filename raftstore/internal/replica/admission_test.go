@@ -22,7 +22,8 @@ func (f fakeRecords) Have(in state.Space, id []byte, _ uint64) (state.Data, bool
 
 const testVersion = 7
 
-// testAdmission returns an admission with three records of 1000 bytes each, on a node that can still write room bytes.
+// testAdmission returns the write admission control for a node with a nearly full disk. The node stores three records
+// of 1000 bytes each, and room is the number of bytes that it can still write.
 func testAdmission(room int64) *admission {
 	a := &admission{self: "n1/1", health: memberhealth.New(), records: fakeRecords{
 		"string": {Size: 1000, Version: testVersion},

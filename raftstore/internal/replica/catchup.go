@@ -19,9 +19,9 @@ import (
 //  3. A follower that does not gain on the leader despite the limit is too slow, and is ignored.
 
 const (
-	// A follower starts lagging when it lacks an entry that is older than laggingAfter, and stops lagging once it has
-	// all entries older than caughtUpAfter. A healthy follower stores an entry within a few disk writes. A follower
-	// that is one second behind still passes a readiness check, which waits for two seconds.
+	// A follower counts as lagging when it lacks a log entry that is older than laggingAfter. It stops lagging once it
+	// has all entries older than caughtUpAfter. A healthy follower stores an entry within a few disk writes. Even a
+	// follower that is one second behind passes a readiness check, which waits for two seconds.
 	laggingAfter  = 2 * time.Second
 	caughtUpAfter = time.Second
 	// progressCheckInterval is how often the leader checks that a lagging follower is catching up. If the follower's
@@ -61,7 +61,7 @@ func (l leaderLoop) sampleReplication() replicationSample {
 	return replicationSample{time.Now(), l.Raft.LastIndex(), l.Raft.Acknowledged()}
 }
 
-// observe records now, a new sample of the members' log positions. It returns the write rate limit, in bytes per
+// observe records a new sample of the members' Raft log positions. It returns the write rate limit, in bytes per
 // second, that lets all lagging followers catch up, or 0 for no limit.
 func (t *catchUpThrottle) observe(now replicationSample) (rateLimit int64) {
 	t.samples = append(t.samples, now)

@@ -18,7 +18,8 @@ const (
 	clockTick = time.Second
 	// clockJump is the forward jump of the log time above which the leader logs a warning.
 	clockJump = time.Minute
-	// clockTimeout is how long a new leader waits for the voters' clock readings before it proceeds without them.
+	// clockTimeout is how long a new leader waits for the voters to report their wall-clock times before it proceeds
+	// without them.
 	clockTimeout = 2 * clockTick
 )
 
@@ -107,7 +108,7 @@ func (w clockWatch) updateMedian() {
 	}
 }
 
-// knowsTime reports whether this leader, which was elected at the time since, may start to timestamp log entries.
+// knowsTime reports whether this leader may start to timestamp log entries. The parameter since is when it was elected.
 // Normally the leader first needs the median of the voters' clocks. After a timeout, it continues from the last
 // timestamp in the log instead. If the log has no timestamp, the leader keeps waiting, because sessions added at time
 // zero would expire at the first real timestamp.

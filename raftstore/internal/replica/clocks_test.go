@@ -12,7 +12,7 @@ import (
 // TestParseClocks checks that ParseClocks decodes valid clock responses, and rejects responses with a wrong length or
 // an out-of-range time.
 func TestParseClocks(t *testing.T) {
-	const noon = 1_700_000_000_000 // Unix milliseconds
+	const noon = 1_700_000_000_000 // noon is an arbitrary reference time, in Unix milliseconds.
 	n := &Replica{settings: Settings{WallClock: time.Now}, ID: "n1", Health: memberhealth.New()}
 	n.Clock.Advance(noon)
 	good := n.AppendClocks(nil, nil)

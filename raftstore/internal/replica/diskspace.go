@@ -83,8 +83,8 @@ func (w diskWatch) run() {
 	}
 }
 
-// checkLatency records the latency of Raft log writes, and reports whether the disk is slow. It logs a message if the
-// result differs from was, the previous result.
+// checkLatency records the latency of Raft log writes, and reports whether the disk is slow. The parameter was holds
+// the previous result; a change is logged.
 func (w diskWatch) checkLatency(was bool) (slow bool) {
 	took := w.Log.WriteTime()
 	slow = w.Health.RecordWriteLatency(took, w.settings.SlowDisk, time.Now())
@@ -97,8 +97,8 @@ func (w diskWatch) checkLatency(was bool) (slow bool) {
 	return slow
 }
 
-// checkFreeSpace preallocates a part of the disk reserve, measures the free space, and reports whether the disk is
-// nearly full. It logs a message if the result differs from was, the previous result.
+// checkFreeSpace preallocates a part of the reserved disk space, measures the free space, and reports whether the disk
+// is nearly full. The parameter was holds the previous result; a change is logged.
 func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	if w.settings.DiskReserve < 0 {
 		return false
@@ -152,10 +152,11 @@ func (w diskWatch) measureDrainSpace(reserve, free, log, state int64) {
 	switch kind := w.settings.RaftLog; {
 	case kind == raftlog.Bolt:
 		log = min(log, boltfile.Preallocated(filepath.Join(w.settings.Dir, kind.File())))
-	// The WAL has no spare segment, so set aside the space for the whole segment that it will allocate next.
+	// The write-ahead log has no spare segment file, so subtract the size of the segment that it will allocate next.
 	case log == 0:
 		log = -walfile.SegmentSize
-	// The WAL has a spare segment, which is left for deletions. Any other entry must fit into the current segment.
+	// The write-ahead log has a spare segment file, which is reserved for deletions. All other log entries must fit
+	// into the current segment.
 	default:
 		log = kept + walfile.MaxOverrun
 	}

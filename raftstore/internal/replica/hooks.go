@@ -9,7 +9,7 @@ import (
 // Hooks lets tests and the simulation replace or observe parts of a replica. Any field may be nil.
 type Hooks struct {
 	LogFiles func(path string, opts raftlog.Options) (raftlog.Files, error) // opens the Raft log's files
-	// Machine wraps the state machine that is passed to Raft. The returned function elected is called as soon as this
+	// Machine wraps the state machine that is passed to Raft. Its second result is a callback that runs as soon as this
 	// node becomes the leader.
 	Machine           func(*state.Machine) (_ raftnode.Machine, elected func(term uint64))
 	Started           func(*state.Machine, *raftnode.Node) // called after Raft has started

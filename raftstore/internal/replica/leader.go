@@ -114,8 +114,8 @@ func (l leaderLoop) proposeIfDue() time.Duration {
 	return wait
 }
 
-// due reports whether the leader should propose an entry now, to expire or evict data or to advance the log time. wait
-// is the time until the next check: expiryTick, or less if an item expires sooner.
+// due reports whether the leader should propose a log entry now, to expire or evict data or to advance the cluster's
+// clock. It also returns the time until the next check: expiryTick, or less if an item expires sooner.
 func (l leaderLoop) due() (due bool, wait time.Duration) {
 	stamp, next := l.State.Clock()
 	l.Clock.Advance(stamp)
@@ -147,8 +147,8 @@ func (r *Replica) Leads() bool {
 	return term != 0 && r.Raft.Role() == raftnode.Leader && r.Raft.Term() == term
 }
 
-// HasJoined reports whether this node has applied a Raft configuration in which it is a voter. It then has every entry
-// that was committed when it asked to join.
+// HasJoined reports whether this node has applied a Raft configuration in which it is a voter. If so, the node has
+// every log entry that was committed before it asked to join.
 func (r *Replica) HasJoined() bool {
 	if r.joined.Load() {
 		return true
@@ -160,8 +160,9 @@ func (r *Replica) HasJoined() bool {
 	return true
 }
 
-// A raisedLevel is the cluster format level that a leader has decided to write, before any entry of that level has been
-// applied. The decision holds for one Raft term only, because the cluster may have different members in a later term.
+// A raisedLevel records a leader's decision to upgrade the cluster's format level (the version of its data formats),
+// until a log entry in the new format has been applied. The decision holds for one Raft term only, because the cluster
+// may have different members in a later term.
 type raisedLevel struct {
 	term uint64
 	to   int

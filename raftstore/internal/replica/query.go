@@ -64,7 +64,8 @@ func (q QueryAll) Changes() []state.Name {
 func (r *Replica) ReadAll(q QueryAll, now uint64) ([]state.Data, error) {
 	all, ending, err := r.State.GetAll(q.Names, q.How&store.Values != 0, store.MaxRead, now)
 	switch {
-	case errors.Is(err, state.ErrClosed): // The replica is being replaced, or the store is stopping.
+	// The state is closed because this node is replacing its Raft server or shutting down.
+	case errors.Is(err, state.ErrClosed):
 		return all, wire.Disconnected
 	case err == nil && ending:
 		return all, batch.ErrRetry

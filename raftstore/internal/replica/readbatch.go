@@ -29,7 +29,7 @@ func newReadBatch(ask func(context.Context) (ReadIndex, error)) *readBatch {
 	return &readBatch{round: ask}
 }
 
-// close fails waiting and future reads with batch.ErrRetry, and waits for the round that is in flight.
+// close fails waiting and future reads with batch.ErrRetry, and waits for the request to other nodes that is in flight.
 func (b *readBatch) close() {
 	b.mu.Lock()
 	b.closed = true
@@ -42,7 +42,8 @@ func (b *readBatch) close() {
 	b.wg.Wait()
 }
 
-// wait returns the result of a round that began after wait was called.
+// wait joins the next batch of reads and returns that batch's read index. It never joins a batch whose request to other
+// nodes began before the call.
 func (b *readBatch) wait(ctx context.Context) (ReadIndex, error) {
 	b.mu.Lock()
 	if b.closed {

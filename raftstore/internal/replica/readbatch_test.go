@@ -27,7 +27,8 @@ func (v *fakeVoters) term(ctx context.Context, to peernet.Peer) (uint64, error) 
 	return f(ctx)
 }
 
-// start implements PeerCalls.Term. Like the real implementation, it responds asynchronously.
+// start is a fake PeerCalls.Term, which asks a voter for its Raft term. Like the real implementation, it responds
+// asynchronously.
 func (v *fakeVoters) start(ctx context.Context, to peernet.Peer, answered func(uint64, error)) (forget func()) {
 	go func() { answered(v.term(ctx, to)) }()
 	return func() {}

@@ -20,12 +20,14 @@ import (
 //     then have acknowledged a write before the read arrived. A follower's TermProof counts as its confirmation.
 //  4. Concurrent reads share a quorum check, but only a check that began after they arrived; see readBatch.
 
-// A ReadIndex describes the state that a linearizable read must see: the log applied up to Index, without the items
-// that have expired by Time, the leader's log time in milliseconds.
+// A ReadIndex describes the state that a linearizable read must see. The Raft log must be applied up to Index, and
+// items that have expired by Time must be treated as missing. Time is the leader's clock in Unix milliseconds.
 type ReadIndex struct {
 	Index, Time uint64
-	Level       int    // the cluster's format level, as of Index or later; 0 if the leader's release does not report it
-	Hash        uint64 // the leader's running hash of the log entries up to Index, or 0 if unknown
+	// Level is the cluster's format level (the version of its data formats) at Index or later. It is 0 if the leader's
+	// release does not report the level.
+	Level int
+	Hash  uint64 // the leader's running hash of the log entries up to Index, or 0 if unknown
 }
 
 // ReadIndex returns the leader's read index, which is valid for reads that arrived before the call. It always confirms
@@ -52,8 +54,8 @@ const quorumCheckTimeout = time.Second
 // arrived before the call. Concurrent calls share one quorum check. It returns batch.ErrRetry if leadership could not
 // be confirmed.
 func (r *Replica) ConfirmLeadership(ctx context.Context) error {
-	// Call SoleVoter before Leads. In the other order, the node could lose its term and then become the only voter
-	// between the two calls.
+	// Call SoleVoter before Leads. In the opposite order, the node could lose leadership and then become the only voter
+	// between the two calls, and would wrongly skip the quorum check.
 	alone := r.Raft.SoleVoter()
 	if !r.Leads() {
 		return batch.ErrRetry

@@ -57,8 +57,8 @@ type Replica struct {
 	reads     *readBatch   // batches the leader's quorum checks
 	indexes   *readBatch   // batches a follower's read index requests
 	joined    atomic.Bool  // caches a true result of HasJoined
-	// raised is the format level that this leader has decided to write, and the term of that decision, packed into one
-	// integer.
+	// raised holds the new format level (version of the data formats) that this leader has decided to upgrade to, and
+	// the Raft term of that decision, packed into one integer.
 	raised atomic.Uint64
 	// results is a pool of *writeResult values. It is not global, because each value has a channel, and
 	// testing/synctest forbids sharing channels between tests.
@@ -108,8 +108,8 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 		return nil, fmt.Errorf("snapshots: %w", err)
 	}
 	snapshots.SetRecovery(id.Recovered)
-	// After a recovery from quorum loss, move the newest snapshot forward, so that the Raft log begins after the state
-	// file.
+	// After a recovery from quorum loss, raise the index of the newest snapshot, so that the Raft log continues after
+	// the last entry in the state file.
 	if recovered := id.Recovered; recovered != nil && recovered.Ahead > snapshots.Newest() {
 		if err := snapshots.Advance(recovered.Ahead, recovered.Term, recovered.Members); err != nil {
 			return nil, fmt.Errorf("snapshots: %w", err)

@@ -39,8 +39,9 @@ type Settings struct {
 
 // Timing holds the intervals that users cannot configure. Tests and the simulation shorten them.
 type Timing struct {
-	Clock        time.Duration // how often the members' clocks are polled
-	ClockTimeout time.Duration // how long a new leader waits for the voters' clocks
+	Clock time.Duration // how often the members' clocks are polled
+	// ClockTimeout is how long a new leader waits for the voters to report their wall-clock times.
+	ClockTimeout time.Duration
 	Flush        time.Duration // how often the state file is flushed; 0 selects the default
 	QuorumCheck  time.Duration // the timeout of one quorum check for reads
 	Raft         raftnode.Timing
@@ -54,7 +55,8 @@ func DefaultTiming() Timing {
 // An Observer collects statistics about a replica. Its methods may be called concurrently.
 type Observer interface {
 	ObserveBatch(operations, bytes int, waited, took time.Duration)
-	ObserveApply(took time.Duration) // called for each group of committed entries
+	// ObserveApply records how long it took to apply one batch of committed log entries.
+	ObserveApply(took time.Duration)
 	ObserveQuorumCheck(took time.Duration)
 	ObserveLogWrite(bytes int, took time.Duration)
 	ObserveFlush(took time.Duration, sessions, deletes int)
@@ -82,7 +84,8 @@ type PeerCalls struct {
 	OnLogRollback        func(id serverid.ID, acked, last uint64)
 }
 
-// adviseForeign appends s.ResetAdvice to err if err reports files that do not belong together.
+// adviseForeign appends s.ResetAdvice, which tells the operator how to reset the node, to err if err reports that the
+// files in the data directory do not belong together.
 func (s *Settings) adviseForeign(err error) error {
 	if errors.Is(err, raftlog.ErrForeign) {
 		return fmt.Errorf("%w; %s", err, s.ResetAdvice)

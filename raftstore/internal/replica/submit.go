@@ -37,7 +37,7 @@ func (r *Replica) Write(ctx context.Context, ops []entry.Op) ([]entry.Result, er
 		if p != nil && r.Batcher.Withdraw(p) {
 			r.results.Put(res)
 		}
-		// Res was returned to the pool above only if Withdraw succeeded, because otherwise the batcher still uses it.
+		// If Withdraw failed, res must not return to the pool, because the batcher will still write to it.
 		return nil, ctx.Err()
 	}
 }

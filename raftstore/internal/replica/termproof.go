@@ -7,12 +7,12 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A TermProof holds a follower's current term and server ID. The follower sends it with each forwarded read or read
-// index request.
+// A TermProof holds a follower's current Raft term and server ID. The follower sends it with each forwarded read or
+// read index request, to show the leader that it has not moved on to a newer term.
 //
-// The follower reads its term after the clients' reads have arrived, so the proof is as good as a response to the
-// leader's own quorum check (see verifyLeadership). If the leader and the follower form a quorum, as in a cluster of
-// three, the leader can skip the check.
+// The follower reads its term after the clients' reads have arrived, so the leader can count the proof as the
+// follower's confirmation of its leadership (see verifyLeadership). If the leader and the follower form a quorum, as in
+// a cluster of three, the leader need not ask any other voter.
 type TermProof struct {
 	term uint64
 	ID   serverid.ID
@@ -38,8 +38,8 @@ func ParseTermProof(b []byte) (v TermProof, rest []byte, ok bool) {
 	return TermProof{binary.BigEndian.Uint64(b), serverid.ID(b[head:n])}, b[n:], true
 }
 
-// ProvenIndex returns the leader's read index without a quorum check. ok is true only if the follower that sent v is in
-// the leader's term and forms a quorum together with the leader.
+// ProvenIndex returns the leader's read index without contacting other voters. v holds the ID and current Raft term of
+// a follower. ok is true only if that follower is in the leader's term, and the two nodes form a quorum.
 func (r *Replica) ProvenIndex(v TermProof) (index ReadIndex, ok bool) {
 	term := r.Serving.Load()
 	if !r.Leads() || v.term != term || v.ID == r.ID || !raftnode.Majority(r.Raft.Members(), r.ID, v.ID) {

@@ -51,8 +51,8 @@ func (m *Monitor) compareLogs(n *replica.Replica, all probe.Results, applied, te
 			names(refusing), rollbackHint)
 	}
 
-	// The leader's log is too short if it ends before this node's applied index. Act only if two comparisons in a row
-	// find this, because the leader's status is not read atomically.
+	// Treat the leader's log as too short if it ends before this node's applied index. Act only if two consecutive
+	// checks find it too short, because the leader's status is not read atomically.
 	short := leader != "" && leaderLast < applied
 	lacks := short && m.shortTerm == term
 	if m.shortTerm = 0; short {

@@ -52,7 +52,7 @@ type Monitor struct {
 
 	mu       sync.Mutex
 	findings map[finding]string
-	audit    *audit // audit is this node's part of the latest data verification, or nil.
+	audit    *audit // audit is this node's own run of the latest cluster-wide data verification, or nil.
 	progress string // progress describes the data verification that this node is coordinating.
 }
 
@@ -153,7 +153,8 @@ type request struct {
 	Index uint64 `json:"index,omitempty"` // Index requests the running hash as of this Raft log index.
 	// Begin starts a data verification. The value is the marker that identifies the verification.
 	Begin []byte `json:"begin,omitempty"`
-	// Poll requests the progress of a data verification. The value is the marker that identifies the verification.
+	// Poll, if set, is the ID of a running data verification. It asks the member how much of its data it has hashed so
+	// far.
 	Poll []byte `json:"poll,omitempty"`
 	// End ends a data verification. The value is the marker that identifies the verification.
 	End []byte `json:"end,omitempty"`

@@ -20,8 +20,8 @@ import (
 
 const (
 	pollInterval = 100 * time.Millisecond
-	// markTimeout is how long a data verification waits for the commit of the log entry that marks the index at which
-	// the members are compared. It is shorter than auditLease.
+	// markTimeout is how long a comparison of all members' data waits for its marker entry to commit. The marker is the
+	// Raft log entry at which every member hashes its data. markTimeout is shorter than auditLease.
 	markTimeout = 10 * time.Second
 	// stallTimeout is how long the node that coordinates a data verification waits for a member that makes no progress.
 	stallTimeout = 30 * time.Second
@@ -64,12 +64,12 @@ type MemberReport struct {
 type participant struct {
 	raftnode.Member
 	auditStatus
-	advanced time.Time // advanced is when the member last made progress.
+	advanced time.Time // advanced is when the member last reported that it had hashed more of its data.
 }
 
-// Verify compares the data of all members at one Raft log index. The function mark sets that index: it must commit a
-// log entry that removes the session whose ID it is given. Verify returns an errs.ErrRefused while another verification
-// runs.
+// Verify compares the data of all members at one Raft log index. The callback mark fixes that index: it must commit a
+// log entry that deletes the session ID passed to it, which serves as a marker. Verify returns errs.ErrRefused while
+// another verification is running.
 func (m *Monitor) Verify(ctx context.Context, n *replica.Replica, mark func(context.Context, []byte) error) (Report,
 	error) {
 	marker := make([]byte, markerSize)
@@ -112,12 +112,12 @@ func (m *Monitor) Verify(ctx context.Context, n *replica.Replica, mark func(cont
 	return m.report(n, all, parts), nil
 }
 
-// poll fetches the progress of a data verification from the members in parts, and reports whether any of them is still
-// running.
+// poll asks each member in parts how far it has got with hashing its data for the verification that marker identifies.
+// It reports whether any member is still hashing.
 func (m *Monitor) poll(ctx context.Context, n *replica.Replica, marker []byte, parts []participant) (running bool) {
 	var asked []raftnode.Member
 	for _, p := range parts {
-		// Poll members that have finished too, so that their part of the verification does not expire.
+		// Also poll the members that have finished, because a member abandons a verification when the polls stop.
 		if p.Error == "" {
 			asked = append(asked, p.Member)
 		}
@@ -148,8 +148,8 @@ func (m *Monitor) poll(ctx context.Context, n *replica.Replica, marker []byte, p
 // report compares the members' results of a data verification and returns the Report. It also records which members
 // differ from this node.
 func (m *Monitor) report(n *replica.Replica, all []raftnode.Member, parts []participant) Report {
-	// Report the lowest index that any member returned. A retry can write the entry that marks the comparison point
-	// twice, and a member that skipped the first entry returns a higher index.
+	// Report the lowest Raft log index at which any member hashed its data. The indexes can differ: a retry can write
+	// the entry that triggers the hashing twice, and a member may have seen only the second copy.
 	var r Report
 	for _, p := range parts {
 		if p.Result != nil && (r.Index == 0 || p.Result.Index < r.Index) {

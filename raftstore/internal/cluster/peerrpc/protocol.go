@@ -48,7 +48,7 @@ const (
 	OpBootstrap
 	OpClock
 	OpGranted
-	OpReadAll // OpReadAll requires the cluster format level level.KeyspaceFirst.
+	OpReadAll // OpReadAll reads several records atomically. It requires the cluster format level level.KeyspaceFirst.
 	OpCompare // OpCompare requires the cluster format level level.RunningHash.
 
 	opCount = iota
@@ -58,8 +58,8 @@ const (
 // response. It is safe to send to any release, because an older leader ignores the byte and omits the level.
 const wantLevel = 1
 
-// wantHash is an optional byte of an OpIndex request that may follow wantLevel. It asks the leader to add its running
-// hash of applied entries, if it has one.
+// wantHash is an optional byte in a read index request (OpIndex), sent after wantLevel. It asks the leader to include
+// the running hash of its applied log entries in the response, if the leader has that hash.
 const wantHash = 2
 
 // These response codes of the peer protocol supplement the wire.Status values.

@@ -60,8 +60,8 @@ func NewService(o Options) *Service {
 		MaxMessage: wire.Size(maxPayload),
 		Inline:     true,
 		Logger:     o.Logger.With("port", "peer"),
-		// MaxRequests is twice what one node's 32 connections can have in flight, so that a faulty node cannot use it
-		// up.
+		// Each node may open 32 connections. MaxRequests is twice the number of requests that these can have in flight,
+		// so that one faulty node cannot exhaust the limit.
 		Limits: serve.Limits{RequestTimeout: memberTimeout, MaxInFlight: maxInFlight, MaxRequests: 64 * maxInFlight,
 			MessageTimeout: messageTimeout, WriteTimeout: messageTimeout},
 	})
@@ -87,8 +87,8 @@ type session struct {
 	from, to serverid.ID // from and to are the server IDs of the sender and the intended receiver. to may be empty.
 	remote   string
 	conn     *serve.Conn
-	// count numbers the requests on this connection. The number serves as the request's ordering key, so that no
-	// request waits for another.
+	// count is the number of requests received on this connection. Each request uses its number as its ordering key.
+	// Requests with different keys run concurrently, so no request waits for another.
 	count  uint64
 	member chan struct{} // member is a semaphore with one element per membership request in flight.
 }
@@ -187,8 +187,9 @@ func (r *request) forLeader() bool {
 // write proposes the operations that a follower has forwarded from its clients. They keep their original request IDs,
 // so that retries are deduplicated.
 func (r *request) write(payload []byte) {
-	// Check the operations against the format level that this leader writes, not the level that it has applied. A
-	// follower may apply a new level before the leader does.
+	// Validate the operations against the format level (the version of the data formats) in which this leader writes
+	// new entries. The level of the leader's applied state may still be lower, while the sending follower has already
+	// applied the upgrade.
 	ops, err := parseWrite(payload, r.n.Level())
 	if err != nil {
 		r.respond(nil, err)
@@ -229,8 +230,8 @@ func (r *request) submit(ops []entry.Op, delay *reservation.Delay) {
 	})
 }
 
-// read handles a follower's request for data or for a read index. Each request carries the follower's term. If that
-// term already proves that this node is the leader, a read index request gets an immediate response. All other requests
+// read handles a follower's request for data or for a read index. A read index request gets an immediate response if
+// the follower's Raft term, which the request carries, proves that this node is still the leader. All other requests
 // run asynchronously.
 func (r *request) read(payload []byte) {
 	proof, rest, ok := replica.ParseTermProof(payload)

@@ -16,13 +16,15 @@ import (
 type Hello struct {
 	ID    serverid.ID   `json:"id"`
 	Phase datadir.Phase `json:"phase"`
-	// Founder is the server with which this node has promised to bootstrap a cluster.
+	// Founder is the server that this node has agreed to let bootstrap their new cluster, by writing the first log
+	// entry.
 	Founder         serverid.ID `json:"founder,omitempty"`
 	ClusterListHash string      `json:"founding,omitempty"` // ClusterListHash is a hash of the node's -cluster list.
 	// Leader is the leader that the node knows, or the zero Peer.
 	Leader peernet.Peer `json:"leader"`
 	Stuck  string       `json:"stuck,omitempty"` // Stuck explains why no leader can be elected any more.
-	// Status is the node's raftstore.Status as JSON, from which Facts is decoded. Non-members receive an empty status.
+	// Status is the node's raftstore.Status as JSON. The Facts field is decoded from it. A requester that is not a
+	// member receives an empty status.
 	Status json.RawMessage `json:"status"`
 	Facts  `json:"-"`
 	// Replaced lists the servers that were excluded when this node's cluster was recovered from a loss of quorum.

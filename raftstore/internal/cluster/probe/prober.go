@@ -31,7 +31,7 @@ func (p *Prober) Probe(ctx context.Context, to peernet.Peer) (h Hello, err error
 	ctx, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()
 	var own Greeting
-	if to.ID != "" { // do not reveal the key rings to an unknown node
+	if to.ID != "" { // Send this node's list of encryption key rings only to a peer whose server ID is known.
 		own.SealedBy = p.Rings()
 	}
 	err = p.Peers.Call(ctx, to, peerrpc.OpHello, own, &h)

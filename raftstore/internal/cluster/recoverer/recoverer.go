@@ -115,8 +115,8 @@ type nodeState struct {
 	ahead uint64
 }
 
-// inspect opens a node's files, applies the whole Raft log in memory, and passes the result to the callback end.
-// inspect itself modifies the files no more than a normal startup would, but the callback may modify them.
+// inspect opens a node's files, applies the whole Raft log in memory, and passes the result to a callback. inspect
+// itself modifies the files no more than a normal startup would, but the callback may modify them.
 func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFiles,
 	end func(*nodeState, *state.Machine, *raftlog.Log) error) (r nodeState, err error) {
 	kind, err := raftlog.KindOf(dir)
@@ -154,7 +154,7 @@ func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFile
 		return r, err
 	}
 	if r.owner != id.ID() && !id.Recovered.Continues(r.owner) {
-		return r, fmt.Errorf("%w: the %s in it is the log of %s, and node.json is that of %s", raftlog.ErrForeign,
+		return r, fmt.Errorf("%w: the Raft log %s belongs to %s, but node.json belongs to %s", raftlog.ErrForeign,
 			kind.File(), r.owner, id.ID())
 	}
 	list, err := snapshots.List()

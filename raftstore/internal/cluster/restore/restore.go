@@ -69,8 +69,9 @@ func (l Log) Replace(ctx context.Context, op entry.Op) (n int, err error) {
 	return int(count), err
 }
 
-// stage adds encoded backup records to the restore with the given id. Clients cannot see the records until the restore
-// completes. If records is empty, stage begins the restore, and discards the records of any other unfinished restore.
+// stage uploads encoded backup records for the restore with the given id. Clients cannot see the records until the
+// restore completes. If records is empty, stage begins the restore, and discards the records of any other unfinished
+// restore.
 func (l Log) stage(ctx context.Context, id, records []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, StepTimeout)
 	defer cancel()
@@ -102,8 +103,8 @@ type Options struct {
 	ProtectsInternal bool // ProtectsInternal is set if internal records do not count towards the limits.
 }
 
-// Run replaces all data with the items of a backup. It returns the number of items read and the number that are now
-// live. Unless discard is true, it refuses to replace a cluster that has data.
+// Run replaces all data with the items of a backup. It returns the number of items read from the backup and the number
+// that the cluster now stores. Unless discard is true, it refuses to overwrite a cluster that has data.
 func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (read uint64, live int, err error) {
 	id := make([]byte, 8)
 	rand.Read(id)
@@ -119,7 +120,8 @@ func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (r
 	switch {
 	case err == nil, errors.Is(err, errAbandoned), errors.Is(err, errs.ErrNoLeader), errors.Is(err, ErrUnknown):
 	default: // discard the staged items, which take up space on every node
-		// givenUp is an item count that never matches the number of staged items. Sending it aborts the restore.
+		// givenUp is a special item count for the final log entry of a restore. It never matches the number of items
+		// that were uploaded, so the entry aborts the restore.
 		const givenUp = math.MaxUint64
 		_, _ = replace(context.WithoutCancel(ctx), givenUp)
 	}
@@ -203,8 +205,8 @@ func (o *Options) split(from *backup.Reader, seals bool, send func([]byte) error
 	}
 }
 
-// prepare encrypts the backup item r if seals is set and r is plaintext. It returns an error if some node's release
-// does not support r, or if r is encrypted with a key that this node lacks.
+// prepare validates the backup item r, and encrypts it if it is plaintext and the parameter seals is true. It returns
+// an error if some node runs a release that cannot store r, or if r is encrypted with a key that this node lacks.
 func (o *Options) prepare(r *backup.Record, seals bool) (err error) {
 	if r.Later() && !o.Databases {
 		return errs.Refuse("the backup has records that some node's version does not support; nothing was changed")

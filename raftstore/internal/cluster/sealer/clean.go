@@ -43,7 +43,8 @@ type cleaner struct {
 	*Sealer
 	*replica.Replica
 
-	// mark is a past position of the Raft log. Once mark is older than LogAge, the entries up to it are purged.
+	// mark is an earlier end of the Raft log, with the time when it was recorded. Once that time is more than LogAge
+	// ago, the entries up to mark are purged.
 	mark logMark
 	// plain is the number of plaintext writes that had been applied when the Raft log was last purged of plaintext.
 	plain uint64

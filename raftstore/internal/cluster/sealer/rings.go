@@ -182,9 +182,9 @@ func (v *memberKeys) majority() bool {
 	return 2*n > v.voters
 }
 
-// choose returns the key ring with which to encrypt new data, or "" if data must stay plaintext. Among this node's
-// rings in own, it picks the ring that the most members have, preferring the newest. early lists the rings that are not
-// valid yet; choose picks one of them only if there is no other ring.
+// choose returns the key ring with which to encrypt new data, or "" if data must stay plaintext. The parameter own
+// lists this node's rings. choose picks the one that the most members have, preferring the newest. The parameter early
+// lists the rings that are not valid yet, which are picked only as a last resort.
 func (v *memberKeys) choose(own, early ringSet) (ring string) {
 	if !v.seals && v.keyless {
 		return ""
@@ -202,9 +202,8 @@ func (v *memberKeys) choose(own, early ringSet) (ring string) {
 	return ring
 }
 
-// majorityRingHolder detects that this node's encryption key is in the minority. That is the case if a majority of the
-// voters shares a key ring, but no majority shares any of this node's rings in own. It then returns the name of a voter
-// in that majority, and otherwise "".
+// majorityRingHolder returns the name of a voter whose encryption key ring is shared by a majority of the voters. It
+// returns "" if there is no such voter, or if a majority also shares one of this node's rings, which are listed in own.
 func (v *memberKeys) majorityRingHolder(own ringSet) (inside string) {
 	for _, m := range v.responded {
 		for _, r := range m.rings {

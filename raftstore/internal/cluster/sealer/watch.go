@@ -17,13 +17,15 @@ import (
 // report. Enabling encryption is irreversible, so one slow response must not trigger it.
 const keylessTimeout = 10 * time.Second
 
-// A decision is this node's encryption state, derived from the last round of probes to which a majority responded.
+// A decision is this node's conclusion about encryption at rest: whether to encrypt, and with which key ring. It is
+// based on the latest poll of the members to which a majority responded.
 type decision struct {
-	seals   bool         // seals is set if new data is encrypted.
-	common  *seal.RingID // common is the current key ring if all members are reachable and have it, and nil otherwise.
-	keyless bool         // keyless is set if a member has no encryption key.
-	clean   bool         // clean is set if no member has plaintext session data in its files.
-	trouble string       // trouble describes any problems with the members' keys.
+	seals bool // seals is set if new data is encrypted.
+	// common is the key ring in use, provided that every member is reachable and has that ring. Otherwise it is nil.
+	common  *seal.RingID
+	keyless bool   // keyless is set if a member has no encryption key.
+	clean   bool   // clean is set if no member has plaintext session data in its files.
+	trouble string // trouble describes any problems with the members' keys.
 }
 
 // A watcher erases this node's expired keys, and compares its key rings with the other members' rings to decide which
@@ -56,8 +58,8 @@ func (s *Sealer) advanceKeys(n *replica.Replica) {
 	}
 }
 
-// Observe implements [probe.Watcher]. If a majority has responded, it decides whether to encrypt and with which key
-// ring.
+// Observe implements [probe.Watcher]. If a majority of the voters has responded, Observe decides whether to encrypt new
+// data, and with which key ring.
 func (w *watcher) Observe(all probe.Results) {
 	s, n := w.Sealer, w.n
 	s.advanceKeys(n)
@@ -152,8 +154,8 @@ func (s *Sealer) problems(v *memberKeys, own, early ringSet) string {
 // maxLoggedNodes is the maximum number of nodes for which the last logged key problem is remembered.
 const maxLoggedNodes = 16
 
-// logKeyProblem logs why as the problem with a node's encryption key, unless it was already logged. An empty why means
-// that the problem is resolved. s.mu must be held.
+// logKeyProblem logs a problem with a node's encryption key, unless the same problem was already logged. An empty
+// description means that the problem is resolved. s.mu must be held.
 func (s *Sealer) logKeyProblem(node, why string) {
 	before := s.logged[node]
 	if before == why {
@@ -183,8 +185,8 @@ func (s *Sealer) use(ring string) (id seal.RingID, err error) {
 	} else if id != s.keys.Sealing() {
 		s.Logger.Info("new sessions are sealed with another ring", "ring", id)
 	}
-	// Switch to the key ring. Use fails only if the ring was just dropped from the key file, and the newest ring is
-	// then used until the next check.
+	// Switch to the chosen key ring. Ignore the error, which means that the ring was just dropped from the key file.
+	// The newest ring is then used until the next poll of the members.
 	_ = s.keys.Use(id)
 	return id, nil
 }

@@ -86,8 +86,8 @@ func (p *conns) identified(c *accepted, from serverid.ID, member bool) {
 	}
 }
 
-// add adds c to kind, a group of connections that share a limit. If the group already has limit connections, add first
-// closes one of them. p.mu must be held.
+// add adds the connection c to a group of connections that share a limit. If the group is already at its limit, add
+// first closes one of the group's connections. p.mu must be held.
 func (p *conns) add(kind *fair.Conns[*accepted], limit int, c *accepted) {
 	if kind.Len() >= limit {
 		if other, ok := kind.Take(); ok {

@@ -126,8 +126,8 @@ type writesNow struct{ net.Conn }
 
 func (writesNow) WriteNow(b []byte) int { return len(b) }
 
-// TestServedWritesNow checks that a served connection offers the non-blocking WriteNow method only if the underlying
-// connection does, which a TLS connection does not.
+// TestServedWritesNow checks that a connection passed to the Serve callback has the non-blocking WriteNow method only
+// if the underlying connection has it. A TLS connection does not.
 func TestServedWritesNow(t *testing.T) {
 	for _, c := range []struct {
 		conn net.Conn

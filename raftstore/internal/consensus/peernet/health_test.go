@@ -29,9 +29,10 @@ func TestFollowerHealth(t *testing.T) {
 	cases := []struct {
 		name   string
 		before []beat
-		waits  bool   // waits is set if replication should block after the heartbeats in the field before.
+		waits  bool   // waits is set if replication to the follower should block after the first series of heartbeats.
 		after  []beat // the heartbeats that happen while replication is blocked
-		// stops is set if replication should stay blocked until the leader stops replicating to the follower.
+		// stops is set if replication should stay blocked until the leader removes the follower or otherwise stops
+		// replicating to it.
 		stops bool
 	}{
 		{"nothing is known of it", nil, false, nil, false},

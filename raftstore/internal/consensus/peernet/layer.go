@@ -50,9 +50,9 @@ func (m *Mux) newLayer(self Peer, released chan struct{}) *Layer {
 	return l
 }
 
-// Release enables connections on a Layer that HeldLayer created, and must be called at most once. From then on, accepts
-// decides whether to allow each incoming connection, given the sender's ID and announced address. accepts may block,
-// and may be called concurrently.
+// Release enables connections on a Layer that HeldLayer created, and must be called at most once. From then on, the
+// callback accepts decides whether to allow each incoming connection, given the sender's ID and announced address. The
+// callback may block, and may be called concurrently.
 func (l *Layer) Release(accepts func(Peer) bool) {
 	l.accepts = accepts
 	close(l.released)
@@ -186,8 +186,8 @@ func (l *Layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, er
 	return c, err
 }
 
-// An announced is a connection to an address that a node has announced. If the connection is closed without any
-// response, a different node is probably listening there, so the address is marked as unusable.
+// An announced is a connection to an address that another node has reported as its current address. If the connection
+// closes without any response, a different node is probably listening there, so the address is marked as unusable.
 type announced struct {
 	net.Conn
 	l        *Layer

@@ -268,9 +268,9 @@ func DialPeer(ctx context.Context, network Network, s Security, from serverid.ID
 	return dial(ctx, network, s, to.Address, header, peerUserTimeout)
 }
 
-// dial connects to address, performs the security handshake and sends the header g. lost is the TCP user timeout: how
-// long sent data may stay unacknowledged before the connection is closed. It matters because a stalled snapshot
-// transfer pins pages of the state file.
+// dial connects to address, performs the security handshake and sends the header g. The parameter lost is the TCP user
+// timeout: how long sent data may stay unacknowledged before the connection is closed. The timeout matters because a
+// stalled snapshot transfer keeps pages of the state file from being reused.
 func dial(ctx context.Context, network Network, s Security, address string, g connHeader, lost time.Duration) (net.Conn,
 	string, error) {
 	hello, err := g.bytes()

@@ -43,17 +43,18 @@ type rpcConn struct {
 	slots  func() chan struct{} // slots returns the semaphore that limits this sender's large requests.
 	refuse func(error)          // refuse logs why the connection is being closed.
 
-	timed  bool          // timed is set while a read deadline is active.
-	piece  int           // piece counts the snapshot bytes received since the last multiple of pieceSize.
-	waited time.Duration // waited is the time spent waiting for the current pieceSize bytes of a snapshot.
+	timed bool // timed is set while a read deadline is active.
+	piece int  // piece counts the snapshot bytes received since the last multiple of pieceSize.
+	// waited is how long this connection has waited for the current chunk (pieceSize bytes) of an incoming snapshot.
+	waited time.Duration
 	slot   chan struct{} // slot is the semaphore that this connection last acquired to receive a large request.
 	taken  atomic.Bool
 	closed atomic.Bool
 }
 
 func (c *rpcConn) Read(p []byte) (int, error) {
-	// Release the semaphore that limits large requests once such a request is complete. Raft reads again only after it
-	// has responded to the request.
+	// If the previous request was large and is now complete, release its slot in the semaphore for large requests. Raft
+	// calls Read again only after it has responded to that request.
 	if !c.isLarge() {
 		c.releaseSlot()
 	}

@@ -11,16 +11,16 @@ import (
 	"time"
 )
 
-// newScannedPipe returns the two ends of an in-memory connection. Data written to there can be read from here, which
-// validates it as Raft requests.
+// newScannedPipe returns the two ends of an in-memory connection. Data written to the first end can be read from the
+// second end, which validates the data as Raft requests.
 func newScannedPipe(turns *largeRPCSlots) (there net.Conn, here *rpcConn) {
 	there, nc := net.Pipe()
 	return there, &rpcConn{Conn: nc, scan: newScanner(scannedID, func() int64 { return 1 << 20 }),
 		slots: func() chan struct{} { return turns.members }, refuse: func(error) {}}
 }
 
-// TestRequestStopsMidway checks that a connection times out in the middle of a request, but may stay idle between
-// requests.
+// TestRequestStopsMidway checks that a connection times out if the sender stalls in the middle of a request, but may
+// stay idle between requests.
 func TestRequestStopsMidway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, b := range requests(t) {

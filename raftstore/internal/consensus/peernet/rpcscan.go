@@ -131,7 +131,7 @@ func (s *scanner) scan(b []byte) error {
 // value starts scanning a MessagePack value, given its first byte.
 func (s *scanner) value(first byte) error {
 	if s.items++; s.items > maxRPCItems {
-		return fmt.Errorf("%w: more than %d values", errRPC, maxRPCItems)
+		return fmt.Errorf("%w: the request has more than %d MessagePack values", errRPC, maxRPCItems)
 	}
 	if err := s.grow(1); err != nil {
 		return err
@@ -259,7 +259,8 @@ func (s *scanner) key() error {
 	return err
 }
 
-// other skips a value of n bytes that needs no validation. It fails if an ID or a snapshot size was expected.
+// other skips a MessagePack value of n bytes that needs no validation. It fails if the sender's ID or a snapshot size
+// was expected at this position.
 func (s *scanner) other(n int64) error {
 	if s.field != fieldOther {
 		return fmt.Errorf("%w: the sender ID or the snapshot size has the wrong type", errRPC)
@@ -280,7 +281,7 @@ func (s *scanner) container(n int64, isMap bool) error {
 		return fmt.Errorf("%w: an array or map is nested too deeply, or within a scalar field", errRPC)
 	}
 	if n > maxRPCItems {
-		return fmt.Errorf("%w: more than %d values", errRPC, maxRPCItems)
+		return fmt.Errorf("%w: the request has more than %d MessagePack values", errRPC, maxRPCItems)
 	}
 	if isMap {
 		n *= 2

@@ -141,8 +141,8 @@ func (n *Node) mayLead(id serverid.ID, command any) bool {
 	return term > last
 }
 
-// admitsVote forwards a vote request to Raft, unless the sender cannot be a voter. It always returns false, because it
-// arranges for the response itself.
+// admitsVote forwards a vote request to Raft, unless the sender cannot be a voter. It always returns false, which tells
+// the transport that the request has been handled.
 //
 // Raft refuses vote requests until a heartbeat timeout has passed without a leader, except during a leadership
 // transfer. If this node knows that the leader's process has died, admitsVote marks the request as a transfer so that

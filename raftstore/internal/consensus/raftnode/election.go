@@ -49,8 +49,8 @@ const (
 type leaderHealth struct {
 	mu   sync.Mutex
 	gone serverid.ID // gone is the leader whose process is known to have died, or "".
-	// skip signals that this node should campaign without waiting for its staggered delay. It is buffered, so that the
-	// signal is kept if no goroutine is waiting.
+	// skip signals that this node should start an election now, instead of waiting for the delay that staggers the
+	// voters' elections. It is buffered, so that the signal is kept if no goroutine is waiting.
 	skip        chan struct{}
 	campaigning bool      // campaigning is set while this node is requesting pre-votes.
 	campaigned  time.Time // campaigned is when this node last requested votes.
@@ -83,8 +83,8 @@ func (h *leaderHealth) isGone(id serverid.ID) bool {
 	return id != "" && h.gone == id
 }
 
-// skipWait makes this node request pre-votes without waiting for its staggered delay. It is called when another voter
-// campaigns with an older log, and so cannot win.
+// skipWait makes this node request pre-votes immediately, without the delay that staggers the voters' elections. It is
+// called when another voter runs for election with an older log, and so cannot win.
 func (h *leaderHealth) skipWait() {
 	select {
 	case h.skip <- struct{}{}:
@@ -163,8 +163,9 @@ func (h *leaderHealth) noteCampaign(now time.Time) {
 
 // grantPreVote reports whether this node may grant a pre-vote to another node, and records the grant.
 //
-// If first is set, this node has priority over the requester, and refuses while it is campaigning itself. A campaign is
-// considered active for the duration window after its vote requests, because voters need time to persist their votes.
+// The parameter first is true if this node has priority over the requester. This node then refuses while it is running
+// for election itself. Its election counts as running for the given window after it sent its vote requests, because
+// voters need time to persist their votes.
 func (h *leaderHealth) grantPreVote(first bool, window time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -175,8 +176,9 @@ func (h *leaderHealth) grantPreVote(first bool, window time.Duration) bool {
 	return true
 }
 
-// A preVoteTransport wraps the transport so that the pre-votes which Raft starts after an election timeout also yield
-// to rival candidates.
+// A preVoteTransport wraps the transport to intercept the pre-vote requests that the Raft library sends after an
+// election timeout. It lets this node give way to a rival candidate, as in the elections that this package starts
+// itself.
 type preVoteTransport struct {
 	*peernet.Transport
 	health *leaderHealth

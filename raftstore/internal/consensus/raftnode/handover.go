@@ -79,7 +79,7 @@ func (n *Node) handOver(ctx context.Context, to Member) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return errors.New("the successor was not elected in time")
+			return errors.New("the node chosen as the next leader was not elected in time")
 		case <-n.ctx.Done():
 			return ErrStopped
 		}
@@ -153,8 +153,8 @@ func (n *Node) noteLeaderTerm(from serverid.ID, term uint64) {
 	}
 }
 
-// following returns the newest leader that has contacted this node, or "" if there is none. Raft itself may not follow
-// that leader yet.
+// following returns the leader with the highest term that has contacted this node, or "" if there is none. The Raft
+// library may not have processed that leader's request yet.
 func (n *Node) following() serverid.ID {
 	if l := n.newest.Load(); l != nil && l.term > n.raft.CurrentTerm() {
 		return l.id

@@ -45,8 +45,8 @@ type repeats struct {
 	count int
 }
 
-// mute reports whether msg has exceeded its rate limit and must be suppressed. before is the number of times that msg
-// was suppressed in the previous period.
+// mute reports whether msg has exceeded its rate limit and must be suppressed. It also returns how many times msg was
+// suppressed in the previous rate-limit period.
 func (s *sink) mute(msg string) (mute bool, before int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -117,7 +117,8 @@ type Node struct {
 
 	health   leaderHealth
 	leaderAt atomic.Pointer[knownLeader] // leaderAt caches the result of Leader.
-	// newest is the leader of the highest term seen in an incoming request (see following).
+	// newest is the leader with the highest term that has sent this node a request. The method named following reads
+	// it.
 	newest atomic.Pointer[newLeader]
 	// conflict is the latest leader request that contradicted an applied entry (see Conflict).
 	conflict atomic.Pointer[Conflict]

@@ -15,9 +15,9 @@ const proposeTimeout = 5 * time.Second
 // These errors are returned by the wait function of Propose.
 var (
 	// ErrNotProposed means that the entry is not in the log and never will be, so it is safe to retry.
-	ErrNotProposed = errors.New("the entry was not accepted")
+	ErrNotProposed = errors.New("the proposed entry was not added to the Raft log")
 	// ErrLost means that it is unknown whether the entry will be committed.
-	ErrLost = errors.New("the outcome of the entry is unknown")
+	ErrLost = errors.New("it is unknown whether the proposed Raft log entry will be committed")
 )
 
 // Propose submits data as a log entry, and returns once Raft has accepted or refused it. The caller must not modify

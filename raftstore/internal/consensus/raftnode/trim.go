@@ -99,7 +99,7 @@ func (n *Node) TrimTo(ctx context.Context, index uint64) error {
 }
 
 // ErrNotTrimmed is returned by TrimTo when some entries could not be deleted yet. A later retry may succeed.
-var ErrNotTrimmed = errors.New("not all entries could be deleted yet")
+var ErrNotTrimmed = errors.New("some old Raft log entries could not be deleted yet")
 
 // TrimNow takes a snapshot and truncates the log immediately. Unlike the periodic trim, which estimates, it reads the
 // log to determine exactly how many entries to keep. It returns when ctx is done, even if Raft is blocked on a hung
@@ -146,9 +146,9 @@ func (t tail) due(last uint64, grown, step int64) bool {
 	return last > latest.index && (grown-latest.grown >= step || last-latest.index >= logEntries)
 }
 
-// keep returns the index up to which the Raft log can be deleted, so that at least the given number of bytes, or
-// logEntries entries, remain. It considers only the indexes recorded in t. It returns 0 if none of them is old enough,
-// because the log's size before the oldest recorded index is unknown.
+// keep returns the index up to which the Raft log can be deleted. The remaining log must hold at least the given number
+// of bytes, or at least logEntries entries. The result is one of the past log positions recorded in t, or 0 if none of
+// those positions leaves enough of the log.
 func (t *tail) keep(last uint64, grown, bytes int64) uint64 {
 	enough := func(m mark) bool { return grown-m.grown >= bytes || last-m.index >= logEntries }
 	i := 0

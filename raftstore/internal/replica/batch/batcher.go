@@ -49,10 +49,12 @@ const (
 	// large entry during which small operations go first. Both are computed from an entry's latency, which can be huge
 	// if the process was suspended.
 	maxPause = 100 * time.Millisecond
-	// noPauseAfter is how long an operation may be queued before the Batcher stops pausing for the rate limit. Even if
-	// the operation still waits for one pause and two large entries, it completes within a second.
+	// noPauseAfter is how long an operation may be queued before the Batcher stops enforcing its rate limit. The value
+	// lets the operation complete within a second, even if it still has to wait for one rate-limit pause and two large
+	// log entries.
 	noPauseAfter = 500 * time.Millisecond
-	// maxPauseFactor caps a rate-limit pause at this multiple of the previous entry's latency.
+	// maxPauseFactor limits how long the Batcher pauses between log entries to enforce a rate limit. A pause lasts at
+	// most maxPauseFactor times the previous entry's latency.
 	maxPauseFactor = 3
 	// maxDrainPause is the longest pause between log entries while writes are rate limited because disks are nearly
 	// full (see [Admission]). It is well below the queue timeout.
@@ -66,7 +68,7 @@ type Waiter func([]entry.Result, error)
 // An Admission decides which operations may store data while disks are nearly full. Its methods must not block, and
 // must not call the Batcher.
 type Admission interface {
-	// Admit reports whether op, which stores data, may be proposed.
+	// Admit reports whether op, an operation that stores data, may be proposed although disks are nearly full.
 	Admit(op *entry.Op) bool
 	// Rate returns how many bytes per second admitted operations may write. It is positive.
 	Rate() int64
@@ -284,8 +286,8 @@ func (b *Batcher) refuses(ops []entry.Op) bool {
 	return false
 }
 
-// drainPause returns how long to pause after the entry x, so that writes on a nearly full disk stay within
-// Admission.Rate.
+// drainPause returns how long to pause after the log entry x, which needed the duration took to commit. The pause keeps
+// writes to a nearly full disk within the rate limit from Admission.Rate.
 func (b *Batcher) drainPause(x *batch, took time.Duration) time.Duration {
 	if x.admitted == 0 || b.opts.Admission == nil {
 		return 0
@@ -324,8 +326,8 @@ func (b *Batcher) run() {
 	}
 }
 
-// take builds the next entry, or returns a nil x if no entry may be proposed now. late holds the proposals that were
-// dropped from the queues, which the caller must reject.
+// take builds the next log entry, x, which is nil if no entry may be proposed now. The result late holds the proposals
+// that were dropped from the queues, which the caller must reject.
 func (b *Batcher) take() (x *batch, late []*Proposal, closed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -346,9 +348,9 @@ func (b *Batcher) take() (x *batch, late []*Proposal, closed bool) {
 	return x, late, false
 }
 
-// next returns the lane from which an entry may be proposed now, or nil. While another entry is in flight, only a full
-// entry is proposed: each entry costs the nodes as much as dozens of operations, so small entries would slow each other
-// down. The caller must hold b.mu.
+// next returns the queue from which a log entry may be proposed now, or nil. While another entry is in flight, next
+// waits until there are enough operations to fill an entry. Each entry has a fixed cost of dozens of operations, so
+// many small entries would reduce throughput. The caller must hold b.mu.
 func (b *Batcher) next(now time.Time) *lane {
 	small := b.small.First()
 	switch {

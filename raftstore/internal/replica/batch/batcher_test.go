@@ -50,8 +50,8 @@ func (g *gatedProposer) Propose(data []byte, _ ...[]byte) func() ([]entry.Result
 	}
 }
 
-// testOptions returns Options for a Batcher that proposes to g, with at most bytes per entry and inFlight concurrent
-// entries.
+// testOptions returns Options for a Batcher that proposes entries to g. The parameter bytes limits the size of an
+// entry, and inFlight limits the number of concurrent entries.
 func testOptions(g *gatedProposer, bytes, inFlight int) Options {
 	return Options{Raft: g, Timestamp: func() uint64 { return 0 }, Level: func() int { return 0 }, Limit: bytes,
 		LogBytes: 1 << 20, InFlight: inFlight, Observe: func(int, int, time.Duration, time.Duration) {}}
@@ -230,8 +230,8 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// TestLaneIsBounded checks that a lane rejects operations beyond maxWaitingOps, and drops operations that have been
-// queued for longer than queueTimeout.
+// TestLaneIsBounded checks that each of the Batcher's queues (lanes) rejects operations beyond maxWaitingOps, and drops
+// operations that have been queued for longer than queueTimeout.
 func TestLaneIsBounded(t *testing.T) {
 	b := newIdleBatcher(1 << 20)
 	var c resultCounter

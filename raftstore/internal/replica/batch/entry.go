@@ -18,9 +18,9 @@ type batch struct {
 	proposed time.Time
 }
 
-// gather builds a log entry from the proposals at the front of the queue l. It takes as many proposals as fit, and at
-// least one. It skips proposals that have timed out, or that must be refused because disks are nearly full, and returns
-// them in late. x is nil if no proposal remains. The caller must hold b.mu.
+// gather builds the log entry x from as many proposals at the front of the queue l as fit, and at least one. It skips
+// proposals that have timed out, or that must be refused because disks are nearly full, and returns them as its second
+// result. x is nil if no proposal remains. The caller must hold b.mu.
 func (b *Batcher) gather(l *lane, now time.Time) (x *batch, late []*Proposal) {
 	for p := l.First(); p != nil; p = l.First() {
 		if p.count > 0 && now.Sub(p.queuedAt) > queueTimeout || b.refuses(p.ops) {

@@ -29,7 +29,7 @@ const (
 // start begins a delay after an entry has completed, unless the delay is backing off. took is the entry's latency,
 // completed is its number of operations, and waiting is the number of operations already queued.
 func (d *groupCommitDelay) start(now time.Time, took time.Duration, completed, waiting int) {
-	// Wait for the next writes of the clients that were just served, except for the slowest eighth of them.
+	// Delay the next log entry until seven eighths of the clients that were just served have sent their next write.
 	want := waiting + completed - completed/8
 	if d.skip > 0 || completed == 0 || want == 1 {
 		d.skip = max(0, d.skip-1)

@@ -14,8 +14,8 @@ import (
 // entryTime is the latency of one log entry in these tests, on the fake clock.
 const entryTime = 4 * time.Millisecond
 
-// averageWrite runs the workload callers against a Batcher, and returns the average write latency as a multiple of
-// entryTime.
+// averageWrite returns the average latency of writes to a Batcher, as a multiple of entryTime. The function callers
+// starts the simulated clients that do the writing.
 func averageWrite(t *testing.T, callers func(wg *sync.WaitGroup, write func())) float64 {
 	var writes, took atomic.Int64
 	synctest.Test(t, func(t *testing.T) {
@@ -59,9 +59,12 @@ func TestClosedLoopClientsShareEntries(t *testing.T) {
 	}
 }
 
-// TestOpenLoopClientsAreNotDelayed checks that the group commit delay adds at most 5% latency for clients that arrive
-// at random. Without any delay, a write waits for its own entry, plus half an entry if another entry is in flight. At r
-// arrivals per entry time, an entry is in flight for the fraction r/(r+e^-r) of the time.
+// TestOpenLoopClientsAreNotDelayed checks that the group commit delay adds at most 5% latency for clients whose writes
+// arrive at random times.
+//
+// The baseline without any delay is as follows. A write waits for its own log entry to commit, plus half that time if
+// another entry is in flight. If r writes arrive during one commit, an entry is in flight for the fraction r/(r+e^-r)
+// of the time.
 func TestOpenLoopClientsAreNotDelayed(t *testing.T) {
 	for rate, without := range map[float64]float64{0.1: 1.05, 0.5: 1.226, 1: 1.366, 3: 1.492, 30: 1.5} {
 		got := averageWrite(t, func(wg *sync.WaitGroup, write func()) {

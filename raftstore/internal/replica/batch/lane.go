@@ -17,8 +17,9 @@ const (
 	maxWaitingBytes = 256 << 20
 )
 
-// queueTimeout is how long an operation may stay queued before it is rejected. Local clients withdraw their operations
-// at their own deadline. A follower cannot withdraw an operation that it has forwarded, but has given up by this time.
+// queueTimeout is how long an operation may stay queued before it is rejected. It matters for operations that a
+// follower has forwarded: the follower has given up by then, but cannot remove them from the queue. Local clients
+// remove their operations at their own deadlines.
 const queueTimeout = 2 * time.Second
 
 // A Proposal is a group of queued operations that must go into the same log entry. The Batcher does not copy the
@@ -97,8 +98,8 @@ type latencyEWMA struct {
 // minLatency if that is larger.
 const minLatency = time.Millisecond
 
-// observe adds a sample for an entry that completed at now, and whose first operation was queued at began. Samples are
-// capped, so that one slow write barely moves the average; only a series of slow writes does.
+// observe adds the latency of one log entry to the moving average. The latency runs from began, when the entry's first
+// operation was queued, to now. Each sample is capped, so that only a series of slow writes moves the average much.
 func (e *latencyEWMA) observe(began, now time.Time) {
 	if began.Before(e.last) {
 		began = e.last

@@ -33,8 +33,8 @@ func newIdleBatcher(limit int) *Batcher {
 	return &Batcher{small: l, large: l, largeInFlight: true, kick: make(chan struct{}, 1)}
 }
 
-// TestBusyIsRefused checks that an operation is rejected immediately with ErrBusy if its expected wait is too long, and
-// that queued operations and the other lane are unaffected.
+// TestBusyIsRefused checks that an operation is rejected immediately with ErrBusy if its expected wait is too long.
+// Operations that are already queued must be unaffected, and so must the Batcher's other queue.
 func TestBusyIsRefused(t *testing.T) {
 	const entries = 10
 	one := removeOps("a session")
@@ -93,8 +93,9 @@ func fillLane(t *testing.T, b *Batcher, ops []entry.Op) (waiting []*Proposal) {
 	return nil
 }
 
-// TestLaneIsBoundedInBytes checks that each lane limits the bytes it queues, and that withdrawn operations free their
-// share. A limit on the count alone would let large values use many gigabytes.
+// TestLaneIsBoundedInBytes checks that each of the Batcher's queues (lanes) limits the total size of its operations,
+// and that an operation stops counting once it is removed with Withdraw. A limit on the number of operations alone
+// would let large values use many gigabytes.
 func TestLaneIsBoundedInBytes(t *testing.T) {
 	b := newIdleBatcher(1 << 20)
 	var held, want int

@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// reserve checks whether names include a special name that requests or releases a reservation on keys. If so, it
-// acquires or releases the reservation and returns true.
+// reserve handles a client's request to reserve keys, which delays other clients' writes to them, or to release that
+// reservation. Such a request is marked by a special key in names. reserve returns false if names has no such key.
 func (t *Turns) reserve(ctx context.Context, names []state.Name) bool {
 	marked, granted := t.reservations.Request(ctx, func(yield func(reservation.Name) bool) {
 		for _, n := range names {
@@ -22,7 +22,8 @@ func (t *Turns) reserve(ctx context.Context, names []state.Name) bool {
 		}
 	})
 	if granted && t.Settle != nil {
-		// Wait for the writes that were submitted before the reservation, because the holder's read must see them.
+		// A client has just reserved the keys and will read them next. Wait for all earlier writes, so that the read
+		// sees them.
 		t.Settle(ctx)
 	}
 	return marked

@@ -51,8 +51,9 @@ type Turns struct {
 	// Settle, if not nil, waits until all submitted writes have been applied. Take calls it when it grants a lease on a
 	// key without queuing. Otherwise an earlier write could be applied between the lease holder's read and its write.
 	Settle func(context.Context)
-	// Exists, if not nil, reports whether a record exists. It is needed to recognize writes that create or delete keys.
-	// If it is nil, a reservation on a database's set of keys does not delay such writes.
+	// Exists, if not nil, reports whether a record exists. It is used to recognize writes that create or delete keys,
+	// which must wait while a client has reserved a database's whole set of keys. If Exists is nil, such writes do not
+	// wait.
 	Exists func(in state.Space, key []byte) bool
 
 	count atomic.Int64 // count is the total number of elements in all queues. maxTurns limits it.
@@ -76,17 +77,19 @@ type turn struct {
 	owner  serverid.ID
 	names  []recordName
 	atHead int // atHead is the number of this turn's records for which it is first in the queue.
-	// needsSettle is set if the lease was granted without queuing. Take must then wait until earlier writes have been
-	// applied.
-	needsSettle  bool
-	begun        chan struct{} // closed when the turn becomes active
-	timer        *time.Timer   // ends the turn when its lease expires; nil until the turn is active
-	writeArrived bool          // whether the owner's write has arrived and extended the lease
-	done         chan struct{} // closed when the turn has ended
+	// needsSettle is set if the lease was granted without queuing. The Take method must then wait until earlier writes
+	// have been applied.
+	needsSettle bool
+	begun       chan struct{} // closed when the turn becomes active
+	timer       *time.Timer   // ends the turn when its lease expires; nil until the turn is active
+	// writeArrived is set once the node that holds the lease has sent its write, which extends the lease.
+	writeArrived bool
+	done         chan struct{} // done is closed when this lease on the records has ended.
 }
 
-// Take blocks until the node by holds a turn (a short lease) on the named records, ctx is done, or turnWaitTimeout has
-// passed. If names include a reservation marker, Take acquires or releases that reservation instead.
+// Take blocks until the given node holds a turn (a short lease) on the named records, ctx is done, or turnWaitTimeout
+// has passed. If names includes the special key that marks a client's reservation of keys, Take acquires or releases
+// that reservation instead.
 func (t *Turns) Take(ctx context.Context, by serverid.ID, names []state.Name) {
 	if t.reserve(ctx, names) {
 		return
@@ -113,15 +116,16 @@ func (t *Turns) Take(ctx context.Context, by serverid.ID, names []state.Name) {
 	}
 }
 
-// resetLease makes the active turn t expire after d, unless it has already ended. The caller must hold Turns.mu.
+// resetLease makes t, an active lease on records, expire after d, unless it has already ended. The caller must hold
+// Turns.mu.
 func (t *turn) resetLease(d time.Duration) {
 	if t.timer.Stop() {
 		t.timer.Reset(d)
 	}
 }
 
-// enqueue creates a turn (a short lease) for the node by, and appends it to the queue of each named record. It returns
-// nil if that would exceed maxTurns.
+// enqueue creates a turn (a short lease) for the given node, and appends it to the queue of each named record. It
+// returns nil if that would exceed maxTurns.
 func (t *Turns) enqueue(by serverid.ID, names []state.Name) *turn {
 	mine := &turn{owner: by, begun: make(chan struct{}), done: make(chan struct{})}
 	for _, n := range names {
@@ -151,8 +155,8 @@ func (t *Turns) enqueue(by serverid.ID, names []state.Name) *turn {
 	return mine
 }
 
-// begin activates the turn x and starts its lease, provided that x is first in the queue of each of its records. The
-// caller must hold t.mu.
+// begin activates the turn x (a short lease on records), provided that x is first in the queue of each of its records.
+// The caller must hold t.mu.
 func (t *Turns) begin(x *turn) {
 	if x.atHead == len(x.names) && x.timer == nil {
 		close(x.begun)
@@ -160,7 +164,8 @@ func (t *Turns) begin(x *turn) {
 	}
 }
 
-// end removes x from its queues, whether it is active or waiting, and activates the next turns. It is idempotent.
+// end removes the turn x (a short lease on records) from the queue of each of its records, and activates the turns that
+// come next. x may be active or still waiting. end is idempotent.
 func (t *Turns) end(x *turn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -194,9 +199,9 @@ func (t *Turns) endLocked(x *turn) {
 	}
 }
 
-// BlockingTurn is called when the writes ops arrive from the node by. If a conditional write touches a record on which
-// another node holds a turn (a short lease), BlockingTurn returns a channel that is closed when that turn ends.
-// Otherwise it returns nil. It also extends the turns that by holds on the records.
+// BlockingTurn decides whether the writes in ops, sent by the given node, must wait. They must if a conditional write
+// touches a record on which another node holds a turn (a short lease). BlockingTurn then returns a channel that is
+// closed when that turn ends, and otherwise nil. It also extends the sender's own turns on the records.
 //
 // A write that waits will probably fail its version check. If it went first, the write of the turn's owner would fail
 // instead.
@@ -210,7 +215,7 @@ func (t *Turns) BlockingTurn(by serverid.ID, ops []entry.Op) (over <-chan struct
 		queue := t.queues[n]
 		switch {
 		case len(queue) == 0 || queue[0].timer == nil:
-		// Extend the owner's lease only for its first write, so that the lease ends even if no write ever commits.
+		// Extend the lease only for its holder's first write, so that the lease ends even if no write ever commits.
 		case queue[0].owner == by && !queue[0].writeArrived:
 			queue[0].writeArrived = true
 			queue[0].resetLease(commitLease)

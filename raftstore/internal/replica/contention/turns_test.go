@@ -29,7 +29,7 @@ func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var x Turns
 		var mu sync.Mutex
-		got := make(map[serverid.ID]time.Duration) // when each node's Take returned
+		got := make(map[serverid.ID]time.Duration) // got maps each node to the time at which it received its lease.
 		has := func() map[serverid.ID]time.Duration {
 			synctest.Wait()
 			mu.Lock()
@@ -87,7 +87,8 @@ func TestTurns(t *testing.T) {
 }
 
 // TestTurnCoversSlowWrites checks that a turn (a lease on a key) begins only after earlier writes have been applied,
-// and lasts until its owner's write completes, even if both take longer than turnLease.
+// and lasts until its holder's write completes. This must hold even if those writes take longer than the lease
+// duration, turnLease.
 func TestTurnCoversSlowWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slow = 3 * turnLease

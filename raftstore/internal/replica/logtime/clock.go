@@ -80,11 +80,11 @@ func (c *Clock) forward(stamp uint64, now time.Time) {
 	}
 }
 
-// Follow synchronizes a follower's clock with stamp, the timestamp of its last applied entry, so that the follower can
-// continue the log time if it becomes the leader.
+// Follow synchronizes a follower's clock with stamp, the timestamp of its last applied log entry, so that the follower
+// can continue the cluster's time if it becomes the leader.
 //
-// If stamp is ahead, the clock jumps forward. If stamp is behind, the entry may only have been delayed, so the clock
-// slews back slowly. That is enough to correct drift.
+// If stamp is ahead, the clock jumps forward. If stamp is behind, the entry may only have been delayed, so the clock is
+// adjusted backwards only gradually. That is enough to correct drift.
 func (c *Clock) Follow(stamp uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

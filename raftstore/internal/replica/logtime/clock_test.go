@@ -70,8 +70,8 @@ func TestLeaderClock(t *testing.T) {
 	})
 }
 
-// TestFollowerClock checks that a follower's log clock jumps forward to the leader's timestamps, and slews back slowly
-// if it runs ahead of them.
+// TestFollowerClock checks that a follower's clock jumps forward to the leader's timestamps, and is adjusted backwards
+// only gradually if it runs ahead of them.
 func TestFollowerClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const s, h = time.Second, time.Hour

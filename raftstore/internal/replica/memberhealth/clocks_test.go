@@ -16,7 +16,8 @@ func TestMedianClock(t *testing.T) {
 	const unknown, noon = 1 << 40, 1_700_000_000_000
 	for _, c := range []struct {
 		voters []int // each voter's clock, in seconds after noon
-		want   int   // the median in seconds after noon, or unknown if there is none
+		// want is the expected median, in seconds after noon, or the constant unknown if there is no median.
+		want int
 	}{
 		{nil, unknown},
 		{[]int{7}, 7},

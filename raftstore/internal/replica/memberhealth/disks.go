@@ -18,7 +18,8 @@ import (
 type State struct {
 	Low   bool          // whether the free space is below the disk reserve
 	Write time.Duration // the latency of a write to the Raft log
-	// Drain is how much the node can still write for operations that shrink the data. Append does not encode it.
+	// Drain is the disk space that the node has left for operations that shrink the data. State.Append does not encode
+	// this field.
 	Drain DrainSpace
 }
 
@@ -58,7 +59,8 @@ type Members struct {
 	degradedSince time.Time
 	reports       map[serverid.ID]report
 	isLow         stickyWarning // the warning that this node's disk is nearly full
-	refuses       stickyWarning // the reason why this node, as the leader, refuses new data
+	// refuses holds the warning that explains why this node, as the leader, refuses new data.
+	refuses stickyWarning
 }
 
 // A stickyWarning is a warning that stays active for warningHoldTime after its cause has ended. This prevents flapping:
@@ -145,8 +147,8 @@ func (m *Members) RefusalReason(now time.Time) string {
 }
 
 func (m *Members) lowText() string {
-	// Report the smaller of the two values. available can be less than free, because it accounts for changes that have
-	// yet to be flushed.
+	// Report the smaller of m.free and m.available. m.available can be smaller because it accounts for changes that
+	// have not been flushed to disk yet.
 	free := max(0, min(m.free, m.available))
 	return fmt.Sprintf("the disk is nearly full: %s free, and the reserve is %s", bytesize.Format(free),
 		bytesize.Format(m.reserve))
@@ -180,9 +182,9 @@ func (m *Members) RecordSpace(free, reserve, log, state int64, now time.Time) {
 const (
 	// slowGracePeriod is how long Raft log writes must exceed the latency limit before the disk is reported as slow.
 	slowGracePeriod = 5 * time.Second
-	// degradedDivisor sets the latency at which a leader looks for a successor with a faster disk: the slow-disk limit
-	// divided by degradedDivisor. All clients wait for the leader's disk, and a leadership transfer costs them less
-	// than one such write.
+	// degradedDivisor sets the disk write latency at which a leader tries to transfer leadership to a node with a
+	// faster disk. That latency is the limit for reporting a disk as slow, divided by degradedDivisor. The threshold is
+	// low because all clients wait for the leader's disk, and a transfer delays them less than one slow write.
 	degradedDivisor = 3
 	// degradedGracePeriod is how long the leader's write latency must stay high before it transfers leadership.
 	degradedGracePeriod = 3 * time.Second
@@ -199,8 +201,8 @@ func (m *Members) RecordWriteLatency(write, limit time.Duration, now time.Time) 
 	return m.isSlow(now)
 }
 
-// trackSince maintains *t as the time at which a condition became true. It resets *t to zero while the condition is
-// false.
+// trackSince keeps *t set to the time at which a condition became true. The parameter is holds the condition's current
+// value. While the condition is false, *t is zero.
 func trackSince(t *time.Time, is bool, now time.Time) {
 	switch {
 	case !is:

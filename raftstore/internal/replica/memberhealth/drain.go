@@ -13,7 +13,8 @@ import (
 // shrink the data on a nearly full disk.
 type DrainSpace struct {
 	Bytes int64
-	Known bool // false if the node has no disk reserve, or runs a release that does not report this value
+	// Known is false if the node keeps no reserve of free disk space, or runs a release that does not report Bytes.
+	Known bool
 }
 
 // DrainSpaceSize is the size of an encoded DrainSpace, which is a big-endian uint32 in units of KiB.
@@ -27,7 +28,8 @@ func (s DrainSpace) Append(dst []byte) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(min(max(s.Bytes>>10, 0), math.MaxUint32)))
 }
 
-// ParseDrainSpace decodes the first DrainSpaceSize bytes of b.
+// ParseDrainSpace decodes a DrainSpace, the disk space that a node has left for writes that shrink the data, from the
+// first DrainSpaceSize bytes of b.
 func ParseDrainSpace(b []byte) DrainSpace {
 	return DrainSpace{Bytes: int64(binary.BigEndian.Uint32(b)) << 10, Known: true}
 }
