@@ -19,7 +19,7 @@ package budget
 
 import "errors"
 
-// Allowance is the memory that each request may use even if the budget is exhausted.
+// Allowance is how many bytes of memory each request may use even if the budget is exhausted.
 const Allowance = 64 << 10
 
 var (

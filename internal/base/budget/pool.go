@@ -116,7 +116,7 @@ func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// W is no longer queued, so it was granted its memory just as ctx expired.
+	// The waiter w is no longer in the queue, which means that it got its memory just as ctx expired.
 	if at = slices.Index(p.waiters, w); at < 0 {
 		return nil
 	}

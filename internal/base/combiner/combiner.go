@@ -135,7 +135,7 @@ func (c *Combiner[W]) combine(u *waiter[W], execute func(func() []W) int, onPani
 	batch, updates := []*waiter[W]{u}, []W(nil)
 	n := 0
 	defer func() {
-		if n == 0 { // execute panicked
+		if n == 0 { // n is still 0 only if the execute callback panicked
 			n = len(batch)
 			for _, u := range batch {
 				onPanic(u.update)
@@ -165,8 +165,8 @@ func (l *keyLock[W]) enqueue(u *waiter[W]) {
 	l.mu.Unlock()
 }
 
-// takeCovered removes waiting updates from l's queue and appends them to all. It takes an update only if every lock
-// that the update needs is in held.
+// takeCovered moves waiting updates from l's queue to the end of the slice "all", and returns that slice. It moves an
+// update only if the slice "held" contains every lock that the update needs.
 func (l *keyLock[W]) takeCovered(all []*waiter[W], held []*keyLock[W]) []*waiter[W] {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -79,7 +79,7 @@ type stream struct {
 // A transfer holds the state of one read or write in progress.
 type transfer struct {
 	b   []byte
-	n   int // the number of bytes of b transferred so far
+	n   int // n is how many bytes of the buffer b have been read or written so far.
 	err error
 	try func(fd uintptr) (done bool)
 }

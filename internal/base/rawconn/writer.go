@@ -19,8 +19,8 @@ type Destination interface {
 type Source interface {
 	// Take returns the next bytes to write, or nil if there are none. The bytes must not change until Wrote is called.
 	Take() []byte
-	// Wrote reports that n bytes of the last Take have been written. err is the connection's write error, if any. After
-	// an error, Take must return nil.
+	// Wrote reports that n bytes of the slice most recently returned by Take have been written. err is the connection's
+	// write error, if any. After an error, Take must return nil.
 	Wrote(n int, err error)
 }
 
@@ -36,9 +36,9 @@ type Writer struct {
 	mu      sync.Locker
 	src     Source
 
-	busy    bool // whether a goroutine is writing or has claimed the Writer
+	busy    bool // busy is true while a goroutine is writing, or has reserved the right to write by calling Claim.
 	out     []byte
-	written int // the number of bytes of out written so far
+	written int // written is how many bytes of the buffer w.out have been written so far.
 }
 
 // Init prepares w to write data from src to nc. timeout is the write timeout for each 64 KiB. mu is the lock that w
@@ -48,7 +48,7 @@ func (w *Writer) Init(nc Destination, timeout time.Duration, mu sync.Locker, src
 	w.nonBlocking, _ = nc.(interface{ WriteNow(b []byte) int })
 }
 
-// Busy reports whether a goroutine is writing or has claimed the Writer.
+// Busy reports whether a goroutine is writing, or has reserved the right to write by calling [Writer.Claim].
 func (w *Writer) Busy() bool { return w.busy }
 
 // Claim makes the caller the writing goroutine and returns true, unless another goroutine is already writing. After a
@@ -103,7 +103,8 @@ func (w *Writer) take() bool {
 	return w.out != nil
 }
 
-// wrote reports the result of writing w.out to the Source, and clears w.out.
+// wrote tells the Writer's data source how many bytes of the buffer w.out were written, and passes on the write error
+// err. It then clears w.out.
 func (w *Writer) wrote(err error) {
 	w.src.Wrote(w.written, err)
 	w.out = nil

@@ -32,7 +32,7 @@ func Position(key string) uint64 { return Hash(key) >> (64 - CursorBits) }
 const All = math.MaxInt32
 
 const (
-	// MaxExamined limits the records that one step examines. Writes wait while a step runs.
+	// MaxExamined limits how many records one scan step examines, because writes are blocked while the step runs.
 	MaxExamined = 1 << 20
 	// MaxBytes limits the total [Cost] of the keys that one scan step returns, so that they fit into one response.
 	// MaxBytes and MaxExamined are checked only between hash buckets.

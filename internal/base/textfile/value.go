@@ -154,7 +154,8 @@ func field(line string) (word, rest string, err error) {
 		return line[:at] + value, rest, nil
 	}
 	word = line[:end]
-	if !strings.Contains(word, "/") { // The word is not a file path, so normalizing it is safe.
+	// The word is not a file path, so it is safe to replace its look-alike characters.
+	if !strings.Contains(word, "/") {
 		word = ToASCII(word)
 	} else if what := suspiciousChar(word); what != "" {
 		return "", "", errorf("%s: remove it, or quote the whole path if it is intended", what)

@@ -35,9 +35,10 @@ type batch struct {
 	// readCount counts the batch's separate store reads. The results of different reads may be inconsistent with each
 	// other.
 	readCount     int
-	producedBytes int   // total bytes of the values that the transactions have produced
-	last          bool  // whether the running transaction is the last of the batch
-	failed        error // a store error or errConflict that aborts this attempt
+	producedBytes int  // total bytes of the values that the transactions have produced
+	last          bool // whether the running transaction is the last of the batch
+	// failed is the store error or write conflict (errConflict) that aborts the current try at executing the batch.
+	failed error
 
 	readBytes int // total size in bytes of the values read from the store
 	// written is the total size in bytes of the uncommitted values, including older values kept for rollback.
@@ -46,7 +47,7 @@ type batch struct {
 	charged  int // total bytes charged to the transactions' memory leases
 	charges  []charge
 	payer    *budget.Lease // payer is the running transaction's memory lease, to which new allocations are charged.
-	// dropped is the memory error that made the batch discard the most recently read value, or nil.
+	// dropped is the out-of-memory error that made the batch discard the last value that it read, or nil.
 	dropped error
 }
 
@@ -54,17 +55,19 @@ type batch struct {
 type entry struct {
 	name store.Name
 
-	known   bool          // whether version and ttl have been read from the store
+	known   bool          // known is true once the record's version and TTL have been read from the store.
 	version uint64        // the stored version; 0 if the key does not exist
 	ttl     time.Duration // the stored record's remaining TTL; 0 if it never expires
 
 	// inReadSet is true if a transaction has read the stored record. The commit must then check its version.
 	inReadSet bool
 	current   *wire.Record // the record as transactions see it; nil if the key does not exist
-	hasValue  bool         // whether current includes the value, and not only metadata
-	changed   bool         // whether a transaction of the batch has written or deleted the record
-	changedBy *Txn         // the last transaction that changed the record
-	// saved is the position, counted from 1, of this entry's latest copy in the undo log of the transaction changedBy.
+	// hasValue is true if the field "current" holds the record's value, and false if it holds only metadata.
+	hasValue  bool
+	changed   bool // whether a transaction of the batch has written or deleted the record
+	changedBy *Txn // the last transaction that changed the record
+	// saved locates the latest copy of this entry in the undo log of the last transaction that changed the entry. It is
+	// the copy's index plus 1.
 	saved int
 }
 
@@ -204,7 +207,8 @@ func (b *batch) read(names []store.Name, how store.How) error {
 			b.failed = err
 			break
 		}
-		// Count only reads of new records. Fetching the value of a known version cannot make the batch inconsistent.
+		// Increment readCount only if this read included a record that the batch had not read before. Fetching the
+		// value of an already known version cannot make the batch's data inconsistent.
 		if hasNew {
 			b.readCount++
 		}
@@ -227,9 +231,9 @@ func compareNames(a, b store.Name) int {
 	return 0
 }
 
-// recordRead copies the record r, just read from the store, into the batch's entry e. value says whether the read
-// requested values. If e was read before with a different version, the batch fails with errConflict. A value that
-// exceeds the memory limits is discarded.
+// recordRead copies the record r, just read from the store, into the batch's entry e. The parameter value is true if
+// the read requested values and not only metadata. If e was read before with a different version, the batch fails with
+// errConflict. If r's value exceeds the memory limits, it is discarded.
 func (b *batch) recordRead(e *entry, r *wire.Record, value bool) {
 	if e.known && e.version != r.Version {
 		b.failed = errConflict
@@ -267,8 +271,8 @@ func (b *batch) empty(db uint8, t *Tx) {
 	}
 }
 
-// restore rolls back the change that the undo log element was describes. Usually was is an earlier copy of an entry. If
-// its key is empty, it instead undoes the flush of a database.
+// restore rolls back one change, given as the undo log element "was". Usually that element is an earlier copy of a
+// record's entry. An element with an empty key stands for the flush of a database.
 func (b *batch) restore(was *entry) {
 	if was.name.Key != "" {
 		e := b.entry(was.name)

@@ -28,7 +28,8 @@ type Command interface {
 	// command must be executed alone. It must be fast and have no side effects, because the transaction may be
 	// discarded without being run.
 	Txn() *Txn
-	// OnTxnDone receives the result of the transaction that Txn returned. It is called instead of OnResult or Do.
+	// OnTxnDone receives the result of executing the transaction that the Txn method returned. It is called instead of
+	// OnResult or Do.
 	OnTxnDone(error)
 	// Writes reports whether the command may change records.
 	Writes() bool
@@ -36,13 +37,13 @@ type Command interface {
 	InDoubt() bool
 	// Size returns the size of the response in bytes, or 0 if it is small.
 	Size() int
-	// Own copies the command's data out of the connection's read buffer, which is reused afterwards. Own must call keep
-	// once, with all the slices of that buffer that the command needs; keep returns a concatenated copy. Own returns
-	// the size in bytes of any other memory that the command has allocated for the request.
+	// Own copies the command's data out of the connection's read buffer, which is reused afterwards. It must call the
+	// function keep once, passing every slice of that buffer that the command needs; keep returns a concatenated copy.
+	// Own returns how many bytes of other memory the command has allocated.
 	Own(keep func(parts ...[]byte) []byte) (overhead int)
 
-	// Lease returns the command's memory lease on the budget's Work pool. The response is charged to this lease, and
-	// Free releases it.
+	// Lease returns the command's share of the server's memory budget. The memory of the response is charged to this
+	// lease. The command's Free method releases the lease.
 	Lease() *budget.Lease
 	// Free releases the memory of the command's response, after the response has been sent, discarded or deferred.
 	Free()
@@ -72,8 +73,9 @@ func Dispatch[T any, O interface {
 	c.Begin(j, queue)
 }
 
-// respondNow executes cmd and queues its response on the connection's own goroutine. It returns false if there is no
-// memory for the value that cmd reads; cmd must then wait for memory in the background.
+// respondNow executes cmd synchronously, on the goroutine that reads the connection c, and queues the response. It
+// returns false if the memory budget cannot hold the value that cmd reads. The caller must then run cmd in the
+// background, where cmd can wait for memory.
 func (e *Engine) respondNow(c *serve.Conn, cmd Command, r *store.Request, single bool) bool {
 	ctx := c.NewContext()
 	defer ctx.Cancel()
@@ -117,11 +119,13 @@ type job[T any, O interface {
 	// possibly before its first call of Do has returned.
 	running sync.Mutex
 
-	txn   *Txn // the command as a transaction, for running in a group; nil until needed
+	// txn is the command as a transaction that can share a commit with other pipelined commands. It is nil until
+	// needed.
+	txn   *Txn
 	alone bool // whether the command must not be grouped with other commands
 	// group lists this job and the pipelined jobs that share its commit. It is nil if the job runs alone.
 	group []*job[T, O]
-	names int // the total number of records named by the transactions of group
+	names int // names is the total number of records that the commands in j.group declare that they use.
 }
 
 // Do implements [serve.Request].
@@ -193,8 +197,8 @@ func (j *job[T, O]) handleResult(result store.Result) {
 	}
 }
 
-// prepay transfers the memory for the response, and for its encoded copy, from the command's lease to the connection.
-// It releases the rest of the lease.
+// prepay hands the connection the part of the command's memory lease that covers the response and its encoded copy. It
+// releases the rest of the lease.
 func (j *job[T, O]) prepay() {
 	cmd := O(&j.cmd)
 	j.Prepaid += cmd.Lease().Detach(2 * cmd.Size())

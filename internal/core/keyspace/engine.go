@@ -32,8 +32,10 @@ var (
 // A Txn describes a transaction for [Engine.Do]: the function to run, and the records (keys) that it expects to use.
 type Txn struct {
 	Names []store.Name // the records that Run uses, prefetched in one read
-	Brief bool         // whether Run needs only the metadata of Names, not their values
-	// Reads lists further records to prefetch, which Run rarely writes. Unlike Names, they are not locked.
+	// Brief is true if the Run function needs only the metadata of the records in Names, and not their values.
+	Brief bool
+	// Reads lists additional records to prefetch, which the transaction reads but rarely writes. Unlike the records in
+	// Names, they are not locked.
 	Reads  []store.Name
 	Writes bool // Writes is true if Run may write. Run then holds this node's locks on the keys in Names.
 

@@ -21,8 +21,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A countingStore wraps a store, counts calls of Read and Commit, and delays each by a millisecond. If the hook before
-// is set, it runs at the start of each call.
+// A countingStore wraps a store, counts the calls of Read and Commit, and delays each call by a millisecond. If the
+// field "before" is not nil, that function runs at the start of each call.
 type countingStore struct {
 	store.Keyspace
 	reads, commits atomic.Int64

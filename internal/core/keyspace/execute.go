@@ -60,9 +60,9 @@ func mayFitAlone(err error) bool {
 	return errors.Is(err, ErrTooLarge) || errors.Is(err, ErrNeedsUpgrade) || errors.Is(err, store.ErrFull)
 }
 
-// attempt runs txns in order until the batch is full, commits their changes, and returns the number n of transactions
-// that it ran. The transactions in txns[early:] arrived after the batch's first read. err is errConflict if the batch
-// must be retried.
+// attempt makes one try at executing the batch: it runs txns in order until the batch is full, and commits their
+// changes. It returns the number n of transactions that it ran, and errConflict if the batch must be retried. The
+// parameter early is how many of txns arrived before the batch first read from the store.
 func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 	ctx, cancel := sharedContext(txns)
 	defer cancel()

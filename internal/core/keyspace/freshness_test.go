@@ -59,8 +59,8 @@ func stored(t *testing.T, s store.Keyspace, key string) string {
 }
 
 // joinLate makes a transaction join a batch whose data is already stale, and returns that transaction's error. It
-// pauses a batch that has read the missing key k, and writes k directly to the store. It then submits the transaction
-// that late returns.
+// pauses a batch that has read the missing key "k", and writes "k" directly to the store. It then submits the
+// transaction built by the function parameter "late".
 func joinLate(t *testing.T, e *keyspace.Engine, s *hookedStore, late func() *keyspace.Txn) error {
 	respond := make(chan struct{})
 	s.afterRead = func() { <-respond }

@@ -92,8 +92,8 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 	return slices.DeleteFunc(found, func(f store.Found) bool { return store.IsOwn([]byte(f.Key)) }), next, nil
 }
 
-// Size returns the number of records in database db, excluding the record named by hidden. The transaction is retried
-// if a key is created or deleted before it commits.
+// Size returns the number of records in database db. The parameter hidden names one record that is not counted. The
+// transaction is retried if a key is created or deleted before the transaction commits.
 func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 	b := t.b
 	// Start from the store's key count. Subtract the stored records that are hidden or that the batch has changed. Then

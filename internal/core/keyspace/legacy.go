@@ -27,7 +27,7 @@ func (e *Engine) readLegacy(ctx context.Context, names []store.Name, how store.H
 		switch {
 		case errors.Is(err, wire.NotOK):
 			return
-		// The record is not a string. The first release's Load request can return only strings.
+		// The record is not a Redis string, and the Load request of distcache's first release supports only strings.
 		case errors.Is(err, wire.OtherType):
 			err = ErrNeedsUpgrade
 		}
@@ -44,7 +44,7 @@ func (e *Engine) commitLegacy(ctx context.Context, c *commit) error {
 	for i := range c.parts {
 		r, ok := singleRequest(&c.parts[i])
 		switch {
-		// A legacy store has only database 0, so the other databases are already empty.
+		// A store of the first release has only database 0, so flushing any other database is a no-op.
 		case !ok && c.parts[i].Do == wire.DoEmpty:
 			continue
 		case !ok:

@@ -38,10 +38,11 @@ func (j *job[T, O]) groupTxn() *Txn {
 	return j.txn
 }
 
-// Join implements [serve.Joiner]: it adds the next pipelined request to j's group, if possible.
+// Join implements [serve.Joiner]. If possible, it adds the next pipelined request to the commands that share a commit
+// with j.
 //
 // Join refuses while the server's output buffers are nearly full. A read may then have to be postponed and executed
-// again, which is impossible if it is grouped with a later write.
+// again, which is impossible if it shares a commit with a later write.
 func (j *job[T, O]) Join(request serve.Request) bool {
 	next, ok := request.(*job[T, O])
 	if !ok || !j.Leads || j.Crowded() || j.groupTxn() == nil || next.groupTxn() == nil {
@@ -57,8 +58,9 @@ func (j *job[T, O]) Join(request serve.Request) bool {
 	return true
 }
 
-// doGroup executes and finishes as many jobs of j's group as fit into one commit, and returns the rest to the
-// connection's queue. It returns false if it executed no job; the caller then executes j alone.
+// doGroup executes j and the pipelined commands grouped with it in one commit. Commands that do not fit into the commit
+// go back to the connection's queue. doGroup returns false if it executed no command; the caller must then execute j
+// alone.
 func (j *job[T, O]) doGroup(ctx context.Context) bool {
 	jobs := j.group
 	j.group = nil
@@ -83,9 +85,9 @@ func (j *job[T, O]) doGroup(ctx context.Context) bool {
 	return n > 0
 }
 
-// combine returns one transaction that runs the transactions of jobs in order. It stops early when the batch is full,
-// the responses are large, or a transaction runs out of memory. Each run sets *n to the number of jobs that it
-// completed.
+// combine merges the pipelined commands in jobs into one transaction that runs them in order. That transaction stops
+// early if the commit is full, the responses are large, or a command runs out of memory. Each time it runs, it sets *n
+// to the number of commands completed.
 func combine[T any, O interface {
 	*T
 	Command
@@ -103,7 +105,8 @@ func combine[T any, O interface {
 	}
 	whole.Run = func(tx *Tx) error {
 		b, responses := tx.b, 0
-		// Make Put copy the values that it stores, because later transactions of the group may read them.
+		// Make Tx.Put copy the values that it stores, because later pipelined commands in this transaction may read
+		// those values.
 		b.last = false
 		*n = 0
 		for _, j := range jobs {
@@ -120,8 +123,8 @@ func combine[T any, O interface {
 	return whole
 }
 
-// hasRoom reports whether the connection has output buffer space for the responses of jobs, which total size bytes. If
-// not, the first job is postponed until there is space; see [serve.Call.HasRoom].
+// hasRoom reports whether the connection's output buffer has space for the responses of jobs. The parameter size is
+// their total size in bytes. If there is no space, the first job is postponed until there is; see [serve.Call.HasRoom].
 func hasRoom[T any, O interface {
 	*T
 	Command
@@ -130,7 +133,8 @@ func hasRoom[T any, O interface {
 	return jobs[0].HasRoom(size)
 }
 
-// finishGroup delivers the results of jobs, which were executed in one commit. err is the error of that commit.
+// finishGroup delivers the results of the pipelined commands in jobs, which were executed in one commit. err is the
+// error of that commit.
 func finishGroup[T any, O interface {
 	*T
 	Command

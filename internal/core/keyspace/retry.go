@@ -75,7 +75,8 @@ func (b *batch) reserve(runTime time.Duration) {
 		}
 	}
 	if r.reserved && len(r.names) == before && time.Until(r.expires) > 2*runTime {
-		// Keep the current reservation. The conflict came from a write that was already in flight when it was granted.
+		// Keep the current reservation of the records. The conflict came from a write that was already in flight when
+		// the reservation was granted.
 		return
 	}
 	b.releaseReservation(b.ctx)
@@ -89,9 +90,9 @@ func (b *batch) reserve(runTime time.Duration) {
 	r.reserved, r.expires = err == nil, time.Now().Add(r.lease)
 }
 
-// claimReservation adds the ID (marker) of the batch's reservation to the commit c. The store then knows that c comes
-// from the holder of the reservation, and does not delay it. If the marker would make c too large, the reservation is
-// released instead.
+// claimReservation marks the commit c as coming from the batch that has reserved c's records, so that the store does
+// not delay c. If adding the reservation's ID would make c too large, claimReservation releases the reservation
+// instead.
 func (b *batch) claimReservation(c *commit) {
 	if !b.retry.reserved {
 		return
@@ -106,8 +107,8 @@ func (b *batch) claimReservation(c *commit) {
 	}
 }
 
-// releaseReservation releases the batch's reservation, if it has one. If the request fails, the reservation expires by
-// itself.
+// releaseReservation gives up the batch's exclusive access to its records, if the batch has reserved them. If the
+// release request fails, the reservation expires by itself.
 func (b *batch) releaseReservation(ctx context.Context) {
 	if r := &b.retry; r.reserved {
 		r.reserved = false

@@ -15,7 +15,7 @@ type Tx struct {
 	b     *batch
 	txn   *Txn
 	undo  []entry // the undo log: the state of entries before this Tx changed them
-	marks []int   // the open savepoints, as indexes into undo
+	marks []int   // marks holds, for each open savepoint, its index in the undo log.
 }
 
 // Context returns a context that is done when the transaction times out.
@@ -56,7 +56,8 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 	}
 	if r != nil {
 		next := *r
-		// Copy the value, because later transactions of the batch may read it after this one has reused its buffer.
+		// Copy the value, because the running transaction may reuse its buffer before later transactions of the batch
+		// read the value.
 		if !t.b.last {
 			next.Value = bytes.Clone(r.Value)
 		}
@@ -94,7 +95,7 @@ func (t *Tx) Empty(db uint8) { t.b.empty(db, t) }
 // save appends the current state of e to the undo log.
 func (t *Tx) save(e *entry) {
 	if e.changedBy != t.txn {
-		e.saved = 0 // Reset the position, because it refers to the undo log of another transaction.
+		e.saved = 0 // e.saved is an index into another transaction's undo log, so reset it.
 	}
 	t.undo = append(t.undo, *e)
 	t.b.overhead += undoCost
@@ -117,8 +118,8 @@ func (t *Tx) Keep() {
 		from = t.marks[last-1]
 	}
 	for i := mark; i < len(t.undo); i++ {
-		// Free this intermediate value. The undo log has an earlier value of the same record, and a rollback restores
-		// the earlier value.
+		// Free this undo log element's value, which no rollback can need: a rollback would restore an earlier value of
+		// the same record that is also in the log.
 		if was := &t.undo[i]; was.saved > from {
 			t.b.written -= was.writtenSize()
 			was.current = nil

@@ -21,7 +21,7 @@ func TestMarks(t *testing.T) {
 		err := e.Do(t.Context(), &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) error {
 			now := make(map[string]string)
 			var marks []int
-			var then []map[string]string // the expected contents at each open savepoint
+			var then []map[string]string // the expected records at each open savepoint
 			for i := range 200 {
 				key, last := fmt.Sprint("k", r.IntN(4)), len(marks)-1
 				switch n := r.IntN(12); {

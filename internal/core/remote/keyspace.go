@@ -122,6 +122,6 @@ func (k Keyspace) Count(ctx context.Context) (all [wire.Databases]store.Count, e
 	return all, nil
 }
 
-// newMessage returns a request buffer that holds wire.OnceOverhead spare bytes and has capacity for size bytes of
-// payload.
+// newMessage returns a buffer for a request with size bytes of payload. The buffer starts with wire.OnceOverhead spare
+// bytes, which the sender may overwrite with a header.
 func newMessage(size int) []byte { return make([]byte, wire.OnceOverhead, wire.OnceOverhead+size) }

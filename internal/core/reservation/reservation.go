@@ -73,7 +73,7 @@ func (m Marker) Name() Name {
 	return Name{Key: markerPrefix + m.token + ":" + strconv.FormatInt(m.lease.Milliseconds(), 10)}
 }
 
-// IsMarker reports whether key is the key of a marker.
+// IsMarker reports whether key encodes a reservation [Marker] instead of naming a real record.
 func IsMarker(key string) bool {
 	_, ok := parseMarker(Name{Key: key})
 	return ok
@@ -191,7 +191,8 @@ func (t *Table) find(token string) *reservation {
 	return nil
 }
 
-// grant gives r its records and starts its expiry timer. It returns false if r was released while it was waiting.
+// grant gives the reservation r exclusive access to its records, and starts a timer that ends the reservation after the
+// duration lease. It returns false if r was released while it was waiting.
 func (t *Table) grant(r *reservation, lease time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

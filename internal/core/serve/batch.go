@@ -10,14 +10,15 @@ import (
 // requests of a batch have different keys, and the same value in the field Call.Batch.
 type Batched interface {
 	Request
-	// DoBatch executes the two or more requests in all together. A worker goroutine calls it on the first request,
-	// instead of Do. It returns the requests that it did not execute, which are then executed individually. ctx may be
-	// canceled when the last request of all finishes.
+	// DoBatch executes a batch of two or more requests together. A worker goroutine calls DoBatch on the first request
+	// of the batch, instead of Do. DoBatch returns the requests that it did not execute, which are then executed
+	// individually. ctx may be canceled when the last request of the batch finishes.
 	DoBatch(ctx context.Context, all []Request) (left []Request)
 }
 
 const (
-	// BatchKinds is the number of kinds of batch, and so the maximum value of Call.Batch.
+	// BatchKinds is how many separate batches of requests a connection can collect at once. A request selects one of
+	// them by setting Call.Batch to a number from 1 to BatchKinds.
 	BatchKinds = 3
 	// batchCost is the overhead in bytes that each request adds to the size of its batch. It is higher than any store's
 	// own overhead per request. So a batch that the server considers small (up to fair.Large bytes) is also small for
@@ -32,7 +33,8 @@ type batch struct {
 	bytes    int
 }
 
-// addToBatch adds call to the connection's pending batch of the same kind. If that batch is full, it is started first.
+// addToBatch adds the request k to the connection's pending batch of the kind k.Batch. If that batch is full,
+// addToBatch first starts executing it.
 func (c *Conn) addToBatch(k *Call) {
 	b, bytes := &c.batches[k.Batch-1], len(*k.kept)+batchCost
 	if b.bytes+bytes > fair.Large {
@@ -41,8 +43,9 @@ func (c *Conn) addToBatch(k *Call) {
 	b.requests, b.bytes = append(b.requests, k.request), b.bytes+bytes
 }
 
-// startPending hands the connection's pending batches, and any request delayed by Call.Leads, to workers. The reading
-// goroutine must call it before it blocks.
+// startPending starts, on worker goroutines, the requests that the connection has parsed but held back so that they
+// could execute together with later requests. The goroutine that reads the connection must call startPending before it
+// blocks.
 func (c *Conn) startPending() {
 	for i := range c.batches {
 		c.batches[i].begin()

@@ -43,8 +43,8 @@ type failure struct{ Request }
 
 func (f failure) AppendAnswer(dst []byte) []byte { return f.AppendFailure(dst) }
 
-// A Call holds the connection's bookkeeping for one request in flight. The fields from responded onward are guarded by
-// the connection's mu.
+// A Call holds the connection's bookkeeping for one request in flight. The field "responded" and all fields after it
+// are guarded by Conn.mu.
 type Call struct {
 	// Waits indicates that Request.Do may block. The request then runs on a worker even if Config.Inline is set. Set it
 	// before Begin.
@@ -52,11 +52,11 @@ type Call struct {
 	// ExtraTimeout is added to RequestTimeout for a blocking request, which waits for another client's write. Set it
 	// before Begin.
 	ExtraTimeout time.Duration
-	// Batch selects the kind of batch, from 1 to BatchKinds, in which a [Batched] request executes. Zero disables
-	// batching. Set it before Begin.
+	// Batch selects which of the connection's batches a [Batched] request joins, from 1 to BatchKinds. Zero disables
+	// batching. Set Batch before calling Conn.Begin.
 	Batch uint8
-	// Leads makes the server delay this request until it has parsed the other requests that arrived at the same time.
-	// They can then execute together with it; see [Joiner]. Set it before Begin.
+	// Leads makes the server delay this request until the other requests that arrived at the same time have been
+	// parsed, so that all of them can execute together; see [Joiner]. Set Leads before calling Conn.Begin.
 	Leads bool
 	// Overhead is the memory, in bytes, that the request holds in addition to the copy made by Keep. It counts toward
 	// Limits.MaxHeld. Set it before Begin.
@@ -68,7 +68,7 @@ type Call struct {
 
 	c       *Conn
 	request Request
-	kept    *[]byte // the request bytes copied by Keep
+	kept    *[]byte // kept holds the request's bytes, which Call.Keep copied out of the read buffer.
 	key     uint64  // key is the ordering key. Requests with the same key execute one after another.
 	ctx     Context
 
@@ -78,9 +78,9 @@ type Call struct {
 	// deadlinePaused is true while the request cannot time out. That is the case while it waits for an earlier request
 	// with the same key, or for its client to read responses.
 	deadlinePaused bool
-	// joined is true if the next request with the same key (follower) executes together with this request.
+	// joined is true if this request executes together with the next request that has the same ordering key.
 	joined   bool
-	size     int // the response size in bytes, as passed to HasRoom
+	size     int // size is the size in bytes of the request's response, as passed to Call.HasRoom.
 	reserved int // bytes of output buffer reserved for the response
 	// prepays is true if the memory for the response comes from the server's memory budget. Such a request may run
 	// without reserved output buffer space, once all earlier responses have been written.
@@ -104,8 +104,8 @@ type calls struct {
 	// lastProgress is when a request last finished before its deadline, or the client last resumed reading. Request
 	// timeouts restart from this time. It is zero unless Config.Ordered is set.
 	lastProgress time.Time
-	begun        int // the number of requests begun so far
-	open         int // the number of requests in list
+	begun        int // begun is how many requests have been started on the connection so far.
+	open         int // open is the number of requests in flight on the connection.
 	held         int // bytes of memory held by unfinished requests
 
 	deferred []*Call // requests waiting for output buffer space, oldest first; see HasRoom
@@ -237,9 +237,9 @@ func (call *Call) execute(onWorker bool) {
 	}
 }
 
-// joinFollowers groups call with the requests that are queued behind it under the same key. It offers them to the Join
-// method of call's request, and stops at the first refusal. It returns the last request of the group, which has the
-// latest deadline.
+// joinFollowers groups call with the requests queued behind it that have the same ordering key, so that they execute
+// together. It offers each to [Joiner.Join] and stops at the first refusal. It returns the last request of the group,
+// which has the latest deadline.
 func (call *Call) joinFollowers() (last *Call) {
 	j, ok := call.request.(Joiner)
 	if !ok {
@@ -345,8 +345,8 @@ func (c *Conn) reserve(k *Call) bool {
 	}
 }
 
-// isDue reports whether the client is now waiting for the response to the request k, because all available responses
-// have been written. The caller holds c.mu.
+// isDue reports whether the response to the request k is the next response that the client needs, with no other
+// response buffered or being written. The caller holds c.mu.
 func (c *Conn) isDue(k *Call) bool {
 	switch {
 	case c.out.buf != nil || c.out.writing != nil:
@@ -414,7 +414,7 @@ func (call *Call) finish(a Answer) {
 	after := call.follower
 	switch {
 	case call.joined:
-		after = nil // Do not start the next request: it executes together with this request, so it has already started.
+		after = nil // The next request executes together with this request, so do not start it again.
 	case after == nil:
 		delete(c.calls.tails, call.key)
 	}

@@ -82,8 +82,8 @@ type Conn struct {
 	// batches holds the parsed requests that will be started together, by kind of batch. Only the reading goroutine
 	// accesses it.
 	batches [BatchKinds]batch
-	// leader is a request that is held back so that later pipelined requests can join it, or nil. Only the reading
-	// goroutine accesses it.
+	// leader is a request whose start is delayed so that later pipelined requests can execute together with it. It is
+	// nil if there is no such request. Only the goroutine that reads the connection accesses this field.
 	leader   *Call
 	closed   chan struct{} // closed when the connection has been closed
 	readDone atomic.Bool   // set when no more requests will be read
@@ -105,9 +105,9 @@ type Conn struct {
 // ForMany marks the connection as carrying the requests of many clients, as a proxy's connection does. Call it from
 // Session.Next.
 //
-// The connection may then have a sixteenth of Limits.MaxRequests in flight, so that slow requests do not block the
-// others. The limit is no higher because a Raft follower can forward only a quarter of MaxRequests to the leader, and
-// reads need that capacity too.
+// Such a connection may have up to Limits.MaxRequests/16 requests in flight, so that one client's slow requests do not
+// block the other clients. A higher limit could exhaust a Raft follower's capacity for forwarding reads and writes to
+// the leader, which is MaxRequests/4.
 func (c *Conn) ForMany() { c.multiplexed = true }
 
 // Addrs returns the connection's remote (client) and local addresses.
@@ -323,15 +323,15 @@ const minOpenRequests = 4
 func (c *Conn) maxOpenRequests() int {
 	l := &c.s.cfg.Limits
 	switch open := c.s.counters.inFlight.Load(); {
-	// Accept no requests while the client has a large backlog of unread responses. A single large value stays below
-	// this threshold.
+	// Accept no more requests while the client has a large backlog of unread responses. The threshold is high enough
+	// that one large response does not reach it.
 	case !c.s.cfg.Ordered && c.out.size > 2*maxConnBuffer:
 		return 0
 	// A proxy's connection gets a higher limit, but only under light load, to leave capacity for other connections.
 	case c.multiplexed && open < int64(l.MaxRequests/8):
 		return max(l.MaxInFlight, l.MaxRequests/16)
-	// The server is half full. Lower the limit, because requests on an ordered connection may stay open until the
-	// client reads its responses.
+	// Half of the server's MaxRequests are in flight. Lower this connection's limit, because a connection that responds
+	// in request order may keep its requests in flight until the client reads the responses.
 	case c.s.cfg.Ordered && open >= int64(l.MaxRequests/2):
 		return min(l.MaxInFlight, max(minOpenRequests, l.MaxRequests/2/l.MaxConns))
 	default:
@@ -399,8 +399,8 @@ func (c *Conn) readError(err error) error {
 	return err
 }
 
-// finish handles the end of the connection's read loop; why is the error that stopped the loop. finish counts and logs
-// that error, and then waits until all pending responses have been written.
+// finish handles the end of the connection's read loop. It logs the error that stopped the loop and counts it in the
+// statistics, and then waits until all pending responses have been written.
 func (c *Conn) finish(why error) {
 	c.readDone.Store(true)
 	n, s := &c.s.counters, c.s
@@ -441,7 +441,7 @@ func (c *Conn) finish(why error) {
 	}
 }
 
-// logClosed logs a rate-limited warning that the server is closing the connection for the reason why.
+// logClosed logs a rate-limited warning that the server is closing the connection because of the given error.
 func (c *Conn) logClosed(why error, more ...any) {
 	c.s.badPeerLog.Warn("connection closed", append([]any{"remote", remoteName(c.nc), "reason", why}, more...)...)
 }

@@ -10,8 +10,8 @@ import (
 // request finishes. It allocates no timer and no channel unless Done is called.
 type Context struct {
 	deadline time.Time
-	// watched is true if the connection's timer expires this context at its deadline. Otherwise Done starts a timer of
-	// its own.
+	// watched is true if the connection's shared timer cancels this context at its deadline. If watched is false, the
+	// Done method starts a separate timer.
 	watched bool
 
 	mu    sync.Mutex

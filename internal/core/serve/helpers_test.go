@@ -26,10 +26,10 @@ const maxLine = 1 << 20
 //
 //	say TEXT    responds with TEXT immediately
 //	do KEY      responds when the test calls job.complete
-//	load KEY    like do, but is executed again if the response does not fit the output buffer
-//	hush KEY    like do, but has no response
-//	wait KEY    like do, but blocks a worker even if the server is inline
-//	last KEY    like do, but starts after all earlier requests have their responses
+//	load KEY    like "do", but is executed again if the response does not fit the output buffer
+//	hush KEY    like "do", but has no response
+//	wait KEY    like "do", but blocks a worker even with Config.Inline
+//	last KEY    like "do", but starts after all earlier requests have their responses
 //	drain       responds with "drained" after all earlier requests have their responses
 //	quit        closes the connection without a response
 type lines struct {

@@ -24,10 +24,11 @@ var readBuffers = sync.Pool{New: func() any { return new([readBuffer]byte) }}
 type inbox struct {
 	// small is the pooled array that backs buf, or nil if buf has grown beyond its initial size.
 	small *[readBuffer]byte
-	// large is the size of buf in bytes if buf has grown and counts toward Limits.MaxHeld. Otherwise it is 0.
+	// large is the size in bytes of the read buffer if the buffer has grown beyond its initial size and counts toward
+	// Limits.MaxHeld. Otherwise large is 0.
 	large int
-	// borrowed is the memory, in bytes, taken from the memory budget's Input pool for buf. Borrowed memory is not
-	// counted in large.
+	// borrowed is how many bytes of the read buffer were taken from the server's shared memory budget. These bytes do
+	// not count toward Limits.MaxHeld.
 	borrowed   int
 	buf        []byte
 	from, to   int
@@ -133,7 +134,8 @@ func (in *inbox) grow(c *Conn) error {
 func (in *inbox) move(c *Conn, size int) {
 	grown := make([]byte, size)
 	to := copy(grown, in.bytes())
-	// The caller has already accounted for the old buffer, so keep release from subtracting its size again.
+	// The caller has already subtracted the old buffer from the memory counter. Clear in.large so that in.release does
+	// not subtract it again.
 	in.large = 0
 	in.release(c)
 	in.buf, in.to, in.large = grown, to, size

@@ -677,7 +677,7 @@ func TestSmallResponseOvertakesLarge(t *testing.T) {
 		const first = 700_000
 		p := &peer{t, dialPipe(s)}
 		jobs := []*job{ask(p), ask(p), ask(p), ask(p)}
-		answer(jobs[0], first) // this response is now blocked in a write
+		answer(jobs[0], first) // the server blocks writing this response, because the client is not reading
 		answer(jobs[1], first)
 		for range others {
 			nc := dialPipe(s)

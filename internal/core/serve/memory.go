@@ -27,7 +27,7 @@ const maxPaid = 32 << 20
 func NewBudget(l Limits) *budget.Budget {
 	const (
 		factor    = 5
-		minBudget = 40 << 20 // enough to store and read the largest value
+		minBudget = 40 << 20 // minBudget is enough memory to store and read a value of the maximum size.
 	)
 	if l.MaxUntaken <= 0 {
 		l.MaxUntaken = defaultMaxUntaken
@@ -62,8 +62,9 @@ func (c *Conn) Starved() bool { return c.in.starved }
 // request before the next read.
 var errStarved = errors.New("not enough memory to receive the request")
 
-// awaitInput waits for memory from the budget's Input pool, and then grows the read buffer to the maximum request size.
-// It returns errStarved after the first timeout, and errReadBufferLimit after the second.
+// awaitInput grows the read buffer to the maximum request size, after waiting for that memory from the server's memory
+// budget. If the wait times out, it returns errStarved. If a second wait for the same request also times out, it
+// returns errReadBufferLimit.
 func (in *inbox) awaitInput(c *Conn) error {
 	s := c.s
 	// Do not wait if there is no memory budget. Also do not wait during a blocking command such as BLPOP, which could
@@ -135,7 +136,8 @@ func (c *Conn) AnswerPrepaid(a Answer, prepaid int) {
 	}
 }
 
-// refund returns *prepaid bytes to the budget's Work pool and sets *prepaid to 0.
+// refund returns *prepaid bytes, which were taken in advance for a response, to the server's memory budget. It then
+// sets *prepaid to 0.
 func (s *Server) refund(prepaid *int) {
 	if *prepaid > 0 {
 		s.budget.Work.Give(*prepaid)
@@ -143,9 +145,8 @@ func (s *Server) refund(prepaid *int) {
 	}
 }
 
-// keepPaid tries to count n bytes of buffered responses against the shared memory budget (its Work pool), instead of
-// against the output buffer limit. It returns false if n is 0 or the connection would hold too much of the budget. The
-// caller holds c.mu.
+// keepPaid tries to charge n bytes of buffered responses to the shared memory budget instead of to the output buffer
+// limit. It returns false if n is 0 or the connection would hold too much of the budget. The caller holds c.mu.
 func (c *Conn) keepPaid(n int) bool {
 	if n == 0 || c.out.paid > 0 && c.out.paid+n > min(maxPaid, c.s.budget.Work.Limit()/4) {
 		return false

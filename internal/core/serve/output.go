@@ -71,8 +71,8 @@ func (o *outbox) add(answers *[]byte) {
 // later responses, at the latest when the connection waits for more input.
 func (c *Conn) Answer(a Answer) { c.AnswerPrepaid(a, 0) }
 
-// respond queues a as the response to the request k, unless k already has a response. With Config.Ordered, it holds the
-// response back until all earlier requests have theirs. The caller holds c.mu.
+// respond queues the response a for the request k, unless k already has a response. With Config.Ordered, it holds the
+// response back until all earlier requests have their responses. The caller holds c.mu.
 func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 	if k.responded || c.broken != nil {
 		c.s.refund(&prepaid)
@@ -179,9 +179,9 @@ func (c *Conn) flushLocked() {
 	}
 }
 
-// flushSoon makes sure that the queued responses get written. mayWait says whether the calling goroutine may block on a
-// slow client. While other requests of the connection are in flight, a worker does the writing, because a store often
-// completes many requests at once and their responses can share one write.
+// flushSoon arranges for the queued responses to be written. If mayWait is true, the calling goroutine may do the write
+// itself and block on a slow client. If the connection has other requests in flight, a worker goroutine writes instead,
+// so that responses that become ready together share one write.
 func (c *Conn) flushSoon(mayWait bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,7 +13,8 @@ import (
 
 // A watch is the state of a connection that is suspended by a blocking request.
 type watch struct {
-	// wanted is true if the session has asked to suspend the connection. Only the reading goroutine accesses it.
+	// wanted is true if the protocol handler has called Conn.Suspend. Only the goroutine that reads the connection
+	// accesses this field.
 	wanted bool
 	// reading is true while the suspended connection is being read to detect a disconnect. It is guarded by Conn.mu.
 	reading    bool

@@ -19,7 +19,8 @@ type workers struct {
 
 	mu   sync.Mutex
 	idle []*worker
-	// unused is the number of workers that have stayed idle since the last call of trim. The next call stops them.
+	// unused is the number of workers that have stayed idle since the last call of the trim method. The next call of
+	// trim stops that many workers.
 	unused int
 	timer  *time.Timer
 	armed  bool
@@ -28,8 +29,8 @@ type workers struct {
 
 type worker struct{ tasks chan task }
 
-// run starts t on an idle or new worker, and does not wait for t. After close, t runs on an untracked goroutine; that
-// happens only for late store results whose connections are already closed.
+// run starts the task t on an idle or new worker, and does not wait for t. If the pool has been closed, t runs on an
+// untracked goroutine. That happens only for store results that arrive after their connection has closed.
 func (p *workers) run(t task) {
 	p.mu.Lock()
 	if p.closed {
@@ -82,7 +83,7 @@ func (p *workers) park(w *worker) bool {
 	return true
 }
 
-// trim stops the workers that have been idle since the previous trim.
+// trim stops the workers that have stayed idle since the previous call of trim.
 func (p *workers) trim() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -54,7 +54,8 @@ func TestFloodingConnectionYields(t *testing.T) {
 	for range turns {
 		runtime.Gosched()
 	}
-	// Expect at most about two runs of yieldInterval requests per scheduler round, plus 64 KiB of read-ahead.
+	// The connection should yield the CPU after every yieldInterval requests. Allow twice that many requests per
+	// runtime.Gosched call above, plus a margin for input that was read ahead.
 	if requests := (read.Load() - before) / int64(len(request)); requests > 2*turns*yieldInterval+1<<16 {
 		t.Errorf("the connection read %d requests in %d scheduler rounds: it does not yield", requests, turns)
 	}

@@ -22,9 +22,9 @@ import (
 // The key starts with store.OwnPrefix, so Redis and memcached clients cannot access it.
 const KeySet = internalkey.Prefix + "key-set"
 
-// ChangesKeySet reports whether the operation do creates or deletes a key. exists says whether the operation's key
-// currently exists. Such an operation must wait while another transaction has reserved KeySet; a plain overwrite need
-// not wait.
+// ChangesKeySet reports whether a commit operation of the kind "do" creates or deletes a key. The parameter exists is
+// true if the operation's key currently exists. An operation that creates or deletes a key must wait while another
+// transaction has reserved KeySet; a plain overwrite need not wait.
 func ChangesKeySet(do wire.Do, exists bool) bool {
 	return do == wire.DoEmpty || do == wire.DoStore && !exists || do == wire.DoErase && exists
 }

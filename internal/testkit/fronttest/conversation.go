@@ -32,7 +32,8 @@ type Conversation struct {
 	reason       string
 }
 
-// A Partner sends the requests of c to one server, and returns the responses as newline-terminated lines.
+// A Partner replays a test conversation against one server: it sends the requests of c, and returns the responses as
+// newline-terminated lines.
 type Partner func(t *testing.T, c *Conversation) string
 
 // Recorded runs a test that calls [Compare]. Some responses contain a TTL, so the test runs on the fake clock of a
@@ -56,11 +57,12 @@ var recordedAt = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 // Recording reports whether the flag -record is set. Only then does [Compare] need a real Redis or memcached server.
 func Recording() bool { return *record }
 
-// Compare checks that our servers respond like the reference server (real Redis or memcached). It replays every
-// conversation in file against each server in ours, and compares the responses with the recorded ones. The reason for
-// each intended difference must appear in the text docs.
+// Compare checks that distcache responds like the reference server (real Redis or memcached). It replays every
+// conversation in file against each server in the parameter "ours", and compares the responses with the recorded
+// responses. Each intended difference must be explained in the documentation text docs.
 //
-// With the flag -record, Compare first records new responses from the reference server theirs, unless theirs is nil.
+// With the flag -record, Compare first records new responses from the reference server, which is the parameter
+// "theirs", unless that is nil.
 func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 	t.Helper()
 	docs = strings.Join(strings.Fields(docs), " ") // ignore line breaks

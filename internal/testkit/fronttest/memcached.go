@@ -36,8 +36,8 @@ func (v *Versions) number(version string) string {
 	return fmt.Sprint("v", len(*v))
 }
 
-// Memcached returns a Partner for the memcached server at addr. The Partner deletes all records before each
-// conversation. If slowly is true, it sends the requests one byte at a time.
+// Memcached returns a [Partner], a function that replays test conversations, for the memcached server at addr. The
+// Partner deletes all records before each conversation. If slowly is true, it sends the requests one byte at a time.
 func Memcached(addr string, codec Codec, slowly bool) Partner {
 	return func(t *testing.T, c *Conversation) string { return converseMemcached(t, c, addr, codec, slowly) }
 }
@@ -87,7 +87,8 @@ func converseMemcached(t *testing.T, c *Conversation, addr string, codec Codec, 
 	for {
 		n, err := p.Read(b)
 		if got = append(got, b[:n]...); err != nil {
-			// The server has closed the connection. That is a reset instead of EOF if it did not read all requests.
+			// The server has closed the connection. The read fails with a connection reset instead of EOF if the server
+			// left requests unread.
 			break
 		}
 	}
@@ -160,8 +161,8 @@ func (Binary) Request(line string) string {
 		case "v":
 			value = Unquote(arg)
 		case "cas":
-			// The request's opaque field is derived from the length of the line. Count the CAS value as one digit, so
-			// that the field is the same for every server.
+			// The opaque field of the request header is derived from the length of the conversation line. CAS values
+			// differ between servers, so adjust the field as if the CAS value had one digit.
 			h[15] -= byte(len(arg) - 1)
 			n, _ := strconv.ParseUint(arg, 10, 64)
 			binary.BigEndian.PutUint64(h[16:], n)

@@ -38,7 +38,8 @@ func Redis(addr, password string, slowly bool) Partner {
 		for {
 			n, err := p.Read(b)
 			if got = append(got, b[:n]...); err != nil {
-				// The server has closed the connection. That is a reset instead of EOF if it did not read all requests.
+				// The server has closed the connection. The read fails with a connection reset instead of EOF if the
+				// server left requests unread.
 				break
 			}
 		}
@@ -51,8 +52,8 @@ func Redis(addr, password string, slowly bool) Partner {
 	}
 }
 
-// RealRedis starts redis-server with the given password and returns a Partner for it. It returns nil without the flag
-// -record, or if redis-server is not installed.
+// RealRedis starts redis-server with the given password, and returns a function that replays test conversations against
+// it. It returns nil if the test flag -record is not set or redis-server is not installed.
 func RealRedis(t *testing.T, password string) Partner {
 	t.Helper()
 	if !Recording() {

@@ -18,7 +18,8 @@ type Remote struct {
 	store.Keyspace              // the underlying store; calls through this field have no latency
 	Requests       atomic.Int64 // the number of requests so far
 
-	// Before, if not nil, is called before each request with whether it is a write. An error fails the request.
+	// Before, if not nil, is called before each request. Its argument is true for a write. If Before returns an error,
+	// the request fails with that error.
 	Before func(write bool) error
 }
 
@@ -83,7 +84,7 @@ func (r *Remote) Commit(ctx context.Context, parts []wire.Part) (uint64, error) 
 	return r.Keyspace.Commit(ctx, parts)
 }
 
-// A Server is a Redis or memcached front end.
+// A Server is a Redis or memcached protocol server under test.
 type Server interface {
 	Serve(net.Listener) error
 	Close() error

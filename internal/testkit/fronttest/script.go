@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A scriptedConn is a fake server-side connection. Reads return the bytes of in, at most piece bytes at a time, and
-// writes are collected in out.
+// A scriptedConn is a fake server-side connection. Read returns the bytes of the field "in", and the field "piece"
+// limits how many each call returns. Write appends to the field "out".
 type scriptedConn struct {
 	net.Conn // nil: scriptedConn implements every method that the server calls
 	in       []byte
@@ -16,8 +16,9 @@ type scriptedConn struct {
 	out      bytes.Buffer
 }
 
-// Answers returns everything that the server s writes to a client that sends in and then closes the connection. The
-// server receives at most piece bytes per read.
+// Answers simulates a client that sends the bytes of the parameter "in" to the server s and then disconnects. It
+// returns everything that the server wrote in response. The parameter "piece" is the maximum number of bytes that the
+// server receives per read.
 func Answers(s interface{ ServeConn(net.Conn) error }, in []byte, piece int) []byte {
 	c := &scriptedConn{in: in, piece: piece}
 	_ = s.ServeConn(c) // the error is nil unless the server has been closed

@@ -156,15 +156,16 @@ func (a async) Start(r *store.Request, deadline time.Time, done store.Completion
 	callBack(a.Slow, r, deadline, done)
 }
 
-// SlowlyInBubble is like [Slowly], but runs each subtest in a [testutil.Bubble]. Use it to test timeouts.
+// SlowlyInBubble runs test twice with a store whose timing the test controls, like [Slowly], but on the fake clock of a
+// [testutil.Bubble]. Use it to test timeouts.
 func SlowlyInBubble(t *testing.T, test func(t *testing.T, s *Slow, as store.Records)) {
 	testutil.RunBubble(t, "waiting", func(t *testing.T) { s := NewSlow(t); test(t, s, s) })
 	testutil.RunBubble(t, "async", func(t *testing.T) { s := NewSlow(t); test(t, s, async{s}) })
 }
 
-// Slowly runs test twice, with a store whose timing the test controls: once as a blocking store and once as an
-// asynchronous store. test receives that store in two forms. s controls the calls, and as is the store to give to the
-// server.
+// Slowly runs test twice with a store whose timing the test controls: once as a blocking store and once as an
+// asynchronous store. The test function uses its parameter s to control the store's calls, and passes its parameter
+// "as", a view of the same store, to the server.
 func Slowly(t *testing.T, test func(t *testing.T, s *Slow, as store.Records)) {
 	t.Run("waiting", func(t *testing.T) { s := NewSlow(t); test(t, s, s) })
 	t.Run("async", func(t *testing.T) { s := NewSlow(t); test(t, s, async{s}) })

@@ -23,9 +23,10 @@ import (
 type Accounts struct {
 	DB uint8 // database that holds the accounts
 
-	mu       sync.Mutex
-	last     uint64          // highest counter value of any acknowledged transfer
-	moves    map[uint64]bool // counter values of all acknowledged transfers
+	mu sync.Mutex
+	// last is the highest value of the transfer counter that an acknowledged transfer has written.
+	last     uint64
+	moves    map[uint64]bool // moves holds the value of the transfer counter after each acknowledged transfer.
 	replaced bool            // replaced is true once a backup has been restored, which may have undone transfers.
 }
 
@@ -54,8 +55,8 @@ func (a *Accounts) all() []store.Name {
 	return a.names(numbers...)
 }
 
-// Replaced must be called before a backup is restored. A restore may undo transfers, so afterward only the sum of the
-// accounts is checked.
+// Replaced tells a that a backup is about to be restored, and must be called before the restore. A restore may undo
+// transfers, so afterward only the sum of the account balances is checked.
 func (a *Accounts) Replaced() {
 	a.mu.Lock()
 	a.replaced = true

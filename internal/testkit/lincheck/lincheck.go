@@ -32,7 +32,7 @@ type Op struct {
 	// unknown.
 	Timeout   time.Duration
 	Call, Ret time.Duration // start and return times, on a clock that all clients share
-	By        string        // names of the client and the node, for failure messages
+	By        string        // By names the client that made the call and the node that it used, for failure messages.
 
 	Cond    wire.Condition // Cond is what must hold for a STORE or ERASE to succeed, such as a required version.
 	Keep    bool           // Keep is true if a STORE keeps the record's existing expiry time.
@@ -47,8 +47,8 @@ type Op struct {
 	// was taken.
 	Since, Until time.Duration
 
-	// List, if not 0, identifies calls that were sent in one request. They have the same Call time and must take effect
-	// in order.
+	// List, if not 0, is an ID shared by the operations that were sent together in one request. Such operations have
+	// the same start time and must take effect in order.
 	List uint64
 }
 
@@ -115,11 +115,11 @@ type checker struct {
 	ops []Op // the calls to check, sorted by start time
 }
 
-// A state is the model's state after some of the calls.
+// A state is the state of the sequential model of one key, after some of the history's calls have been applied.
 type state struct {
 	item
-	// listed is a bitmap, indexed by call, of the calls that have taken effect. It covers only calls that share a
-	// request (Op.List), whose order must be checked.
+	// listed is a bitmap, indexed by position in the history, of the operations that have taken effect. It covers only
+	// operations that were sent together in one request (see Op.List), because their order must be checked.
 	listed string
 
 	// afterOptional is true if the most recently applied call had an unknown outcome, so that it may never have taken
@@ -132,15 +132,16 @@ type state struct {
 
 // An item is the model's content of a key: the latest stored value, which may since have expired.
 type item struct {
-	storedBy   int    // index of the ADD or STORE that wrote the value, or -1 if the key is absent
+	// storedBy is the history index of the ADD or STORE call that wrote the value, or -1 if the key is absent.
+	storedBy   int
 	expiryFrom int    // index of the call that set the expiry time
 	version    uint64 // the version of the stored value, or 0 if no client has seen it
 }
 
 var none = item{storedBy: -1, expiryFrom: -1}
 
-// optional reports whether the call has an unknown outcome and no other call saw its effect. Such a call may take
-// effect at any time after it began, or never. The result is valid only after prepare.
+// optional reports whether the operation o may never have taken effect: its outcome is unknown and no other operation
+// saw its effect. The result is valid only after the function prepare has processed the history.
 func (o Op) optional() bool { return o.Ret == never }
 
 // prepare readies a history for the linearizability search. It sorts the calls by start time, and drops the reads that
@@ -215,8 +216,8 @@ func (c *checker) next(s state, i int) (states []state) {
 		bits[i/8] |= 1 << (i % 8)
 		listed = string(bits)
 	}
-	// Without lists what the key could hold after call i if the preceding call, whose outcome is unknown, had no
-	// effect.
+	// The variable "without" lists the possible contents of the key after call i, assuming that the preceding call had
+	// no effect. It is filled only if the outcome of that preceding call is unknown.
 	var without []item
 	if s.afterOptional {
 		without = c.outcomes(s.previous, i)
@@ -233,7 +234,8 @@ func (c *checker) next(s state, i int) (states []state) {
 	return states
 }
 
-// outcomes returns every item that the key can hold after call i is applied to x.
+// outcomes returns the possible contents of the key after call i of the history, given that the key held x before the
+// call.
 func (c *checker) outcomes(x item, i int) (items []item) {
 	if y, ok := c.step(x, i); ok {
 		items = append(items, y)
@@ -325,7 +327,7 @@ var verdicts = []struct {
 }{
 	{"expired returned", func(b *tolerance, _ []Op) { b.neverExpires = true }},
 	{"session lost", func(b *tolerance, _ []Op) { b.lost = true }},
-	// Relax the check by letting each read take effect before it was called.
+	// A history has a stale read if it becomes linearizable once reads may take effect before they were called.
 	{"stale read", func(_ *tolerance, ops []Op) {
 		for i, o := range ops {
 			if o.reads() || o.Kind == wire.OpHave {
@@ -335,8 +337,9 @@ var verdicts = []struct {
 	}},
 }
 
-// Verdict checks the calls on one key for linearizability. It returns [OK], [Unknown], or the name of the violation.
-// The key may disappear up to early before its expiry time, and may be returned up to late after it.
+// Verdict checks the operations on one key for linearizability. It returns [OK], [Unknown], or the name of the
+// violation. Two parameters allow for inexact expiry: "early" is how long before its expiry time the key may disappear,
+// and "late" is how long after that time it may still be returned.
 func Verdict(ops []Op, early, late time.Duration) string {
 	b := tolerance{early: early, late: late}
 	if verdict := check(ops, b); verdict != NotLinearizable {

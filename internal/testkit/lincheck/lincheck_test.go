@@ -63,7 +63,8 @@ func TestVerdicts(t *testing.T) {
 		o.Keep = true
 		return o
 	}
-	// restored is the restore of a backup that was taken between 0 and 1 ms, when the value had a TTL of 50 ms.
+	// restored returns an operation that restores value from a backup. The backup was taken between 0 and 1 ms, when
+	// the value had a TTL of 50 ms.
 	restored := func(value uint64, call int) Op {
 		o := brief(op(wire.OpStore, value, true, call, call+1))
 		o.Since, o.Until = 0, ms(1)

@@ -7,8 +7,8 @@ import (
 )
 
 // stepRecord applies call i, a LOAD, STORE or ERASE, to a key whose content is x. It returns the new content, and
-// whether the call's recorded result is possible. there says whether x may still exist, and gone whether it may be
-// absent or expired.
+// whether the call's recorded result is possible. The parameter "there" is true if x may still exist, and "gone" is
+// true if x may be absent or expired.
 func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 	o := c.ops[i]
 	holds, done := holds(o, x), o.OK || o.Unknown
@@ -46,7 +46,8 @@ func (c *checker) stepKeepTTL(x item, i int) (item, bool) {
 	return item{i, x.expiryFrom, o.Version}, true
 }
 
-// holds reports whether x is a stored record that satisfies the condition of o.
+// holds reports whether the modeled key content x is an existing record that satisfies the write condition of the
+// operation o.
 func holds(o Op, x item) bool {
 	return x.storedBy >= 0 && o.Cond.Check(x.version) == nil && (o.Cond.If != wire.IfVersion || o.Cond.Version > 0)
 }
@@ -65,8 +66,8 @@ func (c *checker) ttlPlausible(x item, o Op) bool {
 		(to == never || o.Call+o.Timeout <= to+end.Timeout+c.late)
 }
 
-// CheckVersionsUnique returns an error if one record version was seen with two different values, on any keys. ops holds
-// the calls by key id.
+// CheckVersionsUnique returns an error if the same record version was seen with two different values, even on different
+// keys. ops maps the ID of each key to the operations on that key.
 func CheckVersionsUnique(ops map[int][]Op) error {
 	values := map[uint64]uint64{}
 	for id, list := range ops {

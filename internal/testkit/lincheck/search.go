@@ -9,7 +9,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Verdicts that every check can return. [Verdict] also returns more specific names for a violation.
+// These are the results that any linearizability check can have. [Verdict] can also return a more specific name for a
+// violation.
 const (
 	OK              = ""
 	NotLinearizable = "not linearizable"
@@ -67,7 +68,7 @@ type Tally struct {
 	checked, unknown int
 }
 
-// Count counts a verdict and reports whether it is a violation.
+// Count adds the result of one linearizability check to the tally, and reports whether that result is a violation.
 func (t *Tally) Count(verdict string) (violation bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,7 +90,7 @@ func (t *Tally) Err() error {
 	return nil
 }
 
-// String returns the counts for a test's log.
+// String returns a summary for a test's log: how many linearizability checks ran, and how many were inconclusive.
 func (t *Tally) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

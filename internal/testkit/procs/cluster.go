@@ -116,7 +116,7 @@ func leader(ctx context.Context, servers Cluster) *Server {
 		if err != nil {
 			return nil
 		}
-		// Do not accept a new leader while it is still raising the cluster's storage format version (level).
+		// Keep waiting while the leader is still upgrading the cluster's storage format version (level).
 		rising := st.Level < st.ReadsLevel && st.LevelHeld == ""
 		if st.Role == raftstore.RoleLeader && !rising {
 			found = s

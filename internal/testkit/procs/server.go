@@ -50,7 +50,8 @@ func NewServer(cfg Config, name string) (*Server, error) {
 	return s, nil
 }
 
-// UseTLS makes the server's client listener use TLS, effective at the next call to Flags.
+// UseTLS makes the server's client listener use TLS. The change takes effect after the next call of [Server.Flags],
+// which rebuilds the command line.
 func (s *Server) UseTLS() (err error) {
 	s.Listen, err = wire.ParseAddress("TLS:" + strings.TrimPrefix(s.Listen.String(), "IP:"))
 	return err

@@ -13,9 +13,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// keySet tests the virtual record that represents a database's set of keys. Its version must change when any kind of
-// write creates or deletes a key, and at no other time. A commit that depends on the old version may fail only after
-// such a change.
+// keySet tests virtualkey.KeySet, a computed record whose version tracks which keys exist in a database. The version
+// must change when a write creates or deletes a key, and at no other time. A commit that is conditional on the version
+// may fail only after such a change.
 func keySet(t *testing.T, clients []store.Keyspace) {
 	ctx, s := t.Context(), clients[0]
 	empty(t, s)

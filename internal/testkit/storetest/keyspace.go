@@ -148,7 +148,8 @@ func commits(t *testing.T, clients []store.Keyspace) {
 	}
 }
 
-// checkRecords reads names once in each of the modes in reads, and returns an error if a result differs from stored.
+// checkRecords reads the named records once for each read mode in the parameter "reads". It returns an error if a
+// result differs from the expected records in the map "stored".
 func checkRecords(ctx context.Context, s store.Keyspace, names []store.Name, stored map[store.Name]wire.Record,
 	reads ...store.How) error {
 	for _, how := range reads {

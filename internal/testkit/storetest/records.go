@@ -146,8 +146,8 @@ func namespaces(t *testing.T, s store.Records) {
 func sequences(t *testing.T, clients []store.Records) {
 	rng, one := rand.New(rand.NewPCG(3, 4)), store.NewMemory(0)
 	defer one.Close()
-	// Now and before are the record's current and previous version. Index 0 is for the tested store, and index 1 for
-	// the reference store.
+	// These arrays hold the record's current version (now) and previous version (before). Index 0 is for the store
+	// under test, and index 1 for the reference store.
 	var now, before [2]uint64
 	for i := range 60 {
 		s, ok := clients[i%len(clients)].(store.Sequencer)

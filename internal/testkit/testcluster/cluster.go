@@ -89,7 +89,7 @@ func (c *Cluster) Add(name string, change func(*raftstore.Config)) *Node {
 		// The heartbeat timeout is long, because several nodes share a machine that may be busy and may run the race
 		// detector. A test that waits for this timeout can shorten it.
 		Heartbeat: 3 * time.Second,
-		// Keep little disk space in reserve, because each node preallocates part of the reserve at startup.
+		// Use a small disk reserve, because each node preallocates part of its reserve as a file at startup.
 		DiskReserve: 1 << 20,
 	}
 	change(&cfg)
@@ -267,7 +267,8 @@ func (n *Node) Voters(names ...string) {
 	})
 }
 
-// Agree waits until all running nodes have the same applied index and the same number of sessions.
+// Agree waits until all running nodes have applied the Raft log up to the same index, and store the same number of
+// sessions.
 func (c *Cluster) Agree() {
 	c.t.Helper()
 	Eventually(c.t, func() error {

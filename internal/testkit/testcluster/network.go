@@ -98,7 +98,8 @@ type conn struct {
 	from, to string
 
 	hold *Hold // nil if no Hold applies to this connection
-	// sent counts the bytes written while hold applies. It needs no lock, because only one Write runs at a time.
+	// sent counts the bytes written while a Hold limits this connection. It needs no lock, because only one Write runs
+	// at a time.
 	sent   int
 	closed chan struct{}
 	once   sync.Once

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// WaitedFor checks that done stays open until release is closed. It gives other goroutines time to run, fails the test
-// if done is already closed, and then closes release and waits for done.
+// WaitedFor checks that some operation is blocked until the test releases it. It lets other goroutines run, and fails
+// the test if the channel "done" is already closed. It then closes the channel "release" and waits for "done" to close.
 func WaitedFor(t *testing.T, done <-chan struct{}, release chan<- struct{}) {
 	t.Helper()
 	for range 10_000 {

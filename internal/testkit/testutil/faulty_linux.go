@@ -100,7 +100,7 @@ func (d *FaultyDisk) Lose(path string, from, length int64) {
 	d.freeSpace = FillDisk(d.t, d.outer, 0)
 }
 
-// Mend undoes Lose, so that writes succeed again.
+// Mend ends the write failures that [FaultyDisk.Lose] started, so that writes to the disk succeed again.
 func (d *FaultyDisk) Mend() {
 	d.t.Helper()
 	if d.freeSpace == nil {
@@ -118,8 +118,8 @@ func (d *FaultyDisk) Mend() {
 	})
 }
 
-// Break simulates bad sectors: it makes disk reads fail for the rest of the test. The failing range starts at the block
-// that holds byte offset from of the file at path, and extends to the end of the disk.
+// Break simulates bad sectors: it makes disk reads fail for the rest of the test. The parameter "from" is a byte offset
+// in the file at path. The failing range extends from the block at that offset to the end of the disk.
 func (d *FaultyDisk) Break(path string, from int64) {
 	d.t.Helper()
 	at := d.extents(path, from, 4096)[0].physical

@@ -17,7 +17,7 @@ func Programs(dir string, names ...string) (string, error) {
 	if bin := os.Getenv("DISTCACHE_BIN"); bin != "" {
 		return bin, nil
 	}
-	// Stat every source file, so that a change to the programs invalidates the go test cache.
+	// Stat every source file, so that go test records them as inputs and reruns the test after any of them changes.
 	err := filepath.WalkDir(moduleRoot(), func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && strings.HasPrefix(d.Name(), ".") {
 			return fs.SkipDir

@@ -133,8 +133,8 @@ func ShortDir(t testing.TB) string {
 	return dir
 }
 
-// Listen listens on the address at until the test ends. Without an address it uses a new Unix socket or a free loopback
-// port, depending on network. In a [Bubble] it always uses a free port of the in-memory network.
+// Listen listens on the given address until the test ends. Without an address it uses a new Unix socket or a free
+// loopback port, depending on network. In a [Bubble] it always uses a free port of the in-memory network.
 func Listen(t testing.TB, network string, at ...string) net.Listener {
 	t.Helper()
 	if memory, ok := NetworkOf(t).(*memnet.Network); ok {

@@ -134,8 +134,8 @@ func checkAppends(history []txn) string {
 		}
 		committed, spans = append(committed, t), append(spans, t.Span)
 	}
-	// Lengths is the model's state. A list only grows, so its length and its final contents determine its current
-	// contents.
+	// The model's state is the length of each list. A list only grows, so its length and its final contents determine
+	// its current contents.
 	type lengths [appendLists]int
 	verdict := lincheck.Search(spans, lengths{}, func(n lengths, i int) []lengths {
 		t := committed[i]

@@ -44,7 +44,7 @@ func (r reply) String() string {
 	return r.text
 }
 
-// texts returns the strings of an array.
+// texts returns the text of each element of the array reply r.
 func (r reply) texts() (all []string) {
 	for _, item := range r.items {
 		all = append(all, item.text)
@@ -120,7 +120,7 @@ func (c *client) classify(e Endpoint, sent command, message string) error {
 // maxReplyBytes limits the length of a string in a reply.
 const maxReplyBytes = 1 << 20
 
-// readReply reads one value, and calls onError for each error response in it.
+// readReply reads one RESP value, and calls onError for each error reply that the value contains.
 func readReply(in *bufio.Reader, onError func(message string)) (r reply, err error) {
 	line, err := in.ReadSlice('\n')
 	if err != nil {

@@ -34,8 +34,9 @@ func seatRound(c *client) bool {
 	return answered.Load() > 1
 }
 
-// dbsizeRound lets several clients each create a key in a transaction that counts the keys before and after. The
-// database never shrinks, so each transaction must see its own key, and no two can see the same count.
+// dbsizeRound checks that DBSIZE is consistent within a transaction. Several clients each run a transaction that calls
+// DBSIZE, creates a key and calls DBSIZE again. No key is ever deleted, so each transaction must see the size grow, and
+// no two transactions may see the same initial size.
 func dbsizeRound(c *client) bool {
 	c.db = keysDB
 	sizes := make([]int, 3)

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	queueItems = 6 // items pushed per round
+	queueItems = 6 // queueItems is how many items one round of the queue workload pushes.
 	// disconnectPings is how many requests a client sends, with pauses between them, to give a node time to notice that
 	// another client has disconnected.
 	disconnectPings = 15

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// In the workloads of this file, one client makes all relevant changes, so the correct response is known in advance.
+// In each workload (test scenario) of this file, a single client makes all the writes that matter, so the correct reply
+// to each command is known in advance.
 
 const (
 	releaseScript = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0"
@@ -66,8 +67,8 @@ func flushRound(c *client) bool {
 	return err == nil
 }
 
-// drainRound fills a list and a hash, and shrinks them step by step. If the disks fill up meanwhile, the commands that
-// shrink must still be accepted.
+// drainRound fills a Redis list and a hash, and then removes their elements step by step. It checks that the cluster
+// accepts these removals even if its disks fill up meanwhile.
 func drainRound(c *client) bool {
 	const steps = 40
 	list, hash := c.key+":list", c.key+":hash"
@@ -110,8 +111,8 @@ func pipelineRound(c *client) bool {
 	_, err := c.do(c.home, command{"HSET", session, "visits", 1}, command{"EXPIRE", session, 1 << 30},
 		command{"HSET", session, "cart", 1}, command{"EVAL", releaseScript, 1, lock, "mine"})
 	stop()
-	// Report a violation only if the whole pipeline succeeded. After a failed write, the lock may be released although
-	// the hash is incomplete.
+	// Report a violation only if the whole pipeline succeeded. If a write to the hash failed, the pipeline may
+	// legitimately have deleted the lock key while the hash was incomplete.
 	if err == nil && early.Load() {
 		c.Fail(OutOfOrder, "%s was released before the pipeline at %s had written the session", lock, c.home.Name)
 	}

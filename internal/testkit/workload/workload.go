@@ -55,7 +55,8 @@ var rounds = map[string]func(*client) bool{
 // Names returns the names of all workloads, sorted.
 func Names() []string { return slices.Sorted(maps.Keys(rounds)) }
 
-// WithoutStarvation returns the workloads among names that can run during faults.
+// WithoutStarvation returns names without the [Starvation] workload, which is the only workload that cannot run while
+// faults are being injected.
 func WithoutStarvation(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == Starvation })
 }
@@ -69,22 +70,24 @@ type Endpoint struct {
 // A Config describes the cluster under test and the pace of its clients.
 type Config struct {
 	Seed      uint64
-	Endpoints []Endpoint    // at least two
+	Endpoints []Endpoint    // Endpoints lists the servers to test; at least two are required.
 	Timeout   time.Duration // how long a client waits for a response
 	Pause     time.Duration // the mean time that a client sleeps between two requests
-	Gate      sync.Locker   // if not nil, a shared lock that is held during each request
+	Gate      sync.Locker   // Gate, if not nil, is locked for the duration of each request.
 	Results   *Results
 
-	// Fail is called for each broken rule, possibly by several goroutines at once.
+	// Fail is called for each consistency violation that a workload detects, possibly by several goroutines at once.
 	Fail func(rule, format string, args ...any)
 }
 
-// Results collects the counts of any number of runs. The zero value is ready, and it is safe for concurrent use.
+// Results collects statistics from any number of workload runs: the linearizability verdicts, and how many rounds of
+// each workload were verified. The zero value is ready to use, and it is safe for concurrent use.
 type Results struct {
 	Verdicts lincheck.Tally
 
-	mu      sync.Mutex
-	checked map[string]int // number of checked rounds, by workload
+	mu sync.Mutex
+	// checked maps a workload's name to the number of its rounds that got enough responses to be verified.
+	checked map[string]int
 }
 
 func (r *Results) count(name string) {
@@ -96,14 +99,15 @@ func (r *Results) count(name string) {
 	r.checked[name]++
 }
 
-// Checked returns how many rounds of the named workload got enough responses for their check.
+// Checked returns how many rounds (iterations) of the named workload got enough responses from the cluster for their
+// results to be verified.
 func (r *Results) Checked(name string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.checked[name]
 }
 
-// String returns the counts for a test's log.
+// String returns a summary for a test's log, with the number of verified rounds of each workload.
 func (r *Results) String() string {
 	var counts []string
 	for _, name := range Names() {
@@ -132,13 +136,15 @@ func Run(ctx context.Context, cfg Config, names ...string) {
 	wg.Wait()
 }
 
-// A client is one goroutine of a round.
+// A client is one simulated Redis client, which runs in its own goroutine during one round of a workload.
 type client struct {
 	*Config
-	ctx  context.Context
-	rng  *rand.Rand
-	key  string   // the Redis key, or key prefix, that the current round of the workload uses
-	home Endpoint // the endpoint that the round's clients prefer, so that their requests share batches
+	ctx context.Context
+	rng *rand.Rand
+	key string // the Redis key, or key prefix, that the current round of the workload uses
+	// home is the server that this round's clients prefer, so that the server executes their requests in shared
+	// batches.
+	home Endpoint
 	db   int
 }
 
@@ -166,7 +172,8 @@ func (c *client) spawn(n int, f func(c *client, i int)) (wait func()) {
 	return wg.Wait
 }
 
-// repeat calls f again and again in n new clients until stop is called. Each client calls f at least once.
+// repeat starts n concurrent clients, each of which calls f in a loop until the returned function stop is called. Each
+// client calls f at least once.
 func (c *client) repeat(n int, f func(*client)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	wait := c.spawn(n, func(c *client, _ int) {
@@ -181,8 +188,9 @@ func (c *client) repeat(n int, f func(*client)) (stop func()) {
 	}
 }
 
-// finalRead runs the read-only commands that check the result of a round, trying each endpoint until one responds. It
-// gives up only after the test run has ended, and counts the check as inconclusive.
+// finalRead runs read-only commands to verify the result of a workload round. It retries on random endpoints until one
+// responds. If the test run has ended and the retries still fail, finalRead records an inconclusive verdict and returns
+// false.
 func (c *client) finalRead(commands ...command) (r reply, ok bool) {
 	for tries := 0; tries < 10*len(c.Endpoints); c.pause() {
 		r, err := c.do(c.anywhere(), commands...)

@@ -17,8 +17,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// runOn runs a workload against one Redis listener per store, for the duration d or until the rule want is
-// broken. It returns the first failure per rule.
+// runOn runs the named workload against one Redis server per store. It stops after the duration d, or as soon as the
+// consistency rule named by the parameter want is violated. It returns the first failure message for each violated
+// rule.
 func runOn(t *testing.T, name string, d time.Duration, want string, stores ...*store.Memory) map[string]string {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()

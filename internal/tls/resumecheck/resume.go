@@ -242,7 +242,7 @@ type Result struct {
 	began   bool   // began is true if the first handshake, with the server that issues the session, succeeded.
 }
 
-// These are the usual values of [Result.Cause].
+// These constants are the common reasons why a TLS session was not resumed, as reported in [Result.Cause].
 const (
 	TicketsOff        = "tickets off"
 	NoIDs             = "it keeps no sessions"
@@ -319,8 +319,8 @@ func (s *Server) describeHandshakeFailure(refused handshakeError) string {
 	return text
 }
 
-// likelyCause returns the most likely reason why the session x was not resumed. The parameter from is the server that
-// issued the session, and at is the server that did not resume it.
+// likelyCause returns the most likely reason why the TLS session x was not resumed. The parameter "from" is the server
+// that issued the session, and "at" is the server that did not resume it.
 func likelyCause(ctx context.Context, x *Session, from, at *Server) string {
 	switch {
 	case x.kind == ID12:

@@ -62,15 +62,15 @@ type Agent struct {
 	retryAt         time.Time     // retryAt is the earliest time to run the commands again.
 
 	mu         sync.Mutex
-	status     []Status // status has one entry per target.
+	status     []Status // status holds the key delivery status of each target (a TLS server's key file).
 	commandErr string   // commandErr is the failed command and its error, or empty.
 	// redactedErr is the error of the failed reload command, without the command line. The command line may contain a
 	// password and must not leave this machine.
 	redactedErr string
 }
 
-// A followedSet is an Agent's state for one set of ticket keys: the poller that fetches the set, and the last status
-// report that the Agent published about it.
+// A followedSet is an Agent's state for one set of ticket keys: the Follower that polls the cluster for the set, and
+// the Agent's last published status report.
 type followedSet struct {
 	*Follower
 	nextReport time.Time // nextReport is when the next report is due, even if nothing has changed.
@@ -238,8 +238,8 @@ func (a *Agent) runCommands(ctx context.Context) {
 	a.mu.Unlock()
 }
 
-// Status returns the status of each target, and the error of the last run of the reload commands, which is empty if
-// they succeeded.
+// Status returns the key delivery status of each target. It also returns the error message from the last run of the
+// reload commands, or "" if that run succeeded.
 func (a *Agent) Status() (targets []Status, command string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

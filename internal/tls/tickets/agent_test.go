@@ -45,7 +45,8 @@ func (m *machine) read(t *testing.T, name string) []byte {
 	return b
 }
 
-// runUntil advances the fake clock *now to end, and steps the agents of machines whenever one of them has work due.
+// runUntil advances the fake clock *now to the time end. Along the way it runs the agent of each machine whenever that
+// agent has work due.
 func runUntil(t *testing.T, now *time.Time, end time.Time, machines ...*machine) {
 	t.Helper()
 	for now.Before(end) {

@@ -7,9 +7,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// These constants limit how many records AwaitSet scans in one search for ticket key sets. A current node lists all key
-// sets in one scan step. A node of an older release also has to scan the clients' records, so an unfinished scan
-// continues in the next search.
+// These constants limit how many records AwaitSet scans in one search for sets of ticket keys. A node of the current
+// release finds all the sets in one scan step. A node of an older release also scans the clients' records, so the scan
+// may take several searches to finish.
 const (
 	searchSteps = 4
 	searchCount = 1000 // records per scan step

@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// These intervals apply while a Follower has not obtained the cluster's shared ticket keys.
+// These durations apply while a Follower has not yet fetched the shared TLS ticket keys from the cluster.
 const (
 	localRotation          = 8 * time.Hour // localRotation is how often the Follower's random local keys rotate.
 	localTicketLifetime    = 24 * time.Hour
@@ -27,14 +27,14 @@ type Follower struct {
 	name    string
 	log     *slog.Logger
 	set     *Set   // set is the shared key set, or nil if it does not exist or has not been fetched.
-	version uint64 // version is the version of the record that stores set.
+	version uint64 // version is the store's version number for the record that holds the shared key set.
 	local   *Set   // local holds the random keys used while there is no usable shared set.
 	// known is true once the store has responded to a poll, so that the Follower knows whether the key set exists.
 	known         bool
 	lastErr       error // lastErr is the error of the last poll, or nil.
 	nextPoll      time.Time
 	retryDelay    time.Duration // retryDelay is the current backoff after failed polls.
-	missingLogged bool          // missingLogged is set once the absence of the set has been logged.
+	missingLogged bool          // missingLogged is true once the Follower has logged that the key set does not exist.
 }
 
 // Follow returns a Follower for the key set with the given name.
@@ -102,7 +102,7 @@ func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (ne
 		f.log.Info("refreshing ticket keys works again", "set", f.name)
 	}
 	if lacked := set == nil; lacked != f.missingLogged && lacked {
-		f.log.Warn("there is no such set of ticket keys: servers get random keys and resume only their own "+
+		f.log.Warn("there is no such set of ticket keys, so each TLS server can resume only its own "+
 			"tickets; create the set with \"dc_admin tickets create\"", "set", f.name)
 	}
 	f.missingLogged, f.known, f.lastErr, f.retryDelay = set == nil, true, nil, 0
@@ -151,7 +151,7 @@ func (f *Follower) read(ctx context.Context, s store.Records, now time.Time) (*S
 // explainStoreError replaces common store errors with messages for an operator, and returns other errors unchanged.
 func explainStoreError(err error) error {
 	if errors.Is(err, wire.Disconnected) {
-		return errors.New("no distcache server responds")
+		return errors.New("cannot reach any distcache server")
 	}
 	if errors.Is(err, wire.IDRange) {
 		return errors.New("the proxy runs with -private-tickets: connect to a node, or to a proxy without that flag")

@@ -76,7 +76,8 @@ func (f *Format) ResumableFor(s *Set) time.Duration {
 	case 0:
 		return s.Life
 	case 1:
-		// The server holds only one key, so a ticket lasts only until the next rotation, which may be immediate.
+		// The TLS server holds only one ticket key, so its tickets become invalid at the next key rotation, which may
+		// happen at any moment.
 		return 0
 	}
 	// The current key and the next key leave MaxKeys-2 slots for old keys. Each old key covers one rotation interval.

@@ -26,7 +26,8 @@ func pushHAProxyKeys(ctx context.Context, socket, file string, r Ring) (pushed i
 		return 0, fmt.Errorf("haproxy at %s has no keys from %s: its tls-ticket-keys must name that file", socket, file)
 	}
 	lines := haproxyLines(r)
-	// Send only the keys after the newest key that HAProxy already has. If it has none of them, send all.
+	// Send only the ticket keys that are newer than HAProxy's newest key. If HAProxy has none of our keys, send them
+	// all.
 	newest := -1
 	for i, line := range lines {
 		if slices.ContainsFunc(has, func(l string) bool { return strings.HasSuffix(l, " "+line) }) {

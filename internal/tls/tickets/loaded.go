@@ -6,9 +6,9 @@ import (
 	"os"
 )
 
-// After the reload commands succeed, an agent writes a digest of each target's key files to a file next to them. An
-// agent that finds no matching digest at startup runs the commands, because in the previous run they either failed or
-// were never run after the keys were written.
+// This file records which ticket keys the TLS servers have loaded. After the reload commands succeed, the agent writes
+// a digest of the key files to a file next to them. If the agent finds no matching digest at startup, the servers may
+// still have older keys, so it runs the reload commands again.
 
 // digestSuffix is appended to a target's file name to name the file that records which keys the server has loaded.
 const digestSuffix = ".loaded"
@@ -16,7 +16,7 @@ const digestSuffix = ".loaded"
 // digest returns the SHA-256 digest of the target's current key files, in hex. Unreadable files count as empty.
 func (a *Agent) digest(t *Target) []byte {
 	now, sum := a.opts.now(), sha256.New()
-	// Render the key files from the local keys, only to learn the names of the files.
+	// Only the names of the key files are needed here, so any ticket keys will do: use the local keys.
 	for _, c := range t.Format.render(a.findSet(t.Set).localRing(now), now) {
 		data, _ := os.ReadFile(t.File + c.suffix)
 		sum.Write(data)
@@ -35,7 +35,7 @@ func (a *Agent) markLoaded() {
 	for i := range a.opts.Targets {
 		t := &a.opts.Targets[i]
 		if err := replaceFile(t.File+digestSuffix, a.digest(t), a.opts.Owner); err != nil {
-			a.opts.Logger.Warn("cannot record that the servers have loaded their ticket keys: the commands will run "+
+			a.opts.Logger.Warn("cannot record that the ticket keys were loaded; the reload commands will run "+
 				"again at the next start", "error", err)
 		}
 	}

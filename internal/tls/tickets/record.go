@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// These are the key prefixes of the records that store key sets and agents' status reports.
+// These prefixes start the store keys of two kinds of record: sets of TLS ticket keys, and the status reports of the
+// agents that distribute those keys.
 const (
 	setPrefix    = store.OwnPrefix + "tickets\x00"
 	reportPrefix = store.OwnPrefix + "ticket-agent\x00"
@@ -55,7 +56,8 @@ func Load(ctx context.Context, s store.Records, name string) (*Set, uint64, erro
 	return set, r.Version, err
 }
 
-// errUnchanged aborts the update in Change when the key set does not need to be written.
+// errUnchanged is returned by the update callback in the function Change to skip the write when the key set has not
+// changed.
 var errUnchanged = errors.New("nothing to change")
 
 // Change atomically replaces the named key set with the result of change, and returns the new set. It uses
@@ -88,8 +90,8 @@ func Change(ctx context.Context, s store.Records, name string,
 	return set, err
 }
 
-// Create stores a new key set. every is the key rotation interval, and life is the ticket lifetime. Create returns
-// ErrExists if the name is taken.
+// Create stores a new set of ticket keys. The parameter "every" is the key rotation interval, and "life" is the ticket
+// lifetime. Create returns ErrExists if the name is taken.
 func Create(ctx context.Context, s store.Records, name string, every, life time.Duration) (*Set, error) {
 	if err := errors.Join(CheckName(name), CheckTimes(every, life)); err != nil {
 		return nil, err

@@ -44,7 +44,9 @@ type Key struct {
 // ErrLater is returned for a key set that was written by a newer version of distcache.
 var ErrLater = errors.New("the set of ticket keys was written by a newer version of distcache")
 
-// CheckTimes returns an error unless every is a valid rotation interval and life is a valid ticket lifetime for it.
+// CheckTimes validates the timing of a set of ticket keys. The parameter "every" is the key rotation interval, and
+// "life" is the ticket lifetime. It returns an error if either is out of range, or if together they need too many old
+// keys.
 func CheckTimes(every, life time.Duration) error {
 	switch {
 	case every < MinEvery || every > MaxEvery:
@@ -58,14 +60,14 @@ func CheckTimes(every, life time.Duration) error {
 	return nil
 }
 
-// NewSet returns a key set with two keys: one that encrypts from now on, and its successor. The caller must have
-// validated every and life with [CheckTimes].
+// NewSet returns a set of two ticket keys: one that encrypts from now on, and its successor. The caller must have
+// validated the rotation interval ("every") and the ticket lifetime ("life") with [CheckTimes].
 func NewSet(every, life time.Duration, now time.Time) *Set {
 	return (&Set{Every: every, Life: life}).Rotate(now)
 }
 
-// oldKeysNeeded returns how many old keys are needed to decrypt all unexpired tickets, given the rotation interval
-// every and the ticket lifetime life.
+// oldKeysNeeded returns how many old keys are needed to decrypt all unexpired tickets. The parameter "every" is the key
+// rotation interval, and "life" is the ticket lifetime.
 func oldKeysNeeded(every, life time.Duration) int { return int((life + every - 1) / every) }
 
 // PropagationTime returns how long it takes a new key to reach every healthy agent: three poll intervals.
@@ -159,7 +161,7 @@ func (s *Set) At(now time.Time) (r Ring, ok bool) {
 	return Ring{Current: s.Keys[i], Next: s.Keys[min(i+1, len(s.Keys)-1)], Old: s.decrypting(i, now)}, true
 }
 
-// decrypting returns the unexpired keys among the first n keys of s, newest first.
+// decrypting returns the unexpired ticket keys among s.Keys[:n], newest first.
 func (s *Set) decrypting(n int, now time.Time) (keys []Key) {
 	for _, k := range slices.Backward(s.Keys[:n]) {
 		if now.Before(k.Until) {

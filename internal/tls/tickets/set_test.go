@@ -80,7 +80,7 @@ func ringHasKey(r Ring, id string) bool {
 func TestSetAfterAPause(t *testing.T) {
 	s := NewSet(time.Hour, 2*time.Hour, epoch)
 	first := s.Keys[0].ID
-	now := epoch.Add(150 * time.Minute) // By this time, neither of the set's two keys may encrypt any more.
+	now := epoch.Add(150 * time.Minute) // By this time, the encryption periods of both keys in the set have ended.
 	if _, ok := s.At(now); ok {
 		t.Error("a key still encrypts after its rotation time")
 	}

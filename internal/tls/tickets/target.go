@@ -59,7 +59,7 @@ func (t Target) String() string {
 
 // An Owner specifies the owner, group and permissions of key files.
 type Owner struct {
-	UID, GID int // A UID or GID of -1 means that of this process.
+	UID, GID int // A UID or GID of -1 stands for the user or group of this process.
 	Mode     fs.FileMode
 }
 

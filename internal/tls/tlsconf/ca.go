@@ -115,7 +115,8 @@ func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	t.URIs = append(t.URIs, id.URI())
-	// Allow use as a server certificate. This includes the role client, because dc_client may also listen with TLS.
+	// Allow the certificate to authenticate a server. Certificates with the role "client" get this usage too, because
+	// the dc_client proxy may also accept TLS connections.
 	if r.Role.serves() {
 		t.ExtKeyUsage = append(t.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	}

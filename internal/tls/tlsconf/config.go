@@ -19,10 +19,11 @@ const (
 
 // ServerOptions specify which clients a TLS server accepts.
 type ServerOptions struct {
-	MinVersion uint16   // MinVersion is the oldest TLS version accepted. Zero means TLS13.
-	Roles      []Role   // Roles lists the client roles accepted. It applies only if a CA is configured.
-	Names      []string // Names, if not empty, lists the only client names accepted.
-	Denied     []string // Denied lists client names that are always refused.
+	MinVersion uint16 // MinVersion is the oldest TLS version accepted. Zero means TLS13.
+	// Roles lists the roles that a client's certificate may have. It applies only if a CA is configured.
+	Roles  []Role
+	Names  []string // Names, if not empty, lists the only client names accepted.
+	Denied []string // Denied lists client names that are always refused.
 }
 
 // A RefusedError reports that a peer's certificate is valid but has the wrong cluster, role or name.
@@ -88,7 +89,7 @@ type ClientOptions struct {
 	// Host is the DNS name or IP address that the server's certificate must be valid for. If Host is empty, the
 	// certificate's hosts are ignored, and the server is identified by its role and name only.
 	Host  string
-	Roles []Role // Roles lists the server roles accepted.
+	Roles []Role // Roles lists the roles that the server's certificate may have.
 	Name  string // Name, if not empty, is the name that the server must have.
 
 	Denied []string // Denied lists server names that are always refused.
@@ -133,7 +134,8 @@ func (s *Source) Client(opts ClientOptions) *tls.Config {
 	}
 }
 
-// verify checks that the peer's certificate chain in cs leads to the CA and is valid for use at time now.
+// verify checks that the peer's certificate chain in cs leads to the CA, is valid at time now, and allows the given
+// extended key usage.
 func (m *credentials) verify(cs tls.ConnectionState, use x509.ExtKeyUsage, now time.Time) error {
 	if _, err := verify(m.pool, cs.PeerCertificates, use, now); err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: cs.PeerCertificates, Err: err}
@@ -196,8 +198,8 @@ func (n Nodes) Server(ctx context.Context, c net.Conn) (net.Conn, string, error)
 	return handshake(ctx, tls.Server(c, n.Source.Server(ServerOptions{Roles: []Role{Node}, Denied: n.Denied})))
 }
 
-// Client performs the client handshake on c, and requires the other node to be named want unless want is empty. It
-// returns the TLS connection and the name of the other node.
+// Client performs the client side of the TLS handshake on c. If the parameter want is not empty, the other node must
+// have that name. Client returns the TLS connection and the name of the other node.
 func (n Nodes) Client(ctx context.Context, c net.Conn, want string) (net.Conn, string, error) {
 	opts := ClientOptions{Roles: []Role{Node}, Name: want, Denied: n.Denied}
 	t := tls.Client(c, n.Source.Client(opts))
@@ -208,7 +210,7 @@ func (n Nodes) Client(ctx context.Context, c net.Conn, want string) (net.Conn, s
 	return secured, name, err
 }
 
-// Certificate returns the identity and the expiry time of the local node's certificate.
+// Certificate returns the identity and the expiry time of this node's own certificate.
 func (n Nodes) Certificate() (identity string, expires time.Time) {
 	return n.Identity().String(), n.NotAfter().UTC()
 }

@@ -77,7 +77,7 @@ func IdentityOf(c *x509.Certificate) (Identity, error) {
 		}
 	}
 	if len(found) != 1 {
-		return Identity{}, fmt.Errorf("the certificate has %d names of the form distcache://CLUSTER/ROLE/NAME, but "+
+		return Identity{}, fmt.Errorf("the certificate has %d URIs of the form distcache://CLUSTER/ROLE/NAME, but "+
 			"needs exactly one", len(found))
 	}
 	return ParseIdentity(found[0].String())

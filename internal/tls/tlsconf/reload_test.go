@@ -155,7 +155,7 @@ func TestReplacedCAClosesConnections(t *testing.T) {
 			ends := []*Source{newSource(t, old, Request{Role: Node, Name: "n1"}, now),
 				newSource(t, old, Request{Role: Node, Name: "n2"}, now)}
 			secured, raw := connectNodes(t, ends[0], ends[1])
-			runtime.GC() // open connections must stay tracked
+			runtime.GC() // garbage collection must not unregister connections that are still open
 
 			s := ends[end]
 			next := issueCert(t, newCA(t, "prod"), Request{Role: Node, Name: s.Identity().Name}, now)

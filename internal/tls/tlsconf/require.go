@@ -58,7 +58,7 @@ func permits(c *x509.Certificate, use x509.ExtKeyUsage) bool {
 		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
 }
 
-// checkUsage returns an error if peers would refuse m's certificate for the extended key usage use. Like a peer, it
+// checkUsage returns an error if peers would refuse m's certificate for the given extended key usage. Like a peer, it
 // checks the whole chain.
 func (m *credentials) checkUsage(use x509.ExtKeyUsage) error {
 	const remedy = `Ask the CA for a certificate with the extended key usages serverAuth and clientAuth, or make one ` +
@@ -131,7 +131,7 @@ func (s *Source) CanServe() error {
 		// Skip this check if the old certificate has expired, since no client can connect anyway.
 		old := current.cert.Leaf
 		if lost := uncovered(next.cert.Leaf, hosts(old)); len(lost) > 0 && !next.readAt.After(old.NotAfter) {
-			return withRemedy(fmt.Errorf("the new certificate is not valid for %s, where clients may connect",
+			return withRemedy(fmt.Errorf("the new certificate is not valid for %s, but the current one is",
 				strings.Join(lost, ", ")),
 				"Run %s to issue one for the same hosts. To drop a host, restart this program.",
 				id.issueCommand(hosts(old)...))

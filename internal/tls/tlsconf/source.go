@@ -45,7 +45,7 @@ func Dir(dir string) Files {
 // credentials holds the parsed contents of the certificate, key and CA files at the time they were read.
 type credentials struct {
 	cert     *tls.Certificate // cert is nil if no certificate is configured.
-	identity Identity         // identity is the identity in cert.
+	identity Identity         // identity is the cluster, role and name that the certificate states.
 	pool     *x509.CertPool   // pool holds the CA certificates. It is nil if no CA is configured.
 	readAt   time.Time        // readAt is when cert was verified.
 }
@@ -67,7 +67,8 @@ type Source struct {
 	// changes. It starts out empty, which forces one reload after startup. That reload reads the files as the user that
 	// the process finally runs as.
 	loadedStat string
-	failedStat string // failedStat is the result of Files.statSummary at the last failed reload.
+	// failedStat summarizes the files' sizes, modification times and inodes at the last failed reload.
+	failedStat string
 	// failureLogged is true once the failure to load the current version of the files has been logged.
 	failureLogged     bool
 	lastExpiryWarning time.Time // lastExpiryWarning is when the certificate's approaching expiry was last logged.
@@ -277,8 +278,8 @@ func (s *Source) Reload() error {
 	return s.reload(s.files.statSummary())
 }
 
-// reload reads and checks the files, and starts using them. stat is their current statSummary. The caller must hold
-// s.mu.
+// reload reads and checks the certificate files, and starts using them. stat summarizes the files' current sizes,
+// modification times and inodes. The caller must hold s.mu.
 func (s *Source) reload(stat string) error {
 	m, err := s.files.read(s.now())
 	if err == nil {

@@ -19,9 +19,9 @@ import (
 // probeTimeout limits the total time spent probing one address.
 const probeTimeout = time.Second
 
-// Explain adds a diagnosis to err, the error from a connection to the address at. If the server closed the connection,
-// Explain probes the server for a TLS mismatch: the address asks for TLS and the server speaks plaintext, or the
-// reverse. If it finds a mismatch, it returns an error that says so and wraps err. Otherwise it returns err.
+// Explain adds a diagnosis to err, the error from a connection to the given address. If the server closed the
+// connection, Explain probes the server for a TLS mismatch: the address specifies TLS and the server speaks plaintext,
+// or the reverse. If it finds a mismatch, it returns an error that says so and wraps err. Otherwise it returns err.
 func Explain(ctx context.Context, at wire.Address, err error) error {
 	if !IsConnClosed(err) {
 		return err
@@ -32,7 +32,7 @@ func Explain(ctx context.Context, at wire.Address, err error) error {
 	return err
 }
 
-// An explainedError has the message of why, but unwraps to err.
+// An explainedError replaces the message of the error e.err with that of e.why, and unwraps to e.err.
 type explainedError struct{ why, err error }
 
 func (e *explainedError) Error() string { return e.why.Error() }
@@ -48,8 +48,9 @@ func IsConnClosed(err error) bool {
 	return false
 }
 
-// Mismatch probes whether the address at asks for TLS while its server speaks plaintext, or the reverse. If so, it
-// returns an error that gives the correct address. It returns nil if they agree or the probe is inconclusive.
+// Mismatch probes whether the given address specifies TLS while its server speaks plaintext, or the reverse. If so, it
+// returns an error that gives the correct address. It returns nil if the address matches the server or the probe is
+// inconclusive.
 func Mismatch(ctx context.Context, at wire.Address) error {
 	if at.Network() != "tcp" {
 		return nil
@@ -92,8 +93,8 @@ func sendClientHello(ctx context.Context, c net.Conn) {
 	_ = tls.Client(c, &tls.Config{ServerName: "localhost"}).HandshakeContext(ctx)
 }
 
-// firstResponseByte connects to at, calls send on the connection, and returns the first byte that the server sends
-// back. ok is false if the server sends nothing.
+// firstResponseByte connects to the given address, calls the function send on the connection, and returns the first
+// byte that the server sends back. ok is false if the server sends nothing.
 func firstResponseByte(ctx context.Context, at wire.Address,
 	send func(context.Context, net.Conn)) (first byte, ok bool) {
 	c, err := at.Dial(ctx)
