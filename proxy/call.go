@@ -29,10 +29,11 @@ type call struct {
 	// session and number together form the write's request ID. session is nil if the write has no request ID.
 	session        *clientsession.Session
 	number         uint64
-	once           bool // whether the latest attempt carried the request ID
+	once           bool // whether the latest attempt to send the write included its request ID
 	outcomeUnknown bool // whether an earlier attempt of this write may have been applied
 
-	// link is the server connection on which the call was sent. link.start sets it and the following fields.
+	// link is the server connection on which the request was sent. This field and the following fields are set each
+	// time the request is sent.
 	link *link
 	uid  uint32
 	slot int // index of the timing wheel slot that tracks the call's deadline
@@ -55,8 +56,8 @@ func (c *call) finish(r store.Result) {
 	c.done.Done(r)
 }
 
-// refuse fails the call with Disconnected, and counts the failure. It is used when no server can serve the call, or
-// when the outcome of a write is unknown.
+// refuse fails the request with the status Disconnected, and counts the failure in the proxy's statistics. It is used
+// when no server can serve the request, or when the outcome of a write is unknown.
 func (c *call) refuse() {
 	if c.outcomeUnknown {
 		c.p.unknown.Add(1)
@@ -66,7 +67,8 @@ func (c *call) refuse() {
 	c.fail(wire.Disconnected)
 }
 
-// send sends c to the active server. If that connection turns out to be lost, send tries the next server.
+// send sends the request c to the active server. If the connection to that server turns out to be lost, send tries the
+// next server.
 func (p *Proxy) send(c *call) {
 	for ; c.tries <= int(p.maxRetries.Load()); c.tries++ {
 		if c.tries > 0 && !time.Now().Before(c.deadline) {
@@ -96,8 +98,9 @@ func (p *Proxy) send(c *call) {
 	c.refuse()
 }
 
-// sendRecordRequest sends c, a request for a record, on the connection l. It first finds out whether l's server
-// supports records, which may block, and fails c if not. If l is lost in the meantime, it sends c to the next server.
+// sendRecordRequest sends c, a request for a record (a Redis or memcached key), on the connection l. It first finds out
+// whether the server supports records, which may block. If the server does not, the request fails. If l is lost in the
+// meantime, the request goes to the next server.
 func (p *Proxy) sendRecordRequest(c *call, l *link) {
 	takes, lost := l.supportsRecords(), l.conn.Err() != nil
 	switch {
@@ -168,8 +171,8 @@ func (c *call) retry(err error) {
 	c.p.send(c)
 }
 
-// retryElsewhere resends a call that the server behind l could not serve, to another server that is ready. It returns
-// false if there is no such server, or if the call has run out of attempts or time.
+// retryElsewhere resends the request to another ready server, after the server on the connection l could not serve it.
+// It returns false if no other server is ready, or if the request has run out of attempts or time.
 func (c *call) retryElsewhere(l *link) bool {
 	c.tries++
 	if c.tries > int(c.p.maxRetries.Load()) || !time.Now().Before(c.deadline) {

@@ -90,7 +90,7 @@ type timing struct {
 	// server.
 	silence       time.Duration
 	probeTimeout  time.Duration // how long a server has to respond to a ping or health check
-	tick          time.Duration // how often a connection's state is evaluated
+	tick          time.Duration // time between periodic checks of a server connection
 	interval      time.Duration // time between health checks of an idle server
 	failFastAfter time.Duration // requests fail immediately once no server has been ready for this long
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// silentWithin is how soon the proxy must retry a request on the next server if the active server does not respond. It
-// is well below the default request timeout of 3 s.
+// silentWithin is the time within which the proxy must retry a request on the next server if the active server does not
+// respond. It is well below the default request timeout of 3 s.
 const silentWithin = 1200 * time.Millisecond
 
 func TestServerDies(t *testing.T) {
@@ -39,8 +39,8 @@ func TestServerOfFirstReleaseDies(t *testing.T) {
 	})
 }
 
-// testServerDies kills the active server while requests are in flight. It checks that the reads succeed on the next
-// server. The parameter writes is the error that the writes must return.
+// testServerDies kills the active server while reads and writes are in flight. It checks that the reads succeed on the
+// next server, and that each write returns the error given in the last parameter.
 func testServerDies(t *testing.T, w *testEnv, writes error) {
 	w.want(nil, wire.OpAdd, "x")
 	w.want(nil, wire.OpAdd, "old")

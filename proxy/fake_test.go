@@ -35,12 +35,12 @@ type fakeServer struct {
 	dials           []time.Time
 	ops             []wire.Op // client operations received, excluding pings and health checks
 	pings           int
-	closeOnFarewell bool // whether to close the connection when a client sends wire.Farewell
-	silentUpTo      int  // the server never responds on its first silentUpTo connections
+	closeOnFarewell bool // whether to close a connection that subscribes to the shutdown notice
+	silentUpTo      int  // number of initial connections on which the server never responds
 	made            int  // number of connections accepted
 
 	open  atomic.Int32               // number of open connections
-	guide atomic.Pointer[wire.Guide] // leader hint to return, or nil
+	guide atomic.Pointer[wire.Guide] // response to the proxy's query for the cluster leader, or nil
 }
 
 // An action tells a fakeServer how to handle a request.
@@ -56,7 +56,7 @@ const (
 	twoBytes
 	wrongOp
 	garbage
-	rejected // rejected + status is the action that responds with that status; see reject
+	rejected // first of the actions that respond with a given status; see the function reject
 )
 
 // reject returns the action that responds with status, without executing the request or checking its request ID.
@@ -76,7 +76,7 @@ type fakeConn struct {
 type dedupTable struct {
 	mu         sync.Mutex
 	clients    uint64 // number of registered client sessions
-	known      uint64 // lowest client session ID that has not expired
+	known      uint64 // lowest client session ID that is still valid; lower IDs have expired
 	answers    map[[2]uint64][]byte
 	duplicates int // number of retried writes detected
 }

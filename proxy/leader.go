@@ -29,11 +29,11 @@ func (w *watcher) requestLeaderHint(now time.Time) {
 	}
 }
 
-// followLeaderHint returns the server that u recommends, usually the Raft leader, if that server is usable. Otherwise
-// it returns u. The caller must hold p.mu.
+// followLeaderHint returns the server that the server u recommends, usually the Raft leader, if the recommended server
+// is usable. Otherwise it returns u. The caller must hold p.mu.
 //
-// u is the server that would be active without hints. The hints of less preferred servers are ignored, because those
-// servers may belong to another cluster.
+// u is the server that the proxy would use if it ignored recommendations. The recommendations of less preferred servers
+// are ignored, because those servers may belong to another cluster.
 func (p *Proxy) followLeaderHint(u *upstream, cur *link, now time.Time) *upstream {
 	advice := u.link.leaderHint.Load()
 	if advice == nil || advice.Better == 0 {

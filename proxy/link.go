@@ -18,14 +18,14 @@ type link struct {
 	good, bad atomic.Uint64 // bad counts the Disconnected responses, and good counts all other responses
 
 	leaderHint  atomic.Pointer[wire.Guide] // the server's latest recommendation of which server to use, or nil
-	hintPending atomic.Bool                // whether a request for a leader hint is awaiting its response
+	hintPending atomic.Bool                // whether a query for the server's cluster leader is in flight
 
 	recordsOK atomic.Bool   // whether a probe has shown that the server supports records
 	probing   chan struct{} // semaphore held while probing for record support
 	deniedAt  time.Time     // when a probe for record support last failed; guarded by probing
 
-	// mu guards calls. It must be acquired before conn's internal mutex. conn does not hold its mutex while it invokes
-	// call.reply.
+	// mu guards the field calls. It must be acquired before the internal mutex of the client.Conn. That order is safe
+	// because a client.Conn does not hold its mutex while it delivers a response.
 	mu    sync.Mutex
 	calls wheel
 
@@ -37,14 +37,15 @@ func newLink(u *upstream, conn *client.Conn) *link {
 		leaving: conn.AskFarewell()}
 }
 
-// supportKnown reports whether the call c can be sent on l immediately. If it returns false, c needs record operations,
-// and the caller must first check with supportsRecords that the server has them.
+// supportKnown reports whether the request c can be sent on this connection without first probing the server. It
+// returns false if c operates on a record (a Redis or memcached key) and the server is not yet known to support
+// records. The caller must then call supportsRecords.
 func (l *link) supportKnown(c *call) bool {
 	n, _ := l.conn.StateOps()
 	return c.op.Class() != wire.ClassState || n > 0 || l.recordsOK.Load() || c.op >= wire.OpRead
 }
 
-// start sends c on the connection. If start returns an error, no part of the request was sent.
+// start sends the request c on the server connection. If start returns an error, no part of the request was sent.
 func (l *link) start(c *call) error {
 	c.link = l
 	l.mu.Lock()
@@ -111,8 +112,8 @@ func (l *link) remove(c *call) {
 	l.mu.Unlock()
 }
 
-// closeIfIdle closes the connection if no call is in flight, and reports whether it did. why is recorded as the reason.
-// No call can start on a closed link.
+// closeIfIdle closes the connection if no request is in flight, and reports whether it did. The error why is recorded
+// as the reason for closing. No request can be sent on the connection afterwards.
 func (l *link) closeIfIdle(why error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -129,13 +130,13 @@ func (l *link) inFlight() int {
 	return l.calls.count
 }
 
-// withdrawRetryable removes from l, and returns, the calls in flight that can safely be retried on the connection next.
-// All other calls keep waiting for l's server.
+// withdrawRetryable returns the requests in flight on the connection l that can safely be retried on another
+// connection, next. It removes these requests from l. All other requests keep waiting for l's server.
 func (l *link) withdrawRetryable(next *link) []*call {
 	return l.withdrawIf(func(c *call) bool { return c.canRetryOn(next) })
 }
 
-// withdrawAll removes and returns all calls in flight on the link.
+// withdrawAll stops waiting for all requests in flight on this server connection, and returns those requests.
 func (l *link) withdrawAll() []*call { return l.withdrawIf(func(*call) bool { return true }) }
 
 func (l *link) withdrawIf(which func(*call) bool) (taken []*call) {
@@ -149,8 +150,8 @@ func (l *link) withdrawIf(which func(*call) bool) (taken []*call) {
 	return taken
 }
 
-// withdraw removes the call c from the link, appends it to taken, and returns the result. It leaves c alone if c's
-// response is already being handled. The caller must hold l.mu.
+// withdraw stops waiting for the response to the request c on this connection, and returns the slice taken with c
+// appended. If c's response is already being handled, withdraw returns the slice unchanged. The caller must hold l.mu.
 func (l *link) withdraw(taken []*call, c *call) []*call {
 	if canceled, _ := l.conn.Cancel(c.uid); !canceled {
 		return taken
@@ -159,8 +160,8 @@ func (l *link) withdraw(taken []*call, c *call) []*call {
 	return append(taken, c)
 }
 
-// expire fails the calls whose deadline has passed. Their clients have already received a timeout response, so this
-// only frees the calls' memory and their in-flight slots on the connection.
+// expire fails the requests whose deadline has passed. Their clients have already received a timeout response, so
+// expire only frees memory and lets the connection accept further requests.
 func (l *link) expire(now time.Time) {
 	l.mu.Lock()
 	var overdue []*call

@@ -134,8 +134,8 @@ func (n *Names) Servers(ctx context.Context) (list []Server) {
 	return list
 }
 
-// expand returns one copy of the address a for each IP address in found, with the host replaced by that IP address. If
-// found has fewer than two entries, it returns only a itself.
+// expand returns one copy of the address a for each IP address in the slice found, with the host replaced by that IP
+// address. If the slice has fewer than two entries, expand returns only the original address.
 func expand(a wire.Address, found []netip.Addr) (all []wire.Address) {
 	if len(found) < 2 {
 		return []wire.Address{a}
@@ -187,9 +187,9 @@ func oneIPFamily(ips []netip.Addr) []netip.Addr {
 	return v4
 }
 
-// keepOrder sorts the result of a DNS lookup, now, to match the previous result, before. Addresses that are in both
-// come first, in their previous order. This keeps the server preference stable when DNS servers reorder their
-// responses.
+// keepOrder returns the IP addresses of the latest DNS lookup (now), sorted to match the previous lookup (before).
+// Addresses that both lookups returned come first, in their previous order. The order of server preference thus stays
+// stable when DNS servers reorder their responses.
 func keepOrder(before, now []netip.Addr) (all []netip.Addr) {
 	for _, ip := range slices.Concat(before, now) {
 		if slices.Contains(now, ip) && !slices.Contains(all, ip) {

@@ -145,7 +145,7 @@ func TestNames(t *testing.T) {
 		{"IP:many:9", "", "IP:many:9"},
 		{"IP:many:9", "10.0.0.1", "IP:many:9"},
 		{"IP:many:9", "10.0.0.1 fd00::1", "IP:many:9"},
-		// 10.0.0.1 was seen earlier, so it stays first.
+		// The address 10.0.0.1 appeared in an earlier DNS lookup, so it stays first in the server list.
 		{"IP:many:9", "10.0.0.2 10.0.0.1 fd00::1", "IP:10.0.0.1:9 IP:10.0.0.2:9"},
 		{"IP:many:9", "10.0.0.3 10.0.0.2", "IP:10.0.0.2:9 IP:10.0.0.3:9"},
 		{"IP:many:9", "", "IP:10.0.0.2:9 IP:10.0.0.3:9"}, // a failed lookup keeps the previous addresses

@@ -23,15 +23,16 @@ import (
 //  4. A request ID stays open in the client session until its call completes, so that the cluster keeps the result for
 //     as long as a retry is possible.
 
-// isRecorded reports whether err, a server's response to the write op, is certain to be the write's final result. That
-// is so if only the cluster's state machine can produce err, because the state machine detects retries. Any other
-// response may be an early rejection, which says nothing about earlier attempts of the write.
+// isRecorded reports whether err, a server's response to a write with the operation op, is certain to be the write's
+// final result. A response is final if only the cluster's state machine can produce it, because the state machine
+// detects retries. Any other response may be an early rejection, which says nothing about earlier attempts of the
+// write.
 func isRecorded(op wire.Op, err error) bool {
 	switch err {
 	case nil, wire.MatchingSession, wire.OtherVersion:
 		return true
-	// NotOK is final only for REMOVE and ERASE, where it means "not found". For other writes it can also mean "store
-	// full" or "flushing is not allowed".
+	// The status NotOK is a write's final result only for REMOVE and ERASE, where it means "not found". For other
+	// writes, NotOK can also be an early rejection: "store full" or "flushing is not allowed".
 	case wire.NotOK:
 		return op == wire.OpRemove || op == wire.OpErase
 	}
@@ -83,11 +84,11 @@ func (p *Proxy) handleRegisterResponse(payload []byte, err error) {
 	}
 }
 
-// assignRequestID prepares the write c for sending on l. If c has no request ID yet, it assigns one, provided that the
-// proxy has a client session and l's server deduplicates writes.
+// assignRequestID prepares the write c for sending on the connection l. If the write has no request ID yet,
+// assignRequestID gives it one, provided that the proxy has a client session and the server deduplicates writes.
 //
-// It returns false if c must not be sent on l. That is the case if an earlier attempt may have been applied and this
-// server could not detect the duplicate.
+// It returns false if the write must not be sent on l, because an earlier attempt may have been applied and this server
+// could not detect the duplicate.
 func (l *link) assignRequestID(c *call) bool {
 	if !c.op.Writes() {
 		return true
@@ -106,7 +107,8 @@ func (l *link) assignRequestID(c *call) bool {
 // detect the duplicate.
 var errOutcomeUnknown = errors.New("write outcome unknown, and the server cannot deduplicate a retry")
 
-// request returns the operation and payload to send for the call. A write with a request ID is wrapped in ONCE.
+// request returns the operation and payload to send to the server. A write with a request ID is wrapped in a ONCE
+// request, which lets the server detect retries.
 func (c *call) request() (op wire.Op, payload []byte) {
 	if !c.once {
 		return c.op, c.message[wire.OnceOverhead:]

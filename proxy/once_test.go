@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// closeAfterWrites makes f apply each write and then close the connection without responding.
+// closeAfterWrites makes the fake server f apply each write and then close the connection without responding.
 func (w *testEnv) closeAfterWrites(f *fakeServer) {
 	f.set(func(op wire.Op, _ []byte) action {
 		if op.Writes() {
@@ -87,8 +87,8 @@ func TestOtherServerIsOfFirstRelease(t *testing.T) {
 	})
 }
 
-// writes lists the write operations that a server may reject before it checks whether they are retries. It maps each
-// operation's name to a function that sends such a write.
+// writes lists the write operations that a server may reject without first checking for a duplicate request ID. It maps
+// each operation's name to a function that sends such a write.
 var writes = map[string]func(context.Context, *testEnv) error{
 	"ADD": func(ctx context.Context, w *testEnv) error { return w.Add(ctx, []byte("x"), []byte("data"), time.Hour) },
 	"STORE": func(ctx context.Context, w *testEnv) error {
@@ -102,7 +102,7 @@ var writes = map[string]func(context.Context, *testEnv) error{
 	},
 }
 
-// setWriteAction makes f handle all writes with the action v, and serve all other requests.
+// setWriteAction makes the fake server f handle all writes with the action v, and serve all other requests normally.
 func setWriteAction(f *fakeServer, v action) {
 	f.set(func(op wire.Op, _ []byte) action {
 		if op.Writes() {
@@ -135,8 +135,9 @@ func TestRefusalAfterUnknownOutcome(t *testing.T) {
 	}
 }
 
-// TestRecordedResultAfterUnknownOutcome checks that the proxy passes on the status of a retried write if that status is
-// certain to be final, because only the cluster's state machine produces it.
+// TestRecordedResultAfterUnknownOutcome checks that the client receives the server's response to a retried write if
+// that response is known to be final. A response is final if only the cluster's state machine, which detects retries,
+// can produce it.
 func TestRecordedResultAfterUnknownOutcome(t *testing.T) {
 	for _, test := range []struct {
 		op     wire.Op

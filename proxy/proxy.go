@@ -27,9 +27,10 @@ type Proxy struct {
 	refused    atomic.Uint64 // requests that failed because no server accepted them
 	retried    atomic.Uint64 // number of retries
 	unknown    atomic.Uint64 // writes that failed with an unknown outcome
-	maxRetries atomic.Int32  // retry limit per call, equal to the number of servers
+	maxRetries atomic.Int32  // maximum retries per request, equal to the number of servers
 
-	client atomic.Pointer[clientsession.Session] // client session for request IDs, or nil if not registered
+	// client session from which writes get request IDs; nil until registered.
+	client atomic.Pointer[clientsession.Session]
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -46,7 +47,7 @@ type Proxy struct {
 	registerAt  time.Time // earliest time of the next attempt to register a client session
 }
 
-// These unexported aliases let Proxy embed exported types without gaining exported fields.
+// These unexported aliases let Proxy embed exported types without the embedded fields becoming part of its API.
 type (
 	calls    = store.Func
 	keyspace = remote.Keyspace

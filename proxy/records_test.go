@@ -33,8 +33,9 @@ func listen(t *testing.T, s store.Store) func(context.Context) (net.Conn, error)
 	}
 }
 
-// A legacyConn is a client connection that makes the server look too old to advertise its supported operations. It
-// overwrites the [wire.Farewell] ID in outgoing requests, so that the server never sees the query.
+// A legacyConn is a client connection that makes the server look too old to advertise its supported operations. A
+// client asks for these operations by sending the reserved session ID [wire.Farewell]. A legacyConn overwrites that ID
+// in outgoing requests, so that the server never sees the query.
 type legacyConn struct{ net.Conn }
 
 func (o legacyConn) Write(b []byte) (int, error) {
@@ -125,7 +126,7 @@ func TestRecordsElsewhere(t *testing.T) {
 	}
 }
 
-// A freezer dials connections to a server that the test can freeze. While the field frozen is set, these connections
+// A freezer opens connections that can simulate a hung server. While the field frozen is true, these connections
 // deliver no data from the server.
 type freezer struct {
 	dial   func(context.Context) (net.Conn, error)

@@ -40,11 +40,12 @@ func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 // These constants control the failback delay: how long a recovered server must be ready before the proxy returns to it.
 // Their unit is the health check interval.
 const (
-	maxFailbackIntervals   = 32
-	failbackResetIntervals = 64 // a server that stays active for this many intervals has its failback delay reset
+	maxFailbackIntervals = 32
+	// A server that stays active for this many health check intervals has its failback delay reset.
+	failbackResetIntervals = 64
 )
 
-// markConnectFailed records that an attempt to connect to u failed with err.
+// markConnectFailed records that an attempt to connect to the server u failed with err.
 func (p *Proxy) markConnectFailed(u *upstream, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -58,7 +59,7 @@ func (p *Proxy) markConnectFailed(u *upstream, err error) {
 	p.markTried(u)
 }
 
-// markConnected records l as the new connection to u, and selects the active server again.
+// markConnected records l as the new connection to the server u, and decides again which server is active.
 func (p *Proxy) markConnected(u *upstream, l *link) {
 	p.mu.Lock()
 	u.link, u.state, u.since, u.suspectSince = l, Waiting, time.Now(), time.Now()
@@ -69,8 +70,8 @@ func (p *Proxy) markConnected(u *upstream, l *link) {
 	p.resend(moved)
 }
 
-// markTried records that the first attempt to connect to u is over. It unblocks Settle once a server is active or all
-// servers have been tried. The caller must hold p.mu.
+// markTried records that the first attempt to connect to the server u has finished. Once a server is active or all
+// servers have been tried, markTried unblocks the callers of Proxy.Settle. The caller must hold p.mu.
 func (p *Proxy) markTried(u *upstream) {
 	if !u.tried {
 		u.tried = true
@@ -85,21 +86,21 @@ func (p *Proxy) markTried(u *upstream) {
 	}
 }
 
-// markLost marks l's server as down because the connection l was lost. Every call that fails on l invokes markLost
-// before it is retried. The retry can then go to another server at once, without waiting for the goroutine that
-// monitors l.
+// markLost marks a server as down because l, the connection to that server, was lost. Every request that fails on l
+// calls markLost before it is retried. The retry can then go to another server at once, without waiting for the
+// goroutine that monitors l.
 func (p *Proxy) markLost(l *link) { p.drop(l, l.conn.Err()) }
 
 var (
 	// errLeaving is the reason recorded for dropping a server that has announced its shutdown.
 	errLeaving = errors.New("the server is about to stop")
-	// errWithdrawn is the reason for retrying a request that was withdrawn from a slow server, which may still execute
-	// it.
-	errWithdrawn = errors.New("request withdrawn from an unresponsive server")
+	// errWithdrawn is the reason for retrying a request after the proxy has stopped waiting for a slow server. The slow
+	// server may still execute the request.
+	errWithdrawn = errors.New("stopped waiting for an unresponsive server, which may still execute the request")
 )
 
-// leave stops sending requests to l's server, which has announced its shutdown. If no other server is ready, leave does
-// nothing and returns false.
+// leave stops sending requests on the connection l, whose server has announced its shutdown. If no other server is
+// ready, leave does nothing and returns false.
 func (p *Proxy) leave(l *link) bool {
 	if p.readyExcept(l.u) == nil {
 		return false
@@ -130,7 +131,8 @@ func (p *Proxy) drop(l *link, why error) {
 		}
 	}
 	if why == errLeaving {
-		// Delay the return to this server, because it may keep accepting connections until it has stopped.
+		// Wait longer before using this server again, because a server that is shutting down may keep accepting
+		// connections for a while.
 		u.failbackDelay = maxFailbackIntervals / 2 * p.timing.interval
 	}
 	moved := p.selectServer()
@@ -138,8 +140,8 @@ func (p *Proxy) drop(l *link, why error) {
 	p.resend(moved)
 }
 
-// replace switches from old, an unresponsive connection, to l, a new connection to the same server. It resends the
-// calls in flight on old that are safe to retry.
+// replace switches from an unresponsive connection (old) to a new connection (l) to the same server. It resends the old
+// connection's requests in flight if they are safe to retry.
 func (p *Proxy) replace(old, l *link) {
 	u := old.u
 	p.mu.Lock()
@@ -156,8 +158,8 @@ func (p *Proxy) replace(old, l *link) {
 	p.resend(moved)
 }
 
-// markSuspect records that l's server may be unable to serve requests. If it is the active server, markSuspect triggers
-// an immediate health check of all other servers.
+// markSuspect records that the server behind the connection l may be unable to serve requests. If that server is the
+// active server, markSuspect triggers an immediate health check of all other servers.
 func (p *Proxy) markSuspect(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -175,7 +177,7 @@ func (p *Proxy) markSuspect(l *link) {
 	}
 }
 
-// nudge tells the upstream's goroutine to reconnect, or to send a health check, immediately.
+// nudge tells the goroutine that monitors this server to reconnect, or to send a health check, immediately.
 func (u *upstream) nudge() {
 	select {
 	case u.nudged <- struct{}{}:
@@ -183,7 +185,8 @@ func (u *upstream) nudge() {
 	}
 }
 
-// setState sets the state of l's server to Waiting or Ready, and selects the active server again if the state changed.
+// setState sets the state of the server behind the connection l to Waiting or Ready. If the state changed, setState
+// decides again which server is active.
 func (p *Proxy) setState(l *link, s State) {
 	p.mu.Lock()
 	u, now := l.u, time.Now()
@@ -213,8 +216,8 @@ func (p *Proxy) setState(l *link, s State) {
 	p.register()
 }
 
-// reselect selects the active server again. It is called periodically and after a leader hint arrives, because either
-// can change which server is best.
+// reselect decides again which server receives new requests. It is called periodically, and whenever a server reports
+// its cluster's leader, because the best choice may have changed.
 func (p *Proxy) reselect() {
 	p.mu.Lock()
 	moved := p.selectServer()
@@ -222,8 +225,8 @@ func (p *Proxy) reselect() {
 	p.resend(moved)
 }
 
-// resend retries calls on the server that is now active, after they were withdrawn from another server. Writes without
-// a request ID are not safe to retry, and fail instead.
+// resend retries the given requests on the active server, after the proxy has stopped waiting for their previous
+// server. Writes without a request ID are not safe to retry, and fail instead.
 func (p *Proxy) resend(calls []*call) {
 	for _, c := range calls {
 		c.retry(errWithdrawn)
@@ -241,8 +244,9 @@ func (p *Proxy) shouldFailFast(now time.Time) bool {
 	return now.Sub(p.readyAt) >= p.timing.failFastAfter
 }
 
-// selectServer decides which server is active. It returns the calls that it withdrew from an unhealthy server. The
-// caller must hold p.mu, and must pass these calls to resend after unlocking.
+// selectServer decides which server is active, that is, receives new requests. It returns the requests in flight that
+// it removed from an unhealthy server. The caller must hold p.mu, and must pass these requests to Proxy.resend after
+// unlocking.
 func (p *Proxy) selectServer() (moved []*call) {
 	if p.closed {
 		return nil
@@ -266,7 +270,8 @@ func (p *Proxy) selectServer() (moved []*call) {
 		if cur != nil && cur.u.state == Waiting {
 			p.demote(cur.u)
 		}
-		// Take calls away from the previous server only if it is suspect. That includes a server in the Waiting state.
+		// Move requests in flight to the new server only if the previous server appears unable to serve them. A server
+		// in the Waiting state is such a server.
 		if cur != nil && !cur.u.suspectSince.IsZero() {
 			moved = cur.withdrawRetryable(best.link)
 		}
@@ -281,11 +286,12 @@ func (p *Proxy) selectServer() (moved []*call) {
 	return moved
 }
 
-// bestReady returns the ready server that should be active, or nil if no ready server qualifies. cur is the connection
-// to the active server, or nil. The caller must hold p.mu.
+// bestReady returns the ready server that should receive new requests, or nil if there is no suitable server. cur is
+// the connection to the active server, or nil. The caller must hold p.mu.
 //
-// While the active server is in the Waiting state, a server that has only just become ready does not qualify. When a
-// leader election ends, all servers become ready at nearly the same time, so switching would gain nothing.
+// While the active server is in the Waiting state (reachable, but unable to serve), bestReady ignores servers that have
+// only just become ready. When a leader election ends, all servers become ready at nearly the same time, so switching
+// would gain nothing.
 func (p *Proxy) bestReady(cur *link, now time.Time) (best *upstream) {
 	for _, u := range p.upstreams {
 		switch {
@@ -313,9 +319,9 @@ func (p *Proxy) bestWaiting(cur *link) *upstream {
 	return nil
 }
 
-// demote updates how long the server u must be ready before the proxy returns to it, after a failover away from u. This
-// delay doubles with each failure, up to a limit. It is reset if u had been active for a long time. The caller must
-// hold p.mu.
+// demote updates the failback delay of the server u after a failover away from u. The failback delay is how long u must
+// be ready before the proxy uses u again. The delay doubles with each failure, up to a limit, but is reset if u had
+// been the active server for a long time. The caller must hold p.mu.
 func (p *Proxy) demote(u *upstream) {
 	i := p.timing.interval
 	if time.Since(u.chosenAt) > failbackResetIntervals*i {

@@ -27,8 +27,8 @@ func TestChoiceWhenThirdServerReturns(t *testing.T) {
 	})
 }
 
-// testChoice checks that a read that is pending on the unhealthy server a completes on server b. Just before the proxy
-// would fail over by itself, testChoice calls happen with a third server, c.
+// testChoice checks that a read that is stuck on an unhealthy server ("a") completes on a second server ("b"). Just
+// before the proxy would fail over by itself, testChoice passes a third server, c, to the callback happen.
 func testChoice(t *testing.T, w *testEnv, happen func(c *fakeServer)) {
 	w.want(nil, wire.OpAdd, "x")
 	a, b, c := w.servers[0], w.servers[1], w.servers[2]

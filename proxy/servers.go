@@ -64,7 +64,8 @@ func (p *Proxy) newUpstream(s Server) *upstream {
 	return u
 }
 
-// reindex updates each server's index and the retry limit after p.upstreams has changed. The caller must hold p.mu.
+// reindex updates each server's stored list position, and the maximum number of retries per request, after the server
+// list p.upstreams has changed. The caller must hold p.mu.
 func (p *Proxy) reindex() {
 	for i, u := range p.upstreams {
 		u.index = i

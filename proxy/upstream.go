@@ -12,19 +12,19 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// An upstream holds the proxy's state for one server. Its run goroutine connects to the server and monitors the
-// connection.
+// An upstream holds the proxy's state for one server. A goroutine, upstream.run, connects to the server and monitors
+// the connection.
 type upstream struct {
 	p      *Proxy
 	server Server
 	log    *slog.Logger
-	nudged chan struct{}   // signals run to reconnect or send a health check immediately
-	ctx    context.Context // canceled when the server is dropped or the proxy is closed
+	nudged chan struct{}   // signals the monitoring goroutine to reconnect or send a health check now
+	ctx    context.Context // canceled when the proxy stops using the server or is closed
 	cancel context.CancelFunc
 
 	// index is the server's position in Proxy.upstreams. Proxy.mu guards it and the following fields.
 	index         int
-	removed       bool // whether SetServers has removed the server; it is kept only while it is active
+	removed       bool // whether the server has left the server list; it is kept only while active
 	tried         bool
 	link          *link // connection to the server; nil while the server is down
 	state         State
@@ -80,8 +80,8 @@ func (u *upstream) run() {
 	}
 }
 
-// backoff waits before the next connection attempt, for a time that grows exponentially with failures. It returns false
-// if the server was dropped or the proxy was closed.
+// backoff waits before the next connection attempt. The delay grows exponentially with the number of consecutive
+// failures. backoff returns false if the server was removed or the proxy was closed.
 func (u *upstream) backoff(failures int) bool {
 	if failures == 0 {
 		return u.ctx.Err() == nil
@@ -139,14 +139,15 @@ func (u *upstream) open(ctx context.Context, op wire.Op, payload []byte) (*clien
 	return conn, nil
 }
 
-// A watcher holds the state for monitoring one server connection. Only the upstream's goroutine uses it.
+// A watcher holds the state for monitoring one server connection. Only the goroutine that monitors that server uses the
+// watcher.
 type watcher struct {
 	*upstream
 	l               *link
-	good, bad       uint64     // values of link.good and link.bad (response counts) at the previous check
+	good, bad       uint64     // numbers of normal and Disconnected responses as of the previous check
 	goodAt          time.Time  // when a health check or client request last succeeded
 	refusedAt       time.Time  // when the last failed health check was sent
-	hintRequestedAt time.Time  // when a leader hint was last requested
+	hintRequestedAt time.Time  // when the server was last asked for its cluster's leader
 	checkSentAt     time.Time  // when the pending health check was sent, or zero if there is none
 	checkUID        uint32     // UID of the pending health check
 	replies         chan error // receives the results of health checks
@@ -187,9 +188,9 @@ func (u *upstream) watch(l *link) *link {
 	}
 }
 
-// check is the periodic check of a server connection. It fails overdue calls, updates the server's state from recent
-// responses, and sends the probes that are due. If done is true, the connection has been abandoned, and next is its
-// replacement or nil.
+// check is the periodic check of a server connection. It fails overdue requests, updates the server's state from recent
+// responses, and sends the pings and health checks that are due. It returns done as true if the proxy has stopped using
+// the connection. In that case, next is the replacement connection, or nil if there is none.
 func (w *watcher) check(now time.Time) (next *link, done bool) {
 	w.l.expire(now)
 	good, bad := w.l.good.Load(), w.l.bad.Load()
@@ -271,8 +272,8 @@ func (w *watcher) handleHealthCheck(err error) {
 }
 
 // probe determines whether a silent server with requests in flight is still alive. It pings the server on the existing
-// connection and, if there is no quick response, on a new connection. If done is true, the existing connection has been
-// abandoned, and next is its replacement or nil.
+// connection and, if there is no quick response, on a new connection. It returns done as true if the proxy has stopped
+// using the existing connection. In that case, next is the replacement connection, or nil if there is none.
 func (w *watcher) probe() (next *link, done bool) {
 	ctx, cancel := context.WithTimeout(w.p.ctx, w.p.timing.probeTimeout)
 	defer cancel()
@@ -319,7 +320,8 @@ func (w *watcher) probe() (next *link, done bool) {
 	return nil, true
 }
 
-// retire closes l, a connection that receives no new requests, once its calls in flight have completed or expired.
+// retire closes the connection l once its requests in flight have completed or timed out. The connection must no longer
+// receive new requests.
 func (u *upstream) retire(l *link) {
 	tick := time.NewTicker(u.p.timing.tick)
 	defer tick.Stop()

@@ -11,37 +11,40 @@ import (
 // time, but is examined once per revolution.
 const wheelSlots = 64
 
-// A wheel is a hashed timing wheel. It groups calls by the tick of their deadline, so that overdue calls can be found
-// without scanning all calls. Calls may be added in any order, and add and remove take constant time.
+// A wheel is a hashed timing wheel. It groups requests by the time step (tick) in which their deadline falls, so that
+// overdue requests can be found without scanning all requests. Adding and removing a request take constant time, in any
+// order.
 type wheel struct {
 	tick  time.Duration
 	began time.Time
-	// lastTick is the tick at which the wheel was last searched for overdue calls. Calls may have been added to that
-	// tick's slot since then.
+	// lastTick is the number of the time step (tick) in which the wheel was last searched for overdue requests. The
+	// next search must include that tick again, because requests may have been added to its slot since.
 	lastTick int64
 	count    int
-	slots    [wheelSlots]ilist.List[call, *call] // calls, indexed by deadline tick modulo wheelSlots
+	slots    [wheelSlots]ilist.List[call, *call] // requests, indexed by deadline (in ticks) modulo wheelSlots
 }
 
 func newWheel(tick time.Duration) wheel { return wheel{tick: tick, began: time.Now()} }
 
-// tickOf returns the number of the tick that contains t.
+// tickOf returns the number of the wheel's time step (tick) that contains the time t.
 func (w *wheel) tickOf(t time.Time) int64 { return int64(t.Sub(w.began) / w.tick) }
 
-// add inserts c into the wheel. If c's deadline has already passed, the next call to overdue finds it.
+// add inserts the request c into the timing wheel. If c's deadline has already passed, the next search for overdue
+// requests finds c.
 func (w *wheel) add(c *call) {
 	c.slot = int(max(w.tickOf(c.deadline), w.lastTick) % wheelSlots)
 	w.slots[c.slot].Push(c)
 	w.count++
 }
 
-// remove deletes c, which must be in the wheel.
+// remove deletes the request c from the timing wheel, which must contain it.
 func (w *wheel) remove(c *call) {
 	w.slots[c.slot].Remove(c)
 	w.count--
 }
 
-// overdue calls do for each call whose deadline is before now. do may remove the call.
+// overdue calls the function do for each request whose deadline is before now. The function may remove that request
+// from the wheel.
 func (w *wheel) overdue(now time.Time, do func(*call)) {
 	last := w.tickOf(now)
 	for t := max(w.lastTick, last-wheelSlots+1); t <= last; t++ {
@@ -54,7 +57,8 @@ func (w *wheel) overdue(now time.Time, do func(*call)) {
 	w.lastTick = max(w.lastTick, last)
 }
 
-// all calls do for each call, roughly in the order of their deadlines. do may remove the call.
+// all calls the function do for each request in the wheel, roughly in deadline order. The function may remove that
+// request from the wheel.
 func (w *wheel) all(do func(*call)) {
 	for i := range int64(wheelSlots) {
 		w.each(w.lastTick+i, do)

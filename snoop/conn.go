@@ -61,9 +61,9 @@ func (c *conn) run(ctx context.Context) {
 	c.tracer.closed(c.reason+c.unanswered(ctx), time.Now())
 }
 
-// unanswered explains why the server closed the connection without ever responding. The explanation comes from
-// Config.Unanswered, and is in parentheses so that it can be appended to the close reason. The result is "" if the
-// server did respond, or if no cause is known.
+// unanswered explains why the server closed the connection without ever responding. The explanation comes from the
+// callback Config.Unanswered. It is enclosed in parentheses, ready to be appended to the output line that reports the
+// close. The result is "" if the server did respond, or if no cause is known.
 func (c *conn) unanswered(ctx context.Context) string {
 	if c.s.cfg.Unanswered == nil || c.tracer.messages[toServer] == 0 || c.tracer.decoders[toClient].offset > 0 ||
 		!strings.HasSuffix(c.reason, "by the server") {
@@ -114,8 +114,8 @@ func (c *conn) abort() {
 	}
 }
 
-// relay copies src to dst until that direction ends, and then propagates the half-close or reset. The tracer sees the
-// bytes before they are forwarded, so it always sees a request before its response.
+// relay copies bytes from src to dst until src ends, and then passes the half-close or reset on to dst. The bytes are
+// decoded for display before they are forwarded, so a request is always seen before its response.
 func (c *conn) relay(dir direction, src, dst net.Conn) {
 	buf := make([]byte, readSize)
 	for {
@@ -145,14 +145,16 @@ func (c *conn) relay(dir direction, src, dst net.Conn) {
 	}
 }
 
-// trace passes the bytes b, which are about to be forwarded, to the tracer.
+// trace passes the bytes b to the connection's tracer, which decodes and prints them. It is called before the bytes are
+// forwarded.
 func (c *conn) trace(dir direction, b []byte) {
 	c.tracerMu.Lock()
 	defer c.tracerMu.Unlock()
 	c.tracer.bytes(dir, b, time.Now())
 }
 
-// ended records why traffic in the direction dir has ended. byPeer is true if the sending side ended it.
+// ended records the reason why traffic in the direction dir has ended. byPeer is true if the sending client or server
+// ended the traffic.
 func (c *conn) ended(dir direction, reason string, byPeer bool) {
 	c.tracerMu.Lock()
 	defer c.tracerMu.Unlock()
@@ -202,8 +204,8 @@ func stopReading(nc net.Conn) {
 	}
 }
 
-// passReset propagates a TCP reset from one side of the relay to the other. If err is a connection reset, it configures
-// nc to send a reset when it is closed.
+// passReset propagates a TCP reset from one side of the relay to the other. If err is a connection reset, passReset
+// configures the connection nc to send a reset when nc is closed.
 func passReset(err error, nc net.Conn) {
 	if l, ok := nc.(interface{ SetLinger(int) error }); ok && errors.Is(err, syscall.ECONNRESET) {
 		_ = l.SetLinger(0) // ignore the error, which means that the connection is already closed

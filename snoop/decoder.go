@@ -11,7 +11,7 @@ const tlsHandshake = 0x16
 
 // A message is a complete request or response, reassembled from its frames.
 type message struct {
-	wire.Header // Header is the header of the message's last frame.
+	wire.Header // Header is the frame header of the message's last frame.
 	// payload is the start of the message's payload, at most decoder.keep bytes. It is valid until the next call to
 	// decoder.feed.
 	payload []byte
@@ -23,23 +23,23 @@ type message struct {
 // A fault is a protocol violation and its position in the stream.
 type fault struct {
 	offset int64 // offset is the position of the offending byte in its direction of the connection.
-	rule   error // rule describes the violation. It matches wire.ErrCorrupt.
+	rule   error // rule is the error that describes the protocol violation. It matches wire.ErrCorrupt.
 }
 
 // A decoder incrementally parses one direction of a connection into messages. It accepts input in chunks of any size.
 // After the first protocol violation it only counts bytes, because the rest of the stream cannot be trusted.
 type decoder struct {
 	rules wire.Rules
-	keep  int // keep is how many bytes of each payload to retain.
+	keep  int // keep is how many leading bytes of each message payload to retain.
 
 	fault  *fault // fault is the first protocol violation, or nil.
 	offset int64  // offset is the stream position of the next input byte.
 
 	header [wire.HeaderSize]byte // header buffers the header of the current frame.
-	have   int                   // have is the number of header bytes received.
+	have   int                   // have is how many bytes of the current frame header have arrived.
 	left   int                   // left is the number of data bytes still missing from the current frame.
-	// before is the header of the current message's previous frame, and points to msg.Header. It is nil during the
-	// message's first frame.
+	// before points to the header of the previous frame of the message being decoded. It is nil while the first frame
+	// is being decoded.
 	before *wire.Header
 	msg    message // msg is the message being assembled.
 }
@@ -48,8 +48,8 @@ func newDecoder(rules wire.Rules, keep int) *decoder {
 	return &decoder{rules: rules, keep: keep}
 }
 
-// feed decodes p, the next bytes of the stream, and calls found for each completed message. If found returns an error,
-// feed records it as a protocol violation and stops decoding.
+// feed decodes p, the next bytes of the stream, and passes each completed message to the callback. If the callback
+// returns an error, feed records that error as a protocol violation and stops decoding.
 func (d *decoder) feed(p []byte, found func(*message) error) {
 	for len(p) > 0 && d.fault == nil {
 		if d.have < wire.HeaderSize {
@@ -101,7 +101,7 @@ func (d *decoder) takeHeader(p []byte) int {
 			rule = fmt.Errorf("this is TLS traffic, which is encrypted and cannot be decoded: %w", rule)
 		}
 		d.fail(d.offset+int64(n), rule)
-		d.have++ // keep the offending byte, so that d.broken() includes it
+		d.have++ // keep the invalid header byte, so that it can be shown in the output
 	}
 	d.offset += int64(n)
 	d.have += n
@@ -120,7 +120,8 @@ func (d *decoder) takeData(p []byte) {
 	d.msg.payload = append(d.msg.payload, p[:min(len(p), d.keep-len(d.msg.payload))]...)
 }
 
-// endFrame completes the current frame. If it is the message's last frame, endFrame passes the message to found.
+// endFrame completes the current frame. If that frame is the last of its message, endFrame calls the callback found
+// with the complete message.
 func (d *decoder) endFrame(found func(*message) error) {
 	if !d.msg.Last {
 		d.have, d.before = 0, &d.msg.Header

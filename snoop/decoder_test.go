@@ -28,14 +28,15 @@ func rules(response bool) wire.Rules {
 	return wire.Requests
 }
 
-// found collects the results of decoding one direction of a connection.
+// A found value holds the results of decoding one direction of a connection.
 type found struct {
 	messages []message
 	fault    *fault
 	lost     int64
 }
 
-// decode feeds b to a new decoder in chunks whose sizes next returns, ends the stream, and returns the results.
+// decode feeds b to a new decoder in chunks, signals the end of the stream, and returns the results. The function next
+// supplies the size of each chunk.
 func decode(response bool, keep int, b []byte, next func() int) found {
 	d := newDecoder(rules(response), keep)
 	var f found

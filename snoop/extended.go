@@ -35,8 +35,8 @@ func OpNamed(name string) (op wire.Op, known bool) {
 
 var unknown = wire.Op(1 << 15).String()
 
-// unwrapped returns the write inside a ONCE request (the wrapper for retryable writes) and its sequence number. Any
-// other message is returned unchanged.
+// unwrapped returns the write inside a ONCE request (the wrapper for retryable writes), and the write's sequence
+// number. If m is not a ONCE request, unwrapped returns m unchanged.
 func unwrapped(m *message) (*message, uint64, error) {
 	if m.Op != wire.OpOnce {
 		return m, 0, nil
@@ -45,7 +45,7 @@ func unwrapped(m *message) (*message, uint64, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	if !op.Writes() { // the server will reject a ONCE that wraps no write
+	if !op.Writes() { // the server will reject this ONCE request, because the operation inside it is not a write
 		return m, id.Number, nil
 	}
 	in := *m
@@ -76,11 +76,11 @@ func (l *messageLine) readExtendedRequest(m *message) (id []byte) {
 	return id
 }
 
-// parts maps the action of a part of a CHANGE request to its name in the output.
+// parts maps each action that a CHANGE request can perform on a record to the action's name in the output.
 var parts = [...]string{wire.DoCheck: "check", wire.DoStore: "store", wire.DoErase: "erase", wire.DoEmpty: "empty"}
 
-// readPart fills in the output line l from the first part of the CHANGE request m, and returns that part's key. It
-// tolerates a large value that the decoder has truncated.
+// readPart describes the first record operation of the CHANGE request m in the output line l, and returns that record's
+// key. It tolerates a large value that the decoder has truncated.
 func (l *messageLine) readPart(m *message) (key []byte) {
 	p, rest, err := wire.ParsePart(m.payload, 0)
 	if int(p.Do) >= len(parts) {

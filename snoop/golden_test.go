@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// replay feeds the recording testdata/file to connection tracers, as the relays would, and returns the output.
-// testdata/conversation.rec describes the recording format.
+// replay feeds the recorded traffic in the named testdata file to connection tracers, as a live Snooper would, and
+// returns the tracers' output. The file testdata/conversation.rec describes the recording format.
 func replay(t *testing.T, file string, cfg Config) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", file))

@@ -88,8 +88,8 @@ type snooper struct {
 	stop func() // stop stops the Snooper and waits for it. It may be called more than once.
 }
 
-// start runs a Snooper in front of server, listening on the given network. The Snooper writes JSON with a final summary
-// to the result's out field, unless cfg.Output is set.
+// start runs a Snooper that listens on the given network and relays to server. Unless cfg.Output is set, the Snooper
+// writes JSON lines and a final summary to the out field of the returned value.
 func start(t testing.TB, network string, server net.Addr, cfg snoop.Config) *snooper {
 	t.Helper()
 	s := &snooper{t: t, out: new(lines)}

@@ -57,15 +57,16 @@ type jsonMessage struct {
 	Brief     bool   `json:"without_value,omitempty"` // Brief is set for a read that does not request the value.
 	Condition string `json:"condition,omitempty"`
 	// Version is the record's version, or the version that the condition requires.
-	Version  uint64   `json:"version,omitempty"`
-	Database uint8    `json:"database,omitempty"`
-	Part     string   `json:"part,omitempty"`   // Part is the action of the first part of a CHANGE request.
-	Others   bool     `json:"others,omitempty"` // Others is set if a READ or CHANGE covers several records.
-	Number   uint64   `json:"number,omitempty"` // Number is the sequence number of a retryable (ONCE) write.
-	Status   string   `json:"status,omitempty"` // Status is the status of a response.
-	Asked    *bool    `json:"asked,omitempty"`  // Asked reports, for a response, whether the matching request was seen.
-	Latency  *micros  `json:"latency_us,omitempty"`
-	Data     hexBytes `json:"payload,omitempty"` // Data is the payload, included only if Config.Data is set.
+	Version  uint64 `json:"version,omitempty"`
+	Database uint8  `json:"database,omitempty"`
+	// Part is the action, such as "store", on the first record of a CHANGE request.
+	Part    string   `json:"part,omitempty"`
+	Others  bool     `json:"others,omitempty"` // Others is set if a READ or CHANGE covers several records.
+	Number  uint64   `json:"number,omitempty"` // Number is the sequence number of a retryable (ONCE) write.
+	Status  string   `json:"status,omitempty"` // Status is the status of a response.
+	Asked   *bool    `json:"asked,omitempty"`  // Asked reports, for a response, whether the matching request was seen.
+	Latency *micros  `json:"latency_us,omitempty"`
+	Data    hexBytes `json:"payload,omitempty"` // Data is the payload, included only if Config.Data is set.
 }
 
 // MarshalJSON implements json.Marshaler.
@@ -129,14 +130,14 @@ func (s *summary) MarshalJSON() ([]byte, error) {
 		Time        timestamp         `json:"time"`
 		Event       string            `json:"event"`
 		Since       timestamp         `json:"since"`
-		Whole       bool              `json:"whole"` // true if the summary covers the entire run
+		Whole       bool              `json:"whole"` // true if the summary covers all traffic since the start
 		Connections uint64            `json:"connections"`
 		Open        int               `json:"open"`
 		Failed      uint64            `json:"failed"`  // connections for which the server was unreachable
 		Refused     uint64            `json:"refused"` // connections closed because too many were open
 		Malformed   uint64            `json:"malformed"`
 		Unanswered  uint64            `json:"unanswered"`
-		Dropped     uint64            `json:"lines_dropped"` // output lines dropped during the entire run
+		Dropped     uint64            `json:"lines_dropped"` // output lines dropped since the start
 		ToServer    int64             `json:"to_server_bytes"`
 		ToClient    int64             `json:"to_client_bytes"`
 		Ops         map[string]jsonOp `json:"ops"`

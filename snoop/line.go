@@ -59,25 +59,26 @@ func (c *Config) append(dst []byte, l line) []byte {
 	return append(append(dst, b...), '\n')
 }
 
-// These types are the kinds of output line, apart from [summary].
+// These types represent the kinds of output line. One more kind, [summary], is declared separately.
 type (
-	// opened reports that a client has connected.
+	// opened is the output line that reports a new client connection.
 	opened struct {
 		place
 		Client   string `json:"client"`
 		Listener string `json:"listener"`
 	}
-	// messageLine reports a request or response.
+	// messageLine is the output line that describes one request or response.
 	messageLine struct {
 		place
-		dir     direction
-		uid     uint32
-		op      wire.Op // op is the operation. For a ONCE request, it is the wrapped write.
-		number  uint64  // number is the sequence number of a ONCE (retryable write) request.
-		db      uint8   // db is the database number.
-		part    string  // part is the action of the first part of a CHANGE request.
-		others  bool    // others is set if a READ or CHANGE covers more records than the one shown.
-		known   bool    // known reports whether the session ID or key is known. It always is for a request.
+		dir direction
+		uid uint32
+		// op is the operation. For a ONCE request (a retryable write), it is the operation of the wrapped write.
+		op      wire.Op
+		number  uint64 // number is the sequence number of a ONCE (retryable write) request.
+		db      uint8  // db is the database number.
+		part    string // part is the action, such as "store", on the first record of a CHANGE request.
+		others  bool   // others is set if a READ or CHANGE covers more records than the one shown.
+		known   bool   // known is true if the message's session ID or key is known, as it always is for a request.
 		id      sessionID
 		size    int            // size is the payload length in bytes.
 		data    int            // data is the length of the session data or record value, or 0.
@@ -88,9 +89,10 @@ type (
 		status  wire.Status    // status is the status of a response.
 		matched bool           // matched is set for a response whose request was seen.
 		latency time.Duration  // latency is the time from the request to this response.
-		payload []byte         // payload is set only if Config.Data is true.
+		payload []byte         // payload is the message's payload. It is set only if Config.Data enables payload dumps.
 	}
-	// malformed reports a protocol violation, after which that direction is no longer decoded.
+	// malformed is the output line that reports a protocol violation. Later traffic in the same direction of that
+	// connection is not decoded.
 	malformed struct {
 		place
 		Dir    direction `json:"direction"`
@@ -99,12 +101,13 @@ type (
 		// Header is the frame header up to the offending byte. It is set only if Config.Data is true.
 		Header hexBytes `json:"header,omitempty"`
 	}
-	// failed reports that the server could not be reached for a client.
+	// failed is the output line that reports that a client's connection could not be relayed, because the server was
+	// unreachable.
 	failed struct {
 		place
 		Reason string `json:"reason"`
 	}
-	// closed reports that a connection has ended.
+	// closed is the output line that reports the end of a connection.
 	closed struct {
 		place
 		Reason     string `json:"reason"`
@@ -116,7 +119,7 @@ type (
 		Undecoded  int64  `json:"undecoded_bytes"`
 		Unanswered int    `json:"unanswered"`
 	}
-	// dropped reports that lines were discarded because the output was too slow.
+	// dropped is the output line that reports how many lines were discarded because the output was too slow.
 	dropped struct {
 		At    timestamp `json:"time"`
 		Event string    `json:"event"`

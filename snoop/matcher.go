@@ -14,19 +14,22 @@ const maxOpen = 4096
 
 // A pendingRequest is a request whose response has not been seen yet.
 type pendingRequest struct {
-	uid   uint32
-	op    wire.Op
-	write wire.Op // write is the wrapped write if the request is a ONCE, and otherwise the request's own operation.
+	uid uint32
+	op  wire.Op
+	// write is the request's operation. For a ONCE request (a retryable write), it is the operation of the wrapped
+	// write.
+	write wire.Op
 	id    sessionID
 	shown bool // shown is true if the request passed the output filters, so its response is shown too.
 	at    time.Time
-	place *list.Element // place is the request's element in matcher.all.
+	place *list.Element // place is this request's element in the list of all pending requests.
 }
 
 // A matcher pairs each response with its request: the oldest pending request with the same uid and operation.
 type matcher struct {
-	open map[uint64][]*pendingRequest // open maps key(uid, op) to the pending requests, oldest first.
-	all  list.List                    // all lists every *pendingRequest, oldest first.
+	// open holds the pending requests for each combination of UID and operation, oldest first.
+	open map[uint64][]*pendingRequest
+	all  list.List // all lists every *pendingRequest, oldest first.
 }
 
 func key(uid uint32, op wire.Op) uint64 { return uint64(op)<<32 | uint64(uid) }
@@ -61,5 +64,5 @@ func (m *matcher) take(uid uint32, op wire.Op) *pendingRequest {
 	return a
 }
 
-// waiting returns the number of pending requests.
+// waiting returns the number of requests whose response has not been seen yet.
 func (m *matcher) waiting() int { return m.all.Len() }

@@ -11,13 +11,13 @@ import (
 type queue struct {
 	w      io.Writer
 	limit  int                                   // limit is the buffer capacity in bytes.
-	notice func(dst []byte, lines uint64) []byte // notice appends the line that reports dropped lines.
-	// failed is called once if a write to w fails. All later lines are dropped.
+	notice func(dst []byte, lines uint64) []byte // notice appends an output line that says how many lines were dropped.
+	// failed is called once if writing to the output fails. All later lines are dropped.
 	failed func(error)
 
 	mu      sync.Mutex
 	lines   []byte
-	missing uint64 // missing counts the lines dropped since the last notice.
+	missing uint64 // missing counts the dropped lines that the output has not reported yet.
 	total   uint64 // total counts all dropped lines.
 	broken  bool
 	closed  bool
@@ -32,7 +32,7 @@ func newQueue(w io.Writer, limit int, notice func([]byte, uint64) []byte, failed
 	return q
 }
 
-// full reports whether the next line would be dropped. If so, it also counts that line as dropped.
+// full reports whether the output queue would drop the next line. If so, full also counts that line as dropped.
 func (q *queue) full() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -47,7 +47,7 @@ func (q *queue) put(line []byte) {
 	}
 }
 
-// force queues a line that must not be dropped. It ignores the size limit, so use it sparingly.
+// force queues an output line that must not be dropped. It ignores the queue's size limit, so use it sparingly.
 func (q *queue) force(line []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

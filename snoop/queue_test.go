@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A gate is an io.Writer whose writes block until the open channel is closed. Each Write first signals on waits.
+// A gate is an io.Writer whose writes block until the test closes the channel gate.open. Each write first sends a
+// signal on the channel gate.waits.
 type gate struct {
 	bytes.Buffer
 	waits chan struct{}

@@ -231,7 +231,7 @@ func TestNoHandshake(t *testing.T) {
 	}
 	e := out.events(t)
 	if last := e[len(e)-1]; last.Event != "close" || !strings.HasPrefix(last.Reason, "as the client's handshake") {
-		t.Errorf("unexpected output: %+v", e) // a "failed" event is only for an unreachable server
+		t.Errorf("unexpected output: %+v", e) // a "failed" event should appear only if the server is unreachable
 	}
 }
 

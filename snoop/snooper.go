@@ -56,7 +56,8 @@ func (s *Snooper) Run(ctx context.Context, listeners ...net.Listener) error {
 		},
 		func(err error) { s.cfg.Logger.Error("cannot write output; still relaying traffic", "error", err) })
 
-	// Canceling ctx stops the accept loops and the connections. Closing served stops the periodic summaries.
+	// Canceling ctx stops the accept loops and the connections. Closing the channel served stops the periodic traffic
+	// summaries.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var accepting, beside sync.WaitGroup
@@ -142,7 +143,7 @@ func (s *Snooper) start(ctx context.Context, nc net.Conn, l net.Listener) {
 	})
 }
 
-// summarize queues a summary every Config.Interval until served is closed.
+// summarize queues a traffic summary for output every Config.Interval, until the given channel is closed.
 func (s *Snooper) summarize(served <-chan struct{}) {
 	tick := time.NewTicker(s.cfg.Interval)
 	defer tick.Stop()

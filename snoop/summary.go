@@ -70,7 +70,8 @@ func (p style) row(dst []byte, name string, c *opCounts) []byte {
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.1f s", d.Seconds()) }
 
-// amount formats the byte count n for a narrow column, with an SI suffix from 100,000 up.
+// amount formats the byte count n for a narrow table column. Counts of 100,000 or more are abbreviated with an SI
+// suffix.
 func amount(n int64) string {
 	const units = "kMGTPE"
 	if n < 100_000 {

@@ -24,13 +24,14 @@ type tally struct {
 	total   counts
 }
 
-// These constants index the event counters in counts.n.
+// These constants identify the kinds of event that the traffic statistics count. They are indexes into the array
+// counts.n.
 const (
 	connected   = iota // connections opened
 	ended              // connections ended
 	unserved           // connections for which the server was unreachable
 	refused            // connections refused because of Config.MaxConns
-	undecodable        // connection directions with a protocol violation
+	undecodable        // request or response streams that had a protocol violation
 	unanswered         // requests still pending when their connection ended
 	counters
 )
@@ -98,9 +99,9 @@ func (t *tally) answer(l *messageLine) {
 type summary struct {
 	counts
 	from, to time.Time
-	whole    bool // whole is true if the period is the entire run rather than one interval.
+	whole    bool // whole is true if the summary covers all traffic since the start, rather than one interval.
 	open     int
-	dropped  uint64 // dropped is the number of output lines dropped during the entire run.
+	dropped  uint64 // dropped is the number of output lines dropped since the Snooper started.
 }
 
 // interval returns the summary for the time since the previous call, and starts a new period.
@@ -113,7 +114,7 @@ func (t *tally) interval(now time.Time) *summary {
 	return s
 }
 
-// whole returns the summary for the entire run.
+// whole returns the summary of all traffic since the Snooper started.
 func (t *tally) whole(now time.Time) *summary {
 	t.interval(now)
 	t.mu.Lock()
@@ -121,7 +122,8 @@ func (t *tally) whole(now time.Time) *summary {
 	return &summary{counts: t.total, from: t.started, to: now, whole: true, open: t.total.open()}
 }
 
-// open returns the number of open connections. It is meaningful only if c covers the entire run.
+// open returns the number of open connections. The result is meaningful only if c holds the totals since the Snooper
+// started, rather than those of one interval.
 func (c *counts) open() int { return int(c.n[connected] - c.n[ended]) }
 
 func (c *counts) add(more *counts) {

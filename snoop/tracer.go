@@ -48,20 +48,23 @@ func (w *connTracer) opened(client, listener string) {
 	}
 }
 
-// bytes decodes p, which was read in direction dir at time at, and prints any completed messages.
+// bytes decodes p, the next bytes read in the direction dir, and prints any completed messages. The last parameter is
+// the time of the read.
 func (w *connTracer) bytes(dir direction, p []byte, at time.Time) {
 	w.tally.passed(dir, len(p))
 	w.decoders[dir].feed(p, func(m *message) error { return w.found(dir, m, at) })
 	w.fault(dir, at)
 }
 
-// end handles EOF in direction dir, and reports a truncated final message.
+// end handles EOF in the direction dir. If the stream ended in the middle of a message, end prints a protocol
+// violation.
 func (w *connTracer) end(dir direction, at time.Time) {
 	w.decoders[dir].end()
 	w.fault(dir, at)
 }
 
-// closed counts the end of the connection and prints it, unless filters suppress connection lines.
+// closed updates the statistics when the connection ends, and prints a line about the close unless output filters
+// suppress it.
 func (w *connTracer) closed(reason string, at time.Time) {
 	w.tally.count(ended, 1)
 	w.tally.count(unanswered, w.requests.waiting())
@@ -85,13 +88,14 @@ func (w *connTracer) place(event string, at time.Time) place {
 	return place{timestamp{at}, event, w.conn}
 }
 
-// showsConnections reports whether lines about connections are printed. Quiet, Ops and IDPrefix each suppress them.
+// showsConnections reports whether lines about opened and closed connections are printed. Setting Config.Quiet,
+// Config.Ops or Config.IDPrefix suppresses these lines.
 func (w *connTracer) showsConnections() bool {
 	return !w.cfg.Quiet && len(w.cfg.Ops) == 0 && len(w.cfg.IDPrefix) == 0
 }
 
-// found counts the decoded message m and prints it if it passes the filters. It returns an error if the payload is
-// malformed.
+// found adds the decoded message m to the statistics, and prints m if it passes the output filters. It returns an error
+// if m's payload is malformed.
 func (w *connTracer) found(dir direction, m *message, at time.Time) error {
 	l := &messageLine{place: w.place("request", at), dir: dir, uid: m.UID, op: m.Op,
 		size: m.size, wire: m.end - m.start}
@@ -156,7 +160,8 @@ func (w *connTracer) fault(dir direction, at time.Time) {
 	w.put(l)
 }
 
-// put formats and queues l. If the queue is full, it drops l without formatting it.
+// put formats the line l and queues it for output. If the output queue is full, put drops the line without formatting
+// it.
 func (w *connTracer) put(l line) {
 	if w.queue.full() {
 		return

@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/snoop"
 )
 
-// TestUnanswered checks that the close line includes the cause from Config.Unanswered when the server closes a
-// connection without responding.
+// TestUnanswered checks the output when the server closes a connection without responding. The line that reports the
+// close must include the cause returned by the callback Config.Unanswered.
 func TestUnanswered(t *testing.T) {
 	server := testutil.Listen(t, "tcp")
 	go func() {

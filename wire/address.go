@@ -24,11 +24,11 @@ import (
 //
 // Addresses are comparable. The zero Address means that no address is set.
 type Address struct {
-	kind  uint8  // index of the address's prefix in the table kinds
+	kind  uint8  // index of the address's prefix, such as IP or UNIX, in the table of prefixes
 	host  string // host name or IP address, without brackets; empty means all interfaces
 	port  uint16
 	path  string
-	read  int // read and write are the descriptors of an FD: address; they are equal for FD:N
+	read  int // read and write descriptors of an FD: address; equal if the address names only one
 	write int
 	pair  bool
 	tls   *TLS // configuration of a TLS: address; nil until WithTLS is called
@@ -128,7 +128,8 @@ func (a Address) Family() int {
 		return version
 	case ip.Unmap().Is4():
 		return 4
-	// An IPv6 host implies IPv6 only. The exception is "::", on which a listener may accept IPv4 connections too.
+	// An IPv6 host restricts the address to IPv6. The exception is "::", on which a listener may accept IPv4
+	// connections too.
 	case !ip.IsUnspecified():
 		return 6
 	}

@@ -64,8 +64,8 @@ func (a Address) dialDescriptor() (net.Conn, error) {
 	return &pairConn{r: r, w: w, address: a}, nil
 }
 
-// isListening reports whether the address's descriptor is a listening socket. It fails if the descriptor is not a
-// socket or has already been claimed.
+// isListening reports whether the file descriptor of an FD: address is a listening socket. It fails if the descriptor
+// is not a socket, or if an earlier Listen or Dial has already taken ownership of the descriptor.
 func (a Address) isListening() (bool, error) {
 	claimed.Lock()
 	defer claimed.Unlock()

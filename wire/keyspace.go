@@ -32,13 +32,14 @@ const (
 // all operations with a higher number.
 const MaxLaterPayload = MaxChange + 64<<10
 
-// AppendName appends the byte number, the length of key, and key to dst. Depending on the message, number is a database
-// number or a record type.
+// AppendName appends three fields to dst: number as one byte, the length of key, and key itself. Depending on the
+// message, number is a database number or a record type.
 func AppendName[K string | []byte](dst []byte, number uint8, key K) []byte {
 	return append(append(dst, number, byte(len(key))), key...)
 }
 
-// ParseName decodes the number and key that [AppendName] encoded at the start of b, and returns the remaining bytes.
+// ParseName decodes one entry written by [AppendName] from the start of b. It returns the entry's number (a database
+// number or record type), its key, and the remaining bytes.
 func ParseName(b []byte) (number uint8, key, rest []byte, err error) {
 	if len(b) < 2 || len(b) < 2+int(b[1]) {
 		return 0, nil, nil, ErrState

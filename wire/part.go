@@ -42,7 +42,7 @@ type Do uint8
 
 // The actions of a [Part].
 const (
-	DoCheck Do = iota // only check the condition
+	DoCheck Do = iota // check the condition, but leave the record unchanged
 	DoStore           // store the record
 	DoErase           // delete the record if it exists
 	DoEmpty           // delete all records in the database; takes no key and no condition
@@ -50,8 +50,8 @@ const (
 
 // Limits of a CHANGE request.
 const (
-	MaxParts  = 1024    // maximum number of parts; each record may appear in only one part
-	MaxChange = 4 << 20 // maximum total size of the parts, in bytes
+	MaxParts  = 1024    // maximum number of parts in a CHANGE; a record may appear in only one part
+	MaxChange = 4 << 20 // maximum total size in bytes of the parts of a CHANGE
 
 	// MaxLongValue is the maximum size of a record's value, in bytes. Only a CHANGE request can carry a value this
 	// large. LOAD and STORE are limited to the smaller MaxValue.
@@ -91,7 +91,8 @@ func (p *Part) Check() error {
 	return CheckKey(p.Key)
 }
 
-// AppendPart appends the encoding of p to dst. The caller must have validated p with [Part.Check].
+// AppendPart appends the encoding of p, one element of a CHANGE request, to dst. The caller must have validated p with
+// [Part.Check].
 func AppendPart(dst []byte, p *Part) []byte {
 	do := byte(p.Do)
 	if p.KeepExpiry {
@@ -111,9 +112,9 @@ func AppendPart(dst []byte, p *Part) []byte {
 	return dst
 }
 
-// ParsePart decodes the first part in b and returns the remaining bytes. ignoreBits masks out bits of the first byte
-// that the caller uses for its own purposes. The part's key and value alias b. ParsePart fails only if b is empty or
-// truncated; use [Part.Check] to validate the fields.
+// ParsePart decodes the first [Part] (one element of a CHANGE request) in b, and returns the remaining bytes. The bits
+// in ignoreBits are ignored in the first byte, so that the caller can use them as its own flags. The part's key and
+// value alias b. ParsePart fails only if b is empty or truncated; use [Part.Check] to validate the fields.
 func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	if len(b) < 4 {
 		return p, nil, ErrState
@@ -142,7 +143,7 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	}
 	p.Flags = binary.BigEndian.Uint32(b)
 	p.Timeout = time.Duration(min(binary.BigEndian.Uint64(b[4:]), uint64(MaxRecordTimeout/time.Millisecond)+1)) *
-		time.Millisecond // an excessive TTL is clamped to 1 ms over the limit, so Part.Check still rejects it
+		time.Millisecond // an excessive TTL is clamped to 1 ms over the limit, so that validation still rejects it
 	size := uint64(binary.BigEndian.Uint32(b[12:]))
 	if b = b[fixed:]; uint64(len(b)) < size {
 		return p, nil, ErrState

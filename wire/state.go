@@ -88,8 +88,8 @@ type Record struct {
 	Version uint64        // increases with each change and is never reused; ignored by STORE
 	Type    Type          // data type of Value
 
-	// KeepExpiry makes a write keep the exact expiry time of the record that it replaces. Timeout should then hold the
-	// approximate remaining TTL.
+	// KeepExpiry makes a write keep the exact expiry time of the record that it replaces. When KeepExpiry is set, the
+	// Timeout field should hold the approximate remaining TTL.
 	KeepExpiry bool
 	// LeftOut reports that a READ of several records omitted this record's value, because the values were too large in
 	// total. Read the record on its own to get the value.

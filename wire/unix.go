@@ -68,7 +68,7 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 		return nil, fmt.Errorf("%w: another process listens there", err)
 	}
 	if !errors.Is(dialErr, syscall.ECONNREFUSED) {
-		return nil, fmt.Errorf("%w: cannot check whether another process listens there: %w", err, dialErr)
+		return nil, fmt.Errorf("%w: cannot check whether another process listens on this socket: %w", err, dialErr)
 	}
 	if err := os.Remove(path); err != nil {
 		return nil, fmt.Errorf("cannot remove stale socket: %w", err)

@@ -57,8 +57,8 @@ const (
 const (
 	HeaderSize   = 14                            // size of a frame header
 	MaxFrameData = 2048                          // maximum data in one frame
-	MaxFrames    = 16                            // maximum frames per session message
-	MaxPayload   = MaxFrames * MaxFrameData      // maximum payload of a session message: 32768
+	MaxFrames    = 16                            // maximum number of frames in a session request or response
+	MaxPayload   = MaxFrames * MaxFrameData      // maximum payload of a session request or response: 32768
 	MaxID        = 64                            // maximum size of a session ID; the minimum is 1
 	MaxData      = 32768                         // maximum size of session data; the minimum is 1
 	AddOverhead  = 8                             // size of an ADD's timeout and ID length fields
@@ -101,9 +101,9 @@ const (
 
 	// UserOps is the number of operations in ClassUser.
 	UserOps = 4
-	// ClientOps is the length of arrays that have one element per basic operation: ADD, GET, REMOVE, HAVE, LOAD, STORE,
-	// ERASE and CLEAR. For every other operation, [Op.Index] returns ClientOps. Exported array types in several
-	// packages have this length, so it must never change.
+	// ClientOps is the number of basic operations: ADD, GET, REMOVE, HAVE, LOAD, STORE, ERASE and CLEAR. It is used as
+	// the length of per-operation arrays. For every other operation, [Op.Index] returns ClientOps. Exported array types
+	// in several packages have this length, so the value must never change.
 	ClientOps = UserOps + StateOps
 )
 

@@ -35,7 +35,7 @@ ADDR is IP:HOST:PORT, TLS:HOST:PORT with -certs, UNIX:PATH or FD:N, and to liste
 // options holds dc_snoop's settings.
 type options struct {
 	listen []wire.Address
-	server []wire.Address // server is the address to relay to. parse checks that there is exactly one.
+	server []wire.Address // server holds the values of -server, the address to relay to. Exactly one value is allowed.
 	snoop  snoop.Config
 	output string // output is the output file's path, or "" for standard output.
 	tls    *config.TLS

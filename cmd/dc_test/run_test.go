@@ -21,7 +21,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// responses counts the responses sent by all servers that serve has started.
+// responses counts the responses sent by all test servers in this package.
 var responses atomic.Int64
 
 // benchByCount makes the test's benchmarks stop after 1000 responses instead of after -duration. A busy machine may not
@@ -248,7 +248,8 @@ func TestInterruptedBench(t *testing.T) {
 	}
 }
 
-// An interruptingStore is a store that calls its enough callback on every Add, once it holds at least 100 sessions.
+// An interruptingStore is a store that lets a test interrupt a benchmark. Once the store holds at least 100 sessions,
+// every Add calls the function in the field enough.
 type interruptingStore struct {
 	*store.Memory
 	enough func()
@@ -348,8 +349,8 @@ func TestUsageErrors(t *testing.T) {
 	}
 }
 
-// TestEnvironmentOfTheOtherMode checks that dc_test accepts environment variables meant for its other mode. The two
-// modes are the correctness check and the benchmark.
+// TestEnvironmentOfTheOtherMode checks that dc_test accepts environment variables for benchmark settings when it runs
+// its correctness check, and the reverse.
 func TestEnvironmentOfTheOtherMode(t *testing.T) {
 	t.Setenv("DC_TEST_CONNECT", "UNIX:/nobody/listens")
 	t.Setenv("DC_TEST_OPS", "1")

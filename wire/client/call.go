@@ -12,10 +12,10 @@ type call struct {
 	op      wire.Op
 	uid     uint32
 	frames  []byte              // the encoded request
-	list    *callList           // the list of the send queue that holds this call; nil if the call is not queued
+	list    *callList           // the list in the send queue that holds this request; nil if it is not queued
 	unsent  bool                // whether a write failed before any byte of this request was sent
-	fn      func([]byte, error) // callback passed to Start; nil for Do, which waits on done
-	done    chan struct{}       // signals Do that the call has finished; has capacity 1
+	fn      func([]byte, error) // callback for the response; nil if the caller waits on the channel done
+	done    chan struct{}       // signals the waiting caller that the request has finished; has capacity 1
 	payload []byte              // payload of the response
 	err     error
 
@@ -26,8 +26,8 @@ type call struct {
 // so that canceling a queued request takes constant time even if thousands are canceled at once.
 type queue struct {
 	small, large callList
-	smallFirst   bool // whether large calls are queued separately from small calls
-	largeNext    bool // whether the next write takes large calls, if any are waiting
+	smallFirst   bool // whether large requests are queued separately from small requests
+	largeNext    bool // whether large requests, if any are waiting, are written next
 }
 
 type callList struct{ ilist.List[call, *call] }
@@ -45,8 +45,8 @@ func (q *queue) remove(k *call) {
 	k.list = nil
 }
 
-// next returns the list from which the next write takes its calls. It alternates between small and large calls while
-// both are waiting.
+// next returns the list of requests that should be written to the connection next. It alternates between the lists of
+// small and large requests while both have entries.
 func (q *queue) next() *callList {
 	q.largeNext = q.large.First() != nil && (q.largeNext || q.small.First() == nil)
 	if q.largeNext {
@@ -69,7 +69,7 @@ func (c *Conn) newCall(op wire.Op) *call {
 	return k
 }
 
-// recycle resets k and returns it to the pool. The channel k.done must be empty.
+// recycle resets the finished request k and returns it to the pool for reuse. The channel k.done must be empty.
 func (c *Conn) recycle(k *call) {
 	frames := k.frames[:0]
 	if cap(frames) > maxPooledBuffer {
@@ -79,8 +79,8 @@ func (c *Conn) recycle(k *call) {
 	c.calls.Put(k)
 }
 
-// finish delivers the result of k, by calling its callback or by waking Do. It does not retain payload. The caller must
-// not use k afterwards.
+// finish delivers the result of the request k, by calling the request's callback or by waking the goroutine that waits
+// in Conn.Do. It does not retain payload. The caller must not use k afterwards.
 func (c *Conn) finish(k *call, payload []byte, err error) {
 	if k.fn != nil {
 		fn := k.fn

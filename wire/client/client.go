@@ -134,8 +134,8 @@ func (c *Client) setAddress(a wire.Address) error {
 	return nil
 }
 
-// connectOrClose opens the first connection and returns c. If that fails, it closes c and returns an error that
-// mentions address.
+// connectOrClose opens the client's first connection and returns the client. If connecting fails, it closes the client
+// and returns an error that includes the given address.
 func (c *Client) connectOrClose(address string) (*Client, error) {
 	if _, err := c.connection(context.Background()); err != nil {
 		_ = c.Close()
@@ -263,7 +263,8 @@ func (c *Client) Count(ctx context.Context) ([wire.Databases]store.Count, error)
 }
 
 // doKeyspaceOp sends a READ, CHANGE, SCAN or COUNT request and returns the response payload without its status byte.
-// The first wire.OnceOverhead bytes of message are reserved for a request ID and are not sent.
+// The request payload starts at offset wire.OnceOverhead in message. The bytes before that offset are space for a
+// request ID, which this client does not send.
 func (c *Client) doKeyspaceOp(ctx context.Context, op wire.Op, message []byte) ([]byte, error) {
 	response, conn, err := c.do(ctx, op, message[wire.OnceOverhead:])
 	if errors.Is(err, wire.UnknownRequest) {
@@ -400,7 +401,7 @@ func (c *Client) dropLostConn() {
 }
 
 // recordFailure records that a connection attempt failed with err, and schedules the next attempt with exponential
-// backoff. tried is the time of the failed attempt.
+// backoff. The parameter tried is the time of the failed attempt.
 func (c *Client) recordFailure(tried time.Time, err error) {
 	wait := min(minBackoff<<min(c.failures, 10), maxBackoff)
 	wait = wait/2 + rand.N(wait/2) // add jitter, so that many clients do not reconnect at the same time

@@ -55,8 +55,8 @@ func ensureCapacity(b []byte, n int) []byte {
 	return append(make([]byte, 0, len(b)+n), b...)
 }
 
-// Decode decodes the payload of a response to op. The server's status is returned in r.Err, and r.Data aliases payload.
-// err is non-nil only if the payload is malformed.
+// Decode decodes the payload of a response to the operation op. The server's status is returned in r.Err, and r.Data
+// aliases payload. The result err is non-nil only if the payload is malformed.
 func Decode(op wire.Op, payload []byte) (r store.Result, err error) {
 	switch op {
 	case wire.OpGet:

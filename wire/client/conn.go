@@ -21,8 +21,8 @@ const (
 
 // A ConnConfig configures a [Conn]. The zero value is suitable for an ordinary client of a distcache server.
 type ConnConfig struct {
-	// Rules specifies which responses are valid. Outgoing requests must obey the same limits on class, operation and
-	// payload size. The zero value means wire.Responses.WithState(), which allows session and record operations.
+	// Rules specifies which responses are valid, and also limits the operations and payload sizes of outgoing requests.
+	// The zero value means wire.Responses.WithState(), which allows operations on both sessions and records.
 	Rules wire.Rules
 	// MaxInFlight is the maximum number of requests in flight, including requests queued for sending. Zero means
 	// DefaultMaxInFlight.
@@ -71,9 +71,9 @@ type Conn struct {
 	pending          map[uint32]*call // requests in flight, by UID
 	queue            queue            // pending requests that have not been written yet
 	out              []byte           // encoded requests of the current or most recent write
-	batch            []batchEntry     // the requests in the write buffer out, and the offset of each
+	batch            []batchEntry     // the requests in the current or most recent write, with their buffer offsets
 	outstanding      int              // number of sent requests without a response, including canceled requests
-	outstandingSince time.Time        // when the count of outstanding requests last rose from zero
+	outstandingSince time.Time        // when the number of requests awaiting a response last rose from zero
 }
 
 // NewConn returns a Conn that takes ownership of the open connection nc. It starts a goroutine that reads responses
@@ -133,7 +133,7 @@ func (c *Conn) Do(ctx context.Context, op wire.Op, payload []byte) ([]byte, erro
 		if removed, sent := c.withdraw(k.uid); removed {
 			return nil, contextError(ctx, sent)
 		}
-		<-k.done // the result arrived just as ctx was done, so receive it
+		<-k.done // the request completed just as ctx was done, so wait for its result
 	}
 	response, err := k.payload, k.err
 	c.recycle(k)
@@ -159,8 +159,8 @@ func (c *Conn) Start(op wire.Op, payload []byte, fn func(payload []byte, err err
 	return c.start(op, payload, fn)
 }
 
-// start queues a request whose response is passed to fn. The caller must have validated the request and acquired a slot
-// in c.slots.
+// start queues a request whose response is passed to fn. The caller must have validated the request and acquired the
+// semaphore c.slots, which limits the requests in flight.
 func (c *Conn) start(op wire.Op, payload []byte, fn func(payload []byte, err error)) (uid uint32, err error) {
 	k := c.newCall(op)
 	k.fn = fn
@@ -171,8 +171,9 @@ func (c *Conn) start(op wire.Op, payload []byte, fn func(payload []byte, err err
 	return uid, err
 }
 
-// Cancel abandons the request for which Start returned uid. canceled reports whether the request was still pending, in
-// which case its callback is never called. sent reports whether any part of the request may have been written.
+// Cancel abandons the request with the given UID, as returned by [Conn.Start]. The result canceled is true if the
+// request was still pending, in which case its callback is never called. The result sent is true if any part of the
+// request may have been written to the connection.
 func (c *Conn) Cancel(uid uint32) (canceled, sent bool) { return c.withdraw(uid) }
 
 // Close closes the connection and waits for its goroutines to exit. Requests in flight fail with [ErrClosed]. Close may
@@ -191,10 +192,11 @@ func (c *Conn) Abort(err error) { c.fail(err) }
 func (c *Conn) Done() <-chan struct{} { return c.done }
 
 // AskFarewell subscribes to the server's shutdown notice (see [wire.Farewell]), and returns a channel that is closed
-// when the notice arrives. The server keeps responding briefly after the notice, but new requests should go elsewhere.
+// when the notice arrives. The server keeps responding briefly after the notice, but new requests should go to another
+// server.
 //
-// The subscription is sent only once. If the maximum number of requests is in flight, it is left to a later call. All
-// calls return the same channel.
+// The subscription request is sent only once. If the maximum number of requests is in flight, AskFarewell does not send
+// it, and the next call of AskFarewell tries again. All calls return the same channel.
 func (c *Conn) AskFarewell() <-chan struct{} {
 	if !c.farewellSent.Load() {
 		select {
@@ -206,8 +208,8 @@ func (c *Conn) AskFarewell() <-chan struct{} {
 	return c.leaving
 }
 
-// askFarewell sends the request that subscribes to the server's shutdown notice, unless it has already been sent. The
-// caller must have acquired a slot in c.slots.
+// askFarewell sends the request that subscribes to the server's shutdown notice, unless that request has already been
+// sent. The caller must have acquired the semaphore c.slots, which limits the requests in flight.
 func (c *Conn) askFarewell() {
 	if c.farewellSent.Swap(true) {
 		<-c.slots
@@ -230,13 +232,15 @@ func (c *Conn) askFarewell() {
 }
 
 // Learn asks the server which operations it supports, and waits for the response. [Conn.StateOps] then reports the
-// result. The request is the same as that of [Conn.AskFarewell].
+// result. The same request also subscribes to the server's shutdown notice; see [Conn.AskFarewell].
 //
-// Learn returns nil only if the server has responded. If StateOps then reports nothing, the server is too old to
-// advertise its operations. If the connection is lost before the response, the error matches [ErrNotSent].
+// Learn returns nil only if the server has responded. A server may respond but be too old to advertise its operations;
+// the second result of StateOps is then false. If the connection is lost before the response, the error matches
+// [ErrNotSent].
 func (c *Conn) Learn(ctx context.Context) error {
 	for {
-		// Slots is nil once the request has been started, so that the select below does not start it again.
+		// The channel slots stays nil once the query has been sent, so that the select below does not send the query
+		// again.
 		var slots chan<- struct{}
 		if !c.farewellSent.Load() {
 			slots = c.slots
@@ -254,8 +258,8 @@ func (c *Conn) Learn(ctx context.Context) error {
 	}
 }
 
-// StateOps returns the number of record operations ([wire.ClassState]) that the server supports. said reports whether
-// the server has advertised that number, which it does in response to Learn or AskFarewell.
+// StateOps returns the number of record operations ([wire.ClassState]) that the server supports. The second result is
+// true if the server has advertised that number, which it does in response to [Conn.Learn] or [Conn.AskFarewell].
 //
 // The Conn refuses to send unsupported operations. Until the server has advertised a number, the Conn sends only the
 // first [wire.StateOps] record operations.
@@ -281,8 +285,8 @@ func (c *Conn) InFlight() int {
 // LastHeard returns when bytes last arrived from the server, or when the Conn was created if none have arrived.
 func (c *Conn) LastHeard() time.Time { return c.createdAt.Add(time.Duration(c.lastHeard.Load())) }
 
-// Midway reports whether a response has been partly received. Later responses are stuck behind that response, so their
-// delay does not mean that the server has failed.
+// Midway reports whether a response has been partly received. Later responses must wait until that response is
+// complete, so a delay of those later responses does not mean that the server has failed.
 func (c *Conn) Midway() bool { return c.midway.Load() }
 
 // Silence returns how long the server has sent nothing while a response was outstanding, or 0 if none is outstanding.
@@ -315,8 +319,9 @@ func (c *Conn) check(op wire.Op, payload []byte) error {
 	return nil
 }
 
-// withdraw removes the request uid from the pending map and, if it has not been written, from the send queue. removed
-// reports whether it was still pending, and sent whether any of it may have been written.
+// withdraw cancels the request with the given UID: it removes the request from c.pending and, if not yet written, from
+// the send queue. The result removed is true if the request was still pending. The result sent is true if any part of
+// the request may have been written.
 func (c *Conn) withdraw(uid uint32) (removed, sent bool) {
 	c.mu.Lock()
 	k := c.pending[uid]

@@ -31,7 +31,8 @@ type batchEntry struct {
 	start int
 }
 
-// enqueue assigns a UID to k, adds k to the send queue, and starts a write unless one is in progress.
+// enqueue assigns a UID to the request k, adds the request to the send queue, and starts writing to the connection
+// unless a write is in progress.
 func (c *Conn) enqueue(k *call, payload []byte) (uint32, error) {
 	c.mu.Lock()
 	if c.err != nil {
@@ -49,7 +50,8 @@ func (c *Conn) enqueue(k *call, payload []byte) (uint32, error) {
 	case c.writer.Busy():
 	// The connection is idle, so write on this goroutine instead of starting a writer goroutine.
 	case c.outstanding == 0 && len(c.batch) <= 1:
-		// Make a concurrent Close wait for this write. Holding c.mu is not enough, because FlushNow releases it.
+		// Make a concurrent Close wait for this write. Holding c.mu is not enough, because FlushNow unlocks c.mu while
+		// it writes.
 		c.running.Add(1)
 		if !c.writer.FlushNow() || c.err != nil {
 			c.running.Go(c.write)
@@ -110,8 +112,8 @@ func (c writeSource) Take() []byte {
 	return c.out
 }
 
-// Wrote handles the result of a write that sent n bytes. If err is not nil, it marks the connection as lost. It also
-// marks as unsent each request of which no byte was written.
+// Wrote handles the result of a write that sent n bytes. If err is not nil, Wrote marks the connection as lost, and
+// flags the requests that the write did not reach as unsent.
 func (c writeSource) Wrote(n int, err error) {
 	if err == nil {
 		return
@@ -145,7 +147,7 @@ func (c *Conn) read() {
 	in := bufio.NewReaderSize(activityReader{c}, readBuffer)
 	r := wire.NewReader(in, c.rules)
 	var m wire.Message
-	small := 0 // number of responses since the last large response
+	small := 0 // number of consecutive small responses received
 	for {
 		if err := r.Read(&m); err != nil {
 			if errors.Is(err, io.EOF) {
@@ -190,16 +192,16 @@ func (c *Conn) matchResponse(m *wire.Message) (*call, error) {
 	case k == nil:
 		return nil, nil
 	case k.list != nil:
-		return nil, fmt.Errorf("%w: response to a request that was not sent", wire.ErrCorrupt)
+		return nil, fmt.Errorf("%w: received a response to a request that has not been sent yet", wire.ErrCorrupt)
 	case k.op != m.Op:
-		return nil, fmt.Errorf("%w: response has operation %d, request had %d", wire.ErrCorrupt, m.Op, k.op)
+		return nil, fmt.Errorf("%w: response has operation %d, but its request had %d", wire.ErrCorrupt, m.Op, k.op)
 	}
 	delete(c.pending, m.UID)
 	return k, nil
 }
 
 // fail marks the connection as lost because of err, closes it, and fails the pending requests. If a write is in
-// progress, fail leaves the requests to the writing goroutine, because only that goroutine knows which requests were
+// progress, the writing goroutine fails the requests instead, because only that goroutine knows which requests were
 // sent.
 func (c *Conn) fail(err error) {
 	c.mu.Lock()

@@ -176,7 +176,7 @@ func TestPartialWrite(t *testing.T) {
 		synctest.Wait()
 		p.respond(p.request(), "ok")
 		<-first
-		synctest.Wait() // the second and third requests are now batched in one write
+		synctest.Wait() // the second and third requests are now being sent in a single write
 		if _, err := io.ReadFull(p.nc, make([]byte, wire.Size(len("second")))); err != nil {
 			t.Fatal(err)
 		}

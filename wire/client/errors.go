@@ -54,8 +54,8 @@ func (peerClosed) Error() string { return "connection closed by the peer" }
 
 func (peerClosed) Unwrap() error { return io.EOF }
 
-// contextError returns the error for a call whose context is done. sent says whether any part of the request may have
-// been written.
+// contextError returns the error for a request whose context is done. The parameter sent is true if any part of the
+// request may have been written to the connection.
 func contextError(ctx context.Context, sent bool) error {
 	switch deadline := errors.Is(ctx.Err(), context.DeadlineExceeded); {
 	case deadline && sent:

@@ -86,7 +86,8 @@ func TestWriteNowLost(t *testing.T) {
 	}
 }
 
-// A stuckConn is a connection whose WriteNow blocks until the channel release is closed.
+// A stuckConn is a connection whose normally non-blocking WriteNow method blocks until the test closes the release
+// channel.
 type stuckConn struct {
 	net.Conn
 	writes, release chan struct{}

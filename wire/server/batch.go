@@ -12,8 +12,8 @@ import (
 // The server combines requests in two ways, to save store calls. It joins queued requests for the same ID, and it
 // batches requests for different IDs that arrive together.
 
-// Join implements [serve.Joiner]. It attaches next, a later request for the same session or record, to r, so that one
-// store call serves both. It does so in two cases:
+// Join implements [serve.Joiner]. It tries to combine r with a later request (next) for the same session or record, so
+// that one store call serves both requests. It combines them in two cases:
 //   - Both are writes from the same client, and the store is a store.Sequencer.
 //   - Both are identical reads, and the store is not asynchronous.
 func (r *request) Join(next serve.Request) bool {
@@ -28,8 +28,8 @@ func (r *request) Join(next serve.Request) bool {
 	return together
 }
 
-// changeAll executes the write r, and then the later writes that Join attached to it, in order. Writes that have not
-// been executed when ctx is done fail with Disconnected.
+// changeAll executes the write r, followed by the queued writes to the same key that were combined with r, in order.
+// Writes that have not been executed when ctx is done fail with Disconnected.
 func (r *request) changeAll(ctx context.Context) {
 	all := append([]serve.Request{r}, r.joined...)
 	requests, ids := storeRequests(all)
@@ -53,7 +53,8 @@ const (
 	dedupWriteBatch // writes that carry request IDs
 )
 
-// batchKind returns the kind of batch that the request may join, for the Batch field of [serve.Call].
+// batchKind returns the kind of batch, such as a batch of reads, that this request may be executed in. Only requests of
+// the same kind are batched together.
 func (r *request) batchKind() uint8 {
 	switch {
 	case r.s.batcher == nil || !r.s.batcher.Batches(&r.Request):
@@ -79,7 +80,8 @@ func (r *request) DoBatch(ctx context.Context, all []serve.Request) (left []serv
 	return left
 }
 
-// storeRequests extracts the store request and the request ID (used to detect retries) from each request in all.
+// storeRequests returns two parallel slices for a batch of requests: the store requests, and their request IDs, which
+// the store uses to detect retries.
 func storeRequests(all []serve.Request) (requests []*store.Request, ids []wire.Identity) {
 	requests, ids = make([]*store.Request, len(all)), make([]wire.Identity, len(all))
 	for i, one := range all {

@@ -16,8 +16,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// batchingStore is a gateStore that implements store.Batcher. It declines to batch IDs that start with "apart", and
-// returns ErrAlone for IDs that start with "left".
+// batchingStore is a test store that can block its calls (see gateStore), and that implements store.Batcher. It refuses
+// to batch requests whose session ID starts with "apart". If a session ID starts with "left", it accepts the request
+// for a batch but then returns store.ErrAlone.
 type batchingStore struct {
 	*gateStore
 
@@ -58,7 +59,8 @@ func (s *batchingStore) seen() []string {
 	return slices.Sorted(slices.Values(s.batches))
 }
 
-// withRecords adds the methods of store.Records to a batchingStore, so that the server accepts ONCE requests.
+// withRecords adds the methods of store.Records to a batchingStore, so that the server accepts writes with request IDs
+// (ONCE requests).
 type withRecords struct {
 	*batchingStore
 	onlyRecords
@@ -156,8 +158,8 @@ func TestBatchesWaitForNothing(t *testing.T) {
 	}
 }
 
-// TestBatchesAreSmall checks that a batch of requests never exceeds fair.Large bytes. A bigger batch would have to wait
-// in the queue for large requests.
+// TestBatchesAreSmall checks that a batch of requests never exceeds the size at which the server treats a request as
+// large (fair.Large). A bigger batch would have to wait in the queue for large requests.
 func TestBatchesAreSmall(t *testing.T) {
 	s, i := startBatching(t, server.Limits{RequestTimeout: testTimeout})
 	const n, size = 200, 1000

@@ -292,7 +292,8 @@ func TestMaxUntaken(t *testing.T) {
 		if got := good.roundTrip(wire.OpGet, []byte("large")); string(got) != large {
 			t.Fatalf("got a response of %d bytes, want %d", len(got), len(large))
 		}
-		// Allow twice the limit, because each connection may buffer a small share beyond the server-wide limit.
+		// Allow twice the server-wide limit on buffered response bytes, because each connection may buffer a small
+		// amount beyond that limit.
 		if n := i.Stats().Untaken; n > 2*limit {
 			t.Fatalf("%d response bytes are buffered, more than twice the limit", n)
 		}

@@ -48,8 +48,8 @@ type extendedRequest struct {
 // Do implements [serve.Request].
 func (r *extendedRequest) Do(ctx context.Context) {
 	result := r.execute(r.withRequestID(ctx))
-	// Respond only if the result fits the output buffer. Otherwise the request is executed again later. That never
-	// happens to a write, because its response has no data.
+	// Respond only if the result fits the output buffer. Otherwise the request is executed again later. A write is
+	// never executed twice, because its response has no data and so always fits.
 	if r.HasRoom(len(result.Data)) {
 		r.set(result)
 		r.Finish()

@@ -39,8 +39,8 @@ func TestUnknownOperation(t *testing.T) {
 	}
 }
 
-// askFarewell subscribes to the server's shutdown notice, as a proxy does. It checks that the number of supported
-// record operations in the response equals ops.
+// askFarewell subscribes to the server's shutdown notice, as a proxy does. The server's response says how many record
+// operations it supports, and askFarewell checks that this number equals ops.
 func (c *client) askFarewell(ops byte) {
 	c.t.Helper()
 	if got := c.roundTrip(wire.OpHave, []byte(wire.Farewell)); string(got) != string([]byte{byte(wire.NotOK), ops}) {

@@ -61,8 +61,9 @@ func TestProxyConnectionKeepsReading(t *testing.T) {
 	})
 }
 
-// TestManyLargeValues checks that proxies that request many large values at once receive them all, even if they read
-// slowly. Small responses must not wait behind all the large ones, and buffered responses must stay within MaxUntaken.
+// TestManyLargeValues checks that proxies that request many large values at once receive all the values, even if the
+// proxies read slowly. Small responses must not wait behind all the large responses, and the buffered response bytes
+// must stay within Limits.MaxUntaken.
 func TestManyLargeValues(t *testing.T) {
 	testutil.Large(t)
 	for _, c := range []struct {
@@ -244,8 +245,9 @@ func TestSameIDInOrder(t *testing.T) {
 	}
 }
 
-// TestSameIDInOrderAcrossPaths checks that a read waits for an earlier request for the same session ID, even if the
-// read could run inline and the earlier request runs on a worker goroutine.
+// TestSameIDInOrderAcrossPaths checks that a read waits for an earlier request for the same session ID. That must hold
+// even if the read could run directly on the connection's goroutine while the earlier request runs on a worker
+// goroutine.
 func TestSameIDInOrderAcrossPaths(t *testing.T) {
 	store := nonBlockingGets{newGateStore(t, "a")}
 	c := start(t, "unix", server.Config{Store: store}).dial(t)

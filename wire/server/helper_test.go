@@ -25,7 +25,7 @@ type instance struct {
 	log  *testutil.Buffer
 }
 
-// networks lists the values that start accepts for its network parameter.
+// networks lists the kinds of connection that the test helper start can set up.
 var networks = []string{"unix", "tcp", "async"}
 
 // start starts a server for cfg. network is "unix" for a Unix socket, "tcp" for loopback TCP, or "async" for a Unix
@@ -62,7 +62,8 @@ func newMemory(t testing.TB) *store.Memory {
 // slowPath hides a store's optional interfaces, so that the server executes all requests on worker goroutines.
 type slowPath struct{ store.Store }
 
-// storeVariants returns two in-memory stores: one that the server calls inline, and one that it calls from workers.
+// storeVariants returns two in-memory stores. The server calls one on the connection's goroutine, and the other on
+// worker goroutines.
 func storeVariants(t testing.TB) map[string]store.Store {
 	return map[string]store.Store{"prompt": newMemory(t), "workers": slowPath{newMemory(t)}}
 }
@@ -87,8 +88,8 @@ type client struct {
 	r *wire.Reader
 }
 
-// waitForStats waits until ok returns true for the server's statistics. The string what describes the condition in a
-// failure message.
+// waitForStats waits until the function ok returns true for the server's statistics. The string parameter describes the
+// awaited condition, for use in a failure message.
 func (i *instance) waitForStats(t testing.TB, what string, ok func(server.Stats) bool) {
 	t.Helper()
 	testutil.Eventually(t, what, func() bool { return ok(i.Stats()) })

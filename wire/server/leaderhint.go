@@ -21,9 +21,9 @@ func (s *Server) leaderHintFor(uid uint32) leaderHint {
 	return leaderHint{uid, wire.Guide{Self: s.serverID(self), Better: s.serverID(better)}}
 }
 
-// serverID returns the hash that identifies the named server in a leader hint, or 0 if name is empty. The hash also
-// covers this server's settings that affect responses. A proxy therefore follows the hint only if the named server has
-// the same settings.
+// serverID returns the number that identifies the named server when this server recommends a server to a proxy, or 0 if
+// name is empty. The number is a hash of the name and of this server's settings that affect responses. A proxy
+// therefore follows the recommendation only if both servers have the same settings.
 func (s *Server) serverID(name string) uint64 {
 	if name == "" {
 		return 0

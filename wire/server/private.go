@@ -15,11 +15,10 @@ const errPrivate = wire.IDRange
 // isPrivate reports whether Config.PrivateRecords is set and key is the key, or key prefix, of an internal record.
 func (s *Server) isPrivate(key []byte) bool { return s.cfg.PrivateRecords && internalkey.Is(key) }
 
-// mayRead reports whether clients may use key in a READ, or in a condition of a CHANGE.
+// mayRead reports whether clients may use key in a READ request, or in a condition of a CHANGE request.
 //
-// Config.PrivateRecords hides most internal records, but a few that contain no secrets stay readable. The client may be
-// a proxy that serves Redis clients. Such a proxy reads virtual records to run transactions, and stored Lua functions
-// to run FCALL.
+// Config.PrivateRecords hides most of distcache's internal records, but a few that contain no secrets stay readable. A
+// proxy that serves Redis clients needs those records to run transactions and stored Lua functions (FCALL).
 func (s *Server) mayRead(key []byte) bool {
 	return !s.isPrivate(key) || string(key) == virtualkey.KeySet || string(key) == internalkey.Functions ||
 		reservation.IsMarker(string(key))

@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// progress counts the server's responses. It wakes the ReportProgress goroutine at a fixed interval, which is measured
-// in responses and held in the field every.
+// progress counts the server's responses for Server.ReportProgress, which periodically prints the number of requests
+// served. The field every is the number of responses after which the printing goroutine is woken.
 type progress struct {
 	every uint64
 	done  atomic.Uint64
@@ -28,17 +28,18 @@ func (p *progress) step() {
 	}
 }
 
-// ReportProgress writes progress lines to w, each with the number of requests served and of sessions stored. The
-// parameter every is the number of requests between two lines. Under lighter load, ReportProgress writes one line per
-// second, unless there were no requests. It returns nil when ctx is done, or the error if a write to w fails. Only one
-// call may be active per server.
+// ReportProgress periodically writes a line to w with the number of requests served and the number of sessions stored.
+// The last parameter is the number of requests between two lines. If fewer requests than that arrive in a second,
+// ReportProgress writes one line per second, except while there are no requests.
+//
+// It returns nil when ctx is done, or the error if a write to w fails. Only one call may be active per server.
 func (s *Server) ReportProgress(ctx context.Context, w io.Writer, every uint64) error {
 	if every == 0 {
-		return errors.New("server: the progress interval must be at least 1 request")
+		return errors.New("server: ReportProgress: the number of requests between two output lines must be at least 1")
 	}
 	p := &progress{every: every, wake: make(chan struct{}, 1)}
 	if !s.progress.CompareAndSwap(nil, p) {
-		return errors.New("server: progress is already being reported")
+		return errors.New("server: another call of ReportProgress is already running on this server")
 	}
 	defer s.progress.Store(nil)
 

@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// sequencerStore is a gateStore that implements store.Sequencer. It executes at most maxRequests requests per call.
+// sequencerStore is a test store that can block its calls (see gateStore), and that accepts several writes in one call
+// (store.Sequencer). It executes at most maxRequests requests per call.
 type sequencerStore struct {
 	*gateStore
 	maxRequests int
@@ -77,7 +78,8 @@ func TestJoinedWrites(t *testing.T) {
 	if got, want := s.seen(), []int{5, 1, 3}; !slices.Equal(got, want) {
 		t.Errorf("requests per store call = %v, want %v", got, want)
 	}
-	c.want(wire.OK, wire.OpAdd, add("id", "data", time.Hour)) // succeeds only if the queue for the ID has drained
+	// Succeeds only if no earlier request for this session ID is still queued.
+	c.want(wire.OK, wire.OpAdd, add("id", "data", time.Hour))
 }
 
 // TestJoinedWritesTimeOut checks that queued writes whose deadline has passed are not executed and do not stay in
@@ -99,7 +101,8 @@ func testJoinedWritesTimeOut(t *testing.T) {
 	}
 	close(s.gates["id"])
 	testutil.Eventually(t, "no request is in flight", func() bool { return i.Stats().InFlight == 0 })
-	// Allow one store call, because some writes may have been combined with the first write before it started.
+	// Accept either zero or one further store call, because the server may have combined some writes with the first
+	// write before executing it.
 	if lists := s.seen(); len(lists) > 1 {
 		t.Errorf("requests per store call = %v, want at most one call", lists)
 	}
@@ -136,8 +139,9 @@ func (s *gatedRecords) Change(ctx context.Context, rs []*store.Request) (results
 	return results
 }
 
-// TestRecordsOfSessionsOnly checks that a record request fails with Disconnected if the underlying store holds only
-// sessions. The store is wrapped in a store.Func, so it appears to the server to support records.
+// TestRecordsOfSessionsOnly checks that a request for a record (a Redis or memcached key) fails with Disconnected if
+// the underlying store holds only sessions. The test wraps the store in a store.Func, so the server believes that the
+// store supports records.
 func TestRecordsOfSessionsOnly(t *testing.T) {
 	sessions := slowPath{newMemory(t)}
 	c := start(t, "unix", server.Config{Store: store.Func(func(ctx context.Context, r *store.Request) store.Result {

@@ -19,8 +19,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestOperations checks the session operations and their statuses on every network, with the store called both inline
-// and from workers.
+// TestOperations checks the session operations and their statuses on every kind of network. It runs once with store
+// calls on the connection's goroutine, and once with store calls on worker goroutines.
 func TestOperations(t *testing.T) {
 	for _, network := range networks {
 		for way, store := range storeVariants(t) {
@@ -128,7 +128,8 @@ func TestStoreErrors(t *testing.T) {
 	c := i.dial(t)
 	c.want(wire.MatchingSession, wire.OpHave, []byte("wrapped"))
 	c.want(wire.Disconnected, wire.OpHave, []byte("canceled"))
-	// A GET hides the store's status, because clients would mistake that byte for session data.
+	// The server reports this store error as Disconnected, because clients would mistake any other status byte in a GET
+	// response for session data.
 	c.want(wire.Disconnected, wire.OpGet, []byte("wrapped"))
 	if log := i.log.String(); log != "" {
 		t.Errorf("unexpected log output: %s", log)
@@ -289,7 +290,8 @@ func TestProgress(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- i.ReportProgress(ctx, &out, 3) }()
 	n := 0
-	// The first progress line also counts the requests that were made before ReportProgress was called.
+	// The first line that ReportProgress writes also counts the requests that were made before ReportProgress was
+	// called.
 	testutil.Eventually(t, "a progress line is written", func() bool {
 		c.want(wire.OK, wire.OpAdd, add(fmt.Sprint(n), "data", time.Minute))
 		n++

@@ -22,8 +22,8 @@ type session struct {
 	conn    *serve.Conn
 	current reply // current is the reply that is being built for the most recently parsed request.
 
-	// lastKey is a counter that gives a unique ordering key to each request that may run in any order. Only requests
-	// with equal keys wait for each other.
+	// lastKey is the most recent ordering key generated for a request that may run in any order. The server serializes
+	// requests with equal ordering keys, so each such request gets a unique key from this counter.
 	lastKey uint64
 
 	// farewellUID identifies the request with which the client subscribed to the shutdown notice (wire.Farewell). It
@@ -172,8 +172,9 @@ func (s *Server) parse(m *wire.Message) (r store.Request, err error) {
 	return r, err
 }
 
-// begin executes r in the background, so that the connection can read further requests. key is a hash of r's session ID
-// or record key. Requests with equal hashes execute in order, so a collision only serializes unrelated requests.
+// begin executes the request r in the background, so that the connection can read further requests. key is a hash of
+// r's session ID or record key. Requests with equal hashes execute in order. A hash collision is harmless: it only
+// makes unrelated requests wait for each other.
 func (sess *session) begin(r store.Request, key uint64) {
 	w := &request{reply: sess.current, Request: r}
 	kept := w.Keep(r.ID, r.Data)
@@ -200,7 +201,8 @@ func (r *request) Do(ctx context.Context) {
 	default:
 		ctx = r.withRequestID(ctx)
 		same := r.joined
-		// Detach the joined requests, because Do runs again for r if its response does not fit the output buffer.
+		// Clear the list of requests that share r's result, because this method runs again for r if r's response does
+		// not fit the output buffer.
 		r.joined = nil
 		result := store.Do(ctx, s.cfg.Store, &r.Request)
 		for ok := r.respond(result); ok && len(same) > 0; same = same[1:] {
@@ -244,12 +246,13 @@ func (r *reply) withRequestID(ctx context.Context) context.Context {
 }
 
 // knowsExtendedStatuses reports whether the client understands the status codes that were added after the first
-// release. The server assumes so if the request has a request ID or uses an operation that was also added later.
+// release. The server assumes so if the client's request uses another feature of later releases: a request ID or a
+// newer operation.
 func (r *reply) knowsExtendedStatuses() bool {
 	return r.id.Client != 0 || r.op.Index() == wire.ClientOps
 }
 
-// set stores result in the reply, and converts the store's error to a wire status.
+// set stores the result of a store call in the reply, and converts the result's error to a wire status.
 func (r *reply) set(result store.Result) {
 	r.status, r.Result = wire.OK, result
 	switch {

@@ -24,14 +24,14 @@ type Stats struct {
 	// part of the API and does not change.
 	Answers [wire.ClientOps][10]uint64
 
-	// extended is like Answers, but counts the responses to newer operations, such as READ and CHANGE. Its last row
-	// counts unknown operations.
+	// extended counts, by operation and status, the responses to operations that were added after the first release,
+	// such as READ and CHANGE. Its last row counts responses to unknown operations.
 	extended [extendedOps][10]uint64
 }
 
 const extendedOps = wire.StateOpsNow - wire.StateOps + 1
 
-// extendedIndex returns the row of Stats.extended that counts op.
+// extendedIndex returns the row of the array Stats.extended that counts the responses to the operation op.
 func extendedIndex(op wire.Op) int {
 	if op < wire.OpRead || op >= wire.ClassState.Op(wire.StateOpsNow) {
 		return extendedOps - 1
@@ -78,8 +78,8 @@ func statusIndex(s wire.Status) int {
 	return len(statuses)
 }
 
-// responseCounters holds the live response counters, indexed by operation and status. The rows for Stats.Answers come
-// first, followed by the rows for Stats.extended.
+// responseCounters counts responses, indexed by operation and then by status. The rows for the basic operations
+// (Stats.Answers) come first, followed by the rows for the newer operations (Stats.extended).
 type responseCounters [wire.ClientOps + extendedOps][len(statuses) + 1]atomic.Uint64
 
 // Stats returns the server's current statistics. It is safe for concurrent use.
@@ -97,7 +97,8 @@ func (s *Server) Stats() Stats {
 	return stats
 }
 
-// count records a response in the statistics, and reports it to Config.Observe and the progress reporter.
+// count records a response in the server's statistics, and reports the response to Config.Observe and to any running
+// ReportProgress call.
 func (s *Server) count(op wire.Op, status wire.Status, arrival time.Time) {
 	i := op.Index()
 	if i == wire.ClientOps {

@@ -131,8 +131,8 @@ func (s *Server) Serve(c *net.UDPConn) error {
 	}
 }
 
-// admit reports whether the request d should be executed, and if so acquires a slot in s.slots for it. Otherwise it
-// counts the reason for dropping d.
+// admit reports whether the request d should be executed. If so, admit acquires the semaphore s.slots, which limits the
+// requests in flight. Otherwise it records in the statistics why d was dropped.
 func (s *Server) admit(d *datagram) bool {
 	f := &s.counters
 	switch {
@@ -176,7 +176,8 @@ func (s *Server) isNonBlocking(d *datagram) bool {
 		s.nonBlocking.NonBlocking([...]store.Op{store.Add, store.Get, store.Remove}[d.command()])
 }
 
-// execute runs the request d on the store, and sends the response if d is a GET. It then releases d and its slot.
+// execute runs the request d on the store, and sends the response if d is a GET. It then recycles d and releases the
+// semaphore that limits the requests in flight.
 func (s *Server) execute(ctx context.Context, c *net.UDPConn, d *datagram) {
 	var value []byte
 	var err error

@@ -166,7 +166,7 @@ func TestMalformedDatagrams(t *testing.T) {
 }
 
 // A hangingStore is an in-memory store whose Get blocks for keys that start with "h". Such a Get signals on the channel
-// in, and then waits for a value on the channel out.
+// hangingStore.in, and then waits for a value on the channel hangingStore.out.
 type hangingStore struct {
 	*store.Memory
 	in, out chan struct{}
@@ -208,7 +208,8 @@ func TestStaleRequestsAreDropped(t *testing.T) {
 		testutil.Eventually(t, "time", func() bool { return time.Now().Round(0).Sub(sent) > wait })
 		h.out <- struct{}{}
 		testutil.Eventually(t, "the last request", func() bool {
-			p.send(remove, 0, "last", "") // resend this REMOVE, because the server may drop it as stale too
+			// Resend this REMOVE, because the server may also drop it for having been queued too long.
+			p.send(remove, 0, "last", "")
 			return s.Stats().Ignored > ignored
 		})
 		if late := s.Stats().Late - before; late != 2 || m.Len() != stored {

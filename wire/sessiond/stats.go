@@ -7,7 +7,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// statuses lists the result statuses under which requests are counted.
+// statuses lists the result statuses that have a request counter in the server's statistics.
 var statuses = [...]wire.Status{
 	wire.OK, wire.NotOK, wire.MatchingSession, wire.TimeoutRange, wire.DataRange, wire.Disconnected,
 }

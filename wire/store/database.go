@@ -14,12 +14,12 @@ import (
 // position, which is a hash of the key. A scan cursor is a position, so it remains valid when records are added or
 // deleted between calls.
 type database struct {
-	// tables holds the records, in one hash table per range of scan positions. The tables grow independently, so that
+	// tables holds the records. Each hash table covers one range of key hashes. The tables grow independently, so that
 	// no single write has to rehash all records.
 	tables          [1 << tableBits]table
 	total           int    // number of records, including internal records
-	records         int    // number of records that Count reports, which are those that a flush deletes
-	noExpiry        int    // number of the records reported by Count that never expire
+	records         int    // number of records, excluding the internal records that survive a flush
+	noExpiry        int    // number of records without a TTL, excluding those that survive a flush
 	expirySumMillis uint64 // sum of the records' expiry times in ms, for computing the mean TTL
 }
 
@@ -99,7 +99,7 @@ func (t *table) grow() {
 // on its work or on the size of the result.
 func (d *database) scan(cursor uint64, count int, prefix string, now time.Duration) (found []Found, next uint64) {
 	const end = 1 << positionBits
-	emptyLeft := 1000 // number of empty buckets that this call may still examine
+	emptyLeft := 1000 // limit on the number of empty hash buckets that this call may still visit
 	if count == scanorder.All {
 		emptyLeft = 16 * scanorder.MaxExamined
 	}

@@ -59,8 +59,8 @@ type How uint8
 // The option flags for [Keyspace.Read].
 const (
 	Values How = 1 << iota // return the values; without this flag, only metadata is returned
-	// ToChange announces that the caller will Commit a change to these records immediately. Other reads with this flag
-	// wait briefly, to avoid conflicts.
+	// ToChange announces that the caller is about to change these records with Commit. Other reads of the same records
+	// with this flag wait briefly, to avoid conflicts.
 	ToChange
 )
 

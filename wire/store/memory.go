@@ -60,12 +60,13 @@ type item struct {
 	flags  uint32
 	kind   wire.Type
 	expiry time.Duration
-	// seq is the item's version. Among items with the same expiry time, the lowest seq is evicted first.
+	// seq is the item's version. It also breaks ties during eviction: among items with the same expiry time, the item
+	// with the lowest version is evicted first.
 	//
-	// seq is at least the Unix time of the write in microseconds. A version that a client read before a restart
+	// A version is at least the Unix time of the write in microseconds. A version that a client read before a restart
 	// therefore cannot match a newer record.
 	seq        uint64
-	index      int  // index of the item in its expiryQueue
+	index      int  // position of the item in the heap that orders items by expiry time
 	keepExpiry bool // whether to inherit the expiry of the item that this item replaces
 
 	position          uint64 // hash of a record's key, which determines the order of a scan
@@ -95,8 +96,9 @@ func NewMemory(limit int) *Memory {
 	return &Memory{limit: limit, start: time.Now(), items: make(map[itemKey]*item)}
 }
 
-// NonBlocking reports whether op can complete without waiting. Only Put and Erase ever wait. They may wait while a
-// transaction holds a reservation on records, which it takes after repeated conflicts with other writers.
+// NonBlocking reports whether op can complete without waiting. Only Put and Erase ever wait, and only while a
+// transaction has reserved (temporarily locked) records. A transaction does that after repeated conflicts with other
+// writers.
 func (m *Memory) NonBlocking(op Op) bool { return op != Put && op != Erase || m.reservations.Empty() }
 
 // Add implements [Store]. If the store is full, Add evicts the session that expires soonest, which may be the new
@@ -124,8 +126,8 @@ func (m *Memory) Put(ctx context.Context, key []byte, r wire.Record, c wire.Cond
 	return m.put(x, timeout, c)
 }
 
-// newRecordItem returns an item that holds a copy of the record r, and the item's TTL. If r does not expire, the TTL is
-// the constant never.
+// newRecordItem returns an item that holds a copy of the record r, and the item's TTL. If r does not expire, the
+// returned TTL is the maximum duration.
 func newRecordItem(db uint8, key []byte, r *wire.Record) (x *item, timeout time.Duration) {
 	if timeout = r.Timeout; timeout == 0 {
 		timeout = never
@@ -152,8 +154,8 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 	m.replace(x, timeout, now)
 	for m.overLimit() {
 		victim := m.evictionVictim(now)
-		// Remove the victim. If the victim is the record that was just written, fail the write instead of acknowledging
-		// it.
+		// Evict the chosen item. If that item is the record that was just written, fail the write instead of
+		// acknowledging it.
 		if m.expireOrEvict(victim, now); victim == x && x.isRecord() {
 			return 0, ErrFull
 		}
@@ -177,7 +179,8 @@ func (m *Memory) clientItems() int { return len(m.items) - m.internal.Records }
 
 func (m *Memory) overLimit() bool { return m.limit > 0 && m.clientItems() > m.limit }
 
-// check returns nil if the condition c holds for the item with key n. If that item has expired, check removes it first.
+// check returns nil if the write precondition c holds for the item with the key n. If that item has expired, check
+// removes it first.
 func (m *Memory) check(n itemKey, c wire.Condition, now time.Duration) error {
 	old := m.items[n]
 	if old != nil && old.expiry <= now {
@@ -475,7 +478,7 @@ func (m *Memory) evictionVictim(now time.Duration) *item {
 	return m.queues[0][0]
 }
 
-// sweep removes up to sweepBatch expired items and reports whether more expired items remain.
+// sweep removes one batch of expired sessions and records, and reports whether more expired items remain.
 func (m *Memory) sweep() (more bool) {
 	now := m.now()
 	for n := 0; ; n++ {

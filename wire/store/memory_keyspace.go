@@ -44,15 +44,15 @@ func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record
 	return all, nil
 }
 
-// keySet returns the virtual record [virtualkey.KeySet] of database db. The record's version changes whenever a key is
-// created or deleted in db. The version starts at the store's start time in nanoseconds, so that it cannot match a
-// version that a client read before a restart.
+// keySet returns a synthetic record that represents the set of keys in database db; see [virtualkey.KeySet]. The
+// record's version changes whenever a key is created or deleted in db. The version starts at the store's start time in
+// nanoseconds, so that it cannot match a version that a client read before a restart.
 func (m *Memory) keySet(db uint8) wire.Record {
 	return wire.Record{Version: uint64(m.start.UnixNano()) + m.keySets[db], Flags: uint32(m.databases[db].records)}
 }
 
-// keySetChanged counts that the record n was created or deleted, which changes the version of its database's set of
-// keys. It does nothing if n is a session.
+// keySetChanged increments the version of a database's set of keys, after the record with the key n was created or
+// deleted. It does nothing if n is the key of a session.
 func (m *Memory) keySetChanged(n itemKey) {
 	if n.isRecord() {
 		m.keySets[n.space-1]++
@@ -122,7 +122,8 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 	return version, nil
 }
 
-// evictExcept evicts items until the store is within its limit. It never evicts the items in added.
+// evictExcept evicts sessions and records until the store is within its size limit. It never evicts the items in the
+// slice added.
 func (m *Memory) evictExcept(added []*item) {
 	if !m.overLimit() {
 		return

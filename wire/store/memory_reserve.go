@@ -9,8 +9,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// reserve reserves records against other writers, or releases them, if names contains a reservation request. A
-// transaction adds such a request to its Read after repeated conflicts with other writers.
+// reserve temporarily blocks other writers from changing the named records, or lifts that block. It does so only if
+// names contains a special entry that requests a reservation. A transaction adds that entry to its Read after repeated
+// conflicts with other writers.
 func (m *Memory) reserve(ctx context.Context, names []Name) {
 	m.reservations.Request(ctx, func(yield func(reservation.Name) bool) {
 		for _, n := range names {
@@ -21,8 +22,9 @@ func (m *Memory) reserve(ctx context.Context, names []Name) {
 	})
 }
 
-// awaitReservations delays a write of parts while another transaction has reserved any of its records. If the write
-// would create or delete a key, it also waits for reservations of that database's set of keys.
+// awaitReservations delays a write while another transaction has reserved, and so temporarily locked, any record that
+// the write's parts refer to. A write that would create or delete a key also waits while the database's whole set of
+// keys is reserved.
 //
 // The caller must call Done on the result after its write, even if there is an error.
 func (m *Memory) awaitReservations(ctx context.Context, parts ...wire.Part) (*reservation.Delay, error) {

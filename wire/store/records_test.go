@@ -143,7 +143,8 @@ func (c countingStore) Put(ctx context.Context, key []byte, r wire.Record, cond 
 	return c.Records.Put(ctx, key, r, cond)
 }
 
-// TestTurns checks that concurrent updates of one key through Turns need no retries and that no update is lost.
+// TestTurns checks that Turns, a per-key lock for read-modify-write updates, lets concurrent updates of one key succeed
+// without retries and without losing an update.
 func TestTurns(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -222,7 +223,7 @@ func TestSize(t *testing.T) {
 	want(12)
 	put("a", "1")
 	want(8)
-	put("b", "123") // the store is full, so this write evicts the session
+	put("b", "123") // the store is full, so this write evicts the session that was added above
 	want(6)
 	testutil.OK(t, m.Erase(background, []byte("a"), wire.Condition{}))
 	want(4)

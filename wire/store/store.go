@@ -96,8 +96,8 @@ func PutRequest(key []byte, r *wire.Record, c wire.Condition) *Request {
 // if Err is nil.
 type Result struct {
 	Data    []byte        // session data from Get, or the record's value from Load
-	Version uint64        // record version from Load or Put
-	Timeout time.Duration // remaining TTL from Load
+	Version uint64        // version of the record that Load returned or Put stored
+	Timeout time.Duration // remaining TTL of the record that Load returned
 	Flags   uint32        // client-defined flags of the record that Load returned
 	Err     error
 }
@@ -180,12 +180,12 @@ type Sequencer interface {
 // it for requests that arrive together.
 type Batcher interface {
 	Store
-	// Batches reports whether r may be part of a batch. It must be fast, and may return true only for reads and writes
-	// of a single entry; see [Op.Reads] and [Op.Changes].
+	// Batches reports whether the request r may be executed as part of a batch. It must be fast, and may return true
+	// only for a read or write of a single session or record; see [Op.Reads] and [Op.Changes].
 	Batches(r *Request) bool
 	// Batch executes the requests rs in any order and returns one result per request. The requests are either all reads
-	// or all writes, and Batches has accepted each of them. The rules of [Store] for concurrency, contexts, errors and
-	// ownership apply to Batch too.
+	// or all writes, and the method Batches has returned true for each of them. The rules of [Store] for concurrency,
+	// contexts, errors and slice ownership apply to Batch too.
 	Batch(ctx context.Context, rs []*Request) []Result
 }
 
@@ -196,8 +196,8 @@ var ErrAlone = errors.New("request not executed in the batch; resubmit it indivi
 // A Guide is a [Store] that is one of several replicas and knows which replica responds fastest, usually the leader.
 // The server passes this routing hint to proxies that request it.
 type Guide interface {
-	// WhomToAsk returns the name of this store, and the name of a faster store with the same data, or "" if it knows of
-	// none. Names must be globally unique. WhomToAsk must not block.
+	// WhomToAsk returns the name of this replica (self), and the name of a replica that would respond faster (better).
+	// If no faster replica is known, better is "". Names must be globally unique. WhomToAsk must not block.
 	WhomToAsk() (self, better string)
 }
 

@@ -31,7 +31,7 @@ type update struct {
 	err     error
 }
 
-// NewTurns returns a Turns that is safe for concurrent use.
+// NewTurns returns a new Turns, which serializes updates of the same key. The result is safe for concurrent use.
 func NewTurns() *Turns { return &Turns{maphash.MakeSeed(), combiner.New[*update]()} }
 
 // Update is like the function [Update], but waits for the key's lock and may be batched with other updates of the same
@@ -52,15 +52,17 @@ func (t *Turns) Update(ctx context.Context, s Records, key []byte, change Change
 	return u.version, u.err
 }
 
-// errUnchanged cancels the write of a batch of updates if all of them failed, because there is then nothing to store.
+// errUnchanged aborts the write at the end of a batch of updates. It is used when every update in the batch has failed,
+// so that there is nothing to store.
 var errUnchanged = errors.New("record unchanged")
 
 // maxBatchValueBytes limits the memory used by one batch of updates. The batch ends once the values that its updates
 // have produced exceed this many bytes in total.
 const maxBatchValueBytes = 1 << 20
 
-// applyUpdates applies a batch of updates for one key, in a single read-modify-write on s. It stores each result in its
-// update. It may stop early, and returns the number of updates that it processed, which is at least 1.
+// applyUpdates applies a batch of updates for one key, in a single read-modify-write on the store s. It records each
+// update's result in the update struct. It may stop before the end of the batch, and returns the number of updates that
+// it processed, which is at least 1.
 func applyUpdates(s Records, updates []*update) (n int) {
 	var contexts []context.Context
 	for i, u := range updates {
@@ -89,8 +91,8 @@ func applyUpdates(s Records, updates []*update) (n int) {
 				// Give the intermediate result a made-up version. Real versions never have the top bit set.
 				u.version = rand.Uint64() | 1<<63
 				old = &wire.Record{Value: next.Value, Flags: next.Flags, Timeout: next.Timeout, Version: u.version}
-				// Copy the value for the following updates, which may keep it after this update's caller has reused the
-				// buffer.
+				// Copy the value if more updates follow in this batch. They may still use the value after this update's
+				// caller has reused its buffer.
 				if n+1 < len(updates) {
 					old.Value = bytes.Clone(next.Value)
 				}
@@ -104,8 +106,8 @@ func applyUpdates(s Records, updates []*update) (n int) {
 	})
 	n = max(n, 1)
 	for _, u := range updates[:n] {
-		// If the batch failed, give its error to every update. That includes updates whose change function returned an
-		// error, because they may have seen a value that was never stored.
+		// If the whole batch failed, report the batch's error for every update. Do so even for an update whose change
+		// function returned its own error, because that function may have seen a value that was never stored.
 		if err != nil && err != errUnchanged {
 			u.version, u.err = 0, err
 		}

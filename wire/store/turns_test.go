@@ -16,12 +16,13 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// An updater is a test fixture that blocks one update of a key in its Put, so that further updates queue up behind it.
+// An updater is a test fixture that blocks one update of a key while that update writes to the store, so that further
+// updates queue up behind it.
 type updater struct {
 	t     *testing.T
 	m     *store.Memory
 	turns *store.Turns
-	gate  chan error // each write waits for a value from gate, and fails with it unless it is nil
+	gate  chan error // each write waits to receive from this channel, and fails if it receives an error
 	calls string     // log of store calls: l for Load, p for Put, e for Erase
 }
 
@@ -32,7 +33,8 @@ type updateResult struct {
 	err     error
 }
 
-// newUpdater returns an updater whose record "k" holds value, with a first update already blocked in its Put.
+// newUpdater returns a test fixture whose store holds the given value under the key "k". A first update of that key is
+// already blocked in the store's Put method.
 func newUpdater(t *testing.T, value string) *updater {
 	u := &updater{t: t, m: store.NewMemory(0), turns: store.NewTurns(), gate: make(chan error)}
 	t.Cleanup(func() { u.m.Close() })
@@ -177,7 +179,7 @@ func TestTurnsConflict(t *testing.T) {
 		u := newUpdater(t, "10")
 		first, second := u.update(background, increment), u.update(background, increment)
 		u.gate <- nil
-		synctest.Wait() // the Put for both updates is now in flight
+		synctest.Wait() // the single write that stores both updates is now in flight
 		_, err := u.m.Put(background, []byte("k"), wire.Record{Value: []byte("50")}, wire.Condition{})
 		testutil.OK(t, err)
 		u.gate <- nil
@@ -221,7 +223,7 @@ func TestTurnsCanceled(t *testing.T) {
 		second, cancelSecond := context.WithCancel(background)
 		a, b := u.update(first, increment), u.update(second, increment)
 		u.gate <- nil
-		synctest.Wait() // the Put for both updates is now in flight
+		synctest.Wait() // the single write that stores both updates is now in flight
 		cancelFirst()
 		synctest.Wait()
 		if len(a) > 0 || len(b) > 0 {
@@ -242,7 +244,7 @@ func TestTurnsPanic(t *testing.T) {
 		a := u.update(background, func(*wire.Record) (*wire.Record, error) { panic("in a change") })
 		b := u.update(background, increment)
 		u.gate <- nil
-		errs := []error{(<-a).err, (<-b).err} // which of the two updates runs the batch is not deterministic
+		errs := []error{(<-a).err, (<-b).err} // either update's goroutine may end up executing the batch
 		if !slices.Contains(errs, errPanic) || !slices.Contains(errs, error(wire.Disconnected)) {
 			t.Errorf("the updates ended with %v", errs)
 		}
@@ -254,8 +256,8 @@ func TestTurnsPanic(t *testing.T) {
 	})
 }
 
-// TestTurnsValues checks that when one update in a batch passes a value to the next, the value is copied, so that the
-// first caller can reuse its buffer. It also checks that large values limit the size of a batch.
+// TestTurnsValues checks that each update in a batch receives a copy of the previous update's value, so that the
+// previous update's caller can reuse its buffer. It also checks that large values limit the size of a batch.
 func TestTurnsValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "old")

@@ -62,8 +62,8 @@ func Follow(s store.Records, name string, log *slog.Logger) *Keys {
 	return k
 }
 
-// refresh reloads the ticket keys from s if a reload is due, and makes the currently valid keys available to
-// handshakes. It returns the time of the next refresh.
+// refresh reloads the ticket keys from the store s if a reload is due, and makes the currently valid keys available to
+// TLS handshakes. It returns the time at which it should be called next.
 func (k *Keys) refresh(ctx context.Context, f *tickets.Follower, s store.Records) time.Time {
 	next := f.Poll(ctx, s, time.Now())
 	ring, _, changes := f.Ring(time.Now())

@@ -80,8 +80,8 @@ type handshake struct {
 	remaining atomic.Int64
 }
 
-// callStore runs call with the handshake's remaining time budget as its timeout, and deducts the time used from the
-// budget.
+// callStore runs one store operation, passed as the function call. A handshake may wait for the store only for a
+// limited total time. callStore uses the remaining time as the operation's timeout, and then deducts the time used.
 func (h *handshake) callStore(call func(context.Context) error) error {
 	left := time.Duration(h.remaining.Load())
 	if left <= 0 {

@@ -50,8 +50,8 @@ type browser struct {
 
 func newBrowser(version uint16) *browser { return &browser{version, tls.NewLRUClientSessionCache(1)} }
 
-// visit fetches a page from the address at, and returns whether the TLS session was resumed and which HTTP version was
-// used.
+// visit fetches a page from the given server address. It returns whether the TLS session was resumed, and which HTTP
+// version was used.
 func (b *browser) visit(t *testing.T, at string) (resumed bool, proto string) {
 	t.Helper()
 	tr := &http.Transport{ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{ServerName: "test",
@@ -98,7 +98,8 @@ func TestKeysAreShared(t *testing.T) {
 	}
 }
 
-// A slowStore is a store whose Get and Add block until their context is done, while hang is set.
+// A slowStore simulates an unresponsive store. While its hang field is true, Get and Add block until their context is
+// done.
 type slowStore struct {
 	store.Store
 	hang atomic.Bool
