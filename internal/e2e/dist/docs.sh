@@ -5,17 +5,21 @@
 set -eu
 top=$1 guides=$2
 from=$(dirname "$0")/../../..
-mkdir -p "$top/$guides/man" "$top/$guides/systemd"
+mkdir -p "$top/$guides/man" "$top/$guides/systemd" "$top/$guides/wireshark"
 
 # Packages have no source code, so a link to a Go package becomes its text.
 unlink_source='s,\[([^]]*)\]\((\.\./)?(cmd|contrib|internal|loadtest|proxy|raftstore|snoop|wire)(/[^)]*)?\),\1,g'
 for page in README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md; do
 	sed -E -e "$unlink_source" -e "s,\]\(docs/,]($guides/,g" "$from/$page" >"$top/$page"
 done
+# If the guides are in TOP itself, their links to README.md and the pages beside it lose the "../".
+up=../
+if [ "$guides" = . ]; then up=; fi
 for page in "$from"/docs/*.md; do
-	sed -E "$unlink_source" "$page" >"$top/$guides/${page##*/}"
+	sed -E -e "$unlink_source" -e "s,\]\(\.\./([A-Z]+\.md),]($up\1,g" "$page" >"$top/$guides/${page##*/}"
 done
 cp "$from/LICENSE" "$top"
 cp "$from/docs/alerts.yml" "$from/docs/live-page.png" "$from/docs/grafana-dashboard.json" "$top/$guides"
 cp "$from"/docs/man/*.[18] "$top/$guides/man"
 cp "$from"/docs/systemd/*.service "$from"/docs/systemd/*.socket "$top/$guides/systemd"
+cp "$from/docs/wireshark/distcache.lua" "$top/$guides/wireshark"

@@ -254,7 +254,7 @@ func TestKeyFileRefused(t *testing.T) {
 		"damaged": {strings.Replace(string(good), "epoch 3600s", "epoch 3601s", 1), 0o600,
 			"checksum mismatch"},
 		"cut off":  {string(good[:len(good)-3]), 0o600, "checksum mismatch"},
-		"too long": {strings.Repeat("x", maxFile+1), 0o600, "too long"},
+		"too long": {strings.Repeat("x", maxFile+1), 0o600, "too large"},
 	} {
 		os.WriteFile(path, []byte(c.content), 0o600)
 		os.Chmod(path, c.mode)
