@@ -58,7 +58,7 @@ type BackupInfo struct {
 	Sealed   []SealedWith `json:"sealed,omitempty"`
 }
 
-// SealedWith counts the sessions in a backup that are encrypted with one key ring.
+// SealedWith counts the sessions in a backup that are encrypted with one key ring (one generation of encryption keys).
 type SealedWith struct {
 	Ring     string `json:"ring"`
 	Sessions uint64 `json:"sessions"`

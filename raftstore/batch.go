@@ -12,9 +12,9 @@ import (
 
 var _ store.Batcher = (*Store)(nil)
 
-// Batches implements [store.Batcher]. It reports whether r may be executed in a batch, which is true for reads and for
-// unconditional writes. A write that has a condition, or that keeps the key's current expiry, must run alone. Such a
-// write may have to wait for another node's lease on the key, or may need a retry.
+// Batches implements [store.Batcher]. It reports whether the request r may be executed together with other requests.
+// Reads and plain writes may. A conditional write must run alone, because it may have to wait until another node has
+// finished with the key. So must a write with KeepExpiry, which may need a retry.
 func (s *Store) Batches(r *store.Request) bool {
 	return r.Op.Reads() || r.Op.Changes() && r.If.If == wire.Always && !r.KeepExpiry
 }

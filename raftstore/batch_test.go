@@ -51,7 +51,7 @@ func TestBatch(t *testing.T) {
 				&store.Request{Op: store.Put, ID: key, Data: data(i), Flags: 5, Timeout: time.Hour},
 				&store.Request{Op: store.Remove, ID: id(100)},
 				&store.Request{Op: store.Add, ID: id(1 + i), Data: data(i), Timeout: time.Hour},
-				// This invalid request ends the batch, so it and the next request are executed individually.
+				// This request is invalid, so batching stops here: it and the next request are executed individually.
 				&store.Request{Op: store.Add, ID: id(101)},
 				&store.Request{Op: store.Erase, ID: []byte("missing")})
 			wantErrors(t, changed, wire.MatchingSession, nil, wire.NotOK, nil, wire.DataRange, wire.NotOK)
@@ -116,8 +116,9 @@ func testBatchOfLargeValues(t *testing.T) {
 	}
 }
 
-// TestBatchIsResealedAfterClockJump checks that a write in a batch is re-encrypted if the clock jumps just after the
-// write was first encrypted. This must work at any position in the batch.
+// TestBatchIsResealedAfterClockJump checks that a write is encrypted again if the clock jumps just after its first
+// encryption. The key depends on the expiry time, so the jump makes the first key unsuitable. The write may be at any
+// position in a batch of writes.
 func TestBatchIsResealedAfterClockJump(t *testing.T) {
 	testutil.Bubble(t, testBatchIsResealedAfterClockJump)
 }

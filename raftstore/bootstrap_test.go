@@ -53,9 +53,9 @@ func testMajorityBootstraps(t *testing.T) {
 	wantSession(t, nodes[0].Store, 1)
 }
 
-// TestFounderIsGone checks the promise that a new node gives to a founder (the node that writes a new cluster's first
-// log entry). The node promises to only one founder, and keeps its server ID across a restart. If the founder never
-// returns, the node takes a new server ID and bootstraps with other nodes.
+// TestFounderIsGone checks that a new node agrees to bootstrap a cluster with only one founder (the node that writes
+// the first log entry). The agreement is tied to the node's server ID, which survives a restart. If the founder never
+// returns, the node must take a new server ID and bootstrap with other nodes.
 func TestFounderIsGone(t *testing.T) { testutil.Bubble(t, testFounderIsGone) }
 
 func testFounderIsGone(t *testing.T) {

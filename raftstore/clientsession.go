@@ -40,8 +40,9 @@ func newClientSession() *clientsession.Session {
 	return clientsession.New(binary.BigEndian.Uint64(b[:]))
 }
 
-// identityIn returns the request ID for the given sequence number in session. The ID also carries the session's lowest
-// sequence number that is still in flight, so that the state machine can discard the results of older requests.
+// identityIn returns the ID by which the state machine recognizes a retried request: the ID of the client session, and
+// the request's sequence number. It also includes the lowest sequence number that is still in flight, so that the state
+// machine can discard the results of older requests.
 func identityIn(session *clientsession.Session, number uint64) entry.Identity {
 	return entry.Identity{Origin: session.ID, Counter: number, Low: session.Lowest()}
 }
@@ -86,14 +87,14 @@ func (c *clientSessions) get(ctx context.Context, open func(*clientsession.Sessi
 	return nil, errRetry
 }
 
-// markExpired discards session, which the state machine has forgotten. The next call to get opens a new session.
+// markExpired discards a client session that the cluster has expired. The next call to c.get opens a new session.
 func (c *clientSessions) markExpired(session *clientsession.Session) {
 	c.current.CompareAndSwap(session, nil)
 }
 
-// newRegistrationLimiter returns the rate limiter for [Store.Register], which opens client sessions for external
-// clients. The leader limits how fast each node may open client sessions. The limiter allows half of that rate, and
-// leaves the other half for the node's own writes.
+// newRegistrationLimiter returns the rate limiter for [Store.Register]. The leader limits how many clients each node
+// may register per second, and the node must also register itself in order to write. The limiter therefore leaves half
+// of the leader's limit for the node itself.
 func newRegistrationLimiter() *rate.Limiter {
 	return rate.NewLimiter(rate.Every(2*peerrpc.SessionEvery), peerrpc.SessionBurst/2)
 }
@@ -113,9 +114,11 @@ func (s *Store) Register(ctx context.Context) (client uint64, err error) {
 	return client, err
 }
 
-// applyClientIdentities copies client-supplied request IDs from ctx into ops, and reports whether ctx had any. The
-// client's request number n is stored as 2n in the Raft log. The number 2n+1 is reserved for retrying the same request
-// with re-encrypted data.
+// applyClientIdentities copies client-supplied request IDs from ctx into ops, and reports whether ctx had an ID for
+// every operation.
+//
+// Request numbers are doubled: the client's request n becomes 2n in the Raft log. This leaves 2n+1 free for one retry
+// with re-encrypted data, which must not be mistaken for a duplicate.
 func applyClientIdentities(ctx context.Context, ops []entry.Op) (bool, error) {
 	ids := store.Identities(ctx)
 	if len(ids) < len(ops) {
@@ -131,8 +134,9 @@ func applyClientIdentities(ctx context.Context, ops []entry.Op) (bool, error) {
 	return true, nil
 }
 
-// useResealCounter gives op a new request ID, for a retry after its data has been encrypted again. It changes the
-// request number from 2n to 2n+1; see applyClientIdentities. It returns false if op has already had this retry.
+// useResealCounter gives op a new request number, so that a retry with re-encrypted data is not mistaken for a
+// duplicate. Normal request numbers are even, and the retry uses the next odd number. Only one such retry is possible:
+// useResealCounter returns false if the number was already odd.
 func useResealCounter(op *entry.Op) bool {
 	first := op.Counter%2 == 0
 	op.Counter |= 1

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// AdvanceLogTime advances the Raft log's timestamp by d. s must be the leader. It appends one log entry for every 5 s,
-// because one entry can age idle client sessions by only a few seconds.
+// AdvanceLogTime advances the Raft log's timestamp by d. s must be the leader. It advances in steps of 5 s, one log
+// entry each, because a larger jump would not count fully towards the idle timeout of clients.
 func AdvanceLogTime(t testing.TB, s *Store, d time.Duration) {
 	t.Helper()
 	for ; d > 0; d -= 5 * time.Second {

@@ -329,8 +329,8 @@ func (c Config) validate() error {
 	return nil
 }
 
-// These are the limits for the fields of Config. The minimum timeouts are the shortest that Raft accepts. The maximum
-// batch size ensures that a batch fits into one file of the Raft log.
+// These are the limits for the fields of Config. The minimum timeouts are the shortest that Raft accepts. maxBatchBytes
+// ensures that a log entry fits into one file of the Raft log.
 const (
 	minTimeout     = 5 * time.Millisecond
 	minDiskTimeout = 10 * time.Millisecond

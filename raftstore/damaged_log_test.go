@@ -36,7 +36,7 @@ func testOpenRefusesUndecodableEntry(t *testing.T) {
 	}
 	whole, err := os.ReadFile(filepath.Join(dir, "raft.db"))
 	testutil.OK(t, err)
-	field := []byte("\xa4Data") // a log entry's msgpack field name; the value's type byte follows
+	field := []byte("\xa4Data") // the msgpack encoding of the field name "Data" in a log entry
 	tried := 0
 	for at := bytes.Index(whole, field); at >= 0; tried++ {
 		b := bytes.Clone(whole)

@@ -34,8 +34,8 @@ func testChangeDeletesOnFullDisk(t *testing.T) {
 	})
 }
 
-// TestBatchOnFullDisk checks that Batch skips all of its writes with ErrAlone on a full disk, so that they are executed
-// individually and the deletes among them can succeed.
+// TestBatchOnFullDisk checks that Store.Batch executes no writes on a full disk. It must return store.ErrAlone for each
+// write, which tells the caller to send them one at a time, so that deletes can still succeed.
 func TestBatchOnFullDisk(t *testing.T) { testutil.Bubble(t, testBatchOnFullDisk) }
 
 func testBatchOnFullDisk(t *testing.T) {

@@ -127,8 +127,9 @@ func TestVotesAreKeptByID(t *testing.T) {
 	}
 }
 
-// TestNoVoteInAnotherName checks that a vote request is refused if its address field identifies a member other than the
-// sender. Raft records votes by that field, so two members could otherwise get this node's vote in one term.
+// TestNoVoteInAnotherName checks that a node refuses a vote request whose address field names a member other than the
+// sender. Raft remembers its vote by that field. A sender could otherwise pose as the candidate that already has the
+// vote, and get a second vote in the same term.
 func TestNoVoteInAnotherName(t *testing.T) { testutil.Bubble(t, testNoVoteInAnotherName) }
 
 func testNoVoteInAnotherName(t *testing.T) {

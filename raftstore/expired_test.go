@@ -21,7 +21,8 @@ func TestExpiredWhileTheDiskHangs(t *testing.T) {
 				cfg.DiskTimeout, cfg.Reads = 2*requestTimeout, mode
 			})
 			all := append(others, leader)
-			for i, n := range all { // a first write makes each node open its client session
+			// Write through each node now, because a node's first write needs an extra log entry.
+			for i, n := range all {
 				add(t, n.Store, 100+i)
 			}
 			testutil.OK(t, leader.Add(ctxFor(t, requestTimeout), id(1), data(1), 2*time.Second))
@@ -52,8 +53,8 @@ func TestExpiredWhileTheDiskHangs(t *testing.T) {
 	}
 }
 
-// TestExpiredBacklogBlocksNothing checks that a large backlog of expired sessions, which is deleted gradually, prevents
-// neither a restore nor joining a cluster. Both operations require an empty node.
+// TestExpiredBacklogBlocksNothing checks that a node counts as empty while it is still deleting many expired sessions.
+// It must be able to restore a backup and to join a cluster, which both require an empty node.
 func TestExpiredBacklogBlocksNothing(t *testing.T) {
 	testutil.Bubble(t, testExpiredBacklogBlocksNothing)
 }

@@ -23,8 +23,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// ProvenIndex reports whether the leader s can serve a read for the given follower without first confirming its
-// leadership with a quorum. That is possible if the follower's current Raft term is enough to confirm it.
+// ProvenIndex reports whether the leader s can serve a read for the follower "by" without contacting other nodes. It
+// can if the follower is in the leader's Raft term, and the two of them are a quorum.
 func (s *Store) ProvenIndex(by *Store) bool {
 	_, ok := s.node.Load().ProvenIndex(by.node.Load().TermProof())
 	return ok
@@ -170,8 +170,8 @@ func (s *Store) Bootstrap(others ...string) error {
 }
 
 // ReadFromLeader reads a record through the leader twice, with a single-key lookup and with a multi-key lookup, and
-// returns both values. The bool result reports whether this node used its local copy both times, so that the leader did
-// not have to send the value.
+// returns both values. The result "own" reports whether both values came from this node's local copy, which saves the
+// leader from sending them.
 func (s *Store) ReadFromLeader(ctx context.Context, key []byte) (values [][]byte, own bool, err error) {
 	n := s.node.Load()
 	leader, _ := n.Raft.Leader()

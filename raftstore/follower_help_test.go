@@ -181,8 +181,8 @@ func peerPort(t testing.TB, name string) (*peernet.Mux, *peernet.Layer) {
 	return mux, mux.Layer(peernet.Peer{ID: serverid.ID(serverID(name)), Address: mux.Addr().String()})
 }
 
-// open opens the follower's replica, with p as its membership phase. The heartbeat timeout is an hour, so the replica
-// never starts an election by itself.
+// open opens the follower's Raft replica. p says whether the follower is new, joining or already a member. The
+// heartbeat timeout is an hour, so the replica never starts an election by itself.
 func (f *follower) open(p datadir.Phase) (n *replica.Replica, err error) {
 	cfg := Config{Dir: f.dir, Name: "n3", RaftLog: f.kind, Heartbeat: time.Hour, DiskReserve: -1}.withDefaults()
 	cfg.hooks.LogFiles = func(path string, opts raftlog.Options) (_ raftlog.Files, err error) {

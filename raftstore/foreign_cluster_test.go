@@ -88,9 +88,9 @@ func testForeignLeaderRefusesForwardedRequests(t *testing.T) {
 	}
 }
 
-// TestAnotherNodeInAVotersPlace checks that a deposed leader does not count a wiped voter towards its read quorum. The
-// voter restarts as a standalone node with the same name, address and term. Before it was wiped, it may have voted for
-// a new leader.
+// TestAnotherNodeInAVotersPlace checks that a deposed leader cannot confirm its leadership with a former voter that has
+// lost its data. That voter restarts as a standalone node with the same name, address and term. Its response must not
+// count, because it may have voted for a new leader before the loss.
 func TestAnotherNodeInAVotersPlace(t *testing.T) {
 	testutil.Bubble(t, testAnotherNodeInAVotersPlace)
 }

@@ -61,7 +61,8 @@ func (s *Store) Join(ctx context.Context, addresses []string, discard bool) erro
 			return nil
 		}
 	}
-	return cmp.Or(s.Err(), fmt.Errorf("not a member yet, still trying to join: %w (%s)", ctx.Err(), s.Status().Reason))
+	return cmp.Or(s.Err(),
+		fmt.Errorf("this node is not a member yet, still trying to join: %w (%s)", ctx.Err(), s.Status().Reason))
 }
 
 // storeContext returns a child of ctx that is also canceled when the store stops.

@@ -16,7 +16,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// discardHook is a slog.Handler that calls f when a node logs that it is about to discard its state to join a cluster.
+// discardHook is a slog.Handler that calls f on one log message: the one that a node writes just before it discards its
+// data to join a cluster.
 type discardHook struct {
 	slog.Handler
 	f func()
@@ -140,7 +141,7 @@ func TestWritesWhileJoining(t *testing.T) {
 		if err == nil {
 			break
 		}
-		// Join is refused while the node has sessions or is too busy to be reached.
+		// A refusal is expected while the joining node has sessions, or is too busy to respond to the leader.
 		if !errors.Is(err, ErrRefused) || ctx.Err() != nil {
 			t.Errorf("join: %v", err)
 			break

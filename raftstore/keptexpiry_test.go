@@ -11,8 +11,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestKeptExpiryOfADeletedRecord checks an encrypted write with KeepExpiry whose record is deleted concurrently. The
-// old record had no TTL. With that record gone, the new value must be stored with the TTL given in the write.
+// TestKeptExpiryOfADeletedRecord checks a write that should keep a key's current expiry (KeepExpiry), when the key is
+// deleted concurrently and encryption is on. No expiry is left to keep, so the new value must get the TTL given in the
+// write.
 func TestKeptExpiryOfADeletedRecord(t *testing.T) {
 	testutil.Bubble(t, testKeptExpiryOfADeletedRecord)
 }

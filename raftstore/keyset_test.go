@@ -16,9 +16,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestKeySetReaderDoesNotStarve checks that a transaction that lists and counts keys commits, even though another
-// client creates and deletes keys faster than the transaction can run. Writes that only overwrite a record must not
-// wait for the transaction.
+// TestKeySetReaderDoesNotStarve checks that a transaction that lists all keys eventually commits, even though another
+// client keeps creating and deleting keys. Overwriting an existing key does not change the list, so such a write must
+// not wait for the transaction.
 func TestKeySetReaderDoesNotStarve(t *testing.T) {
 	t.Run("memory", func(t *testing.T) {
 		testutil.Bubble(t, func(t *testing.T) {
@@ -56,9 +56,9 @@ func readKeySetBesideWriter(t *testing.T, reader, writer store.Keyspace) {
 			return err
 		}
 		time.Sleep(runTime)
-		// Overwrite an existing key. The running transaction has reserved the set of keys with a short lease, but an
-		// overwrite must not wait for that lease. If it waited, the lease would expire and the transaction would never
-		// commit.
+		// Overwrite an existing key. While the transaction runs, it briefly blocks the creation and deletion of keys,
+		// but it must not block an overwrite. Otherwise this call would wait until the block timed out, and the
+		// transaction would never commit.
 		if err := put([]byte("existing")); err != nil {
 			return err
 		}
@@ -69,8 +69,8 @@ func readKeySetBesideWriter(t *testing.T, reader, writer store.Keyspace) {
 		return errors.Join(err, tx.Put(store.Name{DB: 1, Key: "result"}, &wire.Record{}))
 	}}
 
-	// Each kind of write is tested in its own round. Otherwise a write that correctly waits for the transaction could
-	// hide another kind that fails to wait.
+	// Creating or deleting a key must wait for the transaction. Test each way of doing so in its own round. If they
+	// were mixed, one write that waits correctly would hold up the others, and hide a write that does not wait.
 	const keys = 40
 	for _, round := range []struct {
 		name  string

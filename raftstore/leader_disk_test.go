@@ -63,8 +63,8 @@ func TestLeaderStopsOnDiskFailure(t *testing.T) {
 	}
 }
 
-// TestLeaderRecoversFromStaleServingTerm checks that a leader resumes serving after a delayed update has reset its
-// recorded leadership term to an older term.
+// TestLeaderRecoversFromStaleServingTerm checks a race in which a delayed update makes a leader believe that it last
+// led in an older term. The leader stops serving, and must resume by itself.
 func TestLeaderRecoversFromStaleServingTerm(t *testing.T) {
 	testutil.Bubble(t, testLeaderRecoversFromStaleServingTerm)
 }

@@ -43,8 +43,8 @@ func (s *Store) hasLevel(ctx context.Context, want int) (has bool, err error) {
 		}
 		err = n.waitForIndex(ctx, at.Index)
 		if has = n.State.Level() >= want; err == nil && !has && at.Level != 0 {
-			// The leader reached the reported format level only after the log entry at.Index, so this node does not
-			// have that level yet. Retry with a newer read index.
+			// The leader reported a sufficient format version, but this node does not have it yet: the log entry that
+			// raised the version comes after at.Index. Ask the leader for a newer index.
 			return errRetry
 		}
 		return err
@@ -55,8 +55,8 @@ func (s *Store) hasLevel(ctx context.Context, want int) (has bool, err error) {
 	return has, nil
 }
 
-// requireLevel checks the cluster's format level for a client request. It returns wire.UnknownRequest if the level is
-// below want, and wire.Disconnected if the level could not be confirmed.
+// requireLevel checks that the cluster's level (the version of its data formats) is at least want. It returns
+// wire.UnknownRequest if the level is lower, and wire.Disconnected if the level could not be confirmed.
 func (s *Store) requireLevel(ctx context.Context, want int) error {
 	switch has, err := s.hasLevel(ctx, want); {
 	case err != nil:

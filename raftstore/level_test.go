@@ -78,9 +78,9 @@ func testLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 	func() {
 		gates["n3"].Lock()
 		defer gates["n3"].Unlock()
-		// Commit a write that the blocked follower cannot apply. The follower must still refuse Read at once, because
-		// the leader confirms that the cluster's data format is too old. Count must instead wait for the write, because
-		// after a refusal its caller would count the follower's local data.
+		// Commit a write that the blocked follower cannot apply. Read and Count both need a newer data format than the
+		// cluster has. The follower must refuse Read at once. It must not refuse Count until it has caught up, because
+		// a refused caller falls back to counting the follower's own data.
 		add(t, leader.Store, 1)
 		for name, want := range map[string]error{"Read": wire.UnknownRequest, "Count": wire.Disconnected} {
 			if err := keyspaceRequests[name](ctxFor(t, blockedTimeout), lagging.Store); err != want {
@@ -102,8 +102,8 @@ func testLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 	wantKeyspace(t, lagging, requestTimeout, nil)
 }
 
-// TestNewNodeWaitsForItsLevel checks that a new node becomes ready only after it has raised its cluster format level,
-// and that earlier requests wait instead of being refused.
+// TestNewNodeWaitsForItsLevel checks that a new node becomes ready only after it has switched to the newest data format
+// version (its level). Requests that arrive earlier must wait instead of being refused.
 func TestNewNodeWaitsForItsLevel(t *testing.T) {
 	testutil.Bubble(t, testNewNodeWaitsForItsLevel)
 }

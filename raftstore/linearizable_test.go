@@ -95,8 +95,8 @@ func (h *readChecker) until(s *raftstore.Store, f func(i int)) {
 	}
 }
 
-// write removes the session in the given slot of w, or adds a new session if the slot has none. If the outcome is
-// unknown, the session is no longer checked, because the write may still be applied much later.
+// write removes the session that w.facts[slot] records as present. If there is none, it adds a new session. A session
+// whose write has an unknown outcome is no longer checked, because the write may still be applied much later.
 func (h *readChecker) write(s *raftstore.Store, w *writer, slot int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
@@ -226,8 +226,8 @@ func testReadsAreLinearizable(t *testing.T) {
 
 	for i, old := range all[:2] {
 		rest := []*testcluster.Node{all[1-i], all[2]}
-		// Wait until the leader can skip the quorum check for reads from each follower. With three nodes, the leader
-		// and the follower already form a quorum, and most reads use this shortcut.
+		// Wait until the leader takes its usual shortcut for a follower's reads. In a cluster of three, the leader and
+		// that follower are already a quorum, so the leader need not contact the third node.
 		for _, n := range rest {
 			testcluster.Eventually(t, func() error {
 				makeLeader(t, old)

@@ -45,8 +45,8 @@ func (s *Store) leaveAndJoin(n *node, addresses []string) error {
 	return s.joinAfterLeaving(n)
 }
 
-// rejoin completes an interrupted leaveAndJoin, after the node has learned that it is no longer a member of its old
-// cluster.
+// rejoin finishes an interrupted move from one cluster to another (see leaveAndJoin). It is called when the node learns
+// that it is no longer a member of the old cluster.
 func (s *Store) rejoin(n *node) {
 	if s.beginMaintenance(taskJoin) != nil {
 		return // Another maintenance task is running. The node will notice its removal again later, and retry then.

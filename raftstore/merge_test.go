@@ -101,8 +101,9 @@ func TestListedAddressesWithDataOnBothSides(t *testing.T) {
 	})
 }
 
-// TestListedAddressesKeepAWriteDuringTheMerge checks a write that an empty cluster acknowledges while its nodes are
-// moving to another cluster. The write must stop the merge, and must not be lost.
+// TestListedAddressesKeepAWriteDuringTheMerge checks that merging two clusters loses no write. The nodes of an empty
+// cluster move to the other cluster one by one. If a client writes to the empty cluster in the meantime, the merge must
+// stop.
 func TestListedAddressesKeepAWriteDuringTheMerge(t *testing.T) {
 	withoutRaceDetector(t, func(t *testing.T) {
 		c, relist := startSplitCluster(t)

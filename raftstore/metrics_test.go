@@ -36,7 +36,7 @@ func testMetricsCountWhatANodeDoes(t *testing.T) {
 	if m.BatchOperations.Sum < n || m.BatchOperations.Count() == 0 {
 		t.Errorf("%v operations in %d batches", m.BatchOperations.Sum, m.BatchOperations.Count())
 	}
-	// Each sequential Add gets its own batch, which may also carry the cluster's internal operations.
+	// The Add calls ran one after another, so each needed its own log entry. Do not count entries without operations.
 	if batches := m.BatchOperations.Count() - m.BatchOperations.Buckets[0]; batches < n {
 		t.Errorf("%d batches of an operation or more: %+v", batches, m.BatchOperations)
 	}

@@ -52,8 +52,8 @@ func wantDirError(t *testing.T, err error, want string) {
 	}
 }
 
-// TestCheckDirKnowsTheCallersFiles checks that CheckDir does not treat a socket, or a log file that the caller has
-// created and passed in, as a foreign file.
+// TestCheckDirKnowsTheCallersFiles checks that CheckDir accepts a new data directory that already contains a socket or
+// the program's own log file. The caller must identify the log file to CheckDir.
 func TestCheckDirKnowsTheCallersFiles(t *testing.T) {
 	dir := t.TempDir()
 	l, err := net.Listen("unix", filepath.Join(dir, "clients.sock"))

@@ -64,14 +64,14 @@ func dialPeerPort(t *testing.T, s *Store) (conn *client.Conn, done <-chan struct
 }
 
 // unprovenIndexRequest returns the payload of a read index request that forces the leader to confirm its leadership
-// with a quorum. A normal request includes proof of the sender's Raft term, which can let the leader skip that step.
-// This payload omits the proof.
+// with a quorum. A normal request states the sender's current Raft term, which can count as the confirmation. This
+// payload omits the term.
 func unprovenIndexRequest() []byte {
 	return replica.TermProof{ID: "n2"}.Append(nil)
 }
 
-// openWithBlockedQuorumChecks opens a standalone node whose quorum checks for reads block. Each check signals the first
-// returned channel, and then waits for a value on the second.
+// openWithBlockedQuorumChecks opens a standalone node that pauses whenever it confirms its leadership for a read. At
+// each pause, the node sends on the channel "begun" and then waits for a value on the channel "let".
 func openWithBlockedQuorumChecks(t *testing.T) (s *Store, begun <-chan struct{}, let chan<- struct{}) {
 	t.Helper()
 	l, b := make(chan struct{}), make(chan struct{}, 100)
@@ -129,8 +129,8 @@ func (h blockingLogHandler) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// startBlockedMove opens a standalone node and sends it an address change request, which blocks until the test sends on
-// h.let.
+// startBlockedMove opens a standalone node and sends it a request to change a member's address. The node blocks while
+// handling the request, until the test sends on the channel h.let.
 func startBlockedMove(t *testing.T) (h blockingLogHandler, s *Store, conn *client.Conn) {
 	h = blockingLogHandler{slog.DiscardHandler, make(chan struct{}), make(chan struct{})}
 	s = openStandalone(t, func(cfg *Config) { cfg.Logger = slog.New(h) })

@@ -48,7 +48,8 @@ func testQuota(t *testing.T) {
 	testutil.Eventually(t, "a session is stored", answers(nil))
 }
 
-// quotaFiles wraps the Raft log files so that Preallocate fails with EDQUOT while quota is true.
+// quotaFiles wraps the Raft log files to simulate an exceeded disk quota. While its field quota is true, Preallocate
+// fails with EDQUOT.
 type quotaFiles struct {
 	raftlog.Files
 	quota *atomic.Bool

@@ -107,9 +107,11 @@ func (s *Store) NonBlocking(op store.Op) bool {
 	return n.Leads() && (s.cfg.Reads == ReadLeader || n.Raft.SoleVoter())
 }
 
-// WhomToAsk implements [store.Guide]. It returns an identifier for this node, and one for the node that clients should
-// prefer. The preferred node is the leader, which responds faster. A node in ReadLocal mode recommends no other node.
-// The identifiers include Config.Reads, so that a client is never redirected to a node with weaker consistency.
+// WhomToAsk implements [store.Guide], which directs clients to the fastest node. It returns identifiers for this node
+// (self) and for the leader (better). better is empty if there is no leader, and in ReadLocal mode.
+//
+// Each identifier includes this node's read mode. A leader with another mode therefore does not match, and clients are
+// never directed to weaker consistency.
 func (s *Store) WhomToAsk() (self, better string) {
 	n := s.node.Load()
 	name := func(id serverid.ID) string { return fmt.Sprint(id, " ", int(s.cfg.Reads)) }
@@ -130,8 +132,8 @@ type readRequest struct {
 	readStale func(n *node, now uint64, catchingUp bool) error
 	// forwardToLeader sends the read to the leader.
 	forwardToLeader func(ctx context.Context, n *node, leader peernet.Peer) error
-	// turnKeys lists the keys that the client is about to change, or is nil. Before it serves the read, the leader
-	// grants this node a short lease on those keys (called a turn).
+	// turnKeys lists the keys that the client will write after this read, or is nil. The leader grants this node a
+	// short lease (a "turn") on these keys before it serves the read.
 	turnKeys []state.Name
 }
 
@@ -176,9 +178,9 @@ func (s *Store) serveRead(ctx context.Context, q readRequest) error {
 	})
 }
 
-// serveStaleRead serves the read q from this node's own state, in ReadLocal mode. A node that is catching up may be far
-// out of date, so it forwards q to the leader instead. If forwarding fails, the node returns any item that it has
-// locally, but does not claim that the other items are missing.
+// serveStaleRead serves the read q in ReadLocal mode, which normally uses only this node's state. A node that is
+// catching up may be far out of date, so it forwards q to the leader instead. If forwarding fails, the node returns the
+// items that it has. It does not report the other items as missing, because they may exist on the leader.
 func (s *Store) serveStaleRead(ctx context.Context, q readRequest) error {
 	n := s.node.Load()
 	catchingUp := n.isCatchingUp()
@@ -205,8 +207,8 @@ func (n *node) hasUnappliedEntries() bool {
 	return applied < n.Raft.LastIndex()
 }
 
-// A lookup holds the query and the result of a read of one item, including the approximate time of the read (on the
-// Raft log's clock, in milliseconds).
+// A lookup holds the query and the result of a read of one item. The field now is the cluster's time at the read, in
+// milliseconds.
 type lookup struct {
 	*Store
 	replica.Query
@@ -265,8 +267,8 @@ func (l *lookup) hasLargeValue(n *node) bool {
 	return mine.Size > fair.Large
 }
 
-// A multiLookup holds the query and the result of an atomic read of several records, including the approximate time of
-// the read (on the Raft log's clock, in milliseconds).
+// A multiLookup holds the query and the result of an atomic read of several Redis or memcached keys. The result
+// includes the cluster's time at the read, in milliseconds.
 type multiLookup struct {
 	*Store
 	replica.QueryAll
@@ -351,7 +353,8 @@ func (s *Store) leaderWaitError(ctx context.Context) error {
 	return cmp.Or(s.Err(), ErrNoLeader)
 }
 
-// catchUp obtains a read index, and returns the current node once it has applied the log up to that index.
+// catchUp waits until this node has applied all writes that were acknowledged before the call. It returns the node, and
+// the leader's read index (the log position that it waited for).
 func (s *Store) catchUp(ctx context.Context) (n *node, at replica.ReadIndex, err error) {
 	err = s.retry(ctx, func(present *node) (err error) {
 		n = present
@@ -363,7 +366,8 @@ func (s *Store) catchUp(ctx context.Context) (n *node, at replica.ReadIndex, err
 	return n, at, err
 }
 
-// readIndex returns the leader's read index. On a follower, it sends a request to the leader.
+// readIndex returns the log index that a node must have applied before it serves a linearizable read. The leader
+// determines this index, so a follower asks the leader for it.
 func (n *node) readIndex(ctx context.Context) (replica.ReadIndex, error) {
 	if n.Leads() {
 		return n.ReadIndex(ctx)

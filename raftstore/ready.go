@@ -85,12 +85,12 @@ func (n *node) splitBrainError() error {
 
 var errSplit = fmt.Errorf("%w: two clusters", store.ErrDown)
 
-// errLevelUnknown means that a node has caught up, but is not ready until the leader has set the cluster's format
-// level.
+// errLevelUnknown means that a node is not ready, because the leader has not yet chosen the cluster's level (the
+// version of its data formats).
 var errLevelUnknown = &notReadyError{store.ErrBehind, "waiting for the leader to set the cluster's level"}
 
-// knowsLevel reports whether this node knows the format level at which the cluster will serve. The result is meaningful
-// only after the node has caught up.
+// knowsLevel reports whether this node knows which version of the data formats (the level) the cluster will use. The
+// result is meaningful only after the node has caught up with the leader.
 func (n *node) knowsLevel() bool { return n.member.LevelSettled() || mutant.OwnLevel }
 
 func (n *node) catchUpMessage() string {
@@ -146,7 +146,7 @@ func (s *Store) CheckReady(ctx context.Context) error {
 // levelPoll is how often CheckReady checks whether the cluster's level is known.
 const levelPoll = 5 * time.Millisecond
 
-// leaderlessError explains why this node could not get a read index from a leader.
+// leaderlessError returns the error that explains why this node is not ready, after it has failed to reach a leader.
 func (s *Store) leaderlessError() error {
 	st := s.Status()
 	e := &notReadyError{kind: store.ErrDown}
@@ -180,8 +180,8 @@ func (s *Store) watchReadiness(n *node) {
 		err := s.CheckReady(ctx)
 		cancel()
 		next := s.cfg.timing.replica.Clock
-		// Cache the failure and check again sooner. Errors about the format level or a split cluster are not cached,
-		// because notReadyReason checks for them directly.
+		// Cache the failure and check again sooner. Two errors need no caching, because notReadyReason detects them
+		// itself: an unknown data format version, and members that have split into two clusters.
 		if err != nil && err != errLevelUnknown && !errors.Is(err, errSplit) {
 			next /= 10
 			n.updateCatchUp(func(s *catchUpStatus) {

@@ -141,7 +141,8 @@ func testRecoverFromTwo(t *testing.T) {
 		wantSession(t, n.Store, 2)
 		wantNoSession(t, n.Store, 1)
 		wantNoSession(t, n.Store, 100)
-		// The new Raft term must mark that a recovery happened, which keeps record versions from being reused.
+		// A recovery advances the Raft term to the next multiple of a number that elections alone never reach. Nodes
+		// rely on this jump to skip the record versions that the lost members may have issued.
 		if !recovery.Between(b.LastTerm, n.Status().Term) {
 			t.Errorf("%s: term %d does not indicate a recovery", n.Config.Name, n.Status().Term)
 		}

@@ -109,8 +109,8 @@ var priorSnapshots = map[string]func(*follower){
 	"a snapshot of its own": func(f *follower) {
 		testutil.OK(f.t, f.Raft.Snapshot(10240))
 	},
-	// The follower has already received a snapshot from the leader. That snapshot's data is newer than the log index of
-	// the next snapshot, although the follower's log ends before that index.
+	// The follower has already installed a snapshot from the leader, whose data extends to aheadIndex+1. Its state is
+	// therefore past the index of the next snapshot (aheadIndex), although its log is not.
 	"a received one": func(f *follower) { f.install(aheadOwn, readStateFile(f.t, f.h.state(f.t, aheadIndex+1))) },
 }
 
@@ -123,7 +123,7 @@ func TestCrashBetweenReceivingAndInstalling(t *testing.T) {
 		content := readStateFile(t, h.state(t, aheadContent))
 		for i, had := range slices.Sorted(maps.Keys(priorSnapshots)) {
 			if kind != LogBolt && had != "no snapshot" {
-				continue // the prior snapshot does not depend on the log backend, so test it with bbolt only
+				continue // test the cases with an earlier snapshot on one log backend only
 			}
 			for j, step := range crashSteps {
 				if kind == LogBolt && i != j%len(priorSnapshots) && testutil.Times(1, 2) == 1 {

@@ -81,7 +81,8 @@ func testWhomToAsk(t *testing.T) {
 		n.Restart()
 		return n
 	}
-	// advice returns the identifier of the server that follower n recommends, and the leader's own identifier.
+	// advice returns two server identifiers: the one that follower n recommends to clients, and the one that the leader
+	// reports for itself.
 	advice := func(n *testcluster.Node, cfg server.Config) (better, leader uint64) {
 		testutil.Eventually(t, "the follower recommends the leader", func() bool {
 			l := c.Leader()

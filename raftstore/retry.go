@@ -20,8 +20,8 @@ const (
 func (s *Store) retry(ctx context.Context, f func(*node) error) error {
 	for pause := retryPause; ; pause = min(2*pause, maxRetryPause) {
 		n := s.node.Load()
-		// Check ctx after loading the node n, not before. If the store has joined another cluster in the meantime, a
-		// context from replicaContext is already canceled. f then never runs against the new cluster.
+		// Check ctx after loading n, not before. Joining another cluster cancels the contexts from replicaContext
+		// before it replaces the node. With this order, a request meant for the old cluster never runs on the new node.
 		if ctx.Err() != nil {
 			return wire.Disconnected
 		}
@@ -49,8 +49,9 @@ func (s *Store) retry(ctx context.Context, f func(*node) error) error {
 	}
 }
 
-// replicaContext returns a child of ctx that is canceled when the current replica stops. Cluster-wide operations such
-// as a flush use it, so that they are never retried against a different cluster after this node has joined one.
+// replicaContext returns a child of ctx that is canceled when the current Raft replica stops, as it does when this node
+// joins another cluster. Operations such as deleting all data use this context, so that they are never retried in the
+// new cluster.
 func (s *Store) replicaContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	n := s.node.Load()

@@ -91,8 +91,8 @@ func (s *Store) resealRecord(ctx context.Context, name state.Name) error {
 	return err
 }
 
-// ReloadSeal rereads the key file in Config.Seal, to pick up key rings that were added or dropped. A new ring is used
-// for encryption once all members have it.
+// ReloadSeal rereads the encryption key file named by Config.Seal. Call it after adding or dropping a key ring (one
+// generation of keys). A new ring is used for encryption once all members have it.
 func (s *Store) ReloadSeal() error { return s.sealing.Reload() }
 
 // A SealRing describes one key ring in a key file. It contains no secrets.

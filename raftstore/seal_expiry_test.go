@@ -15,9 +15,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-// TestExpiredSessionsCannotBeDecrypted checks forward secrecy. The encryption key rotates once per epoch. After the
-// epoch in which a session expired, the node's key file must no longer decrypt any copy of that session. Before then,
-// it must.
+// TestExpiredSessionsCannotBeDecrypted checks forward secrecy. The encryption key is replaced at a fixed interval (the
+// epoch). The node's key file must be able to decrypt a session until the end of the epoch in which the session
+// expires, and not afterwards.
 func TestExpiredSessionsCannotBeDecrypted(t *testing.T) {
 	testutil.Bubble(t, testExpiredSessionsCannotBeDecrypted)
 }

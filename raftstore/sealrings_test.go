@@ -49,8 +49,9 @@ func reloadSealKey(t *testing.T, n *testcluster.Node, key string) {
 	testutil.OK(t, errors.Join(err, n.ReloadSeal()))
 }
 
-// TestRingFromAClockAhead checks a key ring that was created on a machine whose clock was days ahead. The node must not
-// encrypt with the ring, and its status must name the ring. If there is no other ring, Add must fail immediately.
+// TestRingFromAClockAhead checks a set of encryption keys (a key ring) that was created with a clock that was days
+// ahead, so that it has no key for today. The node must not use the ring, and must name it in its status. If there is
+// no other ring, Store.Add must fail immediately.
 func TestRingFromAClockAhead(t *testing.T) { testutil.Bubble(t, testRingFromAClockAhead) }
 
 func testRingFromAClockAhead(t *testing.T) {

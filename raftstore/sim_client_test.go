@@ -52,8 +52,8 @@ func newHistory(s *sim) *clientHistory {
 	return h
 }
 
-// idForSlot returns the ID of the key that clients currently use at the given position of h.slots, and counts one more
-// call on that key. After simCallsPerID calls, the key is replaced by a new key.
+// idForSlot returns the ID of the key for a client's next call. Clients use only a few keys at a time, and slot selects
+// one of them. After simCallsPerID calls on a key, a new key takes its place.
 func (h *clientHistory) idForSlot(slot int) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -152,16 +152,16 @@ func (h *clientHistory) do(p *process, id int, o lincheck.Op, size int, timeout 
 	rings := p.addedRings()
 	err := o.Do(ctx, p.maybeBatched(size), simKey(id), data)
 	if o.Kind == wire.OpGet && err == wire.NotOK && rings < int(h.s.rings.Load()) {
-		// Treat the miss as inconclusive: the session may be encrypted with a key ring that this node does not have
-		// yet.
+		// Treat the miss as inconclusive. The session may exist, but be encrypted with a new key that this node does
+		// not have yet.
 		err = wire.Disconnected
 	}
 	return h.record(id, o, err)
 }
 
-// maybeBatched returns the store of the node process p. In 40% of the cases, chosen by the argument, it returns a
-// wrapper that sends each request in a batch with two unrelated requests. This imitates a server that receives
-// pipelined requests.
+// maybeBatched returns the store through which to send a request to p. For two in five values of number, the store is
+// wrapped so that each request is batched with two unrelated requests. This imitates a server that receives pipelined
+// requests.
 func (p *process) maybeBatched(number int) store.Records {
 	if number%5 >= 2 {
 		return p

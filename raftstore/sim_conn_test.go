@@ -127,7 +127,8 @@ type chunk struct {
 	b       []byte
 	written time.Time
 	due     time.Time
-	// until is the network fault that holds this chunk back, or nil. The chunk is delivered once the fault ends.
+	// The field until points to the network fault that holds this chunk back, or is nil. The chunk is delivered once
+	// the fault ends.
 	until *rule
 }
 

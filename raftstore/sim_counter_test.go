@@ -10,9 +10,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A simCounter checks a counter record that clients increment through all nodes, as Redis INCR does. This exercises the
-// keyspace engine, in which commands on one key queue up and share commits. No two increments may return the same
-// number, and each must return a higher number than any increment that finished before it began.
+// A simCounter checks a counter that clients increment through all nodes, as Redis INCR does. No two increments may
+// return the same number. Each must return a higher number than any increment that finished before it began.
 type simCounter struct {
 	mu       sync.Mutex
 	seen     map[uint64]bool

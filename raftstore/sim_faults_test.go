@@ -105,14 +105,15 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 		s.planCluster()
 	}
 	if slices.Contains(chosen, "restore") {
-		// Do not combine the "restore" fault with other faults. Only a leader that remembers the node's previous log
-		// length can detect that its files were restored, and another fault could replace that leader.
+		// The "restore" fault replaces a node's files with an older copy. Run it alone: only the current leader knows
+		// how long the node's log was and can detect the loss, and another fault could replace that leader.
 		chosen = []string{"restore"}
 	}
 	if slices.Contains(chosen, "clock") {
 		chosen = slices.DeleteFunc(chosen, func(k string) bool { return !slices.Contains(withClock, k) })
 	}
-	// Do not combine backups with clock jumps, because the test could not predict which restored data has expired.
+	// The "weeks" fault makes the clocks jump. Do not combine it with backups, because the test could not predict which
+	// restored data has expired.
 	if slices.Contains(chosen, "weeks") {
 		chosen = slices.DeleteFunc(chosen, func(k string) bool { return k == "backup" })
 	}
@@ -267,8 +268,8 @@ func (s *sim) stopOne() {
 	s.later(s.randomDuration(), func() { s.logf("start %s", n.name); n.restart() })
 }
 
-// changeLinks applies the given function to every network link from a node in the first group to a node in the second
-// group. If the bool argument is true, it also changes the links in the opposite direction.
+// changeLinks calls the function "how" on every network link from a node in "from" to a node in "to". If back is true,
+// it also changes the links in the opposite direction.
 func (s *sim) changeLinks(from, to []*simNode, back bool, how func(*link)) {
 	for _, a := range from {
 		for _, b := range to {

@@ -172,8 +172,8 @@ func (s *sim) backUpAll() {
 	})
 }
 
-// restoreAll replaces all data with the backup b. The map holds the backup's parsed contents, and the last argument is
-// the client call that took the backup. In the linearizability history, the restore counts as a write of each key in
+// restoreAll replaces all data with the backup b. The parameter "all" holds the parsed contents of b, and the parameter
+// "read" is the call that took the backup. For the linearizability check, the restore counts as a write of each key in
 // the backup and a deletion of every other key.
 func (s *sim) restoreAll(ctx context.Context, p *process, b []byte, all map[string]backupValue,
 	read lincheck.Op) error {

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// These are the timeouts of the simulated network, and the interval at which it checks them. They cover dialing, and
-// data that stays unacknowledged.
+// The simulated network times out a dial after simDialTimeout, and unacknowledged data after simAckTimeout. It looks
+// for unacknowledged data once per simJanitorInterval.
 const (
 	simDialTimeout     = 50 * time.Millisecond
 	simAckTimeout      = 150 * time.Millisecond
@@ -63,7 +63,7 @@ const (
 	msgEntries                        // AppendEntries with entries
 	msgVote                           // RequestVote or RequestPreVote
 	msgSnapshot                       // InstallSnapshot and the snapshot's data
-	msgTimeoutNow                     // TimeoutNow
+	msgTimeoutNow                     // TimeoutNow, which a leader sends to transfer leadership
 	msgResponse                       // response to any Raft request
 	msgPeer                           // request or response between nodes that is not part of Raft
 
@@ -121,7 +121,7 @@ func (f *fabric) link(from, to string) *link {
 	return l
 }
 
-// change applies the given function to the network link from one machine to another, and wakes the readers that are
+// change calls the function "how" on the network link from one machine to another, and wakes the readers that are
 // blocked on that link.
 func (f *fabric) change(from, to string, how func(*link)) {
 	if from == to {
@@ -256,7 +256,7 @@ func (p *port) try(address string) (c net.Conn, lost bool, err error) {
 }
 
 // die closes all listeners and connections of a killed process. Normally the peers see a connection reset. If the
-// argument is true, the machine has lost power instead, and the peers notice only through a timeout.
+// parameter "power" is true, the machine has lost power instead, and the peers notice only through a timeout.
 func (p *port) die(power bool) {
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()

@@ -357,7 +357,7 @@ func (n *simNode) restart() {
 		n.wipe()
 		n.rolledBack = false
 		n.restart()
-	case errors.Is(err, ErrDisk), // an injected disk error hit the startup
+	case errors.Is(err, ErrDisk), // a simulated disk error made the startup fail
 		strings.Contains(err.Error(), "in use by another process"): // a killed process still holds a file lock
 		n.s.later(20*time.Millisecond, n.restart)
 	default:

@@ -36,8 +36,8 @@ func (s *sim) startOutsider(n *simNode) {
 	}
 }
 
-// await waits until problem returns nil. On a timeout it reports a violation of rule, unless the test machine is
-// overloaded.
+// await polls the callback "problem" until it returns nil. On a timeout, the simulation fails under the given rule
+// name, unless the test machine is overloaded.
 func (s *sim) await(rule string, problem func() error) {
 	var err error
 	if !s.waitUntil(2*s.recoveryTimeout, rule, func() bool { err = problem(); return err == nil }) &&
@@ -46,9 +46,9 @@ func (s *sim) await(rule string, problem func() error) {
 	}
 }
 
-// runCopies starts copies of some members' data directories at other addresses, and checks that the original cluster
-// keeps its members. Sometimes a firewall isolates the copies at first. If they are a majority, they then elect their
-// own leader.
+// runCopies copies some members' data directories and starts extra nodes from the copies, at other addresses. It checks
+// that the original cluster keeps its members. Sometimes a firewall isolates the extra nodes at first, so that they may
+// elect their own leader.
 func (s *sim) runCopies() {
 	if s.faults["copies"] > 1 || s.sealKey != "" {
 		return
@@ -97,9 +97,9 @@ func (s *sim) runCopies() {
 		time.Sleep(2 * s.randomDuration())
 		firewall(false)
 	}
-	// The nodes started from copied data directories normally must exit. Do not require that if they were a majority
-	// and were isolated by the firewall. They may then have forgotten the original nodes' addresses, and so cannot
-	// discover that they are copies.
+	// Nodes that run from copied data directories must normally exit. The exception is a majority of copies that the
+	// firewall has isolated. They may have forgotten the original nodes' addresses, and then cannot discover that they
+	// are copies.
 	if isolated && count > len(originals)/2 {
 		time.Sleep(2 * simTiming(time.Millisecond*s.slowdown).cluster.Leaderless)
 	} else {
@@ -175,8 +175,8 @@ func (s *sim) grow() {
 	s.await("split", func() error { return s.grown(nodes, written) })
 }
 
-// grown returns nil if the nodes have formed one cluster, or all report a split cluster. It also requires that every
-// session in written still exists.
+// grown checks the outcome of adding nodes to a standalone node. The nodes must have formed one cluster, unless all of
+// them report that there are two clusters. The sessions whose IDs are in "written" must still exist.
 func (s *sim) grown(nodes []*simNode, written [][]byte) error {
 	var states []string
 	merged, split := 0, 0

@@ -102,8 +102,8 @@ func (n *simNode) recover(members []Node, do bool) (Recovery, error) {
 	})
 }
 
-// recovered resets the record of which node led each term. Call it after a disaster recovery, because the survivors may
-// reuse a term that they never heard of.
+// recovered forgets which node led each Raft term. Call it after a recovery from quorum loss. The surviving nodes may
+// elect a leader in a term that only the lost nodes had reached, and that is not a violation.
 func (w *watch) recovered() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -157,7 +157,7 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 	}
 }
 
-// atOwnLevel reports whether every member knows that the cluster has reached the newest format level of this build.
+// atOwnLevel reports whether all members are running and use the newest data format version that this build supports.
 func (s *sim) atOwnLevel() bool {
 	return !slices.ContainsFunc(s.members(), func(n *simNode) bool {
 		p := n.running()

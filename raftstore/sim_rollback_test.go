@@ -10,9 +10,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
 
-// A disk rollback loses acknowledged writes, so a run with a rollback is not checked for linearizability. Instead, it
-// must not diverge silently. At the end, the running members must either have the same state, or report that they have
-// diverged with no state in the majority. In runs without a rollback, any reported divergence is a failure.
+// A disk rollback loses acknowledged writes, so a simulation with a rollback is not checked for linearizability.
+// Instead, the running members must end with the same state. Different states are allowed only if no state has a
+// majority and a member reports the difference. Without a rollback, any such report is a failure.
 
 // rollbackRules names the correctness checks that still apply in a simulation that rolls disks back to an earlier
 // state.
@@ -50,7 +50,7 @@ func (s *sim) rollBack(count int) {
 		n.restore()
 	}
 	for _, n := range members {
-		// Allow this member to exit as diverged. If it does, the simulation wipes and restarts it.
+		// Allow this member to exit with ErrDiverged. If it does, the simulation deletes its data and restarts it.
 		n.rolledBack = true
 	}
 	for _, n := range down {
@@ -77,8 +77,8 @@ func (s *sim) checkDivergence() {
 	}
 }
 
-// silentDivergence returns an error if ready members have different states. Different states are allowed only if a
-// member reports the divergence and no state is held by a majority.
+// silentDivergence returns an error if ready members have different states. There is one exception: no state is held by
+// a majority, and a member has reported the difference.
 func (s *sim) silentDivergence() error {
 	states := map[[2]uint64][]raftnode.Member{}
 	var config []raftnode.Member

@@ -36,8 +36,8 @@ type sim struct {
 	starts     int
 	logBytes   int64
 	maxBytes   int64        // size limit for sessions and records; 0 means no limit
-	sealKey    string       // path of the key file with all key rings; empty if data is not encrypted
-	rings      atomic.Int32 // number of key rings added to the key file
+	sealKey    string       // path of the encryption key file; empty if data is not encrypted
+	rings      atomic.Int32 // number of times that the encryption key was rotated
 	dataLosses int          // number of times that a node has lost synced data
 	moves      int          // number of times that a node was given a new address
 	noClients  bool         // whether this simulation runs without clients
@@ -157,7 +157,7 @@ func runSim(t *testing.T, seed uint64, opts simOptions, total *simCount) (s *sim
 	}
 	// The fake clock is unaffected by machine load, so use a load monitor that never reports an overload.
 	opts.pulse = new(pulse)
-	// Skip the starvation workload, because Lua scripts take no time on the fake clock.
+	// Skip the workload that checks slow Lua scripts for starvation, because scripts take no time on the fake clock.
 	opts.workloads = workload.WithoutStarvation(opts.workloads)
 	testutil.SerialBubble(t, func(t *testing.T) { s = runSchedule(t, seed, opts, total) })
 	return s
@@ -320,7 +320,7 @@ func (s *sim) healAll() {
 }
 
 // settle restarts the members that are down and waits until all members respond. It reports whether they did so within
-// the recovery timeout. The string argument labels failure messages.
+// s.recoveryTimeout. Failure messages include the text in "when", such as "at the start".
 func (s *sim) settle(when string) bool {
 	deadline := time.Now().Add(s.recoveryTimeout)
 	for {

@@ -56,8 +56,9 @@ func (s *sim) hastenOne() {
 	}
 }
 
-// lease injects a fault that tests the leader's lease. It delays the responses to the leader, and then drops everything
-// that the leader sends. The late responses keep renewing the lease while the other nodes may elect a new leader.
+// lease tests that a leader does not overestimate how long it may lead without hearing from a quorum. It delays the
+// responses to the leader, and then drops everything that the leader sends. Late responses keep arriving while the
+// other nodes may already elect a new leader.
 func (s *sim) lease() {
 	l := s.leader()
 	if l == nil {
@@ -75,9 +76,8 @@ func (s *sim) lease() {
 	})
 }
 
-// ghost injects a fault in which two outdated nodes, once a majority of an old configuration, must not elect a leader.
-// One node restarts without knowing that it was removed. The other has just been wiped, and has rejoined with an empty
-// log.
+// ghost tests that two former voters cannot elect a leader, although they were a majority in an old membership. One of
+// them restarts without knowing that it was removed. The other has lost its data, and has rejoined with an empty log.
 func (s *sim) ghost() {
 	l, y := s.leader(), s.spareNode()
 	if l == nil || y == nil || !s.allVoting() {

@@ -30,7 +30,7 @@ type watch struct {
 
 // A clusterWatch holds the leaders, entries and states observed so far in one cluster.
 type clusterWatch struct {
-	leaders map[uint64]string      // the leader of each Raft term, and the members that this leader knew
+	leaders map[uint64]string      // for each Raft term, a description of its leader and of that leader's member list
 	entries map[uint64]observation // hashes of committed entries, by index
 	states  map[uint64]observation // digests of the state machine, by applied index
 }
@@ -127,8 +127,8 @@ func (n *nodeWatch) digest() {
 	n.check(func(c *clusterWatch) { n.compare(c.states, "state mismatch", applied, observation{digest, 0, n.who}) })
 }
 
-// compare checks an observed hash against the hash that another replica reported for the same log index, and fails the
-// simulation if they differ.
+// compare checks that all replicas report the same hash for a log index. The map holds the first hash reported for each
+// index. If the new hash differs from it, the simulation fails.
 func (n *nodeWatch) compare(all map[uint64]observation, what string, index uint64, seen observation) {
 	first, ok := all[index]
 	if !ok {

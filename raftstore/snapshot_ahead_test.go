@@ -27,9 +27,12 @@ const (
 	aheadContent = 14 + aheadQuiet // index of the last log entry that the snapshot's data includes
 )
 
-// aheadHistory returns a Raft log for testing a snapshot whose data (up to index aheadContent) is newer than the index
-// in its InstallSnapshot request (aheadIndex). The follower must skip the entries between the two indexes. The client
-// sessions of those entries expire in the log, so that deduplication cannot mask a follower that applies them twice.
+// aheadHistory returns a Raft log for testing a snapshot that contains more entries than it claims. The InstallSnapshot
+// request says that the snapshot ends at aheadIndex, but its data extends to aheadContent. The follower must not apply
+// the entries in between again.
+//
+// Request deduplication could hide such a mistake. The log therefore advances the time until the deduplication state
+// has expired.
 func aheadHistory() *history {
 	h := &history{stamp: 1_000_000}
 	h.members("n1", "n3")
@@ -78,9 +81,9 @@ func applyEntry(t testing.TB, m *state.Machine, e *raft.Log) string {
 	return fmt.Sprint(statuses)
 }
 
-// TestContentAheadOfTheIndex checks a snapshot whose data is newer than its nominal log index. Log entries that the
-// snapshot already includes must be skipped. Later entries must give the same results as on a node that applied the
-// whole log.
+// TestContentAheadOfTheIndex checks a snapshot that claims to end at one log index, but contains the effects of later
+// entries too. After the snapshot is installed, those entries must not be applied again. New entries must give the same
+// results as on a node that applied the whole log.
 func TestContentAheadOfTheIndex(t *testing.T) {
 	t.Parallel()
 	h := aheadHistory()
@@ -119,9 +122,9 @@ func receive(t *testing.T, snapshots *snapstore.Store, h *history, index uint64,
 	return sink.(*snapstore.Sink)
 }
 
-// replayFrom returns an iterator that sends the follower the log entries after the given index, in steps. It yields the
-// starting index, and then the follower's last index after each step. Each step sends one entry, except that all the
-// empty entries are sent together.
+// replayFrom returns an iterator that sends the follower the log entries after the given index, one per step. The long
+// series of empty entries counts as a single step. The iterator yields the follower's last log index before the first
+// step and after each step.
 func (f *follower) replayFrom(at uint64) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for yield(at) && at < f.h.last() {
@@ -134,9 +137,9 @@ func (f *follower) replayFrom(at uint64) iter.Seq[uint64] {
 	}
 }
 
-// TestFollowerWithContentAhead checks a follower that receives a snapshot whose data is newer than its nominal log
-// index. The follower must continue from the nominal index, and reach the leader's state and membership. The test
-// restarts the follower at various points.
+// TestFollowerWithContentAhead checks a snapshot that claims to end at one log index, but contains the effects of later
+// entries too. A follower that installs it must accept the entries after the claimed index, and end up with the
+// leader's state and membership. The test restarts the follower at various points.
 func TestFollowerWithContentAhead(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()

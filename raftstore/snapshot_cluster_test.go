@@ -10,11 +10,11 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// startSnapshotCluster starts three nodes. It returns the leader, a follower that stays up, and a follower that the
-// test will stop or isolate.
+// startSnapshotCluster starts three nodes. It returns the leader, a follower that stays up, and a follower "away" that
+// the test will stop or isolate.
 //
-// Only the last follower uses the given Raft log backend. With raft-wal, the other nodes could still serve recently
-// trimmed entries, and the follower would not need a snapshot.
+// Only "away" uses the Raft log backend given by kind. If the other nodes used the WAL backend, they could still send
+// recently trimmed entries, and "away" would not need a snapshot.
 func startSnapshotCluster(t *testing.T, kind raftstore.LogKind,
 	change ...func(*raftstore.Config)) (c *testcluster.Cluster,
 	leader, stays, away *testcluster.Node) {

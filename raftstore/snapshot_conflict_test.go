@@ -77,7 +77,8 @@ func (f *follower) wantLastEntry(last, term uint64) {
 }
 
 // TestCommittedBeyondWhatWasCompared checks that a follower commits only entries that are known to match the leader's
-// log. The leader's commit index may be higher, but the follower's entries up to that index may conflict.
+// log. The follower must not simply adopt the leader's commit index, because its own entries up to that index may
+// differ.
 func TestCommittedBeyondWhatWasCompared(t *testing.T) {
 	testutil.Bubble(t, testCommittedBeyondWhatWasCompared)
 }
@@ -92,9 +93,9 @@ func testCommittedBeyondWhatWasCompared(t *testing.T) {
 	f.wantState(h.last())
 }
 
-// TestSnapshotOverConflictingEntries checks that installing a snapshot discards a follower's log if the log has
-// uncommitted, conflicting entries. The test ends those entries before, at and after the snapshot's index. The follower
-// must then accept the leader's next entries, with or without a restart.
+// TestSnapshotOverConflictingEntries checks that installing a snapshot discards a follower's log if the log conflicts
+// with the leader's. The follower must then accept the leader's next entries, with or without a restart. The test
+// covers logs that end before, at and after the snapshot's index.
 func TestSnapshotOverConflictingEntries(t *testing.T) {
 	testutil.Large(t) // mark the test as large, so that it runs only without the race detector
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
@@ -141,9 +142,9 @@ func TestSnapshotKeepsEntriesThatFollow(t *testing.T) {
 	})
 }
 
-// TestCrashOverConflictingEntries crashes a follower while it installs a snapshot over uncommitted, conflicting log
-// entries. The entries must be gone after the restart. Older versions could leave the entries behind a fully installed
-// snapshot; in that case the next snapshot must remove them.
+// TestCrashOverConflictingEntries crashes a follower while it installs a snapshot, at a time when its log conflicts
+// with the leader's. The conflicting entries must be gone after the restart. The test also covers a directory from an
+// older release, in which they survived the installation. The next snapshot must then remove them.
 func TestCrashOverConflictingEntries(t *testing.T) {
 	testutil.Large(t) // mark the test as large, so that it runs only without the race detector
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {

@@ -34,7 +34,7 @@ func dump(t testing.TB, m *state.Machine) (lines []string) {
 	testutil.OK(t, err)
 	defer db.Close()
 	err = db.View(func(tx *bbolt.Tx) error {
-		// Read the timestamp against which the state machine expires idle client sessions.
+		// Read the state machine's clock, which decides when the deduplication state of an idle client expires.
 		clock := binary.BigEndian.Uint64(tx.Bucket([]byte("meta")).Get([]byte("clock"))[16:])
 		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
 			return b.ForEach(func(k, v []byte) error {

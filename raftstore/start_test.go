@@ -24,8 +24,8 @@ func wantOpenError(t *testing.T, cfg raftstore.Config) error {
 	return err
 }
 
-// TestWrongPeerLeavesNoIdentity checks that a first start that cannot listen on its peer address writes no node.json,
-// so that the operator can still change any setting, including the name.
+// TestWrongPeerLeavesNoIdentity checks that a new node does not write its identity file, node.json, if it cannot listen
+// on its peer address. The operator can then still change any setting, including the node's name.
 func TestWrongPeerLeavesNoIdentity(t *testing.T) {
 	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")

@@ -68,14 +68,14 @@ type Status struct {
 	Reads     string `json:"reads"`                          // the read consistency; see ReadMode
 	// RecordsBytes is the total size of the records (Redis and memcached keys and values). Bytes includes it.
 	RecordsBytes uint64 `json:"records_bytes,omitempty"`
-	// LevelHeld names the members that prevent the cluster from upgrading to this program's newest data format. If such
-	// a member runs an older version, LevelHeldSince is the time since which it has blocked the upgrade.
+	// LevelHeld names the members that prevent the cluster from upgrading to this program's newest data format.
+	// LevelHeldSince is when a member with an older software version began to block the upgrade.
 	LevelHeld      string     `json:"level_held,omitempty"`
 	LevelHeldSince *time.Time `json:"level_held_since,omitempty"`
 	// Clocks names the nodes whose clocks differ from the median of the voters' clocks by more than a second.
 	Clocks string `json:"clocks,omitempty"`
-	// ConflictTerm is the current Raft term if the leader lacks a log entry that this node has already applied.
-	// Otherwise it is 0.
+	// ConflictTerm is normally 0. If this node has applied a log entry that the leader lacks, ConflictTerm is set to
+	// the current Raft term.
 	ConflictTerm uint64 `json:"conflict_term,omitempty"`
 	Process
 }
@@ -156,8 +156,8 @@ type Member struct {
 	// LastIndex and LastTerm identify the last entry in the member's Raft log.
 	LastIndex uint64 `json:"last_index,omitempty"`
 	LastTerm  uint64 `json:"last_term,omitempty"`
-	// Instead is the Raft server ID of a new node that now responds under this member's name and address. It is set
-	// only if the member has lost its data directory.
+	// Instead is set if the member has lost its data directory, and a new node now responds under its name and address.
+	// It holds the Raft server ID of that new node.
 	Instead string `json:"instead,omitempty"`
 	// Elsewhere reports whether the node that now responds at this member's address belongs to another cluster.
 	Elsewhere bool `json:"elsewhere,omitempty"`
@@ -198,8 +198,8 @@ func (s *Store) Status() Status {
 		return Status{Node: s.dir.Identity().Name, Role: RoleStopped}
 	}
 	reason, stuck := n.member.Reason()
-	// Read the node's identity after its status reason, not before. Otherwise the reason could refer to a newer
-	// identity than the status shows.
+	// Read the node's identity (the contents of node.json) after n.member.Reason, not before. Otherwise Status.Reason
+	// could describe a change that the other fields do not show yet.
 	id, ended := s.dir.Identity(), s.Err()
 	st := Status{
 		Node:     id.Name,
@@ -344,8 +344,8 @@ func (s *Store) membersOf(answers probe.Results) []Member {
 	return all
 }
 
-// markUnreachable records that the member m did not respond. The reason is err, unless the second argument is non-nil.
-// In that case a different node responded at m's address, and m reports that as the reason.
+// markUnreachable records that the member m did not respond, with err as the reason. If a different node responded at
+// m's address, the parameter "there" describes that node, and the reason says so instead.
 func (m *Member) markUnreachable(err error, there *probe.Hello) {
 	m.Role, m.Error = RoleUnreachable, err.Error()
 	switch {

@@ -145,8 +145,8 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	if id := s.dir.Identity(); id.Discard || id.Fresh() {
-		// Start with an empty directory and a new Raft server ID. A leader may have added the old ID to a cluster
-		// without this node's knowledge. A new ID is safe whether or not that happened.
+		// Start with an empty directory and a new Raft server ID. Reusing the old ID would be unsafe, because a leader
+		// may have added it to a cluster without this node's knowledge.
 		if err := s.newIncarnation(id.Join); err != nil {
 			return err
 		}
@@ -203,8 +203,8 @@ func (s *Store) Size() (bytes, limit uint64) {
 	return s.node.Load().State.Bytes(), uint64(s.cfg.MaxBytes)
 }
 
-// watchDisk aborts the replica if the store stops because of a disk failure, so that the other nodes can elect a new
-// leader.
+// watchDisk waits until the store stops. If the cause is a disk failure, it shuts down Raft at once, so that the other
+// nodes can elect a new leader.
 func (s *Store) watchDisk() {
 	<-s.ctx.Done()
 	if n := s.node.Load(); n != nil && errors.Is(s.Err(), ErrDisk) {

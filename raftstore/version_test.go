@@ -20,7 +20,8 @@ func TestEarlierStateIsRefused(t *testing.T) { testutil.Bubble(t, testEarlierSta
 
 func testEarlierStateIsRefused(t *testing.T) {
 	n := testcluster.New(t).Add("one", func(cfg *raftstore.Config) {
-		// Use the oldest supported format, so that lowering its version below gives an unsupported format.
+		// Stay at the oldest supported format version. The test then lowers the version in the state file, which makes
+		// it unsupported.
 		cfg.HoldLevel = true
 	})
 	n.Start()

@@ -177,7 +177,7 @@ func testNonvoterIsJoining(t *testing.T) {
 	wipe(t, wiped, leader)
 	wiped.Start()
 	waitForMember(t, leader, wiped.Config.Name, "a nonvoter", isNonvoter)
-	// Block the leader's peer requests to the node, which keeps the leader from promoting it to voter.
+	// Block the leader's non-Raft requests to the wiped node. The leader then cannot promote that node to voter.
 	l.sever(func(from, to string, kind byte) bool {
 		return kind == linkPeer && from == leader.Config.Name && to == wiped.Config.Name
 	})
@@ -213,8 +213,8 @@ func hasMember(by *testcluster.Node, name string, is func(raftstore.Member) bool
 	return fmt.Errorf("%s has the members %v, %v", by.Config.Name, members, err)
 }
 
-// waitForMember waits until the given node lists a member that has the given name and satisfies the predicate. The
-// second string describes the predicate in the failure message.
+// waitForMember waits until the node "by" lists a member that has the given name and satisfies the predicate "is". The
+// string "as" describes the predicate in the failure message.
 func waitForMember(t *testing.T, by *testcluster.Node, name, as string, is func(raftstore.Member) bool) {
 	t.Helper()
 	testutil.Until(t, func() error {

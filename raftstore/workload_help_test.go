@@ -68,7 +68,7 @@ func (w *workload) run(worker int) {
 }
 
 // recordResult records the outcome err of a write to test session k, and reports whether the write was acknowledged.
-// The bool argument is true if the write added the session, and false if it removed the session.
+// The parameter "there" is true for an add and false for a removal.
 func (w *workload) recordResult(k int, there bool, err error) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -167,8 +167,7 @@ func addBulk(t *testing.T, n *testcluster.Node, bytes int) {
 	}
 }
 
-// waitForCatchUp waits until n has caught up with the other given node. The target is that node's applied index at the
-// time of the call.
+// waitForCatchUp waits until n has applied all log entries that the node "with" had applied at the time of the call.
 func waitForCatchUp(t *testing.T, n, with *testcluster.Node) {
 	t.Helper()
 	want := with.Status().Applied

@@ -105,9 +105,9 @@ func flushRank(p entry.Part) int {
 	return 0
 }
 
-// commit encodes parts as one atomic operation and writes it to the Raft log. It returns wire.DataRange if the
-// operation is too large. The size is limited because a snapshot could otherwise trim the log entry while it is still
-// being replicated.
+// commit writes parts to the Raft log as one atomic operation. It returns wire.DataRange if the operation is too large.
+// The limit exists because the log is trimmed by size, so a very large entry could be trimmed before the followers have
+// received it.
 func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64, err error) {
 	size := 0
 	for i := range parts {
@@ -123,7 +123,8 @@ func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64,
 	if int64(len(data)+sealed) > min(entry.MaxChange, s.cfg.LogBytes/int64(s.cfg.InFlight+1)) {
 		return 0, wire.DataRange
 	}
-	// Reject a malformed change here. In the Raft log, it would crash every node, even after a restart.
+	// Reject a malformed transaction now. Once in the Raft log, it would crash every node that applies it, again after
+	// each restart.
 	if entry.CheckChange(data) != nil {
 		return 0, wire.Corrupt
 	}
@@ -134,8 +135,8 @@ func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64,
 // may exceed the limit.
 const maxAtomicBytes = 128 << 10
 
-// Change executes the writes in rs in order, as many as fit into one log entry, and returns their results; see
-// [store.Sequencer].
+// Change implements [store.Sequencer]. It executes the writes in rs in order, and stops when one Raft log entry is
+// full. It returns the results of the writes that it has attempted.
 func (s *Store) Change(ctx context.Context, rs []*store.Request) []store.Result {
 	ops, err := s.operations(rs)
 	if len(ops) == 0 {
@@ -165,8 +166,8 @@ func (s *Store) operations(rs []*store.Request) ([]entry.Op, error) {
 			return ops, err
 		}
 		ops = append(ops, op)
-		// End the batch after a write that is encrypted and leaves its key's expiry time unchanged. Such a write may
-		// need a retry, and only the last operation of a batch can be retried.
+		// With encryption on, a write that keeps its key's expiry time may need a retry. Only the final operation in
+		// ops can be retried without reordering writes, so add no more.
 		if op.Keep && s.sealing.HasKey() {
 			break
 		}

@@ -34,9 +34,9 @@ func (s *Store) writeClusterOp(ctx context.Context, op entry.Op) (uint64, error)
 
 // errorOf converts a status from the state machine to the error for the client.
 //
-// The status state.SealAgain means that the data was encrypted with a key that expires too early. Such a write is
-// normally re-encrypted and retried. errorOf sees this status only if a retry would reorder the write with later
-// operations that were already applied, which can happen after a clock jump.
+// state.SealAgain means that the encryption key would expire before the data, which can happen after a clock jump. The
+// write is normally encrypted again and retried. If later writes were already applied, a retry would reorder them, so
+// the client gets wire.Disconnected instead.
 func errorOf(s wire.Status) error {
 	switch s {
 	case state.NotKept:
@@ -169,10 +169,12 @@ func (r *writeRequest) checkSessionExpired(results []entry.Result) error {
 	return nil
 }
 
-// retryResealed prepares to re-encrypt and retry the last operation of the request. The argument holds the results of
-// the preceding operations. Retrying any operation other than the last would reorder writes.
+// retryResealed prepares r to encrypt its final operation again and retry it. The parameter "before" holds the results
+// of all earlier operations, which are done. Only the final operation can be retried, because retrying an earlier one
+// would reorder the writes.
 func (r *writeRequest) retryResealed(before []entry.Result) error {
-	// The state machine remembers its refusal under the old request ID, so the retry needs a new ID.
+	// The state machine has stored the refusal as this request's result, and would return it again. The retry therefore
+	// needs a new request ID.
 	r.releaseRequestIDs()
 	r.done, r.plain, r.ops, r.resealing = append(r.done, before...), r.plain[len(before):], nil, true
 	if r.hasClientIdentity && !useResealCounter(&r.plain[0]) {
@@ -181,8 +183,8 @@ func (r *writeRequest) retryResealed(before []entry.Result) error {
 	return errRetry
 }
 
-// sealedOps returns the remaining operations, encrypted if the cluster uses encryption at rest. It returns errRetry
-// until this node knows whether the cluster does.
+// sealedOps returns the operations that r has yet to execute, encrypted if the cluster uses encryption at rest. It
+// returns errRetry if this node does not know yet whether to encrypt.
 func (r *writeRequest) sealedOps(ctx context.Context) ([]entry.Op, error) {
 	if !r.sealing.HasKey() {
 		return r.plain, nil
@@ -201,11 +203,11 @@ func (r *writeRequest) sealedOps(ctx context.Context) ([]entry.Op, error) {
 	return ops, nil
 }
 
-// fillRemainingTTL prepares the writes in op that keep their record's current expiry. It sets each such write's timeout
-// to the record's remaining TTL, because the timeout selects the encryption key.
+// fillRemainingTTL prepares the writes in op that keep a key's current expiry. The encryption key is chosen by expiry
+// time, so fillRemainingTTL reads each key's remaining TTL and stores it as the write's timeout.
 //
-// It also makes these writes conditional on the record's existence. If the record disappears in the meantime, the write
-// fails and is retried with the client's own timeout; see failedOnExpiredRecord.
+// That TTL is valid only while the key exists, so the write is made conditional on the key's existence. If the key
+// disappears, the write is retried with the client's original timeout; see failedOnExpiredRecord.
 func (s *Store) fillRemainingTTL(ctx context.Context, op *entry.Op) error {
 	if op.Keep {
 		d, now, err := s.read(ctx, replica.Query{In: state.Records, ID: op.ID})
@@ -219,7 +221,7 @@ func (s *Store) fillRemainingTTL(ctx context.Context, op *entry.Op) error {
 	if op.Kind != entry.Change {
 		return nil
 	}
-	var names []state.Name // the records whose current expiry time must stay unchanged
+	var names []state.Name // the keys that op overwrites without changing their expiry time
 	for p := range entry.Parts(op.Data) {
 		if p.KeepExpiry {
 			names = append(names, state.Name{In: state.Database(p.DB), ID: p.Key})
@@ -253,9 +255,9 @@ func requirePresent(c *wire.Condition) {
 	}
 }
 
-// failedOnExpiredRecord reports whether a write failed only because its record no longer exists, although the client
-// did not require it to exist. fillRemainingTTL adds that requirement. The arguments are the write's status and the
-// client's original operation.
+// failedOnExpiredRecord reports whether a write failed only because of the condition that fillRemainingTTL added to it:
+// that the key still exists. The parameter "refused" is the write's status, and "asked" is the operation as the client
+// sent it.
 func failedOnExpiredRecord(refused wire.Status, asked *entry.Op) bool {
 	switch {
 	case refused == wire.NotOK && asked.Kind == entry.Store:
@@ -275,8 +277,8 @@ func failedOnExpiredRecord(refused wire.Status, asked *entry.Op) bool {
 // errFull, no operation was applied, and the caller may retry the operations one at a time.
 func (r *writeRequest) diskFullError() error {
 	switch kind := r.ops[0].Kind; {
-	// A Stage operation is part of a restore. Always report the full disk, because the restore is aborted whether or
-	// not an earlier attempt was applied.
+	// Stage operations load a backup. A full disk aborts the whole restore, so it does not matter whether an earlier
+	// attempt was applied.
 	case kind == entry.Stage:
 		return errFull
 	case r.mayHaveApplied:
