@@ -71,7 +71,8 @@ type storeCommand struct {
 	checkVersion bool
 	omitValue    bool // whether the client needs only metadata, not the value
 
-	delta, initial uint64        // step and initial value for Increment and Decrement
+	// delta is the amount that Increment adds or Decrement subtracts. initial is the value of a newly created counter.
+	delta, initial uint64
 	create         bool          // whether Increment and Decrement create a missing record
 	initialTimeout time.Duration // TTL of a record that Increment or Decrement creates
 	updateTimeout  bool          // whether Increment and Decrement set an existing record's TTL
@@ -226,9 +227,9 @@ func (out *outcome) join(a, b []byte, maxValue int) error {
 	return nil
 }
 
-// count applies an Increment or Decrement command to the counter in the given outcome. If created is true, the counter
-// is new and gets its initial value instead. The counter is stored as decimal digits without padding, as in distcache's
-// other protocols.
+// count executes an Increment or Decrement command. It reads the counter from out.Value and stores the new value there
+// as decimal digits, without padding. If created is true, the key did not exist, and the counter gets the command's
+// initial value instead.
 func (sc *storeCommand) count(out *outcome, created bool) error {
 	if created {
 		out.number, out.Timeout = sc.initial, sc.initialTimeout

@@ -26,8 +26,8 @@ func responses(t *testing.T, in []byte, piece int) []byte {
 
 var digits = regexp.MustCompile(`\d+`)
 
-// checkChunkingIndependent sends the given input bytes to a server twice: once whole, and once in chunks of piece+1
-// bytes. It fails the test if the responses differ, and returns the responses to the whole input.
+// checkChunkingIndependent checks that a server's responses do not depend on how its input is split. It sends the input
+// once in a single chunk and once in chunks of piece+1 bytes. It returns the responses from the first run.
 func checkChunkingIndependent(t *testing.T, in []byte, piece uint8) []byte {
 	if len(in) > 2000 {
 		t.Skip() // Skip long inputs. The response to an overlong line may depend on how the line is split into chunks.

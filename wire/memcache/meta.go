@@ -93,8 +93,8 @@ func (s *session) refuseMeta(w staticReply, t [][]byte) {
 		return
 	}
 	for _, flag := range t[min(3, len(t)):] {
-		// Distrust the declared value size if a flag starts with a digit. The key then probably contains a space, which
-		// shifts the later words.
+		// A valid flag never starts with a digit. If one does, the key probably contains a space, and this "flag" is
+		// the real value size. The size parsed above cannot be trusted then.
 		ok = ok && (flag[0] < '0' || flag[0] > '9')
 	}
 	if !ok || size < 0 || size > maxSize || string(t[0]) != "ms" {
@@ -147,7 +147,7 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 		case 'T':
 			touch, o.updateTimeout = true, true
 			o.timeout, ok = parseTTL(f[1:])
-			// Use the same TTL if the command creates the record. A later N flag overrides this.
+			// The TTL from the T flag also applies if the command creates the item, unless an N flag follows.
 			o.initialTimeout = o.timeout
 		case 'N':
 			if letter != 'a' {
@@ -203,8 +203,10 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 }
 
 // flagError returns the error response for an invalid flag in a meta command. letter is the second letter of the
-// command's name. As in memcached, the commands mg and ms return the specific error in the parameter refusal. The
-// commands md and ma return a generic error, unless the flag is an opaque token that is too long.
+// command's name, and refusal is the specific error.
+//
+// As in memcached, "mg" and "ms" send the specific error. "md" and "ma" send a generic one, except for an opaque token
+// that is too long.
 func flagError(letter byte, refusal staticReply) staticReply {
 	if letter == 'g' || letter == 's' || refusal == badOpaque {
 		return refusal

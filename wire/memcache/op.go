@@ -22,14 +22,16 @@ type op struct {
 	requests *budget.Pool
 	// admitted is the number of bytes of memory reserved for the value that the client sent with this request.
 	admitted int
-	// record is the record that the request's transaction read or wrote. Its version is final only after the commit.
+	// record is the stored item that this request read or wrote. If the request wrote the item, the item's version is
+	// not known until the write has been committed.
 	record *wire.Record
 }
 
 // A replyFormat describes how to encode the response to a request. Only the fields for the request's protocol are set.
 type replyFormat struct {
-	// appendReply appends the encoded response to a buffer. It must use the outcome argument rather than the op's own
-	// outcome. If the command has failed, the op's byte slices may no longer be valid.
+	// appendReply appends the encoded response to a buffer. It must take the result from its *outcome argument, not
+	// from op.outcome. If the command has failed, it must not read the op's key or value, whose memory may have been
+	// reused.
 	appendReply func(*op, []byte, *outcome) []byte
 	// quiet is true if the client asked to omit some responses, with noreply, the meta flag q or a quiet binary opcode.
 	quiet bool
@@ -117,8 +119,9 @@ func (o *op) newTxn() *keyspace.Txn {
 	w := &keyspace.Txn{Writes: o.Writes(), Brief: !o.needsValue(), Memory: &o.lease}
 	w.Run = func(tx *keyspace.Tx) (err error) {
 		o.outcome, o.record, err = o.run(tx, name)
-		// Reserve memory for the response. Reading the value usually does so, but not if another transaction in the
-		// same batch has already read the value.
+		// Make sure that memory is reserved for the response. Reading the value from the store normally reserves it.
+		// But if an earlier command in the same commit has already read the value, this command has reserved nothing
+		// yet.
 		if size := 2 * o.Size(); err == nil && size > o.lease.Used() {
 			err = o.lease.Grow(size - o.lease.Used())
 		}
@@ -178,8 +181,8 @@ func (o *op) Free() {
 	o.lease.Release()
 }
 
-// Own implements [keyspace.Command]. It calls keep to copy the request's data out of the connection's read buffer, so
-// that the buffer can be reused.
+// Own copies the request's data out of the connection's read buffer, so that the buffer can be reused. The callback
+// parameter makes the copy. Own implements [keyspace.Command].
 func (o *op) Own(keep func(parts ...[]byte) []byte) (overhead int) {
 	kept := keep(o.key, o.value, o.rawKey, o.metaFlags)
 	for _, part := range []*[]byte{&o.key, &o.value, &o.rawKey, &o.metaFlags} {

@@ -96,15 +96,16 @@ func (s *session) stats(args [][]byte) {
 	s.conn.Answer(staticReply(append(all, endOfValues...)))
 }
 
-// statsGroup calls f with the name and value of each statistic in the named group, and reports whether the group
-// exists. The groups items and slabs have no real data, but monitoring tools fail if they are rejected.
+// statsGroup calls f with the name and value of each statistic that memcached's "stats NAME" command reports. It
+// returns false if name is unknown. The names "items" and "slabs" have no real data here, but are accepted because
+// monitoring tools request them.
 func (s *Server) statsGroup(name string, f func(name, value string)) bool {
 	switch name {
 	case "":
 		s.generalStats(f)
 	case "settings":
 		s.settings(f)
-	// The group "items" is empty, because memcached reports it per slab class and this server has no slabs.
+	// "stats items" returns nothing. It describes memcached's slab allocator, which this server does not have.
 	case "items":
 	case "slabs":
 		f("active_slabs", "0")

@@ -183,8 +183,8 @@ func (s *session) handleLine(line []byte, t [][]byte, b []byte) int {
 		}
 		o.quiet = false
 		_, ok := parseInt(t[args])
-		// The unknown command looks like a storage command, such as "SET k 0 0 5". Close the connection, because a data
-		// block may follow.
+		// An unknown command with at least four arguments that ends in a number may be a mistyped storage command, such
+		// as "SET k 0 0 5". Close the connection, so that its data is not mistaken for commands.
 		if ok && args >= 4 && !slices.Contains(valueless, name) {
 			s.refuse(unknown, unknownSize)
 		} else {

@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A call holds the state of one command while it executes, whether alone, in a transaction or from a script. See the
-// command type for how to add a command.
+// A call holds the state of one Redis command while it executes. The command may come directly from a client, from a
+// MULTI transaction or from a script. To add a new Redis command, see the documentation of [command].
 type call struct {
 	dialect
 	s       *Server
@@ -38,8 +38,8 @@ type call struct {
 	// uses the reservation of the enclosing EXEC or script call.
 	memory  *budget.Lease
 	scratch int // bytes of scratch space that are charged to the memory budget
-	// copied is the size in bytes of the largest value that this write command has read. Memory for modifying a value
-	// of that size is already reserved.
+	// copied is the size in bytes of the largest value that this command has read in order to modify it. Memory for a
+	// modified copy of that size is already reserved.
 	copied  int
 	starved bool // starved is set if the command must wait for memory that other commands hold.
 
@@ -109,8 +109,8 @@ func (c *call) getMeta(key []byte) (*wire.Record, error) { return c.find(key, fa
 func (c *call) find(key []byte, value bool) (r *wire.Record, err error) {
 	switch {
 	case c.tx != nil:
-		// A command or transaction may process one large value thousands of times, so check the request's deadline on
-		// every 16th lookup.
+		// One command may look up the same large value thousands of times. To stop it once its deadline has passed,
+		// check the deadline on every 16th lookup.
 		if c.lookups++; c.lookups%16 == 0 && c.tx.Context().Err() != nil {
 			return nil, wire.Disconnected
 		}
@@ -132,7 +132,8 @@ func (c *call) find(key []byte, value bool) (r *wire.Record, err error) {
 	if c.outcome = wire.OK; r == nil {
 		c.outcome = wire.NotOK
 	} else if size := len(r.Value); value && c.command.writes && size > c.copied {
-		// A write command copies the value in order to modify it, so reserve memory for two copies.
+		// A write command copies the value in order to modify it. Reserve twice the value's size, minus what was
+		// already reserved for an earlier value.
 		if err := c.reserve(2 * (size - c.copied)); err != nil {
 			return nil, err
 		}
@@ -174,8 +175,8 @@ func (c *call) execNested(cmd *command, args [][]byte, d dialect) (answer []byte
 	}
 	sub := *c
 	sub.command, sub.args, sub.dialect, sub.out = cmd, args, d, nil
-	// Use a stand-in connection: if the script times out, the client's real connection moves on to its next command
-	// while the script may still be running.
+	// Give the script's commands a separate clientConn. A script that has timed out may still be running while the real
+	// clientConn is already handling the client's next command.
 	if c.scriptConn == nil {
 		c.scriptConn = &clientConn{s: c.s, conn: c.client.conn}
 	}
@@ -227,7 +228,8 @@ func (c *call) execute() error {
 
 // handle reserves the scratch memory that every command needs, validates the keys, and calls the command's handler.
 func (c *call) handle() error {
-	// Skip the checks below for a command that runs as a single store request. Its key has already been validated.
+	// c.direct means that the command needs no transaction and its key has already been validated. Skip the checks
+	// below.
 	if c.direct {
 		return c.command.do(c)
 	}

@@ -71,8 +71,8 @@ func (c *command) blockTimeout(args [][]byte) (time.Duration, error) {
 	}
 }
 
-// blocking turns the given non-blocking handler into the handler of a blocking command, which first validates the
-// timeout argument. The handler does not wait: blockedCall.Do does that.
+// blocking wraps a handler for use in a blocking command such as BLPOP. The wrapper validates the timeout argument and
+// then calls the handler once. The waiting and retrying happen in blockedCall.Do.
 func blocking(do func(*call) error) func(*call) error {
 	return func(c *call) error {
 		if _, err := c.command.blockTimeout(c.args); err != nil {
@@ -131,7 +131,8 @@ func (c *call) popFirst() error {
 	return nil
 }
 
-// A blocked command can hold its resources forever, so these limits keep capacity free for other commands.
+// A command such as BLPOP may stay blocked forever. These limits stop blocked commands from using up the request
+// capacity and memory that other commands need.
 const (
 	blockedDivisor   = 16      // at most MaxRequests/blockedDivisor commands may be blocked at once
 	maxBlockingBytes = 4 << 10 // maximum total bytes in the arguments of a blocking command
@@ -232,11 +233,13 @@ const unblockedByStop = staticReply("-UNBLOCKED force unblock from blocking oper
 // overflows the server's input buffer.
 const unblockedByBacklog = staticReply("-UNBLOCKED too much input is queued behind the blocking command\r\n")
 
-// await waits until the blocked command should be retried, and then returns true. Of the two channel parameters, the
-// first fires at the command's timeout, and the second fires whenever it is time to poll the store.
+// await blocks until it is time to retry the command, and then returns true. The first channel parameter signals the
+// command's timeout. The second ticks whenever the store should be polled.
 //
-// await returns false if the command times out, or if the client is unblocked or loses its permissions. It also returns
-// false if the client disconnects, because an element popped for that client would be lost.
+// await returns false if the command must not be retried:
+//   - The command has timed out.
+//   - The client has been unblocked, or has lost its permissions.
+//   - The client has disconnected, so an element popped for it would be lost.
 func (w *blockedCall) await(ctx context.Context, over, look <-chan time.Time) bool {
 	for {
 		again := false
@@ -299,8 +302,8 @@ type waiters struct {
 	seen  map[waitKey]streamPosition // last observed state of each stream that has blocked clients
 }
 
-// A streamPosition summarizes the state of a stream when a blocked client last read it. It is compared with later reads
-// to detect changes.
+// A streamPosition is a summary of a stream: whether it exists, its newest entry ID and its number of consumer groups.
+// When the summary changes, the clients that are blocked on the stream are woken.
 type streamPosition struct {
 	exists bool
 	last   collection.ID

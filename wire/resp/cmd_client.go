@@ -124,8 +124,8 @@ func (cc *clientConn) clientList(args [][]byte) staticReply {
 		}
 	case len(args) > 3 && is(args[2], "ID"):
 		var some []*clientConn
-		// List each client only once. The lines are built under a global lock, so thousands of duplicates would stall
-		// all clients.
+		// List each client only once, even if its ID is repeated. The reply is built under a global lock, so listing
+		// thousands of duplicates would stall all clients.
 		told := make(map[int64]bool)
 		for _, arg := range args[3:] {
 			id, isNumber := integer(arg)

@@ -55,7 +55,8 @@ func (c *call) open(key []byte, types ...wire.Type) (*openCollection, error) {
 	return h, nil
 }
 
-// storeCollection stores value as the new encoding of h and keeps the key's TTL. A nil value deletes the key.
+// storeCollection writes value, an encoded collection, under h's key. The key keeps its TTL. A nil value deletes the
+// key.
 func (c *call) storeCollection(h *openCollection, value []byte) error {
 	switch {
 	case value == nil && h.old == nil:
@@ -247,7 +248,7 @@ func (c *sampler) next() bool {
 }
 
 // random executes HRANDFIELD, SRANDMEMBER and ZRANDMEMBER, whose arguments are "key [count [WITHVALUES | WITHSCORES]]".
-// The parameter with is the option name that the command accepts.
+// Its string argument says which of these two options the command accepts.
 func (c *call) random(kind wire.Type, with string) error {
 	n, withValues := int64(1), len(c.args) == 4 && is(c.args[3], with)
 	if len(c.args) > 2 {
@@ -303,7 +304,7 @@ func (c *call) random(kind wire.Type, with string) error {
 	return nil
 }
 
-// elements appends the given collection elements to the reply, as an array. If the parameter with is true, each element
+// elements appends the given collection elements to the reply, as an array. If the first boolean is true, each element
 // is followed by its value or score. If nested is also true, each such pair forms its own array.
 func (c *call) elements(kind wire.Type, all []collection.Element, with, nested bool) {
 	c.elementsHeader(len(all), with, nested)

@@ -40,8 +40,8 @@ func (s *Server) settings() map[string]string {
 	if own := uint64(s.maxMemory.Load()); own > 0 {
 		all["maxmemory"] = strconv.FormatUint(own, 10)
 	}
-	// Report min-replicas-to-write only for an in-memory store. The setting is simulated, and other stores have real
-	// replicas.
+	// The setting min-replicas-to-write is only simulated. Offer it only with an in-memory store, because other stores
+	// have real replicas and the setting would be misleading.
 	if s.engine.InMemory() {
 		all[minReplicas] = strconv.FormatInt(s.minReplicas.Load(), 10)
 	}

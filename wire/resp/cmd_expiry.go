@@ -43,9 +43,9 @@ func (t *expiry) parse(args [][]byte) bool {
 	return true
 }
 
-// ttl returns the time from now until the expiry, or alreadyExpired if the expiry has passed. isNumber reports whether
-// the client's argument is an integer. inRange reports whether it is an integer that converts to a time without
-// overflow.
+// ttl returns the time from now until the expiry, or alreadyExpired if the expiry has passed. isNumber is false if the
+// client's argument is not an integer. inRange is false if the argument is not an integer or is too large to convert to
+// a time.
 func (t *expiry) ttl(now time.Time) (left time.Duration, isNumber, inRange bool) {
 	n, ok := integer(t.number)
 	if !ok {

@@ -23,7 +23,8 @@ var functionsName = store.Name{Key: internalkey.Functions}
 // reads all of them.
 const maxLibraries = 256 << 10
 
-// functions holds the compiled form of all Redis function libraries, for one version of their stored source code.
+// functions holds all libraries that clients have loaded with FUNCTION LOAD, in compiled form. The field version
+// identifies the stored source code from which they were compiled.
 type functions struct {
 	version   uint64
 	libraries []*script.Library // sorted by name
@@ -132,17 +133,19 @@ func (c *call) storeFunctions(libraries []*script.Library) error {
 	return c.tx.Put(functionsName, &wire.Record{Type: wire.TypeHash, Value: value})
 }
 
-// keepFunctions returns the record that stores the Redis function libraries, or nil if there is none. FLUSHDB and
-// FLUSHALL write this record back, so that functions survive a flush. If a concurrent FUNCTION LOAD creates or changes
-// the record, the flush conflicts with it, so the new library is not lost.
+// keepFunctions reads the record that holds the code loaded with FUNCTION LOAD. It returns nil if there is none.
+// FLUSHDB and FLUSHALL write this record back, so that Redis functions survive a flush.
+//
+// The read is part of the flush's transaction. If another client loads a function meanwhile, the flush detects the
+// conflict and does not overwrite that function.
 func (c *call) keepFunctions() (*wire.Record, error) {
 	if err := c.tx.Fetch([]store.Name{functionsName}, true); err != nil {
 		return nil, err
 	}
-	// Do not read the function libraries from a store that runs distcache's first release. Such a store has no
-	// functions, and would reject a flush that depends on a read.
+	// A store without atomic transactions runs distcache's first release, and so holds no Redis functions. Skip the
+	// read, because such a store rejects a flush that depends on a read.
 	//
-	// Inside MULTI, read them anyway. The store's rejection then makes the queued commands run one at a time, in order.
+	// Inside MULTI that rejection is wanted: it makes the server execute the queued commands one at a time, in order.
 	if !c.tx.Atomic() && c.transaction == nil {
 		return nil, nil
 	}

@@ -381,8 +381,8 @@ func (c *call) lmove() error {
 		return err
 	}
 	if target.old != nil && string(source.key) == string(target.key) {
-		// The source and destination are the same list, so the move does not grow it. Compare against its size before
-		// the pop, so that the size limit cannot reject the move.
+		// The source and destination are the same list, so the move does not make it larger. Remember its original
+		// record, so that the size check does not mistake pushing the element back for growth.
 		target.old = source.old
 	}
 	c.bulk(all[0].Key)

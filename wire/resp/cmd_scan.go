@@ -82,9 +82,10 @@ func (c *call) scan() error {
 	return nil
 }
 
-// scanStep returns one page of keys from the selected database, and the cursor for the next page. If scanStep is used
-// in a transaction or script, that transaction or script is retried when another client creates or deletes a key before
-// the commit.
+// scanStep returns one page of keys from the selected database, and the cursor for the next page.
+//
+// Inside MULTI or a script, the list of keys must stay valid until the commit. If another client creates or deletes a
+// key before then, the transaction or script is retried.
 func (c *call) scanStep(cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
 	if inScript := c.scriptConn != nil; inScript || c.transaction != nil {
 		return c.tx.Scan(c.db, cursor, count, prefix)
@@ -92,8 +93,8 @@ func (c *call) scanStep(cursor uint64, count int, prefix string) (found []store.
 	return c.tx.ScanAlone(c.db, cursor, count, prefix)
 }
 
-// listKeys executes KEYS pattern. It fetches all keys in one atomic scan request, and needs further requests only if
-// the database exceeds the limits in package scanorder.
+// listKeys executes KEYS pattern. It normally gets all keys from one scan of the store, so the result is a consistent
+// snapshot. It needs several scans only if the database is too large for one (see package scanorder).
 func (c *call) listKeys() error {
 	if err := c.reserve(maxScanCost); err != nil {
 		return err

@@ -54,7 +54,8 @@ func newScripts(memory int) *scripts {
 		known, _ := s.Load([]byte(text))
 		s.release[known.Sum] = known
 	}
-	// Remove the built-in scripts from the cache again, so that the cache holds only scripts that clients have loaded.
+	// Load has also put the built-in scripts in the script cache. Empty the cache, so that it holds only scripts that
+	// clients have loaded.
 	s.Flush()
 	return s
 }
@@ -150,8 +151,8 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	if flags&(script.Declared|script.NoWrites) == script.Declared && c.s.minReplicas.Load() > 0 {
 		return noReplicas
 	}
-	// If the script is being retried after a write conflict, prefetch all keys that it accessed before. Fetching them
-	// in one batch also locks them together.
+	// c.scriptKeys holds the keys that an earlier attempt of this script accessed before it hit a write conflict. Lock
+	// and read them all at once, before the script runs again.
 	if len(c.scriptKeys) > 0 {
 		if err := c.tx.Fetch(c.scriptKeys, true); err != nil {
 			return err
@@ -189,8 +190,8 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		return errorReply(err.Error() + " script: " + name)
 	}
 	c.out = out
-	// Release the script's temporary memory, which includes its result. c.fits then charges the result to the memory
-	// budget as a reply.
+	// The script's result has been counted as temporary memory so far. Release that reservation, and reserve the memory
+	// again as reply memory with c.fits.
 	c.releaseScratch(scratch)
 	c.fits(0)
 	return nil
@@ -232,8 +233,8 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 // maxScriptKeys is the maximum number of keys that are prefetched when a script is retried.
 const maxScriptKeys = 1000
 
-// prefetch reads the keys of a command issued by a script in one batch, and remembers them in case the script is
-// retried.
+// prefetch reads all keys of cmd, a command that a script has issued, from the store at once. It also adds the keys to
+// c.scriptKeys, so that a retry of the script can read them in advance.
 func (c *call) prefetch(cmd *command, args [][]byte) error {
 	command, savedArgs := c.command, c.args
 	c.command, c.args = cmd, args

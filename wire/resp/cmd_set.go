@@ -161,8 +161,8 @@ func (c *call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 	return sets, c.reserve(c.combineCost(keys, sets))
 }
 
-// combineCost returns the bytes of scratch space needed to combine sets: enough for an index and a slice of all members
-// that the result could contain.
+// combineCost returns how many bytes of temporary memory it takes to compute the union, intersection or difference of
+// sets. The estimate covers a map and a slice of all members that the result could contain.
 func (c *call) combineCost(keys [][]byte, sets []collection.Source) (size int) {
 	cost := func(s collection.Source) int { return s.Size() + s.Len()*(elementCost+indexCost) }
 	switch name := c.command.name; {

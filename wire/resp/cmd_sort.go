@@ -157,7 +157,7 @@ func (c *call) fetch(patterns [][]byte, elements [][]byte) error {
 	return c.tx.Fetch(names, true)
 }
 
-// A sorter sorts values by their weights, in place.
+// A sorter implements sort.Interface for the Redis SORT command.
 type sorter struct {
 	values [][]byte
 	// weights holds the strings to sort by, if SORT has both the ALPHA and BY options. An entry is nil if the key that

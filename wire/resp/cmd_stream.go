@@ -76,11 +76,11 @@ func (c *call) save(h *openStream, wakes bool) error {
 	}
 	next.Value = h.Value()
 	switch size := len(next.Value); {
-	// Consumer commands such as XREADGROUP may grow the stream beyond the normal size limit, so that a full stream can
-	// be drained.
+	// Commands such as XREADGROUP record pending entries, which makes the stream larger. They may exceed the normal
+	// size limit, or else a full stream could never be consumed.
 	case c.command.frees && size <= wire.MaxLongValue:
-		// Keep a running total of the bytes that consumer commands have added to the stream. The total is stored in the
-		// record's Flags field (see wire.Record).
+		// Record by how many bytes commands such as XREADGROUP have grown the stream in total. A stream keeps this
+		// total in its Flags field (see wire.Record).
 		next.Flags += uint32(max(0, size-len(valueOf(h.old))))
 	case !c.fitsCollection(wire.TypeStream, h.old, size):
 		return collectionFull

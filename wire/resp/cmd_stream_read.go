@@ -23,7 +23,7 @@ type xreadOptions struct {
 
 	// bytesLeft is how many more bytes XREADGROUP may write before it reaches the size limit of one commit.
 	bytesLeft int
-	served    bool // whether XREADGROUP has already delivered from one of its streams
+	served    bool // served is true once this XREADGROUP command has delivered entries from at least one stream.
 }
 
 // parseXRead parses the arguments of XREAD or XREADGROUP: [GROUP group consumer] [COUNT count] [BLOCK ms] [NOACK]
@@ -100,7 +100,7 @@ func readKeys(args [][]byte) (indexes []int) {
 }
 
 // A streamCursor is the position from which XREAD or XREADGROUP reads one stream. The command returns the entries whose
-// IDs are greater than the ID in the field named after.
+// IDs are greater than the cursor's ID.
 type streamCursor struct {
 	*openStream
 	after   collection.ID
@@ -164,12 +164,12 @@ func (c *call) xread() error {
 			}
 		}
 	}
-	c.outcome = wire.OK // Count the command as a hit in the statistics, even if its last key was missing.
+	c.outcome = wire.OK // Count the command as a cache hit in the statistics, even if some of its streams do not exist.
 	return nil
 }
 
-// streamToRead opens the stream at key for XREAD or XREADGROUP. If the client has already blocked, a key of another
-// type counts as missing instead of causing an error.
+// streamToRead opens the stream at key for XREAD or XREADGROUP. A key of another type normally causes an error. If the
+// command is being retried after blocking, such a key is treated as missing instead.
 func (c *call) streamToRead(key []byte) (*openStream, error) {
 	s, err := c.stream(key)
 	if err == errType && c.waited {
@@ -219,8 +219,8 @@ func (c *call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCurso
 	return p, err
 }
 
-// reserveRead reserves scratch memory for the entries that readCursor will return for p, and for the pending entries
-// that it will add.
+// reserveRead reserves temporary memory for reading a stream from position p. The memory covers the entries that will
+// be returned and, for XREADGROUP, the records that mark them as pending.
 func (c *call) reserveRead(r *xreadOptions, p *streamCursor) error {
 	after := p.after
 	if p.group != nil && !p.history {
@@ -233,8 +233,8 @@ func (c *call) reserveRead(r *xreadOptions, p *streamCursor) error {
 	if r.count > 0 {
 		n = min(n, r.count)
 	} else if n*streamItemCost > budget.Allowance {
-		// Lower the estimated number of entries by excluding those before the read position. This takes a scan of the
-		// stream, so it is done only if the estimate is large enough to be charged to the memory budget.
+		// Only the entries after the read position will be returned, so reserve no memory for the others. Counting them
+		// takes a scan of the stream, which is worthwhile only for a large stream.
 		n -= p.Before(after)
 	}
 	return c.reserve(int(n) * streamItemCost)
@@ -284,11 +284,12 @@ func (c *call) readCursor(r *xreadOptions, p *streamCursor) bool {
 	return true
 }
 
-// limitToFit shortens entries so that delivering them with XREADGROUP does not exceed the size limit of a value or of a
-// commit. It subtracts their size from r.bytesLeft. The client gets the remaining entries with its next command.
+// limitToFit returns as many of the leading entries as XREADGROUP can deliver. Delivery makes the stored stream larger,
+// because the entries are recorded as pending. Neither the stream nor the whole commit may exceed its size limit.
+// limitToFit subtracts the bytes that it uses from r.bytesLeft.
 //
-// At least one entry is kept for the first stream that has entries. A completely full stream therefore causes an error
-// instead of appearing empty.
+// If the command has delivered nothing yet, limitToFit returns at least one entry. A completely full stream therefore
+// causes an error instead of appearing empty.
 func (r *xreadOptions) limitToFit(p *streamCursor, entries []collection.Entry, now int64) []collection.Entry {
 	size := collection.MaxReadOverhead + len(r.consumer)
 	if !p.delivered {

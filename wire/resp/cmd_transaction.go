@@ -101,8 +101,8 @@ type transaction struct {
 	writes bool
 }
 
-// A step is one command of a transaction. If the command needs no store access, it has already run and the step holds
-// its reply.
+// A step is one command of a MULTI transaction. A command that does not use the store is executed in advance, and its
+// step holds the finished reply.
 type step struct {
 	queued
 	staticReply
@@ -134,7 +134,8 @@ func (cc *clientConn) prepareExec([][]byte) staticReply {
 		}
 		t.steps[i].staticReply = cc.runQueued(c)
 	}
-	// Transfer the memory reserved for the queued commands to the EXEC call, which releases it after replying.
+	// From here on, the EXEC command owns the memory that was reserved for the queued commands. It releases the memory
+	// after replying.
 	cc.current.requestBytes += cc.txMemory.Detach(math.MaxInt)
 	cc.current.transaction = t
 	return ""
@@ -162,8 +163,8 @@ func (c *call) exec() error {
 	for i := range t.steps {
 		st := &t.steps[i]
 		if sub.command, sub.args, sub.dialect = st.command, st.args, st.dialect; st.do == nil {
-			// Charge the reply to the memory budget, but ignore the reply size limit. The command has already run, so
-			// it is too late to reject it.
+			// This command does not use the store and has already run. Reserve memory for its reply. Ignore the reply
+			// size limit, because it is too late to reject the command.
 			sub.fits(len(st.staticReply))
 			if c.replyCharged = sub.replyCharged; sub.starved {
 				return budget.ErrBusy

@@ -83,26 +83,25 @@ type command struct {
 	// commands.
 	blocks int
 
-	// request, if not nil, translates a command on a string in database 0 to one store request, so that the command
-	// needs no transaction. It fills in the store request, and reports whether that request is equivalent to the
-	// command.
+	// request is an optional fast path for a command on one string in database 0. It translates the command to a single
+	// store request, which avoids a transaction. It returns false if the arguments do not allow that.
 	//
-	// After the store has responded, the reply is built by one of two other fields of this struct: the function do for
-	// a read, or the function stored for a write. The latter is told whether the write's condition held.
+	// When the store has responded, a read builds its reply with the handler in the field do. A write uses the handler
+	// in the field stored, whose boolean argument says whether the write's condition (such as NX) was met.
 	request func(*call, *store.Request) bool
 	stored  func(*call, bool)
 
 	subcommands map[string]*command // subcommands by lower-case name, or nil if there are none
 
-	// run is the handler for a command that does not access the store, but only the connection or the server. run must
-	// not retain args.
+	// run is the handler for a command that uses only the connection or the server, and not the store. It must not
+	// retain args.
 	//
-	// A command may have both a run and a do handler. In that case run is called first, and do is called only if run
-	// returns an empty reply. Inside a transaction or script, only do is called.
+	// A command may also have a store handler, in the field do. In that case run is called first, and the store handler
+	// is called only if run returns an empty reply. Inside a transaction or script, only the store handler is called.
 	run func(n *clientConn, args [][]byte) staticReply
 
-	// scratch, if not nil, returns how many bytes of temporary memory the handler in the run field needs, beyond a few
-	// copies of the arguments.
+	// scratch, if not nil, returns how many bytes of temporary memory the handler command.run needs for args. The
+	// result excludes a few copies of the arguments, which are always reserved.
 	scratch func(s *Server, args [][]byte) int
 
 	stats *commandCounter

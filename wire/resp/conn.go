@@ -27,8 +27,8 @@ type clientConn struct {
 	drainFirst bool
 	queue      *queue
 	watched    map[store.Name]uint64 // version of each watched key at the time of its WATCH
-	// watchPending is true from the start of a WATCH command until the command succeeds. If it is still true at EXEC,
-	// the transaction is aborted.
+	// watchPending is true while a WATCH command is in progress, and stays true if WATCH fails. EXEC then aborts the
+	// transaction, because it cannot tell whether the keys have changed.
 	watchPending bool
 	txMemory     budget.Lease // memory reserved for queued commands and watched keys
 	closeErr     error        // if not nil, the reason for closing the connection

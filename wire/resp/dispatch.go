@@ -119,8 +119,8 @@ func (c *call) tryRead(ctx context.Context) (err error) {
 			return err
 		}
 		if !c.command.amplifies && len(c.found.Value) <= maxDirectValue && c.requestBytes == 0 {
-			// The value is small, so defer building the reply until it can be written directly to the connection's
-			// output buffer.
+			// The value is small, so do not build the reply yet. It will be written straight to the connection's output
+			// buffer, which saves a copy.
 			c.direct = true
 			return nil
 		}
@@ -182,9 +182,9 @@ func (c *call) endTxn(err error) {
 // pipeline.
 const maxGroupedArgs = 1024
 
-// Txn implements [keyspace.Command]. It returns a transaction that can share a commit with adjacent commands in a
-// pipeline. It returns nil if the command must execute alone. Only scripts and commands that name all their keys can
-// share a commit.
+// Txn returns the command as a transaction that can be committed together with its neighbors in a pipeline. It returns
+// nil if the command must be committed alone, for example because its arguments do not name all of its keys. It
+// implements [keyspace.Command].
 func (c *call) Txn() *keyspace.Txn {
 	if cmd := c.command; cmd.keys == noKeys && cmd.moreKeys == nil || cmd.undeclaredKeys || cmd.immediate ||
 		len(c.args) > maxGroupedArgs {
@@ -195,8 +195,8 @@ func (c *call) Txn() *keyspace.Txn {
 	w.Run = func(tx *keyspace.Tx) error {
 		err := run(tx)
 		if err == nil && (string(c.out) == string(replyTooLarge) || string(c.out) == string(overMemoryLimit)) {
-			// The command ran out of memory while batched with other commands. Abort it, so that it is retried by
-			// itself, when more memory may be available.
+			// The command ran out of memory, perhaps because it shares a commit with other commands. Return an error,
+			// so that the command is retried alone.
 			return keyspace.ErrMemoryLimit
 		}
 		return err
@@ -226,8 +226,9 @@ func (c *call) Size() int {
 	return len(c.out)
 }
 
-// Own implements [keyspace.Command]. It calls keep to copy the command's arguments out of the connection's read buffer.
-// It returns the number of additional bytes allocated, excluding that copy.
+// Own copies the command's arguments out of the connection's read buffer, so that the buffer can be reused. The
+// callback parameter makes the copy. Own returns the number of bytes that it allocates in addition to that copy. It
+// implements [keyspace.Command].
 func (c *call) Own(keep func(parts ...[]byte) []byte) (overhead int) {
 	kept, args := keep(c.args...), slices.Grow(c.argsBuf[:0], len(c.args))
 	for _, arg := range c.args {
@@ -257,7 +258,7 @@ func (c *call) AppendAnswer(dst []byte) []byte {
 		dst = c.out
 	default:
 		c.out = dst
-		// Execute only builds the reply here. It cannot fail or block, because the key's value has already been read.
+		// The key's value has already been read, so c.execute only builds the reply. It cannot fail or block.
 		c.execute()
 		dst = c.out
 	}
@@ -278,8 +279,8 @@ func (c *call) Free() {
 func (c *call) AppendFailure(dst []byte) []byte {
 	c.client.conn.Budget().Requests.Give(c.requestBytes)
 	c.s.errors.add("ERR")
-	// Count only the command itself, not the commands in its transaction or script. Their results cannot be read
-	// safely, because the call may still be running.
+	// Record only this command in the statistics, even if it is an EXEC or a script that contains other commands. It
+	// may still be running, so their results cannot be read safely.
 	c.s.countOne(c.command, wire.Disconnected, time.Since(c.arrival))
 	return appendError(dst, c.command, wire.Disconnected)
 }

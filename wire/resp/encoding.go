@@ -7,9 +7,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// encodings holds Redis settings such as hash-max-listpack-entries, by name. In Redis, they are the size thresholds for
-// compact encodings. Here they do not affect storage: they only determine the reply to OBJECT ENCODING and how streams
-// are trimmed with "~". The map also holds the setting lua-time-limit.
+// encodings holds the values of Redis settings such as hash-max-listpack-entries, by name. Redis uses these settings to
+// choose how it stores a value. This server uses them only to imitate Redis, in OBJECT ENCODING and in approximate
+// stream trimming. The map also holds the unrelated setting lua-time-limit.
 type encodings map[string]*atomic.Int64
 
 func newEncodings() encodings {

@@ -54,8 +54,9 @@ func sizeOf(args [][]byte) (size int) {
 	return size
 }
 
-// admit takes size bytes from pool, waiting if necessary, and returns the number of bytes taken. Sizes up to
-// budget.Allowance are not charged. If the wait fails, admit sends an error reply and returns false.
+// admit reserves size bytes of memory from pool, waiting if necessary, and returns the number of bytes reserved. A
+// small size, up to budget.Allowance, needs no reservation. If the memory does not become available, admit sends an
+// error reply and returns false.
 func (cc *clientConn) admit(pool *budget.Pool, size int) (taken int, ok bool) {
 	if size <= budget.Allowance {
 		return 0, true
@@ -96,8 +97,7 @@ func (c *call) grow(n int) error {
 // reserve reserves n bytes of the memory budget for temporary data that the command's handler is about to allocate. If
 // it fails, the handler must return the error unchanged.
 func (c *call) reserve(n int) error {
-	// Do not charge the memory budget for a command that is executed as one store request. Such a command either has a
-	// small value and small arguments, or needs no temporary memory.
+	// A command on the fast path (c.direct) needs no reservation. It uses little or no temporary memory.
 	if c.direct {
 		return nil
 	}
@@ -108,8 +108,8 @@ func (c *call) reserve(n int) error {
 	return err
 }
 
-// releaseScratch returns the command's temporary memory to the memory budget. The parameter keep is the number of bytes
-// that stay reserved.
+// releaseScratch shrinks the command's reservation of temporary memory to the given number of bytes, and returns the
+// rest to the memory budget.
 func (c *call) releaseScratch(keep int) {
 	if c.scratch > keep {
 		c.memory.Shrink(c.scratch - keep)
@@ -138,9 +138,10 @@ func (c *call) reserveEntries(s *openStream, count int64) error {
 // replyCopies is the number of copies of a reply in memory: one in the call and one in the connection's output buffer.
 const replyCopies = 2
 
-// fits charges n more bytes of reply to the memory budget, and reports whether they may be appended. If not, it sets
-// c.replyFull, and the command is rejected when its handler returns. A handler whose reply is otherwise unbounded must
-// stop once c.replyFull is set.
+// fits reports whether n more bytes may be appended to the command's reply, and reserves memory for them.
+//
+// If the bytes do not fit, fits sets c.replyFull, and the client will get an error instead of the reply. A handler that
+// appends in an unbounded loop must stop once c.replyFull is set.
 func (c *call) fits(n int) bool {
 	if c.direct || c.replyFull {
 		return !c.replyFull
@@ -167,8 +168,8 @@ func (c *call) prepareReply(n int) {
 	}
 }
 
-// releaseReply returns the memory reserved for the command's reply to the memory budget. The parameter keep is the
-// number of reply bytes that stay reserved.
+// releaseReply shrinks the memory reservation for the command's reply, so that it covers a reply of at most the given
+// number of bytes.
 func (c *call) releaseReply(keep int) {
 	if c.replyCharged > keep {
 		c.memory.Shrink(replyCopies * (c.replyCharged - keep))

@@ -158,8 +158,8 @@ func TestQueueWithoutMemory(t *testing.T) {
 	})
 }
 
-// TestBudgetExtendsConnectionLimits checks that a request or reply may exceed the connection buffer limits (MaxHeld and
-// MaxUntaken) by using the server's memory budget. The connection must stay open.
+// TestBudgetExtendsConnectionLimits checks that a connection stays open when a request or reply exceeds the connection
+// buffer limits, Limits.MaxHeld and Limits.MaxUntaken. The excess must be taken from the server's memory budget.
 func TestBudgetExtendsConnectionLimits(t *testing.T) {
 	value := strings.Repeat("x", 400_000)
 	limits := resp.Limits{MaxHeld: 100_000, MaxUntaken: 100_000}

@@ -50,8 +50,8 @@ func (c *call) executeInChunks(ctx context.Context, size int) error {
 		return err
 	}
 	var rest [][]byte
-	// Process the keys that the client has watched (WATCH) first. If one of them has changed, no other key may be
-	// modified.
+	// Start with the keys on which the client has called WATCH. If another client has changed one of them, the command
+	// must fail before it modifies the remaining keys.
 	for _, key := range c.args[1:] {
 		if _, is := c.watched[store.Name{DB: c.db, Key: string(key)}]; !is {
 			rest = append(rest, key)
@@ -137,8 +137,8 @@ func (c *call) step(ctx context.Context, st *step) *call {
 		for _, i := range st.keysOf(st.args) {
 			sub.inheritWatch(c.watched, st.args[i])
 		}
-		// Stop watching the keys that this command writes. No lock is needed: only commands without watched keys run
-		// concurrently, and for them this loop is empty.
+		// This command's commit checks the watched keys that it writes, so later commands must not check them again. No
+		// lock is needed: a command that writes a watched key never runs concurrently with another.
 		for name := range sub.watched {
 			delete(c.watched, name)
 		}

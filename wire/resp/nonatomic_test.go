@@ -10,8 +10,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestConcurrentStepsWithWatch checks that the steps of a non-atomic transaction, which run concurrently, do not write
-// to the shared map of watched keys. It relies on the race detector.
+// TestConcurrentStepsWithWatch checks for a data race on the map of watched keys. On a store without atomic
+// transactions, the commands of a MULTI may run concurrently, and they all share that map. The test relies on the race
+// detector.
 func TestConcurrentStepsWithWatch(t *testing.T) {
 	const steps = 32
 	m := store.NewMemory(0)

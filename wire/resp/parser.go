@@ -14,8 +14,8 @@ const (
 	maxInline    = 64 << 10 // maximum bytes in an inline command
 	maxHeader    = 64       // maximum bytes in a header line such as "*3" or "$5"
 	maxArguments = 1 << 16  // maximum number of arguments in a command
-	// maxCount is the largest argument count that a client may declare without being disconnected. Up to this count, a
-	// command with too many arguments is only rejected and skipped.
+	// maxCount is the argument count above which a command is a protocol error that closes the connection. A command
+	// with a count between maxArguments and maxCount is rejected, but the connection stays open.
 	maxCount = 1 << 20
 
 	// As in Redis, an unauthenticated client is limited to small commands: these constants bound the number of
@@ -122,9 +122,9 @@ func (p *parser) next(b []byte) (taken int, args [][]byte, err error) {
 	return taken, args, nil
 }
 
-// skip abandons a partly received command, and returns the number of buffered bytes to discard. The parser discards the
-// rest of the command as it arrives. ok is false if no RESP array is being parsed. Inline commands are short, and are
-// never skipped.
+// skip abandons a partly received command, and returns how many bytes of it the caller must drop from the input buffer.
+// The parser discards the rest of the command as it arrives. ok is false unless the parser is in the middle of a
+// command in RESP array form.
 func (p *parser) skip() (taken int, ok bool) {
 	if p.argsLeft == 0 {
 		return 0, false

@@ -144,8 +144,8 @@ func TestPipelineRepliesLikeSingleCommands(t *testing.T) {
 	}
 }
 
-// refusesGroups is a store that fails every second call to Commit with err, if the commit has more than three parts. In
-// this test, only a batch of several commands has that many parts.
+// refusesGroups is a store that fails every second large commit with err. A commit is large if it has more than three
+// parts, which in this test means that several commands share it.
 type refusesGroups struct {
 	store.Keyspace
 	err   error

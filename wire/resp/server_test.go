@@ -61,9 +61,10 @@ func TestSeveralKeys(t *testing.T) {
 	})
 }
 
-// TestTransactionInOrder checks that a transaction's commands run in order on a store without atomic multi-key commits.
-// There are two exceptions, which are sent concurrently: writes that need no prior read, and consecutive uses of one
-// command on different keys.
+// TestTransactionInOrder checks that a transaction's commands reach the store one after another if the store cannot
+// commit several keys atomically. It also checks the two exceptions, which may run concurrently:
+//   - writes that need no prior read, such as SET
+//   - the same command repeated on different keys
 func TestTransactionInOrder(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		_, addr := start(t, resp.Config{Store: as})
@@ -193,8 +194,8 @@ func TestWatchedCounter(t *testing.T) {
 						p.Want("+OK\r\n")
 						n := 0
 						if size := p.Line(); size == ":0" {
-							// STRLEN found no key. If GETEX then finds the key, another client has just created it, so
-							// retry.
+							// STRLEN has found no key. If GETEX does find it, another client created the key in
+							// between, so retry.
 							if got := p.Line(); got != "$-1" {
 								p.Line()
 								p.Send("UNWATCH\r\n")
@@ -574,7 +575,8 @@ func TestClientList(t *testing.T) {
 	})
 }
 
-// An expirySpy is a store that sends the KeepExpiry flag of every written record to the channel keep.
+// An expirySpy is a store that lets a test see whether each write preserves the key's expiry. Its Put method sends the
+// record's KeepExpiry flag on a channel.
 type expirySpy struct {
 	store.Records
 	keep chan bool
@@ -603,7 +605,8 @@ func TestExpiryIsKept(t *testing.T) {
 		{"SET n 5 KEEPTTL", "+OK", true},
 		{"EXPIRE n 100", ":1", false},
 		{"PERSIST n", ":1", false},
-		// GETSET normally clears the TTL. This key has no TTL to clear, so the write still sets KeepExpiry.
+		// GETSET normally clears the TTL. After PERSIST there is no TTL to clear, so the server still asks the store to
+		// leave the expiry unchanged.
 		{"GETSET n 1", "$1\r\n5", true},
 	} {
 		p.Send(c.command + "\r\n")

@@ -81,8 +81,8 @@ func Intersect(sets []Source, aggregate func(a, b float64) float64, limit int) [
 		sets  int
 		score float64
 	}
-	// Index the members of the smallest set. The loop below then visits the sets in their given order, because the
-	// order of aggregation can affect how the scores are rounded.
+	// Only members of the smallest set can be in the result, so put those in a map. The loop below still visits the
+	// sets in their given order, because the order in which scores are added affects their rounding.
 	members, states := make(map[string]*found, sets[small].Len()), make([]found, sets[small].Len())
 	for i, e := range sets[small].All() {
 		members[string(e.Key)] = &states[i]

@@ -219,8 +219,8 @@ func (s *Stream) gapsFrom(id ID) bool {
 	return s.n > 0 && s.Deleted != ID{} && s.First().Compare(s.Deleted) <= 0 && id.Compare(s.Deleted) <= 0
 }
 
-// Distance returns the number of entries ever added to the stream up to and including id. It uses the same estimate as
-// Redis, and returns [Unknown] where Redis cannot determine the number.
+// Distance returns the position of id among all entries ever added to the stream, counting from 1. Like Redis, it
+// derives the position from the stream's counters. It returns [Unknown] if they are not sufficient.
 func (s *Stream) Distance(id ID) int64 {
 	added, first := int64(s.Added), s.First()
 	switch {

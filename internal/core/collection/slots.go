@@ -21,7 +21,8 @@ type Slot struct {
 	from, to int
 }
 
-// Slots is a batch of keys of one collection that are looked up and modified together.
+// Slots holds a pending edit of several keys of one hash, set or sorted set, with one [Slot] per key. The keys are
+// looked up together, and [Slots.Value] applies all their changes at once.
 type Slots struct {
 	Each []*Slot // one slot per requested key; duplicate keys share a slot
 
@@ -29,8 +30,8 @@ type Slots struct {
 	all []Slot // one slot per distinct key
 }
 
-// maxLinearSlots is the largest number of keys that Collection.Slots matches by linear search. For more keys it builds
-// a map.
+// maxLinearSlots is the number of requested keys up to which [Collection.Slots] compares each element with every key.
+// With more keys, it puts the keys in a map.
 const maxLinearSlots = 16
 
 // Slots looks up keys in a single pass over the collection, and returns an editable slot for each key.
@@ -71,7 +72,8 @@ func (c *Collection) Slots(keys [][]byte) *Slots {
 	return s
 }
 
-// add appends a slot for key. s.all has enough capacity for all keys, so pointers to earlier slots stay valid.
+// add appends a new [Slot] for key and returns a pointer to it. s.all is preallocated for all keys, so the append does
+// not invalidate earlier pointers.
 func (s *Slots) add(key []byte) *Slot {
 	s.all = append(s.all, Slot{Element: Element{Key: key}})
 	return &s.all[len(s.all)-1]

@@ -60,15 +60,17 @@ func (a ID) String() string {
 // All numbers are uvarints, and an ID is two uvarints. Times are in Unix milliseconds. A stream without entries still
 // has an encoded value.
 type Stream struct {
-	Last    ID     // last ID assigned to an entry
+	Last    ID     // Last is the most recently assigned entry ID, even if that entry has been deleted.
 	Deleted ID     // Deleted is the greatest entry ID that XDEL has removed. Trimming does not change it.
 	Added   uint64 // number of entries ever added
 	Groups  []*Group
 
 	entries []byte
-	own     bool // own is true if entries is a private copy, so that appending to it cannot modify the stored value.
-	n       int
-	top     ID // ID of the last remaining entry
+	// own is true once the entries field has been copied. Until then it points into the stored value, and must not be
+	// appended to.
+	own bool
+	n   int
+	top ID // ID of the last remaining entry
 }
 
 // An Entry is one entry of a stream: an ID and a list of alternating fields and values.
@@ -89,7 +91,7 @@ func (e Entry) Texts() iter.Seq[[]byte] {
 	}
 }
 
-// A reader decodes an encoded stream. A read past the end of the input returns a zero value and sets corrupt.
+// A reader decodes an encoded stream. A read past the end of the input returns a zero value and sets the field corrupt.
 type reader struct {
 	b       []byte
 	corrupt bool
@@ -228,8 +230,8 @@ func (s *Stream) Range(from, to ID, limit int64, backwards bool) (all []Entry) {
 		if e.ID.Compare(from) < 0 {
 			continue
 		}
-		// A backwards range returns only its newest entries, as many as limit. Drop the older entries to bound memory
-		// use.
+		// When reading backwards, only the newest entries are returned. To bound memory use, drop the older ones
+		// whenever twice the limit has been collected.
 		if n := int64(len(all)); backwards && limit > 0 && n/2 >= limit {
 			all = append(all[:0], all[n-limit:]...)
 		}

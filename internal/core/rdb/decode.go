@@ -43,7 +43,7 @@ const (
 	stream5       = 15
 	packedHash    = 16
 	packedSorted  = 17
-	quickList7    = 18 // a list of listpacks and of large elements stored separately
+	quickList7    = 18 // Redis 7's list format: small elements are grouped in listpacks, and large ones stand alone
 	stream7       = 19
 	packedSet     = 20
 	stream72      = 21
@@ -115,8 +115,8 @@ func isValid(kind wire.Type, value []byte) bool {
 	if kind == wire.TypeList || err != nil {
 		return err == nil
 	}
-	// Reject a collection that has too many elements for its size: it must contain duplicates. Only 257 distinct keys
-	// can be encoded in fewer than 3 bytes.
+	// Every key takes at least 3 bytes, except for the empty key and the 256 one-byte keys. A collection with more
+	// elements than that allows must contain duplicates, so reject it without sorting.
 	if c.Len() > len(value)/3+256 {
 		return false
 	}
@@ -129,7 +129,8 @@ func isValid(kind wire.Type, value []byte) bool {
 	return len(slices.CompactFunc(keys, bytes.Equal)) == c.Len()
 }
 
-// A reader decodes an RDB payload. A read past the end of the input returns an empty result and sets corrupt.
+// A reader decodes a payload in Redis's RDB format. A read past the end of the input returns an empty result and sets
+// the field corrupt.
 type reader struct {
 	b []byte
 	*quota
@@ -251,8 +252,8 @@ func (r *reader) text() []byte {
 	return nil
 }
 
-// spend reserves memory for n more bytes of decoded output, and deducts them from the payload's size quota. It reports
-// whether decoding may continue.
+// spend must be called before n more bytes are decoded. It reserves memory for them, and checks that the payload does
+// not expand beyond its size limit. It reports whether decoding may continue.
 func (r *reader) spend(n uint64) bool {
 	if r.corrupt || r.left < 0 || n > uint64(r.left) {
 		r.corrupt, r.left = true, -1

@@ -161,8 +161,8 @@ func (r *reader) listpackEntry() (entry []byte) {
 // backwards. Each byte holds 7 bits, and all bytes but the first have the high bit set.
 func appendBacklen(dst []byte, size int) []byte {
 	n := 1
-	// Compute n, the size in bytes of the listpack entry's length suffix. The "+1" matches Redis, which switches to a
-	// longer suffix one value earlier than necessary.
+	// Compute n, the number of bytes needed to store size at 7 bits per byte. The "+1" imitates Redis, which already
+	// adds a byte for a size such as 16383 that would just fit.
 	for size > 127 && size+1 >= 1<<(7*n) {
 		n++
 	}
