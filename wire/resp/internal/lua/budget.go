@@ -35,7 +35,7 @@ const stepsPerCheck = 1000
 // A budget tracks how many steps and how much memory a run may still use.
 type budget struct {
 	interrupt func() error
-	// steps is the number of interpreter steps that the program may still use, in addition to stepsUntilCheck.
+	// steps is the part of the step limit that is still unused and has not yet been moved to stepsUntilCheck.
 	steps           int
 	stepsUntilCheck int // interpreter steps left until the next call to checkLimits
 	memory          int
@@ -61,8 +61,8 @@ func (b *budget) Spend(steps int) {
 
 // checkLimits aborts the run if it has used up its steps or if the interrupt callback returns an error.
 func (b *budget) checkLimits() {
-	// stepsUntilCheck is zero or negative here. A negative value means that extra interpreter steps were spent before
-	// this call, so deduct them from the budget.
+	// If the program took more steps than were allowed between two checks, stepsUntilCheck is now negative. Deduct
+	// those extra steps from the remaining total.
 	b.steps += b.stepsUntilCheck
 	if b.steps < 0 {
 		panic(abortError{ErrSteps})

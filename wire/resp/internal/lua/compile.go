@@ -76,7 +76,8 @@ func (c *compiler) statement(s statement) step {
 		return c.localVariables(s)
 	case *localFunction:
 		set, value := c.declare(s.v), c.expr(s.f)
-		// A recursive local function captures its own variable, so initialize the variable before creating the closure.
+		// The function may refer to itself by name. Create the variable's storage first, so that the closure can
+		// capture it.
 		if s.v.captured {
 			return func(f *frame) signal {
 				set(f, nil)

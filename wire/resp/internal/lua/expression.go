@@ -16,7 +16,7 @@ func (c *compiler) multi(n node) multi {
 }
 
 // list compiles a list of Lua expressions to a function that evaluates them and pushes their values on the thread's
-// stack. The parameter free is the number of stack slots to leave before the values, for the caller to fill.
+// stack. The int argument is the number of stack elements to leave empty before the values, for the caller to fill.
 func (c *compiler) list(nodes []node, free int) func(f *frame) []Value {
 	var last multi
 	if n := len(nodes); n > 0 && isMulti(nodes[n-1]) {
@@ -93,8 +93,8 @@ func (c *compiler) expr(n node) expr {
 }
 
 func (c *compiler) global(n *global) expr {
-	// Look up a predefined global variable at compile time. Its index in the globals table is the same each time the
-	// program runs.
+	// If the name is a predefined global variable, find its index in the globals table now, at compile time. The index
+	// is the same each time the program runs.
 	if i := c.globals.find(n.name); i >= 0 {
 		return func(f *frame) Value { return f.t.globals.pairs[i].value }
 	}
@@ -222,7 +222,8 @@ func (c *compiler) call(n *call) multi {
 	}
 }
 
-// prepare compiles the first half of a call: evaluating the function and its arguments.
+// prepare compiles the part of the Lua call n that evaluates the function and its arguments. The returned closure does
+// not make the call itself.
 func (c *compiler) prepare(n *call) func(f *frame) (*Function, []Value) {
 	c.enterLevel()
 	defer func() { c.depth-- }()

@@ -9,7 +9,7 @@ import (
 // stringFormat implements Lua's string.format, which follows C's printf.
 func stringFormat(t *Thread, args []Value) []Value {
 	format := t.StringArg(args, 0)
-	// Charge the memory budget three times the format's size, to cover the garbage left when the output buffer grows.
+	// Charge three times the format's size. When the output buffer grows, its discarded older copies also use memory.
 	t.Charge(3*len(format) + 16)
 	var out strings.Builder
 	next := 0

@@ -14,8 +14,8 @@ func NewLibrary(functions map[string]Native) *Table {
 	return t
 }
 
-// nextFunction is Lua's next function. Generic for loops compare their iterator with it to detect pairs(t) and take a
-// fast path.
+// nextFunction is the Lua standard function "next", which pairs(t) returns as its iterator. A for loop that finds this
+// iterator walks the table directly, without calling it.
 var nextFunction = NewFunction("next", baseNext)
 
 var iterateList = NewFunction("ipairs", func(t *Thread, args []Value) []Value {

@@ -175,8 +175,7 @@ func stringGsub(t *Thread, args []Value) []Value {
 	m := matcher{t: t, src: s, pat: strings.TrimPrefix(pattern, "^")}
 	var out strings.Builder
 	add := func(piece string) {
-		// Charge the memory budget three times the appended size, to cover the garbage left when the output buffer
-		// grows.
+		// Charge three times the appended size. When the buffer grows, its discarded older copies also use memory.
 		t.Charge(3 * len(piece))
 		out.WriteString(piece)
 	}

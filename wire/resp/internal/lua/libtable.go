@@ -60,8 +60,7 @@ func tableConcat(t *Thread, args []Value) []Value {
 		if !is {
 			t.Fail("invalid value (%s) at index %d in table for 'concat'", TypeName(table.Get(float64(i))), i)
 		}
-		// Charge the memory budget three times the appended size, to cover the garbage left when the output buffer
-		// grows.
+		// Charge three times the appended size. When the buffer grows, its discarded older copies also use memory.
 		t.Charge(3 * (len(s) + len(separator)))
 		out.WriteString(s)
 		if i < to {

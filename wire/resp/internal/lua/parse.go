@@ -20,7 +20,7 @@ type parser struct {
 	hasAhead bool
 	fn       *scope
 	active   []binding      // local variables in scope, including shadowed ones
-	visible  map[string]int // maps a name to its innermost binding in active
+	visible  map[string]int // maps a variable name to the index of its innermost declaration in the slice active
 	nesting  int
 	lastLine int // line number of the previous token
 }
@@ -32,11 +32,11 @@ type scope struct {
 	line  int // line on which the function begins
 	used  int // number of local variable slots in use
 	loops int
-	names []*variable // names lists the outer variables that the function captures, in the same order as proto.up.
+	names []*variable // outer variables that the function captures, in the same order as proto.up
 }
 
-// A binding is a local variable in scope, together with the function that declares it. The field hides is the index in
-// parser.active of the outer variable that this variable shadows, or 0 if there is none.
+// A binding is a local variable in scope, together with the function that declares it. If the variable shadows another,
+// the int field is the index of that other variable in parser.active. Otherwise it is 0.
 type binding struct {
 	*variable
 	owner *scope
@@ -128,7 +128,8 @@ func (p *parser) nest() {
 
 func (p *parser) leave() { p.nesting-- }
 
-// declare allocates a slot for a new local variable. The variable is not in scope until it is passed to activate.
+// declare creates a local variable and assigns it an index in the function's call frame. The variable is not in scope
+// until it is passed to parser.activate.
 func (p *parser) declare(name string) *variable {
 	v := &variable{name: name, slot: p.fn.used}
 	p.allocSlots(1)
@@ -161,7 +162,8 @@ func (p *parser) activate(vars ...*variable) {
 	}
 }
 
-// A blockStart records how many variables and slots were in use when the parser entered a block.
+// A blockStart records which local variables existed when the parser entered a Lua block, so that it can drop the
+// block's own variables at the end.
 type blockStart struct{ active, used int }
 
 func (p *parser) begin() blockStart { return blockStart{len(p.active), p.fn.used} }
@@ -189,8 +191,8 @@ func (p *parser) resolve(name string) node {
 	return &upvalue{p.capture(p.fn, b), name}
 }
 
-// capture returns the index of b, a variable of an enclosing function, among the upvalues of the function s. If b is
-// not an upvalue of s yet, capture adds it to s and to every function nested between b's function and s.
+// capture makes the outer local variable b accessible to the Lua function s, and returns b's index among the upvalues
+// (captured variables) of s. If other functions are nested between b's declaration and s, they capture b too.
 func (p *parser) capture(s *scope, b binding) int {
 	if i := slices.Index(s.names, b.variable); i >= 0 {
 		return i

@@ -9,8 +9,8 @@ const (
 	maxPatternDepth = 2000
 )
 
-// A matcher matches a Lua pattern against a string by backtracking. Each attempt costs a step, because some patterns
-// take exponential time.
+// A matcher matches a Lua pattern against a string by backtracking. Some patterns take exponential time, so each match
+// attempt counts against the program's step limit.
 type matcher struct {
 	t        *Thread
 	src, pat string
@@ -22,7 +22,9 @@ type matcher struct {
 // A captureSpan is the part of the subject string that a parenthesized group of the pattern has matched.
 type captureSpan struct {
 	from int
-	size int // size is the capture's length in bytes, or one of the negative constants unclosed and positionCapture.
+	// size is the capture's length in bytes. It is -1 (unclosed) while the capture is still open, and -2
+	// (positionCapture) for the position capture "()".
+	size int
 }
 
 const (

@@ -10,7 +10,8 @@ type SyntaxError struct{ Message string }
 
 func (e *SyntaxError) Error() string { return e.Message }
 
-// These are the token kinds that have no fixed spelling. The kind of a keyword or operator is its source text.
+// These are the kinds of token whose text varies, and the end of the input. A keyword or operator needs no constant,
+// because its text serves as its kind.
 const (
 	endToken    = "<eof>"
 	nameToken   = "<name>"

@@ -3,12 +3,13 @@ package lua
 // A Table is a Lua table. It stores the values for the keys 1, 2, 3, ... in a slice (the array part), and all other
 // entries in insertion order (the hash part).
 type Table struct {
-	list []Value // array part; its last element is never nil
+	list []Value // list holds the values for the keys 1, 2, 3, ... Its final element is never nil.
 
 	pairs   []pair
 	index   map[Value]int // maps a key to its index in pairs; nil for small tables
 	deleted int           // number of pairs whose value is nil
-	first   int           // first is the index in pairs at which iteration starts. All earlier pairs have been deleted.
+	// first is where iteration over the slice pairs starts. All elements before that index have been deleted.
+	first int
 
 	meta *Table
 	// readOnly is true if the table cannot be modified. Concurrent runs may share a read-only table.
@@ -128,8 +129,8 @@ func (t *Table) remove(key Value) {
 	}
 }
 
-// moveToList moves entries from the hash part to the array part while their integer keys directly follow the end of the
-// array. Such entries exist when keys were inserted out of order.
+// moveToList moves the entry with the key len(t.list)+1 from t.pairs to the end of t.list, and repeats until there is
+// no such entry. Such entries exist when integer keys were inserted out of order.
 func (t *Table) moveToList() {
 	for len(t.pairs) > t.deleted {
 		i := t.find(float64(len(t.list) + 1))
@@ -180,7 +181,7 @@ func (t *Table) Len() int { return len(t.list) }
 // visited first. The values -1, -2, ... are positions in the hash part.
 type cursor int
 
-// slotsBefore returns the number of table slots, including empty slots, that precede the given cursor.
+// slotsBefore returns how many elements of t.list and t.pairs precede the given cursor, including deleted ones.
 func (t *Table) slotsBefore(before cursor) int {
 	if before < 0 {
 		return len(t.list) + int(-before) - 1
@@ -214,8 +215,8 @@ func (t *Table) next(c cursor) (key, value Value, nextCursor cursor) {
 	return nil, nil, cursor(-len(t.pairs) - 1)
 }
 
-// after returns the position at which an iteration continues after key. The boolean result is false if the table cannot
-// have contained key.
+// after returns the position at which an iteration continues after key. A nil key starts the iteration. The boolean
+// result is false if key is not a valid key to continue from, because it is not in the table.
 func (t *Table) after(key Value) (cursor, bool) {
 	if key == nil {
 		return 0, true
@@ -226,8 +227,9 @@ func (t *Table) after(key Value) (cursor, bool) {
 	if i := t.find(key); i >= 0 {
 		return cursor(-i - 2), true
 	}
-	// A missing positive integer key is still valid: it may have been the last array element, and deleted during the
-	// iteration. In that case, continue with the table's non-array entries.
+	// Lua allows deleting the current key during an iteration. If that key was the final array element, the array has
+	// shrunk and the key is no longer found. So accept any missing positive integer key, and continue with the entries
+	// outside the array.
 	_, is := position(key)
 	return -1, is
 }
@@ -253,8 +255,8 @@ func (t *Thread) next(table *Table, at cursor) (key, value Value, nextCursor cur
 	return key, value, nextCursor
 }
 
-// Each is like [Table.Each], but also counts every slot of the table, even an empty one, against the program's step
-// limit.
+// Each calls f for each entry of table, as [Table.Each] does. It also charges the iteration to the program's step
+// limit, in proportion to the table's size.
 func (t *Thread) Each(table *Table, f func(key, value Value) bool) {
 	t.Spend((len(table.list) + len(table.pairs)) / longString)
 	table.Each(f)

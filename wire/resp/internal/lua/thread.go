@@ -12,8 +12,8 @@ const (
 	maxLevels = 50_000
 	// levelSize is the approximate number of bytes of goroutine stack that one nesting level uses.
 	levelSize = 256
-	// nativeLevels is how much a call from a Go library function, such as pcall, adds to the thread's nesting depth.
-	// The value limits such calls to a depth of 200, as in standard Lua.
+	// nativeLevels is how much a thread's nesting depth grows when a Go library function, such as pcall, calls back
+	// into Lua. It equals maxLevels/200, so that such calls can nest 200 deep, as in standard Lua.
 	nativeLevels = 250
 )
 
@@ -25,12 +25,12 @@ type Thread struct {
 	frames []*frame // active frames, followed by spare frames for reuse
 	depth  int      // number of active frames
 	levels int
-	// peak is the greatest depth of nested calls and expressions that the thread has reached. The Go stack for that
-	// depth is already charged to the memory budget.
+	// peak is the deepest nesting of Lua calls and expressions that the thread has reached so far. Memory for the Go
+	// stack is charged only when the thread nests deeper than peak.
 	peak int
 
 	stack *chunk
-	top   int // index of the first free slot in the current stack chunk
+	top   int // index of the first unused element of stack.values
 
 	results  []Value   // results of the most recent call
 	tailArgs []Value   // arguments of the pending tail call
@@ -58,7 +58,7 @@ type Run struct {
 type frame struct {
 	t    *Thread
 	fn   *Function
-	vars []Value // local variable slots
+	vars []Value // values of the function's local variables
 	rest []Value // variadic arguments
 	ret  []Value // return values
 	tail *Function
@@ -99,8 +99,9 @@ func (t *Thread) grow(n int) {
 	t.stack, t.top = t.stack.next, 0
 }
 
-// extend appends the values in the second slice to the slice a, and returns the combined slice. The slice a must be the
-// most recent allocation on the value stack.
+// extend returns the Lua values in a, followed by the values in the second argument. The result lives on the thread's
+// value stack. extend grows a in place if it can, so a must be the slice that was most recently allocated on that
+// stack.
 func (t *Thread) extend(a, more []Value) []Value {
 	t.Spend(len(more) / 16)
 	all := len(a) + len(more)
@@ -130,8 +131,8 @@ func (t *Thread) reset(m mark) {
 	t.depth, t.levels, t.top, t.stack, t.native, t.byNative = m.depth, m.levels, m.top, m.stack, m.native, m.byNative
 }
 
-// enter adds levels to the thread's nesting depth, and charges the memory budget for any growth of the Go stack. The
-// caller must subtract the levels afterwards.
+// enter increases the thread's nesting depth by the given amount, and charges the memory budget for any growth of the
+// Go stack. The caller must subtract the same amount from t.levels afterwards.
 func (t *Thread) enter(levels int) {
 	if t.levels += levels; t.levels <= t.peak {
 		return
@@ -258,8 +259,8 @@ func (t *Thread) Call1(v Value, args ...Value) Value {
 func (t *Thread) Protect(v Value, args ...Value) (ret []Value, err *Error) {
 	m := t.mark()
 	defer func() {
-		// Recover only from Lua errors. If t.thrown is nil, either the call has succeeded, or the panic aborts the
-		// whole program and must propagate.
+		// t.thrown is set only by a catchable Lua error. If it is nil, there is nothing to catch. Any other panic
+		// aborts the whole program, so let it propagate.
 		if t.thrown == nil {
 			return
 		}
@@ -478,7 +479,8 @@ func (e *Environment) thread() *Thread {
 	if t, is := e.idle.Get().(*Thread); is {
 		return t
 	}
-	// Give the thread its own copy of the globals table. The table's key index is never modified, so it can be shared.
+	// Give the thread its own copy of the global variables. The copy shares the map that indexes their names, because
+	// that map never changes.
 	g := *e.globals
 	g.pairs = slices.Clone(g.pairs)
 	g.pairs[e.variables].value = &g // Point the Lua variable _G at the thread's own globals table.
@@ -489,8 +491,8 @@ func (e *Environment) thread() *Thread {
 const maxIdleFrames = 32
 
 // resetForReuse clears t after its program has finished, and reports whether t may be pooled for reuse. It returns
-// false if t has grown too large or has created coroutines. variables is the number of globals, such as KEYS, that are
-// set for each run and must be cleared.
+// false if t has grown too large or has created coroutines. Its argument is the number of per-run globals, such as KEYS
+// and ARGV, that must be cleared.
 func (t *Thread) resetForReuse(variables int) bool {
 	if t.stack.next != nil || len(t.stack.values) > firstChunk || len(t.frames) > maxIdleFrames || t.coroutines != nil {
 		return false

@@ -57,8 +57,8 @@ type field struct{ key, value node }
 type variable struct {
 	name string
 	slot int
-	// captured is true if an inner function uses the variable. The variable's slot then holds a *cell instead of the
-	// value.
+	// captured is true if an inner function uses the variable. The value is then stored in a heap-allocated cell, which
+	// both functions share.
 	captured bool
 	used     bool
 }
@@ -73,10 +73,11 @@ type proto struct {
 	// a table of the variadic arguments.
 	usesRest bool
 	slots    int       // number of local variable slots
-	up       []capture // where each upvalue in Function.up comes from
-	levels   int       // maximum nesting depth, which determines the Go stack used per call
-	block    []statement
-	body     step // the function's statements, compiled to a Go closure
+	up       []capture // up describes each outer variable that the function captures.
+	// levels is the deepest nesting in the function's body. Deeper nesting needs more Go stack per call.
+	levels int
+	block  []statement
+	body   step // the function's statements, compiled to a Go closure
 }
 
 // A capture describes where a new Lua closure finds one of its upvalues (captured variables). If the field from is not

@@ -36,7 +36,8 @@ var bitLibrary = map[string]lua.Native{
 
 // bitArg rounds the numeric argument args[i] to an integer and returns its low 32 bits.
 func bitArg(t *lua.Thread, args []lua.Value, i int) uint32 {
-	// Adding shift to a float64 rounds it to an integer, and leaves that integer in the low bits of the mantissa.
+	// Adding this constant to a float64 rounds the number to an integer, and leaves that integer in the low bits of the
+	// mantissa.
 	const shift = 1<<52 + 1<<51
 	return uint32(math.Float64bits(t.NumberArg(args, i) + shift))
 }

@@ -31,8 +31,8 @@ const (
 	AllowStale
 	NoCluster
 	AllowCrossSlot
-	// Declared is set if the script has a shebang line. Such a script is refused when the store is full, unless it has
-	// the flag allow-oom or no-writes.
+	// Declared is set if the script starts with a "#!lua" line. As in Redis, such a script is refused when the store is
+	// full, unless that line lists allow-oom or no-writes.
 	Declared
 )
 

@@ -175,8 +175,8 @@ const hexDigits = "0123456789abcdef"
 const jsonEscapes = "\"\"\\\\//\bb\tt\nn\ff\rr"
 
 func (e *encoder) string(s string) {
-	// Charge the memory budget four times the string's size, to cover escape sequences and the garbage left when the
-	// output buffer grows.
+	// Charge four times the string's size. Escape sequences make it longer, and growing the output buffer leaves
+	// discarded copies in memory.
 	e.t.Charge(4 * len(s))
 	e.out = append(e.out, '"')
 	for _, c := range []byte(s) {
@@ -302,7 +302,8 @@ func jsonDecode(t *lua.Thread, args []lua.Value) []lua.Value {
 		t.ArgError(0, "expected 1 argument")
 	}
 	d := decoder{t: t, c: config(t), src: t.StringArg(args, 0)}
-	// Charge interpreter steps in proportion to the input's length, to cover the time spent skipping white space.
+	// Scanning a long input takes time even if it is all white space, so count its length against the script's step
+	// limit.
 	t.Spend(len(d.src) / 32)
 	if len(d.src) >= 2 && (d.src[0] == 0 || d.src[1] == 0) {
 		t.Fail("JSON parser does not support UTF-16 or UTF-32")
@@ -393,8 +394,7 @@ func (d *decoder) string() (s, problem string) {
 			d.t.Charge(size + 16)
 			return strings.Clone(piece), ""
 		}
-		// Charge the memory budget three times the appended size, to cover the garbage left when the output buffer
-		// grows.
+		// Charge three times the appended size. When the buffer grows, its discarded older copies also use memory.
 		d.t.Charge(3 * (size + utf8.UTFMax))
 		out = append(out, piece...)
 		if d.src[d.at] == '"' {

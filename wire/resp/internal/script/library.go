@@ -26,17 +26,17 @@ type Function struct {
 	Flags       Flags
 
 	library *Library
-	// callback is the function's Lua implementation. It is valid only during the execution of the library code that
-	// registered it.
+	// callback is the Lua function that was passed to redis.register_function. It is valid only until the Lua run that
+	// registered it has finished.
 	callback lua.Value
 }
 
 // loadTimeout is the maximum time that a library may take to register its functions.
 const loadTimeout = 500 * time.Millisecond
 
-// newLibraryEnvironments returns the two Lua environments for Redis function libraries. The environment loading is used
-// by FUNCTION LOAD, and offers only a few members of the redis table. The environment calling is used by FCALL, and
-// offers all Lua libraries.
+// newLibraryEnvironments returns the two Lua environments for Redis function libraries. The first is for FUNCTION LOAD,
+// and offers little more than redis.register_function and redis.log. The second is for FCALL, and offers all Lua
+// libraries.
 func newLibraryEnvironments(version string) (loading, calling *lua.Environment) {
 	redis := redisLibrary(version)
 	few := lua.NewLibrary(map[string]lua.Native{"register_function": registerFunction})

@@ -48,8 +48,8 @@ func (p *packer) value(v lua.Value, depth int) {
 	p.t.Charge(24)
 	switch v := v.(type) {
 	case string:
-		// Charge the memory budget three times the string's size, to cover the garbage left when the output buffer
-		// grows.
+		// Charge three times the string's size. When the output buffer grows, its discarded older copies also use
+		// memory.
 		p.t.Charge(3 * len(v))
 		switch n := len(v); {
 		case n < 32:

@@ -126,8 +126,8 @@ func (w *replyWriter) append(v lua.Value, depth int) {
 	}
 	switch v := v.(type) {
 	case string:
-		// Charge the memory budget three times the string's size, to cover the garbage left when the output buffer
-		// grows.
+		// Charge three times the string's size. When the output buffer grows, its discarded older copies also use
+		// memory.
 		w.t.Charge(3 * len(v))
 		w.bulk('$', v)
 	case bool:

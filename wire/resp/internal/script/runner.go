@@ -36,7 +36,8 @@ type Runner struct {
 	scheduler *scheduler
 
 	mu sync.Mutex
-	// longRuns holds the running scripts that have executed more than about 1,000 interpreter steps.
+	// longRuns holds the running scripts, so that they can be reported and killed. A script is added only after about
+	// 1,000 interpreter steps, so that short scripts avoid the lock.
 	longRuns map[*run]struct{}
 }
 
@@ -129,9 +130,9 @@ func (r *run) unregister() {
 	}
 }
 
-// oldest returns the script that has been running longest. If the parameter function is true, it considers FCALL
-// function calls instead of scripts. It returns nil if none has executed more than about 1,000 interpreter steps. The
-// caller must hold r.mu.
+// oldest returns the execution that has been running longest, or nil if there is none. Its boolean argument selects the
+// kind of execution: true for FCALL functions, false for EVAL scripts. An execution is only visible after about 1,000
+// interpreter steps. The caller must hold r.mu.
 func (r *Runner) oldest(function bool) (oldest *run) {
 	for one := range r.longRuns {
 		if (one.Function != "") == function && (oldest == nil || one.began.Before(oldest.began)) {
@@ -141,9 +142,9 @@ func (r *Runner) oldest(function bool) (oldest *run) {
 	return oldest
 }
 
-// Kill stops the script that has been running longest, and reports whether it found one. If the parameter function is
-// true, Kill considers FCALL function calls instead of scripts. It ignores any that have executed fewer than about
-// 1,000 interpreter steps.
+// Kill stops the execution that has been running longest, and reports whether it found one. Its boolean argument
+// selects the kind of execution: true for FCALL functions, false for EVAL scripts. An execution can only be killed
+// after about 1,000 interpreter steps.
 func (r *Runner) Kill(function bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -154,8 +155,8 @@ func (r *Runner) Kill(function bool) bool {
 	return one != nil
 }
 
-// Busy reports whether any script has been running for longer than threshold. If the parameter function is true, Busy
-// considers FCALL function calls instead of scripts.
+// Busy reports whether an execution has been running for longer than threshold. Its boolean argument selects the kind
+// of execution: true for FCALL functions, false for EVAL scripts.
 func (r *Runner) Busy(function bool, threshold time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -163,8 +164,9 @@ func (r *Runner) Busy(function bool, threshold time.Duration) bool {
 	return one != nil && time.Since(one.began) > threshold
 }
 
-// Running describes the longest-running function call: the function's name, the client's command and the elapsed time.
-// name is empty if no call has exceeded about 1,000 steps.
+// Running describes the FCALL call that has been running longest. It returns the function's name, the client's command
+// and the elapsed time. A call is only visible after about 1,000 interpreter steps. If there is no such call, name is
+// empty.
 func (r *Runner) Running() (name string, command []string, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

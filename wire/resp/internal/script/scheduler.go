@@ -5,12 +5,14 @@ import (
 	"runtime"
 )
 
-// Scripts share the CPUs through a multilevel feedback queue with two levels. Time is counted in ticks, and the
-// interpreter reports one tick per thousand steps.
+// Scripts share the CPUs through a multilevel feedback queue with two levels. Time is counted in ticks of 1,000
+// interpreter steps.
 //
-//  1. A script runs Lua code only while it holds a slot. It releases the slot while it waits for a command's result.
-//  2. A script starts on the short level. After one time slice it moves to the long level, and stays there.
-//  3. On the long level, a script goes to the back of the queue after each time slice (round robin).
+//  1. Each level has a semaphore. A script runs Lua code only while it holds the semaphore of its level. It releases
+//     the semaphore while it waits for the result of a Redis command.
+//  2. A script starts on the level for short scripts. After one time slice it moves to the level for long scripts, and
+//     stays there.
+//  3. A long script goes to the back of the queue after each time slice (round robin).
 //
 // A short script therefore waits at most one time slice per script that started before it, no matter how long the
 // earlier scripts run.
@@ -19,8 +21,9 @@ import (
 // ms.
 const ticksPerSlice = 10
 
-// A scheduler limits how many scripts use the CPUs at once. It has two FIFO semaphores: short is for scripts in their
-// first time slice, and long is for all other scripts.
+// A scheduler limits how many scripts use the CPUs at once. Its two channels are semaphores. A script that has just
+// started must acquire the channel short. Once the script has used up one time slice, it must acquire the channel long
+// instead.
 type scheduler struct {
 	short, long chan struct{}
 }

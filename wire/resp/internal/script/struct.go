@@ -27,8 +27,7 @@ const maxItem = 1 << 30
 
 func newLayout(t *lua.Thread, args []lua.Value) layout {
 	format := t.StringArg(args, 0)
-	// Charge interpreter steps in proportion to the format string's length, to cover the time spent scanning long
-	// numbers.
+	// Parsing a long format string takes time, so count its length against the script's step limit.
 	t.Spend(len(format) / 32)
 	return layout{t: t, format: format, align: 1}
 }
@@ -117,8 +116,7 @@ func structPack(t *lua.Thread, args []lua.Value) []lua.Value {
 	var out []byte
 	for arg := 1; ; {
 		item, size, padding := l.next()
-		// Charge the memory budget three times the appended size, to cover the garbage left when the output buffer
-		// grows.
+		// Charge three times the appended size. When the buffer grows, its discarded older copies also use memory.
 		t.Charge(3 * (padding + size))
 		out = append(out, make([]byte, padding)...)
 		switch item {
@@ -139,7 +137,7 @@ func structPack(t *lua.Thread, args []lua.Value) []lua.Value {
 				t.Charge(3 * size)
 			}
 			if len(s) < size {
-				// Report the position as arg+1, to match the error message of Redis's struct library.
+				// Blame the argument after the faulty one, as Redis does, so that the error messages match.
 				t.ArgError(arg+1, "string too short")
 			}
 			out = append(out, s[:size]...)
