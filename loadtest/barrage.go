@@ -28,8 +28,8 @@ type BarrageConfig struct {
 	// State selects a test of records (Redis and memcached keys) instead of sessions, using LOAD, STORE and ERASE. The
 	// other settings then apply to records, and the stores must implement [store.Records].
 	State bool
-	// Workers is the number of concurrent workers; the default is 1. Sessions is the number of sessions that each
-	// worker uses.
+	// Workers is the number of concurrent workers; the default is 1. The field Sessions is the number of cached
+	// sessions that each worker operates on.
 	Workers  int
 	Sessions int
 	// Ops is the total number of operations across all workers.
@@ -55,7 +55,8 @@ type BarrageConfig struct {
 func Servers(addresses []wire.Address) func(worker int) (Store, error) {
 	return func(worker int) (Store, error) {
 		a := addresses[worker%len(addresses)]
-		// A custom dialer skips the check of who owns a Unix socket. That is safe because the test data is not secret.
+		// With a custom dialer, the client does not check who owns a Unix socket. That is safe here, because the test
+		// data is not secret.
 		return client.At(a, client.WithDialer(a.Dial))
 	}
 }
@@ -182,7 +183,7 @@ func (b *barrage) newChecker(worker int) (*checker, error) {
 		rng: rand.New(rand.NewPCG(c.seed, uint64(worker))), sessions: make([]model, b.cfg.Sessions)}
 	for i := range w.sessions {
 		w.sessions[i].id = c.id(nil, uint64(i))
-		if b.cfg.State { // When testing records, pad each key to a random length.
+		if b.cfg.State { // Redis and memcached keys vary in length, so add random padding.
 			w.sessions[i].id = append(w.sessions[i].id, c.text[:w.rng.IntN(wire.MaxKey-idLen+1)]...)
 		}
 	}
@@ -216,8 +217,8 @@ func (w *checker) run(ctx context.Context) {
 	}
 }
 
-// eraseAll deletes the worker's records from the store, because some of them would never expire. It retries each
-// deletion for up to RequestTimeout, and gives up on all records if that time passes without a response.
+// eraseAll deletes the worker's records from the store, because some of them would never expire. It retries a deletion
+// that gets no response. If one deletion takes longer than RequestTimeout, eraseAll skips the remaining records.
 func (w *checker) eraseAll() {
 	for _, m := range w.sessions {
 		ctx, cancel := context.WithTimeout(context.Background(), w.cfg.RequestTimeout)
@@ -293,7 +294,7 @@ func (w *checker) randomizeRecordOptions(r *store.Request, m *model) {
 	}
 	r.If.If = wire.If(w.rng.IntN(4))
 	if r.If.If == wire.IfVersion {
-		// One time in four, make the condition name a wrong record version.
+		// One time in four, require a wrong record version, so that the conditional write must fail.
 		r.If.Version = m.record.Version - w.rng.Uint64N(4)/3
 	}
 	if r.Op == store.Erase {

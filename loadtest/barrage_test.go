@@ -84,7 +84,7 @@ func TestBarrageFindsWrongStores(t *testing.T) {
 	}
 }
 
-// A minTimeoutStore is a store that enforces a minimum session timeout, given by its field "to".
+// A minTimeoutStore raises every session timeout to a configured minimum.
 type minTimeoutStore struct {
 	Store
 	to time.Duration
@@ -172,7 +172,7 @@ func TestBarrageWithoutServer(t *testing.T) {
 		cfg := barrageConfig(nil)
 		cfg.Open = open(nobody)
 		_, err := RunBarrage(t.Context(), cfg)
-		if err == nil || !strings.HasPrefix(err.Error(), "connect to IP:127.0.0.1:1: ") {
+		if err == nil || !strings.HasPrefix(err.Error(), "cannot connect to IP:127.0.0.1:1: ") {
 			t.Errorf("%s: got %v, want a connection error", name, err)
 		}
 	}

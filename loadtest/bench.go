@@ -16,15 +16,18 @@ type BenchConfig struct {
 	// Addresses lists the servers. Workers are distributed across them, and fail over to the next address when their
 	// server is down.
 	Addresses []wire.Address
-	// Open, if not nil, returns the store that the given worker uses instead of Addresses. [Servers] returns a suitable
-	// function. If Mix includes operations on records, the store must implement [store.Records].
+	// Open, if not nil, returns the store to which the given worker sends requests, and Addresses is then not used.
+	// [Servers] returns a suitable function. If Mix includes LOAD, STORE or ERASE, the store must implement
+	// [store.Records].
 	//
 	// At the end of a run, each worker waits for its request in flight, but does not count it. The worker then closes
 	// its store if the store implements io.Closer.
 	Open func(worker int) (Store, error)
-	// Rate is the total number of requests per second across all workers, and requires Open. Zero means no limit.
-	// Latency is measured from the time when a request was due, even if its worker was still waiting for an earlier
-	// response. This avoids coordinated omission.
+	// Rate limits the total number of requests per second across all workers. Zero means no limit. A limit works only
+	// if the field Open is set.
+	//
+	// With a limit, latency is measured from when a request was scheduled, not from when it was sent. A slow response
+	// thus also counts against the requests that it delayed (no coordinated omission).
 	Rate float64
 	// Workers is the number of workers. Each worker has one connection at a time, with Pipeline requests in flight.
 	Workers, Pipeline int
@@ -35,8 +38,9 @@ type BenchConfig struct {
 	Mix        Mix
 	// DataMin and DataMax are the minimum and maximum size of a session's data, in bytes.
 	DataMin, DataMax int
-	// Sessions is how many entries to store before the benchmark starts. Sessions are preloaded if Mix includes GET or
-	// HAVE. Records are preloaded if Mix includes LOAD, STORE or ERASE.
+	// Sessions is how many entries to store before the benchmark starts, so that reads find data. They are stored as
+	// sessions if Mix includes GET or HAVE. They are stored as records (Redis and memcached keys) if Mix includes LOAD,
+	// STORE or ERASE.
 	Sessions int
 	// Timeout is the timeout of the sessions that ADD creates. PreloadTimeout is the timeout of preloaded sessions; by
 	// default they outlive the benchmark.
@@ -84,8 +88,8 @@ type Bench struct {
 	BenchConfig
 	up     []wire.Address // up lists the addresses that accepted a connection before the first run.
 	corpus *corpus
-	// streams counts the request streams created so far. It is used to give each stream its own range of session
-	// numbers.
+	// streams counts the request generators (type stream) created so far. The count gives each generator its own range
+	// of session numbers, so that no two add the same session.
 	streams   int
 	recorders []*recorder
 	gap       gapTracker

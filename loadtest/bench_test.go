@@ -68,7 +68,7 @@ func TestBench(t *testing.T) {
 }
 
 // TestBenchRunsRepeatedly checks that a rate-limited Bench can run several times with the same preloaded sessions. It
-// also checks that Bench.Keep keeps the requested number of sessions and removes the rest.
+// also checks that the method Bench.Keep removes all but the requested number of those sessions.
 func TestBenchRunsRepeatedly(t *testing.T) {
 	m := newMemory(t)
 	a, _ := serve(t, m, "")

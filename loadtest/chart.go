@@ -54,8 +54,8 @@ func (s scale) at(v float64) float64 {
 	return (v - s.low) / (s.high - s.low)
 }
 
-// linear returns a linear scale and its ticks. The scale runs from 0 to the argument most, rounded up. The function
-// label formats the ticks.
+// linear returns a linear chart axis and its tick marks. The axis runs from 0 to the first argument, rounded up to a
+// tick. The callback formats the label of each tick.
 func linear(most float64, label func(float64) string) (scale, []tick) {
 	step := roundUp(most / 4)
 	if step <= 0 {
@@ -84,12 +84,11 @@ func roundUp(v float64) float64 {
 	return 10 * ten
 }
 
-// roundDown returns the largest number that is at most v and is 1, 2 or 5 times a power of ten. It can use roundUp,
-// because the reciprocal of such a number has the same form.
+// roundDown returns the largest number that is at most v and is 1, 2 or 5 times a power of ten.
 func roundDown(v float64) float64 { return 1 / roundUp(1/v) }
 
-// logarithmic returns a logarithmic chart axis and its tick marks. The parameters least and most are the lowest and
-// highest latency to show, in microseconds.
+// logarithmic returns a logarithmic chart axis and its tick marks. The arguments are the lowest and highest latency to
+// show, in microseconds.
 func logarithmic(least, most float64) (scale, []tick) {
 	s := scale{low: roundDown(least), high: roundUp(most), log: true}
 	if s.high <= s.low {

@@ -33,7 +33,7 @@ func rateChart(r *Result, slices []slice) chart {
 }
 
 // overTime gives the chart a time axis and returns the axis's scale. It also highlights the longest period without a
-// successful response. If named is set, it labels that period with its length.
+// successful response. The boolean argument adds a label with that period's length.
 func (c *chart) overTime(r *Result, named bool) (x scale) {
 	c.OverTime = true
 	x, c.X = timeAxis(r.Seconds)
@@ -148,7 +148,8 @@ func distributionChart(r *Result) chart {
 		if d.Count == 0 {
 			continue
 		}
-		// Spread the count of an HDR histogram bucket evenly over the bins that the bucket overlaps.
+		// A bucket of the latency histogram may overlap several bars of the chart. Divide its count among them in
+		// proportion to the overlap.
 		from, to := at(micros(d.From)), at(micros(d.To+1))
 		for i := int(from); i < n && float64(i) < to; i++ {
 			part := min(to, float64(i+1)) - max(from, float64(i))

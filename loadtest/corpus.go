@@ -20,8 +20,8 @@ type corpus struct {
 	text     []byte
 }
 
-// newCorpus returns a corpus with a random seed, whose data sizes range from min to max bytes. It returns an error
-// unless 1 <= min <= max <= most.
+// newCorpus returns a randomly seeded generator of session IDs and data. The data sizes range from min to max bytes.
+// The last argument is the highest value allowed for max.
 func newCorpus(min, max, most int) (*corpus, error) {
 	if min < 1 || max < min || max > most {
 		return nil, fmt.Errorf("invalid data size range %d to %d: must be ascending and within 1 to %d", min, max, most)
@@ -32,7 +32,8 @@ func newCorpus(min, max, most int) (*corpus, error) {
 	_, _ = mathrand.NewChaCha8(seed).Read(c.text)
 	for i, b := range c.text {
 		if b < 3 {
-			// Avoid bytes below 3, because the protocol would read such a one-byte value as a status code.
+			// Avoid the bytes 0 to 2. They are the protocol's status codes, so one-byte session data could be mistaken
+			// for a status.
 			c.text[i] = 3
 		}
 	}

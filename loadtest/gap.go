@@ -22,7 +22,7 @@ func (g *gapTracker) start() {
 	g.last.Store(0)
 }
 
-// recordSuccess records a successful response. at is its arrival time, measured from the start of the measurement.
+// recordSuccess records a successful response that arrived at the given time since the start of the measurement.
 func (g *gapTracker) recordSuccess(at time.Duration) {
 	for {
 		last := g.last.Load()
@@ -36,7 +36,7 @@ func (g *gapTracker) recordSuccess(at time.Duration) {
 	}
 }
 
-// end finishes a measurement, and counts the time since the last successful response as a gap.
+// end finishes a measurement. The time since the latest successful response also counts as a period without responses.
 func (g *gapTracker) end() { g.recordGap(g.last.Load(), int64(time.Since(g.origin))) }
 
 func (g *gapTracker) recordGap(from, to int64) {

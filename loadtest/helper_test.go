@@ -21,8 +21,8 @@ func newMemory(t *testing.T) *store.Memory {
 	return m
 }
 
-// serve runs a server for store until the test ends or stop is called. It listens on the HOST:PORT at, or on a free
-// port if at is empty.
+// serve runs a server for store until the test ends or stop is called. The last argument is the listen address as
+// HOST:PORT, or "" for a free port.
 func serve(t *testing.T, store Store, at string) (address wire.Address, stop func()) {
 	t.Helper()
 	if at == "" {
@@ -73,8 +73,8 @@ func allOpsSucceeded(r *Result) bool {
 	return len(r.Ops) == 4 && !slices.ContainsFunc(r.Ops, func(o OpResult) bool { return o.Good == 0 })
 }
 
-// A badStore wraps a correct Store and injects the faults that its boolean fields select. Most faults affect only one
-// in b.every of the requests that they could affect.
+// A badStore wraps a correct Store and injects the faults that its boolean fields select. Most faults are intermittent:
+// they affect every nth eligible request, where n is the field every.
 type badStore struct {
 	Store
 	every int64

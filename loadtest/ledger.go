@@ -30,7 +30,7 @@ type LedgerConfig struct {
 	Timeout time.Duration
 	// RequestTimeout limits the wait for one response. The default is DefaultRequestTimeout.
 	RequestTimeout time.Duration
-	// StaleReads indicates that servers may return stale data. If it is set, Run sends no reads.
+	// StaleReads indicates that servers may return stale data. If it is set, [Ledger.Run] sends only writes.
 	StaleReads bool
 	// Seed is the random seed for the writers' choice of operations; by default it is chosen at random. It does not
 	// affect session IDs and data, which differ for every Ledger.
@@ -104,7 +104,7 @@ type Counts struct {
 	Removed      uint64 // Removed counts acknowledged REMOVEs.
 	Unknown      uint64 // Unknown counts writes that were sent but whose outcome is unknown.
 	NotSent      uint64 // NotSent counts writes that reached no server.
-	Disconnected uint64 // Disconnected counts the Unknown writes that got DISCONNECTED.
+	Disconnected uint64 // Disconnected counts the writes answered with the status DISCONNECTED. Unknown includes them.
 	Checked      uint64 // Checked counts correct responses to GETs and to duplicate ADDs.
 }
 
@@ -138,9 +138,9 @@ func (l *Ledger) Counts() Counts {
 	return l.counts
 }
 
-// LongestGap returns the longest period in which no writer received a response. Only time during calls to [Ledger.Run]
-// counts, and [Ledger.ResetGap] restarts the measurement. A period still in progress is counted only when it ends or
-// Run returns.
+// LongestGap returns the longest period in which the Ledger received no response from any server. Only time spent in
+// [Ledger.Run] is measured. An ongoing period is not included until a response arrives or Run returns.
+// [Ledger.ResetGap] resets the result.
 func (l *Ledger) LongestGap() time.Duration { return time.Duration(l.gap.longest.Load()) }
 
 // ResetGap resets the longest recorded period without a response (see LongestGap) to zero, so that the next outage can
@@ -187,8 +187,8 @@ const (
 	unknown
 )
 
-// outcomeOf returns the outcome of a request that returned err. Every protocol status except Disconnected counts as a
-// response.
+// outcomeOf classifies a request by its error. Any status from the server is a definite response, except Disconnected,
+// which means that the server does not know whether the request was executed.
 func outcomeOf(err error) outcome {
 	var status wire.Status
 	switch {

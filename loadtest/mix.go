@@ -39,7 +39,7 @@ func (m Mix) check() error {
 	case m.total() == 0:
 		return errors.New("the operation mix needs at least one operation with a weight above 0")
 	case m[wire.OpRemove] > m[wire.OpAdd]:
-		return errors.New("the weight of remove must not exceed the weight of add, which creates the sessions")
+		return errors.New("the weight of remove must not exceed the weight of add: only added sessions can be removed")
 	}
 	return nil
 }
@@ -55,8 +55,8 @@ func (m Mix) total() int {
 // reads reports whether the mix includes GET or HAVE, which need preloaded sessions.
 func (m Mix) reads() bool { return m[wire.OpGet]+m[wire.OpHave] > 0 }
 
-// state reports whether the mix includes LOAD, STORE or ERASE. These operations act on records (Redis and memcached
-// keys), which must be preloaded.
+// state reports whether the benchmark's operation mix includes LOAD, STORE or ERASE. These operations need preloaded
+// records (Redis and memcached keys).
 func (m Mix) state() bool { return m[store.Load]+m[store.Put]+m[store.Erase] > 0 }
 
 // MaxData returns the largest data size, in bytes, that every operation in the mix supports.

@@ -15,8 +15,8 @@ type model struct {
 	id       []byte
 	present  bool // present is true if the session or record existed after the last response.
 	noExpiry bool // noExpiry is true if the session or record never expires.
-	// record is the content last stored for this item. It is kept after the item is deleted. For a session, only its
-	// Value field is used.
+	// The field record holds the content that was most recently stored, even after a deletion. For a session, only
+	// record.Value is used.
 	record wire.Record
 	number uint64 // number is the sequence number of the operation that stored the item.
 	// earliestExpiry is the earliest time at which the item can expire: when its write was sent, plus its timeout.
@@ -69,8 +69,8 @@ func (w *WrongAnswer) Error() string {
 // Unwrap returns the store's error.
 func (w *WrongAnswer) Unwrap() error { return w.Err }
 
-// validResponses returns the two errors (nil for success) that a correct server can return for the request x. The first
-// applies if the session or record exists, and the second if it does not.
+// validResponses returns the two results that a correct server can give to the request in x: one if the session or
+// record exists, and one if it does not. A nil result means success.
 func (m *model) validResponses(x *exchange) (there, absent error) {
 	switch x.Op {
 	case store.Add:
@@ -91,8 +91,8 @@ func (m *model) check(x exchange) *WrongAnswer {
 	mayBeThere := m.present && (m.noExpiry || !x.sent.After(m.latestExpiry.Add(x.margin)))
 	mayBeAbsent := !m.present || !m.noExpiry && !x.received.Before(m.earliestExpiry.Add(-x.margin))
 	there, absent := m.validResponses(&x)
-	// yes is true if the response would be correct for an existing session. no is true if it would be correct for an
-	// absent session.
+	// Determine whether the response is right for an existing session (yes), and whether it is right for an absent
+	// session (no).
 	yes, no := errors.Is(x.result.Err, there), errors.Is(x.result.Err, absent)
 	switch {
 	case yes && mayBeThere:

@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A oneShot is a client that opens a connection for each request and closes it after the response, as the clients of a
-// local proxy do. After a failure, it sends the next request to the next address. It is not safe for concurrent use.
+// A oneShot is a client that opens a new connection for each request, as web servers do when they talk to dc_client.
+// After a failure, it sends the next request to the next address. It is not safe for concurrent use.
 type oneShot struct {
 	addresses []wire.Address
 	at        int // at is the index of the current address, modulo len(addresses).
@@ -24,8 +24,8 @@ type oneShot struct {
 	response  wire.Message
 }
 
-// newOneShot returns a Store that opens a new connection for each request. It connects to addresses[at%len(addresses)]
-// first.
+// newOneShot returns a Store that opens a new connection for each request. The integer argument is the index of the
+// first address to try, modulo the number of addresses.
 func newOneShot(addresses []wire.Address, at int) Store {
 	s := &oneShot{addresses: addresses, at: at, reader: wire.NewReader(nil, wire.Responses.WithState())}
 	return store.Func(s.execute)
@@ -85,8 +85,9 @@ func (s *oneShot) do(ctx context.Context, op wire.Op, payload []byte) (answer []
 	return s.response.Payload, nil
 }
 
-// clientError wraps the connection error err in the errors of package client. sentinel is client.ErrNotSent or
-// client.ErrLost. A timeout is reported as client.ErrTimeout.
+// clientError wraps the connection error err as package client would. sentinel is the error to wrap it in:
+// client.ErrNotSent or client.ErrLost. If err is a timeout, the result also matches client.ErrTimeout, which replaces
+// client.ErrLost.
 func clientError(sentinel, err error) error {
 	var timeout interface{ Timeout() bool }
 	switch {

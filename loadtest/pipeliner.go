@@ -61,7 +61,7 @@ func (w *pipeliner) run(ctx context.Context) {
 		since := w.b.elapsed()
 		w.driveSlots(ctx, conn)
 		w.mu.Lock()
-		w.ended = ctx.Err() != nil // at the end of the run, do not count requests in flight as errors
+		w.ended = ctx.Err() != nil // if the run is over, requests that Close aborts are not errors
 		w.mu.Unlock()
 		_ = conn.Close()
 		if w.b.elapsed()-since > time.Second {
@@ -71,11 +71,12 @@ func (w *pipeliner) run(ctx context.Context) {
 	}
 }
 
-// idleSlotInterval is how often a pipelining benchmark worker sends new requests to replace those that failed.
+// idleSlotInterval is how often a benchmark worker checks its pipelined requests. It then cancels requests that have
+// timed out, and sends new requests in place of failed ones.
 const idleSlotInterval = 10 * time.Millisecond
 
-// driveSlots keeps the worker's pipeline full. It periodically cancels requests that have timed out, and sends a new
-// request for each slot that has none in flight. It returns when conn is lost or ctx is done.
+// driveSlots keeps the configured number of requests in flight on conn. It periodically cancels requests that have
+// timed out, and replaces those that have failed. It returns when conn is lost or ctx is done.
 func (w *pipeliner) driveSlots(ctx context.Context, conn *client.Conn) {
 	tick := time.NewTicker(idleSlotInterval)
 	defer tick.Stop()
@@ -110,8 +111,9 @@ func (w *pipeliner) send(s *slot) {
 	s.uid, s.busy = uid, err == nil
 }
 
-// handleResponse records the response to the request of slot s, and sends the slot's next request. After a failure the
-// slot instead stays idle for up to idleSlotInterval, so that a failing server is not flooded.
+// handleResponse records the response to one pipelined request, and sends a new request in its place. After a failure
+// it sends nothing, so that a failing server is not flooded. The method driveSlots then refills the pipeline on its
+// next tick.
 func (w *pipeliner) handleResponse(s *slot, answer []byte, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// preloaders is the number of concurrent preload requests per address, or in total if BenchConfig.Open is used.
+// preloaders is how many concurrent requests per server write the test data before a benchmark. With BenchConfig.Open,
+// it is the total for all servers.
 const preloaders = 64
 
 // Session returns the ID and data of preloaded session number n. Numbers start at 0.
@@ -34,7 +35,7 @@ func (b *Bench) preload(ctx context.Context) error {
 	if timeout == 0 {
 		timeout = min(b.Duration+10*time.Minute, wire.MaxTimeout)
 	}
-	return b.forEachPreloaded(ctx, 0, "preloading", func(s Store, n int) (err error) {
+	return b.forEachPreloaded(ctx, 0, "cannot preload", func(s Store, n int) (err error) {
 		r := store.Request{Op: store.Add, Timeout: timeout}
 		r.ID, r.Data = b.Session(n)
 		add := func() error { return store.Do(ctx, s, &r).Err }
@@ -48,10 +49,10 @@ func (b *Bench) preload(ctx context.Context) error {
 	})
 }
 
-// Keep removes preloaded sessions from the servers, so that only the first ones remain. The parameter few is the number
-// of sessions to keep.
+// Keep reduces the number of preloaded sessions to the given count, by removing the highest-numbered ones from the
+// servers.
 func (b *Bench) Keep(ctx context.Context, few int) error {
-	err := b.forEachPreloaded(ctx, few, "removing", func(s Store, n int) error {
+	err := b.forEachPreloaded(ctx, few, "cannot remove", func(s Store, n int) error {
 		id, _ := b.Session(n)
 		return retryOnce(wire.NotOK, func() error { return s.Remove(ctx, id) })
 	})
@@ -59,8 +60,8 @@ func (b *Bench) Keep(ctx context.Context, few int) error {
 	return err
 }
 
-// forEachPreloaded calls the function do concurrently for each preloaded session whose number is in [from, b.Sessions).
-// It stops at the first error. The string what names the activity in the error message.
+// forEachPreloaded calls the callback concurrently for each preloaded session, from the given session number up to
+// b.Sessions-1. It stops at the first error, and prefixes that error with the string argument.
 func (b *Bench) forEachPreloaded(ctx context.Context, from int, what string, do func(s Store, n int) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -89,8 +90,8 @@ func (b *Bench) forEachPreloaded(ctx context.Context, from int, what string, do 
 	return context.Cause(ctx)
 }
 
-// A preloadStore is a Store that is filled with sessions before a benchmark, together with its address for error
-// messages.
+// A preloadStore is a Store through which test data is written before a benchmark. It also holds the server's address,
+// for error messages.
 type preloadStore struct {
 	Store
 	at string
@@ -119,8 +120,9 @@ func (b *Bench) preloadStores() (stores []preloadStore, err error) {
 	return stores, nil
 }
 
-// retryOnce calls ask, and calls it a second time if the outcome of the first request is unknown. done is the status
-// that shows that the first request was executed after all. If the retry returns that status, retryOnce returns nil.
+// retryOnce calls ask, and calls it again if the outcome of the first request is unknown. The first request may have
+// been executed after all, and the retry then fails with a known status, such as "not found" for a removal. The
+// parameter done is that status, which retryOnce treats as success.
 func retryOnce(done wire.Status, ask func() error) error {
 	err := ask()
 	if errors.Is(err, wire.Disconnected) || errors.Is(err, client.ErrLost) || errors.Is(err, client.ErrTimeout) {

@@ -87,7 +87,7 @@ func (r *recorder) connError(what string) {
 type series struct {
 	recorders []*recorder
 	merged    *hdrhistogram.Histogram
-	recent    *hdrhistogram.Histogram // recent holds the latencies since the last call of live.
+	recent    *hdrhistogram.Histogram // latencies recorded since the previous progress report
 	bad       uint64                  // bad counts all errors so far.
 	points    []Point
 }
@@ -97,8 +97,8 @@ func newSeries(recorders []*recorder) *series {
 		recent: hdrhistogram.New(minLatency, maxLatency, 2)}
 }
 
-// addPoint appends one sample to the time series. The sample covers the responses recorded since the previous sample.
-// The parameter at is the total running time of the benchmark.
+// addPoint appends a point to the benchmark's time series, which covers the responses since the previous point. The
+// argument is the time since the benchmark started.
 func (s *series) addPoint(at time.Duration) {
 	s.merged.Reset()
 	var bad uint64
@@ -119,8 +119,8 @@ func (s *series) addPoint(at time.Duration) {
 	s.points = append(s.points, p)
 }
 
-// live returns the benchmark statistics recorded since live was last called. The parameter at is the total running time
-// of the benchmark, and the parameter since is the time elapsed after that last call.
+// live returns the statistics for a progress report, which cover the period since the previous report. The first
+// argument is the time since the benchmark started. The second is the length of the period.
 func (s *series) live(at, since time.Duration) Live {
 	l := Live{At: at, Rate: float64(s.recent.TotalCount()) / since.Seconds(), Errors: s.bad}
 	if s.recent.TotalCount() > 0 {

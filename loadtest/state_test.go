@@ -13,9 +13,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// stateConfig returns a configuration for a randomized test of the records (Redis and memcached keys) in m. Each STORE
-// sleeps for 10 ms, so that fake time advances. Every request goes to the callback change, which executes it by calling
-// do, and may alter the request or its result.
+// stateConfig configures RunBarrage to test records (Redis and memcached keys) in m. Each STORE sleeps for 10 ms, so
+// that the fake clock advances. The callback intercepts every request: it calls do to execute the request, and may
+// alter the request or the result.
 func stateConfig(m *store.Memory, change func(r *store.Request, do func() store.Result) store.Result) BarrageConfig {
 	cfg := barrageConfig(store.Func(func(ctx context.Context, r *store.Request) store.Result {
 		if r.Op == store.Put {

@@ -49,8 +49,8 @@ func closeStore(s Store) {
 	}
 }
 
-// run sends requests until ctx is done. It waits for the request in flight to finish, so that the servers are idle when
-// the next benchmark starts.
+// run sends requests until ctx is done. It then waits for the request in flight to finish, so that the servers are idle
+// when the next benchmark starts.
 func (w *storeWorker) run(ctx context.Context) {
 	defer closeStore(w.store)
 	var wait backoff

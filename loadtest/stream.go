@@ -55,7 +55,7 @@ func (s *stream) pick() {
 	s.sent = s.b.elapsed()
 }
 
-// request returns the request that pick has chosen. The result is valid until the next call.
+// request returns the request that the latest call of s.pick chose. The result is valid until request is called again.
 func (s *stream) request() *store.Request {
 	c := s.b.corpus
 	s.req = store.Request{Op: store.Op(s.op.Index()), ID: c.id(s.id[:0], s.session), Data: c.data(s.session),
@@ -84,7 +84,7 @@ func (s *stream) recordResponse(answer []byte, err error) bool {
 }
 
 // recordResult adds the outcome of the current request to the benchmark statistics, and reports whether the request
-// succeeded. "Not found" counts as a success. The parameter at is when the request finished, measured from the start of
+// succeeded. "Not found" counts as a success. The first argument is the request's completion time since the start of
 // the benchmark.
 func (s *stream) recordResult(at time.Duration, err error) bool {
 	missed := err == wire.NotOK && s.op != wire.OpAdd
@@ -111,7 +111,7 @@ func (s *stream) check(r *store.Result) error {
 	return r.Err
 }
 
-// errorKind returns the name under which err is counted in Result.Errors.
+// errorKind returns a short description of err, which serves as its key in the map Result.Errors.
 func errorKind(err error) string {
 	var status wire.Status
 	switch {

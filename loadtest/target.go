@@ -39,7 +39,7 @@ func reachableAddresses(ctx context.Context, addresses []wire.Address) (up []wir
 			_ = nc.Close()
 			up = append(up, a)
 		default:
-			errs = append(errs, fmt.Errorf("connect to %s: %w", a, err))
+			errs = append(errs, fmt.Errorf("cannot connect to %s: %w", a, err))
 		}
 	}
 	if len(up) == 0 {

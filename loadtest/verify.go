@@ -75,9 +75,9 @@ func (l *Ledger) Verify(ctx context.Context, address wire.Address) error {
 	case int(done) == len(v.entries):
 		return nil
 	case v.last == nil:
-		return fmt.Errorf("only %d of %d sessions were verified at %s: %w", done, len(v.entries), address, ctx.Err())
+		return fmt.Errorf("only %d of %d sessions were read from %s: %w", done, len(v.entries), address, ctx.Err())
 	}
-	return fmt.Errorf("only %d of %d sessions were verified at %s: %w; last error: %w",
+	return fmt.Errorf("only %d of %d sessions were read from %s: %w; the latest request failed with: %w",
 		done, len(v.entries), address, ctx.Err(), v.last)
 }
 

@@ -47,10 +47,10 @@ type writer struct {
 	*Ledger
 	stop    context.CancelFunc
 	clients []*client.Client
-	at      int // at selects the client in use: clients[at%len(clients)].
+	at      int // index of the client in use, modulo len(clients)
 	rng     *rand.Rand
 	present []int // present holds the numbers of this writer's sessions that exist.
-	gone    []int // gone holds the numbers of up to maxGone sessions that this writer has removed.
+	gone    []int // gone identifies, by number, up to maxGone sessions that this writer has removed.
 	wait    backoff
 }
 
@@ -183,8 +183,8 @@ func (w *writer) get(ctx context.Context) {
 	w.count(func(c *Counts) { c.Checked++ })
 }
 
-// wrongGet checks data and err, the response to a GET of session number n, against the session's ledger entry e. It
-// returns a description of the mismatch, or "" if the response is correct.
+// wrongGet checks the response (data and err) to a GET of session number n. The entry e holds the session's expected
+// state. wrongGet describes the mismatch, or returns "" if the response is correct.
 func (l *Ledger) wrongGet(n int, e entry, data []byte, err error) string {
 	there := err == nil
 	switch {
@@ -206,8 +206,8 @@ func (l *Ledger) wrongGet(n int, e entry, data []byte, err error) string {
 	return ""
 }
 
-// call sends the operation op for session number n to the current server. If there is no response, call backs off, and
-// the next request goes to the next server.
+// call sends the operation op for session number n to the current server. If there is no response, it pauses
+// and switches to the next server for the following request.
 func (w *writer) call(ctx context.Context, op wire.Op, n int) ([]byte, error) {
 	id, data := w.corpus.id(nil, uint64(n)), w.corpus.data(uint64(n))
 	data, err := request(ctx, w.clients[w.at%len(w.clients)], op, id, data, w.cfg.Timeout)

@@ -248,8 +248,8 @@ func TestInterruptedBench(t *testing.T) {
 	}
 }
 
-// An interruptingStore is a store that lets a test interrupt a benchmark. Once the store holds at least 100 sessions,
-// every Add calls the function in the field enough.
+// An interruptingStore lets a test interrupt a benchmark at a known point. Once the store holds 100 sessions, every Add
+// first runs the test's callback.
 type interruptingStore struct {
 	*store.Memory
 	enough func()
@@ -357,7 +357,7 @@ func TestEnvironmentOfTheOtherMode(t *testing.T) {
 	t.Setenv("DC_TEST_MIX", "add=1")
 	for _, args := range [][]string{nil, {"-bench"}} {
 		if status, _, errs := dcTest(t.Context(), args...); status != 1 ||
-			!strings.HasPrefix(errs, "dc_test: connect to ") {
+			!strings.HasPrefix(errs, "dc_test: cannot connect to ") {
 			t.Errorf("%q: status %d\n%s", args, status, errs)
 		}
 	}
@@ -366,7 +366,7 @@ func TestEnvironmentOfTheOtherMode(t *testing.T) {
 func TestUnreachableServer(t *testing.T) {
 	for _, more := range []string{"-persistent", "-persistent=false", "-bench"} {
 		status, _, errs := dcTest(t.Context(), "-connect", "UNIX:/nobody/listens", more)
-		if status != 1 || !strings.HasPrefix(errs, "dc_test: connect to UNIX:/nobody/listens: ") {
+		if status != 1 || !strings.HasPrefix(errs, "dc_test: cannot connect to UNIX:/nobody/listens: ") {
 			t.Errorf("%s: status %d\n%s", more, status, errs)
 		}
 	}

@@ -29,8 +29,9 @@ func init() { caddy.RegisterModule(new(TicketKeys)) }
 
 // TicketKeys is a Caddy module that provides TLS session ticket keys from a distcache cluster.
 type TicketKeys struct {
-	// Cache is the address of dc_client or dc_server. The default is UNIX:/run/distcache/scache. A dc_client that runs
-	// with -private-tickets, as it does in the packaged configuration, refuses to serve the keys.
+	// Cache is the address of the dc_client or dc_server that supplies the ticket keys. The default is
+	// UNIX:/run/distcache/scache. A dc_client must run without -private-tickets, which makes it refuse to serve the
+	// keys. The packaged configuration sets that option.
 	Cache string `json:"cache,omitempty"`
 	// Set is the name of the key set, as given to "dc_admin tickets create".
 	Set string `json:"set"`
@@ -79,8 +80,9 @@ type sharedKeys struct {
 // Destruct implements [caddy.Destructor].
 func (f *sharedKeys) Destruct() error { return errors.Join(f.Close(), f.cache.Close()) }
 
-// sets holds the TLS session ticket key sets in use, and keeps them across Caddy configuration reloads. A reload
-// therefore works while the cluster is unreachable. The keys also keep rotating if Caddy rejects the new configuration.
+// sets holds the TLS session ticket keys in use, so that they survive a reload of Caddy's configuration. A reload
+// therefore succeeds even while the cluster is unreachable. If Caddy rejects the new configuration, the old one keeps
+// receiving new keys.
 var sets = caddy.NewUsagePool()
 
 func (t *TicketKeys) name() string { return t.Set + " " + t.Cache }

@@ -43,8 +43,8 @@ func newBench(o *options, entrants []entrant, dir string, logf func(string, ...a
 	return &bench{o: o, entrants: entrants, dir: dir, logf: logf, strace: findStrace()}
 }
 
-// run executes all rounds and then counts fsync calls. If a contestant fails in a round, run logs the failure,
-// continues, and returns an error at the end.
+// run executes all rounds of the benchmark, and then counts fsync calls. If one server configuration fails in a round,
+// run logs the failure and continues. It then returns an error at the end.
 func (b *bench) run(ctx context.Context) error {
 	if b.o.fronts {
 		b.noSyncs = "not counted with -fronts"
@@ -83,8 +83,8 @@ func (b *bench) fail(format string, args ...any) {
 	b.logf("%s", what)
 }
 
-// runEntrant starts the servers of e and runs the workloads against them in order. If strace is not empty, the servers
-// run under the strace binary at that path.
+// runEntrant benchmarks one server configuration, e. It starts the servers and runs the workloads against them in
+// order. If the parameter strace is not empty, it is the path of the strace binary to run the servers under.
 func (b *bench) runEntrant(ctx context.Context, round int, e entrant, workloads []workload,
 	strace string) (done samples, err error) {
 	dir := filepath.Join(b.dir, e.name)
@@ -118,8 +118,8 @@ func (b *bench) runEntrant(ctx context.Context, round int, e entrant, workloads 
 	return done, nil
 }
 
-// runWorkload measures workload w against the running servers of t. If this is t's first workload with w's session
-// size, it preloads sessions first.
+// runWorkload measures workload w against the running servers of t. The first time that t is used with a given session
+// size, it creates a load generator and preloads any sessions that reads need.
 func (b *bench) runWorkload(ctx context.Context, t *participant, w workload) (*measurement, error) {
 	if t.loads[w.size] == nil {
 		reads := func(other workload) bool { return other.size == w.size && other.reads() }
@@ -139,8 +139,8 @@ func errorNote(t errorCounts) string {
 	return fmt.Sprintf(", %d ERRORS", t.total())
 }
 
-// load creates a load generator for sessions of the given size in bytes. If reads is true, it preloads sessions into
-// the servers of f.
+// load creates a load generator for cached sessions of the given size in bytes. The boolean argument is true if a
+// workload will read sessions; load then first stores some in the servers of f.
 func (b *bench) load(ctx context.Context, f *serverGroup, size int, reads bool) (*loadtest.Bench, error) {
 	clients, err := f.connect(preloaders)
 	if err != nil {
@@ -165,8 +165,8 @@ type measurement struct {
 	usageErr error  // the reason why the resource usage is unknown
 }
 
-// measure warms up and then measures workload w against the servers of f. It reads the resource usage before and after
-// the measured period.
+// measure runs workload w against the servers in f twice: first to warm up, and then to measure. It also records the
+// resources that the second run uses.
 func (b *bench) measure(ctx context.Context, f *serverGroup, w workload, lb *loadtest.Bench) (*measurement, error) {
 	clients, err := f.connect(w.workers)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/loadtest"
 )
 
-// nodes is the number of servers in a clustered contestant.
+// nodes is the number of servers in each benchmarked cluster.
 const nodes = 3
 
 const (
@@ -21,7 +21,7 @@ const (
 // idLen is the length in bytes of the session IDs that package loadtest generates. It matches a TLS session ID.
 const idLen = 32
 
-// sessionTimeout is the TTL of stored sessions, on servers that are given a TTL.
+// sessionTimeout is the TTL of the benchmark's sessions, for the protocols in which the benchmark sets a TTL.
 const sessionTimeout = time.Hour
 
 // A kind describes one server configuration that can be benchmarked.
@@ -34,8 +34,8 @@ type kind struct {
 	new     func(program, dir string) (contestant, error)
 	// comparedWith names the other server configurations that the report compares with this configuration.
 	comparedWith []string
-	fronts       bool // whether this server configuration is benchmarked in -fronts mode
-	// group, if not empty, names a set of server processes that all configurations with the same group share.
+	fronts       bool // whether the flag -fronts (compare the Redis and memcached protocols) selects this configuration
+	// Configurations with the same nonempty group share one set of server processes.
 	group  string
 	speaks protocol // the protocol that workers use to talk to dc_server
 }
@@ -78,8 +78,8 @@ var kinds = []kind{
 		"reads from the master", program: "redis-server", debian: "redis-server", version: "--version", new: newRedis},
 }
 
-// competes reports whether the server configuration k is benchmarked, given the value of the -fronts flag. etcd is
-// benchmarked with and without the flag.
+// competes reports whether the server configuration k takes part in the benchmark. The argument is the value of the
+// flag -fronts, which selects one of two sets of configurations. etcd is in both sets.
 func (k kind) competes(fronts bool) bool { return k.fronts == fronts || k.name == "etcd" }
 
 // ours reports whether k is a configuration of distcache.
@@ -94,8 +94,8 @@ type contestant struct {
 	ready func(ctx context.Context) error
 	// connect opens the connections for the given number of workers, in node order.
 	connect func(workers int) ([]client, error)
-	// addresses maps the dc_server flag of each protocol to the servers' addresses for that protocol. It is nil if the
-	// servers can be reached only through connect.
+	// addresses lists the servers' addresses by protocol. The key is the dc_server flag that enables the protocol. The
+	// map is nil if only the connect function can reach the servers.
 	addresses map[string][]string
 }
 
@@ -155,11 +155,11 @@ func (c *contestant) askAll(ctx context.Context) error {
 type worker struct {
 	clients []client
 	at      int // index of the next client to use, modulo len(clients)
-	step    int // step is added to the client index after each request: 1 for round-robin, or 0 to stick to one client.
+	step    int // 1 to rotate through the clients on each request, or 0 to always use the same client
 }
 
-// workersOf returns a function that creates the workers that share clients. If there are fewer workers than nodes, each
-// worker uses the clients round-robin.
+// workersOf returns a function that creates the benchmark's workers and assigns a client connection to each. If there
+// are fewer workers than nodes, each worker rotates through all the clients, so that every node gets requests.
 func workersOf(clients []client, workers int) func(int) (loadtest.Store, error) {
 	step := 0
 	if workers < nodes {
@@ -193,6 +193,6 @@ func (c *worker) Have(context.Context, []byte) error { return errors.ErrUnsuppor
 
 // These errors indicate an incorrect response from a server.
 var (
-	errMissing = errors.New("stored session not found")
-	errExists  = errors.New("new session already exists")
+	errMissing = errors.New("the server cannot find a session that it stored")
+	errExists  = errors.New("the server reports that a new session already exists")
 )

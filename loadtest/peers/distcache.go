@@ -12,8 +12,8 @@ import (
 // distcacheConns is the number of connections per dc_server node. All workers share them.
 const distcacheConns = 1
 
-// newDistcache returns a constructor for a dc_server cluster with the given Raft log backend. The session limit is
-// disabled, because the other contestants have none.
+// newDistcache returns a function that configures a dc_server cluster with the given Raft log backend. It disables the
+// limit on cached sessions, because the other benchmarked servers have none.
 func newDistcache(log string) func(program, dir string) (contestant, error) {
 	return func(program, dir string) (c contestant, err error) {
 		cfg := procs.Config{Program: []string{program}, Dir: dir}

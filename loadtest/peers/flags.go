@@ -139,7 +139,8 @@ func (o *options) adds() []workload {
 	return slices.DeleteFunc(slices.Clone(o.workloads), workload.reads)
 }
 
-// estimate returns the approximate duration of the whole benchmark for the given number of contestants.
+// estimate returns the approximate duration of the whole benchmark, given the number of server configurations to
+// measure.
 func (o *options) estimate(entrants int) time.Duration {
 	const startAndStop = 5 * time.Second
 	perWorkload := o.duration + o.duration/warmUpDivisor

@@ -36,8 +36,8 @@ func newNodes(count int, flags ...string) func(program, dir string) (contestant,
 	}
 }
 
-// newStandalone returns a constructor for a single third-party server that speaks protocol p. command returns the
-// server's arguments for a port and a data directory.
+// newStandalone returns a function that configures one third-party server for the benchmark. The server speaks protocol
+// p. The callback returns the server's arguments, given a port and a data directory.
 func newStandalone(p protocol, command func(port, dir string) []string) func(program, dir string) (contestant, error) {
 	return func(program, dir string) (c contestant, err error) {
 		free, err := procs.FreeAddresses(1)
@@ -67,8 +67,8 @@ func redisFlags(more ...string) func(port, dir string) []string {
 	}
 }
 
-// runInterleaved runs the benchmark in -fronts mode. All servers stay up, and the contestants take short turns at each
-// workload, so that background noise affects them equally.
+// runInterleaved runs the benchmark that the flag -fronts selects. It keeps all servers running and measures them in
+// short alternating periods, so that background load on the machine affects them equally.
 func (b *bench) runInterleaved(ctx context.Context) error {
 	farms := make(map[string]*serverGroup)
 	defer func() {
@@ -115,7 +115,7 @@ func (b *bench) runInterleaved(ctx context.Context) error {
 	return nil
 }
 
-// A participant is a running contestant together with its load generators, keyed by session size.
+// A participant is a group of running servers under benchmark, with one load generator for each session size.
 type participant struct {
 	*serverGroup
 	loads map[int]*loadtest.Bench

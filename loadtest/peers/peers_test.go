@@ -70,8 +70,8 @@ func TestEndToEnd(t *testing.T) {
 	}
 }
 
-// figureRows returns the report's table rows for the named contestant, split into fields. The first field after the
-// name is the request rate. The disk column may have no value, because a container's file system need not be on a disk.
+// figureRows returns the rows of the benchmark report that begin with the given server name, each split into columns.
+// It accepts a row without the column for disk writes, which cannot be measured in some containers.
 func figureRows(report, name string) (rows [][]string) {
 	for line := range strings.Lines(report) {
 		if fields := strings.Fields(line); len(fields) >= 8 && fields[0] == name {
@@ -103,7 +103,7 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-// A cancelWriter is a buffer that calls cancel when a write contains the string at.
+// A cancelWriter is a buffer that calls a cancel function as soon as a given string is written to it.
 type cancelWriter struct {
 	bytes.Buffer
 	at     string

@@ -29,7 +29,8 @@ type protocol struct {
 // keeps comparisons fair.
 type plain struct {
 	protocol
-	mu   sync.Mutex // mu serializes requests, because workers share connections if there are fewer workers than nodes.
+	// mu allows only one request at a time, because several benchmark workers may share this connection.
+	mu   sync.Mutex
 	conn net.Conn
 	in   *bufio.Reader
 	out  []byte

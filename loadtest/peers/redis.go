@@ -62,9 +62,9 @@ func newRedisClient(master string, connections int) *redis.Client {
 	})
 }
 
-// connectRedis returns a single client for the master. Concurrent reads are pipelined, which triples their throughput.
-// Writes are not pipelined: each pipeline would wait for the previous one's fsync, whereas Redis uses one fsync for all
-// writes that arrive on separate connections.
+// connectRedis returns one client of the Redis master, for all workers to share. The client pipelines concurrent reads,
+// which triples their throughput. It sends writes on separate connections instead, so that Redis can cover them with
+// one fsync. Pipelines of writes would each wait for the previous pipeline's fsync.
 func connectRedis(master string, workers int) ([]client, error) {
 	c := redisClient{Client: newRedisClient(master, workers)}
 	c.reads = c.Client

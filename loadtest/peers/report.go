@@ -70,8 +70,8 @@ func rate(f metrics) float64 { return f.rate }
 func p50(f metrics) float64  { return f.p50 }
 func p99(f metrics) float64  { return f.p99 }
 
-// compared returns the report section with the ratios between contestants. The section is empty if there is nothing to
-// compare.
+// compared returns the report section that shows distcache's throughput and latency relative to the other servers. The
+// section is empty if there is nothing to compare.
 func (r *report) compared() block {
 	t := [][]string{{"", "ours", "theirs", "rate", "p50", "p99"}}
 	for _, w := range r.options.workloads {

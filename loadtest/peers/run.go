@@ -56,8 +56,9 @@ type entrant struct {
 	path string // path of the server binary
 }
 
-// findPrograms locates the server binary for each configuration in list, and logs which binaries are missing. It
-// returns nil if third-party servers were requested and none is installed. It returns an error if dc_server is missing.
+// findPrograms locates the server binary for each configuration in list. It logs and skips third-party servers that are
+// not installed. If all of the requested third-party servers are missing, there is nothing to compare and it returns
+// nil. A missing dc_server is an error.
 func findPrograms(list []kind, find func(string) (string, error), logf func(string, ...any)) ([]entrant, error) {
 	var entrants []entrant
 	var missing error // set if dc_server is not found

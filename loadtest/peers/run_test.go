@@ -58,8 +58,8 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// TestFindPrograms checks that servers that are not installed are skipped with a message, and that no entrants are
-// returned if nothing is left to compare distcache with.
+// TestFindPrograms checks that servers that are not installed are skipped with a message. If all the requested
+// third-party servers are missing, findPrograms must return an empty list.
 func TestFindPrograms(t *testing.T) {
 	for _, c := range []struct{ only, installed, want, said string }{
 		{"", "etcd redis-server", "bolt wal etcd redis", ""},

@@ -88,9 +88,9 @@ func (list samples) spread(figure func(metrics) float64) spread {
 	return newSpread(values)
 }
 
-// ratio compares two contestants on one metric. For each round, it divides the first contestant's value by the second
-// contestant's value. It returns the median, minimum and maximum of these ratios. The function argument selects the
-// metric.
+// ratio compares two benchmarked servers, given by name, on the metric that the function figure selects. For each
+// benchmark round, it divides the first server's value by the second server's. It returns the median, minimum and
+// maximum of these ratios.
 func (list samples) ratio(over, under string, w workload, figure func(metrics) float64) spread {
 	var values []float64
 	for _, a := range list.of(over, w) {

@@ -64,16 +64,16 @@ func (c *peerClient) roundTrip(op wire.Op, payload []byte) (byte, string) {
 	return c.receive()
 }
 
-// These constants duplicate values from the encoding in package raftstore. Two are kinds of Raft log operations, and
-// the third is the read mode that returns the stored data.
+// These constants are copied from package raftstore. remove and openSession are kinds of Raft log operations. asksData
+// marks a read request that wants the stored data returned.
 const (
 	remove      = 2
 	openSession = 3
 	asksData    = 2
 )
 
-// encodeOperation encodes an operation in the format of the Raft log: its kind, the client session, the request
-// counter, the size of the deduplication window, and the ID of the cache entry.
+// encodeOperation encodes an operation in the format of the Raft log. The arguments session, counter and window are the
+// fields that let a node recognize a retried write. id is the key of the cache entry.
 func encodeOperation(kind byte, session, counter uint64, window uint32, id string) []byte {
 	b := binary.BigEndian.AppendUint64([]byte{kind}, session)
 	b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, counter), window)
@@ -118,8 +118,9 @@ func TestNonMemberRequests(t *testing.T) {
 	}
 }
 
-// TestInventedSessions checks that writes under made-up client sessions are not applied and do not exhaust memory,
-// however large a deduplication window they announce.
+// TestInventedSessions checks that a node neither applies nor runs out of memory on writes with made-up client session
+// IDs. (A client session lets the cluster detect retried writes.) This must hold however many request IDs a write asks
+// the node to remember.
 func TestInventedSessions(t *testing.T) {
 	expectUnharmed(t, 300<<20)
 	leader, _ := cluster.findLeader(t)
@@ -181,7 +182,7 @@ func TestForgedJoins(t *testing.T) {
 	for i := range scaled(180) {
 		m := rogueNode{t, "n9", fmt.Sprintf("n9/%08x", i)}
 		if i%2 == 0 {
-			// Send every second request under the name of an existing member, because such a name is allowed to join.
+			// Send every second join request under the name of an existing member. Such a name is allowed to join.
 			m = rogueNode{t, others[0].Name, fmt.Sprintf("%s/%08x", others[0].Name, i)}
 		}
 		c := m.dialPeerRPC(leader)

@@ -195,7 +195,7 @@ func TestHugeSnapshot(t *testing.T) {
 	for _, victim := range victims {
 		attackUntilLogged(t, victim, func() {
 			c := m.dialRaft(victim)
-			// Announce 2^62 bytes, more than any disk holds.
+			// Announce a snapshot of 2^62 bytes, more than any disk holds.
 			b := append(m.request(2), "\xa4Size\xcf\x40\x00\x00\x00\x00\x00\x00\x00"...)
 			if _, err := c.Write(b); err != nil {
 				t.Fatal(err)

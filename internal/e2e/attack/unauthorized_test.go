@@ -18,8 +18,8 @@ func unverifiedTLS(s *tlsconf.Source) *tls.Config {
 
 func lengthPrefixed(s string) string { return string(rune(len(s))) + s }
 
-// encodePeerRequest returns a connection header followed by one node-to-node request. The header names from as the
-// sender and leaves the recipient empty, which matches any node.
+// encodePeerRequest returns a connection header followed by one node-to-node request. The first argument is the
+// sender's ID for the header. The recipient's ID is left empty, which every node accepts.
 func encodePeerRequest(from string, op wire.Op, payload string) []byte {
 	return wire.AppendMessage([]byte("p"+lengthPrefixed(from)+lengthPrefixed("")),
 		&wire.Message{Op: op, Payload: []byte(payload)})

@@ -100,7 +100,7 @@ func (c *contents) add(ctx context.Context, to store.Store, name string, idSize,
 	return checkStatus("ADD "+name, to.Add(ctx, id(name, idSize), value, week))
 }
 
-// addInitialSessions stores three sessions. TestRecord later backs them up, flushes them and restores them.
+// addInitialSessions stores three sessions, which TestRecord later uses to exercise backup and restore.
 func (c *contents) addInitialSessions(ctx context.Context, to store.Records) error {
 	for i := range 3 {
 		if err := c.add(ctx, to, fmt.Sprintf("r%d", i), 32, 100); err != nil {
@@ -110,8 +110,8 @@ func (c *contents) addInitialSessions(ctx context.Context, to store.Records) err
 	return nil
 }
 
-// fill writes test data to the store with every kind of request, and with every data size that is stored differently.
-// It records the expected contents of the store in c.
+// fill writes test data to the store, using every kind of request and a range of data sizes that covers each storage
+// layout. It notes in c what the store must contain afterward.
 func (c *contents) fill(ctx context.Context, to store.Records) error {
 	sizes := [][2]int{ // sizes of the ID and of the data, in bytes
 		{32, 1}, {32, 160}, {32, 200}, {16, 2000}, {64, 2048}, {1, 2049}, {32, 5000}, {32, wire.MaxAddData},

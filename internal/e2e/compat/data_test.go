@@ -96,8 +96,8 @@ func TestDataDirectories(t *testing.T) {
 	})
 }
 
-// TestClusters checks that a cluster recorded by an earlier release starts at new addresses and serves its data on
-// every node, including n3, which lacks the end of the Raft log.
+// TestClusters checks that the current code can start a three-node cluster from files that an earlier release wrote.
+// The nodes get new addresses. Every node must serve all the data, even the node that had missed the last writes.
 func TestClusters(t *testing.T) {
 	t.Parallel()
 	forEachArchive(t, "three-", func(t *testing.T, archive string) {
@@ -152,8 +152,9 @@ func TestBackups(t *testing.T) {
 		testutil.OK(t, err)
 		_, err = s.Restore(t.Context(), backup, false)
 		testutil.OK(t, err)
-		// Do not check restored sessions if they are encrypted. They were recorded with a clock far in the future, so
-		// their encryption keys belong to time periods that the real clock has not reached.
+		// Skip the sessions of an encrypted backup. Each encryption key is valid for one period of time, and the test
+		// data was written with the clock set to the year 2100. The keys for those sessions are therefore not valid
+		// yet.
 		if n.Seal != "" {
 			n.held.Sessions = nil
 		}

@@ -94,8 +94,8 @@ func sourceOf(t *testing.T, commit string) (dir string) {
 func build(t *testing.T, source, version string, flags ...string) (bin string) {
 	t.Helper()
 	bin = t.TempDir()
-	// Set the version variable under both import paths that package config has had, because the first two releases use
-	// a different path. The linker ignores the variable that does not exist.
+	// The variable that holds the version has a different import path in the first two releases. Set both variables;
+	// the linker ignores the one that does not exist.
 	ldflags := fmt.Sprintf("-w -X %[1]s/internal/app/config.release=%[2]s -X %[1]s/internal/config.release=%[2]s",
 		module, version)
 	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-o", bin + "/", "-ldflags", ldflags}, flags...)

@@ -14,9 +14,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// keyspace describes the recorded data that was introduced after the first release: Redis keys of every type in several
-// databases, Redis functions, and TLS ticket keys. The recorded release writes this data itself, so that the archives
-// use its encodings.
+// keyspace describes the part of the compatibility test data that the first release did not support: Redis keys of
+// every type in several databases, Redis functions, and TLS ticket keys.
 type keyspace struct {
 	// Records is the number of store entries that hold the Redis keys, Redis functions and ticket keys.
 	Records int     `json:"records"`
@@ -36,8 +35,8 @@ const ticketSet = "web"
 const library = `#!lua name=recorded
 redis.register_function('field', function(keys, args) return redis.call('HGET', keys[1], args[1]) end)`
 
-// keyspaceWrites returns the Redis commands that create the recorded Redis data. Together they cover every kind of
-// change that a transaction can commit.
+// keyspaceWrites returns the Redis commands that create the compatibility test data. They exercise every kind of change
+// that the Raft log can record for Redis keys.
 func keyspaceWrites() [][]string {
 	return append(splitCommands(
 		"HSET hash a 1 b two c 3.5", "HDEL hash a",
@@ -55,8 +54,8 @@ func keyspaceWrites() [][]string {
 	), []string{"FUNCTION", "LOAD", library})
 }
 
-// keyspaceRecords is the number of records in the recorded keyspace: 12 keys from keyspaceWrites, one record for the
-// Redis functions, and one for the TLS ticket keys.
+// keyspaceRecords is how many records the Redis test data occupies in the store: 12 for Redis keys, one for the Redis
+// functions, and one for the TLS ticket keys.
 const keyspaceRecords = 12 + 2
 
 // keyspaceQueries returns Redis commands that read back all the data that keyspaceWrites stores.
@@ -78,8 +77,8 @@ func splitCommands(lines ...string) (commands [][]string) {
 	return commands
 }
 
-// fillKeyspace sends the commands of keyspaceWrites on conn, and then records the responses to keyspaceQueries. The
-// store s must already contain the TLS ticket key set named by ticketSet.
+// fillKeyspace writes the Redis test data through conn. It then reads the data back and returns the responses, for
+// comparison with later releases. The store s must already contain the test's TLS ticket keys.
 func fillKeyspace(ctx context.Context, conn *redisConn, s store.Records) (k *keyspace, err error) {
 	for _, command := range keyspaceWrites() {
 		if _, err := conn.do(command...); err != nil {
@@ -98,8 +97,8 @@ func fillKeyspace(ctx context.Context, conn *redisConn, s store.Records) (k *key
 	return k, err
 }
 
-// ticketsDigest returns a hash of the recorded TLS ticket key set. The hash covers the set's schedule and the keys that
-// servers derive from the set.
+// ticketsDigest returns a hash of the test's TLS ticket keys in s. The hash covers the rotation period, the ticket
+// lifetime, and the keys that a TLS server would receive.
 func ticketsDigest(ctx context.Context, s store.Records) (string, error) {
 	set, _, err := tickets.Load(ctx, s, ticketSet)
 	if err != nil {
@@ -112,8 +111,8 @@ func ticketsDigest(ctx context.Context, s store.Records) (string, error) {
 	return sumOf(fmt.Append(nil, set.Every, set.Life, ring.Next.From.UnixMilli(), ring.Go())), nil
 }
 
-// check verifies that the store s still has the recorded data. The current Redis server, backed by s, must give the
-// recorded response to every query. s must also have the recorded TLS ticket keys.
+// check verifies that the store s still holds the data that an earlier release wrote. It starts a Redis server on top
+// of s, and expects the same response to each query as that release gave. It also compares the TLS ticket keys.
 func (k *keyspace) check(ctx context.Context, s store.Records) (err error) {
 	server, err := resp.New(resp.Config{Store: s, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
 	if err != nil {

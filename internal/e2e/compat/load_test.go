@@ -19,7 +19,7 @@ const (
 	// requestTimeout is the timeout of nodes and proxies during an upgrade. It is generous, so that a slow machine does
 	// not make requests fail.
 	requestTimeout = 30 * time.Second
-	// silenceLimit is how long a proxy that uses requestTimeout waits for an unresponsive node before probing it.
+	// silenceLimit is how long a node may be unresponsive before the test's proxies suspect it and send a health probe.
 	silenceLimit = time.Second
 	// loadPause is each client's pause between requests. It bounds the amount of data on a fast machine.
 	loadPause = 2 * time.Millisecond
@@ -31,7 +31,7 @@ type load struct {
 	ledger   *loadtest.Ledger
 	counters []*counterClient
 	stop     context.CancelFunc
-	ended    chan error // ended receives the final error of the session workload and of each counter client.
+	ended    chan error // ended receives one result from each group of clients when it stops.
 	stalled  bool       // stalled is true if the clients ever went without a response for silenceLimit.
 }
 
@@ -56,9 +56,9 @@ func (f *upgradeCluster) startProxy(name, bin string, flags []string) (listen wi
 	return testutil.Address(f.t, "IP:"+free[0]), free[1]
 }
 
-// startLoad starts clients that write sessions through a proxy of the older version. If that version supports Redis
-// transactions, other clients run transactions through an older and a newer proxy. The first argument is the directory
-// of the newer binaries.
+// startLoad starts the clients that run during an upgrade test. Some write sessions through a proxy of the older
+// version. If that version supports Redis transactions, other clients run transactions through one proxy of each
+// version. The parameter "after" is the directory of the newer binaries.
 func (f *upgradeCluster) startLoad(after string, proxyFlags []string) *load {
 	f.t.Helper()
 	l := &load{upgradeCluster: f}
@@ -125,8 +125,8 @@ func (l *load) finish() {
 				c.lastError.Load()))
 		}
 	}
-	// If the machine stalls, a proxy correctly gives up on the unresponsive node, and the outcome of a write can be
-	// unknown. Tolerate failed requests in that case. The data checks below allow for unknown outcomes and still apply.
+	// If the test machine stalled, a proxy may rightly have given up on a node, so tolerate failed requests. The checks
+	// for lost data below still apply.
 	if list := strings.Join(failures, "; "); list != "" && l.stalled {
 		l.t.Logf("requests failed, and the machine stalled: %s", list)
 	} else if list != "" {

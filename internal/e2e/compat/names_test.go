@@ -86,8 +86,8 @@ var (
 	routeText   = regexp.MustCompile(`"((?:GET|POST) /[a-z0-9/-]+)"`)
 )
 
-// namesOf runs the programs in bin and returns their flags, settings, routes, JSON fields, metrics and exit statuses.
-// It searches the source tree for the routes to try.
+// namesOf runs the programs in the directory bin, and lists their public interface: flags, settings, HTTP routes, JSON
+// fields, metrics and exit statuses. It finds the routes to probe by searching the Go files in the directory source.
 func namesOf(t *testing.T, bin, source string) []string {
 	t.Helper()
 	n := &nameCollector{t: t, bin: bin, dir: t.TempDir(), known: map[string]bool{}}
@@ -146,8 +146,8 @@ func (n *nameCollector) flags(tool string, args ...string) {
 	n.addMatches(strings.TrimSuffix(tool+" "+strings.Join(args[1:], " "), " "), flagLine, text)
 }
 
-// addRuntimeNames starts a server and a proxy, and records their metrics, routes and JSON fields, and the exit status
-// of each entry in commands.
+// addRuntimeNames collects the public names that only running programs reveal: the metrics, HTTP routes and JSON fields
+// of a server and a proxy. It also records the exit status of each command line in the list named commands.
 func (n *nameCollector) addRuntimeNames(source string) {
 	t, ctx := n.t, n.t.Context()
 	t.Helper()
@@ -174,8 +174,8 @@ func (n *nameCollector) addRuntimeNames(source string) {
 
 	testutil.Eventually(t, "the status includes recent statistics", func() bool {
 		st, err := s.Status(ctx)
-		// Wait for the recent request statistics, unless the server is the first release. That release reports neither
-		// Recent nor ReadsLevel.
+		// The first release never reports recent statistics, so do not wait for them. It is the only release whose
+		// ReadsLevel is 0.
 		return err == nil && (st.Recent != nil || st.ReadsLevel == 0)
 	})
 
@@ -235,8 +235,8 @@ func (n *nameCollector) addRoutes(source, socket string) {
 	}
 }
 
-// addJSONFields records the path of every field in the JSON text. The first argument is a label that is prefixed to
-// each path.
+// addJSONFields records the name of every field in the JSON text, including nested fields. The first argument names the
+// command or route that produced the text.
 func (n *nameCollector) addJSONFields(of, text string) {
 	d := json.NewDecoder(bytes.NewReader([]byte(text)))
 	for d.More() {

@@ -18,12 +18,12 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// TestRecord adds the release at commit $DISTCACHE_RECORD to testdata: the files that its programs write, their
-// user-visible names, and its Go API.
+// TestRecord generates the compatibility test data for the release at commit $DISTCACHE_RECORD. It saves the files that
+// the release's programs write, their user-visible names, and the Go API.
 //
-// The programs are patched to run with their clocks in the year 2100, and are otherwise unchanged. Sessions live for at
-// most a week, but log time never goes backward, even if a data directory is opened with an earlier clock. So the
-// recorded sessions do not expire before 2100.
+// Cached sessions expire within a week, which would soon make the saved files useless. So the programs are patched to
+// run with their clocks in the year 2100. A node's clock for expiry never goes backward, so it stays at 2100 when a
+// test opens the files today.
 func TestRecord(t *testing.T) {
 	commit := os.Getenv("DISTCACHE_RECORD")
 	if commit == "" {
@@ -140,8 +140,8 @@ func (r recorder) redisFlags() (flags []string, address string) {
 	return []string{"-redis", "IP:" + free[0]}, free[0]
 }
 
-// fill writes the test data through server s, and records the expected contents in the first argument. The last
-// argument is the address of the server's Redis listener.
+// fill writes the test data to server s, and notes in *held what the server must contain afterward. The parameter redis
+// is the address of the server's Redis listener.
 func (r recorder) fill(held *contents, s *procs.Server, redis string) {
 	r.t.Helper()
 	ctx, c := r.t.Context(), r.connect(s)
@@ -173,9 +173,9 @@ func (r recorder) sealFlags(dir, name, seal string) []string {
 	return append(flags, "-seal", filepath.Join(dir, name))
 }
 
-// recordStandalone archives the files of a standalone node whose Raft log contains every kind of operation. If the log
-// backend is "bolt", it also archives a backup. If the backend is "wal", it first compacts the node, so that the
-// archive includes a snapshot.
+// recordStandalone runs a standalone node, sends it every kind of operation, and archives its files as test data for
+// later releases. The parameter log selects the Raft log backend. With "bolt", a backup is archived too. With "wal",
+// the node is compacted first, so that the archive includes a snapshot.
 func (r recorder) recordStandalone(log, seal string) {
 	ctx, dir := r.t.Context(), r.t.TempDir()
 	s, err := procs.NewServer(r.config(dir), "one")
@@ -236,8 +236,8 @@ func (r recorder) recordCertificates() {
 	r.pack(dir, "certs")
 }
 
-// pack archives dir as name.tar.bz2. It leaves out the files named in the variadic argument, the admin socket, the lock
-// file and the file named "spare".
+// pack archives dir as name.tar.bz2. It leaves out the files listed in the last argument, and three files that hold no
+// data: "admin.sock", "lock" and "spare".
 func (r recorder) pack(dir, name string, without ...string) {
 	r.t.Helper()
 	// Archive a sparse copy of dir, because tar skips zeros only in files that already have holes.

@@ -26,8 +26,8 @@ const (
 )
 
 // TestUpgrades checks that a rolling upgrade loses no data and fails no request while clients write through dc_client.
-// It also upgrades to a simulated future version, built with the tag "next", which changes every format once all nodes
-// run it.
+// It upgrades from earlier releases, and also to a simulated future version (build tag "next"). That version switches
+// to new data formats once all nodes run it.
 func TestUpgrades(t *testing.T) {
 	if os.Getenv("DISTCACHE_UPGRADE") == "" {
 		t.Skip("make upgrade runs clusters of several versions")
@@ -170,9 +170,9 @@ func checkOldNodeCannotJoin(f *upgradeCluster) {
 	})
 }
 
-// upgrade performs a rolling upgrade of a cluster under load. The parameters "before" and "after" are the directories
-// of the older and the newer binaries. Once all nodes are upgraded, it runs the optional callbacks, stops the cluster,
-// and returns the cluster.
+// upgrade starts a cluster and performs a rolling upgrade while clients use it. The parameters "before" and "after" are
+// the directories of the older and the newer binaries. The optional callbacks run once all nodes are upgraded. upgrade
+// then stops the cluster and returns it.
 func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(*upgradeCluster)) *upgradeCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
@@ -198,9 +198,9 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	})
 	l.step("upgrade n2", func() { f.restartWith(after, n2) })
 	l.step("rotate leadership", l.rotateLeadership)
-	// Check that the upgraded node n1 serves the COUNT request only if the older version supports COUNT too. The leader
-	// n3 still runs the older version, and may not tell n1 which data format the cluster uses. n1 must find that out
-	// anyway.
+	// Until all nodes are upgraded, the cluster may use only features of the older version. So the upgraded node n1
+	// must serve COUNT only if the older version does too. This must hold even if the leader, n3, is too old to
+	// announce the cluster's data format.
 	var want error
 	if !f.hasKeyspace(n3) {
 		want = wire.UnknownRequest
@@ -258,9 +258,9 @@ func checkDowngradeRefused(t *testing.T, bin string, f *upgradeCluster) {
 	try("recover", "dc_admin", "recover", "-data", n1.Dir)
 	try("backup -verify", "dc_admin", "backup", "-verify", f.newerBackup)
 
-	// Write the old format number into node.json, so that the older programs accept that file. They must still reject
-	// the newer state file, and also the newer Raft log. Ignore changes to raft.db from here on, because merely opening
-	// a bbolt file writes to it.
+	// So far, the older programs were stopped by the format number in node.json. Reset that number, to check that they
+	// also reject the newer state file and Raft log. From here on raft.db may change, because merely opening a bbolt
+	// file writes to it.
 	opened = "raft.db"
 	path := filepath.Join(n1.Dir, "node.json")
 	b, err := os.ReadFile(path)
@@ -278,8 +278,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// filesOf lists the regular files in dir with their sizes and checksums. It skips the lock file and the file named
-// except.
+// filesOf lists the regular files in dir with their sizes and checksums. It skips the lock file, and any file whose
+// name equals the last argument.
 func filesOf(t *testing.T, dir, except string) string {
 	t.Helper()
 	var b strings.Builder

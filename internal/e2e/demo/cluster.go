@@ -57,8 +57,8 @@ func keepRunning(d *demo) (err error) {
 	return d.restartKilledNodes()
 }
 
-// restartKilledNodes restarts each node restartDelay after it has exited, until the demo is interrupted. A node that
-// has left the cluster exits again at once, and then stays down.
+// restartKilledNodes restarts any node that exits, after restartDelay, until the demo is interrupted. The exception is
+// a node that was removed from the cluster: it refuses to start again, and is left stopped.
 func (d *demo) restartKilledNodes() error {
 	const refusedStatus = 3 // dc_server exits with this status when a restart would not help
 	tick := time.NewTicker(time.Second)

@@ -229,7 +229,7 @@ func (s *secureDemo) shareTicketKeys() error {
 
 // search kills all processes, and searches their files, logs and network traffic for the secrets.
 func (s *secureDemo) search(id []byte) error {
-	for _, n := range s.nodes { // compaction flushes the session to the state file
+	for _, n := range s.nodes { // compact each node, so that the cached session also reaches its state file
 		if _, err := n.Admin().Compact(s.ctx); err != nil {
 			return err
 		}

@@ -247,7 +247,7 @@ func TestCompose(t *testing.T) {
 	}
 	read(t, "compose.yaml", &file)
 	f := newDeployment(t)
-	// Add the services in name order, which puts the proxy last, as checkRollingRestart requires.
+	// checkRollingRestart expects the proxy to be the last container. Sorting the services by name achieves that.
 	for _, name := range slices.Sorted(maps.Keys(file.Services)) {
 		s := file.Services[name]
 		if s.Entrypoint == nil {

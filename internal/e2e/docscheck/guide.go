@@ -91,7 +91,8 @@ func (p *parser) take(wanted func(line string) bool) []string {
 	return p.lines[from:p.at]
 }
 
-// comment consumes an HTML comment and adds a step for each command in it.
+// comment parses the HTML comment at the current line of the guide. Each shell command in the comment becomes a step to
+// run.
 func (p *parser) comment() {
 	first := p.at
 	for !strings.Contains(p.lines[p.at], "-->") && p.at < len(p.lines)-1 {

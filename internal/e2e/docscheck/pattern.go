@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// variableParts lists the parts of a command's output that may differ between runs. Each entry has two regular
-// expressions: "shown" finds the part in a guide, and "like" matches it in the actual output. If two entries match at
-// the same position, the first wins.
+// variableParts lists the parts of a command's output that may differ between runs, such as durations. Each entry has
+// two regular expressions. The first finds the part in a guide. The second matches the actual output, and is empty if
+// the text must be identical. Earlier entries take precedence.
 var variableParts = []struct{ shown, like string }{
 	{`…`, `.*`},
 	{` +`, ` +`},
@@ -46,7 +46,7 @@ func pattern(line string) (p string, ids []string) {
 		for i, k := range variableParts {
 			switch {
 			case found[2+2*i] < 0:
-			case k.like == "" || shown == "0": // zero must match exactly
+			case k.like == "" || shown == "0": // a 0 in the guide matches only 0, not any number
 				p += regexp.QuoteMeta(shown)
 			default:
 				p += k.like
@@ -59,8 +59,9 @@ func pattern(line string) (p string, ids []string) {
 	return p + regexp.QuoteMeta(line[at:]), ids
 }
 
-// matchOutput reports whether the printed output of a command matches the lines shown in a guide. A line with only an
-// ellipsis matches any number of lines. The returned map translates each ID in the guide to the ID that was printed.
+// matchOutput reports whether a command's actual output matches the lines shown in a guide. A shown line that is only
+// "…" matches any number of lines. Generated IDs differ from run to run, so the returned map gives the actual ID for
+// each ID in the guide.
 func matchOutput(shown []string, printed string) (ids map[string]string, ok bool) {
 	all, known := `^`, []string{}
 	for _, line := range shown {

@@ -193,8 +193,8 @@ func (s *shell) hasExited(d *daemon) bool {
 	return d.exited
 }
 
-// signal applies verb to the most recently started daemon whose command line contains word. The verb is "stop"
-// (SIGTERM), "crash" (SIGKILL) or "again" (restart).
+// signal stops, kills or restarts a daemon, depending on whether verb is "stop", "crash" or "again". It picks the most
+// recently started daemon that has the given word in its command line.
 func (s *shell) signal(verb, word string) {
 	s.t.Helper()
 	var d *daemon

@@ -48,7 +48,8 @@ func freeEndpoints(t *testing.T) endpoints {
 	t.Helper()
 	at, err := procs.FreeAddresses(2)
 	testutil.OK(t, err)
-	// Pick the UDP port separately, because procs.FreeAddresses keeps the UDP ports of its addresses bound.
+	// The sessiond protocol needs a UDP port. procs.FreeAddresses cannot supply one, because it binds each UDP port as
+	// a lock on the TCP port.
 	c, err := net.ListenPacket("udp", "127.0.0.1:0")
 	testutil.OK(t, err)
 	defer c.Close()

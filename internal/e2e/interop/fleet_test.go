@@ -144,8 +144,8 @@ func (m *machine) stop(t *testing.T) {
 	m.agent.Kill()
 }
 
-// waitForRotations waits until the key that encrypts session tickets has changed the given number of times on machine
-// 0. After each change it waits half a rotation period, so that all machines also learn the next key.
+// waitForRotations waits for the given number of rotations of the TLS ticket key, as seen on the first machine. After
+// each rotation it waits another half period, so that the other machine also learns the next key.
 func (fl *fleet) waitForRotations(t *testing.T, times int) {
 	t.Helper()
 	read := func() string {

@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A framework is a self-checking script that uses a web framework's Redis features (databases, transactions, scripts
-// and collections) through two proxies. The script fails if a result is wrong.
+// A framework is a test script for a third-party web framework. The script exercises the framework's use of Redis
+// through two dc_client proxies, and fails if a result is wrong.
 type framework struct {
 	name string
 	// command is the command line that runs the script. The Redis ports of the two proxies are appended to it.
@@ -84,8 +84,8 @@ func TestFrameworks(t *testing.T) {
 	})
 }
 
-// runner installs the framework's npm modules, and returns a function that runs the framework's script against cluster
-// f. If the installation fails, runner skips a subtest instead of failing it. The second *testing.T is that subtest.
+// runner installs the framework's npm modules, and returns a function that runs the framework's test script against
+// cluster f. If the installation fails, runner skips the subtest given as the second argument.
 func (w *framework) runner(t, skipped *testing.T, f *testCluster) func(context.Context) error {
 	modules := t.TempDir()
 	if w.modules != nil {

@@ -31,7 +31,8 @@ func maxWait(t *testing.T) time.Duration {
 func measureFrozenWaits(t *testing.T, our *testCluster, ours []*visit, their stores, theirs []*visit) {
 	forEachVisit(t, "instances share state again", ours, (*visit).writeAndFind)
 	forEachVisit(t, "with real memcached and Redis", theirs, (*visit).writeAndFind)
-	// Write fresh sessions, because a server may have cached the sessions that it has already looked up.
+	// Create new user sessions. A program may hold the earlier ones in a local cache, and would then not contact the
+	// suspended store.
 	forEachVisit(t, "leave", append(ours[:len(ours):len(ours)], theirs...), (*visit).writeWithRetry)
 	limit := maxWait(t)
 	var nodes, originals []*procs.Process
@@ -43,7 +44,7 @@ func measureFrozenWaits(t *testing.T, our *testCluster, ours []*visit, their sto
 	}
 	with := make(map[string]wait)
 	t.Run("with all nodes frozen", func(t *testing.T) {
-		// Measure the clients that start slowly in a separate pass, since they would delay the other clients.
+		// Measure programs that are slow to start in a separate pass, so that they do not delay the others.
 		for _, heavy := range []bool{false, true} {
 			some := slices.DeleteFunc(slices.Clone(ours), func(v *visit) bool { return v.heavy != heavy })
 			for name, w := range measure(t, some, limit, nodes) {
@@ -84,8 +85,8 @@ func (w wait) String() string {
 	return fmt.Sprintf("%.1f s", w.took.Seconds())
 }
 
-// measure suspends the processes in frozen, runs all user scenarios (visits) concurrently, and returns how long each
-// user waited.
+// measure finds out how long users wait while the cache does not respond. It suspends the given server processes, runs
+// all test scenarios concurrently, and returns the waiting times by name.
 func measure(t *testing.T, visits []*visit, limit time.Duration, frozen []*procs.Process) map[string]wait {
 	defer freeze(t, frozen...)()
 	found := make(map[string]wait)

@@ -60,8 +60,8 @@ func (p endpoints) of(module string) string {
 	return p.memcached
 }
 
-// configured returns an instance of a program whose last argument is a configuration file. conf generates the file's
-// contents from a working directory and a listen address.
+// configured prepares a program that takes a configuration file as its last argument, without starting it. The function
+// conf returns the file's contents, given a working directory and a listen address.
 func configured(t *testing.T, name string, command []string, conf func(dir, listen string) string) instance {
 	t.Helper()
 	dir := t.TempDir()

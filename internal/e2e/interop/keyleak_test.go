@@ -69,7 +69,7 @@ func TestTicketKeysDoNotLeak(t *testing.T) {
 	defer admin.Close()
 	testutil.Until(t, func() error { return admin.CreateTickets(t.Context(), "web", time.Hour, time.Hour) })
 
-	// Read the secrets from the record that stores the key set.
+	// Read the secrets behind the TLS ticket keys directly from the cluster's internal record.
 	c, err := caches.New(cache)
 	testutil.OK(t, err)
 	defer c.Close()
@@ -91,7 +91,7 @@ func TestTicketKeysDoNotLeak(t *testing.T) {
 		return strings.Contains(all[3].Log(), "shared=true")
 	})
 	testutil.OK(t, admin.RotateTickets(t.Context(), "web", false))
-	testutil.OK(t, leader.Stop()) // stopping flushes the state file
+	testutil.OK(t, leader.Stop()) // make the node write its state file, which is searched below
 
 	if len(secrets) < 4 {
 		t.Fatalf("got %d secrets, want at least 4", len(secrets))

@@ -19,9 +19,9 @@ func library(name, store, interpreter, pkg string) program {
 		})}
 }
 
-// scripts returns a function that creates a user scenario (visit), in which an external command writes some state and
-// then looks it up. The command's arguments are the store's address, the action "leave" (write) or "find" (look up),
-// and a user name.
+// scripts returns a function that builds a test scenario around an external command. The command runs once to write a
+// user's state, and again to look it up. Its arguments are the cache's address, the action ("leave" to write, "find" to
+// look up), and a user name.
 func scripts(name, store string, command func() []string) func(*testing.T, [2]string, [2]endpoints) []*visit {
 	return func(_ *testing.T, _ [2]string, places [2]endpoints) []*visit {
 		var users atomic.Int32

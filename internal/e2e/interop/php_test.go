@@ -41,8 +41,8 @@ type phpPage struct {
 
 func pageOf(name string, settings ...string) phpPage { return phpPage{name, settings} }
 
-// open runs the counter script for the given PHP session against the store at the endpoints at, and returns the new
-// count.
+// open runs a PHP script that increments a counter in the given PHP session, and returns the new count. PHP stores the
+// session at the given cache addresses.
 func (p phpPage) open(ctx context.Context, at endpoints, session string) (int, error) {
 	path := at.memcached
 	if strings.Contains(p.name, "redis") {
@@ -50,8 +50,8 @@ func (p phpPage) open(ctx context.Context, at endpoints, session string) (int, e
 	}
 	var args []string
 	for _, s := range append([]string{"session.use_cookies=0", "session.cache_limiter=", "display_errors=0",
-		// The execution time limit also bounds how long a PHP session stays locked if the reply that granted the lock
-		// is lost.
+		// PHP also uses this limit as the lifetime of a session lock. A lock whose grant never reached PHP therefore
+		// expires after 10 seconds.
 		"max_execution_time=10",
 		"session.save_path=" + path}, p.settings...) {
 		args = append(args, "-d", s)
@@ -88,8 +88,8 @@ func pages(all ...phpPage) func(*testing.T, [2]string, [2]endpoints) []*visit {
 					return err
 				},
 				lookup: func(ctx context.Context) (bool, error) {
-					// known is 0 if an earlier lookup found the PHP session missing. Keep reporting "not found",
-					// although the earlier lookup created a new session as a side effect.
+					// An earlier lookup found the PHP session missing. That lookup also created a new session, which
+					// another lookup would find. So keep reporting "not found" without asking PHP.
 					if known == 0 {
 						return false, nil
 					}

@@ -23,12 +23,12 @@ type program struct {
 	// start prepares an instance of the program that uses the store at the given endpoints. It is nil for programs that
 	// are not daemons.
 	start func(t *testing.T, at endpoints) instance
-	// visits returns the user scenarios to run, given the addresses of two instances and the endpoints of their stores.
+	// visits returns the test scenarios for this program. Each scenario creates a user's state at one instance of the
+	// program, and looks for it at the other. places holds the cache addresses that each instance uses.
 	visits func(t *testing.T, instances [2]string, places [2]endpoints) []*visit
 }
 
-// An instance is one process of a third-party program. It listens on the address at, which is HOST:PORT or the path of
-// a Unix socket.
+// An instance is one process of a third-party program, with its listen address: HOST:PORT or the path of a Unix socket.
 type instance struct {
 	procs.Process
 	at string
@@ -111,9 +111,9 @@ func originals(t *testing.T) stores {
 // An instanceGroup is a list of program instances that run until the test ends.
 type instanceGroup []*instance
 
-// open starts two instances of program p, one for each element of places, and returns their user scenarios. If an
-// instance fails to start, distcache is not at fault, so open skips a subtest instead of failing it. The second
-// *testing.T is that subtest.
+// open starts two instances of the third-party program p, and returns the test scenarios for them. places holds each
+// instance's cache addresses. If an instance fails to start, distcache is not at fault, so open skips the subtest given
+// as the second argument.
 func (c *instanceGroup) open(t, skipped *testing.T, p program, places [2]endpoints) []*visit {
 	var at [2]string
 	if p.start == nil {

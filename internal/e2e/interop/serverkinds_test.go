@@ -16,7 +16,7 @@ type serverKind struct {
 	reloadCommand string
 	socket        bool          // whether the server receives new keys through a control socket
 	pollInterval  time.Duration // how often the server checks its key file for changes
-	noKeyName     bool          // whether the server's tickets omit the key name
+	noKeyName     bool          // whether the server's TLS session tickets omit the identifier of their encryption key
 }
 
 // signalCommand returns a shell command that sends the named signal to a server. The placeholder PID stands for the

@@ -28,8 +28,8 @@ func ticketsOf(name string) func(*testing.T, [2]string, [2]endpoints) []*visit {
 	}
 }
 
-// h2oTickets runs h2o with its TLS ticket keys in memcached. h2o generates the keys itself. If two instances do so at
-// once, one of them sees that the record has changed and adopts the stored keys.
+// h2oTickets runs h2o with its TLS ticket keys in memcached. h2o generates the keys itself. If two instances generate
+// keys at once, the slower one notices the other's write and adopts its keys.
 var h2oTickets = program{
 	name: "h2o tickets", needs: []string{"h2o"},
 	start:  func(t *testing.T, at endpoints) instance { return h2oAt(t, at, "ticket", "BINARY") },
@@ -48,7 +48,8 @@ var nghttpxTickets = program{
 		all := ticketsOf("nghttpx tickets")(t, at, places)
 		for _, v := range all {
 			leave := v.write
-			// Rotate the keys after getting each ticket, so that resuming the session needs an older key.
+			// After the client gets a TLS session ticket, rotate the ticket keys. The server must then use an older key
+			// to resume the session.
 			v.write = func(ctx context.Context) error {
 				if err := leave(ctx); err != nil {
 					return err

@@ -76,8 +76,8 @@ func (fl *fleet) watch(t *testing.T) *watch {
 		}
 		r.maxLifetime = r.minLifetime + fl.period
 		if s.pollInterval > 0 {
-			// lighttpd may accept a ticket for longer than minLifetime, because it loads each ticket key well before it
-			// starts to encrypt with the key. The upper bound is the expiry time in the key file.
+			// lighttpd loads each ticket key well before it encrypts with that key, and may accept tickets for longer
+			// than other servers do. Only the expiry time in the key file limits how long.
 			r.maxLifetime = set.Life + fl.period
 		}
 		w.records = append(w.records, r)
@@ -94,8 +94,8 @@ func (fl *fleet) watch(t *testing.T) *watch {
 	return w
 }
 
-// round does one pass of the ticket check. It gets a new TLS session ticket from both servers of r, and tries to resume
-// a session with each saved ticket whose next attempt is due.
+// round checks once that the two TLS servers in r.pair accept each other's session tickets. It gets a new ticket from
+// each server. It also presents each saved ticket that is due to the server that did not issue it.
 func (w *watch) round(ctx context.Context, r *ticketHistory) error {
 	for _, m := range w.fleet.machines {
 		m.up.RLock()
@@ -143,8 +143,8 @@ func (w *watch) round(ctx context.Context, r *ticketHistory) error {
 	return nil
 }
 
-// compare records whether the two TLS servers currently encrypt tickets with the same key. It starts a period in
-// r.differ when the keys begin to differ, and ends the period when they match again.
+// compare records whether the two TLS servers currently encrypt tickets with the same key. It maintains r.differ, the
+// list of periods in which their keys differed.
 func (r *ticketHistory) compare(same bool) {
 	now := time.Now()
 	last := len(r.differ) - 1
@@ -164,16 +164,16 @@ func isTransient(err error) bool {
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF)
 }
 
-// freezeEvents records when the test suspended the dc_client on one of its two machines. The suspension explains some
-// rejected TLS tickets. The field "missed" holds the times of the two key rotations during the suspension, and "thawed"
-// is when dc_client was resumed.
+// freezeEvents records when the test suspended one machine's dc_client, which explains why some TLS tickets were
+// rejected. The field missed holds the times of the two key rotations during the suspension. The field thawed is when
+// the suspension ended.
 type freezeEvents struct {
 	missed [2]time.Time
 	thawed time.Time
 }
 
-// recoveredAt returns the time by which the machine whose dc_client was suspended must have all current ticket keys
-// again.
+// recoveredAt returns the deadline for a TLS server to have the current ticket keys again, after the test has suspended
+// and resumed the dc_client that supplies those keys.
 func (e *freezeEvents) recoveredAt(r *ticketHistory) time.Time {
 	return e.thawed.Add(2*slack + r.pair[0].pollInterval)
 }
@@ -186,17 +186,21 @@ func (e *freezeEvents) wantResumed(r *ticketHistory, x attempt) *bool {
 	switch {
 	case age > r.maxLifetime+slack+r.pair[0].pollInterval:
 		if frozen && x.from == 0 && x.at.After(e.missed[0]) && x.at.Before(e.recoveredAt(r)) {
-			return nil // The machine whose dc_client was suspended may still accept tickets with expired keys.
+			// Either outcome is acceptable: the server may still have expired keys, because its dc_client was
+			// suspended.
+			return nil
 		}
 		return no
 	case age > r.minLifetime-slack:
 		return nil
 	case frozen && x.from == 0 && x.made.After(e.missed[1].Add(-slack)) && x.at.Before(e.recoveredAt(r)):
-		return nil // The machine whose dc_client was suspended may not have received this ticket's key yet.
+		// Either outcome is acceptable: the server may still lack this ticket's key, because its dc_client was
+		// suspended.
+		return nil
 	case frozen && x.from == 1 && x.made.After(e.missed[0].Add(-slack)) && x.made.Before(e.recoveredAt(r)) &&
 		(x.at.After(e.missed[0].Add(r.minLifetime-slack)) || x.made.After(e.missed[1].Add(-slack))):
-		// One machine's dc_client was suspended, so that machine may have encrypted this ticket with an expired key or
-		// with a key that it generated itself.
+		// Either outcome is acceptable. The issuing server got no new keys while its dc_client was suspended. It may
+		// have encrypted this ticket with an expired key, or with one that it generated itself.
 		return nil
 	}
 	return yes
@@ -240,8 +244,8 @@ func (w *watch) verify(t *testing.T, e freezeEvents, rotations int) {
 		if longest > w.fleet.period*2/3 {
 			t.Errorf("%s: the servers encrypted with different keys for %v", name, longest)
 		}
-		// Require only about half of the expected keys, because on a busy machine the test may not get a ticket for
-		// every key.
+		// Each rotation creates a ticket key, but on a busy machine the test may miss some. Require it to have seen
+		// only about half of them.
 		if len(r.keys) <= rotations/2+1 || resumed == 0 && r.minLifetime > 0 {
 			t.Errorf("%s: too few keys (%d) or resumed tickets (%d)", name, len(r.keys), resumed)
 		}

@@ -94,8 +94,8 @@ func tls(name string, clients ...client) func(*testing.T, [2]string, [2]endpoint
 	}
 }
 
-// handshake connects with "openssl s_client" and reports whether a TLS session was resumed. The last two arguments are
-// file names: the first file holds the session to resume, and the second receives the new session. Either name may be
+// handshake connects with "openssl s_client" and reports whether a TLS session was resumed. It offers the session saved
+// in the file named by the parameter "in", and saves the new session in the file named by "out". Either name may be
 // empty.
 func (c client) handshake(ctx context.Context, at, in, out string) (resumed bool, err error) {
 	args := append([]string{"s_client", "-connect", at, "-servername", host, "-ign_eof"}, c.options...)

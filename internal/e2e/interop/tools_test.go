@@ -102,12 +102,13 @@ func redisBenchmark(t *testing.T, at endpoints) {
 	}
 }
 
-// conversations replays the protocol packages' test conversations against distcache and against real memcached and
-// Redis, and compares the replies byte for byte. docs/frontends.md must explain each difference.
+// conversations sends scripted command sequences to distcache and to real memcached and Redis servers, and compares the
+// replies byte for byte. A difference fails the test unless docs/frontends.md explains it.
 func conversations(t *testing.T, at endpoints, client bool) {
 	docs, err := os.ReadFile(testutil.SourcePath("docs/frontends.md"))
 	testutil.OK(t, err)
-	// If the real server is not installed, distcache is compared with its own recorded replies.
+	// original starts a real memcached or Redis server. If that server is not installed, the test falls back to the
+	// replies saved in testdata.
 	original := func(t *testing.T, program string, flags ...string) string {
 		return fronttest.Start(t, program, func(port string) []string { return append(flags, port) })
 	}
@@ -133,7 +134,8 @@ func conversations(t *testing.T, at endpoints, client bool) {
 		fronttest.Compare(t, testutil.SourcePath("wire/resp/testdata/commands.txt"), string(docs), theirs,
 			func(t *testing.T, c *fronttest.Conversation) string {
 				answer := ours(t, c)
-				// DBSIZE is a special case through dc_client, which does not know how many keys its servers hold.
+				// dc_client does not know how many keys its servers hold, so it answers DBSIZE with an error.
+				// Substitute the expected numbers for those errors.
 				if client && c.Name == "DBSIZE" {
 					return strings.NewReplacer(unknown+"\n+OK\n"+unknown, ":0\n+OK\n:1").Replace(answer)
 				}

@@ -21,8 +21,8 @@ type visit struct {
 	// keysOnly is true if the program keeps only TLS ticket keys in the store. The program also caches those keys, so
 	// it keeps working after the store is flushed.
 	keysOnly bool
-	// heavy is true if each step of the scenario starts a slow process. The test then does not measure how long the
-	// scenario's write takes.
+	// heavy is true if each step of the scenario launches a program that is slow to start. The test that measures
+	// waiting times then skips the scenario's write.
 	heavy      bool
 	concurrent func(context.Context) error
 }
@@ -71,8 +71,8 @@ func (v *visit) writeWithRetry(ctx context.Context) (err error) {
 	return err
 }
 
-// writeAndFind creates the user's state at one instance of the program, and looks it up at the other instance. It
-// retries until the state is found, because some servers write to their store asynchronously.
+// writeAndFind creates a user's state, such as a login, at one instance of the program under test. It then looks for
+// that state at the other instance. It retries until the state is found, because some programs store it asynchronously.
 func (v *visit) writeAndFind(ctx context.Context) (err error) {
 	for ctx.Err() == nil {
 		if err = v.writeWithRetry(ctx); err != nil {
@@ -95,9 +95,9 @@ func (v *visit) runConcurrent(ctx context.Context) error {
 	return v.concurrent(ctx)
 }
 
-// rounds checks that all user scenarios in visits survive a disturbance of the cluster. It writes each scenario's
-// state, calls the first callback to cause the disturbance, and calls the second callback to check each scenario. It
-// tries a failing scenario up to five times, because a program that writes asynchronously may have written too late.
+// rounds checks that third-party programs keep their users' state through a disturbance of the cluster. For each
+// scenario in visits it writes the state. It then causes the disturbance (first callback), and checks each scenario
+// (second callback). A failing scenario gets up to five attempts, because a program may store its state too late.
 func rounds(t *testing.T, our *testCluster, visits []*visit, happens func(), ends func(*visit, context.Context) error) {
 	for range 5 {
 		forEachVisit(t, "leave", visits, (*visit).writeWithRetry)

@@ -22,8 +22,8 @@ var layers = map[string][]string{
 	"raftstore/internal/": {"cluster", "replica", "consensus", "state", "storage", "format", "base"},
 }
 
-// layerOf returns the key of the layers map that is a prefix of dir, and the index of dir's layer under that key. The
-// index is -1 if dir is in none of those layers. root is empty if no key matches.
+// layerOf returns the architectural layer of the package in dir. root is the matching directory prefix in the layers
+// map, or "" if none matches. index is the position in that prefix's list of layers, or -1 if dir is not listed.
 func layerOf(dir string) (root string, index int) {
 	for root, names := range layers {
 		if rest, ok := strings.CutPrefix(dir, root); ok {
@@ -34,8 +34,8 @@ func layerOf(dir string) (root string, index int) {
 	return "", 0
 }
 
-// violation checks an import between the packages in the directories from and to. It returns the rule that the import
-// breaks, or "" if the import is allowed.
+// violation checks whether the package in the first directory may import the package in the second. It returns the rule
+// that the import breaks, or "" if the import is allowed.
 func violation(from, to string) string {
 	fromRoot, fromLayer := layerOf(from)
 	toRoot, toLayer := layerOf(to)

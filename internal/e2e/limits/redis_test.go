@@ -221,11 +221,11 @@ func payload(word string) string {
 	return string(b)
 }
 
-// keyOf returns the Redis key for a placeholder in a test case, such as LIST. Keys end in "1", so that a SORT pattern
-// can build the key from a list element.
+// keyOf returns the Redis key for a placeholder in a test case: for example, LIST becomes "list1". The suffix lets SORT
+// reach the key by substituting a list element "1" into a pattern.
 func keyOf(word string) string { return strings.ToLower(word) + "1" }
 
-// redisLoads returns a load for each command of each line of redisCases.
+// redisLoads parses the table redisCases, and returns one test case for each command name in it.
 func redisLoads() (all []load) {
 	for line := range strings.Lines(strings.TrimSpace(redisCases)) {
 		line, fails := strings.CutPrefix(strings.TrimSpace(line), "! ")

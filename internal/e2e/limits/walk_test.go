@@ -31,7 +31,8 @@ const (
 type load struct {
 	protocol, name string
 	commands       []string // the names of the commands in the request
-	// words holds the words of a line of redisCases. They determine which test values must be stored first.
+	// words is the text of a Redis test case, split into words. Placeholders among them, such as LIST, name values that
+	// must be stored before the test.
 	words   []string
 	fails   bool // fails is true if the request is expected to fail even when only one client sends it.
 	request func() string
@@ -45,9 +46,9 @@ type target struct {
 	processes []*procs.Process
 }
 
-// TestWalk sends each large request first from one client, which must be served, and then from 100 concurrent clients.
-// All clients must get a reply, and not all of them may be rejected. No process may exceed its memory limit by more
-// than 50%.
+// TestWalk checks that large requests cannot exhaust a process's memory. It sends each request from one client, which
+// must be served, and then from 100 clients at once. Each of those must get a reply, and at least one must not be
+// refused. No process may exceed its memory limit by more than 50%.
 func TestWalk(t *testing.T) {
 	if os.Getenv("DISTCACHE_LIMITS") == "" {
 		t.Skip("run make limits")
@@ -102,7 +103,7 @@ func (at *target) send(l load, request ...string) (refusal string, err error) {
 	return l.read(bufio.NewReaderSize(c, 64<<10), len(l.commands))
 }
 
-// prepare flushes the server and stores the values that load l needs.
+// prepare deletes all data on the server, and then stores the values that test case l needs.
 func (at *target) prepare(t *testing.T, l load) {
 	commands := []string{fronttest.Command("FLUSHALL")}
 	for _, word := range fixtureWords {
@@ -185,8 +186,8 @@ func (at *target) walk(t *testing.T, l load) {
 	}
 }
 
-// awaitIdle waits until the processes stop using CPU, which means that they have finished any commands that timed out
-// in the previous case.
+// awaitIdle waits until the server and the proxy stop using CPU. They may still be executing commands that timed out in
+// the previous test case.
 func (at *target) awaitIdle(t *testing.T) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()

@@ -36,9 +36,9 @@ type Conversation struct {
 // newline-terminated lines.
 type Partner func(t *testing.T, c *Conversation) string
 
-// Recorded runs a test that calls [Compare]. Some responses contain a TTL, so the test runs on the fake clock of a
-// [testutil.Bubble]. With the flag -record it runs on the real clock, because it talks to a real Redis or memcached
-// server.
+// Recorded runs a test that compares responses with recorded ones; see [Compare]. It uses the fake clock of a
+// [testutil.Bubble], so that TTLs in responses are reproducible. With the test flag -record it uses the real clock,
+// because the test then talks to a real Redis or memcached server.
 func Recorded(t *testing.T, test func(*testing.T)) {
 	if *record {
 		test(t)
@@ -51,18 +51,19 @@ func Recorded(t *testing.T, test func(*testing.T)) {
 }
 
 // recordedAt is roughly when the expected responses in testdata were recorded from real Redis and memcached servers.
-// Some requests contain absolute times, which must stay in the past or in the future.
+// Tests set their fake clock to this time, so that absolute expiry times in the requests mean the same as they did
+// then.
 var recordedAt = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // Recording reports whether the flag -record is set. Only then does [Compare] need a real Redis or memcached server.
 func Recording() bool { return *record }
 
-// Compare checks that distcache responds like the reference server (real Redis or memcached). It replays every
-// conversation in file against each server in the parameter "ours", and compares the responses with the recorded
-// responses. Each intended difference must be explained in the documentation text docs.
+// Compare checks that distcache responds like real Redis or memcached. The file holds test conversations: requests,
+// with the responses recorded from the real server. Compare replays them against each distcache server in the last
+// argument. Each intended difference must be explained in docs, the text of the documentation.
 //
-// With the flag -record, Compare first records new responses from the reference server, which is the parameter
-// "theirs", unless that is nil.
+// With the test flag -record, Compare first records new responses from the real server, which is the parameter "theirs"
+// and may be nil.
 func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 	t.Helper()
 	docs = strings.Join(strings.Fields(docs), " ") // ignore line breaks

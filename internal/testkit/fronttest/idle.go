@@ -11,11 +11,11 @@ import (
 )
 
 // Idle checks that idle connections use at most 64 KiB of memory each, and that the server enforces its connection
-// limit. It opens 1,000 connections (10,000 in "make soak", if the limit on open files allows), and sends one request
-// on half of them. The server must then serve one more connection and refuse the next.
+// limit. It opens 1,000 connections (up to 10,000 in "make soak"), and sends one request on half of them. The limit is
+// one higher, so the server must accept one more connection and refuse the next.
 //
-// start starts a server with the given connection limit, and returns its address and a function that counts the refused
-// connections. ask sends one request and reads the response.
+// The callback start starts a server with the given connection limit. It returns the server's address and a function
+// that counts refused connections. The callback ask sends one request and reads the response.
 func Idle(t *testing.T, start func(maxConns int) (addr string, refused func() uint64), ask func(Client)) {
 	var files syscall.Rlimit
 	testutil.OK(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files))

@@ -161,8 +161,9 @@ func (Binary) Request(line string) string {
 		case "v":
 			value = Unquote(arg)
 		case "cas":
-			// The opaque field of the request header is derived from the length of the conversation line. CAS values
-			// differ between servers, so adjust the field as if the CAS value had one digit.
+			// h[15] is part of the header's "opaque" field, which this codec derives from the length of the input line.
+			// The line's CAS value differs between servers, so subtract its extra digits to keep the field
+			// reproducible.
 			h[15] -= byte(len(arg) - 1)
 			n, _ := strconv.ParseUint(arg, 10, 64)
 			binary.BigEndian.PutUint64(h[16:], n)

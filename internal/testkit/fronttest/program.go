@@ -15,9 +15,9 @@ import (
 // respond differently.
 var versions = map[string]string{"memcached": "memcached 1.6.18", "redis-server": "v=7.0.15"}
 
-// Start runs the named reference server until the test ends, and returns its address. It returns "" if the program is
-// not installed in the version from which the conversations were recorded. args returns the program's arguments for a
-// given loopback port.
+// Start runs a real memcached or redis-server until the test ends, and returns its address. It returns "" unless the
+// installed version is the one from which the expected responses were recorded. The callback returns the program's
+// arguments for a given loopback port.
 func Start(t *testing.T, program string, args func(port string) []string) (addr string) {
 	t.Helper()
 	path, err := exec.LookPath(program)

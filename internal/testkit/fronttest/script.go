@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A scriptedConn is a fake server-side connection. Read returns the bytes of the field "in", and the field "piece"
-// limits how many each call returns. Write appends to the field "out".
+// A scriptedConn is a fake connection for a server under test. Read returns prepared input, in pieces of a limited
+// size. Write collects the server's output in a buffer.
 type scriptedConn struct {
 	net.Conn // nil: scriptedConn implements every method that the server calls
 	in       []byte
@@ -16,9 +16,8 @@ type scriptedConn struct {
 	out      bytes.Buffer
 }
 
-// Answers simulates a client that sends the bytes of the parameter "in" to the server s and then disconnects. It
-// returns everything that the server wrote in response. The parameter "piece" is the maximum number of bytes that the
-// server receives per read.
+// Answers feeds the given bytes to the server s as if a client had sent them and then disconnected. It returns the
+// server's responses. The last argument limits how many bytes the server receives per read.
 func Answers(s interface{ ServeConn(net.Conn) error }, in []byte, piece int) []byte {
 	c := &scriptedConn{in: in, piece: piece}
 	_ = s.ServeConn(c) // the error is nil unless the server has been closed

@@ -52,8 +52,8 @@ func callBack(s store.Records, r *store.Request, deadline time.Time, done store.
 	}()
 }
 
-// A Slow is a store whose timing the test controls. Each call on a record is sent to Calls, and blocks until the test
-// releases it or its context is done. A Slow does not implement [store.Keyspace].
+// A Slow is a store whose timing the test controls. Each operation on a record announces itself on the channel Calls.
+// It then blocks until the test releases it or its context is done. A Slow does not implement [store.Keyspace].
 type Slow struct {
 	store.Records
 	Calls chan Call
@@ -163,9 +163,9 @@ func SlowlyInBubble(t *testing.T, test func(t *testing.T, s *Slow, as store.Reco
 	testutil.RunBubble(t, "async", func(t *testing.T) { s := NewSlow(t); test(t, s, async{s}) })
 }
 
-// Slowly runs test twice with a store whose timing the test controls: once as a blocking store and once as an
-// asynchronous store. The test function uses its parameter s to control the store's calls, and passes its parameter
-// "as", a view of the same store, to the server.
+// Slowly runs test twice with a [Slow] store, whose calls block until the test releases them. The first run uses the
+// store's blocking interface, and the second its asynchronous interface. The test releases calls through s, and must
+// give its last argument to the server as the store.
 func Slowly(t *testing.T, test func(t *testing.T, s *Slow, as store.Records)) {
 	t.Run("waiting", func(t *testing.T) { s := NewSlow(t); test(t, s, s) })
 	t.Run("async", func(t *testing.T) { s := NewSlow(t); test(t, s, async{s}) })

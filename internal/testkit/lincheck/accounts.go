@@ -55,16 +55,16 @@ func (a *Accounts) all() []store.Name {
 	return a.names(numbers...)
 }
 
-// Replaced tells a that a backup is about to be restored, and must be called before the restore. A restore may undo
-// transfers, so afterward only the sum of the account balances is checked.
+// Replaced must be called before a backup is restored to the store under test. A restore may undo transfers, so from
+// then on only the sum of the account balances is checked.
 func (a *Accounts) Replaced() {
 	a.mu.Lock()
 	a.replaced = true
 	a.mu.Unlock()
 }
 
-// read atomically reads names, the first of which is the transfer counter. It checks that either all or none of the
-// records exist, and that the counter is not stale.
+// read atomically reads the named records: first the transfer counter, then accounts. It checks that all or none of
+// them exist, and that the counter includes every transfer acknowledged before the read.
 func (a *Accounts) read(ctx context.Context, s store.Keyspace, names []store.Name, how store.How) (values []int64,
 	records []wire.Record, err error) {
 	a.mu.Lock()

@@ -87,7 +87,8 @@ func TestAccounts(t *testing.T) {
 	}
 }
 
-// oldRead returns a hook that makes every read of all accounts return the result of the first such read.
+// oldRead returns a hook that injects stale reads. The hook saves the result of the first read of all accounts, and
+// substitutes it for the result of each later one.
 func oldRead() func([]wire.Record) {
 	var mu sync.Mutex
 	var before []wire.Record

@@ -21,9 +21,9 @@ func RecordKind(which int) wire.Op {
 	return wire.OpLoad
 }
 
-// RecordCondition maps which, a random number from 0 to 7, to the condition of a write. latest is the newest version of
-// the record that any client has seen, or 0 if there is none. Most conditions require that version, so that several
-// clients race to update the record.
+// RecordCondition picks the condition for a conditional write, given a random number from 0 to 7. The parameter latest
+// is the newest version of the record that any client has seen, or 0 if none. Half of the conditions require that
+// version, so that clients race to update the record.
 func RecordCondition(which int, latest uint64) wire.Condition {
 	if which <= int(wire.IfPresent) || latest == 0 {
 		return wire.Condition{If: wire.If(which % int(wire.IfVersion))}
@@ -40,8 +40,8 @@ func RecordTimeout(t time.Duration) time.Duration {
 	return t
 }
 
-// Do executes the call on s, and saves the returned value, version and TTL in o. A write stores data, whose first 8
-// bytes must be o.Value in big-endian order.
+// Do sends the request that o describes to the store s, and saves the returned value, version and TTL in o. For a
+// write, the parameter data is the value to store. Its first 8 bytes must be o.Value in big-endian order.
 func (o *Op) Do(ctx context.Context, s store.Records, key, data []byte) (err error) {
 	var r wire.Record
 	switch o.Kind {
@@ -72,7 +72,8 @@ func (o *Op) Do(ctx context.Context, s store.Records, key, data []byte) (err err
 	return err
 }
 
-// SetOutcome sets o.OK, o.Conflict or o.Unknown from the call's final error. It sets none of them for [wire.NotOK].
+// SetOutcome records the result of the call by setting o.OK, o.Conflict or o.Unknown according to err. For
+// [wire.NotOK], which means that the call definitely failed, it leaves all three false.
 func (o *Op) SetOutcome(err error) {
 	switch {
 	case err == nil:

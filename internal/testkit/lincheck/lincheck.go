@@ -28,8 +28,8 @@ type Op struct {
 	Conflict bool   // Conflict is true if the write was rejected because the key exists or has another version.
 	// Unknown is true if the call's outcome is unknown. A write may then have taken effect, or may do so later.
 	Unknown bool
-	// Timeout is the TTL of a write; Forever or more means no expiry. For a LOAD it is the remaining TTL, or 0 if
-	// unknown.
+	// For a write, Timeout is the requested TTL; Forever or more means no expiry. For a LOAD, it is the remaining TTL
+	// that the server returned, or 0 if unknown.
 	Timeout   time.Duration
 	Call, Ret time.Duration // start and return times, on a clock that all clients share
 	By        string        // By names the client that made the call and the node that it used, for failure messages.
@@ -42,9 +42,9 @@ type Op struct {
 	Swap bool
 	Old  uint64
 
-	// Since and Until are the earliest and the latest time at which the written value's TTL can have started. If both
-	// are 0, it started during the call. They are set for the restore of a backup, whose TTLs started when the backup
-	// was taken.
+	// Since and Until bound the moment from which the written value's TTL is counted. They are normally 0, which means
+	// that the TTL started during the call. For a value restored from a backup, they give the period in which the
+	// backup was taken.
 	Since, Until time.Duration
 
 	// List, if not 0, is an ID shared by the operations that were sent together in one request. Such operations have
@@ -118,12 +118,12 @@ type checker struct {
 // A state is the state of the sequential model of one key, after some of the history's calls have been applied.
 type state struct {
 	item
-	// listed is a bitmap, indexed by position in the history, of the operations that have taken effect. It covers only
-	// operations that were sent together in one request (see Op.List), because their order must be checked.
+	// The field listed is a bitmap: bit i is set once call i of the history has been applied. It is used to check that
+	// operations sent together in one request take effect in order. Other calls are not tracked.
 	listed string
 
-	// afterOptional is true if the most recently applied call had an unknown outcome, so that it may never have taken
-	// effect. previous is then the key's content before that call.
+	// afterOptional is true if the call that led to this state had an unknown outcome, and so may never have taken
+	// effect. The field previous then holds the key's content before that call.
 	afterOptional bool
 	previous      item
 
@@ -140,8 +140,8 @@ type item struct {
 
 var none = item{storedBy: -1, expiryFrom: -1}
 
-// optional reports whether the operation o may never have taken effect: its outcome is unknown and no other operation
-// saw its effect. The result is valid only after the function prepare has processed the history.
+// optional reports whether the operation o may never have taken effect: its outcome is unknown, and no other operation
+// saw its effect. The function prepare marks such an operation with an infinite return time, so prepare must run first.
 func (o Op) optional() bool { return o.Ret == never }
 
 // prepare readies a history for the linearizability search. It sorts the calls by start time, and drops the reads that
@@ -169,8 +169,9 @@ func prepare(ops []Op) []Op {
 		}
 		if o.Unknown {
 			o.Ret = never
-			// If a call saw the written value, the write took effect before that call returned. This does not hold for
-			// the restore of a backup, because the call may have seen the original write.
+			// The outcome of this write is unknown. But if another call read its value, the write took effect before
+			// that call returned. A write that restores a backup is an exception, because its value also existed
+			// earlier.
 			if t, ok := seen[o.Value]; ok && o.stores() && o.Until == 0 {
 				o.Ret = max(t, o.Call)
 			}
@@ -192,17 +193,17 @@ func check(ops []Op, b tolerance) string {
 			end = max(end, o.Ret)
 		}
 	}
-	// Add a dummy call that marks the end of the history. The checker (Porcupine) must place every call in the order,
-	// so it places the calls that never took effect after this marker.
+	// Append a dummy call that marks the end of the history. The Porcupine library must find a position for every call.
+	// A call that never took effect can be positioned after this marker, where it changes nothing.
 	spans = append(spans, Span{end + 1, end + 1})
 	return Search(spans, state{item: none, listed: string(make([]byte, len(ops)/8+1))}, c.next)
 }
 
 // next returns the model states that can result from applying call i in state s.
 //
-// A call with an unknown outcome may or may not have taken effect, which would double the search space. So next accepts
-// such a call only directly before a call that depends on it. No valid order is lost: anywhere else, the call could be
-// postponed or left out.
+// Each call with an unknown outcome would double the search space, because it may or may not have taken effect. So next
+// lets such a call take effect only directly before a call whose result depends on it. This misses no valid order,
+// because at any other position the call could be postponed or dropped.
 func (c *checker) next(s state, i int) (states []state) {
 	if s.finished || i == len(c.ops) {
 		return []state{{finished: true}}
@@ -216,8 +217,8 @@ func (c *checker) next(s state, i int) (states []state) {
 		bits[i/8] |= 1 << (i % 8)
 		listed = string(bits)
 	}
-	// The variable "without" lists the possible contents of the key after call i, assuming that the preceding call had
-	// no effect. It is filled only if the outcome of that preceding call is unknown.
+	// If the outcome of the preceding call is unknown, compute what call i would produce had that call not taken
+	// effect. A result that is possible either way does not need the preceding call, and is skipped below.
 	var without []item
 	if s.afterOptional {
 		without = c.outcomes(s.previous, i)
@@ -246,7 +247,7 @@ func (c *checker) outcomes(x item, i int) (items []item) {
 	return items
 }
 
-// since returns the earliest and the latest moment at which the TTL of an ADD or STORE can have started.
+// since returns the earliest and the latest time from which the TTL of the write o can be counted.
 func (o Op) since() (from, to time.Duration) {
 	if o.Until > 0 {
 		return o.Since, o.Until
@@ -254,7 +255,7 @@ func (o Op) since() (from, to time.Duration) {
 	return o.Call, o.Ret
 }
 
-// mayExist reports whether the stored value x can still be unexpired when the call o takes effect.
+// mayExist reports whether the stored value x might not have expired yet when the call o takes effect.
 func (c *checker) mayExist(x item, o Op) bool {
 	if x.storedBy < 0 {
 		return false
@@ -272,8 +273,8 @@ func (c *checker) mayBeGone(x item, o Op) bool {
 	return o.Ret >= since+c.ops[x.expiryFrom].Timeout-c.early
 }
 
-// waits reports whether call i cannot be applied in state s yet, because an earlier call of the same request must take
-// effect first.
+// waits reports whether call i of the history must be postponed in model state s. Operations that were sent together
+// take effect in order, so a call must wait until the earlier ones have been applied.
 func (c *checker) waits(s state, i int) bool {
 	o := c.ops[i]
 	for j := i - 1; o.List != 0 && j >= 0 && c.ops[j].Call == o.Call; j-- {
@@ -284,9 +285,9 @@ func (c *checker) waits(s state, i int) bool {
 	return false
 }
 
-// step applies call i to a key whose content is x. It returns the new content, and whether the call's recorded result
-// is possible for x. A call with an unknown outcome is treated as successful. stepKeepTTL handles a STORE that keeps
-// the existing expiry time.
+// step applies call i of the history to x, the modeled content of a key. It returns the new content, and whether the
+// call's recorded result is possible for x. A call with an unknown outcome is treated as successful. For a STORE that
+// keeps the key's expiry time, see stepKeepTTL.
 func (c *checker) step(x item, i int) (item, bool) {
 	o := c.ops[i]
 	there, gone := c.mayExist(x, o), c.mayBeGone(x, o)
@@ -295,8 +296,8 @@ func (c *checker) step(x item, i int) (item, bool) {
 		if o.OK || o.Unknown {
 			return item{storedBy: i, expiryFrom: i}, gone
 		}
-		// An ADD that failed with a conflict requires the key to exist. Any other failure means that the store was
-		// full.
+		// A failed ADD leaves the key unchanged. A conflict is possible only if the key exists. Any other failure means
+		// that the store was full, which is always possible.
 		return x, there || !o.Conflict
 	case wire.OpRemove:
 		if o.OK || o.Unknown {
@@ -319,15 +320,15 @@ func (c *checker) step(x item, i int) (item, bool) {
 	return none, gone
 }
 
-// verdicts lists the specific kinds of violation. Each has a function that relaxes the check: if a history passes the
-// relaxed check, its violation is of that kind.
+// verdicts is used to classify a history that is not linearizable. Each entry names a kind of violation, and has a
+// function that makes the check tolerate that kind. If the history then passes, that kind is the cause.
 var verdicts = []struct {
 	what string
 	with func(*tolerance, []Op)
 }{
 	{"expired returned", func(b *tolerance, _ []Op) { b.neverExpires = true }},
 	{"session lost", func(b *tolerance, _ []Op) { b.lost = true }},
-	// A history has a stale read if it becomes linearizable once reads may take effect before they were called.
+	// Tolerate stale reads by pretending that every read began at time 0, so that it may return any earlier value.
 	{"stale read", func(_ *tolerance, ops []Op) {
 		for i, o := range ops {
 			if o.reads() || o.Kind == wire.OpHave {

@@ -6,9 +6,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// stepRecord applies call i, a LOAD, STORE or ERASE, to a key whose content is x. It returns the new content, and
-// whether the call's recorded result is possible. The parameter "there" is true if x may still exist, and "gone" is
-// true if x may be absent or expired.
+// stepRecord applies call i of the history, a LOAD, STORE or ERASE, to x, the modeled content of a key. It returns the
+// new content, and whether the call's recorded result is possible. The two booleans say whether the key may still
+// exist, and whether it may be absent or expired.
 func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 	o := c.ops[i]
 	holds, done := holds(o, x), o.OK || o.Unknown
@@ -36,8 +36,9 @@ func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 	return none, gone
 }
 
-// stepKeepTTL applies call i as a STORE that replaces the key's value x but keeps its expiry time, and returns the
-// key's new content. It returns false if call i is not such a STORE, or if x cannot have existed during the call.
+// stepKeepTTL models a STORE that replaces a key's value but keeps its expiry time. It applies call i of the history to
+// x, the key's current content, and returns the new content. It returns false if the call is of another kind, or cannot
+// have succeeded on x.
 func (c *checker) stepKeepTTL(x item, i int) (item, bool) {
 	o := c.ops[i]
 	if !o.Keep || o.Kind != wire.OpStore || !o.OK && !o.Unknown || !c.mayExist(x, o) || !holds(o, x) {
@@ -46,13 +47,14 @@ func (c *checker) stepKeepTTL(x item, i int) (item, bool) {
 	return item{i, x.expiryFrom, o.Version}, true
 }
 
-// holds reports whether the modeled key content x is an existing record that satisfies the write condition of the
-// operation o.
+// holds reports whether the conditional write o may proceed on x, the modeled content of a key. It is false if the key
+// is absent.
 func holds(o Op, x item) bool {
 	return x.storedBy >= 0 && o.Cond.Check(x.version) == nil && (o.Cond.If != wire.IfVersion || o.Cond.Version > 0)
 }
 
-// ttlPlausible reports whether the remaining TTL that the LOAD o returned is consistent with the expiry time of x.
+// ttlPlausible reports whether the remaining TTL returned by o, a LOAD call, is consistent with the expiry time of the
+// stored value x.
 func (c *checker) ttlPlausible(x item, o Op) bool {
 	end := c.ops[x.expiryFrom]
 	if o.Timeout == 0 {

@@ -9,8 +9,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// These are the results that any linearizability check can have. [Verdict] can also return a more specific name for a
-// violation.
+// These are the possible results of a linearizability check. The function [Verdict] may replace NotLinearizable with a
+// more specific description, such as "stale read".
 const (
 	OK              = ""
 	NotLinearizable = "not linearizable"
@@ -27,9 +27,11 @@ const (
 // A Span is the time from a call to its response.
 type Span struct{ Call, Ret time.Duration }
 
-// Search uses Porcupine to look for an order of the calls in which each takes effect at one instant of its span. It
-// returns [OK], [NotLinearizable] or [Unknown]. The model begins in state start. The function step returns the states
-// that call i can lead to from state s, or none if the call's response is impossible in s.
+// Search checks whether concurrent calls are linearizable, using the Porcupine library. It returns [OK],
+// [NotLinearizable] or [Unknown].
+//
+// The arguments start and step define the sequential model. start is its initial state. step returns the states that
+// can follow state s after call i, or none if the call's response is impossible in s.
 func Search[S comparable](calls []Span, start S, step func(s S, i int) []S) string {
 	history := make([]porcupine.Operation, len(calls))
 	for i, c := range calls {

@@ -52,8 +52,8 @@ func (c Cluster) Without(s *Server) Cluster {
 	return slices.DeleteFunc(slices.Clone(c), func(other *Server) bool { return other == s })
 }
 
-// Proxy returns a process that runs the dc_client in the directory bin in front of the servers, which it prefers in the
-// order of c. Proxy does not start the process.
+// Proxy returns a dc_client process, not yet started, that forwards requests to the servers of c. It prefers servers
+// that come earlier in c. bin is the directory of the dc_client binary.
 func (c Cluster) Proxy(name, bin string, flags ...string) *Process {
 	command := []string{filepath.Join(bin, "dc_client"), "-server", strings.Join(c.Addresses(), ",")}
 	return &Process{Name: name, Command: append(command, flags...)}
@@ -116,7 +116,8 @@ func leader(ctx context.Context, servers Cluster) *Server {
 		if err != nil {
 			return nil
 		}
-		// Keep waiting while the leader is still upgrading the cluster's storage format version (level).
+		// A new leader may still be raising the level, the version of the cluster's data format. Wait until it has
+		// finished.
 		rising := st.Level < st.ReadsLevel && st.LevelHeld == ""
 		if st.Role == raftstore.RoleLeader && !rising {
 			found = s

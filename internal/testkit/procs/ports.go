@@ -28,8 +28,8 @@ func FreeAddresses(n int) ([]string, error) {
 	return nil, errors.New("no free ports on the loopback")
 }
 
-// ports tracks the ports that FreeAddresses has returned. For each port, this process keeps the UDP port with the same
-// number open, as a lock against other processes. The kernel releases the lock when the process exits for any reason.
+// ports tracks the TCP ports that FreeAddresses has handed out. To reserve a TCP port against other test processes,
+// this process binds the UDP port with the same number. The kernel releases that port when the process exits.
 var ports = struct {
 	sync.Mutex
 	next   int

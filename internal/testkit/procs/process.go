@@ -114,8 +114,8 @@ func (p *Process) Stop() error {
 	return nil
 }
 
-// killedBeforeStartup reports whether SIGTERM killed the process before it had installed its signal handler, which can
-// happen because Start does not wait. Such a process is recognized by having printed nothing.
+// killedBeforeStartup reports whether SIGTERM killed the process before it had installed its signal handler. That can
+// happen if Stop directly follows Start. A process that has printed nothing is assumed not to have got that far.
 func (p *Process) killedBeforeStartup() bool {
 	status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	return ok && status.Signaled() && status.Signal() == syscall.SIGTERM && p.Log() == ""

@@ -13,9 +13,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// keySet tests virtualkey.KeySet, a computed record whose version tracks which keys exist in a database. The version
-// must change when a write creates or deletes a key, and at no other time. A commit that is conditional on the version
-// may fail only after such a change.
+// keySet tests the virtual key virtualkey.KeySet, which lets a transaction detect that keys were added to or removed
+// from a database. Its version must change when a write creates or deletes a key, and at no other time. A commit that
+// requires an unchanged version may fail only after such a write.
 func keySet(t *testing.T, clients []store.Keyspace) {
 	ctx, s := t.Context(), clients[0]
 	empty(t, s)

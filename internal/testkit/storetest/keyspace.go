@@ -148,8 +148,8 @@ func commits(t *testing.T, clients []store.Keyspace) {
 	}
 }
 
-// checkRecords reads the named records once for each read mode in the parameter "reads". It returns an error if a
-// result differs from the expected records in the map "stored".
+// checkRecords reads the named records from s, once with each of the given read options. It returns an error if a
+// result differs from the expected record in the map.
 func checkRecords(ctx context.Context, s store.Keyspace, names []store.Name, stored map[store.Name]wire.Record,
 	reads ...store.How) error {
 	for _, how := range reads {
@@ -236,8 +236,8 @@ func move(ctx context.Context, s store.Keyspace, from, to store.Name) error {
 	return err
 }
 
-// types checks that Load rejects a collection with wire.OtherType, and that Put and Erase still replace and delete a
-// collection.
+// types checks how single-record operations treat a Redis collection, such as a hash. Load must fail with
+// wire.OtherType. Put must replace the collection, and Erase must delete it.
 func types(t *testing.T, s store.Keyspace) {
 	ctx, key := t.Context(), []byte("collection")
 	hash := []wire.Part{{Do: wire.DoStore, Key: key, Record: wire.Record{Type: wire.TypeHash, Value: []byte("fields")}}}
@@ -261,8 +261,8 @@ func types(t *testing.T, s store.Keyspace) {
 	}
 }
 
-// large checks that a commit can hold the maximum number of records or the largest value, and that a Read returns at
-// most store.MaxRead bytes.
+// large tests the size limits of s. A Commit must accept the maximum number of records, and also a value of the maximum
+// size. A Read must return at most store.MaxRead bytes.
 func large(t *testing.T, s store.Keyspace) {
 	var parts []wire.Part
 	var names []store.Name

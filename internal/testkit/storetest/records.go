@@ -92,12 +92,12 @@ func model(t *testing.T, clients []store.Records) {
 	}
 }
 
-// slack is how much a record's remaining TTL may exceed the requested TTL. The nodes of a cluster share a clock, and a
-// node's view of that clock may lag.
+// slack is how much a record's reported TTL may exceed the TTL that it was stored with. A node computes the remaining
+// TTL from its view of the cluster's clock. If that view lags, the result is too large.
 const slack = 30 * time.Second
 
-// checkRecord returns an error unless Load returns want for key, both with and without the value. If found is false,
-// the key must not exist.
+// checkRecord loads key twice, once with its value and once with only its metadata. It returns an error unless both
+// results match want. If the parameter found is false, the key must not exist.
 func checkRecord(ctx context.Context, s store.Records, key string, want wire.Record, found bool) error {
 	for _, value := range []bool{true, false} {
 		got, err := s.Load(ctx, []byte(key), value)
@@ -146,8 +146,8 @@ func namespaces(t *testing.T, s store.Records) {
 func sequences(t *testing.T, clients []store.Records) {
 	rng, one := rand.New(rand.NewPCG(3, 4)), store.NewMemory(0)
 	defer one.Close()
-	// These arrays hold the record's current version (now) and previous version (before). Index 0 is for the store
-	// under test, and index 1 for the reference store.
+	// These arrays hold the record's current and previous version. In each, index 0 is for the store under test, and
+	// index 1 for the in-memory store that it is compared with.
 	var now, before [2]uint64
 	for i := range 60 {
 		s, ok := clients[i%len(clients)].(store.Sequencer)

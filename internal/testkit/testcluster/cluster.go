@@ -89,7 +89,8 @@ func (c *Cluster) Add(name string, change func(*raftstore.Config)) *Node {
 		// The heartbeat timeout is long, because several nodes share a machine that may be busy and may run the race
 		// detector. A test that waits for this timeout can shorten it.
 		Heartbeat: 3 * time.Second,
-		// Use a small disk reserve, because each node preallocates part of its reserve as a file at startup.
+		// Keep the free disk space that each node reserves small, because the node preallocates part of it as a file at
+		// startup.
 		DiskReserve: 1 << 20,
 	}
 	change(&cfg)
@@ -223,7 +224,8 @@ func (c *Cluster) Leader() *Node {
 	return leader
 }
 
-// Newest waits until every running node has reached the newest cluster format level that this build supports.
+// Newest waits until every running node uses the newest level (version of the cluster's data format) that this build
+// supports.
 func (c *Cluster) Newest() {
 	c.t.Helper()
 	Eventually(c.t, func() error {

@@ -47,7 +47,8 @@ func (h *Hold) Release() {
 	})
 }
 
-// write writes p to c. At the Hold's byte limit it blocks until the Hold is released or the connection is closed.
+// write writes p to c. Once c has sent as many bytes as the Hold allows, write blocks until the Hold is released or the
+// connection is closed.
 func (h *Hold) write(c *conn, p []byte) (int, error) {
 	select {
 	case <-h.released:
@@ -87,7 +88,7 @@ func (h *Hold) wait(c *conn) {
 // peerClosed reports whether the other end has closed the connection.
 func peerClosed(c net.Conn) (closed bool) {
 	tcp, ok := c.(*net.TCPConn)
-	if !ok { // This is an in-memory connection, on which even an empty write fails once the other end is closed.
+	if !ok { // An in-memory connection: an empty write fails if the other end is closed.
 		_, err := c.Write(nil)
 		return err != nil
 	}

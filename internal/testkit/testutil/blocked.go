@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// WaitedFor checks that some operation is blocked until the test releases it. It lets other goroutines run, and fails
-// the test if the channel "done" is already closed. It then closes the channel "release" and waits for "done" to close.
+// WaitedFor checks that a call waits for an operation in progress. The first channel is closed when the call returns,
+// and must still be open after other goroutines have had time to run. WaitedFor then closes the second channel to let
+// the operation finish, and waits for the call to return.
 func WaitedFor(t *testing.T, done <-chan struct{}, release chan<- struct{}) {
 	t.Helper()
 	for range 10_000 {

@@ -42,7 +42,8 @@ func SerialBubble(t *testing.T, test func(*testing.T)) {
 		networks.Store(t, new(memnet.Network))
 		t.Cleanup(func() {
 			networks.Delete(t)
-			// The fake clock stops with the test, so first let the goroutines that wait for a timeout finish.
+			// The fake clock stops when the test ends, which would leave goroutines that wait on a timer blocked
+			// forever. Advance the clock now, so that they finish.
 			time.Sleep(Timeout)
 		})
 		test(t)

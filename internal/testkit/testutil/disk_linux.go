@@ -42,8 +42,8 @@ func FillDisk(t testing.TB, dir string, leave int64) (free func()) {
 	if size := int64(st.Bavail)*int64(st.Bsize) - leave; size > 0 {
 		err = unix.Fallocate(int(f.Fd()), 0, 0, size)
 	}
-	// To leave no free space, also write until the disk is full. Other processes may be writing too, and statfs may
-	// report slightly too few free blocks.
+	// The size from statfs may be slightly off, so Fallocate alone may leave a few blocks free. To leave none, keep
+	// writing until the disk is full.
 	if leave == 0 {
 		_, err = f.Seek(0, io.SeekEnd)
 		for zeros := make([]byte, 64<<10); err == nil; {

@@ -12,18 +12,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A FaultyDisk is a disk that can inject I/O errors. It can lose writes to a file, so that the data stays in the page
-// cache and fsync fails. It can also fail reads.
+// A FaultyDisk is a disk that can inject I/O errors. It can make reads fail. It can also lose writes, so that the data
+// stays in the page cache and fsync fails.
 //
-// It is an ext4 file system on a loop device, whose image is on a small tmpfs. If the tmpfs is full, the device cannot
-// write to a hole in the image.
+// It is an ext4 file system on a loop device, whose image file is on a small tmpfs. To lose writes, it punches a hole
+// in the image and fills the tmpfs. The device then has no space to write that part of the image.
 type FaultyDisk struct {
 	Dir string // mount point
 
 	t     testing.TB
 	outer string // mount point of the tmpfs that holds the image
 	image string
-	// kept holds the original data of the ranges whose writes are being lost, by offset in the disk image.
+	// The field kept saves the disk contents that were removed to simulate lost writes. Its keys are offsets in the
+	// disk image.
 	kept      map[int64][]byte
 	freeSpace func() // deletes the file that fills the tmpfs; nil if the tmpfs is not full
 }
@@ -118,8 +119,8 @@ func (d *FaultyDisk) Mend() {
 	})
 }
 
-// Break simulates bad sectors: it makes disk reads fail for the rest of the test. The parameter "from" is a byte offset
-// in the file at path. The failing range extends from the block at that offset to the end of the disk.
+// Break simulates bad sectors. It finds the disk block that holds the given byte offset of the file at path. For the
+// rest of the test, reads of that block and of all later blocks on the disk fail.
 func (d *FaultyDisk) Break(path string, from int64) {
 	d.t.Helper()
 	at := d.extents(path, from, 4096)[0].physical

@@ -10,8 +10,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// EndsWithInheritedConnection checks that a daemon that inherits a connected socket, as from inetd, serves that
-// connection and exits when it is closed. start starts the daemon with the given listen address.
+// EndsWithInheritedConnection checks that a daemon serves a connected socket that it inherits, as from inetd, and exits
+// when the client disconnects. The callback must start the daemon with the given listen address.
 func EndsWithInheritedConnection(t *testing.T, start func(listen string) *Daemon) {
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	OK(t, err)

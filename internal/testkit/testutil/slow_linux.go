@@ -18,9 +18,9 @@ const (
 	fiThaw   = 0xC0045878
 )
 
-// SlowDisk mounts a file system of size bytes until the test ends, and returns its directory. While slow is true, the
-// file system is frozen repeatedly, so that writes block for up to wait. SlowDisk skips the test if it cannot mount the
-// file system.
+// SlowDisk mounts a file system of size bytes until the test ends. It returns the mount point and a switch. While the
+// switch is true, the file system is frozen repeatedly, each time blocking writes for up to the given duration.
+// SlowDisk skips the test if it cannot mount the file system.
 func SlowDisk(t testing.TB, size int64, wait time.Duration) (dir string, slow *atomic.Bool) {
 	t.Helper()
 	image := filepath.Join(t.TempDir(), "image")

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// A StuckTLS imitates a TLS connection whose peer keeps requesting key updates but never reads the responses. Read then
-// blocks regardless of its deadline, while it holds a lock that Close needs. Only closing the underlying socket
-// unblocks Read.
+// A StuckTLS imitates a TLS connection that is stuck inside Read. In crypto/tls, this happens if the peer keeps
+// requesting key updates but never reads the responses. Read then ignores its deadline and holds a lock that Close
+// needs. Only closing the underlying socket unblocks Read.
 type StuckTLS struct {
 	net.Conn
 	Stuck chan struct{} // closed once Read holds the lock

@@ -27,8 +27,8 @@ import (
 // to measure speed.
 const Timeout = 90 * time.Second
 
-// Times returns how often to repeat a test that finds bugs only by chance. It returns long if DISTCACHE_LONG is set, as
-// in "make soak", and short otherwise.
+// Times returns how often to repeat a test that finds bugs only by chance. It normally returns the first argument. If
+// DISTCACHE_LONG is set, as in "make soak", it returns the second.
 func Times(short, long int) int {
 	if os.Getenv("DISTCACHE_LONG") != "" {
 		return long
@@ -63,8 +63,8 @@ func Until(t testing.TB, f func() error) {
 	}
 }
 
-// Eventually polls ok until it returns true. After [Timeout] it fails the test with the message what, which describes
-// the condition.
+// Eventually polls the function ok until it returns true. After [Timeout] it fails the test. The string argument
+// describes the awaited condition in the failure message.
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	Until(t, func() error {
@@ -75,7 +75,8 @@ func Eventually(t testing.TB, what string, ok func() bool) {
 	})
 }
 
-// Returns calls f, and fails the test if f does not return within [Timeout].
+// Returns calls f, and fails the test if f does not return within [Timeout]. The string argument names the call in the
+// failure message.
 func Returns(t testing.TB, what string, f func()) {
 	t.Helper()
 	returned := make(chan struct{})

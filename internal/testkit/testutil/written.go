@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Written is like os.ReadFile, but omits the preallocated space at the end of the file that was never written. Most of
-// a Raft log file is such space.
+// Written returns the contents of a file up to the last block that was ever written. It omits preallocated space after
+// that block, which makes up most of a Raft log file.
 func Written(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -45,7 +45,8 @@ func (t txn) String() string {
 	return fmt.Sprintf("%v-%v %s %v: %v %v", t.Call, t.Ret, t.via, t.ops, t.replies, t.err)
 }
 
-// appendRound appends to and reads several lists by MULTI and by script, and checks strict serializability.
+// appendRound runs concurrent transactions that append to and read several Redis lists, using MULTI or Lua scripts. It
+// checks that their results are strictly serializable.
 func appendRound(c *client) bool {
 	began, history := time.Now(), make([]txn, appendClients*appendTxns)
 	c.spawn(appendClients, func(c *client, number int) {
@@ -134,8 +135,8 @@ func checkAppends(history []txn) string {
 		}
 		committed, spans = append(committed, t), append(spans, t.Span)
 	}
-	// The model's state is the length of each list. A list only grows, so its length and its final contents determine
-	// its current contents.
+	// In the linearizability model, the state is just the length of each list. That suffices because lists only grow: a
+	// list of length n holds the first n elements of its final contents.
 	type lengths [appendLists]int
 	verdict := lincheck.Search(spans, lengths{}, func(n lengths, i int) []lengths {
 		t := committed[i]

@@ -7,16 +7,17 @@ import (
 	"sync/atomic"
 )
 
-// keysDB is the Redis database of the workloads that test KEYS and DBSIZE. They rely on its number of keys never
-// decreasing.
+// keysDB is the number of the Redis database in which the KEYS and DBSIZE commands are tested. Those tests assume that
+// no key is ever deleted from it.
 const keysDB = 3
 
 // seatScript creates the key ARGV[1]..ARGV[2] unless there is already a key with the prefix ARGV[1].
 const seatScript = "if #redis.call('KEYS', ARGV[1]..'*') > 0 then return 0 end " +
 	"redis.call('SET', ARGV[1]..ARGV[2], 1) return 1"
 
-// seatRound checks that KEYS is atomic within a script. Three clients run a script that creates a key (takes a seat)
-// only if KEYS finds no key with the same prefix. At most one client may succeed.
+// seatRound checks that KEYS sees current data inside a Lua script. Three clients concurrently run a script that
+// creates a key only if KEYS finds no key with a given prefix. All their keys have that prefix, so at most one client
+// may succeed.
 func seatRound(c *client) bool {
 	c.db = keysDB
 	var answered, admitted atomic.Int32

@@ -21,10 +21,11 @@ type ledger struct {
 	inDoubt   int // pops with an unknown outcome, each of which may have taken an item
 }
 
-// queueRound checks that every item of a work queue is delivered exactly once while consumers disconnect.
+// queueRound checks that every item of a Redis work queue is delivered exactly once, even though some consumers
+// disconnect.
 //
-// A consumer that disconnects during BRPOP can lose an item with any server, so those consumers leave before the first
-// item is pushed. The consumers that disconnect while items flow use BRPOPLPUSH, which keeps the item in another list.
+// Even real Redis can lose an item if a consumer disconnects during BRPOP. So the test disconnects during BRPOP only
+// while the queue is still empty. Later it disconnects during BRPOPLPUSH, which saves the item in a second list.
 func queueRound(c *client) bool {
 	queue, taken := c.key+":queue", c.key+":taken"
 	behind := [][]command{nil, {{"PING"}}, {{"LLEN", taken}}, {{"QUIT"}}}[c.rng.IntN(4)]

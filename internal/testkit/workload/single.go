@@ -17,9 +17,9 @@ const (
 		"return redis.call('INCR', KEYS[1])"
 )
 
-// noopRound checks that commands that end up changing nothing do not act on stale data. For example, a DEL that misses
-// an acknowledged SET commits nothing, so no version check would catch its stale read. To provoke stale reads, other
-// clients keep reading the same key on the same node.
+// noopRound checks that a write command never acts on stale data and wrongly does nothing. For example, a DEL that
+// overlooks an acknowledged SET finds no key to delete. It then commits nothing, so the conflict check at commit cannot
+// catch the mistake. To provoke stale reads, other clients keep reading the same key on the same node.
 func noopRound(c *client) bool {
 	k := c.key
 	cases := []struct {
@@ -49,9 +49,9 @@ func noopRound(c *client) bool {
 	return err == nil
 }
 
-// flushRound checks that an acknowledged FLUSHDB has really deleted a key in database 4. The first release has only
-// database 0. A node that wrongly believes that its cluster still runs that release would acknowledge the command and
-// do nothing.
+// flushRound checks that an acknowledged FLUSHDB really empties Redis database 4. It catches a node that wrongly
+// believes that its cluster still runs the first release. That release has only database 0, so such a node would
+// acknowledge the command and do nothing.
 func flushRound(c *client) bool {
 	c.db = 4
 	if _, err := c.do(c.anywhere(), command{"SET", c.key, "v"}); err != nil {
@@ -94,8 +94,8 @@ func drainRound(c *client) bool {
 	return answered
 }
 
-// pipelineRound checks that pipelined commands take effect in order. One pipeline writes a hash (a web session) and
-// then deletes a lock key. Any client that finds the lock key deleted must also find the whole hash.
+// pipelineRound checks that pipelined Redis commands take effect in order. One pipeline writes a hash and then deletes
+// a second key, which acts as a lock. So any other client that sees the lock deleted must also see the hash.
 func pipelineRound(c *client) bool {
 	lock, session := c.key+":lock", c.key+":session"
 	if _, err := c.do(c.anywhere(), command{"SET", lock, "mine"}); err != nil {
@@ -119,9 +119,9 @@ func pipelineRound(c *client) bool {
 	return err == nil
 }
 
-// starvationRound checks that a slow script finishes while clients of another endpoint keep changing its key. It
-// reports starvation if the script fails several times in a row. Before each attempt, the same script must succeed on
-// an uncontended key, to rule out other causes.
+// starvationRound checks that a slow Lua script completes on one server while clients of another server keep changing
+// the script's key. It reports starvation after three failures in a row. To rule out other causes, each attempt first
+// runs the script on a key that no other client uses.
 func starvationRound(c *client) bool {
 	const attempts = 3
 	others := slices.DeleteFunc(slices.Clone(c.Endpoints), func(e Endpoint) bool { return e.Name == c.home.Name })
@@ -131,7 +131,7 @@ func starvationRound(c *client) bool {
 		began := time.Now()
 		_, err := c.do(c.home, command{"EVAL", slowScript, 1, c.key + ":quiet"})
 		if err != nil || time.Since(began) > c.Timeout/10 {
-			return false // the node is down, or too busy to run the script several times within a timeout
+			return false // inconclusive: even without contention, the script fails or is too slow
 		}
 		if _, err := c.do(c.home, command{"EVAL", slowScript, 1, c.key}); err == nil {
 			return true

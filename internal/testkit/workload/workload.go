@@ -80,13 +80,14 @@ type Config struct {
 	Fail func(rule, format string, args ...any)
 }
 
-// Results collects statistics from any number of workload runs: the linearizability verdicts, and how many rounds of
-// each workload were verified. The zero value is ready to use, and it is safe for concurrent use.
+// Results collects statistics from any number of workload runs. It counts the outcomes of the linearizability checks,
+// and the test rounds that got enough responses to be checked. The zero value is ready to use, and it is safe for
+// concurrent use.
 type Results struct {
 	Verdicts lincheck.Tally
 
 	mu sync.Mutex
-	// checked maps a workload's name to the number of its rounds that got enough responses to be verified.
+	// checked counts, by workload name, the test rounds that got enough responses for a consistency check.
 	checked map[string]int
 }
 
@@ -99,15 +100,15 @@ func (r *Results) count(name string) {
 	r.checked[name]++
 }
 
-// Checked returns how many rounds (iterations) of the named workload got enough responses from the cluster for their
-// results to be verified.
+// Checked returns how many times the named workload got enough responses from the cluster to check them for
+// consistency.
 func (r *Results) Checked(name string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.checked[name]
 }
 
-// String returns a summary for a test's log, with the number of verified rounds of each workload.
+// String returns a summary for a test's log. It includes how many times each workload completed a consistency check.
 func (r *Results) String() string {
 	var counts []string
 	for _, name := range Names() {
@@ -142,16 +143,16 @@ type client struct {
 	ctx context.Context
 	rng *rand.Rand
 	key string // the Redis key, or key prefix, that the current round of the workload uses
-	// home is the server that this round's clients prefer, so that the server executes their requests in shared
-	// batches.
+	// home is the server to which the clients send most of their requests. Concurrent requests then often meet on one
+	// server, which tests how it batches them.
 	home Endpoint
 	db   int
 }
 
 func (c *client) anywhere() Endpoint { return c.Endpoints[c.rng.IntN(len(c.Endpoints))] }
 
-// nearby picks the endpoint for a request. Half of the time it picks the endpoint that all clients of this round
-// prefer, and otherwise a random endpoint.
+// nearby picks the server for a request: c.home half of the time, and otherwise a random one. Favoring one server makes
+// concurrent requests meet there.
 func (c *client) nearby() Endpoint {
 	if c.rng.IntN(2) == 0 {
 		return c.home
@@ -161,7 +162,8 @@ func (c *client) nearby() Endpoint {
 
 func (c *client) pause() { time.Sleep(c.Pause/2 + time.Duration(c.rng.Int64N(int64(c.Pause)))) }
 
-// spawn runs f in n new clients, numbered from 0, and returns a function that waits for them.
+// spawn calls f concurrently on n copies of client c, passing each copy's index. It returns a function that waits for
+// all the calls to return.
 func (c *client) spawn(n int, f func(c *client, i int)) (wait func()) {
 	var wg sync.WaitGroup
 	for i := range n {

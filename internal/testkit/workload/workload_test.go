@@ -17,9 +17,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// runOn runs the named workload against one Redis server per store. It stops after the duration d, or as soon as the
-// consistency rule named by the parameter want is violated. It returns the first failure message for each violated
-// rule.
+// runOn starts one Redis server per store, and runs the named workload against them for the duration d. It returns the
+// first failure message for each consistency rule that was violated. It stops early on a violation of the rule that the
+// parameter want names.
 func runOn(t *testing.T, name string, d time.Duration, want string, stores ...*store.Memory) map[string]string {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
@@ -60,7 +60,7 @@ func TestOneStorePasses(t *testing.T) {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			records, d := store.NewMemory(0), 50*time.Millisecond
 			if name == Starvation {
-				d = 0 // Run only one round of this workload, because its scripts take real time.
+				d = 0 // Run only one round: this workload's Lua scripts are slow even on a fake clock.
 			}
 			if failures := runOn(t, name, d, "", records, records); len(failures) > 0 {
 				t.Error(failures)
@@ -69,8 +69,8 @@ func TestOneStorePasses(t *testing.T) {
 	}
 }
 
-// TestSplitBrainFails checks that the workloads detect a split brain, simulated by two independent stores. "make
-// sim-mutants" covers the subtler faults.
+// TestSplitBrainFails checks that the consistency workloads report a violation when they run against two independent
+// stores, as in a split brain.
 func TestSplitBrainFails(t *testing.T) {
 	for name, rule := range map[string]string{
 		"noop": StaleResponse, "flush": OldLevel, "append": NotSerializable, "queue": NotOnce,
@@ -87,8 +87,9 @@ func TestSplitBrainFails(t *testing.T) {
 
 var errTimeout = errors.New("timeout")
 
-// parseTxn builds a test transaction from the description in text. The transaction starts at time call and returns at
-// call+2. In text, "0+a=1" appends a to list 0 and gets the length 1, and "0=ab" reads a and b from list 0.
+// parseTxn builds a transaction for a test history. It starts at the given time and returns 2 ns later. text lists its
+// operations: "0+a=1" appends "a" to list 0 and gets the new length 1, and "0=ab" reads the elements "a" and "b" from
+// list 0.
 func parseTxn(call time.Duration, text string, err error) txn {
 	t := txn{Span: lincheck.Span{Call: call, Ret: call + 2}, err: err}
 	for _, field := range strings.Fields(text) {

@@ -36,7 +36,7 @@ func run(ctx context.Context, args []string) error {
 		return lock(ctx, "127.0.0.1:"+args[1], "127.0.0.1:"+args[2])
 	}
 	if len(args) != 4 {
-		return errors.New("want: go-redis|gomemcache HOST:PORT leave|find USER, or redsync PORT PORT")
+		return errors.New("usage: go-redis|gomemcache HOST:PORT leave|find USER, or redsync PORT PORT")
 	}
 	var l library
 	switch args[0] {
@@ -45,7 +45,7 @@ func run(ctx context.Context, args []string) error {
 	case "gomemcache":
 		l = newMemcached(args[1])
 	default:
-		return fmt.Errorf("no library %q", args[0])
+		return fmt.Errorf("unknown client library %q", args[0])
 	}
 	switch args[2] {
 	case "leave":
@@ -62,7 +62,7 @@ func run(ctx context.Context, args []string) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("want leave or find, not %q", args[2])
+	return fmt.Errorf("unknown action %q: use \"leave\" or \"find\"", args[2])
 }
 
 const session = `{"basket":[1,2,3]}`
@@ -80,7 +80,7 @@ func many(user string) (keys, values []string) {
 func all(err error, true ...bool) error {
 	for i, ok := range true {
 		if err == nil && !ok {
-			err = fmt.Errorf("%w: check %d", errWrong, i+1)
+			err = fmt.Errorf("%w: condition number %d is false", errWrong, i+1)
 		}
 	}
 	return err
