@@ -1,20 +1,20 @@
-// Package budget bounds the memory that clients' requests take in a process.
+// Package budget limits the memory that client requests use in a process.
 //
-// Code that is about to allocate a size which a client controls charges it to the request's [Lease] first. If the
-// memory is not free, the request rolls back, gives up all that it has, waits for what it has turned out to need, and
-// runs again. This is the wait-die scheme (Rosenkrantz, Stearns and Lewis, 1978) applied to memory.
+// Before a request allocates memory whose size the client controls, it charges that size to its [Lease]. If the memory
+// is not available, the request rolls back and releases all of its memory. It then waits until the amount that it
+// needed is free, and runs again. This is the wait-die scheme (Rosenkrantz, Stearns and Lewis, 1978) applied to memory.
 //
 // # Invariants
 //
 //  1. The bytes taken from a [Pool] never exceed its limit.
-//  2. A request never waits for a pool while it holds memory of that pool, and it waits for the pools of a [Budget]
-//     only in the order of their fields. So waiting cannot deadlock.
-//  3. Waiting requests are served oldest first, and a request keeps its age when it runs again. Only small amounts may
-//     overtake an older request. So under overload the oldest request finishes.
+//  2. Waiting cannot deadlock. A request never waits for a pool while it holds memory of that pool, and it waits for
+//     the pools of a [Budget] only in the order in which they are declared.
+//  3. Under overload, the oldest request finishes. Waiting requests are served oldest first, and a request keeps its
+//     age when it runs again. Only requests for small amounts may overtake an older request.
 //  4. The first [Allowance] bytes of a lease need no pool. So small requests neither wait nor fail, and touch no shared
 //     state.
-//  5. A wait lasts at most half of the time that the request has left, so that it can still run, or be refused, in
-//     time.
+//  5. A wait lasts at most half of the time until the request's deadline. This leaves time to execute or refuse the
+//     request.
 package budget
 
 import "errors"

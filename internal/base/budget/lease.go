@@ -10,7 +10,9 @@ type Lease struct {
 	// wanted is the largest total size, in bytes, that the request asked for and did not get (ErrBusy). Wait uses it to
 	// decide how much memory to wait for.
 	wanted int
-	ticket uint64 // ticket orders requests by age: lower is older. It is 0 until the request first needs the pool.
+	// ticket is the request's place in line for memory; a lower number is an older request. It is 0 until the request
+	// first takes memory from the pool.
+	ticket uint64
 }
 
 // Grow charges the lease for n bytes that the request is about to allocate. It never blocks. It returns [ErrBusy] if
@@ -52,15 +54,18 @@ func (l *Lease) Prepare(n int) error {
 	return nil
 }
 
-// Shrink cancels a charge of n bytes. The memory stays with the lease for later charges.
+// Shrink records that the request has freed n bytes. The lease keeps that memory for later calls of Grow, instead of
+// returning it to the pool.
 func (l *Lease) Shrink(n int) { l.used -= n }
 
 // Used returns the number of bytes that are charged.
 func (l *Lease) Used() int { return l.used }
 
-// Wait blocks until there is enough memory to retry a request after Grow has failed. It first releases the lease, so
-// the request must already have dropped everything that it had charged. Wait asks for up to twice the needed amount, so
-// that a request is retried only a few times. It returns [ErrBusy] if the wait times out.
+// Wait blocks until there is enough memory to retry a request after Grow has failed. It returns [ErrBusy] if the wait
+// times out.
+//
+// Wait first returns all of the lease's memory to the pool, so the request must no longer use that memory. It then
+// takes up to twice the amount that the request needed, to make further retries rare.
 func (l *Lease) Wait(ctx context.Context) error {
 	n := max(l.wanted, min(2*l.wanted, l.pool.limit/4*3))
 	l.Release()

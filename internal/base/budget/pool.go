@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// overtakingShare defines which requests are small enough to skip the queue: a lease of at most 1/overtakingShare of
-// the pool need not wait behind older requests.
+// overtakingShare sets which requests may skip the queue for memory: those that need at most 1/overtakingShare of the
+// pool.
 const overtakingShare = 64
 
 // A Pool is a number of bytes that concurrent requests share. All methods may be called concurrently.
@@ -75,8 +75,9 @@ func (p *Pool) Give(n int) {
 	p.grant()
 }
 
-// try takes n bytes from the pool without blocking, and reports whether it succeeded. total is the number of bytes that
-// the request would then hold. If *ticket is 0, try assigns the request its sequence number.
+// try takes n bytes from the pool without blocking, and reports whether it succeeded. The parameter total is how many
+// bytes the request would then hold. *ticket is the request's place in line for memory; if it is 0, try assigns the
+// next place.
 func (p *Pool) try(n, total int, ticket *uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

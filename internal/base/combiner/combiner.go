@@ -25,8 +25,8 @@ import (
 )
 
 // maxLocks limits the number of key locks that one update takes. An update of more keys locks only the keys with the
-// lowest hashes. This is safe because the locks only reduce conflicts: correctness comes from the version checks of the
-// caller's commit.
+// lowest hashes. This is safe, because the locks are only an optimization: the caller detects conflicting writes by
+// checking versions when it commits.
 const maxLocks = 256
 
 // A Combiner serializes updates of type W per key, and executes queued updates in batches. Create one with [New].

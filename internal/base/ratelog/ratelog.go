@@ -11,8 +11,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// maxLimiters is the maximum number of messages, and separately of clients, for which a Logger keeps an individual rate
-// limiter. Any further messages or clients share one limiter. Messages are constants, so normally there are far fewer.
+// maxLimiters limits how many distinct messages have their own rate limiter in a Logger. All further messages share one
+// limiter. The same limit applies separately to the per-client limiters of Logger.WarnOf.
 const maxLimiters = 64
 
 // callerInterval is the minimum time between two identical warnings about the same client or peer.
@@ -60,8 +60,8 @@ func (l *Logger) Warn(msg string, args ...any) {
 	l.warn(limit, msg, args)
 }
 
-// WarnOf logs a warning about a client or peer that keeps retrying, such as a rejected node. It logs each combination
-// of caller and msg at most once per ten minutes.
+// WarnOf logs a warning about a client or peer that keeps retrying, such as a rejected node. The parameter caller names
+// that client or peer. The same msg about the same caller is logged at most once per ten minutes.
 func (l *Logger) WarnOf(caller, msg string, args ...any) {
 	l.mu.Lock()
 	limit := l.callers.get(caller+": "+msg, callerInterval, 1)

@@ -4,9 +4,9 @@ package rawconn
 
 import "syscall"
 
-// Package syscall tells the race detector that a socket write happens before the read that receives the data. This
-// package's raw system calls bypass those annotations, so the functions below trigger them with empty calls of
-// syscall.Read and syscall.Write.
+// The race detector must be told that a socket write happens before the read that receives its data. syscall.Read and
+// syscall.Write tell it so, but this package's raw system calls do not. The functions below therefore make an extra
+// zero-length call of syscall.Read or syscall.Write.
 
 func raceAfterRead(fd uintptr) { _, _ = syscall.Read(int(fd), nil) }
 

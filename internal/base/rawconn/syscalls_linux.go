@@ -46,8 +46,9 @@ const soPassRights = 83
 // RefuseDescriptors stops the clients of the Unix socket listener l from sending file descriptors (SCM_RIGHTS). It has
 // no effect on other listeners, or before Linux 6.16.
 //
-// A read closes any descriptors that it receives. A client can make that close block indefinitely, in a raw system call
-// that the Go scheduler does not know about.
+// This prevents a denial of service. The kernel closes unwanted descriptors during a read, and a client can make that
+// close block indefinitely. The read is a raw system call, so the Go scheduler could not work around the blocked
+// thread.
 func RefuseDescriptors(l net.Listener) {
 	if socket, ok := l.(syscall.Conn); ok {
 		if raw, err := socket.SyscallConn(); err == nil {

@@ -1,7 +1,7 @@
 // Package scanorder defines the order in which the stores scan keys, and how much one step of a scan may return.
 //
-// Keys are ordered by a hash that is the same in all processes. A cursor is a position in that order, so any node can
-// continue a scan, and a transaction can tell which step must return a key that it has not committed yet.
+// Keys are ordered by a hash that is the same in all processes, and a cursor is a position in that order. So any node
+// can continue a scan. A transaction can also place its own uncommitted keys in the right step of a scan.
 package scanorder
 
 import "math"

@@ -142,7 +142,7 @@ func field(line string) (word, rest string, err error) {
 	if end < 0 {
 		end = len(line)
 	}
-	at := 0 // at is the position in the word at which an opening quote may appear.
+	at := 0 // A quoted part may begin at index at: the start of the word, or just after its first "=" or ":".
 	if i := strings.IndexAny(line[:end], "=:"); i >= 0 && closingQuotes(line) == "" {
 		at = i + 1
 	}
@@ -154,7 +154,7 @@ func field(line string) (word, rest string, err error) {
 		return line[:at] + value, rest, nil
 	}
 	word = line[:end]
-	// The word is not a file path, so it is safe to replace its look-alike characters.
+	// Replace typographic dashes and quotes with ASCII. Do not do so in a file path, where they may be intended.
 	if !strings.Contains(word, "/") {
 		word = ToASCII(word)
 	} else if what := suspiciousChar(word); what != "" {
@@ -175,9 +175,9 @@ func closingQuotes(s string) string {
 	return ""
 }
 
-// unquote splits s, which starts with a quote, into the quoted value and the rest. kind lists the characters that can
-// close the quote. Such a character closes it only before white space, a comma, a comment or the end of s, so inner
-// quotes need no escaping.
+// unquote splits s, which starts with a quote, into the quoted value and the rest. The second argument lists the
+// possible closing quotes. A quote counts as closing only if it is followed by white space, a comma, a comment or the
+// end of s. So inner quotes need no escaping.
 func unquote(s, kind string) (value, rest string, ok bool) {
 	_, first := utf8.DecodeRuneInString(s)
 	for i, r := range s[first:] {

@@ -24,11 +24,13 @@ type batch struct {
 	index   map[store.Name]*entry // entries by name; nil while there are few entries
 
 	started     time.Time // when the first transaction of this attempt started
-	shared      bool      // whether the batch has several commands, and so must commit atomically or not at all
+	shared      bool      // shared is true if the batch has more than one command. Its commit must then be atomic.
 	legacyStore bool      // whether a read found that the store supports only single-key requests
-	// conditional is true if a transaction has read a stored record. The commit then must not be split into pieces.
+	// conditional is true if a transaction has read a stored record. The writes may depend on that record, so they must
+	// not be split into several commits.
 	conditional bool
-	// late is true if a transaction arrived after the batch's first store read, so the data may be stale for it.
+	// late is true if a transaction joined the batch after the batch first read from the store. The data already read
+	// may then lack writes that this transaction must see.
 	late bool
 
 	emptied [wire.Databases]bool
@@ -36,7 +38,7 @@ type batch struct {
 	// other.
 	readCount     int
 	producedBytes int  // total bytes of the values that the transactions have produced
-	last          bool // whether the running transaction is the last of the batch
+	last          bool // last is true if no other transaction of the batch runs after the current one.
 	// failed is the store error or write conflict (errConflict) that aborts the current try at executing the batch.
 	failed error
 
@@ -46,8 +48,8 @@ type batch struct {
 	overhead int // overhead is the estimated memory, in bytes, of the batch's entries and undo log, excluding values.
 	charged  int // total bytes charged to the transactions' memory leases
 	charges  []charge
-	payer    *budget.Lease // payer is the running transaction's memory lease, to which new allocations are charged.
-	// dropped is the out-of-memory error that made the batch discard the last value that it read, or nil.
+	payer    *budget.Lease // payer is the memory account of the running transaction. New allocations are charged to it.
+	// dropped is the out-of-memory error, if any, that made the batch discard a value that it had just read.
 	dropped error
 }
 
@@ -66,8 +68,8 @@ type entry struct {
 	hasValue  bool
 	changed   bool // whether a transaction of the batch has written or deleted the record
 	changedBy *Txn // the last transaction that changed the record
-	// saved locates the latest copy of this entry in the undo log of the last transaction that changed the entry. It is
-	// the copy's index plus 1.
+	// saved is 1 plus the index of this entry's newest copy in an undo log. The log belongs to the transaction in the
+	// field changedBy.
 	saved int
 }
 
@@ -180,8 +182,8 @@ func (b *batch) read(names []store.Name, how store.How) error {
 			if !e.changed && (!e.known || how&store.Values != 0 && !e.hasValue) {
 				missing = append(missing, n)
 				hasNew = hasNew || !e.known
-				// Do not request a turn (a short lease on the key) for a record that was read before. The first read
-				// already took a turn, and this node would wait for its own lease to expire.
+				// Do not ask for a lease on the key if this batch has read the record before. The first read may
+				// already have taken the lease, and a second request would wait for it to expire.
 				if e.known {
 					turn = 0
 				}
@@ -207,8 +209,8 @@ func (b *batch) read(names []store.Name, how store.How) error {
 			b.failed = err
 			break
 		}
-		// Increment readCount only if this read included a record that the batch had not read before. Fetching the
-		// value of an already known version cannot make the batch's data inconsistent.
+		// readCount shows whether the batch's records were read at different times, and so may be inconsistent with
+		// each other. A read that only fetches values for versions already known does not count.
 		if hasNew {
 			b.readCount++
 		}
@@ -231,9 +233,9 @@ func compareNames(a, b store.Name) int {
 	return 0
 }
 
-// recordRead copies the record r, just read from the store, into the batch's entry e. The parameter value is true if
-// the read requested values and not only metadata. If e was read before with a different version, the batch fails with
-// errConflict. If r's value exceeds the memory limits, it is discarded.
+// recordRead caches in e the record r, which was just read from the store. The parameter value is false if only
+// metadata was read. If an earlier read saw a different version of the record, the batch fails with errConflict. A
+// value that exceeds the memory limits is not cached.
 func (b *batch) recordRead(e *entry, r *wire.Record, value bool) {
 	if e.known && e.version != r.Version {
 		b.failed = errConflict
@@ -271,8 +273,8 @@ func (b *batch) empty(db uint8, t *Tx) {
 	}
 }
 
-// restore rolls back one change, given as the undo log element "was". Usually that element is an earlier copy of a
-// record's entry. An element with an empty key stands for the flush of a database.
+// restore rolls back the change that one undo log element describes. Normally the element is a copy of a record's state
+// before the change. If its key is empty, the change was the deletion of all records in a database.
 func (b *batch) restore(was *entry) {
 	if was.name.Key != "" {
 		e := b.entry(was.name)
@@ -282,7 +284,8 @@ func (b *batch) restore(was *entry) {
 		return
 	}
 	b.emptied[was.name.DB] = was.changed
-	for _, e := range b.entries { // Reset the entries that were first accessed after the database was emptied.
+	// Forget the records that appeared deleted only because of the flush that is being rolled back.
+	for _, e := range b.entries {
 		if e.name.DB == was.name.DB && !was.changed && e.changed && e.changedBy == nil {
 			*e = entry{name: e.name}
 		}

@@ -37,9 +37,9 @@ type Command interface {
 	InDoubt() bool
 	// Size returns the size of the response in bytes, or 0 if it is small.
 	Size() int
-	// Own copies the command's data out of the connection's read buffer, which is reused afterwards. It must call the
-	// function keep once, passing every slice of that buffer that the command needs; keep returns a concatenated copy.
-	// Own returns how many bytes of other memory the command has allocated.
+	// Own copies the command's data out of the connection's read buffer, which is about to be reused. Own must call its
+	// argument once, with all the slices that the command needs, and gets back a concatenated copy of them. Own returns
+	// how many bytes the command has allocated apart from that copy.
 	Own(keep func(parts ...[]byte) []byte) (overhead int)
 
 	// Lease returns the command's share of the server's memory budget. The memory of the response is charged to this
@@ -96,8 +96,8 @@ func (e *Engine) respondNow(c *serve.Conn, cmd Command, r *store.Request, single
 	return true
 }
 
-// isNonBlocking reports whether the store can execute a command from memory, without blocking. If single is true, the
-// command is the store request r; otherwise it is a transaction.
+// isNonBlocking reports whether the store can execute a command from memory, without blocking. The parameter single is
+// true if the command consists of just the request r, and false if it needs a transaction.
 func (e *Engine) isNonBlocking(r *store.Request, single bool) bool {
 	if single {
 		return e.nonBlocking != nil && e.nonBlocking.NonBlocking(r.Op)
@@ -125,7 +125,7 @@ type job[T any, O interface {
 	alone bool // whether the command must not be grouped with other commands
 	// group lists this job and the pipelined jobs that share its commit. It is nil if the job runs alone.
 	group []*job[T, O]
-	names int // names is the total number of records that the commands in j.group declare that they use.
+	names int // names counts the keys of all commands in j.group.
 }
 
 // Do implements [serve.Request].
@@ -161,8 +161,9 @@ func (j *job[T, O]) Done(result store.Result) {
 	j.handleResult(result)
 }
 
-// readLargeValue retries the job's read through Engine.Load. It is the fallback when a plain LOAD request cannot be
-// used, because the value is too large or memory is short. If wait is true, it first waits for memory.
+// readLargeValue repeats the job's read with Engine.Load, which supports larger values. It is used when the
+// ordinary read has failed because the value was too large or memory was short. If the argument is true, it first waits
+// for memory.
 func (j *job[T, O]) readLargeValue(wait bool) {
 	ctx, cancel := context.WithDeadline(context.Background(), j.Deadline())
 	defer cancel()
@@ -197,8 +198,9 @@ func (j *job[T, O]) handleResult(result store.Result) {
 	}
 }
 
-// prepay hands the connection the part of the command's memory lease that covers the response and its encoded copy. It
-// releases the rest of the lease.
+// prepay keeps the response's memory charged to the memory budget until the connection has written the response. It
+// transfers up to twice the response's size to the connection, for the response and its encoded copy. The command's
+// other memory is released.
 func (j *job[T, O]) prepay() {
 	cmd := O(&j.cmd)
 	j.Prepaid += cmd.Lease().Detach(2 * cmd.Size())
@@ -219,9 +221,11 @@ func (j *job[T, O]) AppendAnswer(dst []byte) []byte { return O(&j.cmd).AppendAns
 // AppendFailure implements [serve.Request].
 func (j *job[T, O]) AppendFailure(dst []byte) []byte { return O(&j.cmd).AppendFailure(dst) }
 
-// Status converts err into the error to report to the client. It returns these errors unwrapped: the errors listed in
-// own, the errors of this package, [store.ErrFull], [budget.ErrBusy], and any [wire.Status]. Any other error becomes
-// [wire.Disconnected]. Status logs such an error with the command's name, unless it is a context error.
+// Status converts err into the error to report to the client.
+//
+// If err wraps a known error, Status returns that known error. The known errors are this package's errors,
+// [store.ErrFull], [budget.ErrBusy], any [wire.Status], and the errors passed as extra arguments. Any other error
+// becomes [wire.Disconnected], and is logged with the command's name unless it is a context error.
 func (e *Engine) Status(command string, err error, own ...error) error {
 	if err == nil {
 		return nil

@@ -13,7 +13,7 @@ type commit struct {
 	parts []wire.Part
 	// entries[i] is the batch entry that parts[i] writes or checks. It is nil for a part that flushes a database.
 	entries       []*entry
-	changes       int  // the number of parts that write, as opposed to only checking a version
+	changes       int  // the number of elements of parts that are writes, not version checks
 	unconditional bool // unconditional is true if the commit checks no record versions.
 	size          int
 }
@@ -83,8 +83,10 @@ func (b *batch) commit() error {
 // fits reports whether c is within the store's limits on the number of parts and bytes in one commit.
 func (c *commit) fits() bool { return len(c.parts) <= wire.MaxParts && c.size <= wire.MaxChange }
 
-// needsValidation reports whether a read-only batch must read its records' versions again. It must if a transaction
-// arrived after the first read, or if the records came from several reads (invariant 4 in doc.go).
+// needsValidation reports whether a read-only batch of transactions must check that its records are still current. The
+// check is needed in two cases (invariant 4 in doc.go):
+//   - A transaction joined after the first read, and could miss a newer write.
+//   - The records came from several reads, and could be inconsistent with each other.
 func (b *batch) needsValidation(c *commit) bool {
 	if b.late {
 		return true
@@ -92,7 +94,7 @@ func (b *batch) needsValidation(c *commit) bool {
 	return b.readCount > 1 && len(c.parts) > 1 && (len(c.parts) <= wire.MaxParts || b.shared)
 }
 
-// validate reads the versions of c's records again, and returns errConflict if any has changed.
+// validate rereads the versions of the records in the commit c, and returns errConflict if any version has changed.
 func (b *batch) validate(c *commit) error {
 	for entries := range slices.Chunk(c.entries, wire.MaxParts) {
 		names := make([]store.Name, len(entries))
@@ -135,8 +137,8 @@ func (b *batch) commitInPieces(c *commit) error {
 	return nil
 }
 
-// setVersions gives the records that c wrote their committed versions, in place of the provisional ones. version is the
-// version of the last written record. The store numbers the records of a commit consecutively.
+// setVersions replaces the placeholder versions of the records that c wrote with their real versions. The store numbers
+// the records of a commit consecutively, and the argument is the highest of those numbers.
 func (c *commit) setVersions(version uint64) {
 	for i := len(c.parts) - 1; i >= 0; i-- {
 		if c.parts[i].Do == wire.DoStore {
@@ -146,7 +148,7 @@ func (c *commit) setVersions(version uint64) {
 	}
 }
 
-// provisionalVersion returns a random placeholder version for a record that is not committed yet. Its top bit is set,
-// so it differs from every stored version. If a later transaction of the same batch overwrites the record, the
-// placeholder is never replaced.
+// provisionalVersion returns a random version for a record that is written but not yet committed. Its top bit is set,
+// so it differs from every stored version. The commit replaces it with the real version, unless the record is
+// overwritten again before the commit.
 func provisionalVersion() uint64 { return rand.Uint64() | 1<<63 }

@@ -51,9 +51,11 @@ type Txn struct {
 	// the commit. An abandoned transaction has no effect and fails with ErrAbandoned.
 	Abandoned func() bool
 
-	// Memory is the lease that is charged for the records that the transaction reads and writes. If Memory is nil, the
-	// engine's own pool is used. If Run returns [budget.ErrBusy], it must have dropped everything that it charged to
-	// Memory; Engine.Do then waits for memory and retries the transaction.
+	// Memory is the account to which the memory of the transaction's records is charged. If it is nil, the engine's own
+	// memory pool is used.
+	//
+	// If Run returns [budget.ErrBusy], Engine.Do resets the account, waits for memory and calls Run again. So Run must
+	// first let go of everything that it has charged.
 	Memory *budget.Lease
 
 	group bool // whether Run executes the transactions of several pipelined commands
@@ -76,13 +78,13 @@ type Engine struct {
 
 	sizes sizeHints
 
-	// contested is a table, indexed by key hash, of the keys that recently had write conflicts. Each slot holds the
-	// Unix time in nanoseconds until which other nodes are assumed to be writing the key too.
+	// contested tracks the keys that recently had write conflicts. It is indexed by key hash. Each element is the time,
+	// in Unix nanoseconds, until which other nodes are assumed to be writing that key too.
 	contested [1024]atomic.Int64
 }
 
-// New returns an Engine on the store s. memory is the size in bytes of the pool shared by transactions that have no
-// lease of their own. Store failures are logged to log.
+// New returns an Engine on the store s. The parameter memory is the limit, in bytes, shared by all transactions whose
+// Txn.Memory is nil. Store failures are logged to log.
 func New(s store.Records, memory int, log *ratelog.Logger) *Engine {
 	e := &Engine{store: s, log: log, pool: budget.NewPool(memory), combiner: combiner.New[*Txn](),
 		seed: maphash.MakeSeed(), helpers: make(chan struct{}, maxHelpers)}
@@ -110,7 +112,8 @@ func (e *Engine) Do(ctx context.Context, txn *Txn) error {
 		}()
 	}
 	for {
-		// A group of pipelined commands does not wait for memory here: each of its commands waits individually.
+		// Wait for memory and retry, unless txn combines several pipelined commands. Those commands are retried
+		// separately, and wait then.
 		if err := e.try(ctx, txn); err != budget.ErrBusy || txn.group || txn.Memory.Wait(ctx) != nil {
 			return err
 		}

@@ -54,8 +54,8 @@ func newEngine(t *testing.T) (*keyspace.Engine, *countingStore) {
 	return keyspace.New(c, 64<<20, nil), c
 }
 
-// name returns the record name for key in database 1. Tests use database 1 because the engine always writes to it
-// through Commit, never through single-key requests.
+// name returns the record name for key in database 1. The tests avoid database 0, where the engine may write with
+// single-key requests instead of calling the store's Commit method.
 func name(key string) store.Name { return store.Name{DB: 1, Key: key} }
 
 func names(keys string) (all []store.Name) {

@@ -19,9 +19,9 @@ const (
 	maxBatchRunTime = 10 * time.Millisecond
 )
 
-// execute runs a batch of transactions, retrying after conflicts, and returns how many it has finished, which is at
-// least one. waiting returns the transactions that may join the batch; each later call returns the same transactions
-// followed by any new arrivals.
+// execute runs a batch of transactions, and retries it after write conflicts. It returns how many transactions it has
+// finished, which is at least one. The callback returns the candidates for the batch. Calling it again returns the same
+// transactions, followed by any that have arrived since.
 func (e *Engine) execute(waiting func() []*Txn) int {
 	txns := waiting()
 	b := &batch{e: e, retry: retrier{takeTurn: txns[0].Writes && e.isContested(txns)}}
@@ -54,8 +54,8 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 	}
 }
 
-// mayFitAlone reports whether the transactions of a batch that failed with err might succeed if they are run one at a
-// time. A batch that failed with such an error had no effect.
+// mayFitAlone reports whether it is worth retrying a batch's transactions one at a time after the batch failed with
+// err. If it returns true, the failed batch had no effect.
 func mayFitAlone(err error) bool {
 	return errors.Is(err, ErrTooLarge) || errors.Is(err, ErrNeedsUpgrade) || errors.Is(err, store.ErrFull)
 }
@@ -78,7 +78,7 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 	b.late = n > early && !mutant.TrustOldReads
 	if err = b.failed; err == nil {
 		if slices.ContainsFunc(txns[:n], func(txn *Txn) bool { return txn.err == nil && txn.isAbandoned() }) {
-			return n, errConflict // retry the batch without the transaction whose client has disconnected
+			return n, errConflict // A client has disconnected, so retry the batch without its transaction.
 		}
 		err = b.commit()
 	}
@@ -99,8 +99,9 @@ func (b *batch) isFull() bool {
 		time.Since(b.started) > maxBatchRunTime
 }
 
-// run runs txn on the batch's records, including the changes of earlier transactions, and sets txn.err. If txn fails,
-// its changes are rolled back, but its reads stay in the read set.
+// run runs the transaction txn and stores its error in txn.err. txn sees the changes of the batch's earlier
+// transactions. If txn fails, its changes are rolled back. The commit still checks the records that txn read, because
+// they may have caused the failure.
 func (b *batch) run(txn *Txn) {
 	t := &Tx{b: b, txn: txn}
 	b.payer = txn.Memory

@@ -58,9 +58,9 @@ func stored(t *testing.T, s store.Keyspace, key string) string {
 	return string(records[0].Value)
 }
 
-// joinLate makes a transaction join a batch whose data is already stale, and returns that transaction's error. It
-// pauses a batch that has read the missing key "k", and writes "k" directly to the store. It then submits the
-// transaction built by the function parameter "late".
+// joinLate adds a transaction to a batch that has already read stale data, and returns that transaction's error. To
+// make the data stale, it pauses the batch after a read of the key "k", and meanwhile writes "k" directly to the store.
+// The last parameter builds the transaction to add.
 func joinLate(t *testing.T, e *keyspace.Engine, s *hookedStore, late func() *keyspace.Txn) error {
 	respond := make(chan struct{})
 	s.afterRead = func() { <-respond }
@@ -131,8 +131,9 @@ func TestLateTxnSeesAcknowledgedWrite(t *testing.T) {
 	}
 }
 
-// TestPartialCommitIsAnUnknownOutcome checks that a split commit that fails after its first piece reports an unknown
-// outcome. It must not report ErrFull, which promises that nothing changed.
+// TestPartialCommitIsAnUnknownOutcome checks a transaction that is too large for one commit. If its first commit
+// succeeds and its second fails, it must report an unknown outcome. It must not report ErrFull, which promises that
+// nothing changed.
 func TestPartialCommitIsAnUnknownOutcome(t *testing.T) {
 	e, s := newHookedEngine(t)
 	commits := 0

@@ -14,12 +14,11 @@ import (
 
 // This file lists and counts keys within a transaction.
 //
-//  1. Every result includes all uncommitted changes of the batch.
-//  2. A batch that has listed or counted the keys of a database has that database's virtual record [virtualkey.KeySet]
-//     in its read set. If another client creates or deletes a key before the commit (a phantom), that record's version
-//     changes and the batch is retried.
-//  3. Rule 2 has three exceptions. A scan that is a whole request, and comes first in its batch, needs no check. Count
-//     only provides statistics. An older store, which reports the virtual record as absent, cannot check it.
+//  1. Every result includes the uncommitted changes of the current batch of transactions.
+//  2. If another client creates or deletes a key before the commit, the batch is retried. To detect this, the batch
+//     reads the pseudo-record [virtualkey.KeySet], whose version changes whenever a key is created or deleted.
+//  3. The check in rule 2 is skipped in three cases: for Tx.ScanAlone at the start of a batch, for Tx.Count (which only
+//     provides statistics), and on older stores that lack the pseudo-record.
 
 func keySetName(db uint8) store.Name { return store.Name{DB: db, Key: virtualkey.KeySet} }
 
@@ -39,9 +38,9 @@ func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []st
 		return found, next, err
 	}
 	if keySet.inReadSet {
-		// Read the version of the database's key set again, to detect keys created or deleted since the previous scan
-		// step. The check cannot wait for the end of the batch, because a read-only batch that has read only one record
-		// is not validated.
+		// Check that no key was created or deleted since the previous scan step, by rereading the version of the
+		// pseudo-record keySet. The check at commit time is not enough, because it is skipped if a read-only batch has
+		// read only one record.
 		records, err := b.readStored([]store.Name{keySet.name})
 		if err != nil {
 			return nil, 0, err
@@ -52,8 +51,9 @@ func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []st
 	return found, next, b.failed
 }
 
-// ScanAlone is like Scan, for a transaction that only scans. Each step is atomic, but different steps may see different
-// sets of keys. In return, concurrent writes never force a retry, unless the transaction shares its batch with others.
+// ScanAlone is like Scan, but for a transaction that does nothing else. Keys may be created or deleted between two
+// calls without forcing a retry of the transaction. If the batch has already accessed other records, ScanAlone is the
+// same as Scan.
 func (t *Tx) ScanAlone(db uint8, cursor uint64, count int, prefix string) ([]store.Found, uint64, error) {
 	if len(t.b.entries) > 0 || slices.Contains(t.b.emptied[:], true) {
 		return t.Scan(db, cursor, count, prefix)
@@ -70,7 +70,7 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 	if b.failed != nil {
 		return nil, 0, b.failed
 	}
-	// stored is the set of records that the store's scan returned and that the batch has changed.
+	// Remove from the scan result the records that have uncommitted changes, and remember them in the map stored.
 	stored := make(map[*entry]bool)
 	found = slices.DeleteFunc(found, func(f store.Found) bool {
 		e := b.find(store.Name{DB: db, Key: f.Key})
@@ -83,8 +83,8 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 		if e.name.DB != db || !e.changed || e.current == nil || !strings.HasPrefix(e.name.Key, prefix) {
 			continue
 		}
-		// Return an uncommitted new key in the scan step that covers its position. The client may continue the scan
-		// after the commit, and must see the key exactly once.
+		// Report a newly created key in the same scan step in which the store would report it after the commit. A
+		// client that continues the scan after the commit then sees the key exactly once.
 		if at := scanorder.Position(e.name.Key); stored[e] || at >= cursor && (at < next || next == 0) {
 			found = append(found, store.Found{Key: e.name.Key, Type: e.current.Type})
 		}
@@ -92,12 +92,13 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 	return slices.DeleteFunc(found, func(f store.Found) bool { return store.IsOwn([]byte(f.Key)) }), next, nil
 }
 
-// Size returns the number of records in database db. The parameter hidden names one record that is not counted. The
-// transaction is retried if a key is created or deleted before the transaction commits.
+// Size returns the number of records in database db, not counting the record named by the parameter hidden. If another
+// client creates or deletes a key before the commit, the transaction is retried.
 func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 	b := t.b
-	// Start from the store's key count. Subtract the stored records that are hidden or that the batch has changed. Then
-	// add the records that the batch has written.
+	// The result is the store's key count, adjusted for uncommitted changes. Subtract each stored record that this
+	// batch of transactions has changed, and add it back if it still exists. Also subtract the record named by the
+	// parameter hidden.
 	names, size := []store.Name{keySetName(db)}, int64(0)
 	if hidden.DB == db {
 		names = append(names, hidden)
@@ -122,8 +123,8 @@ func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 			size--
 		}
 	}
-	// An older store does not have the virtual record that holds the key count. Get the count from its statistics
-	// instead.
+	// The first record read is a pseudo-record that holds the key count. Stores of older releases lack it, so take the
+	// count from their statistics.
 	if records[0].Version == 0 {
 		all, err := b.countStored()
 		return uint64(max(size+int64(all[db].Records), 0)), err
@@ -185,8 +186,8 @@ func (b *batch) countStored() (all [wire.Databases]store.Count, err error) {
 	return all, err
 }
 
-// readStored reads the current metadata of the named records from the store, without values. It ignores the batch's
-// uncommitted changes and adds nothing to the read set. Up to [wire.MaxParts] records are read atomically.
+// readStored reads the metadata of the named records directly from the store, ignoring uncommitted changes. The commit
+// does not check the versions read here. The read is atomic if there are at most [wire.MaxParts] names.
 func (b *batch) readStored(names []store.Name) (all []wire.Record, err error) {
 	for chunk := range slices.Chunk(names, wire.MaxParts) {
 		if b.failed != nil {

@@ -9,10 +9,11 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// This file is the fallback for legacy stores: a store of the first release, or a cluster that still has a node of that
-// release. A legacy store holds only strings in database 0, and writes them one at a time. The fallback supports reads,
-// a conditional write of one record, and unconditional writes, but not atomically. Any other transaction fails with
-// [ErrNeedsUpgrade] and has no effect.
+// This file is the fallback for legacy stores. A store is legacy if it, or any node of its cluster, runs the first
+// release. It holds only strings in database 0, and writes them one at a time.
+//
+// The fallback supports three kinds of transaction: reads, one conditional write, and any number of unconditional
+// writes. Multi-key operations are not atomic. Any other transaction fails with [ErrNeedsUpgrade] and has no effect.
 
 func (e *Engine) readLegacy(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
 	records, errs := make([]wire.Record, len(names)), make([]error, len(names))
@@ -37,8 +38,9 @@ func (e *Engine) readLegacy(ctx context.Context, names []store.Name, how store.H
 	return records, errors.Join(errs...)
 }
 
-// commitLegacy sends each operation of c as a separate request, for a store that has no multi-key commits. c may
-// contain at most one conditional write or flush. That operation is sent first, and the others follow concurrently.
+// commitLegacy sends each operation of c as a separate request, for an old store without multi-key commits. At most one
+// operation may be a conditional write or a database flush. That operation is sent first, and the others follow
+// concurrently.
 func (e *Engine) commitLegacy(ctx context.Context, c *commit) error {
 	requests, barriers := make([]*store.Request, 0, len(c.parts)), 0
 	for i := range c.parts {

@@ -5,9 +5,11 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A batch's memory is charged to the leases of its transactions. Each transaction pays for the memory that the batch
-// allocates while the transaction runs, and the first transaction also pays for the initial read. A batch never waits
-// for memory, because it holds key locks. A transaction that cannot get memory is rolled back, and waits in Engine.Do.
+// This file charges a batch's memory to the transactions in it. Each transaction pays for what the batch allocates
+// while that transaction runs. The first transaction also pays for the initial read.
+//
+// A batch never waits for memory, because it holds key locks that other transactions need. A transaction that cannot
+// get memory is rolled back, and then waits in Engine.Do without the locks.
 
 const (
 	// maxReadBytes limits the total size of the values that one batch may read.
@@ -16,8 +18,8 @@ const (
 	// It exceeds the maximum size of a commit, because a transaction may write intermediate results and delete them
 	// again.
 	maxWritten = 8 * wire.MaxChange
-	// entryCost is the estimated memory overhead, in bytes, of one record in a batch: its entry, its index slot and its
-	// part of the commit. It excludes the key and the value.
+	// entryCost is the estimated memory, in bytes, needed to track one record that a transaction uses. It excludes the
+	// record's key and value.
 	entryCost = 384
 	// undoCost is the estimated memory, in bytes, of one element of the undo log.
 	undoCost = 192
@@ -32,12 +34,13 @@ type charge struct {
 	size  int
 }
 
-// reserveMemory charges the running transaction's lease for the batch's uncharged memory, plus extra bytes that are
-// about to be allocated. It fails with [budget.ErrBusy] or ErrMemoryLimit.
+// reserveMemory charges the running transaction for the memory that the batch has allocated since the previous charge.
+// The argument is a further number of bytes that are about to be allocated. It fails with [budget.ErrBusy] or
+// ErrMemoryLimit.
 func (b *batch) reserveMemory(extra int) error {
 	need := b.readBytes + b.overhead + b.written + commitCopies*min(b.written, wire.MaxChange) + extra
-	// Do not charge the first Allowance bytes of the batch. Small transactions can then share a batch without paying
-	// for each other's memory.
+	// The first budget.Allowance bytes are free. Otherwise one small transaction would be charged for the memory of the
+	// other transactions in its batch.
 	size := need - budget.Allowance - b.charged
 	if size <= 0 {
 		return nil

@@ -6,8 +6,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Outcomes lists the result statuses by which the statistics count commands. The status DataRange stands for every
-// rejected value, and OtherVersion for every failed condition.
+// Outcomes lists the statuses under which the statistics count finished commands. Two of them are catch-alls:
+// wire.DataRange counts all commands whose value was rejected, and wire.OtherVersion counts all conditional commands
+// whose condition was false.
 var Outcomes = [...]wire.Status{
 	wire.OK, wire.NotOK, wire.MatchingSession, wire.OtherVersion, wire.DataRange, wire.Disconnected,
 }

@@ -18,8 +18,8 @@ import (
 //  2. Grouping never changes a response. Each command succeeds or fails individually, and if the store rejects the
 //     group as a whole, its commands are executed one at a time.
 
-// Queue is the ordering key that all commands on records pass to [serve.Conn.Begin]. Sharing one key makes a
-// connection's commands execute in order.
+// Queue is the key that all commands on records pass to [serve.Conn.Begin]. Requests with the same key execute in
+// order, so this keeps a connection's commands in order.
 const Queue uint64 = 0
 
 // maxGroup limits the number of pipelined commands that share one commit, and also the number of records that they
@@ -38,11 +38,10 @@ func (j *job[T, O]) groupTxn() *Txn {
 	return j.txn
 }
 
-// Join implements [serve.Joiner]. If possible, it adds the next pipelined request to the commands that share a commit
-// with j.
+// Join implements [serve.Joiner]. If possible, it lets the given pipelined request share a commit with j.
 //
-// Join refuses while the server's output buffers are nearly full. A read may then have to be postponed and executed
-// again, which is impossible if it shares a commit with a later write.
+// Join refuses while the server's output buffers are nearly full. In that state, a read may have to be discarded and
+// repeated later. If a later write had been committed with the read, the repeated read would wrongly see that write.
 func (j *job[T, O]) Join(request serve.Request) bool {
 	next, ok := request.(*job[T, O])
 	if !ok || !j.Leads || j.Crowded() || j.groupTxn() == nil || next.groupTxn() == nil {
@@ -85,9 +84,9 @@ func (j *job[T, O]) doGroup(ctx context.Context) bool {
 	return n > 0
 }
 
-// combine merges the pipelined commands in jobs into one transaction that runs them in order. That transaction stops
-// early if the commit is full, the responses are large, or a command runs out of memory. Each time it runs, it sets *n
-// to the number of commands completed.
+// combine merges the pipelined commands in jobs into one transaction that runs them in order. The transaction stops
+// early if its writes or its responses grow too large, or if a command runs out of memory. On each run it sets *n to
+// the number of commands completed.
 func combine[T any, O interface {
 	*T
 	Command
@@ -105,8 +104,8 @@ func combine[T any, O interface {
 	}
 	whole.Run = func(tx *Tx) error {
 		b, responses := tx.b, 0
-		// Make Tx.Put copy the values that it stores, because later pipelined commands in this transaction may read
-		// those values.
+		// More pipelined commands may follow and read what a command writes. Clearing the field last makes Tx.Put keep
+		// its own copy of each value for them.
 		b.last = false
 		*n = 0
 		for _, j := range jobs {
@@ -145,8 +144,8 @@ func finishGroup[T any, O interface {
 		cmd.OnTxnDone(cmp.Or(err, j.txn.err))
 		writes, responses = writes || cmd.Writes(), responses+cmd.Size()
 	}
-	// If the responses do not fit the output buffer, the jobs are executed again later. That is safe only if no job
-	// writes.
+	// If the responses do not fit in the output buffer, discard them and execute the commands again later. Only
+	// read-only commands can safely be repeated.
 	deferred := len(jobs) > 0 && !writes && err == nil && !hasRoom(jobs, responses)
 	for _, j := range jobs {
 		if !deferred {

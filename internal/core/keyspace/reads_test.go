@@ -60,7 +60,7 @@ func testTurnIsRequestedOnce(t *testing.T) {
 	s := &recordingStore{countingStore: c}
 	e := keyspace.New(s, 64<<20, nil)
 	put(t, c, "a", "1")
-	quicker := true // quicker is true until the test has simulated one conflicting write by another node.
+	quicker := true // quicker makes the first run of the transaction lose to another writer.
 	testutil.OK(t, e.Do(t.Context(), &keyspace.Txn{Names: names("a"), Writes: true, Brief: true,
 		Run: func(tx *keyspace.Tx) error {
 			if _, err := tx.Get(name("a")); err != nil {

@@ -18,8 +18,8 @@ import (
 // it reserves its records (package reservation).
 
 const (
-	// contestedTime is how long a record counts as contended after a conflict. During that time, batches request a turn
-	// (a short lease on the key) with their first read.
+	// contestedTime is how long a record counts as contended after a write conflict. During that time, a transaction
+	// that writes the record first asks for a short lease on its key, to avoid another conflict.
 	contestedTime = time.Second
 	// A batch reserves its records (gets exclusive access to them) after it has lost maxConflicts write conflicts. If
 	// its transactions ran for longer than slowRun, one conflict is enough.
@@ -44,8 +44,9 @@ type retrier struct {
 	expires  time.Time
 }
 
-// lostConflict prepares the batch's next attempt after txns have lost a write conflict. runTime is how long they ran.
-// It reserves the records if the batch is slow or has lost repeatedly.
+// lostConflict prepares to retry txns, whose commit failed because another writer changed their records. runTime is how
+// long txns ran. If they were slow or have failed repeatedly, lostConflict reserves the records, which makes other
+// writers wait.
 func (b *batch) lostConflict(txns []*Txn, runTime time.Duration) {
 	r := &b.retry
 	b.e.markContested(txns)
@@ -75,8 +76,8 @@ func (b *batch) reserve(runTime time.Duration) {
 		}
 	}
 	if r.reserved && len(r.names) == before && time.Until(r.expires) > 2*runTime {
-		// Keep the current reservation of the records. The conflict came from a write that was already in flight when
-		// the reservation was granted.
+		// The current reservation covers all the records and lasts long enough, so keep it. It could not prevent this
+		// conflict only because the other write had started before the reservation was granted.
 		return
 	}
 	b.releaseReservation(b.ctx)
@@ -90,9 +91,9 @@ func (b *batch) reserve(runTime time.Duration) {
 	r.reserved, r.expires = err == nil, time.Now().Add(r.lease)
 }
 
-// claimReservation marks the commit c as coming from the batch that has reserved c's records, so that the store does
-// not delay c. If adding the reservation's ID would make c too large, claimReservation releases the reservation
-// instead.
+// claimReservation adds the ID of the batch's reservation, if any, to the commit c. The store delays writes to reserved
+// records, and the ID exempts c from that delay. If c has no space for the ID, claimReservation releases the
+// reservation instead.
 func (b *batch) claimReservation(c *commit) {
 	if !b.retry.reserved {
 		return

@@ -14,7 +14,8 @@ import (
 
 // sizeHints is a direct-mapped cache of the sizes of large values.
 type sizeHints struct {
-	used  atomic.Bool         // whether any large value has been seen; until then lookups skip hashing
+	// used is set once a large value has been cached. Until then, lookups need not hash the key.
+	used  atomic.Bool
 	slots [4096]atomic.Uint64 // each slot packs the upper 32 bits of a key's hash with the value's size
 }
 
@@ -75,8 +76,9 @@ func (e *Engine) expectRequest(l *budget.Lease, r *store.Request) error {
 	return nil
 }
 
-// chargeResult charges l for a large value that the store request r returned, and for the value's copy in the response.
-// It also updates the size cache.
+// chargeResult charges the memory lease l for the value that the store request r returned, if the value is large. It
+// charges twice the value's size, because the response holds a copy. It also remembers the size, to estimate later
+// reads of the key.
 func (e *Engine) chargeResult(l *budget.Lease, r *store.Request, result *store.Result) error {
 	large := len(result.Data) > budget.Allowance
 	if r.Op == store.Load && !r.Brief && (large || e.sizes.used.Load()) {

@@ -95,7 +95,7 @@ func (t *Tx) Empty(db uint8) { t.b.empty(db, t) }
 // save appends the current state of e to the undo log.
 func (t *Tx) save(e *entry) {
 	if e.changedBy != t.txn {
-		e.saved = 0 // e.saved is an index into another transaction's undo log, so reset it.
+		e.saved = 0 // e.saved still points into another transaction's undo log.
 	}
 	t.undo = append(t.undo, *e)
 	t.b.overhead += undoCost
@@ -118,8 +118,8 @@ func (t *Tx) Keep() {
 		from = t.marks[last-1]
 	}
 	for i := mark; i < len(t.undo); i++ {
-		// Free this undo log element's value, which no rollback can need: a rollback would restore an earlier value of
-		// the same record that is also in the log.
+		// If the undo log also holds an earlier state of this record, a rollback would end at that earlier state. The
+		// value saved here is then never needed, so free it.
 		if was := &t.undo[i]; was.saved > from {
 			t.b.written -= was.writtenSize()
 			was.current = nil

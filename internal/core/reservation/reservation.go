@@ -65,7 +65,8 @@ func NewMarker(lease time.Duration) Marker {
 	return Marker{rand.Text(), max(lease, time.Millisecond)}
 }
 
-// Release returns the marker that cancels m's reservation. Send it to the store in a read with the flag store.ToChange.
+// Release returns a Marker that asks the store to cancel m's reservation. To send it, include its Name in a read that
+// has the flag store.ToChange.
 func (m Marker) Release() Marker { return Marker{token: m.token} }
 
 // Name encodes m as a record name: markerPrefix, the token, a colon and the lease duration in milliseconds.
@@ -104,8 +105,8 @@ type Table struct {
 type reservation struct {
 	token string
 	names map[Name]struct{}
-	// timer releases the reservation when its lease expires. After the release, it limits the wait for the delayed
-	// writes.
+	// timer first releases the reservation when its time is up. It is then reused to limit how long the next
+	// reservation waits for the writes that this reservation delayed.
 	timer   *time.Timer
 	delayed int // delayed counts the unfinished writes that had to wait for this reservation.
 	// released is closed when the reservation is released or expires, which lets the waiting writes proceed.
@@ -116,9 +117,12 @@ type reservation struct {
 // Empty reports whether there are no reservations. It is cheap enough to be called before every write.
 func (t *Table) Empty() bool { return t.size.Load() == 0 }
 
-// Request grants or releases a reservation, if the names of a read with store.ToChange include a [Marker]. To grant a
-// reservation, it blocks until the other names are reserved or ctx is done. marked reports whether there was a marker,
-// and granted whether a reservation was granted.
+// Request handles the reservation request, if any, in a read that has the flag store.ToChange. names lists the records
+// of that read.
+//
+// If one of the names is a [Marker], the first result is true. A marker with a duration of zero releases its
+// reservation. Any other marker blocks until the remaining names are reserved or ctx is done. The second result is true
+// if a reservation was granted.
 func (t *Table) Request(ctx context.Context, names iter.Seq[Name]) (marked, granted bool) {
 	var marker Marker
 	for n := range names {
@@ -191,8 +195,8 @@ func (t *Table) find(token string) *reservation {
 	return nil
 }
 
-// grant gives the reservation r exclusive access to its records, and starts a timer that ends the reservation after the
-// duration lease. It returns false if r was released while it was waiting.
+// grant gives the reservation r exclusive access to its records for the given duration. It returns false if r was
+// released while it was waiting.
 func (t *Table) grant(r *reservation, lease time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -10,9 +10,9 @@ import (
 	"github.com/distcache/distcache/internal/base/ratelog"
 )
 
-// An acceptor is the worker task that accepts connections from one listener. The worker that accepts a connection
-// serves it, and hands the acceptor to another worker. So a request that arrives with its connection need not wait for
-// a goroutine to wake up.
+// An acceptor is a task that accepts connections from one listener. The goroutine that accepts a connection goes on to
+// serve it, while another goroutine takes over accepting. This way the connection's first request does not wait for a
+// goroutine to wake up.
 type acceptor struct {
 	s      *Server
 	l      net.Listener

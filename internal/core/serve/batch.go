@@ -20,9 +20,9 @@ const (
 	// BatchKinds is how many separate batches of requests a connection can collect at once. A request selects one of
 	// them by setting Call.Batch to a number from 1 to BatchKinds.
 	BatchKinds = 3
-	// batchCost is the overhead in bytes that each request adds to the size of its batch. It is higher than any store's
-	// own overhead per request. So a batch that the server considers small (up to fair.Large bytes) is also small for
-	// the store.
+	// batchCost is added, in bytes, to the size of each request when the size of a batch is computed. It overestimates
+	// every store's overhead per request. So the store never classifies a batch as large (see fair.Large) if the server
+	// has classified it as small.
 	batchCost = 160
 )
 
@@ -56,8 +56,8 @@ func (c *Conn) startPending() {
 	}
 }
 
-// startLeader starts the request, if any, that was held back so that later pipelined requests could join it (see
-// Call.Leads). It may execute the request on the reading goroutine, so the caller must not hold c.mu.
+// startLeader starts c.leader, if it is set. That request was held back so that later pipelined requests could execute
+// together with it. The caller must not hold c.mu, because the request may execute on the calling goroutine.
 func (c *Conn) startLeader() {
 	if k := c.leader; k != nil {
 		c.leader = nil

@@ -29,12 +29,14 @@ type Request interface {
 	call() *Call
 }
 
-// A Joiner is a [Request] that can execute together with the requests queued behind it under the same key.
+// A Joiner is a [Request] that can execute together with the later requests in its queue. Requests share a queue if
+// they pass the same key to Conn.Begin.
 type Joiner interface {
 	Request
-	// Join offers the next request with the same key, and reports whether it was accepted. If so, Do must also execute
-	// next, and ensure that Finish is called on both requests, in order of arrival. Join is called before Do, with the
-	// connection's lock held, so it must be fast and must not call methods of the Conn.
+	// Join offers the receiver the request queued behind it, and reports whether the receiver accepts. If so, the
+	// receiver's Do method must execute both requests, and ensure that Finish is called on each in order of arrival.
+	// Join is called before Do, with the connection's lock held, so it must be fast and must not call methods of the
+	// Conn.
 	Join(next Request) bool
 }
 
@@ -78,7 +80,7 @@ type Call struct {
 	// deadlinePaused is true while the request cannot time out. That is the case while it waits for an earlier request
 	// with the same key, or for its client to read responses.
 	deadlinePaused bool
-	// joined is true if this request executes together with the next request that has the same ordering key.
+	// joined is true if this request is executed in one group with the next request in its queue.
 	joined   bool
 	size     int // size is the size in bytes of the request's response, as passed to Call.HasRoom.
 	reserved int // bytes of output buffer reserved for the response
@@ -94,8 +96,8 @@ func (call *Call) call() *Call { return call }
 
 // calls tracks a connection's requests in flight. It is guarded by the connection's mu.
 type calls struct {
-	// list holds the open requests, in order of arrival. A request is open until its response is ready and no earlier
-	// response holds that response back.
+	// list holds the requests in flight, in order of arrival. A request leaves the list when its response is ready and
+	// is not waiting for an earlier response.
 	list  ilist.List[Call, *Call]
 	tails map[uint64]*Call // the most recent request for each ordering key
 	// timer expires the requests that time out. It fires at timerAt, which is no later than the earliest deadline.
@@ -127,7 +129,7 @@ func (call *Call) Keep(parts ...[]byte) []byte {
 	return *call.kept
 }
 
-// heldSize returns the number of bytes that the request counts toward Limits.MaxHeld.
+// heldSize returns the bytes of memory that the request occupies. Limits.MaxHeld limits the total for all requests.
 func (call *Call) heldSize() int { return len(*call.kept) + call.Overhead }
 
 // Deadline returns the time at which the request times out.
@@ -224,8 +226,8 @@ func (call *Call) hasFollower() bool {
 // run executes the request on a worker goroutine. It implements task.
 func (call *Call) run() { call.execute(true) }
 
-// execute runs the request, or fails it if its context expired while it was queued. Queued requests may join it only if
-// onWorker is true, because executing several requests together may block.
+// execute runs the request, or fails it if it timed out while it was queued. On a worker goroutine (onWorker), the
+// requests queued behind it may execute together with it. Elsewhere they may not, because that could block.
 func (call *Call) execute(onWorker bool) {
 	switch {
 	case call.ctx.Err() != nil:
@@ -237,9 +239,9 @@ func (call *Call) execute(onWorker bool) {
 	}
 }
 
-// joinFollowers groups call with the requests queued behind it that have the same ordering key, so that they execute
-// together. It offers each to [Joiner.Join] and stops at the first refusal. It returns the last request of the group,
-// which has the latest deadline.
+// joinFollowers groups the request with the requests queued behind it, so that they execute together. It offers them in
+// order to [Joiner.Join], and stops at the first refusal. It returns the final request of the group, which has the
+// latest deadline.
 func (call *Call) joinFollowers() (last *Call) {
 	j, ok := call.request.(Joiner)
 	if !ok {
@@ -254,8 +256,8 @@ func (call *Call) joinFollowers() (last *Call) {
 	return last
 }
 
-// Split ends a group of jointly executed requests (see [Joiner]) at call. The later requests of the group go back to
-// the queue, and start when call has finished.
+// Split makes call the final request of its group of jointly executed requests (see [Joiner]). The group's later
+// requests go back to the queue, and start when call has finished.
 func (call *Call) Split() {
 	call.c.mu.Lock()
 	defer call.c.mu.Unlock()
@@ -327,8 +329,8 @@ func (c *Conn) reserve(k *Call) bool {
 	switch {
 	case !c.s.cfg.Ordered && size > 0 && size+k.size > maxConnBuffer:
 		return false
-	// The client is waiting for this response, and all later responses are blocked behind it. Allow it a higher buffer
-	// limit.
+	// The client is waiting for exactly this response, and later responses cannot be sent before it. So let this
+	// response use a higher output buffer limit.
 	case c.s.cfg.Ordered && c.isDue(k):
 		limit = max(c.s.cfg.MaxUntaken, 5*maxConnBuffer)
 	}
@@ -345,8 +347,8 @@ func (c *Conn) reserve(k *Call) bool {
 	}
 }
 
-// isDue reports whether the response to the request k is the next response that the client needs, with no other
-// response buffered or being written. The caller holds c.mu.
+// isDue reports whether the client has nothing to read until the request k gets its response. That is, k is next in
+// line, and no other response is buffered or being written. The caller holds c.mu.
 func (c *Conn) isDue(k *Call) bool {
 	switch {
 	case c.out.buf != nil || c.out.writing != nil:
@@ -380,7 +382,8 @@ func (c *Conn) retryDeferred() {
 		}
 		dead := c.broken != nil || k.responded
 		due, found := c.isDue(k), !dead && c.reserve(k)
-		// The request no longer waits for the client to read, so restart its timeout.
+		// The request's timeout was paused while the client had earlier responses to read. That wait is over, so
+		// restart the timeout.
 		if k.deadlinePaused && (due || found) {
 			calls.lastProgress = time.Now()
 			k.resumeDeadline(calls.lastProgress.Add(c.s.cfg.RequestTimeout))
@@ -390,7 +393,7 @@ func (c *Conn) retryDeferred() {
 		case dead:
 			k.ctx.Cancel()
 		case !found && !(due && k.prepays):
-			if due { // Other connections use all the output buffer space, so check again shortly.
+			if due { // Other connections have filled the server's output buffers, so check again shortly.
 				c.armTimer(time.Now().Add(deferredRetryInterval))
 			}
 			i++

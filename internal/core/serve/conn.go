@@ -43,8 +43,8 @@ type protocolError struct{ error }
 
 func (e protocolError) Unwrap() error { return e.error }
 
-// A Session parses the requests of one connection. Its methods are never called concurrently. Next may block only in
-// [Conn.Drain], or to execute a request that it responds to immediately.
+// A Session is the protocol handler of one connection: it parses that connection's requests. Its methods are never
+// called concurrently. Its Next method may block only in [Conn.Drain], or while it executes a request synchronously.
 type Session interface {
 	// Next parses one request from b, the received bytes that are not consumed yet, and passes it to Conn.Answer or
 	// Conn.Begin. It returns the length of the request, or 0 if the request is incomplete. Next may modify b, but must
@@ -87,8 +87,8 @@ type Conn struct {
 	leader   *Call
 	closed   chan struct{} // closed when the connection has been closed
 	readDone atomic.Bool   // set when no more requests will be read
-	// failing is true after a write with an unknown outcome (see Call.FailFollowers). Requests then fail without
-	// executing, until the input buffer is empty.
+	// failing is set when a write times out or otherwise has an unknown outcome. That write may still be applied, and
+	// later requests must not overtake it. So they fail without executing, until the input buffer is empty.
 	failing      atomic.Bool
 	requestCount atomic.Uint64 // the number of requests parsed so far
 	caller       string        // the client's name, cached by Server.Callers; guarded by Server.mu
@@ -106,8 +106,8 @@ type Conn struct {
 // Session.Next.
 //
 // Such a connection may have up to Limits.MaxRequests/16 requests in flight, so that one client's slow requests do not
-// block the other clients. A higher limit could exhaust a Raft follower's capacity for forwarding reads and writes to
-// the leader, which is MaxRequests/4.
+// block the other clients. This stays well below the MaxRequests/4 requests that a Raft follower can forward to the
+// leader at once.
 func (c *Conn) ForMany() { c.multiplexed = true }
 
 // Addrs returns the connection's remote (client) and local addresses.
@@ -116,8 +116,8 @@ func (c *Conn) Addrs() (client, own net.Addr) { return c.nc.RemoteAddr(), c.nc.L
 // Arrival returns the time at which the request that Session.Next is parsing was received.
 func (c *Conn) Arrival() time.Time { return c.in.arrival }
 
-// deadline returns the deadline of the request being parsed: RequestTimeout after its arrival, or after the connection
-// last made progress, whichever is later. The caller holds c.mu if c.shared is set.
+// deadline returns when the request being parsed times out. The timeout counts from the request's arrival, or from
+// c.calls.lastProgress if that is later. If the field shared is set, the caller holds c.mu.
 func (c *Conn) deadline() time.Time {
 	from := c.in.arrival
 	if c.calls.lastProgress.After(from) {
@@ -126,8 +126,8 @@ func (c *Conn) deadline() time.Time {
 	return from.Add(c.s.cfg.RequestTimeout)
 }
 
-// NewContext returns the context for a request that the session executes synchronously in Next. The caller must call
-// Cancel on it.
+// NewContext returns the context for a request that the protocol handler (Session.Next) executes synchronously. The
+// caller must call Cancel on the context.
 func (c *Conn) NewContext() *Context {
 	if c.shared {
 		c.mu.Lock()
@@ -208,8 +208,8 @@ func (c *Conn) serve() error {
 	}
 }
 
-// parseNext lets the session parse and dispatch one request from the input buffer. It returns false if the buffer holds
-// no complete request.
+// parseNext calls the protocol handler to parse and dispatch one request from the input buffer. It returns false if the
+// buffer holds no complete request.
 func (c *Conn) parseNext() (bool, error) {
 	b := c.in.bytes()
 	if len(b) == 0 {
@@ -238,8 +238,8 @@ func (c *Conn) parseNext() (bool, error) {
 // read flushes the pending responses, and then blocks until more input arrives.
 func (c *Conn) read() error {
 	if c.leader != nil && c.in.readRest(c) {
-		// More input has arrived. Parse it before starting the held-back request, so that the rest of a long pipeline
-		// can execute together with that request.
+		// More input has arrived. Parse it before starting c.leader, the first request of a pipeline, so that the whole
+		// pipeline can execute together.
 		return nil
 	}
 	c.startLeader()
@@ -317,9 +317,9 @@ const minOpenRequests = 4
 
 // maxOpenRequests returns how many requests the connection may currently have in flight. The caller holds c.mu.
 //
-// On an unordered connection, the limit is 0 while many responses are unread. An ordered connection cannot be stopped
-// that way, because its client may send a whole pipeline before it reads. Instead, its limit shrinks once the server
-// has half of MaxRequests in flight: each possible connection then gets an equal share of the other half.
+// Without Config.Ordered, the limit drops to 0 while the client has many unread responses. With Config.Ordered that
+// could deadlock, because the client may send a whole pipeline before it reads. Instead, the limit shrinks when the
+// server has MaxRequests/2 requests in flight. The other half is then divided equally among MaxConns connections.
 func (c *Conn) maxOpenRequests() int {
 	l := &c.s.cfg.Limits
 	switch open := c.s.counters.inFlight.Load(); {
@@ -330,8 +330,8 @@ func (c *Conn) maxOpenRequests() int {
 	// A proxy's connection gets a higher limit, but only under light load, to leave capacity for other connections.
 	case c.multiplexed && open < int64(l.MaxRequests/8):
 		return max(l.MaxInFlight, l.MaxRequests/16)
-	// Half of the server's MaxRequests are in flight. Lower this connection's limit, because a connection that responds
-	// in request order may keep its requests in flight until the client reads the responses.
+	// The server is at least half full of requests, so lower this connection's limit. With ordered responses, a client
+	// that stops reading could otherwise tie up many requests.
 	case c.s.cfg.Ordered && open >= int64(l.MaxRequests/2):
 		return min(l.MaxInFlight, max(minOpenRequests, l.MaxRequests/2/l.MaxConns))
 	default:
@@ -345,8 +345,8 @@ func (c *Conn) canBufferOutput() bool {
 	return !c.s.overSoftLimit() && c.out.paid == 0 || c.out.size <= c.s.fairShare(c.s.softOutputLimit())
 }
 
-// Drain blocks until every request begun on the connection has its response. A session calls it from Next, before a
-// request that must see the effects of all earlier requests, whatever their keys.
+// Drain blocks until all of the connection's requests in flight have their responses. The protocol handler
+// (Session.Next) calls it before a request that must see the effects of all earlier requests.
 func (c *Conn) Drain() {
 	// If the connection has failed, the next read or write reports the error.
 	_ = c.awaitUntil(func() bool { return c.calls.open == 0 })
@@ -373,8 +373,8 @@ func (c *Conn) awaitUntil(ok func() bool) error {
 func (c *Conn) maxHeldBytes() int {
 	maxBytes, limit := maxConnBuffer, c.s.cfg.MaxHeld
 	if c.multiplexed {
-		// A proxy's connection may use most of the server's limit. That is safe, because the store rejects requests
-		// that it cannot execute in time.
+		// A proxy's connection carries many clients' requests, so it may use three quarters of the server's limit. It
+		// cannot hold that memory for long, because the store rejects requests that it cannot execute in time.
 		maxBytes = max(maxBytes, limit/4*3)
 	}
 	if c.s.counters.held.Load() > int64(limit) {

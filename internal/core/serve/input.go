@@ -44,7 +44,7 @@ type inbox struct {
 func (in *inbox) bytes() []byte { return in.buf[in.from:in.to] }
 
 // read blocks until it has appended more bytes from the connection to the buffer. If there is no memory to grow the
-// buffer, it may return nil without reading, so that the session can reject the request.
+// buffer, it may return nil without reading, so that the protocol handler can reject the request.
 func (in *inbox) read(c *Conn) error {
 	if err := in.ensureSpace(c); err == errStarved {
 		return nil
@@ -141,9 +141,9 @@ func (in *inbox) move(c *Conn, size int) {
 	in.buf, in.to, in.large = grown, to, size
 }
 
-// canKeepBusyBuffer reports whether a busy connection may have an enlarged read buffer, to read many small requests per
-// system call. more is the additional memory needed, in bytes. Such buffers may use only a sixteenth of Limits.MaxHeld;
-// the rest is for large requests.
+// canKeepBusyBuffer reports whether a busy connection may have an enlarged read buffer, which lets it read many small
+// requests per system call. The argument is the additional memory needed, in bytes. It returns false if enlarged
+// buffers would total over a sixteenth of Limits.MaxHeld, because large requests need the rest.
 func (s *Server) canKeepBusyBuffer(more int) bool {
 	return s.cfg.MaxMessage >= busyBuffer && s.counters.unfinished.Load()+int64(more) <= int64(s.cfg.MaxHeld/16)
 }

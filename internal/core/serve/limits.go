@@ -18,9 +18,9 @@ type Limits struct {
 	// clients can continue without the cache instead of waiting. The default is 65536, or less if the open file limit
 	// is too low.
 	//
-	// Up to a quarter of the connections may be in their TLS handshake. When either limit is reached, the server drops
-	// a handshake in progress: the oldest one from the address that has the most. So clients without a certificate
-	// cannot lock out clients that have one.
+	// At most a quarter of MaxConns may be in their TLS handshake. At either limit, the server makes room by aborting a
+	// handshake. It picks the IP address with the most handshakes in progress, and aborts the oldest of them. This
+	// keeps clients without a certificate from locking out other clients.
 	MaxConns int
 	// MaxInFlight is the maximum number of concurrent requests on one connection. At the limit, the server stops
 	// reading from the connection. The default is 512. Connections that multiplex many clients may have more; see
@@ -32,10 +32,10 @@ type Limits struct {
 	// MaxUntaken is the output buffer limit: the maximum total bytes of responses that wait to be written to clients.
 	// The default is 256 MiB.
 	//
-	// The limit affects only connections that buffer more than their fair share and more than 64 KiB. Above three
-	// quarters of the limit, the server stops reading from such a connection. Above the limit, it closes such a
-	// connection when the connection gets another response. Read requests are instead postponed until there is space;
-	// see Call.HasRoom.
+	// The limit affects only connections that buffer more than an equal share of it, and more than 64 KiB. When the
+	// total passes three quarters of the limit, the server stops reading from those connections. When the total passes
+	// the limit, the server closes each of them at its next response. Requests that only read data are postponed
+	// instead, until their response fits (see Call.HasRoom).
 	MaxUntaken int
 	// MaxHeld is the maximum total bytes of the requests in flight in the whole server. The default is 256 MiB. Above
 	// the limit, the server stops reading from connections that hold more than their fair share and more than 64 KiB.

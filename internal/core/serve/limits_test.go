@@ -363,8 +363,8 @@ func TestUnorderedTimeoutIncludesQueueing(t *testing.T) {
 	})
 }
 
-// TestDeadlineAfterLateRequest checks that a queued request still times out after a race with the timeout timer. In
-// that race, the request ahead of it finishes at its deadline, just before the timer fires.
+// TestDeadlineAfterLateRequest checks that a queued request still times out if the request ahead of it finishes exactly
+// at its own deadline, just before the connection's timeout timer fires.
 func TestDeadlineAfterLateRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
@@ -437,8 +437,9 @@ func TestManyUnreadResponses(t *testing.T) {
 			completeAll(answer)
 			maxBytes := limit
 			if c.conns > 1 {
-				// Allow for the server's output buffer limit twice: a few connections can fill it, and each other
-				// connection may still buffer its fair share. Also allow for one response being written per connection.
+				// The first few connections can fill the server's output buffer limit. The others may still buffer an
+				// equal share of that limit each, which at most doubles the total. Each connection may also be writing
+				// one response.
 				maxBytes = 2*s.softOutputLimit() + c.conns*max(c.size, 2*flushSize)
 			}
 			if n := int(s.Stats().Untaken); c.ordered && n < limit/2 || n > maxBytes {

@@ -35,8 +35,8 @@ func NewBudget(l Limits) *budget.Budget {
 	return budget.New(max(minBudget, factor*min(l.MaxUntaken, math.MaxInt/(2*factor))))
 }
 
-// SetBudget makes s use the memory budget b, which other servers may share. Call it before s starts serving. It is not
-// a method, because the methods of Server are part of the public API through embedding.
+// SetBudget makes s use the memory budget b, which other servers may share. Call it before s starts serving. It is a
+// function and not a method, because public types embed Server and would expose the method.
 func SetBudget(s *Server, b *budget.Budget) { s.budget = b }
 
 // Budget returns the server's budget, or nil if it has none.
@@ -54,12 +54,12 @@ func (c *Conn) Admit(pool *budget.Pool, n int) error {
 	return pool.Take(ctx, n)
 }
 
-// Starved reports whether there is no memory to receive the rest of the incomplete request that Session.Next is
-// parsing. The session should then reject the request and skip its bytes, if its protocol allows that.
+// Starved reports whether the server lacks the memory to receive the rest of the current request. The protocol handler
+// (Session.Next) should then reject the request and skip its bytes, if the protocol allows that.
 func (c *Conn) Starved() bool { return c.in.starved }
 
-// errStarved means that there is no memory to grow the read buffer. Session.Next must get a chance to reject the
-// request before the next read.
+// errStarved means that there is no memory to grow the read buffer for a partly received request. The protocol handler
+// (Session.Next) is then called again, so that it can reject the request.
 var errStarved = errors.New("not enough memory to receive the request")
 
 // awaitInput grows the read buffer to the maximum request size, after waiting for that memory from the server's memory
@@ -114,8 +114,8 @@ func (in *inbox) shrink(c *Conn) {
 	}
 }
 
-// AnswerPrepaid queues the response a, like Answer. prepaid is the number of bytes that the caller has already taken
-// from the memory budget's Work pool for the response. The connection returns them to the pool.
+// AnswerPrepaid is like [Conn.Answer], for a response whose memory the caller has already taken from the memory budget
+// (the pool Budget.Work). The second argument is that amount in bytes. The connection takes over the duty to return it.
 func (c *Conn) AnswerPrepaid(a Answer, prepaid int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -145,8 +145,9 @@ func (s *Server) refund(prepaid *int) {
 	}
 }
 
-// keepPaid tries to charge n bytes of buffered responses to the shared memory budget instead of to the output buffer
-// limit. It returns false if n is 0 or the connection would hold too much of the budget. The caller holds c.mu.
+// keepPaid tries to exempt n bytes of buffered responses from the output buffer limit, because they are already charged
+// to the server's memory budget. It returns false if n is 0, or if the connection would hold too much of that budget.
+// The caller holds c.mu.
 func (c *Conn) keepPaid(n int) bool {
 	if n == 0 || c.out.paid > 0 && c.out.paid+n > min(maxPaid, c.s.budget.Work.Limit()/4) {
 		return false

@@ -225,8 +225,8 @@ func TestWaits(t *testing.T) {
 	})
 }
 
-// TestCloseWhileDraining checks that Close does not wait for a request that Conn.Drain held back and that begins only
-// after the connection was aborted.
+// TestCloseWhileDraining checks that Server.Close returns immediately while a request is waiting, in Conn.Drain, for an
+// earlier request to finish.
 func TestCloseWhileDraining(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()

@@ -14,7 +14,8 @@ const (
 	// requests are waiting to be parsed.
 	flushSize = 1 << 16
 	// maxConnBuffer is how many bytes of requests one connection may hold before the server stops reading from it. The
-	// limit is lower when the whole server exceeds MaxHeld. On unordered connections it also limits buffered responses.
+	// limit is lower while the whole server exceeds Limits.MaxHeld. Without Config.Ordered, maxConnBuffer also limits
+	// the connection's buffered responses.
 	maxConnBuffer = 1 << 20
 	// smallResponse is the size in bytes up to which a response needs no output buffer reservation, unless the server's
 	// output buffers are nearly full.
@@ -104,11 +105,13 @@ func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 	c.progress.Signal()
 }
 
-// encode appends the response a to buf and updates the memory accounting. reserved is the output buffer space reserved
-// for a, and prepaid is the memory already taken from the budget for it, both in bytes. The caller holds c.mu.
+// encode appends the response a to buf and updates the memory accounting. The parameter reserved is the output buffer
+// space already reserved for the response. The parameter prepaid is the memory already taken for it from the memory
+// budget. Both are in bytes. The caller holds c.mu.
 //
-// encode closes the connection if it buffers more than its fair share while the server exceeds MaxUntaken. A response
-// is exempt if it has reserved space, or if the connection may keep its prepaid memory.
+// If the server is over its output buffer limit and this connection buffers more than its share, encode closes the
+// connection. It makes an exception for a response with reserved space, and for a response that the memory budget can
+// keep covering.
 func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) {
 	if c.s.cfg.IdleTimeout > 0 {
 		c.out.lastResponse = time.Now()
@@ -144,9 +147,11 @@ func (s *Server) fairShare(limit int) int {
 	return max(flushSize, limit/int(max(1, s.counters.connections.Load())))
 }
 
-// flush writes the queued responses, or hands them to another goroutine to write. The reading goroutine calls it after
-// each read. With Config.Ordered it also extends the write deadline, because a client that is still sending a pipeline
-// may not read responses until it has sent everything.
+// flush writes the queued responses, or hands them to another goroutine to write. The goroutine that reads the
+// connection calls flush after each read.
+//
+// If Config.Ordered is set, flush also extends the deadline of a blocked write. The reason is that some clients send a
+// whole pipeline of requests before they read any response.
 func (c *Conn) flush() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -179,9 +184,9 @@ func (c *Conn) flushLocked() {
 	}
 }
 
-// flushSoon arranges for the queued responses to be written. If mayWait is true, the calling goroutine may do the write
-// itself and block on a slow client. If the connection has other requests in flight, a worker goroutine writes instead,
-// so that responses that become ready together share one write.
+// flushSoon arranges for the queued responses to be written. If the connection has other requests in flight, a worker
+// goroutine writes, so that responses that become ready together share one write. Otherwise the calling goroutine
+// writes. It may block on a slow client only if mayWait is true.
 func (c *Conn) flushSoon(mayWait bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

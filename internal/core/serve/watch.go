@@ -13,18 +13,19 @@ import (
 
 // A watch is the state of a connection that is suspended by a blocking request.
 type watch struct {
-	// wanted is true if the protocol handler has called Conn.Suspend. Only the goroutine that reads the connection
-	// accesses this field.
+	// wanted is true if the protocol handler has asked, with Conn.Suspend, to stop parsing requests. Only the goroutine
+	// that reads the connection accesses this field.
 	wanted bool
 	// reading is true while the suspended connection is being read to detect a disconnect. It is guarded by Conn.mu.
 	reading    bool
 	backlogged atomic.Bool // whether the read buffer filled up while the connection was suspended
 }
 
-// Suspend stops the parsing of further requests until all requests in flight have their responses. Unlike [Conn.Drain]
-// it returns immediately, and a disconnect is still detected. A session calls it from Next after it has begun a request
-// that may block for a long time. If the client disconnects meanwhile, the requests behind the blocking request are
-// dropped.
+// Suspend stops the parsing of further requests until all requests in flight have their responses. The protocol handler
+// (Session.Next) calls it after starting a request that may block for a long time, such as BLPOP.
+//
+// Unlike [Conn.Drain], Suspend returns immediately, and the server still notices if the client disconnects. In that
+// case the unparsed requests are dropped.
 func (c *Conn) Suspend() { c.watch.wanted = true }
 
 // Over reports whether the client has closed its side of the connection, or the server has stopped reading from it.
@@ -69,8 +70,8 @@ func (c *Conn) watchClient() error {
 	return nil
 }
 
-// keepWatching reports whether watchClient should keep reading, because requests are still in flight. If so, it
-// prepares a read that wakeWatcher can interrupt.
+// keepWatching reports whether a suspended connection still has requests in flight, and so must still be read to detect
+// a disconnect. It also clears the read deadline, so that the next read blocks until Conn.wakeWatcher interrupts it.
 func (c *Conn) keepWatching() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -29,8 +29,9 @@ type workers struct {
 
 type worker struct{ tasks chan task }
 
-// run starts the task t on an idle or new worker, and does not wait for t. If the pool has been closed, t runs on an
-// untracked goroutine. That happens only for store results that arrive after their connection has closed.
+// run starts the task t on an idle or new worker, and does not wait for t. If the pool is already closed, t runs on a
+// plain goroutine that nothing waits for. That happens only when the store responds after the client's connection has
+// closed.
 func (p *workers) run(t task) {
 	p.mu.Lock()
 	if p.closed {

@@ -1,9 +1,9 @@
-// Package virtualkey names a store's virtual records, which are computed on demand instead of stored. The Read method
-// of a store.Keyspace returns them, and a commit can check their versions with parts of kind wire.DoCheck. So they need
-// no new request type, and pass through any proxy. All other operations ignore them.
+// Package virtualkey names a store's virtual records, which are computed on demand instead of stored. They are read
+// with store.Keyspace.Read, and a commit can check their versions with wire.DoCheck. All other operations ignore them.
+// Because they use existing request types, they work through any proxy.
 //
-// A server that is too old to know a virtual record reports it as absent. So does a cluster whose format level is too
-// low.
+// A server that is too old to know a virtual record reports it as absent. So does a cluster that still uses an older
+// data format.
 package virtualkey
 
 import (
@@ -22,9 +22,9 @@ import (
 // The key starts with store.OwnPrefix, so Redis and memcached clients cannot access it.
 const KeySet = internalkey.Prefix + "key-set"
 
-// ChangesKeySet reports whether a commit operation of the kind "do" creates or deletes a key. The parameter exists is
-// true if the operation's key currently exists. An operation that creates or deletes a key must wait while another
-// transaction has reserved KeySet; a plain overwrite need not wait.
+// ChangesKeySet reports whether an operation of the given kind creates or deletes a key. The parameter exists is true
+// if the operation's key currently exists. Only such operations must wait while another transaction has reserved
+// [KeySet].
 func ChangesKeySet(do wire.Do, exists bool) bool {
 	return do == wire.DoEmpty || do == wire.DoStore && !exists || do == wire.DoErase && exists
 }

@@ -232,7 +232,8 @@ func (c *singleSessionCache) wait(conn *tls.Conn) *tls.ClientSessionState {
 	}
 }
 
-// A Result records whether the server At resumed a session that the server From had issued.
+// A Result records whether one server (the field At) resumed a TLS session that was issued by another server, or by
+// itself (the field From).
 type Result struct {
 	Kind    Kind   `json:"kind"`
 	From    string `json:"from"`
@@ -364,7 +365,8 @@ func AllResume(results []Result) bool {
 	if given {
 		return !refused
 	}
-	for _, r := range results { // No session was resumed by ticket, so base the result on resumption by session ID.
+	// No TLS session was resumed by ticket, so succeed only if every resumption by session ID worked.
+	for _, r := range results {
 		if r.Kind == ID12 && !r.Resumed {
 			return false
 		}

@@ -17,8 +17,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// serve runs a TLS server that encrypts session tickets with key, or issues no tickets if key is nil. change, if not
-// nil, modifies the server's configuration.
+// serve runs a TLS server that encrypts session tickets with key, or issues no tickets if key is nil. The optional
+// callback can modify the server's configuration.
 func serve(t *testing.T, key *[32]byte, change func(*tls.Config)) *Server {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

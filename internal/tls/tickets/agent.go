@@ -74,7 +74,8 @@ type Agent struct {
 type followedSet struct {
 	*Follower
 	nextReport time.Time // nextReport is when the next report is due, even if nothing has changed.
-	lastReport string    // lastReport holds the key IDs and errors of the last report, to detect changes.
+	// lastReport summarizes the most recently published report (key IDs and errors), to detect changes.
+	lastReport string
 }
 
 // New returns an Agent for opts.Targets.
@@ -102,9 +103,11 @@ func (a *Agent) findSet(set string) *followedSet {
 	return nil
 }
 
-// Prepare writes random keys to any missing key files, because most servers do not start without the files, and an
-// in-memory file system is empty after a boot. It also schedules the reload commands if they have not yet succeeded
-// with the current files.
+// Prepare fills any missing ticket key files with random keys, because most TLS servers do not start without these
+// files. The files are normally missing after a boot, since they live in an in-memory file system.
+//
+// Prepare also schedules the commands that make the servers reload their keys, unless those commands have already
+// succeeded for the current files.
 func (a *Agent) Prepare() error {
 	now := a.opts.now()
 	for i := range a.opts.Targets {
@@ -124,8 +127,8 @@ func (a *Agent) Prepare() error {
 	return nil
 }
 
-// Begin fetches the key sets from s once and writes the key files, so that servers started afterwards use shared keys
-// from their first ticket.
+// Begin fetches the cluster's TLS ticket keys from s once, and writes the key files. TLS servers that start afterwards
+// therefore use the shared keys right away.
 func (a *Agent) Begin(ctx context.Context, s store.Records) {
 	a.opts.Store = s
 	a.poll(ctx)
@@ -181,8 +184,8 @@ func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 	f := a.findSet(t.Set)
 	r, shared, next := f.Ring(now)
 	if !shared && !f.known && now.Sub(a.started) < startupGracePeriod && !t.missing(r, now) {
-		// The store has not responded since the agent started. Keep the existing key files for now, because they may
-		// hold shared keys from a previous run.
+		// The store has not responded since the agent started. Do not replace the key files with random keys yet,
+		// because they may still hold the cluster's keys from before the restart.
 		return earlier(next, a.started.Add(startupGracePeriod))
 	}
 	changed, err := t.write(r, now, a.opts.Owner)
@@ -238,16 +241,16 @@ func (a *Agent) runCommands(ctx context.Context) {
 	a.mu.Unlock()
 }
 
-// Status returns the key delivery status of each target. It also returns the error message from the last run of the
-// reload commands, or "" if that run succeeded.
+// Status returns the state of the ticket key files of each TLS server. The second result is the error message of the
+// commands that make the servers reload their keys, or "" if their latest run succeeded.
 func (a *Agent) Status() (targets []Status, command string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return append([]Status{}, a.status...), a.commandErr
 }
 
-// publishReport stores a [Report] in the cluster that says which key of the set f this machine's servers have.
-// "dc_admin tickets" shows the reports. An unchanged report is rewritten about once per reportInterval.
+// publishReport stores a [Report] in the cluster, for "dc_admin tickets" to show. The report says which ticket key of
+// the set f this machine's TLS servers have. If nothing changes, the report is rewritten about once per reportInterval.
 func (a *Agent) publishReport(ctx context.Context, f *followedSet) {
 	now := a.opts.now()
 	if f.set == nil || f.lastErr != nil {

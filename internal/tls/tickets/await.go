@@ -7,9 +7,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// These constants limit how many records AwaitSet scans in one search for sets of ticket keys. A node of the current
-// release finds all the sets in one scan step. A node of an older release also scans the clients' records, so the scan
-// may take several searches to finish.
+// These constants limit how many records AwaitSet scans each time it looks for TLS ticket keys. The limit matters only
+// with nodes of older releases, which also scan the clients' records. A longer scan continues at the next attempt.
 const (
 	searchSteps = 4
 	searchCount = 1000 // records per scan step

@@ -40,9 +40,8 @@ type Follower struct {
 // Follow returns a Follower for the key set with the given name.
 func Follow(name string, log *slog.Logger) *Follower { return &Follower{name: name, log: log} }
 
-// Ring returns the ticket keys to use at time now, and the time when they next change. shared reports whether the
-// encryption keys come from the cluster's key set. If that set is missing or has no key that may still encrypt, Ring
-// uses random keys that only this Follower has.
+// Ring returns the ticket keys to use at the given time, whether they are the cluster's shared keys, and when they next
+// change. If the cluster has no key that is valid for encryption, Ring uses random keys that only this Follower knows.
 func (f *Follower) Ring(now time.Time) (r Ring, shared bool, next time.Time) {
 	if f.set == nil {
 		r = f.localRing(now)
@@ -120,10 +119,11 @@ func (f *Follower) pollInterval() time.Duration {
 	return f.set.PollInterval()
 }
 
-// read returns the key set and the version of its record. It downloads the set only if the version has changed.
+// read returns the set of TLS ticket keys and its version in the store. It downloads the set only if the version has
+// changed.
 //
-// If the set has disappeared without being deleted, read creates it again with new keys. It does not reuse the keys
-// that it knows, because they may have been revoked after a leak.
+// If the store has lost the set (as opposed to an operator deleting it), read recreates the set with new keys. The keys
+// that the Follower remembers are not reused, because they may have been revoked since.
 func (f *Follower) read(ctx context.Context, s store.Records, now time.Time) (*Set, uint64, error) {
 	if f.set != nil && f.version != 0 {
 		r, err := s.Load(ctx, setKey(f.name), false)

@@ -112,8 +112,8 @@ func currentKeyOnly(format string, size int) func(Ring, time.Time) []keyFile {
 // filePerKey returns a function that renders each ticket key as a separate file: the current key, the next key and the
 // old keys.
 //
-// The function always renders MaxOld files of old keys, so that every file that the server's configuration names
-// exists. The number really needed is unknown if the machine boots while the cluster is down.
+// There are always MaxOld files for old keys, even if there are fewer old keys. The TLS server's configuration lists
+// the files by name, so they must exist even when the cluster cannot be asked how many keys there are.
 func filePerKey(format string, size int) func(Ring, time.Time) []keyFile {
 	return func(r Ring, _ time.Time) []keyFile {
 		out := []keyFile{{"", r.Current.derive(format, size)}, {".next", r.Next.derive(format, size)}}
@@ -131,8 +131,9 @@ func filePerKey(format string, size int) func(Ring, time.Time) []keyFile {
 // dnsdistMaxKeys is how many ticket keys dnsdist holds by default (its numberOfTicketsKeys setting).
 const dnsdistMaxKeys = 5
 
-// dnsdistKeys returns the keys of r in the order in which dnsdist must load them. Each loaded key evicts dnsdist's
-// oldest key, and the last key encrypts. The list is padded to dnsdistMaxKeys, so that it evicts all previous keys.
+// dnsdistKeys returns the keys of r in the order in which dnsdist must load them. dnsdist encrypts with the key that it
+// loaded most recently, so the current key goes at the end. The list is padded with duplicates to dnsdistMaxKeys, so
+// that it pushes out all the keys that dnsdist held before.
 func dnsdistKeys(r Ring) []Key {
 	keys := append([]Key{r.Current, r.Next}, r.Old...)
 	for len(keys) < dnsdistMaxKeys {
@@ -168,8 +169,8 @@ func h2o(r Ring, _ time.Time) []keyFile {
 	return singleFile([]byte(b.String()))
 }
 
-// lighttpdLeadTime is how long before a key starts to encrypt it is written to lighttpd's key file. The file holds only
-// one key, and lighttpd reads it once every 64 seconds.
+// lighttpdLeadTime is how far in advance a new ticket key is written to lighttpd's key file. lighttpd reads the file
+// only every 64 seconds, and must have the key before other servers start to encrypt with it.
 const lighttpdLeadTime = 150 * time.Second
 
 // lighttpd renders lighttpd's key file, which holds one key: the current key, or the next key shortly before it takes

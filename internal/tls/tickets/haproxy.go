@@ -14,9 +14,8 @@ import (
 // socketTimeout limits one command on HAProxy's admin socket.
 const socketTimeout = 5 * time.Second
 
-// pushHAProxyKeys sends a running HAProxy the keys of r that it does not have yet, and returns how many it sent. Every
-// key sent evicts HAProxy's oldest key, even if it is a duplicate, so pushHAProxyKeys first asks which keys HAProxy
-// has.
+// pushHAProxyKeys sends a running HAProxy the ticket keys of r that it lacks, and returns how many it sent. It first
+// asks which keys HAProxy has, because sending a duplicate would needlessly push out HAProxy's oldest key.
 func pushHAProxyKeys(ctx context.Context, socket, file string, r Ring) (pushed int, err error) {
 	has, err := haproxyCommand(ctx, socket, "show tls-keys "+file)
 	if err != nil {

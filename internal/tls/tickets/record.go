@@ -60,9 +60,9 @@ func Load(ctx context.Context, s store.Records, name string) (*Set, uint64, erro
 // changed.
 var errUnchanged = errors.New("nothing to change")
 
-// Change atomically replaces the named key set with the result of change, and returns the new set. It uses
-// compare-and-swap, and calls change again after a conflict. If the set does not exist, old is nil, and deleted reports
-// whether the set was explicitly deleted.
+// Change atomically updates the named set of ticket keys, and returns the new set. The callback computes the new set
+// from the old set, and is called again if another writer interferes. If the set does not exist, the callback gets nil,
+// and its boolean argument says whether the set was explicitly deleted.
 func Change(ctx context.Context, s store.Records, name string,
 	change func(old *Set, deleted bool) (*Set, error)) (set *Set, err error) {
 	_, err = store.Update(ctx, s, setKey(name), func(r *wire.Record) (*wire.Record, error) {
@@ -104,8 +104,9 @@ func Create(ctx context.Context, s store.Records, name string, every, life time.
 	})
 }
 
-// Rotate makes the next key of the named set start to encrypt as soon as all agents can have fetched it. If dropOld is
-// set, Rotate instead replaces all keys immediately, which invalidates every existing ticket.
+// Rotate switches the named set of ticket keys to its next key ahead of schedule, as soon as all machines have had time
+// to fetch that key. If dropOld is set, Rotate instead replaces all keys immediately, which invalidates every existing
+// ticket.
 func Rotate(ctx context.Context, s store.Records, name string, dropOld bool) (*Set, error) {
 	return Change(ctx, s, name, func(old *Set, _ bool) (*Set, error) {
 		switch {
@@ -118,8 +119,9 @@ func Rotate(ctx context.Context, s store.Records, name string, dropOld bool) (*S
 	})
 }
 
-// tombstoneTTL is how long the cluster remembers that a ticket key set was deleted. If a set is missing and has no such
-// tombstone, agents create it again. So restoring an older backup does not permanently stop session resumption.
+// tombstoneTTL is how long the cluster keeps the marker that says that a set of ticket keys was deleted on purpose. If
+// a set is missing without that marker, for example after restoring an older backup, the machines that use the set
+// recreate it.
 const tombstoneTTL = 30 * 24 * time.Hour
 
 // Delete replaces the named key set with a tombstone. Agents then give their servers random local keys.

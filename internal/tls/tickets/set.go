@@ -33,7 +33,8 @@ type Set struct {
 	Keys  []Key         // Keys is sorted by From. The last key is the next one to encrypt.
 }
 
-// A Key is a secret from which the ticket key of each file format is derived.
+// A Key is a secret for encrypting TLS session tickets. The actual key for each server's file format is derived from
+// it.
 type Key struct {
 	ID     string // ID identifies the key in logs and reports. It reveals nothing about the secret.
 	secret [32]byte
@@ -70,7 +71,8 @@ func NewSet(every, life time.Duration, now time.Time) *Set {
 // rotation interval, and "life" is the ticket lifetime.
 func oldKeysNeeded(every, life time.Duration) int { return int((life + every - 1) / every) }
 
-// PropagationTime returns how long it takes a new key to reach every healthy agent: three poll intervals.
+// PropagationTime returns how long it may take until every healthy agent (the program that writes ticket key files) has
+// fetched a new key. That is three times PollInterval.
 func (s *Set) PropagationTime() time.Duration { return 3 * s.PollInterval() }
 
 // PollInterval returns how often agents poll the set for changes: a 30th of the rotation interval, clamped to between
@@ -94,7 +96,8 @@ func (s *Set) Rotate(now time.Time) *Set {
 	return &Set{s.Every, s.Life, keys}
 }
 
-// RotateEarly returns a copy of the set whose next key starts to encrypt as soon as all agents can have fetched it.
+// RotateEarly returns a copy of the set in which the next key takes over encryption ahead of schedule. The switch
+// happens within PropagationTime, the time that all machines need to fetch the key.
 func (s *Set) RotateEarly(now time.Time) *Set {
 	keys := slices.Clone(s.Rotate(now).Keys)
 	next := keys[len(keys)-1]
@@ -148,8 +151,8 @@ type Ring struct {
 	Old     []Key // Old holds earlier keys that only decrypt, newest first.
 }
 
-// At returns the keys to use at time now. ok is false if no key may encrypt at that time, which means that the set is
-// overdue for rotation.
+// At returns the ticket keys to use at the given time. It returns false if no key is valid for encryption then, because
+// the set was not rotated in time.
 func (s *Set) At(now time.Time) (r Ring, ok bool) {
 	i := len(s.Keys) - 1
 	for i >= 0 && s.Keys[i].From.After(now) {
@@ -232,7 +235,7 @@ func (s *Set) encode() []byte {
 // which could quote secret data.
 var errCorrupt = errors.New("the stored set of ticket keys is corrupt")
 
-// decode parses a stored key set. It returns nil and no error for the tombstone of a deleted set.
+// decode parses a stored set of ticket keys. It returns nil, nil if b marks the set as deleted.
 func decode(b []byte) (*Set, error) {
 	var in storedSet
 	switch err := json.Unmarshal(b, &in); {

@@ -113,7 +113,7 @@ func replaceFile(path string, data []byte, o Owner) error {
 		return err
 	}
 	if _, err := f.Write(data); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+		return fmt.Errorf("cannot write %s: %w", path, err)
 	}
 	if err := os.Chtimes(f.Name(), at, at); err != nil {
 		return err

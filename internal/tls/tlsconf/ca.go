@@ -196,7 +196,7 @@ func readCA(dir string) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	}
 	k, ok := key.(*ecdsa.PrivateKey)
 	if !ok || !k.PublicKey.Equal(c.PublicKey) {
-		return nil, nil, fmt.Errorf("%s is not the key of %s", f.Key, f.Cert)
+		return nil, nil, fmt.Errorf("%s is not the key of the CA certificate %s", f.Key, f.Cert)
 	}
 	return c, k, nil
 }

@@ -71,9 +71,8 @@ func (s *Source) Server(opts ServerOptions) *tls.Config {
 					if err := m.authorize(cs.PeerCertificates[0], opts.Roles, opts.Names, opts.Denied); err != nil {
 						return err
 					}
-					// Register the connection, so that it is verified again when the CA changes. It stays registered
-					// until c is garbage collected; c is this connection's own tls.Config, and lives as long as the
-					// connection.
+					// Register the connection, so that the client's certificate is verified again when the CA changes.
+					// The registration ends when c, this connection's own tls.Config, is garbage collected.
 					track(s, c, &peerConn{hello.Conn, cs.PeerCertificates, x509.ExtKeyUsageClientAuth}, m)
 					return nil
 				}

@@ -45,13 +45,14 @@ func (p *peerConns) list() []*peerConn {
 	return slices.Collect(maps.Keys(p.set))
 }
 
-// track registers the connection c, so that its peer is verified again when the CA changes. c is unregistered when
-// owner is garbage collected, so owner must be the TLS connection or a value that only the TLS connection refers to.
-// verified holds the CA that the peer was last verified against, and is nil if that is unknown.
+// track registers the connection c, so that its peer's certificate is checked again when the CA changes. The
+// registration ends when the object that owner points to is garbage collected. So that object must live exactly as long
+// as the TLS connection. The last argument holds the CA that was used in the handshake, or is nil if that is unknown.
 func track[T any](s *Source, owner *T, c *peerConn, verified *credentials) {
 	s.conns.add(c)
 	runtime.AddCleanup(owner, s.conns.remove, c)
-	// If the CA was reloaded after the handshake but before c was registered, the reload did not check c. Check it now.
+	// A reload of the CA checks only registered connections. If a reload happened between the handshake and the
+	// registration, it missed c, so check c's peer now.
 	if m := s.current.Load(); m != verified {
 		s.closeIfUntrusted(m, c)
 	}

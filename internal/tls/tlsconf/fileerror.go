@@ -40,9 +40,9 @@ func Remedy(err error) string {
 	return ""
 }
 
-// CheckPrivate returns an error if the owner or permissions of the secret file at path let other users read it. what
-// describes the secret in the error message, for example "a private key". uid is the user that this process will run
-// as; 0 means the current user.
+// CheckPrivate returns an error if the owner or permissions of the secret file at path let other users read it. The
+// second argument describes the secret in the error message, for example "a private key". uid is the user that this
+// process will run as; 0 means the current user.
 func CheckPrivate(path, what string, uid int) error {
 	fi, err := os.Stat(path)
 	if err != nil {
@@ -64,9 +64,9 @@ func CheckPrivate(path, what string, uid int) error {
 	return nil
 }
 
-// maxKeyMode returns the most permissive mode allowed for a private key file. owner is the file's owner, and user is
-// the user who reads it. A root-owned key may be group-readable if user is not root, because Kubernetes mounts secrets
-// that way in non-root containers.
+// maxKeyMode returns the most permissive mode allowed for a private key file, given the user IDs of the file's owner
+// and of its reader. A key that root owns may be group-readable if the reader is not root, because Kubernetes mounts
+// secrets that way in non-root containers.
 func maxKeyMode(owner, user int) os.FileMode {
 	if owner == 0 && user != 0 {
 		return 0o640

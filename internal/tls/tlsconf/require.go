@@ -13,8 +13,8 @@ import (
 // (current) and the credentials about to replace them (next). At startup, current and next are the same.
 type requirement func(current, next *credentials) error
 
-// require applies r to the certificate in use. If the check passes, every later reload applies r to the new certificate
-// too.
+// require runs the check r on the certificate in use. If the check passes, require registers r, so that reloaded
+// certificates must pass it too.
 func (s *Source) require(r requirement) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -26,7 +26,7 @@ func (s *Source) require(r requirement) error {
 	return nil
 }
 
-// checkReplacement returns an error if replacing the credentials in use with next would prevent peers or clients from
+// checkReplacement returns an error if switching to the given credentials would prevent peers or clients from
 // connecting. The caller must hold s.mu.
 func (s *Source) checkReplacement(next *credentials) error {
 	current := s.current.Load()
@@ -77,8 +77,8 @@ func (m *credentials) checkUsage(use x509.ExtKeyUsage) error {
 	return nil
 }
 
-// Check returns an error if the loaded certificate cannot be used by the cluster node with the given name. If the check
-// passes, later reloads apply it to each new certificate too.
+// Check returns an error if the loaded certificate cannot be used by the cluster node with the given name. After Check
+// has succeeded, every reload checks the new certificate in the same way.
 func (n Nodes) Check(name string) error {
 	return n.require(func(_, m *credentials) error {
 		wanted := Identity{m.identity.Cluster, Node, name}
@@ -101,8 +101,8 @@ func (n Nodes) Check(name string) error {
 	})
 }
 
-// CanConnect returns an error if the loaded certificate cannot be used as a client certificate. If the check passes,
-// later reloads apply it to each new certificate too.
+// CanConnect returns an error if the loaded certificate cannot be used as a client certificate. After CanConnect has
+// succeeded, every reload checks the new certificate in the same way.
 func (s *Source) CanConnect() error {
 	return s.require(func(_, m *credentials) error {
 		if m.cert == nil {
@@ -112,9 +112,9 @@ func (s *Source) CanConnect() error {
 	})
 }
 
-// CanServe returns an error if the loaded certificate cannot be used as a server certificate. If the check passes,
-// later reloads apply it to each new certificate too. They also refuse a new certificate that lacks a host name or
-// address of the current certificate.
+// CanServe returns an error if the loaded certificate cannot be used as a server certificate. After CanServe has
+// succeeded, every reload checks the new certificate in the same way. The new certificate must also keep all host names
+// and addresses of the current certificate.
 func (s *Source) CanServe() error {
 	return s.require(func(current, next *credentials) error {
 		id := next.identity

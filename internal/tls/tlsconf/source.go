@@ -63,13 +63,14 @@ type Source struct {
 
 	mu       sync.Mutex    // mu serializes reloads and guards the fields below.
 	required []requirement // required lists the checks that a reloaded certificate must pass.
-	// loadedStat summarizes the files' sizes, modification times and inodes at the last successful reload, to detect
-	// changes. It starts out empty, which forces one reload after startup. That reload reads the files as the user that
-	// the process finally runs as.
+	// loadedStat summarizes the files' sizes, modification times and inodes at the latest successful reload, to detect
+	// changes. It starts out empty, to force one reload soon after startup. That reload shows whether the files are
+	// still readable after the process has switched users.
 	loadedStat string
 	// failedStat summarizes the files' sizes, modification times and inodes at the last failed reload.
 	failedStat string
-	// failureLogged is true once the failure to load the current version of the files has been logged.
+	// failureLogged is true once a failed reload has been logged. It prevents repeated messages until the files change
+	// again.
 	failureLogged     bool
 	lastExpiryWarning time.Time // lastExpiryWarning is when the certificate's approaching expiry was last logged.
 }
@@ -327,9 +328,9 @@ func (s *Source) Watch(ctx context.Context) {
 
 // poll reloads the certificate files if they have changed, and warns if the certificate is about to expire.
 //
-// After a failed reload, every call retries, because the files' owner or mode may have been fixed, or the certificate
-// may have become valid. A failure is logged once, when the same files fail a second time. The first failure may only
-// mean that the files are being replaced one by one.
+// After a failed reload, poll retries even if the files look unchanged, because their permissions may have been fixed
+// or the certificate may have become valid. The first failure is not logged, because the files may still be in the
+// middle of being replaced. The failure is logged once, when the same files fail again.
 func (s *Source) poll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -121,8 +121,8 @@ func exchange(t *testing.T, server, client func(net.Conn) net.Conn) (atServer, a
 
 const testMessage = "hello, you"
 
-// extendChain lengthens the certificate chain that s sends by the number of certificates given in the parameter "more".
-// Each added certificate is a copy of der, or of s's own certificate if der is nil.
+// extendChain appends the given number of certificates to the chain that s sends. Each is a copy of der, or of s's own
+// certificate if der is nil.
 func extendChain(s *Source, more int, der []byte) {
 	c := s.current.Load().cert
 	if der == nil {
