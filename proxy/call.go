@@ -12,21 +12,24 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A call is one request that the proxy is forwarding to a server. One goroutine owns it at a time: at first the
-// goroutine that started it, and later the goroutine that removed it from its server connection (link).
+// A call is one request that the proxy is forwarding to a server. Only one goroutine may use a call at a time. At
+// first, this is the goroutine that started the call. After the call is sent, it is whichever goroutine removes the
+// call from the connection's set of pending calls.
 type call struct {
-	p        *Proxy
-	op       wire.Op
-	message  []byte                               // space reserved for a request ID, followed by the payload
+	p  *Proxy
+	op wire.Op
+	// The request's payload, preceded by space for the header of a retryable write.
+	message  []byte
 	small    [wire.OnceOverhead + wire.MaxID]byte // backing array for message, if the message fits
 	deadline time.Time
 	done     store.Completion
 	tries    int                 // number of times that the request has already been attempted
 	onReply  func([]byte, error) // onReply caches the method value c.reply, because creating a method value allocates.
 
-	// The following fields are used only by writes, to make retries safe; see once.go.
+	// The following fields let the cluster detect that a write is a retry; see once.go.
 	//
-	// session and number together form the write's request ID. session is nil if the write has no request ID.
+	// The ID of the client session and the sequence number together identify the write. The field session is nil if the
+	// write is sent without such an ID.
 	session        *clientsession.Session
 	number         uint64
 	once           bool // whether the latest attempt to send the write included its request ID
@@ -91,7 +94,7 @@ func (p *Proxy) send(c *call) {
 			return
 		}
 		if l.conn.Err() == nil {
-			break // Give up: too many requests are in flight, or this server cannot deduplicate the retried write.
+			break // The connection is fine, but cannot take this request. Give up.
 		}
 		p.markLost(l)
 	}

@@ -28,8 +28,8 @@ type Config struct {
 	// KeepOrder makes the proxy always use the first ready server in Servers. By default, the proxy asks that server
 	// for its Raft leader, and uses the leader if it is in Servers too.
 	KeepOrder bool
-	// Timeout is the maximum duration of a request. It also determines how often servers are probed and how long they
-	// may be silent: with the default of 3 s, the proxy fails over from a silent server after about 1 s.
+	// Timeout is the maximum duration of a request. The proxy also derives its failure detection times from Timeout.
+	// With the default of 3 s, it leaves an unresponsive server after about 1 s.
 	Timeout time.Duration
 	// Retry is the maximum delay between two attempts to connect to a server.
 	Retry time.Duration
@@ -78,7 +78,7 @@ func checkServers(servers []Server) error {
 	}
 	for i, s := range servers {
 		if s.Dial == nil {
-			return fmt.Errorf("proxy: server %d has no Dial function", i+1)
+			return fmt.Errorf("proxy: server number %d in Config.Servers has no Dial function", i+1)
 		}
 	}
 	return nil

@@ -39,8 +39,8 @@ func TestServerOfFirstReleaseDies(t *testing.T) {
 	})
 }
 
-// testServerDies kills the active server while reads and writes are in flight. It checks that the reads succeed on the
-// next server, and that each write returns the error given in the last parameter.
+// testServerDies kills the server in use while reads and writes are in flight. It checks that the reads succeed on the
+// next server. The parameter writes is the error that each write must return.
 func testServerDies(t *testing.T, w *testEnv, writes error) {
 	w.want(nil, wire.OpAdd, "x")
 	w.want(nil, wire.OpAdd, "old")
@@ -140,8 +140,7 @@ func TestFirstChoiceReturns(t *testing.T) {
 		})
 		slow := w.begin(wire.OpAdd, "slow")
 		a.start()
-		// Wait until the proxy returns to the preferred server, a. The write in flight on server b must still complete
-		// there.
+		// Wait until the proxy switches back to server a, while the slow write is still in flight on server b.
 		for w.used() != "a" {
 			w.want(nil, wire.OpGet, "x")
 			time.Sleep(10 * time.Millisecond)
@@ -255,8 +254,8 @@ func TestNoLeaderForLong(t *testing.T) {
 	})
 }
 
-// TestServersThatComeAndGo checks that the proxy keeps failing requests immediately while a broken server restarts
-// repeatedly without ever serving a request.
+// TestServersThatComeAndGo checks a broken server that restarts repeatedly and never serves a request. Requests must
+// fail immediately throughout, instead of waiting for a timeout after each restart.
 func TestServersThatComeAndGo(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		a := w.servers[0]
@@ -274,8 +273,8 @@ func TestServersThatComeAndGo(t *testing.T) {
 	})
 }
 
-// TestMinority checks that the proxy fails over from a server that is partitioned from its cluster, and fails back
-// after the partition heals.
+// TestMinority checks that the proxy leaves a server that is partitioned from its cluster, and returns to it after the
+// partition heals.
 func TestMinority(t *testing.T) {
 	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
@@ -426,8 +425,8 @@ func TestSlowResponses(t *testing.T) {
 	})
 }
 
-// TestPeerPortIsNamed checks that the server's status explains the mistake if the proxy is pointed at a node's Raft
-// peer port instead of its client port.
+// TestPeerPortIsNamed checks a proxy that is mistakenly pointed at a node's Raft port instead of its client port. The
+// error in Proxy.Status must explain the mistake.
 func TestPeerPortIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dial := func(context.Context) (net.Conn, error) {

@@ -23,7 +23,7 @@ import (
 type fakeServer struct {
 	name  string
 	store store.Store
-	dedup *dedupTable // stored write results; nil simulates an old server that cannot deduplicate writes
+	dedup *dedupTable // results of writes, for detecting retries; nil simulates an old server
 	// decide, if not nil, chooses what to do with each client request or health check. It may block. It is not called
 	// for pings.
 	decide func(op wire.Op, id []byte) action
@@ -35,8 +35,8 @@ type fakeServer struct {
 	dials           []time.Time
 	ops             []wire.Op // client operations received, excluding pings and health checks
 	pings           int
-	closeOnFarewell bool // whether to close a connection that subscribes to the shutdown notice
-	silentUpTo      int  // number of initial connections on which the server never responds
+	closeOnFarewell bool // whether to close a connection that asks to be notified of a shutdown
+	silentUpTo      int  // the server never responds on the first silentUpTo connections
 	made            int  // number of connections accepted
 
 	open  atomic.Int32               // number of open connections
@@ -56,7 +56,7 @@ const (
 	twoBytes
 	wrongOp
 	garbage
-	rejected // first of the actions that respond with a given status; see the function reject
+	rejected // the action rejected+N responds with the status N
 )
 
 // reject returns the action that responds with status, without executing the request or checking its request ID.
@@ -69,13 +69,13 @@ type fakeConn struct {
 	// synctest's fake clock from advancing.
 	writeLock       chan struct{}
 	queue           chan wire.Message
-	farewellRequest wire.Message // the client's subscription to the shutdown notice; guarded by fakeServer.mu
+	farewellRequest wire.Message // the request that asked to be notified of a shutdown; guarded by fakeServer.mu
 }
 
 // A dedupTable stores the results of writes by request ID. All fake servers of a cluster share one table.
 type dedupTable struct {
 	mu         sync.Mutex
-	clients    uint64 // number of registered client sessions
+	clients    uint64 // number of client IDs issued so far
 	known      uint64 // lowest client session ID that is still valid; lower IDs have expired
 	answers    map[[2]uint64][]byte
 	duplicates int // number of retried writes detected

@@ -6,11 +6,11 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// requestLeaderHint asks the server which server the proxy should use, which is usually the Raft leader. It does
-// nothing if an earlier hint request is still pending, or if the server does not support hints.
+// requestLeaderHint asks the server which server of its cluster the proxy should use, usually the Raft leader. It does
+// nothing if an earlier query is still pending, or if the server did not understand that query.
 //
-// Call it only right after the server has served a request. At other times, the response to the hint request could make
-// a stalled server look alive.
+// Call it only right after the server has served a request. The proxy takes any response as a sign of life, so at other
+// times this query could hide that the server has stalled.
 func (w *watcher) requestLeaderHint(now time.Time) {
 	l := w.l
 	if w.p.cfg.KeepOrder || w.p.maxRetries.Load() < 2 || !l.hintPending.CompareAndSwap(false, true) {
@@ -29,11 +29,11 @@ func (w *watcher) requestLeaderHint(now time.Time) {
 	}
 }
 
-// followLeaderHint returns the server that the server u recommends, usually the Raft leader, if the recommended server
-// is usable. Otherwise it returns u. The caller must hold p.mu.
+// followLeaderHint decides whether to use the server u or the server that u recommends, usually the Raft leader. It
+// returns the recommended server if that server is usable, and u otherwise. The caller must hold p.mu.
 //
-// u is the server that the proxy would use if it ignored recommendations. The recommendations of less preferred servers
-// are ignored, because those servers may belong to another cluster.
+// u is the server that the proxy would use without recommendations. Only u's recommendation counts, because the other
+// servers may belong to another cluster.
 func (p *Proxy) followLeaderHint(u *upstream, cur *link, now time.Time) *upstream {
 	advice := u.link.leaderHint.Load()
 	if advice == nil || advice.Better == 0 {

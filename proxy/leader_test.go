@@ -21,8 +21,9 @@ func elect(leader *fakeServer, servers ...*fakeServer) {
 	}
 }
 
-// withLeader runs test under synctest's fake clock with n fake servers. It calls prepare first, to set the servers'
-// leader hints, and starts test after the proxy has received the hints.
+// withLeader runs the function test on a fake clock, with a proxy and n fake servers. The function prepare runs first,
+// and sets which server each fake server reports as the leader. The test starts after the proxy has received these
+// reports.
 func withLeader(t *testing.T, n int, cfg proxy.Config, prepare func(servers []*fakeServer),
 	test func(t *testing.T, w *testEnv)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -58,8 +59,8 @@ func TestFollowsLeader(t *testing.T) {
 	}
 }
 
-// TestPreferenceOrderWithoutLeader checks that the proxy stays with its most preferred server if KeepOrder is set, or
-// if that server reports no usable leader.
+// TestPreferenceOrderWithoutLeader checks the cases in which the proxy stays with its first server instead of switching
+// to the cluster's leader. Examples are that Config.KeepOrder is set, or that the leader is down.
 func TestPreferenceOrderWithoutLeader(t *testing.T) {
 	stranger := &fakeServer{name: "z"}
 	for name, c := range map[string]struct {

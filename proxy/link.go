@@ -24,8 +24,8 @@ type link struct {
 	probing   chan struct{} // semaphore held while probing for record support
 	deniedAt  time.Time     // when a probe for record support last failed; guarded by probing
 
-	// mu guards the field calls. It must be acquired before the internal mutex of the client.Conn. That order is safe
-	// because a client.Conn does not hold its mutex while it delivers a response.
+	// mu guards the field named calls. Lock mu before the internal mutex of the client.Conn. Response callbacks may
+	// still lock mu, because a client.Conn does not hold its mutex while it runs them.
 	mu    sync.Mutex
 	calls wheel
 
@@ -37,9 +37,9 @@ func newLink(u *upstream, conn *client.Conn) *link {
 		leaving: conn.AskFarewell()}
 }
 
-// supportKnown reports whether the request c can be sent on this connection without first probing the server. It
-// returns false if c operates on a record (a Redis or memcached key) and the server is not yet known to support
-// records. The caller must then call supportsRecords.
+// supportKnown reports whether the request c can be sent without first checking that the server supports it. Only
+// requests for Redis or memcached keys can need this check. If the result is false, the caller must call
+// l.supportsRecords.
 func (l *link) supportKnown(c *call) bool {
 	n, _ := l.conn.StateOps()
 	return c.op.Class() != wire.ClassState || n > 0 || l.recordsOK.Load() || c.op >= wire.OpRead
@@ -63,12 +63,14 @@ func (l *link) start(c *call) error {
 	return nil
 }
 
-// supportsRecords reports whether the server supports record operations. It blocks if it has to find out.
+// supportsRecords reports whether the server supports operations on records (Redis and memcached keys). It may block.
 //
-// If the server has not advertised its operations, supportsRecords probes it with a LOAD. The probe uses a separate
-// connection, because a server without record support closes the connection. The probe is canceled if l is lost.
+// If the server has not advertised its operations, supportsRecords sends it a LOAD request as a probe. A server without
+// record support reacts by closing the connection, so the probe uses a separate connection. The probe is canceled if l
+// is lost.
 //
-// A server at its connection limit also closes the connection, so a negative result is cached only for Config.Retry.
+// A server that has too many connections also closes the probe's connection. A negative result may thus be wrong, and
+// is cached only for the duration Config.Retry.
 func (l *link) supportsRecords() bool {
 	if n, said := l.conn.StateOps(); said {
 		return n > 0
@@ -112,8 +114,8 @@ func (l *link) remove(c *call) {
 	l.mu.Unlock()
 }
 
-// closeIfIdle closes the connection if no request is in flight, and reports whether it did. The error why is recorded
-// as the reason for closing. No request can be sent on the connection afterwards.
+// closeIfIdle closes the connection if no request is in flight, and reports whether it did. The error parameter is
+// recorded as the reason for closing.
 func (l *link) closeIfIdle(why error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -130,8 +132,8 @@ func (l *link) inFlight() int {
 	return l.calls.count
 }
 
-// withdrawRetryable returns the requests in flight on the connection l that can safely be retried on another
-// connection, next. It removes these requests from l. All other requests keep waiting for l's server.
+// withdrawRetryable cancels and returns the requests on the connection l that are safe to retry on the connection
+// passed as next. All other requests keep waiting for a response on l.
 func (l *link) withdrawRetryable(next *link) []*call {
 	return l.withdrawIf(func(c *call) bool { return c.canRetryOn(next) })
 }
@@ -150,8 +152,8 @@ func (l *link) withdrawIf(which func(*call) bool) (taken []*call) {
 	return taken
 }
 
-// withdraw stops waiting for the response to the request c on this connection, and returns the slice taken with c
-// appended. If c's response is already being handled, withdraw returns the slice unchanged. The caller must hold l.mu.
+// withdraw cancels the request c on this connection, appends c to the slice named taken, and returns the result. If c's
+// response is already being handled, it is too late to cancel, and c is not appended. The caller must hold l.mu.
 func (l *link) withdraw(taken []*call, c *call) []*call {
 	if canceled, _ := l.conn.Cancel(c.uid); !canceled {
 		return taken

@@ -134,8 +134,8 @@ func (n *Names) Servers(ctx context.Context) (list []Server) {
 	return list
 }
 
-// expand returns one copy of the address a for each IP address in the slice found, with the host replaced by that IP
-// address. If the slice has fewer than two entries, expand returns only the original address.
+// expand returns one copy of the address a for each of the given IP addresses, with the host replaced by that IP
+// address. With fewer than two IP addresses, it returns only a itself.
 func expand(a wire.Address, found []netip.Addr) (all []wire.Address) {
 	if len(found) < 2 {
 		return []wire.Address{a}

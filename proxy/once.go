@@ -23,16 +23,15 @@ import (
 //  4. A request ID stays open in the client session until its call completes, so that the cluster keeps the result for
 //     as long as a retry is possible.
 
-// isRecorded reports whether err, a server's response to a write with the operation op, is certain to be the write's
-// final result. A response is final if only the cluster's state machine can produce it, because the state machine
-// detects retries. Any other response may be an early rejection, which says nothing about earlier attempts of the
-// write.
+// isRecorded reports whether the status err proves that the cluster executed a write with the operation op. For
+// example, OtherVersion can only result from executing the write. Other statuses may mean that the server rejected this
+// attempt without executing it, so an earlier attempt may still have taken effect.
 func isRecorded(op wire.Op, err error) bool {
 	switch err {
 	case nil, wire.MatchingSession, wire.OtherVersion:
 		return true
-	// The status NotOK is a write's final result only for REMOVE and ERASE, where it means "not found". For other
-	// writes, NotOK can also be an early rejection: "store full" or "flushing is not allowed".
+	// For REMOVE and ERASE, NotOK means "not found", so the write was executed. For other writes, it may mean that the
+	// server rejected the write without executing it, for example because the store is full.
 	case wire.NotOK:
 		return op == wire.OpRemove || op == wire.OpErase
 	}
@@ -65,8 +64,8 @@ func (p *Proxy) register() {
 	}
 }
 
-// handleRegisterResponse installs the client session from a REGISTER response. If the server rejected the request, it
-// delays the next attempt by Config.Retry.
+// handleRegisterResponse saves the client ID from a REGISTER response. The cluster uses this ID to detect retried
+// writes. If the server rejected the request, the proxy waits for Config.Retry before it registers again.
 func (p *Proxy) handleRegisterResponse(payload []byte, err error) {
 	var id uint64
 	if err == nil {
@@ -84,8 +83,8 @@ func (p *Proxy) handleRegisterResponse(payload []byte, err error) {
 	}
 }
 
-// assignRequestID prepares the write c for sending on the connection l. If the write has no request ID yet,
-// assignRequestID gives it one, provided that the proxy has a client session and the server deduplicates writes.
+// assignRequestID gives the write c a request ID, which lets the cluster detect a retry of the write. It assigns an ID
+// only if c has none yet, the proxy has registered with the cluster, and the server on l supports request IDs.
 //
 // It returns false if the write must not be sent on l, because an earlier attempt may have been applied and this server
 // could not detect the duplicate.
@@ -118,9 +117,9 @@ func (c *call) request() (op wire.Op, payload []byte) {
 	return wire.OpOnce, c.message
 }
 
-// handleExpiredSession handles a write that was rejected because the cluster no longer knows the proxy's client
-// session. It discards the client session and resends the write. If an earlier attempt may have been applied, it fails
-// the write instead.
+// handleExpiredSession handles a write that was rejected because the cluster has forgotten the proxy's client ID.
+// Without that ID, the cluster cannot detect duplicates. The write is therefore resent only if no earlier attempt can
+// have taken effect. Otherwise it fails.
 func (c *call) handleExpiredSession() {
 	c.p.client.CompareAndSwap(c.session, nil)
 	if c.outcomeUnknown {

@@ -36,8 +36,8 @@ func TestWriteIsNotRepeated(t *testing.T) {
 	})
 }
 
-// TestClientSessionExpires checks that a write succeeds after the cluster has expired the proxy's client session, and
-// that later writes are deduplicated again.
+// TestClientSessionExpires checks that a write succeeds after the cluster has forgotten the proxy's client ID, which it
+// uses to detect retried writes. The proxy must register again, so that later retries are detected too.
 func TestClientSessionExpires(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
@@ -69,8 +69,8 @@ func TestClientSessionExpiresDuringRetry(t *testing.T) {
 	})
 }
 
-// TestOtherServerIsOfFirstRelease checks a failover during a rolling upgrade. A write that an upgraded server has
-// received must not be retried on an old server, which cannot deduplicate it.
+// TestOtherServerIsOfFirstRelease checks a failover from a new server to an old one, as during a rolling upgrade. A
+// write that the new server has received must not be retried on the old server, which cannot detect duplicates.
 func TestOtherServerIsOfFirstRelease(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a, b := w.servers[0], w.servers[1]
@@ -87,8 +87,8 @@ func TestOtherServerIsOfFirstRelease(t *testing.T) {
 	})
 }
 
-// writes lists the write operations that a server may reject without first checking for a duplicate request ID. It maps
-// each operation's name to a function that sends such a write.
+// writes maps the name of a write operation to a function that sends such a write. A server may reject any of these
+// writes before it checks whether the write is a retry.
 var writes = map[string]func(context.Context, *testEnv) error{
 	"ADD": func(ctx context.Context, w *testEnv) error { return w.Add(ctx, []byte("x"), []byte("data"), time.Hour) },
 	"STORE": func(ctx context.Context, w *testEnv) error {
@@ -135,9 +135,9 @@ func TestRefusalAfterUnknownOutcome(t *testing.T) {
 	}
 }
 
-// TestRecordedResultAfterUnknownOutcome checks that the client receives the server's response to a retried write if
-// that response is known to be final. A response is final if only the cluster's state machine, which detects retries,
-// can produce it.
+// TestRecordedResultAfterUnknownOutcome checks a write that the proxy retries after a lost connection. Some error
+// statuses, such as MatchingSession, prove that the cluster executed the write. The proxy must pass such a status to
+// the client instead of reporting an unknown outcome.
 func TestRecordedResultAfterUnknownOutcome(t *testing.T) {
 	for _, test := range []struct {
 		op     wire.Op
@@ -155,8 +155,9 @@ func TestRecordedResultAfterUnknownOutcome(t *testing.T) {
 	}
 }
 
-// TestWriteStaysIfNextServerIsOfFirstRelease checks that after a failover, a write in flight keeps waiting for the slow
-// previous server if the new server is too old to deduplicate a retry.
+// TestWriteStaysIfNextServerIsOfFirstRelease checks a write that is in flight on a slow server when the proxy switches
+// to another server. The new server is too old to detect duplicates, so the proxy must not resend the write. The write
+// must keep waiting for the slow server.
 func TestWriteStaysIfNextServerIsOfFirstRelease(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a, b := w.servers[0], w.servers[1]
@@ -175,8 +176,8 @@ func TestWriteStaysIfNextServerIsOfFirstRelease(t *testing.T) {
 }
 
 // TestConnectionLostBeforeServerReportsOperations checks that the proxy does not use a server that closes the
-// connection before reporting its supported operations. Such a server must not be mistaken for a server of the first
-// release.
+// connection when asked for its supported operations. The missing response must not be taken to mean that the server is
+// merely too old to list them.
 func TestConnectionLostBeforeServerReportsOperations(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		a := w.servers[0]

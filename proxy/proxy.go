@@ -17,7 +17,7 @@ import (
 // A Proxy is a [store.Keyspace] that forwards requests to servers. Create one with [New]. It is safe for concurrent
 // use.
 type Proxy struct {
-	calls    // implements the methods of store.Records by calling Proxy.execute
+	calls    // provides the methods of store.Records, which all call Proxy.execute
 	keyspace // implements Read, Commit, Scan and Count by calling Proxy.executeExtended
 	cfg      Config
 	timing   timing
@@ -29,7 +29,8 @@ type Proxy struct {
 	unknown    atomic.Uint64 // writes that failed with an unknown outcome
 	maxRetries atomic.Int32  // maximum retries per request, equal to the number of servers
 
-	// client session from which writes get request IDs; nil until registered.
+	// client is the proxy's registration with the cluster, or nil before it has registered. It issues the request IDs
+	// that make writes safe to retry.
 	client atomic.Pointer[clientsession.Session]
 
 	ctx    context.Context
@@ -40,11 +41,11 @@ type Proxy struct {
 	closed    bool
 	upstreams []*upstream   // the servers, in order of preference
 	untried   int           // number of servers whose first connection attempt has not finished
-	settled   chan struct{} // closed once a server is active or all servers have been tried
+	settled   chan struct{} // closed once the proxy has a server to use, or has tried all servers
 	readyAt   time.Time     // when a server was last seen ready; initially the creation time
 
-	registering bool      // whether a request to register a client session is in flight
-	registerAt  time.Time // earliest time of the next attempt to register a client session
+	registering bool      // whether a REGISTER request, which obtains a client ID, is in flight
+	registerAt  time.Time // earliest time at which the proxy may send another REGISTER request
 }
 
 // These unexported aliases let Proxy embed exported types without the embedded fields becoming part of its API.

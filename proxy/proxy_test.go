@@ -77,8 +77,8 @@ func TestTooManyInFlight(t *testing.T) {
 	})
 }
 
-// TestLostRequest checks that a request that never gets a response releases its in-flight slot at its deadline, and
-// that the connection stays in use.
+// TestLostRequest checks that a request that never gets a response stops counting as in flight at its deadline, and
+// that the proxy keeps using the connection.
 func TestLostRequest(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		w.servers[0].set(func(_ wire.Op, id []byte) action {

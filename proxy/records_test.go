@@ -33,9 +33,8 @@ func listen(t *testing.T, s store.Store) func(context.Context) (net.Conn, error)
 	}
 }
 
-// A legacyConn is a client connection that makes the server look too old to advertise its supported operations. A
-// client asks for these operations by sending the reserved session ID [wire.Farewell]. A legacyConn overwrites that ID
-// in outgoing requests, so that the server never sees the query.
+// A legacyConn is a client connection that simulates an old server, which cannot list its supported operations. It
+// garbles the client's query for that list, so that the real server does not recognize the query.
 type legacyConn struct{ net.Conn }
 
 func (o legacyConn) Write(b []byte) (int, error) {
@@ -96,8 +95,9 @@ func (failingLoads) Load(context.Context, []byte, bool) (wire.Record, error) {
 	return wire.Record{}, wire.Disconnected
 }
 
-// TestRecordsElsewhere checks that a failed record request is retried on another server only if that server supports
-// records. A server without support would close the connection, and so fail all other requests on it.
+// TestRecordsElsewhere checks that a failed request for a record (a Redis or memcached key) is retried on another
+// server only if that server supports records. A server without support would close the connection, and so fail all
+// other requests on it.
 func TestRecordsElsewhere(t *testing.T) {
 	for _, takes := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

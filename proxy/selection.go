@@ -26,7 +26,7 @@ type State int
 // These are the states of a server.
 const (
 	Down    State = iota // the server has not responded on any open connection
-	Waiting              // the server responds to pings, but cannot serve sessions
+	Waiting              // the server is reachable, but cannot serve requests
 	Ready                // the server serves requests
 )
 
@@ -41,7 +41,8 @@ func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 // Their unit is the health check interval.
 const (
 	maxFailbackIntervals = 32
-	// A server that stays active for this many health check intervals has its failback delay reset.
+	// failbackResetIntervals is how long a server must stay in use, in health check intervals, before the proxy forgets
+	// its earlier failures.
 	failbackResetIntervals = 64
 )
 
@@ -70,8 +71,9 @@ func (p *Proxy) markConnected(u *upstream, l *link) {
 	p.resend(moved)
 }
 
-// markTried records that the first attempt to connect to the server u has finished. Once a server is active or all
-// servers have been tried, markTried unblocks the callers of Proxy.Settle. The caller must hold p.mu.
+// markTried records that the first attempt to connect to the server u has finished. Proxy.Settle waits for these
+// attempts, so markTried wakes it if the proxy now has a server to use or has tried every server. The caller must hold
+// p.mu.
 func (p *Proxy) markTried(u *upstream) {
 	if !u.tried {
 		u.tried = true
@@ -158,8 +160,8 @@ func (p *Proxy) replace(old, l *link) {
 	p.resend(moved)
 }
 
-// markSuspect records that the server behind the connection l may be unable to serve requests. If that server is the
-// active server, markSuspect triggers an immediate health check of all other servers.
+// markSuspect records that the server at the other end of the connection l may be failing. If the proxy is using that
+// server, markSuspect also starts health checks of the other servers, to find a replacement.
 func (p *Proxy) markSuspect(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -185,8 +187,8 @@ func (u *upstream) nudge() {
 	}
 }
 
-// setState sets the state of the server behind the connection l to Waiting or Ready. If the state changed, setState
-// decides again which server is active.
+// setState records the state s of the server at the other end of the connection l. s must be Waiting or Ready. If the
+// state changed, the proxy chooses again which server to use.
 func (p *Proxy) setState(l *link, s State) {
 	p.mu.Lock()
 	u, now := l.u, time.Now()
@@ -244,9 +246,8 @@ func (p *Proxy) shouldFailFast(now time.Time) bool {
 	return now.Sub(p.readyAt) >= p.timing.failFastAfter
 }
 
-// selectServer decides which server is active, that is, receives new requests. It returns the requests in flight that
-// it removed from an unhealthy server. The caller must hold p.mu, and must pass these requests to Proxy.resend after
-// unlocking.
+// selectServer decides which server receives new requests. If it leaves an unhealthy server, it returns the requests
+// that must be resent. The caller must hold p.mu, and must pass these requests to Proxy.resend after unlocking.
 func (p *Proxy) selectServer() (moved []*call) {
 	if p.closed {
 		return nil
@@ -270,8 +271,8 @@ func (p *Proxy) selectServer() (moved []*call) {
 		if cur != nil && cur.u.state == Waiting {
 			p.demote(cur.u)
 		}
-		// Move requests in flight to the new server only if the previous server appears unable to serve them. A server
-		// in the Waiting state is such a server.
+		// Move the requests in flight to the new server only if the previous server seems to be failing. Otherwise let
+		// them finish there.
 		if cur != nil && !cur.u.suspectSince.IsZero() {
 			moved = cur.withdrawRetryable(best.link)
 		}
@@ -286,12 +287,12 @@ func (p *Proxy) selectServer() (moved []*call) {
 	return moved
 }
 
-// bestReady returns the ready server that should receive new requests, or nil if there is no suitable server. cur is
-// the connection to the active server, or nil. The caller must hold p.mu.
+// bestReady returns the server that should receive new requests, or nil if no ready server is suitable. cur is the
+// connection to the server currently in use, or nil. The caller must hold p.mu.
 //
-// While the active server is in the Waiting state (reachable, but unable to serve), bestReady ignores servers that have
-// only just become ready. When a leader election ends, all servers become ready at nearly the same time, so switching
-// would gain nothing.
+// If the current server is reachable but cannot serve requests, the cluster may be electing a leader. All servers then
+// recover at nearly the same time, so switching would gain nothing. In this case, bestReady ignores servers that have
+// only just become ready.
 func (p *Proxy) bestReady(cur *link, now time.Time) (best *upstream) {
 	for _, u := range p.upstreams {
 		switch {
@@ -305,8 +306,9 @@ func (p *Proxy) bestReady(cur *link, now time.Time) (best *upstream) {
 	return best
 }
 
-// bestWaiting returns the server to use while no server is ready. That is the active server if there is one, and
-// otherwise the first server in the Waiting state. It returns nil if all servers are down. The caller must hold p.mu.
+// bestWaiting returns the server to use while no server can serve requests. It prefers the server of cur, the
+// connection currently in use. If cur is nil, it returns the first reachable server, or nil if there is none. The
+// caller must hold p.mu.
 func (p *Proxy) bestWaiting(cur *link) *upstream {
 	if cur != nil {
 		return cur.u
@@ -319,9 +321,9 @@ func (p *Proxy) bestWaiting(cur *link) *upstream {
 	return nil
 }
 
-// demote updates the failback delay of the server u after a failover away from u. The failback delay is how long u must
-// be ready before the proxy uses u again. The delay doubles with each failure, up to a limit, but is reset if u had
-// been the active server for a long time. The caller must hold p.mu.
+// demote updates u.failbackDelay after the server u has failed. This delay is how long u must be healthy again before
+// the proxy returns to it. The delay doubles with each failure, up to a limit. It is reset to zero if u had been in use
+// for a long time before it failed. The caller must hold p.mu.
 func (p *Proxy) demote(u *upstream) {
 	i := p.timing.interval
 	if time.Since(u.chosenAt) > failbackResetIntervals*i {

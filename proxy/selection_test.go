@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// TestChoiceWhenThirdServerIsLost checks that a pending read is retried after a failover from server a to server b,
-// even if the event that triggers the failover is the loss of an unrelated server, c.
+// TestChoiceWhenThirdServerIsLost checks that a read in flight on server a is retried when the proxy switches to server
+// b. In this test, the proxy decides to switch while it handles the loss of a third server, c.
 func TestChoiceWhenThirdServerIsLost(t *testing.T) {
 	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.servers[2].set(func(wire.Op, []byte) action { return drop })
@@ -27,8 +27,8 @@ func TestChoiceWhenThirdServerReturns(t *testing.T) {
 	})
 }
 
-// testChoice checks that a read that is stuck on an unhealthy server ("a") completes on a second server ("b"). Just
-// before the proxy would fail over by itself, testChoice passes a third server, c, to the callback happen.
+// testChoice checks that a read that is stuck on the failing server a completes on server b. Just before the proxy
+// would switch to b by itself, testChoice calls the given function, which changes the state of a third server, c.
 func testChoice(t *testing.T, w *testEnv, happen func(c *fakeServer)) {
 	w.want(nil, wire.OpAdd, "x")
 	a, b, c := w.servers[0], w.servers[1], w.servers[2]

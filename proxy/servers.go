@@ -73,8 +73,8 @@ func (p *Proxy) reindex() {
 	p.maxRetries.Store(int32(len(p.upstreams)))
 }
 
-// pruneRemoved disconnects from the servers that SetServers has removed, except for the active server. The caller must
-// hold p.mu.
+// pruneRemoved disconnects from the servers that Proxy.SetServers has taken off the list. It keeps such a server for as
+// long as the proxy still sends new requests to it. The caller must hold p.mu.
 func (p *Proxy) pruneRemoved() {
 	cur := p.current.Load()
 	kept := slices.DeleteFunc(p.upstreams, func(u *upstream) bool {

@@ -24,14 +24,14 @@ type upstream struct {
 
 	// index is the server's position in Proxy.upstreams. Proxy.mu guards it and the following fields.
 	index         int
-	removed       bool // whether the server has left the server list; it is kept only while active
+	removed       bool // whether the server was taken off the list; it stays in use until replaced
 	tried         bool
 	link          *link // connection to the server; nil while the server is down
 	state         State
 	since         time.Time     // when the server entered its current state
 	healthyAt     time.Time     // when the server last served a health check or a client's request
 	suspectSince  time.Time     // when the server first appeared unable to serve requests; zero if it is healthy
-	chosenAt      time.Time     // when the server last became the active server
+	chosenAt      time.Time     // when the proxy last switched to this server
 	failbackDelay time.Duration // how long the server must be ready before the proxy returns to it
 	err           error         // most recent reason why the server was down
 }
@@ -144,7 +144,7 @@ func (u *upstream) open(ctx context.Context, op wire.Op, payload []byte) (*clien
 type watcher struct {
 	*upstream
 	l               *link
-	good, bad       uint64     // numbers of normal and Disconnected responses as of the previous check
+	good, bad       uint64     // values of the response counters l.good and l.bad when they were last read
 	goodAt          time.Time  // when a health check or client request last succeeded
 	refusedAt       time.Time  // when the last failed health check was sent
 	hintRequestedAt time.Time  // when the server was last asked for its cluster's leader
@@ -188,9 +188,11 @@ func (u *upstream) watch(l *link) *link {
 	}
 }
 
-// check is the periodic check of a server connection. It fails overdue requests, updates the server's state from recent
-// responses, and sends the pings and health checks that are due. It returns done as true if the proxy has stopped using
-// the connection. In that case, next is the replacement connection, or nil if there is none.
+// check does the periodic work for a server connection. It fails overdue requests, updates the server's state, and
+// sends any ping or health check that is due.
+//
+// The result done is true if the proxy has stopped using the connection. The result next is then the replacement
+// connection, or nil if there is none.
 func (w *watcher) check(now time.Time) (next *link, done bool) {
 	w.l.expire(now)
 	good, bad := w.l.good.Load(), w.l.bad.Load()
@@ -271,9 +273,11 @@ func (w *watcher) handleHealthCheck(err error) {
 	}
 }
 
-// probe determines whether a silent server with requests in flight is still alive. It pings the server on the existing
-// connection and, if there is no quick response, on a new connection. It returns done as true if the proxy has stopped
-// using the existing connection. In that case, next is the replacement connection, or nil if there is none.
+// probe checks whether a server that has stopped responding is still alive. It pings the server on the existing
+// connection. If no response arrives quickly, it also pings on a new connection.
+//
+// The result done is true if the proxy has stopped using the existing connection. The result next is then the
+// replacement connection, or nil if there is none.
 func (w *watcher) probe() (next *link, done bool) {
 	ctx, cancel := context.WithTimeout(w.p.ctx, w.p.timing.probeTimeout)
 	defer cancel()

@@ -6,9 +6,9 @@ import (
 	"github.com/distcache/distcache/internal/base/ilist"
 )
 
-// wheelSlots is the number of slots in the timing wheel that tracks request deadlines. A deadline is normally less than
-// half a revolution away, unless Config.Timeout is very long. A request with a more distant deadline still expires on
-// time, but is examined once per revolution.
+// wheelSlots is the number of slots in the timing wheel that tracks request deadlines. The slots normally span at least
+// twice the request timeout. A deadline beyond that span wraps around: the request still expires on time, but is
+// examined on each turn of the wheel.
 const wheelSlots = 64
 
 // A wheel is a hashed timing wheel. It groups requests by the time step (tick) in which their deadline falls, so that
@@ -17,8 +17,8 @@ const wheelSlots = 64
 type wheel struct {
 	tick  time.Duration
 	began time.Time
-	// lastTick is the number of the time step (tick) in which the wheel was last searched for overdue requests. The
-	// next search must include that tick again, because requests may have been added to its slot since.
+	// lastTick is the tick in which the wheel was last searched for overdue requests. The next search starts at this
+	// same tick, because more requests may have been added with a deadline in it.
 	lastTick int64
 	count    int
 	slots    [wheelSlots]ilist.List[call, *call] // requests, indexed by deadline (in ticks) modulo wheelSlots
@@ -26,7 +26,7 @@ type wheel struct {
 
 func newWheel(tick time.Duration) wheel { return wheel{tick: tick, began: time.Now()} }
 
-// tickOf returns the number of the wheel's time step (tick) that contains the time t.
+// tickOf returns the number of whole ticks between the creation of the timing wheel and the time t.
 func (w *wheel) tickOf(t time.Time) int64 { return int64(t.Sub(w.began) / w.tick) }
 
 // add inserts the request c into the timing wheel. If c's deadline has already passed, the next search for overdue
@@ -43,8 +43,8 @@ func (w *wheel) remove(c *call) {
 	w.count--
 }
 
-// overdue calls the function do for each request whose deadline is before now. The function may remove that request
-// from the wheel.
+// overdue calls the given function for each request whose deadline is before now. The function may remove that request
+// from the timing wheel.
 func (w *wheel) overdue(now time.Time, do func(*call)) {
 	last := w.tickOf(now)
 	for t := max(w.lastTick, last-wheelSlots+1); t <= last; t++ {
@@ -57,8 +57,8 @@ func (w *wheel) overdue(now time.Time, do func(*call)) {
 	w.lastTick = max(w.lastTick, last)
 }
 
-// all calls the function do for each request in the wheel, roughly in deadline order. The function may remove that
-// request from the wheel.
+// all calls the given function for each request in the timing wheel, roughly in deadline order. The function may remove
+// that request from the wheel.
 func (w *wheel) all(do func(*call)) {
 	for i := range int64(wheelSlots) {
 		w.each(w.lastTick+i, do)

@@ -61,9 +61,9 @@ func (c *conn) run(ctx context.Context) {
 	c.tracer.closed(c.reason+c.unanswered(ctx), time.Now())
 }
 
-// unanswered explains why the server closed the connection without ever responding. The explanation comes from the
-// callback Config.Unanswered. It is enclosed in parentheses, ready to be appended to the output line that reports the
-// close. The result is "" if the server did respond, or if no cause is known.
+// unanswered returns the likely reason why the server closed the connection without ever responding, in parentheses.
+// The reason comes from the callback Config.Unanswered. The result is "" if the server did respond, or if no reason is
+// known.
 func (c *conn) unanswered(ctx context.Context) string {
 	if c.s.cfg.Unanswered == nil || c.tracer.messages[toServer] == 0 || c.tracer.decoders[toClient].offset > 0 ||
 		!strings.HasSuffix(c.reason, "by the server") {
@@ -153,7 +153,7 @@ func (c *conn) trace(dir direction, b []byte) {
 	c.tracer.bytes(dir, b, time.Now())
 }
 
-// ended records the reason why traffic in the direction dir has ended. byPeer is true if the sending client or server
+// ended records why traffic in the direction dir has ended. byPeer is true if the sender, and not dc_snoop itself,
 // ended the traffic.
 func (c *conn) ended(dir direction, reason string, byPeer bool) {
 	c.tracerMu.Lock()

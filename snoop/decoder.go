@@ -16,7 +16,7 @@ type message struct {
 	// decoder.feed.
 	payload []byte
 	size    int // size is the length of the full payload.
-	// start and end are the stream offsets of the message's first byte and of the byte after its last.
+	// start and end are the message's byte offsets in the stream. end is exclusive.
 	start, end int64
 }
 
@@ -120,8 +120,8 @@ func (d *decoder) takeData(p []byte) {
 	d.msg.payload = append(d.msg.payload, p[:min(len(p), d.keep-len(d.msg.payload))]...)
 }
 
-// endFrame completes the current frame. If that frame is the last of its message, endFrame calls the callback found
-// with the complete message.
+// endFrame finishes decoding the current frame. If the frame completes a message, endFrame passes the message to the
+// callback.
 func (d *decoder) endFrame(found func(*message) error) {
 	if !d.msg.Last {
 		d.have, d.before = 0, &d.msg.Header

@@ -28,15 +28,15 @@ func rules(response bool) wire.Rules {
 	return wire.Requests
 }
 
-// A found value holds the results of decoding one direction of a connection.
+// The type found holds the results of decoding one direction of a connection.
 type found struct {
 	messages []message
 	fault    *fault
 	lost     int64
 }
 
-// decode feeds b to a new decoder in chunks, signals the end of the stream, and returns the results. The function next
-// supplies the size of each chunk.
+// decode feeds b to a new decoder in chunks, signals the end of the stream, and returns the results. It calls next() to
+// get the size of each chunk.
 func decode(response bool, keep int, b []byte, next func() int) found {
 	d := newDecoder(rules(response), keep)
 	var f found
@@ -58,8 +58,8 @@ func decode(response bool, keep int, b []byte, next func() int) found {
 func byteByByte() int { return 1 }
 func atOnce() int     { return 1 << 30 }
 
-// conversation returns an encoded stream of messages with boundary payload sizes, and the messages that a decoder
-// should find in it.
+// conversation returns a stream of encoded messages, and the messages that a decoder should find in it. The payload
+// sizes are edge cases, such as exactly one full frame.
 func conversation(response bool) (b []byte, want []message) {
 	sizes := []int{0, 1, 8, 72, 73, 2047, 2048, 2049, 4096, 30000, wire.MaxPayload - 1, wire.MaxPayload, 5}
 	for i, size := range sizes {

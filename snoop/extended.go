@@ -7,13 +7,14 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// operations is the number of distinct client operations: the original session operations plus the record operations.
+// operations is the number of kinds of request that a client can send, for both sessions and records.
 const operations = wire.UserOps + wire.StateOpsNow
 
-// indexOf maps op to a dense index, starting at 0, for use in arrays.
+// indexOf returns the position of op in an array that has one element per operation.
 func indexOf(op wire.Op) int { return int(op.Class())*wire.UserOps + int(op&0xff) }
 
-// opAt returns the operation with the dense index i. It is the inverse of indexOf.
+// opAt returns the operation at position i of an array that has one element per operation. It is the inverse of
+// indexOf.
 func opAt(i int) wire.Op {
 	if i < wire.UserOps {
 		return wire.Op(i)
@@ -79,8 +80,8 @@ func (l *messageLine) readExtendedRequest(m *message) (id []byte) {
 // parts maps each action that a CHANGE request can perform on a record to the action's name in the output.
 var parts = [...]string{wire.DoCheck: "check", wire.DoStore: "store", wire.DoErase: "erase", wire.DoEmpty: "empty"}
 
-// readPart describes the first record operation of the CHANGE request m in the output line l, and returns that record's
-// key. It tolerates a large value that the decoder has truncated.
+// readPart decodes the first action (such as "store") of the CHANGE request m, and fills in the output line l from it.
+// It returns the key that the action applies to. The payload of m may be truncated in the middle of a value.
 func (l *messageLine) readPart(m *message) (key []byte) {
 	p, rest, err := wire.ParsePart(m.payload, 0)
 	if int(p.Do) >= len(parts) {

@@ -88,8 +88,9 @@ type snooper struct {
 	stop func() // stop stops the Snooper and waits for it. It may be called more than once.
 }
 
-// start runs a Snooper that listens on the given network and relays to server. Unless cfg.Output is set, the Snooper
-// writes JSON lines and a final summary to the out field of the returned value.
+// start runs a Snooper that listens on the given network and relays traffic to the address server. The Snooper writes
+// JSON lines and a final summary to cfg.Output. If cfg.Output is nil, the output is collected in the out field of the
+// result.
 func start(t testing.TB, network string, server net.Addr, cfg snoop.Config) *snooper {
 	t.Helper()
 	s := &snooper{t: t, out: new(lines)}

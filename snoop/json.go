@@ -59,7 +59,7 @@ type jsonMessage struct {
 	// Version is the record's version, or the version that the condition requires.
 	Version  uint64 `json:"version,omitempty"`
 	Database uint8  `json:"database,omitempty"`
-	// Part is the action, such as "store", on the first record of a CHANGE request.
+	// Part is the first action of a CHANGE request, such as "store" or "erase".
 	Part    string   `json:"part,omitempty"`
 	Others  bool     `json:"others,omitempty"` // Others is set if a READ or CHANGE covers several records.
 	Number  uint64   `json:"number,omitempty"` // Number is the sequence number of a retryable (ONCE) write.

@@ -77,8 +77,8 @@ type (
 		number  uint64 // number is the sequence number of a ONCE (retryable write) request.
 		db      uint8  // db is the database number.
 		part    string // part is the action, such as "store", on the first record of a CHANGE request.
-		others  bool   // others is set if a READ or CHANGE covers more records than the one shown.
-		known   bool   // known is true if the message's session ID or key is known, as it always is for a request.
+		others  bool   // others is true if the request names several records.
+		known   bool   // known is false for a response whose session ID or key is unknown.
 		id      sessionID
 		size    int            // size is the payload length in bytes.
 		data    int            // data is the length of the session data or record value, or 0.
@@ -101,8 +101,7 @@ type (
 		// Header is the frame header up to the offending byte. It is set only if Config.Data is true.
 		Header hexBytes `json:"header,omitempty"`
 	}
-	// failed is the output line that reports that a client's connection could not be relayed, because the server was
-	// unreachable.
+	// failed is the output line for a client connection that could not be relayed because the server was unreachable.
 	failed struct {
 		place
 		Reason string `json:"reason"`
@@ -128,8 +127,7 @@ type (
 )
 
 // readRequest fills in the output line l from the request m. It returns the session ID or key, which aliases m.payload
-// and may be truncated. An invalid request is parsed as far as possible, because the server's response will show the
-// error.
+// and may be truncated. An invalid request is parsed as far as possible.
 func (l *messageLine) readRequest(m *message) (id []byte, err error) {
 	l.known = true
 	switch m.Op {
@@ -181,7 +179,8 @@ func (l *messageLine) readResponse(m *message) error {
 		return nil
 	}
 	payload := m.payload
-	// A HAVE with an overlong ID is not a session lookup, but a query about the server, such as wire.Farewell.
+	// A HAVE request whose ID is too long for a session is a query about the server itself. Its response may have extra
+	// bytes after the status byte, so decode only the status.
 	if l.op == wire.OpHave && l.id.size > wire.MaxID {
 		payload = payload[:min(1, len(payload))]
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// maxOpen is how many in-flight requests the matcher remembers per connection. Beyond that it forgets the oldest
-// request, and the response to that request counts as unmatched. The limit is generous: servers and proxies process at
+// maxOpen is how many requests without a response dc_snoop remembers per connection. Beyond this limit it forgets the
+// oldest request, and cannot pair that request with its response. The limit is generous: by default, servers process at
 // most 512 requests per connection at a time.
 const maxOpen = 4096
 
@@ -25,7 +25,8 @@ type pendingRequest struct {
 	place *list.Element // place is this request's element in the list of all pending requests.
 }
 
-// A matcher pairs each response with its request: the oldest pending request with the same uid and operation.
+// A matcher pairs each response with its request. If several pending requests have the response's UID and operation,
+// the matcher picks the oldest.
 type matcher struct {
 	// open holds the pending requests for each combination of UID and operation, oldest first.
 	open map[uint64][]*pendingRequest

@@ -32,7 +32,8 @@ func newQueue(w io.Writer, limit int, notice func([]byte, uint64) []byte, failed
 	return q
 }
 
-// full reports whether the output queue would drop the next line. If so, full also counts that line as dropped.
+// full reports whether the output queue has no space for another line. If so, it also counts one line as dropped, and
+// the caller must discard that line.
 func (q *queue) full() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -330,8 +330,8 @@ func TestClientStopsReading(t *testing.T) {
 			if err := <-ended; errors.Is(err, context.DeadlineExceeded) {
 				t.Error("the server's write timed out, want a disconnect error")
 			}
-			// Check that no response is reported as malformed. The Snooper read complete responses, even though the
-			// client did not receive them all.
+			// The client disconnected before it had read all responses. The server's responses were still complete, so
+			// none may be reported as malformed.
 			if bad := only(s.wait("close", 1), "malformed"); len(bad) > 0 {
 				t.Errorf("%+v", bad)
 			}

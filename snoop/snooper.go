@@ -56,8 +56,8 @@ func (s *Snooper) Run(ctx context.Context, listeners ...net.Listener) error {
 		},
 		func(err error) { s.cfg.Logger.Error("cannot write output; still relaying traffic", "error", err) })
 
-	// Canceling ctx stops the accept loops and the connections. Closing the channel served stops the periodic traffic
-	// summaries.
+	// Cancel ctx to stop accepting and relaying connections. The periodic summaries stop separately, when the channel
+	// named served is closed.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var accepting, beside sync.WaitGroup

@@ -103,7 +103,7 @@ func (l *messageLine) text(p style, dst []byte) []byte {
 		}
 		dst = append(dst, ' ')
 		dst = p.paint(dst, plain, latency, -12)
-		if l.size == 0 { // no status byte, which clients treat as DISCONNECTED
+		if l.size == 0 { // an empty response, which clients treat as the status DISCONNECTED
 			dst = append(dst, "  (empty answer)"...)
 		}
 		dst = append(append(dst, "  "...), l.terms()...)

@@ -25,8 +25,8 @@ type connTracer struct {
 	line          []byte
 }
 
-// payloadPrefixBytes is how many bytes of each payload the decoder retains, unless Config.Data is set. It is enough for
-// all fields that precede the session data or record value, even if the key has the longest encodable length.
+// payloadPrefixBytes is how many bytes the decoder keeps from the start of each payload. It is enough for the fixed
+// fields and the longest key, which precede the value. If Config.Data is set, the decoder keeps whole payloads instead.
 const payloadPrefixBytes = wire.OnceOverhead + wire.StateOverhead + math.MaxUint8 - wire.MaxKey
 
 func newConnTracer(cfg *Config, queue *queue, tally *tally, conn uint64, now time.Time) *connTracer {
@@ -48,7 +48,7 @@ func (w *connTracer) opened(client, listener string) {
 	}
 }
 
-// bytes decodes p, the next bytes read in the direction dir, and prints any completed messages. The last parameter is
+// bytes decodes p, the bytes just read in the direction dir, and prints any completed messages. The parameter "at" is
 // the time of the read.
 func (w *connTracer) bytes(dir direction, p []byte, at time.Time) {
 	w.tally.passed(dir, len(p))

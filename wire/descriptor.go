@@ -234,7 +234,7 @@ func (l *singleConnListener) Close() error {
 
 func (l *singleConnListener) Addr() net.Addr { return l.addr }
 
-// A notifyingConn is a net.Conn that closes the channel connClosed when it is closed.
+// A notifyingConn is a net.Conn whose Close method also closes the channel connClosed.
 type notifyingConn struct {
 	net.Conn
 	connClosed chan struct{}

@@ -9,10 +9,11 @@ import "encoding/binary"
 // cluster node appends a [Guide] to that status: u64 Self, u64 Better.
 const WhomToAsk = "distcache: please tell me who you are, and whom I had better ask than you"
 
-// A Guide is a routing hint that a server returns in response to [WhomToAsk]. Its fields are opaque server identifiers.
+// A Guide tells a client which server of a cluster would respond faster, usually the leader. A server sends a Guide in
+// response to the query [WhomToAsk].
 type Guide struct {
 	Self   uint64 // identifies the responding server
-	Better uint64 // identifies a faster server with the same data; 0 if none is known
+	Better uint64 // identifies a faster server with the same data, such as the leader; or 0
 }
 
 const guideSize = 1 + 8 + 8

@@ -8,7 +8,7 @@ type Rules struct {
 	Class      Class // the class of operations that is allowed on the connection
 	Ops        int   // number of operations in the allowed class; they are numbered from 0
 	MaxPayload int   // maximum payload size in bytes of a message in the allowed class
-	State      bool  // whether record operations (ClassState) are allowed in addition to Class
+	State      bool  // whether operations on Redis and memcached keys (ClassState) are also allowed
 	// Later makes unknown operation numbers valid, because a newer client may send them. The server can then respond
 	// UnknownRequest instead of closing the connection. This field does not affect the session operations (ClassUser),
 	// because that set is fixed.
@@ -50,8 +50,8 @@ func (r Rules) WithState() Rules {
 	return r
 }
 
-// bounds returns the number of operations in op's class, and the maximum payload size of op in bytes. The last result
-// is false if the rules r do not allow op's class.
+// bounds returns the limits that the rules r set for the operation op: the number of operations in op's class, and op's
+// maximum payload size in bytes. The result known is false if r does not allow op's class.
 func (r *Rules) bounds(op Op) (ops, payload int, known bool) {
 	c := op.Class()
 	switch {
@@ -135,9 +135,9 @@ func uidMismatchOffset(b []byte, prev *Header) int {
 	return 0
 }
 
-// checkLength validates the "complete" and "data_len" fields of the frame header b. The parameter remaining is the
-// number of payload bytes that the message may still carry. A frame that is not the last of its message must carry
-// fewer bytes than that, so that the next frame has space for at least one byte.
+// checkLength validates the length field ("data_len") and the final-frame flag ("complete") of the frame header b. The
+// parameter remaining is how many more payload bytes the message may carry. Only the final frame may use up all of
+// them.
 func checkLength(b []byte, remaining int) (at int, err error) {
 	n := len(b)
 	if n <= 11 {

@@ -32,8 +32,8 @@ const (
 // all operations with a higher number.
 const MaxLaterPayload = MaxChange + 64<<10
 
-// AppendName appends three fields to dst: number as one byte, the length of key, and key itself. Depending on the
-// message, number is a database number or a record type.
+// AppendName appends a one-byte number, the length of key, and key to dst. The meaning of the number depends on the
+// message: it is a database number or a record type.
 func AppendName[K string | []byte](dst []byte, number uint8, key K) []byte {
 	return append(append(dst, number, byte(len(key))), key...)
 }

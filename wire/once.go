@@ -24,7 +24,8 @@ const (
 type Identity struct {
 	Client uint64 // client ID returned by REGISTER; anyone who knows it can act as this client
 	Number uint64 // sequence number of the write; unique per client, increasing from 1
-	// Lowest sequence number that the client has in flight; the server discards the results of older writes.
+	// Lowest is the lowest sequence number that the client still has in flight. The client will not retry older writes,
+	// so the server may discard their saved results.
 	Lowest uint64
 }
 

@@ -112,9 +112,11 @@ func AppendPart(dst []byte, p *Part) []byte {
 	return dst
 }
 
-// ParsePart decodes the first [Part] (one element of a CHANGE request) in b, and returns the remaining bytes. The bits
-// in ignoreBits are ignored in the first byte, so that the caller can use them as its own flags. The part's key and
-// value alias b. ParsePart fails only if b is empty or truncated; use [Part.Check] to validate the fields.
+// ParsePart decodes the first [Part] (one element of a CHANGE request) in b, and returns the remaining bytes. The
+// part's key and value alias b. ParsePart fails only if b is empty or truncated; use [Part.Check] to validate the
+// fields.
+//
+// ignoreBits is a mask of the bits in b[0] that the caller uses as its own flags. ParsePart ignores those bits.
 func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	if len(b) < 4 {
 		return p, nil, ErrState
@@ -143,7 +145,7 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	}
 	p.Flags = binary.BigEndian.Uint32(b)
 	p.Timeout = time.Duration(min(binary.BigEndian.Uint64(b[4:]), uint64(MaxRecordTimeout/time.Millisecond)+1)) *
-		time.Millisecond // an excessive TTL is clamped to 1 ms over the limit, so that validation still rejects it
+		time.Millisecond // cap the TTL at 1 ms over the limit: this avoids overflow, and validation still rejects it
 	size := uint64(binary.BigEndian.Uint32(b[12:]))
 	if b = b[fixed:]; uint64(len(b)) < size {
 		return p, nil, ErrState

@@ -78,9 +78,9 @@ func (c Condition) Check(version uint64) error {
 
 // A Record is a value and its metadata, stored under a key. Each Redis or memcached key is stored as one record.
 //
-// The meaning of Flags depends on the type. For a string, the client defines it. For a Redis stream, it is the total
-// number of bytes that consumer groups have added to the value, modulo 2^32. A store whose disk is nearly full exempts
-// those bytes from its limit on growth, so that consumers can still read the stream.
+// The meaning of Flags depends on the type. For a string, the client defines it. For a Redis stream, it counts the
+// bytes that consumer groups have added to the value, modulo 2^32. Reading as a consumer group makes the value grow. A
+// store whose disk is nearly full uses the count to allow this growth while it refuses other growth.
 type Record struct {
 	Value   []byte
 	Flags   uint32        // for a string, flags set by the client; for a stream, bytes added by consumer groups
@@ -199,8 +199,8 @@ func appendCondition(dst []byte, c Condition) []byte {
 	return binary.BigEndian.AppendUint64(append(dst, byte(c.If)), c.Version)
 }
 
-// parseCondition decodes the condition at the start of b and returns the remaining bytes. ignoreBits masks out flag
-// bits that share the condition's first byte.
+// parseCondition decodes the condition at the start of b and returns the remaining bytes. ignoreBits is a mask of the
+// bits in b[0] that are unrelated flags.
 func parseCondition(b []byte, ignoreBits byte) (c Condition, rest []byte, err error) {
 	if len(b) < 9 || If(b[0]&^ignoreBits) > IfVersion {
 		return c, nil, ErrState

@@ -34,7 +34,7 @@ const (
 	OtherVersion Status = 105
 	// UnknownRequest means that the server does not support the operation. A newer version may.
 	UnknownRequest Status = 106
-	// OtherType means that a LOAD found a collection instead of a string; see [Type].
+	// OtherType means that the key of a LOAD request holds a Redis collection, such as a list, instead of a string.
 	OtherType Status = 107
 	// Full means that a CHANGE request was rejected because the store is full. Nothing was changed.
 	Full Status = 108

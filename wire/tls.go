@@ -77,8 +77,8 @@ func (a Address) clientHandshake(ctx context.Context, c net.Conn) (net.Conn, err
 	return s, nil
 }
 
-// An explainingConn is a TLS client connection that passes read errors through TLS.Explain. Reads need this because a
-// server's rejection of the client certificate arrives only after the handshake has completed.
+// An explainingConn is a TLS client connection that adds the likely cause to its read errors, using the callback
+// TLS.Explain. If a server rejects the client's certificate, the client sees the error in a read, not in the handshake.
 type explainingConn struct {
 	*tls.Conn
 	explain func(error) error

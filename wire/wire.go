@@ -62,7 +62,7 @@ const (
 	MaxID        = 64                            // maximum size of a session ID; the minimum is 1
 	MaxData      = 32768                         // maximum size of session data; the minimum is 1
 	AddOverhead  = 8                             // size of an ADD's timeout and ID length fields
-	MaxAddData   = MaxPayload - AddOverhead - 32 // maximum data in an ADD with the usual 32-byte ID: 32728
+	MaxAddData   = MaxPayload - AddOverhead - 32 // maximum session data in an ADD request with a 32-byte ID: 32728
 )
 
 // MaxTimeout is the maximum session TTL that an ADD may request: 7 days.
@@ -101,9 +101,8 @@ const (
 
 	// UserOps is the number of operations in ClassUser.
 	UserOps = 4
-	// ClientOps is the number of basic operations: ADD, GET, REMOVE, HAVE, LOAD, STORE, ERASE and CLEAR. It is used as
-	// the length of per-operation arrays. For every other operation, [Op.Index] returns ClientOps. Exported array types
-	// in several packages have this length, so the value must never change.
+	// ClientOps is the number of basic operations: ADD, GET, REMOVE, HAVE, LOAD, STORE, ERASE and CLEAR. It must never
+	// change, because it is the length of exported array types in several packages.
 	ClientOps = UserOps + StateOps
 )
 
@@ -116,8 +115,8 @@ func (o Op) Writes() bool {
 	return false
 }
 
-// Index returns a dense index for o, for use in per-operation arrays. ADD through CLEAR have the indexes 0 to
-// ClientOps-1. All other operations share the index ClientOps.
+// Index returns the position of o in an array that has one element per operation. The operations from ADD to CLEAR have
+// the positions 0 to ClientOps-1. All other operations share the position ClientOps.
 func (o Op) Index() int {
 	if o.Class() > ClassState || o&0xff >= UserOps {
 		return ClientOps

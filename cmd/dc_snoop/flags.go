@@ -92,13 +92,13 @@ func (o *options) setID(text string) (err error) {
 	id, err := hex.DecodeString(digits)
 	switch {
 	case digits == "":
-		return errors.New("the prefix is empty")
+		return errors.New("the ID prefix is empty")
 	case errors.Is(err, hex.ErrLength):
 		return fmt.Errorf("%q has an odd number of digits", text)
 	case err != nil:
 		return fmt.Errorf("%q is not hex", text)
 	case len(id) > wire.MaxKey:
-		return fmt.Errorf("the prefix has %d bytes, but a key has at most %d", len(id), wire.MaxKey)
+		return fmt.Errorf("the ID prefix is too long: %d bytes, maximum %d", len(id), wire.MaxKey)
 	}
 	o.snoop.IDPrefix = id
 	return nil

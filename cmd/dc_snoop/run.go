@@ -58,7 +58,7 @@ func runSnooper(ctx context.Context, opts *options, p *daemon.Process, stdout io
 		cfg.Output, cfg.Colour = f, false
 	} else if p.Detached() {
 		p.Log.Warn("traffic is relayed but not shown: " +
-			"a process in the background has no standard output; use -output PATH")
+			"a background process has no standard output; use -output PATH to write to a file")
 	}
 	snooper, err := snoop.New(cfg)
 	if err != nil {

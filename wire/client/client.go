@@ -244,8 +244,8 @@ func (c *Client) Read(ctx context.Context, names []store.Name, how store.How) ([
 	return remote.Keyspace(c.doKeyspaceOp).Read(ctx, names, how)
 }
 
-// Commit applies several conditional writes atomically. See [store.Keyspace] for details. The server refuses to empty a
-// database, with [wire.NotOK], unless it is configured to allow flushing.
+// Commit applies several conditional writes atomically; see [store.Keyspace]. If one of the writes would delete all
+// records of a database and the server does not allow flushing, Commit fails with [wire.NotOK].
 func (c *Client) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
 	return remote.Keyspace(c.doKeyspaceOp).Commit(ctx, parts)
 }
@@ -263,8 +263,7 @@ func (c *Client) Count(ctx context.Context) ([wire.Databases]store.Count, error)
 }
 
 // doKeyspaceOp sends a READ, CHANGE, SCAN or COUNT request and returns the response payload without its status byte.
-// The request payload starts at offset wire.OnceOverhead in message. The bytes before that offset are space for a
-// request ID, which this client does not send.
+// The first wire.OnceOverhead bytes of the parameter message are unused padding, and the rest is the request payload.
 func (c *Client) doKeyspaceOp(ctx context.Context, op wire.Op, message []byte) ([]byte, error) {
 	response, conn, err := c.do(ctx, op, message[wire.OnceOverhead:])
 	if errors.Is(err, wire.UnknownRequest) {
@@ -332,8 +331,8 @@ func (c *Client) do(ctx context.Context, op wire.Op, payload []byte) ([]byte, *C
 		return nil, nil, err
 	}
 	response, conn, again := c.try(ctx, op, payload)
-	// Return the error of the first attempt, which was sent. The retry's ErrNotSent would wrongly claim that the server
-	// never saw the request.
+	// If the first attempt was sent but the retry was not, return the first attempt's error. The retry's ErrNotSent
+	// would wrongly claim that the server never saw the request.
 	if lost && errors.Is(again, ErrNotSent) {
 		return nil, nil, err
 	}

@@ -30,8 +30,8 @@ type ConnConfig struct {
 	// WriteTimeout is how long a write may make no progress before the connection is closed. Zero means
 	// DefaultWriteTimeout.
 	WriteTimeout time.Duration
-	// SmallFirst lets small requests overtake queued requests that are larger than 16 KiB. Writes then alternate
-	// between small and large requests.
+	// SmallFirst lets small requests overtake queued requests that are larger than 16 KiB. The connection then sends
+	// small and large requests alternately.
 	//
 	// It is meant for a connection that many callers share. Because it reorders requests, each caller must wait for a
 	// response before it sends another request for the same session or record.
@@ -57,8 +57,8 @@ type Conn struct {
 	midway        atomic.Bool   // whether a response has been partly received
 	done          chan struct{} // closed when the connection is lost
 	leaving       chan struct{} // closed when the server announces its shutdown
-	farewellAcked chan struct{} // closed when the server acknowledges the shutdown notice subscription
-	farewellSent  atomic.Bool   // whether the subscription to the shutdown notice has been started
+	farewellAcked chan struct{} // closed when the server agrees to announce its shutdown
+	farewellSent  atomic.Bool   // whether the client has asked the server to announce its shutdown
 	stateOps      atomic.Int32  // 1 + the number of record operations that the server supports; 0 if unknown
 	running       sync.WaitGroup
 	calls         sync.Pool // pool of *call values, private to this connection
@@ -208,8 +208,8 @@ func (c *Conn) AskFarewell() <-chan struct{} {
 	return c.leaving
 }
 
-// askFarewell sends the request that subscribes to the server's shutdown notice, unless that request has already been
-// sent. The caller must have acquired the semaphore c.slots, which limits the requests in flight.
+// askFarewell asks the server to send a notice before it shuts down. It sends this request at most once per connection.
+// The caller must have acquired the semaphore c.slots, which limits the requests in flight.
 func (c *Conn) askFarewell() {
 	if c.farewellSent.Swap(true) {
 		<-c.slots
@@ -231,16 +231,15 @@ func (c *Conn) askFarewell() {
 	}
 }
 
-// Learn asks the server which operations it supports, and waits for the response. [Conn.StateOps] then reports the
-// result. The same request also subscribes to the server's shutdown notice; see [Conn.AskFarewell].
+// Learn asks the server which operations it supports, and waits for the response. Call [Conn.StateOps] afterwards to
+// get the result. The same request also asks the server to announce its shutdown; see [Conn.AskFarewell].
 //
-// Learn returns nil only if the server has responded. A server may respond but be too old to advertise its operations;
-// the second result of StateOps is then false. If the connection is lost before the response, the error matches
-// [ErrNotSent].
+// Learn returns nil if the server has responded, even if the server is too old to list its operations. If the
+// connection is lost before the response, the error matches [ErrNotSent].
 func (c *Conn) Learn(ctx context.Context) error {
 	for {
-		// The channel slots stays nil once the query has been sent, so that the select below does not send the query
-		// again.
+		// Sending on c.slots reserves capacity for the query. If the query has already been sent, use a nil channel
+		// instead, which disables that case of the select.
 		var slots chan<- struct{}
 		if !c.farewellSent.Load() {
 			slots = c.slots
@@ -258,11 +257,11 @@ func (c *Conn) Learn(ctx context.Context) error {
 	}
 }
 
-// StateOps returns the number of record operations ([wire.ClassState]) that the server supports. The second result is
-// true if the server has advertised that number, which it does in response to [Conn.Learn] or [Conn.AskFarewell].
+// StateOps returns how many operations on records (Redis and memcached keys) the server supports. The second result is
+// false until the server has reported that number. Call [Conn.Learn] to ask for it.
 //
-// The Conn refuses to send unsupported operations. Until the server has advertised a number, the Conn sends only the
-// first [wire.StateOps] record operations.
+// The Conn refuses to send unsupported operations. Until the server has reported the number, the Conn assumes support
+// only for LOAD, STORE, ERASE and CLEAR.
 func (c *Conn) StateOps() (n int, said bool) {
 	n = int(c.stateOps.Load()) - 1
 	return n, n >= 0
@@ -285,8 +284,8 @@ func (c *Conn) InFlight() int {
 // LastHeard returns when bytes last arrived from the server, or when the Conn was created if none have arrived.
 func (c *Conn) LastHeard() time.Time { return c.createdAt.Add(time.Duration(c.lastHeard.Load())) }
 
-// Midway reports whether a response has been partly received. Later responses must wait until that response is
-// complete, so a delay of those later responses does not mean that the server has failed.
+// Midway reports whether a response has been partly received. A large response delays the responses behind it, so a
+// caller should not mistake such a delay for a server failure.
 func (c *Conn) Midway() bool { return c.midway.Load() }
 
 // Silence returns how long the server has sent nothing while a response was outstanding, or 0 if none is outstanding.
@@ -319,9 +318,10 @@ func (c *Conn) check(op wire.Op, payload []byte) error {
 	return nil
 }
 
-// withdraw cancels the request with the given UID: it removes the request from c.pending and, if not yet written, from
-// the send queue. The result removed is true if the request was still pending. The result sent is true if any part of
-// the request may have been written.
+// withdraw cancels the request with the given UID, and takes it off the send queue if it is still there. It returns two
+// booleans:
+//   - removed is true if the request was still waiting for its response.
+//   - sent is true if any part of the request may have been written to the connection.
 func (c *Conn) withdraw(uid uint32) (removed, sent bool) {
 	c.mu.Lock()
 	k := c.pending[uid]

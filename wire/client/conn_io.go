@@ -25,7 +25,8 @@ const readBuffer = 32 << 10
 // handling a response.
 const largeBufferRetention = 256
 
-// A batchEntry records the offset at which a request starts in the buffer of the current write.
+// A batchEntry locates one request in an output buffer that holds several requests. The field start is the request's
+// byte offset in the buffer.
 type batchEntry struct {
 	uid   uint32
 	start int
@@ -194,7 +195,7 @@ func (c *Conn) matchResponse(m *wire.Message) (*call, error) {
 	case k.list != nil:
 		return nil, fmt.Errorf("%w: received a response to a request that has not been sent yet", wire.ErrCorrupt)
 	case k.op != m.Op:
-		return nil, fmt.Errorf("%w: response has operation %d, but its request had %d", wire.ErrCorrupt, m.Op, k.op)
+		return nil, fmt.Errorf("%w: got a response to operation %d, want operation %d", wire.ErrCorrupt, m.Op, k.op)
 	}
 	delete(c.pending, m.UID)
 	return k, nil

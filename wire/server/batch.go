@@ -9,8 +9,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// The server combines requests in two ways, to save store calls. It joins queued requests for the same ID, and it
-// batches requests for different IDs that arrive together.
+// The server combines requests in two ways, to save store calls:
+//   - Joining combines queued requests for the same session ID or key.
+//   - Batching combines requests for different IDs that arrive together.
 
 // Join implements [serve.Joiner]. It tries to combine r with a later request (next) for the same session or record, so
 // that one store call serves both requests. It combines them in two cases:
@@ -28,8 +29,8 @@ func (r *request) Join(next serve.Request) bool {
 	return together
 }
 
-// changeAll executes the write r, followed by the queued writes to the same key that were combined with r, in order.
-// Writes that have not been executed when ctx is done fail with Disconnected.
+// changeAll executes the write r and then the writes in r.joined, which are later writes to the same key. Writes that
+// have not been executed when ctx is done fail with Disconnected.
 func (r *request) changeAll(ctx context.Context) {
 	all := append([]serve.Request{r}, r.joined...)
 	requests, ids := storeRequests(all)
@@ -91,8 +92,8 @@ func storeRequests(all []serve.Request) (requests []*store.Request, ids []wire.I
 	return requests, ids
 }
 
-// withRequestIDs attaches the request IDs of a group of combined requests to ctx, so that the store can deduplicate
-// retries. It returns ctx unchanged if r, the first request of the group, has no ID.
+// withRequestIDs attaches ids, the IDs of the writes in one store call, to ctx. The store uses them to detect retries.
+// r is the first of these writes. If r has no ID, ctx is returned unchanged.
 func (r *request) withRequestIDs(ctx context.Context, ids []wire.Identity) context.Context {
 	if r.id.Client == 0 {
 		return ctx

@@ -16,9 +16,10 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// batchingStore is a test store that can block its calls (see gateStore), and that implements store.Batcher. It refuses
-// to batch requests whose session ID starts with "apart". If a session ID starts with "left", it accepts the request
-// for a batch but then returns store.ErrAlone.
+// batchingStore is a fake store.Batcher that records its batches. The start of a request's session ID selects special
+// behavior:
+//   - "apart": the store refuses to batch the request.
+//   - "left": the store accepts the request into a batch, but returns store.ErrAlone instead of executing it.
 type batchingStore struct {
 	*gateStore
 
@@ -59,8 +60,8 @@ func (s *batchingStore) seen() []string {
 	return slices.Sorted(slices.Values(s.batches))
 }
 
-// withRecords adds the methods of store.Records to a batchingStore, so that the server accepts writes with request IDs
-// (ONCE requests).
+// withRecords extends a batchingStore to implement store.Records. The server accepts retryable writes (ONCE requests)
+// only if its store implements that interface.
 type withRecords struct {
 	*batchingStore
 	onlyRecords
@@ -158,8 +159,8 @@ func TestBatchesWaitForNothing(t *testing.T) {
 	}
 }
 
-// TestBatchesAreSmall checks that a batch of requests never exceeds the size at which the server treats a request as
-// large (fair.Large). A bigger batch would have to wait in the queue for large requests.
+// TestBatchesAreSmall checks that the total size of a batch of requests is at most fair.Large bytes. Anything bigger
+// would have to wait in the slower queue for large requests.
 func TestBatchesAreSmall(t *testing.T) {
 	s, i := startBatching(t, server.Limits{RequestTimeout: testTimeout})
 	const n, size = 200, 1000

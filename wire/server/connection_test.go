@@ -282,8 +282,8 @@ func TestMaxUntaken(t *testing.T) {
 	large := strings.Repeat("x", 32000)
 	good.want(wire.OK, wire.OpAdd, add("large", large, time.Minute))
 	good.want(wire.OK, wire.OpAdd, add("other", large, time.Minute))
-	// Each connection requests two session IDs. The server then produces responses for one ID while the responses for
-	// the other ID are still unread.
+	// Open four connections that send many requests and never read. Each alternates between two session IDs, so that
+	// the server produces responses for one ID while those for the other ID are still unread.
 	for range 4 {
 		both := append(request(1, wire.OpGet, []byte("large")), request(2, wire.OpGet, []byte("other"))...)
 		i.dial(t).write(bytes.Repeat(both, 256))
@@ -292,8 +292,8 @@ func TestMaxUntaken(t *testing.T) {
 		if got := good.roundTrip(wire.OpGet, []byte("large")); string(got) != large {
 			t.Fatalf("got a response of %d bytes, want %d", len(got), len(large))
 		}
-		// Allow twice the server-wide limit on buffered response bytes, because each connection may buffer a small
-		// amount beyond that limit.
+		// Tolerate twice the limit on buffered response bytes, because each connection may exceed the server-wide limit
+		// by a small amount.
 		if n := i.Stats().Untaken; n > 2*limit {
 			t.Fatalf("%d response bytes are buffered, more than twice the limit", n)
 		}

@@ -48,8 +48,8 @@ type extendedRequest struct {
 // Do implements [serve.Request].
 func (r *extendedRequest) Do(ctx context.Context) {
 	result := r.execute(r.withRequestID(ctx))
-	// Respond only if the result fits the output buffer. Otherwise the request is executed again later. A write is
-	// never executed twice, because its response has no data and so always fits.
+	// If the result does not fit in the output buffer, leave the request unfinished, so that the server executes it
+	// again later. This affects only reads, because the response to a write has no data and always fits.
 	if r.HasRoom(len(result.Data)) {
 		r.set(result)
 		r.Finish()
@@ -138,8 +138,8 @@ func (r *extendedRequest) read(ctx context.Context) (response []byte, err error)
 	return response, nil
 }
 
-// maxScanCount is the maximum number of keys that one SCAN may request. It does not apply to a SCAN that requests all
-// keys with the count scanorder.All.
+// maxScanCount is the maximum number of keys that one SCAN may request. The special count scanorder.All, which requests
+// all keys, is exempt.
 const maxScanCount = 4096
 
 // scan executes a SCAN request, and returns the encoded next cursor and keys.

@@ -39,8 +39,8 @@ func TestUnknownOperation(t *testing.T) {
 	}
 }
 
-// askFarewell subscribes to the server's shutdown notice, as a proxy does. The server's response says how many record
-// operations it supports, and askFarewell checks that this number equals ops.
+// askFarewell asks the server to announce its shutdown, as a proxy does. The response also says how many operations on
+// Redis and memcached keys the server supports. askFarewell checks that this number equals ops.
 func (c *client) askFarewell(ops byte) {
 	c.t.Helper()
 	if got := c.roundTrip(wire.OpHave, []byte(wire.Farewell)); string(got) != string([]byte{byte(wire.NotOK), ops}) {

@@ -245,9 +245,8 @@ func TestSameIDInOrder(t *testing.T) {
 	}
 }
 
-// TestSameIDInOrderAcrossPaths checks that a read waits for an earlier request for the same session ID. That must hold
-// even if the read could run directly on the connection's goroutine while the earlier request runs on a worker
-// goroutine.
+// TestSameIDInOrderAcrossPaths checks that a GET waits for an earlier, blocked ADD with the same session ID, even
+// though the store could serve the GET immediately.
 func TestSameIDInOrderAcrossPaths(t *testing.T) {
 	store := nonBlockingGets{newGateStore(t, "a")}
 	c := start(t, "unix", server.Config{Store: store}).dial(t)

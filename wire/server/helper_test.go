@@ -88,8 +88,8 @@ type client struct {
 	r *wire.Reader
 }
 
-// waitForStats waits until the function ok returns true for the server's statistics. The string parameter describes the
-// awaited condition, for use in a failure message.
+// waitForStats waits until the function ok returns true for the server's statistics. The parameter "what" names the
+// condition in the failure message.
 func (i *instance) waitForStats(t testing.TB, what string, ok func(server.Stats) bool) {
 	t.Helper()
 	testutil.Eventually(t, what, func() bool { return ok(i.Stats()) })
@@ -166,7 +166,7 @@ type gateStore struct {
 	store.Store
 	ignoreContext bool                // blocked calls ignore context cancellation
 	entered       chan string         // receives the ID of each call as it starts
-	gates         map[string]chan int // a call for one of these IDs blocks on the ID's channel
+	gates         map[string]chan int // one channel per session ID to block; calls for that ID wait on the channel
 }
 
 func newGateStore(t testing.TB, gated ...string) *gateStore {

@@ -14,16 +14,18 @@ type leaderHint struct {
 	wire.Guide
 }
 
-// leaderHintFor asks the store which server proxies should use, and returns the response for the request uid. The store
-// must be a store.Guide.
+// leaderHintFor builds the response to a proxy that asks which server of the cluster it should use. uid identifies the
+// proxy's request. The server's store must implement store.Guide.
 func (s *Server) leaderHintFor(uid uint32) leaderHint {
 	self, better := s.guide.WhomToAsk()
 	return leaderHint{uid, wire.Guide{Self: s.serverID(self), Better: s.serverID(better)}}
 }
 
-// serverID returns the number that identifies the named server when this server recommends a server to a proxy, or 0 if
-// name is empty. The number is a hash of the name and of this server's settings that affect responses. A proxy
-// therefore follows the recommendation only if both servers have the same settings.
+// serverID returns the ID of the named server, or 0 if name is empty. Servers use such IDs to tell proxies which server
+// is the leader.
+//
+// The ID is a hash of the name and of this server's MinTimeout and AllowClear settings. If the leader has other
+// settings, it computes a different ID for itself. A proxy then finds no matching server and does not switch.
 func (s *Server) serverID(name string) uint64 {
 	if name == "" {
 		return 0

@@ -7,18 +7,18 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// errPrivate is the status for a request that accesses an internal record although Config.PrivateRecords is set.
-// IDRange was chosen because clients of all releases know it, and none mistakes it for a missing record or an unknown
-// outcome.
+// errPrivate is the status for a request that accesses a record hidden by Config.PrivateRecords. It reuses IDRange
+// ("invalid key"), which clients of all releases know. Other statuses could be mistaken for "not found" or "outcome
+// unknown".
 const errPrivate = wire.IDRange
 
 // isPrivate reports whether Config.PrivateRecords is set and key is the key, or key prefix, of an internal record.
 func (s *Server) isPrivate(key []byte) bool { return s.cfg.PrivateRecords && internalkey.Is(key) }
 
-// mayRead reports whether clients may use key in a READ request, or in a condition of a CHANGE request.
+// mayRead reports whether clients may read the record with the given key, or use it in a write's condition.
 //
-// Config.PrivateRecords hides most of distcache's internal records, but a few that contain no secrets stay readable. A
-// proxy that serves Redis clients needs those records to run transactions and stored Lua functions (FCALL).
+// If Config.PrivateRecords is set, the records that distcache stores for its own use are hidden. A few of them contain
+// no secrets and stay readable, because proxies need them for Redis transactions and Lua functions.
 func (s *Server) mayRead(key []byte) bool {
 	return !s.isPrivate(key) || string(key) == virtualkey.KeySet || string(key) == internalkey.Functions ||
 		reservation.IsMarker(string(key))

@@ -37,8 +37,8 @@ func TestPrivateRecords(t *testing.T) {
 		t.Errorf("SCAN returns %q", keys)
 	}
 
-	// Check that the internal records without secrets stay readable. A proxy that serves Redis clients must be able to
-	// read these records and to use them in conditional writes.
+	// The records that distcache stores for its own use must stay readable if they contain no secrets. Proxies read
+	// them, and use them in conditional writes, to serve Redis clients.
 	marker := reservation.NewMarker(time.Second).Name().Key
 	for _, key := range []string{virtualkey.KeySet, internalkey.Functions, marker} {
 		if status := wire.Status(c.roundTrip(wire.OpRead, wire.AppendName([]byte{1}, 0, key))[0]); status != wire.OK {

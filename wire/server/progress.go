@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// progress counts the server's responses for Server.ReportProgress, which periodically prints the number of requests
-// served. The field every is the number of responses after which the printing goroutine is woken.
+// progress counts the server's responses for Server.ReportProgress. It wakes the reporting goroutine whenever the count
+// reaches a multiple of the field named "every".
 type progress struct {
 	every uint64
 	done  atomic.Uint64
@@ -29,8 +29,8 @@ func (p *progress) step() {
 }
 
 // ReportProgress periodically writes a line to w with the number of requests served and the number of sessions stored.
-// The last parameter is the number of requests between two lines. If fewer requests than that arrive in a second,
-// ReportProgress writes one line per second, except while there are no requests.
+// It writes a line after every N requests, where N is the parameter named "every". If requests arrive more slowly than
+// that, it writes one line per second. It writes nothing while the server is idle.
 //
 // It returns nil when ctx is done, or the error if a write to w fails. Only one call may be active per server.
 func (s *Server) ReportProgress(ctx context.Context, w io.Writer, every uint64) error {

@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// sequencerStore is a test store that can block its calls (see gateStore), and that accepts several writes in one call
-// (store.Sequencer). It executes at most maxRequests requests per call.
+// sequencerStore is a fake store.Sequencer: it accepts several writes in one call. It executes at most maxRequests of
+// them per call, and the test can block its calls.
 type sequencerStore struct {
 	*gateStore
 	maxRequests int
@@ -61,7 +61,7 @@ func TestJoinedWrites(t *testing.T) {
 			c.send(uint32(n), wire.OpGet, []byte("id"))
 		}
 		if n == 0 {
-			<-s.entered // wait until the first request has reached the store, in a call of its own
+			<-s.entered // wait until the first request reaches the store, so that it is not batched
 		}
 	}
 	i.waitForStats(t, "all requests have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(ops)) })
@@ -78,7 +78,7 @@ func TestJoinedWrites(t *testing.T) {
 	if got, want := s.seen(), []int{5, 1, 3}; !slices.Equal(got, want) {
 		t.Errorf("requests per store call = %v, want %v", got, want)
 	}
-	// Succeeds only if no earlier request for this session ID is still queued.
+	// This ADD would wait forever if an earlier request for the same session ID were stuck in the queue.
 	c.want(wire.OK, wire.OpAdd, add("id", "data", time.Hour))
 }
 
@@ -101,8 +101,8 @@ func testJoinedWritesTimeOut(t *testing.T) {
 	}
 	close(s.gates["id"])
 	testutil.Eventually(t, "no request is in flight", func() bool { return i.Stats().InFlight == 0 })
-	// Accept either zero or one further store call, because the server may have combined some writes with the first
-	// write before executing it.
+	// Tolerate one store call with several writes: the server may have combined other writes with the first write
+	// before their deadline passed.
 	if lists := s.seen(); len(lists) > 1 {
 		t.Errorf("requests per store call = %v, want at most one call", lists)
 	}
@@ -139,9 +139,9 @@ func (s *gatedRecords) Change(ctx context.Context, rs []*store.Request) (results
 	return results
 }
 
-// TestRecordsOfSessionsOnly checks that a request for a record (a Redis or memcached key) fails with Disconnected if
-// the underlying store holds only sessions. The test wraps the store in a store.Func, so the server believes that the
-// store supports records.
+// TestRecordsOfSessionsOnly checks that a request for a Redis or memcached key fails with Disconnected if the store
+// supports only TLS sessions. The test hides this limitation from the server by wrapping the store in a store.Func, so
+// the request reaches the store.
 func TestRecordsOfSessionsOnly(t *testing.T) {
 	sessions := slowPath{newMemory(t)}
 	c := start(t, "unix", server.Config{Store: store.Func(func(ctx context.Context, r *store.Request) store.Result {
@@ -152,8 +152,9 @@ func TestRecordsOfSessionsOnly(t *testing.T) {
 	c.want(wire.OK, wire.OpAdd, add("id", "data", time.Hour))
 }
 
-// TestJoinedRecordRequests checks that queued writes to one record are passed to the store in one call and receive
-// separate responses, and that consecutive identical reads share one store call.
+// TestJoinedRecordRequests checks how the server combines queued requests for one key:
+//   - Consecutive writes go to the store in one call, but get separate responses.
+//   - Consecutive identical reads share one store call.
 func TestJoinedRecordRequests(t *testing.T) {
 	s := newGatedRecords(t)
 	i := start(t, "unix", server.Config{Store: s, Limits: server.Limits{RequestTimeout: testTimeout}})
@@ -184,7 +185,7 @@ func TestJoinedRecordRequests(t *testing.T) {
 	for n, a := range asked {
 		c.send(uint32(n), a.op, a.payload)
 		if n == 0 {
-			<-s.calls // wait until the first request has reached the store, in a call of its own
+			<-s.calls // wait until the first request reaches the store, so that it is not batched
 		}
 	}
 	i.waitForStats(t, "all requests have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(asked)) })

@@ -86,7 +86,7 @@ func New(cfg Config) (*Server, error) {
 	case cfg.MinTimeout < 0:
 		return nil, fmt.Errorf("server: MinTimeout is negative: %v", cfg.MinTimeout)
 	case cfg.MinTimeout > wire.MaxTimeout:
-		return nil, fmt.Errorf("server: MinTimeout exceeds the protocol's maximum timeout of %v: %v",
+		return nil, fmt.Errorf("server: Config.MinTimeout must be at most %v, but is %v",
 			wire.MaxTimeout, cfg.MinTimeout)
 	}
 	s := &Server{serverState: &serverState{cfg: cfg, rules: wire.Requests, seed: maphash.MakeSeed()}}

@@ -128,8 +128,8 @@ func TestStoreErrors(t *testing.T) {
 	c := i.dial(t)
 	c.want(wire.MatchingSession, wire.OpHave, []byte("wrapped"))
 	c.want(wire.Disconnected, wire.OpHave, []byte("canceled"))
-	// The server reports this store error as Disconnected, because clients would mistake any other status byte in a GET
-	// response for session data.
+	// For a GET, the server must replace the store's status MatchingSession with Disconnected. A client would mistake
+	// the MatchingSession byte for session data.
 	c.want(wire.Disconnected, wire.OpGet, []byte("wrapped"))
 	if log := i.log.String(); log != "" {
 		t.Errorf("unexpected log output: %s", log)

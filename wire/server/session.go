@@ -22,12 +22,12 @@ type session struct {
 	conn    *serve.Conn
 	current reply // current is the reply that is being built for the most recently parsed request.
 
-	// lastKey is the most recent ordering key generated for a request that may run in any order. The server serializes
-	// requests with equal ordering keys, so each such request gets a unique key from this counter.
+	// lastKey is a counter that generates unique ordering keys. The server runs requests with the same ordering key one
+	// at a time, so a request with a unique key never waits for another.
 	lastKey uint64
 
-	// farewellUID identifies the request with which the client subscribed to the shutdown notice (wire.Farewell). It
-	// holds the request's UID plus 1, or 0 if the client has not subscribed.
+	// farewellUID is 0 unless the client has asked to be notified of a shutdown. Otherwise it is the UID of that
+	// request plus 1. The server sends the notice as a second response to that request.
 	farewellUID atomic.Uint64
 }
 
@@ -40,8 +40,8 @@ func (sess *session) Announcement() serve.Answer {
 	return shutdownNotice(uid - 1)
 }
 
-// capabilities is the response that tells a client how many record operations the server supports. The server sends it
-// when the client subscribes to the shutdown notice (wire.Farewell).
+// capabilities is the response that tells a client how many operations on Redis and memcached keys the server supports.
+// It responds to the special request wire.Farewell, which proxies send when they connect.
 type capabilities struct {
 	s       *Server
 	uid     uint32
@@ -84,8 +84,8 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 	sess.current.id, sess.current.arrival = wire.Identity{}, sess.conn.Arrival()
 	if m.Op == wire.OpHave && string(m.Payload) == wire.Farewell {
 		sess.farewellUID.Store(uint64(m.UID) + 1)
-		// Raise the connection's limits. A client that subscribes to the shutdown notice is a proxy, which carries the
-		// requests of many clients.
+		// Only proxies ask to be notified of a shutdown. A proxy carries the requests of many clients, so raise the
+		// limits of this connection.
 		sess.conn.ForMany()
 		sess.conn.Answer(capabilities{s, m.UID, sess.current.arrival})
 		return taken, nil
@@ -201,8 +201,8 @@ func (r *request) Do(ctx context.Context) {
 	default:
 		ctx = r.withRequestID(ctx)
 		same := r.joined
-		// Clear the list of requests that share r's result, because this method runs again for r if r's response does
-		// not fit the output buffer.
+		// r.joined holds the identical reads that share r's result. Clear it, because r is executed again if its
+		// response does not fit in the output buffer, and must then start without those reads.
 		r.joined = nil
 		result := store.Do(ctx, s.cfg.Store, &r.Request)
 		for ok := r.respond(result); ok && len(same) > 0; same = same[1:] {
@@ -214,8 +214,9 @@ func (r *request) Do(ctx context.Context) {
 // Done implements [store.Completion].
 func (r *request) Done(result store.Result) { r.respond(result) }
 
-// respond sends result to the client. It returns false if the response does not fit the output buffer. In that case the
-// request is executed again later, as are the requests that were combined with it.
+// respond sends result to the client. If the response does not fit in the connection's output buffer, respond sends
+// nothing and returns false. The server then executes the request again later, along with any requests that shared its
+// store call.
 func (r *request) respond(result store.Result) bool {
 	if !r.HasRoom(len(result.Data)) {
 		return false
@@ -245,9 +246,8 @@ func (r *reply) withRequestID(ctx context.Context) context.Context {
 	return store.Once(ctx, r.id)
 }
 
-// knowsExtendedStatuses reports whether the client understands the status codes that were added after the first
-// release. The server assumes so if the client's request uses another feature of later releases: a request ID or a
-// newer operation.
+// knowsExtendedStatuses reports whether the client understands the status codes that the first release did not have,
+// such as Full. The server assumes so if the request itself uses a feature that the first release did not have.
 func (r *reply) knowsExtendedStatuses() bool {
 	return r.id.Client != 0 || r.op.Index() == wire.ClientOps
 }
@@ -263,8 +263,8 @@ func (r *reply) set(result store.Result) {
 		if r.status, shouldLog = statusOf(result.Err); shouldLog {
 			r.s.storeErrorLog.Warn("store failed", "operation", r.op.String(), "error", result.Err)
 		}
-		// A failed GET may return only NotOK or Disconnected. Clients would mistake any other status byte for session
-		// data.
+		// A GET response is either the session data or a single status byte. Clients recognize only NotOK and
+		// Disconnected as statuses, and would mistake any other byte for session data.
 		if r.op == wire.OpGet && r.status != wire.NotOK {
 			r.status = wire.Disconnected
 		}

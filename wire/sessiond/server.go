@@ -198,7 +198,7 @@ func (s *Server) execute(ctx context.Context, c *net.UDPConn, d *datagram) {
 		}
 	}
 	if len(value) > maxValue {
-		value, status = nil, wire.DataRange // a client of another protocol stored a value that is too large for stunnel
+		value, status = nil, wire.DataRange // stored through another protocol, and too large for stunnel
 	}
 	s.count(d, command, status)
 	if command == get {

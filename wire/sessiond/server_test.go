@@ -192,8 +192,8 @@ func TestStaleRequestsAreDropped(t *testing.T) {
 	const wait = time.Second
 	s, addr := start(t, sessiond.Config{Store: h, MaxWait: wait})
 	p := dial(t, addr)
-	// Retry the test, because the kernel starts timestamping datagrams only a short time after the socket option is
-	// set.
+	// The test needs the kernel's receive timestamps, which start with a short delay after they are enabled. Retry
+	// until they work.
 	testutil.Until(t, func() error {
 		before, ignored, stored := s.Stats().Late, s.Stats().Ignored, m.Len()
 		p.send(get, 0, "hang", "")
@@ -208,7 +208,8 @@ func TestStaleRequestsAreDropped(t *testing.T) {
 		testutil.Eventually(t, "time", func() bool { return time.Now().Round(0).Sub(sent) > wait })
 		h.out <- struct{}{}
 		testutil.Eventually(t, "the last request", func() bool {
-			// Resend this REMOVE, because the server may also drop it for having been queued too long.
+			// This REMOVE marks the end of the queued requests. Send it repeatedly, because the server may drop it as
+			// stale too.
 			p.send(remove, 0, "last", "")
 			return s.Stats().Ignored > ignored
 		})

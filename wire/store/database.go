@@ -10,21 +10,21 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A database indexes the records of one numbered database of a [Memory] for Scan and Count. Records are ordered by
-// position, which is a hash of the key. A scan cursor is a position, so it remains valid when records are added or
-// deleted between calls.
+// A database is an index of the records in one numbered database of a [Memory]. It serves the methods Scan and Count.
+// It orders the records by the hash of their keys. A scan cursor is such a hash, so it remains valid when records are
+// added or deleted.
 type database struct {
 	// tables holds the records. Each hash table covers one range of key hashes. The tables grow independently, so that
 	// no single write has to rehash all records.
 	tables          [1 << tableBits]table
 	total           int    // number of records, including internal records
 	records         int    // number of records, excluding the internal records that survive a flush
-	noExpiry        int    // number of records without a TTL, excluding those that survive a flush
+	noExpiry        int    // how many of the records in the previous field have no TTL
 	expirySumMillis uint64 // sum of the records' expiry times in ms, for computing the mean TTL
 }
 
-// A table is a hash table that holds the records whose key hashes (scan positions) fall in one range. It divides that
-// range evenly among 1<<bits buckets.
+// A table is one shard of a database's hash table. It holds the records whose key hashes fall in one range, and divides
+// that range evenly among 1<<bits buckets.
 type table struct {
 	buckets []ilist.List[item, *item]
 	bits    int

@@ -21,11 +21,11 @@ type Keyspace interface {
 	// If the values exceed [MaxRead] bytes in total, some are omitted and marked with the LeftOut field of
 	// [wire.Record]. A read of a single record never omits the value.
 	Read(ctx context.Context, names []Name, how How) ([]wire.Record, error)
-	// Commit applies all parts atomically. If any condition fails, Commit changes nothing and returns OtherVersion,
-	// regardless of the kind of condition; the caller should read the records again and retry. After Disconnected, the
-	// outcome is unknown and the commit may still take effect.
+	// Commit applies several conditional writes (parts) atomically. If any condition fails, Commit changes nothing and
+	// returns OtherVersion; the caller should read the records again and retry. If Commit returns Disconnected, the
+	// writes may or may not take effect.
 	//
-	// The stored records get consecutive versions in the order of parts, and Commit returns the last version.
+	// The stored records get consecutive versions in the order of parts, and Commit returns the highest version.
 	//
 	// The caller must validate each part with [wire.Part.Check], and pass at most one part per record, [wire.MaxParts]
 	// parts and [wire.MaxChange] bytes. Parts that empty a database must come first, so that records stored by the
@@ -59,8 +59,8 @@ type How uint8
 // The option flags for [Keyspace.Read].
 const (
 	Values How = 1 << iota // return the values; without this flag, only metadata is returned
-	// ToChange announces that the caller is about to change these records with Commit. Other reads of the same records
-	// with this flag wait briefly, to avoid conflicts.
+	// ToChange announces that the caller will change these records next, with Keyspace.Commit. If another caller has
+	// just announced the same for these records, the read waits briefly, so that the two commits do not conflict.
 	ToChange
 )
 

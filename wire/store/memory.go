@@ -154,8 +154,8 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 	m.replace(x, timeout, now)
 	for m.overLimit() {
 		victim := m.evictionVictim(now)
-		// Evict the chosen item. If that item is the record that was just written, fail the write instead of
-		// acknowledging it.
+		// Evict the chosen item. If the store had to evict the very record that it has just written, report that the
+		// write failed.
 		if m.expireOrEvict(victim, now); victim == x && x.isRecord() {
 			return 0, ErrFull
 		}
@@ -164,8 +164,8 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 	return x.seq, nil
 }
 
-// growth returns by how much the store's record count and byte count would change if a value of size bytes were stored
-// under the key n.
+// growth returns how the number of records and their total size would change if a value were stored under the key n.
+// The parameter size is the value's length in bytes.
 func (m *Memory) growth(n itemKey, size int) internalkey.Usage {
 	if old := m.items[n]; old != nil {
 		return internalkey.Usage{Bytes: size - len(old.data)}

@@ -51,8 +51,8 @@ func (m *Memory) keySet(db uint8) wire.Record {
 	return wire.Record{Version: uint64(m.start.UnixNano()) + m.keySets[db], Flags: uint32(m.databases[db].records)}
 }
 
-// keySetChanged increments the version of a database's set of keys, after the record with the key n was created or
-// deleted. It does nothing if n is the key of a session.
+// keySetChanged records that the key n was created or deleted. It increments a counter of the key's database, so that
+// transactions can detect that the list of keys has changed. It does nothing if n is the key of a session.
 func (m *Memory) keySetChanged(n itemKey) {
 	if n.isRecord() {
 		m.keySets[n.space-1]++
@@ -73,7 +73,7 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 		return 0, wire.Disconnected
 	}
 	now, stores := m.now(), 0
-	var internal internalkey.Usage // how much this commit adds to the number and size of internal records
+	var internal internalkey.Usage // growth in the number and size of distcache's own (internal) records
 	for i := range parts {
 		p := &parts[i]
 		if p.Do == wire.DoEmpty {
@@ -122,8 +122,8 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 	return version, nil
 }
 
-// evictExcept evicts sessions and records until the store is within its size limit. It never evicts the items in the
-// slice added.
+// evictExcept evicts sessions and records until the store is within its size limit. It never evicts the items that are
+// passed to it.
 func (m *Memory) evictExcept(added []*item) {
 	if !m.overLimit() {
 		return

@@ -9,9 +9,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// reserve temporarily blocks other writers from changing the named records, or lifts that block. It does so only if
-// names contains a special entry that requests a reservation. A transaction adds that entry to its Read after repeated
-// conflicts with other writers.
+// reserve acquires or releases a temporary write lock on the named records, if names contains a special marker that
+// asks for this. Otherwise it does nothing. A transaction asks for the lock after repeated conflicts with other
+// writers.
 func (m *Memory) reserve(ctx context.Context, names []Name) {
 	m.reservations.Request(ctx, func(yield func(reservation.Name) bool) {
 		for _, n := range names {
@@ -22,11 +22,11 @@ func (m *Memory) reserve(ctx context.Context, names []Name) {
 	})
 }
 
-// awaitReservations delays a write while another transaction has reserved, and so temporarily locked, any record that
-// the write's parts refer to. A write that would create or delete a key also waits while the database's whole set of
-// keys is reserved.
+// awaitReservations waits until no other transaction holds a reservation (a temporary write lock) on the records that a
+// write refers to. A transaction can also reserve the list of keys of a database. That blocks only the writes that
+// create or delete a key.
 //
-// The caller must call Done on the result after its write, even if there is an error.
+// After its write, the caller must call Done on the returned Delay, even if awaitReservations returned an error.
 func (m *Memory) awaitReservations(ctx context.Context, parts ...wire.Part) (*reservation.Delay, error) {
 	if m.reservations.Empty() {
 		return nil, nil

@@ -85,7 +85,7 @@ func TestMemoryCountsWhatItDrops(t *testing.T) {
 		mustAdd(t, m, "a", time.Second) // replaces a session that has expired
 		is(1, 1)
 		time.Sleep(time.Second)
-		mustAdd(t, m, "d", time.Hour) // exceeds the store's limit, but an expired session makes space
+		mustAdd(t, m, "d", time.Hour) // the store is full, but removes an expired session instead of evicting
 		is(2, 1)
 		time.Sleep(2 * time.Hour)
 		m.Len()

@@ -10,16 +10,16 @@ import (
 // ([wire.Identity]) at most once, even if they arrive through different nodes. See [Once].
 type Registrar interface {
 	Store
-	// Register starts a client session and returns its ID, for use as the Client field of a [wire.Identity]. The client
-	// session expires after some minutes without a write. The number of client sessions is limited.
+	// Register returns a new client ID, for use as the Client field of a [wire.Identity]. The store forgets the client
+	// after some minutes without a write. The number of registered clients is limited.
 	Register(ctx context.Context) (client uint64, err error)
 }
 
 type onceKey struct{}
 
-// Once returns a context that attaches request IDs to a write on a [Registrar], which makes the write safe to retry.
-// Pass one ID for a single write, or one ID per request for a [Sequencer] or [Batcher] call. If the client session has
-// expired, the write does nothing and returns [wire.UnknownClient].
+// Once returns a context that makes a write to a [Registrar] safe to retry, by attaching request IDs to the write. Pass
+// one ID for a single write, or one ID per request for a [Sequencer] or [Batcher] call. If the store has forgotten the
+// client that the IDs name, the write does nothing and returns [wire.UnknownClient].
 func Once(ctx context.Context, ids ...wire.Identity) context.Context {
 	return context.WithValue(ctx, onceKey{}, ids)
 }

@@ -171,7 +171,8 @@ func TestTurns(t *testing.T) {
 		t.Errorf("%d Puts for 800 updates, which have made %d bytes, %v", n, len(r.Value), err)
 	}
 
-	// An update that is waiting for the key's lock gives up when its context is canceled.
+	// While one update of a key is running, a second update waits. The second update must give up if its context is
+	// canceled.
 	_, err = turns.Update(background, s, []byte("k"), func(*wire.Record) (*wire.Record, error) {
 		ctx, cancel := context.WithCancel(background)
 		cancel()

@@ -168,8 +168,8 @@ type AsyncStore interface {
 // A Sequencer is a [Store] that can execute several writes to the same ID in about the time of one. The server uses it
 // for writes that a client has pipelined.
 //
-// Change executes a non-empty prefix of rs in order, as if each request started after the previous one returned. All
-// requests are writes; see [Op.Changes]. Change returns one result per executed request, and the caller resubmits the
+// The method Change executes the writes in rs in order, as if each started after the previous one returned. It may stop
+// early, but must execute at least one write. It returns one result per executed write, and the caller resubmits the
 // rest. The rules of [Store] for concurrency, contexts, errors and ownership apply to Change too.
 type Sequencer interface {
 	Store

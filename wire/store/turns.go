@@ -34,14 +34,14 @@ type update struct {
 // NewTurns returns a new Turns, which serializes updates of the same key. The result is safe for concurrent use.
 func NewTurns() *Turns { return &Turns{maphash.MakeSeed(), combiner.New[*update]()} }
 
-// Update is like the function [Update], but waits for the key's lock and may be batched with other updates of the same
-// key. All callers for one key must pass the same store.
+// Update is like the function [Update], but concurrent updates of the same key take turns, and may be combined into one
+// write. All callers for one key must pass the same store.
 //
-// change may run on another goroutine, but never after Update has returned. It must not call Update. If change panics,
-// the panic propagates in the caller that holds the lock, and the other updates in the batch return Disconnected.
+// The function change may run on another goroutine, but never after Update has returned. It must not call Update. If it
+// panics, the panic propagates in the goroutine that ran it, and the other combined updates return Disconnected.
 //
-// An update that a later update in the same batch overwrites returns a synthetic version. No stored record has that
-// version, so a condition on it always fails.
+// Of the combined updates, only the final value is stored. The earlier updates return a made-up version that no stored
+// record has, so a write that is conditional on such a version always fails.
 func (t *Turns) Update(ctx context.Context, s Records, key []byte, change Change) (version uint64, err error) {
 	u := &update{ctx: ctx, key: key, change: change}
 	runBatch := func(waiting func() []*update) int { return applyUpdates(s, waiting()) }
@@ -52,17 +52,17 @@ func (t *Turns) Update(ctx context.Context, s Records, key []byte, change Change
 	return u.version, u.err
 }
 
-// errUnchanged aborts the write at the end of a batch of updates. It is used when every update in the batch has failed,
-// so that there is nothing to store.
+// errUnchanged cancels the single write that would store a group of combined updates. It is used when all the updates
+// have failed, so that there is nothing to store.
 var errUnchanged = errors.New("record unchanged")
 
 // maxBatchValueBytes limits the memory used by one batch of updates. The batch ends once the values that its updates
 // have produced exceed this many bytes in total.
 const maxBatchValueBytes = 1 << 20
 
-// applyUpdates applies a batch of updates for one key, in a single read-modify-write on the store s. It records each
-// update's result in the update struct. It may stop before the end of the batch, and returns the number of updates that
-// it processed, which is at least 1.
+// applyUpdates applies several updates of one key with a single read-modify-write on the store s. It saves each
+// update's result in that update's struct. It may leave some updates at the end of the slice for a later call. It
+// returns the number of updates that it applied, which is at least 1.
 func applyUpdates(s Records, updates []*update) (n int) {
 	var contexts []context.Context
 	for i, u := range updates {
@@ -88,11 +88,12 @@ func applyUpdates(s Records, updates []*update) (n int) {
 			}
 			last, old = u, nil
 			if next != nil {
-				// Give the intermediate result a made-up version. Real versions never have the top bit set.
+				// This result is not stored yet, so give it a made-up version. Set the top bit, which is never set in a
+				// real version.
 				u.version = rand.Uint64() | 1<<63
 				old = &wire.Record{Value: next.Value, Flags: next.Flags, Timeout: next.Timeout, Version: u.version}
-				// Copy the value if more updates follow in this batch. They may still use the value after this update's
-				// caller has reused its buffer.
+				// The next update in the batch will read this value. Copy it, because the caller that supplied the
+				// value may reuse its buffer.
 				if n+1 < len(updates) {
 					old.Value = bytes.Clone(next.Value)
 				}
@@ -106,8 +107,8 @@ func applyUpdates(s Records, updates []*update) (n int) {
 	})
 	n = max(n, 1)
 	for _, u := range updates[:n] {
-		// If the whole batch failed, report the batch's error for every update. Do so even for an update whose change
-		// function returned its own error, because that function may have seen a value that was never stored.
+		// If the combined write failed, all of its updates fail with that error. This replaces any error from an
+		// update's own callback, because the callback may have seen a value that was never stored.
 		if err != nil && err != errUnchanged {
 			u.version, u.err = 0, err
 		}

@@ -33,8 +33,8 @@ type updateResult struct {
 	err     error
 }
 
-// newUpdater returns a test fixture whose store holds the given value under the key "k". A first update of that key is
-// already blocked in the store's Put method.
+// newUpdater returns a test fixture whose store holds the given value under the key "k". It also starts an update of
+// that key that blocks in the store, so that the test's own updates queue up behind it.
 func newUpdater(t *testing.T, value string) *updater {
 	u := &updater{t: t, m: store.NewMemory(0), turns: store.NewTurns(), gate: make(chan error)}
 	t.Cleanup(func() { u.m.Close() })
@@ -155,8 +155,8 @@ func TestTurnsBatching(t *testing.T) {
 	})
 }
 
-// TestTurnsUnknownOutcome checks that if the outcome of a batch's Put is unknown, every update in the batch returns
-// Disconnected.
+// TestTurnsUnknownOutcome checks several updates that are combined into one write. If it is unknown whether the write
+// took effect, each update must return Disconnected.
 func TestTurnsUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
@@ -172,8 +172,8 @@ func TestTurnsUnknownOutcome(t *testing.T) {
 	})
 }
 
-// TestTurnsConflict checks that if another writer changes the record during a batch, all updates in the batch are
-// applied again to the newer record.
+// TestTurnsConflict checks two updates of one record that are combined into a single write. If another writer changes
+// the record first, both updates must be applied again to the newer record.
 func TestTurnsConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
@@ -190,8 +190,9 @@ func TestTurnsConflict(t *testing.T) {
 	})
 }
 
-// TestTurnsDeadlines checks the deadlines of batched updates. An update must be dropped if its deadline passes while it
-// is queued. A running batch must use the latest deadline of its updates.
+// TestTurnsDeadlines checks the deadlines of concurrent updates of one key. An update must be dropped if its deadline
+// passes while it is queued. If several updates are combined into one write, that write must use the latest of their
+// deadlines.
 func TestTurnsDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
@@ -236,8 +237,8 @@ func TestTurnsCanceled(t *testing.T) {
 	})
 }
 
-// TestTurnsPanic checks that a panic in a change function fails the other updates in its batch and releases the key's
-// lock.
+// TestTurnsPanic checks several updates of one key that are combined into one write. If one update's callback panics,
+// the other updates must fail and the key's lock must be released.
 func TestTurnsPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
@@ -256,8 +257,9 @@ func TestTurnsPanic(t *testing.T) {
 	})
 }
 
-// TestTurnsValues checks that each update in a batch receives a copy of the previous update's value, so that the
-// previous update's caller can reuse its buffer. It also checks that large values limit the size of a batch.
+// TestTurnsValues checks concurrent updates of one key that are combined into a single write:
+//   - Each update sees a copy of the previous update's value, so callers can reuse their buffers.
+//   - Fewer updates are combined if the values are large.
 func TestTurnsValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "old")

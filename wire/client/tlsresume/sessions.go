@@ -27,8 +27,8 @@ type Sessions struct {
 	Keys *Keys
 }
 
-// idSize is the size of a session ID in bytes. A ticket of exactly this size is a session ID, because encrypted tickets
-// are longer.
+// idSize is the size of a TLS session ID in bytes. A client's ticket holds either a session ID or a whole encrypted
+// session. An encrypted session is always longer, so the size tells the two apart.
 const idSize = 32
 
 // Config returns a server configuration that keeps its sessions in s.Store. As with [Keys.Config], base must contain
@@ -80,8 +80,8 @@ type handshake struct {
 	remaining atomic.Int64
 }
 
-// callStore runs one store operation, passed as the function call. A handshake may wait for the store only for a
-// limited total time. callStore uses the remaining time as the operation's timeout, and then deducts the time used.
+// callStore passes a context with a timeout to the given store operation, and runs the operation. All store operations
+// of one TLS handshake share a time budget. The timeout is the remainder of that budget.
 func (h *handshake) callStore(call func(context.Context) error) error {
 	left := time.Duration(h.remaining.Load())
 	if left <= 0 {
