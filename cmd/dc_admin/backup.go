@@ -36,7 +36,7 @@ its contents.`,
 
 func backup(ctx context.Context, c *call) error {
 	if len(c.operands) != 1 || c.operands[0] == "" {
-		return config.Usagef("backup takes one file, or - for standard output")
+		return config.Usagef(`"backup" takes one file, or - for standard output`)
 	}
 	path := c.operands[0]
 	if c.verify {

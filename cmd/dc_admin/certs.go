@@ -42,27 +42,27 @@ the new files automatically.
 
 func certs(_ context.Context, c *call) error {
 	if len(c.operands) < 2 {
-		return config.Usagef("certs takes init DIR, new DIR ROLE NAME, or show DIR")
+		return config.Usagef(`"certs" takes "init DIR", "new DIR ROLE NAME" or "show DIR"`)
 	}
 	dir, rest := c.operands[1], c.operands[2:]
 	switch verb := c.operands[0]; verb {
 	case "init":
 		if len(rest) > 0 {
-			return config.Usagef("certs init takes one directory, but got the extra argument %q", rest[0])
+			return config.Usagef(`"certs init" takes one directory, but got the extra argument %q`, rest[0])
 		}
 		return c.initCerts(dir)
 	case "new":
 		if len(rest) < 2 {
-			return config.Usagef("certs new takes a directory, a role (node, client, admin or monitor) and a name")
+			return config.Usagef(`"certs new" takes a directory, a role (node, client, admin or monitor) and a name`)
 		}
 		return c.newCert(dir, tlsconf.Request{Role: tlsconf.Role(rest[0]), Name: rest[1], Hosts: rest[2:]})
 	case "show":
 		if len(rest) > 0 {
-			return config.Usagef("certs show takes one directory, but got the extra argument %q", rest[0])
+			return config.Usagef(`"certs show" takes one directory, but got the extra argument %q`, rest[0])
 		}
 		return c.showCert(dir, tlsconf.Info{})
 	default:
-		return config.Usagef("certs takes init, new or show, not %q", verb)
+		return config.Usagef(`"certs" takes "init", "new" or "show", not %q`, verb)
 	}
 }
 

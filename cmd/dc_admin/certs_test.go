@@ -40,12 +40,12 @@ func TestCertsUsageErrors(t *testing.T) {
 	mustRun(t, "certs", "init", dir)
 	mustRun(t, "certs", "new", dir, "client", "web1")
 	checkUsageErrors(t, map[string]string{
-		"certs":                       "certs takes init DIR, new DIR ROLE NAME, or show DIR",
-		"certs sign " + dir:           `certs takes init, new or show, not "sign"`,
-		"certs init " + dir + " more": `certs init takes one directory, but got the extra argument "more"`,
-		"certs new " + dir: "certs new takes a directory, a role (node, client, admin or monitor) and a " +
+		"certs":                       `"certs" takes "init DIR", "new DIR ROLE NAME" or "show DIR"`,
+		"certs sign " + dir:           `"certs" takes "init", "new" or "show", not "sign"`,
+		"certs init " + dir + " more": `"certs init" takes one directory, but got the extra argument "more"`,
+		"certs new " + dir: `"certs new" takes a directory, a role (node, client, admin or monitor) and a ` +
 			"name",
-		"certs show " + dir + " more": `certs show takes one directory, but got the extra argument "more"`,
+		"certs show " + dir + " more": `"certs show" takes one directory, but got the extra argument "more"`,
 		"certs show x -discard":       "-discard applies only to join and restore",
 	})
 	for args, want := range map[string]string{

@@ -85,5 +85,5 @@ func (c *compactingNode) Compact(ctx context.Context) (raftstore.Compacted, erro
 }
 
 func TestCompactUsageErrors(t *testing.T) {
-	checkUsageErrors(t, map[string]string{"compact n1": `compact takes no arguments, but was given "n1"`})
+	checkUsageErrors(t, map[string]string{"compact n1": `"compact" takes no arguments, but was given "n1"`})
 }

@@ -23,7 +23,7 @@ bash loads its file when you first complete dc_admin. For the other programs, cr
 file under their names.`,
 		run: func(_ context.Context, c *call) error {
 			if len(c.operands) != 1 {
-				return config.Usagef("completion takes the name of a shell, bash or zsh")
+				return config.Usagef(`"completion" takes the name of a shell, bash or zsh`)
 			}
 			return config.Completion(c.out, c.operands[0],
 				[]string{"dc_admin", "dc_client", "dc_server", "dc_snoop", "dc_test"})

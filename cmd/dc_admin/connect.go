@@ -27,11 +27,11 @@ func (o *options) checkConnect(cmd *command) error {
 			return config.Usagef("-connect: %w", err)
 		}
 		if len(o.connect) > 1 && at.Network() == "fd" {
-			return config.Usagef("-connect: %v is a single connection, and cannot be one of several addresses", at)
+			return config.Usagef("-connect: the inherited connection %v cannot be combined with other addresses", at)
 		}
 	}
-	// Refuse several addresses if the command targets one node. Otherwise a fallback to the second address could make
-	// the wrong node leave, or report the wrong process as healthy.
+	// Refuse a list of addresses if the command is about one particular node. Falling back to the second address could
+	// remove the wrong node from the cluster, or report the wrong process as healthy.
 	if len(o.connect) > 1 && (cmd.oneNode || o.alive || o.ready) {
 		return config.Usagef("this command applies to one particular node, but -connect has %d addresses: give only "+
 			"that node's address", len(o.connect))
@@ -49,7 +49,7 @@ type connector struct {
 	announce func(wire.Address)
 }
 
-// address returns the address that was dialed last, or the first one.
+// address returns the most recently dialed address. Before the first dial, it returns the first address of -connect.
 func (c *connector) address() wire.Address { return *cmp.Or(c.used.Load(), &c.addresses[0]) }
 
 // dial connects to a node. If there are several addresses, it probes them first and picks the best.
@@ -75,9 +75,11 @@ type probe struct {
 	err       error
 }
 
-// choose picks the address to connect to, by requesting the status of all nodes concurrently. It prefers the first node
-// that knows a leader, and otherwise takes the first node that responds. The address already in use counts as first in
-// the list. After c.preferFor, choose stops waiting for slow nodes if another node has responded.
+// choose picks the node to connect to. It requests the status of all nodes concurrently, and prefers the earliest node
+// in the list that knows a leader. If no node knows a leader, it takes the earliest node that responds.
+//
+// The node already in use is moved to the front of the list. Once any node has responded, choose waits for the others
+// only until c.preferFor has elapsed.
 func (c *connector) choose(ctx context.Context) (wire.Address, error) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -114,11 +116,12 @@ func (c *connector) choose(ctx context.Context) (wire.Address, error) {
 	return wire.Address{}, fmt.Errorf("none of the %d addresses responds:\n%w", len(order), errors.Join(errs...))
 }
 
-// bestProbe chooses a node to connect to, given one status request (probe) per address in order of preference. It
-// returns the index of the first node that knows a leader, or else of the first node that responded, or else -1.
+// bestProbe chooses the node to connect to. Each probe is a status request to one node, and the probes are in order of
+// preference. The result is the index of the first node that knows a leader. Failing that, it is the first node that
+// responded, or -1 if none did.
 //
-// Unless overdue is true, bestProbe also returns -1 when it reaches a probe that is still running, so that the caller
-// waits for the preferred node.
+// While a more preferred node has not responded yet, the result is -1 so that the caller keeps waiting. Setting overdue
+// ends that wait.
 func bestProbe(probes []probe, overdue bool) int {
 	for i, p := range probes {
 		switch {

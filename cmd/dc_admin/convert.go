@@ -33,7 +33,7 @@ func convertLog(ctx context.Context, c *call) error {
 		return err
 	}
 	if c.to == "" {
-		return config.Usagef("convert-log needs -to, the kind of log to convert to: bolt or wal")
+		return config.Usagef(`"convert-log" needs the kind of Raft log to convert to: give -to bolt or -to wal`)
 	}
 	to, err := raftstore.ParseLogKind(c.to)
 	if err != nil {

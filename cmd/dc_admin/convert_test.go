@@ -36,7 +36,7 @@ func TestConvertLog(t *testing.T) {
 		t.Errorf("while it runs: %s", got)
 	}
 	s.Close()
-	// Read the last log index and term only after Close, because a running node appends log entries by itself.
+	// A running node appends Raft log entries by itself, so its latest index and term are stable only after Close.
 	last, term := s.Status().LastIndex, s.Status().Term
 
 	for _, step := range []struct{ to, file, want string }{
@@ -104,9 +104,9 @@ func TestConvertLogCanceled(t *testing.T) {
 
 func TestConvertLogUsageErrors(t *testing.T) {
 	checkUsageErrors(t, map[string]string{
-		"convert-log":             "convert-log needs -to, the kind of log to convert to: bolt or wal",
-		"convert-log wal":         `convert-log takes no arguments, but was given "wal"`,
+		"convert-log":             `"convert-log" needs the kind of Raft log to convert to: give -to bolt or -to wal`,
+		"convert-log wal":         `"convert-log" takes no arguments, but was given "wal"`,
 		"convert-log -to boltdb":  `-to takes bolt or wal, not "boltdb"`,
-		"convert-log -to wal all": `convert-log takes no arguments, but was given "all"`,
+		"convert-log -to wal all": `"convert-log" takes no arguments, but was given "all"`,
 	})
 }

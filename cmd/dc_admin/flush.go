@@ -32,7 +32,7 @@ The command requires -yes. On a terminal it asks for confirmation instead.`,
 
 func flush(ctx context.Context, c *call) error {
 	if len(c.operands) != 1 || c.operands[0] != "sessions" && c.operands[0] != "records" {
-		return config.Usagef("flush takes one argument: sessions or records")
+		return config.Usagef(`"flush" takes one argument: sessions or records`)
 	}
 	what, records := c.operands[0], c.operands[0] == "records"
 	if !c.yes {

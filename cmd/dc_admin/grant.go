@@ -23,7 +23,7 @@ A grant is valid for one join. It expires after an hour, or when the member that
 
 func grant(ctx context.Context, c *call) error {
 	if len(c.operands) != 1 || c.operands[0] == "" {
-		return config.Usagef("grant takes the name of the node that may join")
+		return config.Usagef(`"grant" takes the name of the node that may join`)
 	}
 	if err := c.node.Grant(ctx, c.operands[0]); err != nil {
 		return err

@@ -9,6 +9,6 @@ func TestGrant(t *testing.T) {
 		"the next hour.\n" || node.lastCall != "grant n4" {
 		t.Errorf("got output %q and call %q", got, node.lastCall)
 	}
-	const want = "grant takes the name of the node that may join"
+	const want = `"grant" takes the name of the node that may join`
 	checkUsageErrors(t, map[string]string{"grant": want, "grant n4 n5": want})
 }

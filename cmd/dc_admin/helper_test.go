@@ -30,7 +30,8 @@ type fakeNode struct {
 
 	compacted raftstore.Compacted
 
-	admin.Sessions // Sessions handles the requests about stored sessions. It is nil in tests that make none.
+	// The embedded Sessions serves requests about cached sessions. It is nil in tests that send no such requests.
+	admin.Sessions
 }
 
 func (f *fakeNode) Status() raftstore.Status                            { return f.status }

@@ -30,13 +30,13 @@ func join(ctx context.Context, c *call) error {
 		for _, word := range config.Words(operand) {
 			peer, err := config.ParseHostPort(word, false)
 			if err != nil {
-				return config.Usagef("join takes the peers' HOST:PORT: %w", err)
+				return config.Usagef(`"join" takes the peers' HOST:PORT: %w`, err)
 			}
 			peers = append(peers, peer)
 		}
 	}
 	if len(peers) == 0 {
-		return config.Usagef("join takes the HOST:PORT of one or more peers of the cluster, such as 10.0.0.1:7001")
+		return config.Usagef(`"join" takes the HOST:PORT of one or more peers of the cluster, such as 10.0.0.1:7001`)
 	}
 	if err := c.node.Join(ctx, peers, c.discard); err != nil {
 		return err

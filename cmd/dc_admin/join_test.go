@@ -42,10 +42,10 @@ func TestJoinRefused(t *testing.T) {
 
 func TestJoinUsageErrors(t *testing.T) {
 	checkUsageErrors(t, map[string]string{
-		"join":       "join takes the HOST:PORT of one or more peers of the cluster, such as 10.0.0.1:7001",
-		"join a:1,b": `join takes the peers' HOST:PORT: "b": missing port in address`,
-		"join :1":    `join takes the peers' HOST:PORT: ":1" names no host`,
-		"join TLS:127.0.0.1:700": `join takes the peers' HOST:PORT: "TLS:127.0.0.1:700": ` +
+		"join":       `"join" takes the HOST:PORT of one or more peers of the cluster, such as 10.0.0.1:7001`,
+		"join a:1,b": `"join" takes the peers' HOST:PORT: "b": missing port in address`,
+		"join :1":    `"join" takes the peers' HOST:PORT: ":1" names no host`,
+		"join TLS:127.0.0.1:700": `"join" takes the peers' HOST:PORT: "TLS:127.0.0.1:700": ` +
 			"the only prefix allowed here is IP:, as in IP:10.0.0.1:7001",
 	})
 }

@@ -36,8 +36,8 @@ func (c *call) warnIfLeaderless(ctx context.Context) {
 	}
 }
 
-// waitForNewLeader polls the node until it reports a leader other than the previous leader, named by before. It returns
-// the new leader's name, or "" after newLeaderTimeout.
+// waitForNewLeader polls the node until it reports a leader other than the given previous leader. It returns the new
+// leader's name, or "" if none appears within newLeaderTimeout.
 func (c *call) waitForNewLeader(ctx context.Context, before string) string {
 	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()

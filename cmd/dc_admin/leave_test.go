@@ -50,5 +50,5 @@ func TestLeaveAsksForConfirmation(t *testing.T) {
 }
 
 func TestLeaveUsageErrors(t *testing.T) {
-	checkUsageErrors(t, map[string]string{"leave n1": `leave takes no arguments, but was given "n1"`})
+	checkUsageErrors(t, map[string]string{"leave n1": `"leave" takes no arguments, but was given "n1"`})
 }

@@ -17,7 +17,7 @@ func TestCheckOfLevels(t *testing.T) {
 	}
 	for name, try := range map[string]struct {
 		members [3]func(*raftstore.Process)
-		held    time.Duration // how long the upgrade has been blocked
+		held    time.Duration // how long the cluster has been waiting to move to a newer data format
 		want    string
 	}{
 		"in the middle": {[3]func(*raftstore.Process){level(0, 9), level(9, 10), level(9, 10)}, time.Minute, ""},

@@ -50,7 +50,7 @@ func records(ctx context.Context, c *call) error {
 		return c.listRecords(ctx, db, prefix)
 	}
 	if len(c.operands) != 2 || !slices.Contains(recordsCommand().subcommands, c.operands[0]) {
-		return config.Usagef("records takes no arguments, get KEY, or delete KEY")
+		return config.Usagef(`"records" takes either no arguments, "get KEY" or "delete KEY"`)
 	}
 	key, err := unquoteKey(c.operands[1])
 	if err != nil {

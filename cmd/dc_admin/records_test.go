@@ -49,7 +49,7 @@ func TestRecords(t *testing.T) {
 		{"records get \x00distcache\x00tickets", 1, []string{"reserved prefix"}, []string{"keys"}},
 		{"records delete user:1", 0, []string{"Deleted"}, nil},
 		{"records delete user:1", exitNotFound, []string{"there is no such record"}, nil},
-		{"records user:1", 2, []string{"get KEY, or delete KEY"}, nil},
+		{"records user:1", 2, []string{`"get KEY" or "delete KEY"`}, nil},
 		{"records -db 16", 2, []string{"from 0 to 15"}, nil},
 	} {
 		code, out, notes := runWithStatus(t, strings.Fields(test.args)...)

@@ -35,7 +35,7 @@ func TestRecover(t *testing.T) {
 	if got := mustRun(t, "recover", "-data", dir, "-yes"); !regexp.MustCompile(want).MatchString(got) {
 		t.Errorf("got %s", got)
 	}
-	// Run "recover" a second time, which is allowed until the node restarts.
+	// "recover" may be repeated as long as the node has not been restarted. Repeat it to check the JSON output.
 	var r raftstore.Recovery
 	if err := json.Unmarshal([]byte(mustRun(t, "recover", "-data", dir, "-yes", "-json")), &r); err != nil || !r.Done ||
 		r.Sessions != 1 {

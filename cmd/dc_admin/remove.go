@@ -25,7 +25,7 @@ run "remove -force" on the leader.`,
 
 func remove(ctx context.Context, c *call) error {
 	if len(c.operands) != 1 || c.operands[0] == "" {
-		return config.Usagef("remove takes the name of one node, as \"%s members\" shows it", program)
+		return config.Usagef(`"remove" takes the name of one node, as "%s members" shows it`, program)
 	}
 	c.warnIfLeaderless(ctx)
 	if err := c.node.RemoveNode(ctx, c.operands[0], c.force); err != nil {

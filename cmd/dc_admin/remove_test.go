@@ -32,6 +32,6 @@ func TestRemoveRunningNode(t *testing.T) {
 }
 
 func TestRemoveUsageErrors(t *testing.T) {
-	const want = `remove takes the name of one node, as "dc_admin members" shows it`
+	const want = `"remove" takes the name of one node, as "dc_admin members" shows it`
 	checkUsageErrors(t, map[string]string{"remove": want, "remove n1 n2": want})
 }

@@ -36,7 +36,7 @@ backup.`,
 
 func restore(ctx context.Context, c *call) error {
 	if len(c.operands) != 1 || c.operands[0] == "" {
-		return config.Usagef("restore takes one file, or - for standard input")
+		return config.Usagef(`"restore" takes one file, or - for standard input`)
 	}
 	path := c.operands[0]
 	f, err := openBackup(path)
@@ -71,7 +71,8 @@ func (c *call) uploadReader(f *os.File, size int64) io.Reader {
 		}
 		return fmt.Sprintf("%d%% of %s sent", int64(n)*100/size, bytesize.Format(size))
 	})
-	// Wrap f to track progress. The wrapper has no Close method, so the HTTP client cannot close f.
+	// Wrap the file to track progress. The wrapper also hides the file's Close method, which the HTTP client would
+	// otherwise call.
 	r := watchedReader{f, &c.activity}
 	if show == nil {
 		return r

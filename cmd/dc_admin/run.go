@@ -51,8 +51,8 @@ type command struct {
 	// oneNode is true if the command acts on one specific node. -connect must then be a single address.
 	oneNode bool
 	run     func(ctx context.Context, c *call) error
-	// interrupted is the hint to print if the command is interrupted or times out. If it is empty, a default hint is
-	// used.
+	// The field interrupted holds the hint to print if the command is interrupted or times out. If it is empty, a
+	// default hint is used.
 	interrupted string
 }
 
@@ -87,8 +87,8 @@ type call struct {
 	explain     func(error) error // explain adds a troubleshooting hint to an error from the admin client.
 	screen      *os.File          // standard output if it is a terminal, otherwise nil
 	activity    activity
-	// interrupted is the hint printed if the command is interrupted or times out. It tells the operator whether
-	// anything has changed.
+	// The field interrupted holds the hint to print if the command is interrupted or times out. The hint tells the
+	// operator whether anything has changed.
 	interrupted string
 }
 
@@ -176,8 +176,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return suggestWord(cmd, c.operands, c.execute(ctx, cmd, usual))
 }
 
-// execute runs cmd with its timeout, and adds hints to any error. If it connects to an address other than usual, which
-// the operator expects, it prints a notice.
+// execute runs cmd with its timeout, and adds hints to any error. The parameter usual is the address that the operator
+// expects dc_admin to connect to. If dc_admin connects to another address, execute prints a notice.
 func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) error {
 	c.timeout = cmp.Or(c.timeout, cmd.timeout)
 	conn := &connector{addresses: c.connect, preferFor: preferenceWait}
@@ -189,10 +189,11 @@ func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) er
 		ctx, cancel = context.WithTimeout(ctx, c.timeout)
 		defer cancel()
 	}
-	// Without a terminal, "check" prints only problems, because cron mails any output of a job.
+	// cron mails any output of a job to its owner. So when there is no terminal, "check" prints nothing unless it finds
+	// a problem.
 	quiet := cmd.name == "check" && !c.terminal
 	var announced sync.Once
-	// Mark the sync.Once as done on return, so that a dial that finishes later does not print the "using the node"
+	// A dial may finish after this function has returned. Use up the sync.Once on return, so that such a dial prints no
 	// notice.
 	defer announced.Do(func() {})
 	conn.announce = func(at wire.Address) {
@@ -371,8 +372,8 @@ func commandNames() (names []string) {
 	return names
 }
 
-// explain adds a troubleshooting hint or an exit status to err. at is the address that the failed command connected to.
-// interruptHint is the hint to add if the command was interrupted or timed out.
+// explain adds a troubleshooting hint or an exit status to err, the error of a command that connected to the given
+// address. If the command was interrupted or timed out, the hint is interruptHint.
 func explain(err error, at wire.Address, timeout time.Duration, interruptHint string) error {
 	var nodeErr *admin.Error
 	var status *config.StatusError
@@ -424,7 +425,7 @@ func explain(err error, at wire.Address, timeout time.Duration, interruptHint st
 // checkNoOperands returns a usage error if the command called name was given any arguments.
 func (c *call) checkNoOperands(name string) error {
 	if len(c.operands) > 0 {
-		return config.Usagef("%s takes no arguments, but was given %q", name, c.operands[0])
+		return config.Usagef("%q takes no arguments, but was given %q", name, c.operands[0])
 	}
 	return nil
 }

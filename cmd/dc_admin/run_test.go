@@ -45,13 +45,13 @@ func TestUsageErrors(t *testing.T) {
 		"stat":             `unknown command "stat": did you mean "status"?`,
 		"frobnicate":       `unknown command "frobnicate": give one of ` + all,
 		"status -conect x": "unknown flag -conect: did you mean -connect?",
-		"flush recods": "flush takes one argument: sessions or records\n" +
+		"flush recods": "\"flush\" takes one argument: sessions or records\n" +
 			`Did you mean "dc_admin flush records"?`,
 		"status -connect IP:9": `-connect: address "IP:9": it names no host to connect to, ` +
 			`so it can be used only for listening`,
 		"help stat":             `unknown command "stat": did you mean "status"?`,
-		"status now":            `status takes no arguments, but was given "now"`,
-		"members all":           `members takes no arguments, but was given "all"`,
+		"status now":            `"status" takes no arguments, but was given "now"`,
+		"members all":           `"members" takes no arguments, but was given "all"`,
 		"status -colour":        "unknown flag -colour",
 		"leave -force":          "-force applies only to remove and certs",
 		"leave -discard":        "-discard applies only to join and restore",
@@ -259,7 +259,7 @@ func TestCompactInterrupted(t *testing.T) {
 		select {
 		case c := <-held:
 			c.Close()
-		default: // There is no connection to close, because the command timed out before it connected.
+		default: // the command timed out before it connected, so there is no connection to close
 		}
 	}
 }

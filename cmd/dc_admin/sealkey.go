@@ -39,7 +39,7 @@ If all copies of the file are lost, the sealed data is lost too. Other data is n
 
 func sealKey(_ context.Context, c *call) error {
 	if len(c.operands) != 1 {
-		return config.Usagef("seal-key takes one file")
+		return config.Usagef(`"seal-key" takes one file`)
 	}
 	path, asked := c.operands[0], 0
 	for _, is := range []bool{c.add, c.show, c.drop != ""} {
@@ -48,7 +48,7 @@ func sealKey(_ context.Context, c *call) error {
 		}
 	}
 	if asked > 1 {
-		return config.Usagef("seal-key takes one of -add, -drop and -show")
+		return config.Usagef(`"seal-key" takes one of -add, -drop and -show`)
 	}
 	var err error
 	switch {
@@ -69,13 +69,15 @@ func sealKey(_ context.Context, c *call) error {
 	return c.showRings(path)
 }
 
-// A sealRing describes one key ring, a group of keys for encryption at rest, in the JSON output of "dc_admin seal-key".
+// A sealRing is one entry in the JSON output of "dc_admin seal-key". It describes a key ring, which is one generation
+// of the keys that encrypt stored data.
 type sealRing struct {
 	Ring        string    `json:"ring"`
 	Fingerprint string    `json:"fingerprint"`
 	Epoch       float64   `json:"epoch_seconds"`
 	Until       time.Time `json:"epoch_ends"`
-	Seals       bool      `json:"seals"` // Seals is true if new sessions are encrypted with this key ring.
+	// Seals is true if the node uses this generation of keys to encrypt newly stored sessions.
+	Seals bool `json:"seals"`
 }
 
 func (c *call) showRings(path string) error {

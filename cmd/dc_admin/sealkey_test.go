@@ -39,10 +39,10 @@ func TestSealKey(t *testing.T) {
 func TestSealKeyUsageErrors(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "seal.key")
 	checkUsageErrors(t, map[string]string{
-		"seal-key":                   "seal-key takes one file",
-		"seal-key a b":               "seal-key takes one file",
-		"seal-key a -add -show":      "seal-key takes one of -add, -drop and -show",
-		"seal-key a -show -drop 1":   "seal-key takes one of -add, -drop and -show",
+		"seal-key":                   `"seal-key" takes one file`,
+		"seal-key a b":               `"seal-key" takes one file`,
+		"seal-key a -add -show":      `"seal-key" takes one of -add, -drop and -show`,
+		"seal-key a -show -drop 1":   `"seal-key" takes one of -add, -drop and -show`,
 		"seal-key a -epoch tomorrow": `-epoch takes a duration above 0 such as 2s or 500ms, not "tomorrow"`,
 	})
 	mustRun(t, "seal-key", path)

@@ -108,7 +108,7 @@ func listCommand() *command {
 // sessionID parses the command's only argument as a session ID. command is the name to use in usage errors.
 func (c *call) sessionID(command string) ([]byte, error) {
 	if len(c.operands) != 1 {
-		return nil, config.Usagef("%s takes the ID of one session", command)
+		return nil, config.Usagef("%q takes the ID of one session", command)
 	}
 	id, err := c.parseID(c.operands[0])
 	if err == nil && wire.CheckID(id) != nil {

@@ -224,17 +224,17 @@ func TestBackupToALink(t *testing.T) {
 func TestSessionUsageErrors(t *testing.T) {
 	const notHex = "the session ID must be in hex, two digits per byte; use -raw for literal text"
 	checkUsageErrors(t, map[string]string{
-		"backup":                               "backup takes one file, or - for standard output",
-		"restore":                              "restore takes one file, or - for standard input",
-		"get":                                  "get takes the ID of one session",
-		"have a b":                             "have takes the ID of one session",
+		"backup":                               `"backup" takes one file, or - for standard output`,
+		"restore":                              `"restore" takes one file, or - for standard input`,
+		"get":                                  `"get" takes the ID of one session`,
+		"have a b":                             `"have" takes the ID of one session`,
 		"get alpha":                            notHex,
 		"list -prefix 6":                       notHex,
 		"list -limit 0":                        `-limit takes a whole number from 1 to 10000, not "0"`,
 		"remove n1 -raw":                       "-raw applies only to list, get, have and remove-session",
 		"restore f -yes":                       "-yes applies only to leave, flush and recover",
-		"flush n1 -yes":                        "flush takes one argument: sessions or records",
-		"flush -yes":                           "flush takes one argument: sessions or records",
+		"flush n1 -yes":                        `"flush" takes one argument: sessions or records`,
+		"flush -yes":                           `"flush" takes one argument: sessions or records`,
 		"have -raw " + strings.Repeat("x", 65): "a session ID must have 1 to 64 bytes, not 65",
 	})
 }

@@ -136,8 +136,8 @@ func logKindSuffix(s raftstore.Status) string {
 	return " (" + sanitize(s.LogKind) + ")"
 }
 
-// freeSpaceSuffix returns a note about unused space in the Raft log's file, to print after the log's size. free is the
-// unused space in bytes.
+// freeSpaceSuffix returns a note to print after the size of the Raft log. The note says how many bytes of the log's
+// file are unused.
 func freeSpaceSuffix(free int64) string {
 	if free == 0 {
 		return ""
@@ -161,7 +161,8 @@ func formatUsage(s raftstore.Status) string {
 	return text
 }
 
-// formatSealing describes the state of encryption at rest on the node. It returns "" if the node has no seal key.
+// formatSealing describes whether the node encrypts its stored data, and with which keys. It returns "" if the node has
+// no encryption key.
 func formatSealing(s raftstore.Status) string {
 	switch {
 	case s.SealedBy == "":
@@ -179,14 +180,14 @@ func formatSealing(s raftstore.Status) string {
 		s.SealedSince.Format(time.RFC3339))
 }
 
-// olderRings returns text that says whether stored data still needs the older encryption key rings, which no longer
-// encrypt new data. It returns "" if there are no older rings.
+// olderRings returns a phrase for the status output that says whether old encryption keys are still needed to decrypt
+// stored data. It returns "" if there are no old keys. (A ring is one generation of encryption keys.)
 func olderRings(s raftstore.Status) string {
 	rings := strings.Fields(s.SealedBy)
 	switch {
 	case len(rings) == 0 || s.SealsWith == "":
 		return ""
-	// The node does not yet encrypt with the newest set of keys (key ring), so no key ring is obsolete.
+	// The node has a newer generation of encryption keys that it does not use yet, so the older keys are still in use.
 	case !strings.HasPrefix(rings[len(rings)-1], s.SealsWith):
 		return ""
 	case s.OlderSessions+s.OlderRecords > 0:

@@ -96,8 +96,8 @@ func ticketKeys(ctx context.Context, c *call) error {
 }
 
 // keyLimitWarnings returns warnings about TLS server programs that can load only a few ticket keys. Such a server drops
-// a key before the tickets encrypted with that key expire. The parameter every is the key rotation interval, and life
-// is the ticket lifetime.
+// a key before the tickets encrypted with that key expire. The parameters are the key rotation interval and the ticket
+// lifetime.
 func keyLimitWarnings(every, life time.Duration) string {
 	by := map[int][]string{}
 	for i := range tickets.Formats {
@@ -113,8 +113,8 @@ func keyLimitWarnings(every, life time.Duration) string {
 			fmt.Fprintf(&b, "%s: these servers hold only one key, so each rotation invalidates all tickets.\n", names)
 			continue
 		}
-		// old is how many earlier ticket keys the TLS server can keep for decryption, besides the current and the
-		// next key.
+		// Two of the TLS server's ticket keys are the current key and the next key. The rest are old keys, and each old
+		// key keeps tickets valid for one more rotation interval.
 		old := time.Duration(keeps - 2)
 		fmt.Fprintf(&b, "%s: these servers hold %d keys, so tickets last only %s; use -every %s to reach %s.\n",
 			names, keeps, formatDuration(old*every), formatDuration(life/old), formatDuration(life))

@@ -80,7 +80,7 @@ func TestTickets(t *testing.T) {
 		Targets: []tickets.Target{{Set: "web", Format: &tickets.Formats[0], File: t.TempDir() + "/key"}},
 		Owner:   tickets.Owner{UID: -1, GID: -1, Mode: 0o600}, Logger: slog.New(slog.DiscardHandler)})
 	ctx, stop := context.WithCancel(t.Context())
-	// agent.Run returns once the agent has stored its status report, because the afterPut wrapper then cancels ctx.
+	// Run the agent only until it has stored its status report. The afterPut wrapper cancels ctx after that write.
 	agent.Run(ctx, afterPut{node, stop})
 	for _, args := range [][]string{{"tickets"}, {"tickets", "web"}, {"tickets", "-json"}} {
 		if got := mustRun(t, args...); !strings.Contains(got, "-tickets-run failed: exit status 1: refused") {

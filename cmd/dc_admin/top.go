@@ -20,8 +20,9 @@ import (
 
 const (
 	topInterval = time.Second
-	// topRefreshTimeout is how long "dc_admin top" waits for new data before it reports the node as unresponsive. The
-	// node may need up to a second to respond, because it waits that long for hung members.
+	// topRefreshTimeout is how long "dc_admin top" waits for a node's response before it reports the node as
+	// unresponsive. Even a healthy node can take a second, because it waits that long for the statistics of other
+	// members.
 	topRefreshTimeout = 3 * time.Second
 	// topWidth and topHeight are the display size to assume if the terminal's size is unknown.
 	topWidth, topHeight = 80, 24
@@ -98,8 +99,8 @@ const (
 	cursorHome, eraseToLineEnd, eraseToScreenEnd = "\x1b[H", "\x1b[K", "\x1b[J"
 )
 
-// refresh redraws the top display on the terminal f once per second until ctx is done, starting with the view g. If the
-// node stops responding, refresh keeps the last view, marks it as out of date, and retries.
+// refresh redraws the screen of "dc_admin top" on the terminal f once per second, until ctx is done. g is the first
+// view to draw. If the node stops responding, the latest view stays on the screen and is marked as out of date.
 func (c *call) refresh(ctx context.Context, f *os.File, g topView) (err error) {
 	defer func() {
 		_, last := io.WriteString(f, leaveAltScreen)
@@ -224,8 +225,8 @@ func nameWidth(o admin.Overview) int {
 	return min(width, maxNameWidth)
 }
 
-// slowestTable renders a table of the slowest requests, with the latency of each stage of a write. nodeWidth is the
-// width of the NODE column. When the table describes a proxy, nodeWidth is 0, and the table shows only each request and
+// slowestTable renders a table of the slowest requests. For writes, it also shows the time spent in each stage.
+// nodeWidth is the width of the NODE column. If nodeWidth is 0, as for a proxy, the table shows only each request and
 // its duration.
 func slowestTable(all []loadstats.Slow, width, nodeWidth int) []string {
 	if len(all) == 0 {

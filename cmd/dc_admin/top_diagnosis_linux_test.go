@@ -120,8 +120,8 @@ func (c *slowCluster) copyDelayed(to, from net.Conn) {
 	}
 }
 
-// startLoad starts the given number of clients, which keep adding sessions to node n until stop is called. from is the
-// clients' local IP address. pause is the delay between two requests of a client.
+// startLoad starts the given number of clients, which keep adding sessions to node n until stop is called. The clients
+// connect from the given local IP address, and pause for the given duration between requests.
 func startLoad(t *testing.T, n *procs.Server, from string, clients int, pause time.Duration) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -165,8 +165,8 @@ func TestTopNamesTheCause(t *testing.T) {
 		return mustRun(t, "-connect", "UNIX:"+filepath.Join(c.nodes[2].Dir, "admin.sock"), "top", "-once")
 	}
 	var flood func()
-	// Consecutive test cases must slow down different resources, because a slowdown stays visible in the statistics for
-	// several seconds.
+	// A slowdown stays visible in the statistics for several seconds. Consecutive test cases must therefore slow down
+	// different resources, or a case could pass on the effect of its predecessor.
 	for _, one := range []struct {
 		name, says string
 		leader     *procs.Server

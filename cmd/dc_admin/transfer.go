@@ -21,7 +21,7 @@ transfers leadership automatically.`,
 
 func transfer(ctx context.Context, c *call) error {
 	if len(c.operands) > 1 {
-		return config.Usagef("transfer takes the name of at most one node, as \"%s members\" shows it", program)
+		return config.Usagef(`"transfer" takes the name of at most one node, as "%s members" shows it`, program)
 	}
 	name := ""
 	if len(c.operands) == 1 {

@@ -50,13 +50,13 @@ func TestTransferJSON(t *testing.T) {
 	}
 }
 
-// An electingNode is a fake node that simulates an election after a leadership transfer. It briefly reports no leader,
-// and then reports the node named in its next field.
+// An electingNode is a fake node that simulates the election after a leadership transfer. It briefly reports no leader,
+// and then reports a new leader.
 type electingNode struct {
 	fakeNode
 	next string
 	mu   sync.Mutex
-	left int // left is how many more Status calls will report that there is no leader.
+	left int // The field left is how many more Status calls will report that there is no leader.
 	done bool
 }
 
@@ -83,5 +83,5 @@ func (e *electingNode) Status() raftstore.Status {
 
 func TestTransferUsageErrors(t *testing.T) {
 	checkUsageErrors(t, map[string]string{"transfer n1 " +
-		"n2": `transfer takes the name of at most one node, as "dc_admin members" shows it`})
+		"n2": `"transfer" takes the name of at most one node, as "dc_admin members" shows it`})
 }

@@ -37,9 +37,9 @@ func (a *activity) pause() (resume func()) {
 	}
 }
 
-// watch calls notify whenever the command has stalled, until ctx is done. The first call comes after firstNotice
-// without progress, and further calls come every noticeInterval. Each time, watch asks the callback reason for the
-// cause of the stall and passes that text to notify.
+// watch reports stalls of the running command until ctx is done. After the command has made no progress for the
+// duration firstNotice, watch gets the cause from the first callback and passes it to notify. It repeats this every
+// noticeInterval while the stall lasts.
 func (a *activity) watch(ctx context.Context, reason func(context.Context) string, notify func(reason string)) {
 	for delay := firstNotice; ; {
 		steps := a.steps.Load()
@@ -86,7 +86,8 @@ func (c *call) waitReason(ctx context.Context, conn *connector) string {
 		return "waiting for input"
 	case conn.used.Load() == nil:
 		return "working on local files"
-	// Do not ask the node why the command has stalled: an inherited file descriptor allows no second connection.
+	// Asking the node why the command has stalled needs a second connection, which is impossible if the address is an
+	// inherited file descriptor.
 	case at.Network() == "fd":
 		return fmt.Sprintf("waiting for %v", at)
 	}
@@ -127,7 +128,8 @@ func (w watchedWriter) Write(b []byte) (int, error) {
 	return w.w.Write(b)
 }
 
-// A progressWriter records each write as progress of the command, which postpones the "still running" notice.
+// A progressWriter counts each write as a sign that the running command is making progress. dc_admin prints its "still
+// running" notice only when there is no such sign.
 type progressWriter struct {
 	w        io.Writer
 	activity *activity

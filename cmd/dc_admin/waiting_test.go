@@ -77,8 +77,8 @@ func (f writerFunc) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// firstNoticeOf runs dc_admin with args until it prints a "still running" notice that contains want. It then cancels
-// the command, calls interrupt, and returns the resulting error message.
+// firstNoticeOf runs dc_admin with args until it prints a "still running" notice that contains the string want. It then
+// cancels the command, calls the given callback, and returns the command's error message.
 func firstNoticeOf(t *testing.T, want string, interrupt func(), args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)

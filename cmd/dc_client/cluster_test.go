@@ -148,7 +148,8 @@ type farm struct {
 	servers procs.Cluster
 	path    string // path of the proxy's Unix socket
 	admin   string
-	used    *procs.Server // used is the server that the proxy was sending requests to when allReady was last called.
+	// The field used is the server that the proxy was sending requests to at the latest call of farm.allReady.
+	used *procs.Server
 }
 
 func newFarm(t *testing.T, ctx context.Context, flags ...string) *farm {
@@ -164,7 +165,8 @@ func newFarm(t *testing.T, ctx context.Context, flags ...string) *farm {
 	return f
 }
 
-// allReady reports whether the proxy considers all servers ready. It also updates f.used.
+// allReady reports whether the proxy considers all servers ready. It also records in f.used which server the proxy is
+// sending requests to.
 func (f *farm) allReady() bool {
 	var status struct {
 		Servers []struct {

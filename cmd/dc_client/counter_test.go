@@ -11,10 +11,11 @@ import (
 
 // A counter tracks the results that concurrent clients receive as they increment one shared key.
 type counter struct {
-	t       *testing.T
-	mu      sync.Mutex
-	acked   map[int]string // maps each returned value to the client that received it
-	unknown int            // number of increments with an unknown outcome
+	t  *testing.T
+	mu sync.Mutex
+	// acked maps each counter value that an increment returned to the client that received the value.
+	acked   map[int]string
+	unknown int // number of increments with an unknown outcome
 }
 
 func newCounter(t *testing.T) *counter { return &counter{t: t, acked: map[int]string{}} }

@@ -44,8 +44,8 @@ func openToOthers(addr net.Addr) bool {
 	}
 	info, err := os.Stat(addr.String())
 	if err != nil {
-		// The socket has no file to check. Assume that a named socket is open to others. An unnamed socket is an
-		// inherited connection, so it is private.
+		// The socket has no file whose permissions could be checked. If it has a name, assume that other users can
+		// connect. If it has none, it is a connection inherited from the parent process, and so is private.
 		return len(addr.String()) > 1
 	}
 	owner, ok := info.Sys().(*syscall.Stat_t)

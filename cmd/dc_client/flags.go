@@ -33,8 +33,8 @@ type options struct {
 	front     *frontend.Options
 	servers   []wire.Address // in order of preference
 	keepOrder bool
-	// sockUser is an additional user ID that this proxy trusts as the owner of a server's Unix socket, or -1 if there
-	// is none.
+	// sockUser is a user ID, or -1 for none. Before it uses a server's Unix socket, the proxy checks who owns the
+	// socket. It trusts sockUser in addition to the users that it trusts by default.
 	sockUser   int
 	retry      time.Duration
 	idle       time.Duration

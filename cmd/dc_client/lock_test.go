@@ -13,8 +13,8 @@ import (
 // releaseScript is the unlock script from the Redis manual: it deletes a key only if the key holds the given token.
 const releaseScript = `if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`
 
-// A lock is a distributed lock under test, with its history. The lock is held while its key exists, and the key's value
-// is the holder's token.
+// A lock is a distributed lock that the test builds on a cache key, together with a history of who held it. The lock is
+// held while the key exists. The key's value is a unique token that identifies the holder.
 type lock struct {
 	t     *testing.T
 	name  string
@@ -24,12 +24,13 @@ type lock struct {
 
 	mu    sync.Mutex
 	holds []hold
-	late  int // number of release attempts made after the lock had expired
-	// lost holds the tokens whose requests had an unknown outcome. Such a token may still be stored in the lock's key.
+	late  int // number of times that a client tried to release the lock after it had expired
+	// lost is the set of lock tokens whose requests got no reply. A token is the unique value that a client stores in
+	// the lock's key to acquire the lock, so a lost token may still be holding the lock.
 	lost map[string]bool
 }
 
-// A hold is an interval during which the owner of token definitely held the lock.
+// A hold is a time interval during which one client certainly held the lock. The token identifies that client.
 type hold struct {
 	token    string
 	from, to time.Duration
@@ -42,8 +43,8 @@ func newLock(t *testing.T, name string, redis bool, life time.Duration) *lock {
 // expires reports whether the lock's TTL is short enough that some clients deliberately let it expire.
 func (l *lock) expires() bool { return l.ttl < time.Minute }
 
-// take tries to acquire the lock with token. For memcached, version is the CAS value of the lock's key. known is false
-// if the outcome of the request is unknown.
+// take tries to acquire the lock by storing token in the lock's key. With memcached, it also returns the key's CAS
+// value as version. The result known is false if no reply was received.
 func (l *lock) take(c *textClient, token string) (taken bool, version string, known bool) {
 	if l.redis {
 		answer, _, known := c.roundTrip(command("SET", l.name, token, "NX", "PX", fmt.Sprint(l.ttl.Milliseconds())))
@@ -104,8 +105,8 @@ func pause() { <-time.After(rand.N(60 * time.Millisecond)) }
 // client takes or releases the lock before it expires.
 func (l *lock) hold(c *textClient, token, version string, began time.Time) {
 	h := hold{token: token, from: time.Since(l.began)}
-	// mine reports whether this client certainly still holds the lock. It trusts only the first half of the TTL, to
-	// allow for clock differences between the servers.
+	// The function mine reports whether this client certainly still holds the lock. The servers' clocks may differ, so
+	// it trusts only the first half of the lock's TTL.
 	mine := func() bool { return time.Since(began) < l.ttl/2 }
 	if !mine() {
 		return
@@ -142,16 +143,16 @@ func (l *lock) hold(c *textClient, token, version string, began time.Time) {
 	}
 }
 
-// lose records that a lock request with the given token had an unknown outcome. The request may still store the token
-// in the lock's key, but the client that sent it does not act as the lock's holder.
+// lose records that a request to acquire or release the lock got no reply. The client's token may then remain in the
+// lock's key, although the client does not consider itself the holder.
 func (l *lock) lose(token string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lost[token] = true
 }
 
-// clear releases the lock if it is held under an abandoned token. A client abandons its token when a lock request has
-// an unknown outcome.
+// clear releases the lock if its holder has given up on it. That happens when a client's lock request takes effect but
+// the reply is lost.
 func (l *lock) clear(c *textClient) {
 	token, version, known := l.holder(c)
 	l.mu.Lock()
@@ -162,8 +163,9 @@ func (l *lock) clear(c *textClient) {
 	}
 }
 
-// progressCheck returns a function that reports whether the lock has been held at least three more times since
-// progressCheck was called. If the lock has a short TTL, a client must also have tried to release it after it expired.
+// progressCheck returns a function that reports whether the test has made progress since this call. Progress means that
+// clients have acquired the lock at least three more times. For a lock with a short TTL, it also requires one more
+// attempt to release the lock after it expired.
 func (l *lock) progressCheck() func() bool {
 	count := func() (holds, late int) {
 		l.mu.Lock()

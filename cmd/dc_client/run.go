@@ -24,11 +24,10 @@ const (
 	// settleTimeout is how long startup waits for a server connection. After this time, dc_client starts without a
 	// server.
 	settleTimeout = time.Second
-	// drainTimeout is a grace period. A shutdown waits for requests in flight for the value of the -timeout flag plus
-	// drainTimeout.
+	// drainTimeout is how much longer than the request timeout (-timeout) a shutdown waits for requests in flight.
 	drainTimeout = time.Second
-	// shutdownStepTimeout limits each of two shutdown steps: waiting for downstream proxies to leave, and waiting for
-	// admin HTTP requests.
+	// shutdownStepTimeout limits each of two shutdown steps. One waits for the proxies that are clients of this proxy
+	// to switch to another server. The other waits for admin HTTP requests to finish.
 	shutdownStepTimeout = time.Second
 )
 
@@ -81,7 +80,7 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	if err := s.ListenClients(ctx, "clients", "-listen", s.opts.listen); err != nil {
 		return err
 	}
-	listeners := s.Listeners() // So far, only the client sockets given by the -listen flag are open.
+	listeners := s.Listeners() // Only the -listen sockets are open at this point, so the list contains no others.
 	if err := s.clients.Listen(ctx, s.log); err != nil {
 		return err
 	}
@@ -136,12 +135,11 @@ func (o *options) loadCertificates(log *slog.Logger) error {
 	if err := o.tls.Load(o.daemon.User(), log); err != nil {
 		return err
 	}
-	// If any server uses TLS, check that the servers will accept this proxy's certificate. The certificate is always
-	// loaded in that case.
+	// If any server address uses TLS, a certificate has been loaded. Check that servers accept its role.
 	if slices.ContainsFunc(o.servers, wire.Address.Secure) {
 		if id := o.tls.Source().Identity(); id.Role == tlsconf.Monitor {
-			return config.Usagef("-certs: servers will refuse the certificate of %v, which may only read metrics: "+
-				"use a certificate with the role client", id)
+			return config.Usagef("-certs: servers will refuse the certificate of %v because its role is \"monitor\": "+
+				"use a certificate with the role \"client\"", id)
 		}
 	}
 	o.tls.ConfigureDialing(o.servers)
@@ -161,7 +159,7 @@ func (s *service) reload() {
 		return
 	}
 	now, err := s.opts.reparse()
-	// Reject the reloaded settings if they add a TLS server but no certificates were loaded at startup.
+	// Certificates can be enabled only at startup. If none were, reject a new server list that contains a TLS address.
 	if err == nil && s.opts.tls.RequireCerts("-server", now.servers) != nil {
 		err = errors.New("-certs takes effect only at startup: restart dc_client")
 	}

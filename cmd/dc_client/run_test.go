@@ -99,7 +99,8 @@ func TestProxy(t *testing.T) {
 	}
 }
 
-// getJSON fetches path from the admin HTTP server on socket, and decodes the JSON response into the parameter into.
+// getJSON fetches path from the admin HTTP server on the given socket, and decodes the JSON response into the last
+// argument.
 func getJSON(t *testing.T, socket, path string, into any) {
 	t.Helper()
 	code, text := testutil.Page(t, "unix", socket, path)

@@ -46,9 +46,8 @@ func (c *textClient) close() {
 	c.conn = nil
 }
 
-// roundTrip sends request, first waiting for the server to come up if necessary. It returns the first line of the
-// reply, and the value that follows that line, if any. known is false if the request's outcome is unknown, or if c.ctx
-// was done before a connection was made.
+// roundTrip waits until the server accepts a connection, and then sends request. It returns the first line of the
+// reply, and the value that follows that line, if any. The result known is false if no reply was received.
 func (c *textClient) roundTrip(request string) (answer, value string, known bool) {
 	for !c.connected() {
 		if c.ctx.Err() != nil {
@@ -64,8 +63,8 @@ func (c *textClient) roundTrip(request string) (answer, value string, known bool
 	return answer, value, known
 }
 
-// connected connects if necessary, and reports whether c has a working connection. A server that has just started
-// closes connections until its store is open, so connected tests a new connection with a harmless command.
+// connected reports whether c has a working connection, and dials first if necessary. A server that has just started
+// closes connections until its store is open, so each new connection is tested with a harmless command.
 func (c *textClient) connected() bool {
 	if c.conn != nil {
 		return true
@@ -116,7 +115,8 @@ func TestSharedState(t *testing.T) {
 	defer cancel()
 	dir := testutil.ShortDir(t)
 	var doors []endpoint
-	// flags registers a memcached and a Redis endpoint for owner, and returns the flags that listen on them.
+	// The function flags returns the flags that make the named process listen for memcached and Redis clients. It also
+	// adds both sockets to the list of endpoints under test.
 	flags := func(owner string) (flags []string) {
 		for _, d := range []endpoint{{owner, false, filepath.Join(dir, owner+".m")}, {owner, true,
 			filepath.Join(dir, owner+".r")}} {

@@ -147,7 +147,7 @@ func addTicketMetrics(reg prometheus.Registerer, agent *tickets.Agent) {
 	}))
 }
 
-// seconds converts t to Unix seconds for Prometheus. It returns 0 for the zero time.
+// seconds converts t to a Unix time in seconds, for use in a metric. It returns 0 for the zero time.
 func seconds(t time.Time) float64 {
 	if t.IsZero() {
 		return 0

@@ -25,14 +25,14 @@ import (
 type backend struct {
 	store store.Records
 	node  admin.Node
-	// done is closed when the store stops. It is nil for a store that never stops by itself.
+	// The channel done is closed when the store stops. It is nil for a store that never stops by itself.
 	done <-chan struct{}
-	err  func() error // err returns the reason why done was closed.
+	err  func() error // err returns the reason why the store has stopped.
 	// ready returns nil if the store can serve clients, and otherwise the reason why it cannot.
 	ready    func(context.Context) error
 	stepdown func(context.Context) error // stepdown transfers Raft leadership to another node.
 	close    func() error
-	// reload rereads the seal (encryption-at-rest) key. It is nil for the in-memory store.
+	// reload rereads the key that encrypts stored data. It is nil for the in-memory store.
 	reload   func() error
 	register func(prometheus.Registerer) // register registers the store's Prometheus metrics.
 	// setRecent passes the daemon's latest load statistics to the store, for its status report.

@@ -44,8 +44,8 @@ func (o *options) check(log *slog.Logger, stdout io.Writer) error {
 	return nil
 }
 
-// describeNewStore returns text about the empty store that starting the node would create. The text completes the
-// sentence "starting would …".
+// describeNewStore describes the empty store that the node would create at startup. The result is a phrase such as
+// "create a new, empty store in DIR", for the output of -check.
 func (o *options) describeNewStore(b *pendingStore) string {
 	text := "create a new, empty store in " + b.dir
 	if len(o.Cluster)+len(o.Join) > 0 {
@@ -73,8 +73,8 @@ func (o *options) checkSeal() error {
 }
 
 // checkDataDir checks that the data directory is empty, is missing, or already holds a node's data. It must run before
-// any file is created. Otherwise the files left by a failed start would block the next start, even with corrected
-// flags.
+// dc_server creates any file there. Otherwise a failed start could leave files behind, and the next start would refuse
+// the directory as not empty.
 func (o *options) checkDataDir() error {
 	var known []os.FileInfo
 	for _, path := range append(o.daemon.Files(), "/dev/stdout", "/dev/stderr") {

@@ -21,7 +21,7 @@ func TestCleanup(t *testing.T) {
 		c := connect(t, s)
 		testutil.OK(t, retryDisconnected(func() error { return c.Add(ctx, []byte(id), []byte("hello"), time.Hour) }))
 	}
-	for _, s := range servers { // make sure that every node has received the Raft log
+	for _, s := range servers { // write through every node, so that each is known to have caught up
 		add(s, s.Name)
 		waitSettled(t, ctx, s)
 	}
@@ -47,8 +47,7 @@ func TestCleanup(t *testing.T) {
 		return strings.Contains(servers[0].Log()+servers[1].Log(), "removed a voter that was unreachable")
 	})
 	add(leader, "id")
-	// Restart the removed node, which must exit. Both remaining voters are up, so it learns of its removal without
-	// waiting for a timeout.
+	// Restart the removed node. The two remaining voters tell it at once that it was removed, and it must then exit.
 	testutil.OK(t, servers[2].Start())
 	wantExit(t, ctx, servers[2], 3, "this node was removed from its cluster")
 }

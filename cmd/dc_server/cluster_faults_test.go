@@ -43,8 +43,8 @@ func startSingle(t *testing.T, ctx context.Context, name string) *procs.Server {
 	return s
 }
 
-// retryDisconnected repeats a request, by calling the function ask, until the result is not wire.Disconnected. A node
-// returns Disconnected when a leader election takes longer than the request timeout.
+// retryDisconnected calls the given function until its result is not wire.Disconnected. A node returns Disconnected
+// when a leader election takes longer than the request timeout.
 func retryDisconnected(ask func() error) error {
 	for {
 		if err := ask(); !errors.Is(err, wire.Disconnected) {
@@ -65,7 +65,8 @@ func addMany(t *testing.T, ctx context.Context, s *procs.Server, n int, data []b
 			err := retryDisconnected(func() error {
 				return c.Add(ctx, fmt.Append(nil, "id", i), data, time.Hour+time.Duration(i)*time.Second)
 			})
-			if errors.Is(err, wire.MatchingSession) { // an earlier ADD attempt succeeded despite its error
+			// The session already exists, so an earlier attempt stored it even though that attempt returned an error.
+			if errors.Is(err, wire.MatchingSession) {
 				return nil
 			}
 			return err
@@ -83,7 +84,7 @@ func waitLeader(t *testing.T, ctx context.Context, servers ...*procs.Server) *pr
 }
 
 // wantExit waits for the server s to exit by itself. It checks that s exits with the given status, that its final error
-// message contains the substring part, and that it printed no stack trace.
+// message contains the given text, and that it printed no stack trace.
 func wantExit(t *testing.T, ctx context.Context, s *procs.Server, status int, part string) {
 	t.Helper()
 	code, err := s.Wait(ctx)
@@ -120,8 +121,8 @@ func TestFrozenLeaderServesNoStaleReads(t *testing.T) {
 		testutil.OK(t, old.Signal(syscall.SIGSTOP))
 		for i := range n {
 			err := here.Remove(ctx, id(i))
-			// After a Disconnected error, it is unknown whether the session was removed. A retry may find it already
-			// gone.
+			// A Disconnected error leaves it unknown whether the session was removed, so retry. The retry returns NotOK
+			// if the first attempt did remove it.
 			for errors.Is(err, wire.Disconnected) {
 				err = here.Remove(ctx, id(i))
 			}
@@ -164,7 +165,8 @@ func TestMinorityRespondsAndRecovers(t *testing.T) {
 	if err != nil && !errors.Is(err, wire.MatchingSession) { // an earlier attempt may have succeeded despite its error
 		t.Fatal(err)
 	}
-	// Kill two of the three nodes. The leader is one of the two only in the first iteration.
+	// Kill two of the three nodes, twice. The first time, the surviving node is a follower. The second time, it is the
+	// leader.
 	for _, down := range []bool{true, false} {
 		leader := waitLeader(t, ctx, servers...)
 		left := leader
@@ -251,7 +253,7 @@ func TestKillDuringJoin(t *testing.T) {
 		case st.Sessions == 1 && st.Leader == s.Name:
 			alone++
 			s.Kill()
-		case st.Sessions == 3: // The node has joined and has the cluster's sessions. Either node may be the leader.
+		case st.Sessions == 3: // The join took effect: the node has the cluster's three sessions.
 			member++
 			a := s.Admin()
 			testutil.OK(t, a.Leave(ctx))

@@ -55,7 +55,7 @@ func TestMoreConnectionsThanFiles(t *testing.T) {
 	for _, c := range idle {
 		c.Close()
 	}
-	testutil.Until(t, func() error { // new connections are accepted again
+	testutil.Until(t, func() error { // wait until the node accepts new connections again
 		c := fronttest.Dial(t, at[0])
 		defer c.Close()
 		if _, err := io.WriteString(c, "get a\r\n"); err != nil {

@@ -35,8 +35,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// crashes and crashesWAL set how many times each crash test kills servers. crashes applies to the default Raft log, and
-// crashesWAL to -raft-log wal.
+// These variables set how many times each crash test kills servers. The first applies to the default kind of Raft log,
+// and the second to -raft-log wal.
 var (
 	crashes    = testutil.Times(4, 10)
 	crashesWAL = testutil.Times(2, 3)
@@ -72,9 +72,8 @@ func startCluster(t *testing.T, flags ...string) (context.Context, procs.Cluster
 	return ctx, newCluster(t, ctx, processConfig(t), 3, flags...)
 }
 
-// startStableCluster is like startCluster, for tests in which the leader must not change. Long timeouts keep a busy
-// machine from causing an election. A killed leader is still replaced immediately, because its port refuses
-// connections.
+// startStableCluster is like startCluster, but uses long timeouts so that a busy test machine cannot cause an election.
+// If a test kills the leader, it is still replaced at once: the followers notice that its port refuses connections.
 func startStableCluster(t *testing.T, flags ...string) (context.Context, procs.Cluster) {
 	t.Helper()
 	return startCluster(t, stableFlags(flags...)...)
@@ -125,7 +124,7 @@ func startLoad(t *testing.T, ctx context.Context, servers procs.Cluster) (*loadt
 	}
 }
 
-// waitAcknowledged waits until the servers have acknowledged n more ADD requests from the load generator ledger.
+// waitAcknowledged waits until the ledger of the background workload has recorded n more acknowledged ADD requests.
 func waitAcknowledged(t *testing.T, ledger *loadtest.Ledger, n uint64) {
 	t.Helper()
 	goal := ledger.Counts().Added + n

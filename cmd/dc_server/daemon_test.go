@@ -32,7 +32,7 @@ func TestDaemonOfAnotherUser(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can become another user: run this test as root")
 	}
-	dir := testutil.ShortDir(t) // Use ShortDir, because its directory must be reachable by the user "nobody".
+	dir := testutil.ShortDir(t) // The user "nobody" must be able to reach the directory, which rules out t.TempDir.
 	testutil.OK(t, os.Chmod(dir, 0o755))
 	pidFile, socket, data := filepath.Join(dir, "pid"), filepath.Join(dir, "sock"), filepath.Join(dir, "data")
 	args := []string{"-listen", "UNIX:" + socket, "-sockperms", "666", "-user", "nobody", "-pidfile", pidFile,

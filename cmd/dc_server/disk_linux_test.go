@@ -77,20 +77,21 @@ func TestDiskUnreadableBlock(t *testing.T) {
 	t.Parallel()
 	ctx, s, disk := startOnFaultyDisk(t, "-memory-limit", "64MiB")
 	others := connect(t, s)
-	for i := range 200 { // push the first sessions out of the in-memory cache
+	// Add other sessions, so that the earlier sessions leave the in-memory cache and must be read from disk.
+	for i := range 200 {
 		testutil.OK(t, others.Add(ctx, fmt.Append(nil, "other", i), make([]byte, 32000), time.Hour))
 	}
 	waitFlushed(t, ctx, s)
 	disk.Break(filepath.Join(s.Dir, "state.db"), 512<<10)
-	// At least one read must fail. Every read may fail, since the unreadable disk block may hold keys that all lookups
-	// need.
+	// At least one read must fail. It is fine if all fail, because the unreadable disk block may hold an index page
+	// that every lookup needs.
 	if there, unknown := countSessions(t, ctx, s); unknown == 0 {
 		t.Errorf("%d sessions are there, although the disk can't read a part of the file", there)
 	}
 	wantLog(t, s, `msg="store failed"`)
 	wantLog(t, s, "read state file "+s.Dir+"/state.db: the disk can't read the block of the file at byte ")
 	c := connect(t, s)
-	for i := range faultSessions { // Delete sessions until a deletion needs the unreadable disk block and fails.
+	for i := range faultSessions { // Delete sessions until one deletion touches the unreadable disk block and fails.
 		if c.Remove(ctx, fmt.Append(nil, "id", i)) != nil {
 			break
 		}
@@ -103,7 +104,7 @@ func TestDiskUnreadableBlock(t *testing.T) {
 
 func TestDiskLosesAWrite(t *testing.T) {
 	t.Parallel()
-	// With the bolt log, lose the writes to the first 8 KiB of the file, which hold bbolt's meta pages.
+	// With the bolt log, make the disk drop writes to the first 8 KiB of the file, which hold bbolt's meta pages.
 	t.Run("bolt", func(t *testing.T) { diskLosesAWrite(t, "bolt", "raft.db", 8<<10) })
 	t.Run("wal", func(t *testing.T) { diskLosesAWrite(t, "wal", "wal/*.wal", 32<<20) })
 }
@@ -130,7 +131,7 @@ func diskLosesAWrite(t *testing.T, kind, log string, part int64) {
 		}
 		err := connect(t, s).Have(ctx, []byte("more"))
 		more[i] = err == nil
-		s.Kill() // the applied entries may be only in the Raft log
+		s.Kill() // crash the node, possibly before it has copied its Raft log entries to the state file
 		disk.Restart()
 	}
 	if more[0] && !more[1] {

@@ -13,8 +13,8 @@ import (
 // mountNodeDisks mounts a 288 MiB disk for each named server. Call it before the servers are created. It returns nil
 // unless the test runs as root.
 //
-// The size follows from the disk space that a node keeps in reserve, which is a quarter of its disk. With -raft-log
-// wal, a node needs a reserve of 64 MiB to free space on a full disk.
+// A node keeps a quarter of its disk in reserve. The size makes that reserve larger than 64 MiB, which a node with
+// -raft-log wal needs in order to free space on a full disk.
 func mountNodeDisks(t *testing.T, cfg procs.Config, servers ...string) (disks []nodeDisk) {
 	if os.Geteuid() != 0 {
 		return nil

@@ -28,7 +28,7 @@ func TestWarnsOfEvictions(t *testing.T) {
 				t.Errorf("%d warnings, want %d and %q:\n%s", n, warnings, last, log)
 			}
 		}
-		time.Sleep(evictionPollInterval / 2) // keep counter updates from coinciding with the watcher's polls
+		time.Sleep(evictionPollInterval / 2) // offset the test's updates from the polls of the eviction counter
 		is(time.Minute, 0, 0, "")
 		is(time.Minute, 2, 1, "evicted=2")
 		is(58*time.Minute, 2, 1, "")

@@ -36,8 +36,8 @@ type probeLoad struct {
 	wg      sync.WaitGroup
 }
 
-// A reply records when one client sent a request and received the response. err is set if the response contained wrong
-// data.
+// A reply records the times at which one client sent a request and received the response. Its error is set if the
+// response contained wrong data.
 type reply struct {
 	client         int
 	sent, received time.Time
@@ -87,8 +87,8 @@ func (f *failoverCluster) read(ctx context.Context, c *client.Client) error {
 	return err
 }
 
-// runClient calls request repeatedly until ctx is done. It sends a reply on q.replies for each success and each
-// response with wrong data, and ignores other errors.
+// runClient calls the function request repeatedly until ctx is done. It reports each successful call on the channel
+// q.replies. It also reports calls that returned wrong data, but ignores other errors.
 func (q *probeLoad) runClient(ctx context.Context, caller int, request func() error) {
 	pause := time.NewTicker(failoverPause)
 	defer pause.Stop()
@@ -140,7 +140,7 @@ func (q *probeLoad) stop() {
 	q.wg.Wait()
 }
 
-// loadAverage returns the machine's one-minute load average, which shows how busy the machine was during a benchmark.
+// loadAverage returns the machine's one-minute load average, for the benchmark report.
 func loadAverage() string {
 	b, _ := os.ReadFile("/proc/loadavg")
 	average, _, _ := strings.Cut(string(b), " ")

@@ -72,7 +72,7 @@ func TestFailovers(t *testing.T) {
 type failoverCluster struct {
 	name    string
 	servers procs.Cluster
-	known   session // known is the session that the reading clients fetch.
+	known   session // The field known is the cached session that the reading clients fetch.
 	added   uint64
 	kills   []killResult
 }
@@ -99,7 +99,8 @@ type killResult struct {
 	logs     string
 }
 
-// slowest returns the time from killing the leader until each of the two surviving nodes had served an ADD and a GET.
+// slowest returns the duration of the failover: from killing the leader until both surviving nodes had served an ADD
+// and a GET.
 func (k *killResult) slowest() time.Duration { return max(slices.Max(k.add[:]), slices.Max(k.get[:])) }
 
 func (k *killResult) String() string {

@@ -45,9 +45,11 @@ func TestBadFiles(t *testing.T) {
 		}
 	}
 	for name, x := range map[string]struct {
-		damage  func(dir string) error
-		says    string
-		foreign bool // foreign is true if the node must exit with status 3 (unusable directory) instead of 1.
+		damage func(dir string) error
+		says   string
+		// foreign is true if the node must reject the data directory with exit status 3. Otherwise the node must exit
+		// with status 1.
+		foreign bool
 	}{
 		"state cut short":       {file("state.db", cut(5000)), "state.db: file is damaged", false},
 		"state of one byte":     {file("state.db", cut(1)), "state.db: file is damaged", false},

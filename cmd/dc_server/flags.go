@@ -280,8 +280,8 @@ func (o *options) storeConfig() raftstore.Config {
 	return cfg
 }
 
-// diskReserve converts -disk-reserve to the convention of raftstore.Config, where 0 selects the default and a negative
-// value disables the reserve.
+// diskReserve converts the value of -disk-reserve for raftstore.Config. In the flag, 0 disables the reserve of free
+// disk space and -1 selects the default. In raftstore.Config, the two values are swapped.
 func (o *options) diskReserve() int64 {
 	switch o.reserve {
 	case -1:

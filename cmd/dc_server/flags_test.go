@@ -94,8 +94,8 @@ func TestNameOfTheDataDirectory(t *testing.T) {
 	args := []string{"-listen", "IP:9001", "-data", dir, "-insecure-peer"}
 	for want, more := range map[string][]string{
 		"other": {"-cluster", "n1=h1:1,other=h2:2"},
-		// Here -node differs from the name stored in the data directory. parse accepts this, and raftstore.Open rejects
-		// it later.
+		// Here -node differs from the name stored in the data directory. Flag parsing accepts this; only raftstore.Open
+		// rejects it.
 		"n1": {"-cluster", "n1=h1:1,other=h2:2", "-node", "n1"},
 	} {
 		if got, err := parse(append(args, more...), io.Discard); err != nil || got.Name != want {
@@ -300,7 +300,7 @@ func TestUsage(t *testing.T) {
 	if _, err := parse([]string{"-?"}, &out); !errors.Is(err, config.ErrDone) {
 		t.Fatal(err)
 	}
-	defaults().flags() // the usage text must list every flag
+	defaults().flags() // the usage text must list these flags
 	for _, name := range []string{
 		"listen", "timeout", "mintimeout", "progress", "sessions", "data", "memory", "reads", "raft-log", "node",
 		"peer", "advertise", "memcached", "redis", "sessiond",

@@ -75,7 +75,7 @@ func TestLeadersDiskFull(t *testing.T) {
 	limit := unix.Rlimit{Cur: uint64(fi.Size()), Max: unix.RLIM_INFINITY}
 	testutil.OK(t, unix.Prlimit(leader.Pid(), unix.RLIMIT_FSIZE, &limit, nil))
 	c := connect(t, leader)
-	// Write until the leader's disk is full. The writes are sequential, so no further write follows the one that fails.
+	// Write until one write fails. Nothing is sent after that, so the leader must exit because of that one failure.
 	fillLog(t, ctx, c)
 	wantExit(t, ctx, leader, 1, "disk failed: write")
 	if strings.Contains(leader.Log(), "within") {

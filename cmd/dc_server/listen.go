@@ -96,11 +96,11 @@ func (o *options) awaitHost(ctx context.Context, lookup lookupFunc, log *slog.Lo
 	}
 }
 
-// adminListenError adds an explanation to err, a failure to listen on an admin address. If the address is a socket in
-// the data directory, two errors are reported as problems with that directory:
+// adminListenError explains err, a failure to listen on an admin address. If the address is a socket in the data
+// directory, two errors get a clearer message:
 //
-//   - "address in use", because another process is using the directory;
-//   - "permission denied", because the directory is not writable.
+//   - "address in use" means that another process is using the data directory.
+//   - "permission denied" means that the data directory is not writable.
 func (s *service) adminListenError(at wire.Address, err error) error {
 	if !s.opts.memory && at.Path() != "" && filepath.Dir(filepath.Clean(at.Path())) == filepath.Clean(s.opts.Dir) {
 		switch {

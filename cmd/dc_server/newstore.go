@@ -29,8 +29,8 @@ import (
 type pendingStore struct {
 	dir     string // dir is the absolute path of the data directory.
 	missing bool   // missing is true if dir does not exist.
-	// previous is the directory that this node's data was stored in before. The data may still be there. previous is
-	// empty if no such directory is known.
+	// The field previous is the directory in which this node used to store its data, or "" if none is known. The data
+	// may still be there.
 	previous string
 	// missingMount is the mount point of the disk that held the store, if that disk is not mounted now.
 	missingMount string
@@ -91,7 +91,8 @@ func (o *options) checkNewStoreAllowed() error {
 	createHint := fmt.Sprintf("To start with an empty store, create the directory: \"install -d -m 700 -o %s %s\".",
 		tlsconf.UserName(o.daemon.User()), b.dir)
 	switch {
-	case b.missingMount != "": // systemd restarts the service after this error, until the disk is mounted
+	// This error is not permanent, so systemd keeps restarting the service until the disk is mounted.
+	case b.missingMount != "":
 		return config.Hint(fmt.Errorf("the disk of the data directory %s is not mounted at %s", b.dir, b.missingMount),
 			"Mount the disk and the service will start. To start with an empty store instead, remove %s.",
 			locationPath())
@@ -103,7 +104,8 @@ func (o *options) checkNewStoreAllowed() error {
 			raftstore.ErrForeign, b.dir, b.previous), "If the path is misspelled, correct -data. To relocate the "+
 			"data, move the old directory to the new path. %s", createHint)
 	case b.missing && !filepath.IsAbs(o.Dir):
-		return config.Hint(config.Usagef("-data %s is a relative path, and would be %s for this service", o.Dir, b.dir),
+		return config.Hint(config.Usagef("-data %s is a relative path, which this service resolves to %s",
+			o.Dir, b.dir),
 			"Use an absolute path, or omit -data to use %s.", config.StateDir())
 	}
 	return nil

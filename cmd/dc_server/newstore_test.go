@@ -20,8 +20,8 @@ func runCheck(t *testing.T, args ...string) (out string, status int) {
 	return b.String(), status
 }
 
-// TestServiceDoesNotLoseItsStore checks that a systemd service that already had a store refuses to start with a new,
-// empty store. The operator must confirm the new store by creating its directory.
+// TestServiceDoesNotLoseItsStore checks that dc_server, run as a systemd service, refuses to start with an empty store
+// if it had data before. To start empty anyway, the operator must create the new data directory.
 func TestServiceDoesNotLoseItsStore(t *testing.T) {
 	home, disks := t.TempDir(), t.TempDir()
 	t.Setenv("STATE_DIRECTORY", home)
@@ -51,7 +51,7 @@ func TestServiceDoesNotLoseItsStore(t *testing.T) {
 	testutil.OK(t, os.Rename(first+".away", first))
 	refused("relative", mustAbs(t, "nowhere")+" does not exist", "-data", "nowhere")
 
-	testutil.OK(t, os.Mkdir(wrong, 0o700)) // creating the directory confirms the new store
+	testutil.OK(t, os.Mkdir(wrong, 0o700)) // dc_server accepts a new -data path if the directory already exists
 	began(wrong)
 	refused("the store before, gone too", "service's data is in "+wrong, "-data", filepath.Join(disks, "x"))
 
@@ -68,13 +68,13 @@ func mustAbs(t *testing.T, path string) string {
 	return path
 }
 
-// TestServiceLeavesItsStateDirectory checks that a mistyped -data does not silently move a systemd service away from
-// the store in its state directory.
+// TestServiceLeavesItsStateDirectory simulates a systemd service whose data is in $STATE_DIRECTORY. It checks that
+// dc_server rejects a mistyped -data, and does not start with an empty store.
 func TestServiceLeavesItsStateDirectory(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("STATE_DIRECTORY", home)
 	if out, status := runCheck(t, "-node", "n1", "-data", "data"); status != 2 ||
-		!strings.Contains(out, "-data data is a relative path, and would be "+mustAbs(t, "data")) {
+		!strings.Contains(out, "-data data is a relative path, which this service resolves to "+mustAbs(t, "data")) {
 		t.Errorf("a relative path: status %d, %s", status, out)
 	}
 	start(t, "-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", home).Stop()

@@ -36,7 +36,7 @@ func (o *options) avoidLoopback(ctx context.Context, addresses []string, lookup 
 	}
 	others := o.otherHosts()
 	if len(others) == 0 && !slices.Contains(addresses, debianOwnAddress) || anyLocal(ctx, others, lookup) {
-		return // The cluster is meant to run on this machine alone, so a loopback address is fine.
+		return // All nodes appear to run on this machine, so a loopback address is fine.
 	}
 	if !o.tls.Given() {
 		log.Warn("this node's own name resolves to a loopback address, which other machines can't reach: set -peer "+

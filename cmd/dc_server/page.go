@@ -7,9 +7,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// statusPageURL returns the URL at which a browser on another machine can reach this node's status page, or "" if no
-// admin listener is reachable. The browser switches to this URL when the node that it was watching goes down. For a
-// listener on all interfaces, the host is taken from advertise.
+// statusPageURL returns the URL at which a browser on another machine can reach this node's status page, or "" if there
+// is none. A browser that shows another node's page switches to this URL if that node goes down. If the admin listener
+// is bound to all interfaces, the URL uses the host of the node's advertised address.
 func statusPageURL(admins []wire.Address, advertise string) string {
 	advertised, _ := wire.ParseAddress("IP:" + advertise)
 	for _, a := range admins {

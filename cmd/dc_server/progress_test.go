@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A blockedWriter is an io.Writer whose Write blocks until release is closed, like a pipe to a pager that is waiting
-// for its user.
+// A blockedWriter is an io.Writer whose Write blocks until the channel named release is closed. It simulates a pipe to
+// a pager that is waiting for its user.
 type blockedWriter struct{ called, release chan struct{} }
 
 func (s blockedWriter) Write(b []byte) (int, error) {

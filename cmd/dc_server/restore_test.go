@@ -85,8 +85,8 @@ func adminClient(t *testing.T, s *procs.Server) *admin.Client {
 	return a
 }
 
-// interruptHalfway returns a reader of b that calls then after the first half of b. If then returns an error, the read
-// fails with that error.
+// interruptHalfway returns a reader of b that calls the given callback once half of b has been read. If the callback
+// returns an error, the read fails with that error.
 func interruptHalfway(b []byte, then func() error) io.Reader {
 	return io.MultiReader(bytes.NewReader(b[:len(b)/2]), readerFunc(then), bytes.NewReader(b[len(b)/2:]))
 }

@@ -37,8 +37,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if opts.daemon.CheckOnly() {
 		return opts.daemon.Check(program, stdout, stderr, func(log *slog.Logger) error {
 			err := opts.check(log, stdout)
-			// If a newer version wrote the data, use the exit status for a permanent failure, not the status for a
-			// configuration error.
+			// By default, -check reports an error as a configuration error. Data written by a newer version is not one,
+			// so use the same exit status as a real start would.
 			if errors.Is(err, raftstore.ErrLater) {
 				err = permanentExit(err)
 			}
@@ -92,7 +92,7 @@ type service struct {
 	opts     *options
 	process  *daemon.Process
 	log      *slog.Logger
-	back     *backend // back is the store. It is nil until the store has been opened.
+	back     *backend // The field back is the store. It is nil until the store has been opened.
 	clients  *frontend.Servers
 	admin    *admin.Server
 	sampler  *metrics.Sampler
@@ -182,7 +182,8 @@ func (s *service) serve(stdout io.Writer) {
 	s.Watch(s.sampler.Run)
 	s.Watch(s.admin.RecordHistory)
 	s.Watch(func(ctx context.Context) { watchEvictions(ctx, s.back.dropped, s.opts.Sessions, s.log) })
-	// If the node has a peer port, keep it running even when no more clients can connect. Other nodes may depend on it.
+	// A node with a peer port keeps running even if all its client listeners are gone, because other nodes may need it
+	// for a quorum.
 	s.clients.Serve(s.opts.Peer != "")
 	s.ServeAdmins("dc_admin", s.admin.Serve)
 	if s.opts.progress > 0 {
@@ -242,7 +243,7 @@ func (s *service) stop() error {
 	s.CloseAll()
 	if s.back != nil {
 		if err := s.back.close(); err != nil {
-			return fmt.Errorf("closing the store: %w", err)
+			return fmt.Errorf("cannot close the store: %w", err)
 		}
 	}
 	return nil

@@ -151,7 +151,7 @@ func TestAddressInUse(t *testing.T) {
 	wantHint(t, err, "is not a socket")
 }
 
-// wantHint checks that err has a hint for the operator, and that the hint contains the substring part.
+// wantHint checks that err has a hint for the operator, and that the hint contains the given text.
 func wantHint(t *testing.T, err error, part string) {
 	t.Helper()
 	var hint *config.HintError
@@ -254,7 +254,7 @@ func TestExitStatusWhenStoreStops(t *testing.T) {
 func TestStoreFailsToClose(t *testing.T) {
 	back := openMemory(defaults())
 	back.close = func() error { return errors.New("no space") }
-	wantFailure(t, withBackend(t, back).Stop(), 1, "closing the store: no space")
+	wantFailure(t, withBackend(t, back).Stop(), 1, "cannot close the store: no space")
 }
 
 // TestStoreHangs checks that the server exits after a disk failure even if closing the store hangs. Otherwise the

@@ -18,8 +18,8 @@ const (
 	// scaleClients is the number of concurrent clients that generate the benchmark's load.
 	scaleClients = 64
 	scaleTimeout = 24 * time.Hour // scaleTimeout is the TTL of the preloaded sessions.
-	// addTimeout is the TTL of the sessions that the benchmark adds while it measures. It is short so that the store
-	// barely grows.
+	// addTimeout is the TTL of the sessions that the benchmark adds during a measurement. It is short, so that those
+	// sessions expire quickly and the store barely grows.
 	addTimeout = time.Second
 )
 
@@ -80,7 +80,7 @@ func (f *benchCluster) fill(ctx context.Context, sessions int) (err error) {
 	return err
 }
 
-// runLoad sends the workload described by k to all nodes for as long as the callback other runs.
+// runLoad sends the workload k to all nodes until the given callback returns.
 func (f *benchCluster) runLoad(ctx context.Context, k loadSpec, other func()) (*loadResult, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -103,7 +103,8 @@ func (s *scaleBench) timeToFirstResponse(f *benchCluster, server *procs.Server) 
 }
 
 // thirdOfCapacity measures the maximum throughput of the cluster f, and returns a workload with a third of that rate.
-// This leaves capacity for an operation such as a backup. The parameter adds is the percentage of writes.
+// This leaves capacity for an operation such as a backup. The last parameter is the percentage of requests that are
+// writes.
 func (s *scaleBench) thirdOfCapacity(f *benchCluster, adds int) loadSpec {
 	s.Helper()
 	o := s.run(f, loadSpec{adds: adds}, scaleTime)
@@ -198,9 +199,9 @@ func (s *scaleBench) measureBackups() {
 	})
 }
 
-// measureUnderLoad runs an admin operation on a follower several times, while the cluster f serves the workload k. It
-// records the operation's duration and its effect on p99 latency. The callback do performs the operation, and the
-// string what labels the results.
+// measureUnderLoad measures how an admin operation affects clients. While the cluster f serves the workload k, it runs
+// the operation on a follower several times, and records its duration and the clients' p99 latency. The last two
+// parameters are a label for the results and the operation itself.
 func (s *scaleBench) measureUnderLoad(f *benchCluster, k loadSpec, what string, do func(*admin.Client) error) {
 	var seconds series
 	var get, add [2]series

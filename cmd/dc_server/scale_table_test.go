@@ -53,7 +53,7 @@ func formatNumber(x float64) string {
 // A table holds benchmark results that compare two cases side by side.
 type table struct {
 	title    string
-	one, two string // one and two are the column headings of the two benchmark cases that the table compares.
+	one, two string // These fields are the column headings of the two benchmark cases that the table compares.
 	rows     []row
 }
 
@@ -72,7 +72,8 @@ func (t *table) add(figure string, one, two series) *row {
 
 func (r *row) ratio() series { return r.two.divide(r.one) }
 
-// atLeast and atMost set the row's target to limit, and record whether the median of s meets it.
+// atLeast and atMost set a performance target for the row: the median of s must be at least, or at most, the limit.
+// They also record whether the target is met.
 func (r *row) atLeast(limit float64, s series) { r.judge(">=", limit, s.median() >= limit) }
 func (r *row) atMost(limit float64, s series)  { r.judge("<=", limit, s.median() <= limit) }
 

@@ -61,8 +61,7 @@ type scaleBench struct {
 	cfg       procs.Config
 	few, many *benchCluster
 	bySize    table // bySize compares the results with few and with many sessions.
-	// during is the table that compares performance before an operation, such as a backup, with performance while the
-	// operation runs.
+	// The table named during compares performance before and during an operation such as a backup.
 	during table
 }
 
@@ -159,8 +158,8 @@ func (s *scaleBench) fill(sessions []int) {
 	s.recordMemory("after the fill")
 }
 
-// measureThroughput sends the workload k alternately to the cluster with few sessions and the cluster with many. It
-// records throughput, latency and resource usage under the label given by the parameter what.
+// measureThroughput compares a cluster that holds few sessions with a cluster that holds many. It sends the workload k
+// to each in turn, and records throughput, latency and resource usage. The parameter named "what" labels the results.
 func (s *scaleBench) measureThroughput(what string, k loadSpec) {
 	var rate, p50, p99, cpu, faults [2]series
 	for round := range scaleRounds {
@@ -185,14 +184,14 @@ func (s *scaleBench) measureThroughput(what string, k loadSpec) {
 	s.recordMemory("after " + what)
 }
 
-// run runs load k against f for the duration d.
+// run sends the workload k to the cluster f for the duration d.
 func (s *scaleBench) run(f *benchCluster, k loadSpec, d time.Duration) *loadResult {
 	s.Helper()
 	return s.runDuring(f, k, func() { s.sleep(d) })
 }
 
-// runDuring warms up the cluster f, and then sends it the workload k for as long as the callback other runs. Wrong
-// responses fail the test.
+// runDuring warms up the cluster f, and then sends it the workload k until the given callback returns. Wrong responses
+// fail the test.
 func (s *scaleBench) runDuring(f *benchCluster, k loadSpec, other func()) *loadResult {
 	s.Helper()
 	s.check(f.warm("state.db"))
@@ -221,8 +220,8 @@ func (s *scaleBench) sleep(d time.Duration) {
 	}
 }
 
-// recordMemory records the resident memory of one node in the small cluster and one in the large cluster. In each
-// cluster it picks the node that uses the most anonymous memory.
+// recordMemory records the resident memory of one node from each of the two benchmark clusters. In each cluster it
+// picks the node that uses the most anonymous memory.
 func (s *scaleBench) recordMemory(when string) {
 	var anon, file [2]series
 	for i, f := range []*benchCluster{s.few, s.many} {

@@ -16,8 +16,8 @@ import (
 // separate database from the other clients.
 const scheduleTransferClients = 2
 
-// runTransferClient transfers amounts between accounts and checks the balances, until ctx is done. If a server dies
-// during a transfer, the client library retries the transfer, which must take effect exactly once.
+// runTransferClient simulates a bank client until ctx is done: it moves money between accounts and checks the balances.
+// If a server dies during a transfer, the client library retries the transfer, which must take effect exactly once.
 func (h *history) runTransferClient(ctx context.Context, number uint64) {
 	rng := rand.New(rand.NewPCG(h.seed, 1000+number))
 	var conns []*client.Client

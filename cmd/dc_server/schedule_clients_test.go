@@ -35,11 +35,12 @@ type history struct {
 	seed    uint64
 	servers procs.Cluster
 	began   time.Time
-	// calls is read-locked during each client request, so that write-locking it pauses all clients.
+	// The mutex named calls pauses the clients. Each client request holds a read lock, so taking the write lock stops
+	// them all.
 	calls sync.RWMutex
 
 	accounts   lincheck.Accounts
-	violations []string // violations describes the inconsistent account balances that clients observed.
+	violations []string // violations describes each inconsistency that clients found in the simulated bank accounts.
 
 	mu  sync.Mutex
 	ops [][]lincheck.Op // ops holds the recorded calls for each cache entry, indexed by the entry's ID.
@@ -82,8 +83,10 @@ func (h *history) pauseClients() (goOn func()) {
 	return h.calls.Unlock
 }
 
-// choose prepares a call on one of the active cache entries, selected by slot. It returns the entry's ID, a unique
-// value to write, and the highest version seen for the entry. After scheduleCalls calls, the slot gets a new entry.
+// choose picks the key for a client's next request. The clients use only a few keys at a time, and slot is an index
+// among those keys. After scheduleCalls requests, a key is replaced by a new key.
+//
+// choose returns the key's ID, a unique value to write, and the highest version seen for the key.
 func (h *history) choose(slot int) (id int, value, version uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -126,7 +129,8 @@ func (h *history) client(ctx context.Context, number uint64) {
 			o.Kind, o.Cond = lincheck.RecordKind(which), lincheck.RecordCondition(condition, version)
 			o.Keep = keep && o.Kind == wire.OpStore
 		}
-		if o.Swap = swap && o.Kind == wire.OpStore; o.Swap { // GETSET takes neither a condition nor a TTL
+		// A swap is sent as the Redis command GETSET, which has no condition and no TTL.
+		if o.Swap = swap && o.Kind == wire.OpStore; o.Swap {
 			o.Cond, o.Keep, o.Timeout = wire.Condition{}, false, lincheck.Forever
 		}
 		_ = h.do(context.Background(), conns[to], id, o)
@@ -134,8 +138,8 @@ func (h *history) client(ctx context.Context, number uint64) {
 	}
 }
 
-// do executes the operation o on the cache entry with the given ID, and records the call in the history. It omits calls
-// that had no effect and reveal nothing about the entry.
+// do executes the operation o on the cache entry with the given ID, and records it for the linearizability check. It
+// does not record a request that was never sent, or an ADD that was refused because the disk was full.
 func (h *history) do(ctx context.Context, d nodeClient, id int, o lincheck.Op) (err error) {
 	key, data := fmt.Append(nil, "session ", id), binary.BigEndian.AppendUint64(nil, o.Value)
 	o.Call = time.Since(h.began)
@@ -145,7 +149,8 @@ func (h *history) do(ctx context.Context, d nodeClient, id int, o lincheck.Op) (
 		err = o.Do(ctx, d, key, data)
 	}
 	o.Ret = time.Since(h.began)
-	// Do not record a request that was never sent, or an ADD that was refused (NotOK) because the disk is full.
+	// Leave out of the history the requests that cannot have had an effect. These are requests that were never sent,
+	// and ADDs that the server refused with NotOK because its disk was full.
 	if errors.Is(err, client.ErrNotSent) || o.Kind == wire.OpAdd && errors.Is(err, wire.NotOK) {
 		return err
 	}
@@ -205,9 +210,9 @@ func (h *history) readAll(ctx context.Context, t *testing.T) {
 	}
 }
 
-// check verifies the recorded client calls and reports each violation to the callback broken. A violation is a cache
-// entry whose history is not linearizable, a duplicate version number, or an inconsistent account balance. check
-// returns the total number of client calls, and how many of them have an unknown outcome.
+// check examines the recorded client requests and passes each violation to the given callback. There are three kinds of
+// violation: a non-linearizable history of one key, a duplicate version number, and an inconsistent account balance. It
+// returns the total number of requests, and how many of them have an unknown outcome.
 func (h *history) check(verdicts *lincheck.Tally, broken func(what string, ops []lincheck.Op)) (calls, unknown int) {
 	byID := map[int][]lincheck.Op{}
 	for id, ops := range h.ops {

@@ -46,7 +46,8 @@ func TestSchedulesFairness(t *testing.T) {
 				ctx, servers := startCluster(t)
 				ask := connectStores(t, servers, through == "directly")
 				theirs := ask
-				if through == "directly" { // give the background load its own connections
+				// Do not let the heavy background load share connections with the measured clients.
+				if through == "directly" {
 					theirs = connectStores(t, servers, true)
 				}
 				checkFairness(t, ctx, ask, func(ctx context.Context) int { return others(t, ctx, servers, theirs) })
@@ -55,7 +56,8 @@ func TestSchedulesFairness(t *testing.T) {
 	}
 }
 
-// connectStores returns clients for the cluster: one per node if directly is true, and otherwise a single proxy.
+// connectStores returns clients for the cluster. If the parameter directly is true, it returns one client per node.
+// Otherwise it returns a single proxy for all nodes.
 func connectStores(t *testing.T, servers procs.Cluster, directly bool) (all []store.Records) {
 	if directly {
 		for _, s := range servers {
@@ -98,7 +100,8 @@ func checkFairness(t *testing.T, ctx context.Context, ask []store.Records, other
 				if err == nil {
 					_, err = ask[i%len(ask)].Load(ctx, key, true)
 				}
-				if err != nil && err != wire.NotOK { // NotOK is expected if a restore has deleted the key
+				// NotOK means that the key is missing. A concurrent restore may have deleted it.
+				if err != nil && err != wire.NotOK {
 					t.Errorf("request %d of client %d, after %v: %v", n, i, time.Since(sent), err)
 				}
 				took[i] = append(took[i], time.Since(sent))
@@ -120,8 +123,8 @@ func checkFairness(t *testing.T, ctx context.Context, ask []store.Records, other
 	}
 }
 
-// repeatConcurrently calls do in a loop from the given number of goroutines until ctx is done. It returns the number of
-// successful calls.
+// repeatConcurrently starts one goroutine per client, and each calls the given function in a loop until ctx is done. It
+// returns the number of successful calls.
 func repeatConcurrently(ctx context.Context, clients int, do func(client, n int) error) int {
 	done := make([]int, clients)
 	var wg sync.WaitGroup

@@ -111,7 +111,7 @@ func (s *schedule) randomNodes() (list procs.Cluster) {
 	return list
 }
 
-// restart stops each node in list by calling end, and then starts the nodes again after random delays.
+// restart stops the listed nodes with the given function, and then starts them again after random delays.
 func (s *schedule) restart(list procs.Cluster, end func(*procs.Server)) {
 	for _, n := range list {
 		end(n)

@@ -13,8 +13,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// startRedis starts a dc_client proxy, whose binary is in the directory programs. It runs every Redis workload against
-// the proxy and against the nodes. Call finish when the cluster has recovered from the last fault.
+// startRedis starts a dc_client proxy, and runs every Redis workload against both the proxy and the nodes. The first
+// parameter is the directory that holds the dc_client binary. Call the returned function once the cluster has recovered
+// from all injected faults.
 func (s *schedule) startRedis(programs string, results *workload.Results) (finish func()) {
 	cfg := workload.Config{Seed: s.history.seed, Timeout: 5 * time.Second, Pause: 20 * time.Millisecond,
 		Gate: s.history.calls.RLocker(), Results: results,
@@ -46,13 +47,14 @@ func (s *schedule) startRedis(programs string, results *workload.Results) (finis
 	s.t.Cleanup(stop) // stops the workloads if the test fails early
 	return func() {
 		stop()
-		// Run the starvation workload last. It runs only one round, since ctx is already canceled.
+		// Run the workload that checks for starved clients after all the others have stopped. ctx is already canceled,
+		// so it runs just one round.
 		workload.Run(ctx, cfg, workload.Starvation)
 		testutil.OK(s.t, proxy.Died())
 	}
 }
 
-// awaitLevel waits until node n reports that the cluster uses the newest data format version (level) that this build
+// awaitLevel waits until node n reports that the cluster has switched to the newest data format that this build
 // supports.
 func (s *schedule) awaitLevel(n *procs.Server) {
 	testutil.Eventually(s.t, n.Name+" is at this build's level", func() bool {

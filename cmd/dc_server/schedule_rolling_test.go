@@ -184,9 +184,9 @@ type link struct {
 	free time.Time // free is when the link will have transmitted all the bytes queued so far.
 }
 
-// linkBurst is how far a simulated network link may fall behind schedule and still catch up by sending faster. Timers
-// fire late by about the time needed to send one chunk, so without this allowance the link would run at half its
-// nominal speed.
+// linkBurst is how much unused time a simulated network link may make up for by sending faster. The link sleeps after
+// each chunk of data, and each sleep overruns by about as long as the chunk takes to send. Without this allowance, the
+// link would run at half its nominal speed.
 const linkBurst = 10 * time.Millisecond
 
 // transmit blocks for as long as the link needs to transmit n more bytes.

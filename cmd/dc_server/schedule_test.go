@@ -26,8 +26,8 @@ const (
 
 const (
 	scheduleTime = 20 * time.Second
-	// scheduleEarly and scheduleLate are how much earlier or later than its TTL a session may appear to expire. The
-	// tolerance is needed because clock readings are delayed on a busy machine.
+	// scheduleEarly and scheduleLate are the tolerances for expiry: a session may appear to expire this much too early
+	// or too late. On a busy machine, the test cannot measure time more precisely.
 	scheduleEarly, scheduleLate = 200 * time.Millisecond, time.Second
 )
 

@@ -21,8 +21,8 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// certificates creates a CA, and a certificate for 127.0.0.1 for each name and role in the map. It returns the CA's
-// directory.
+// certificates creates a CA and returns its directory. For each entry of the map, it also issues a certificate with
+// that name and role, valid for 127.0.0.1.
 func certificates(t *testing.T, of map[string]tlsconf.Role) (dir string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "ca")

@@ -31,8 +31,8 @@ func TestForeignProtocols(t *testing.T) {
 		{"memcached's protocol", "get x\r\n", "text"},
 	} {
 		for own, at := range ports {
-			// Skip the ports that accept this request. Both the memcached port and the Redis port accept plain text
-			// commands.
+			// Skip the ports for which this request is valid. A plain text command is valid for both memcached and
+			// Redis.
 			if own == c.not || c.not == "text" && own != "distcache's protocol" {
 				continue
 			}

@@ -17,7 +17,7 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A fakeNode is a Node with preset responses. It sends a description of each requested change to calls.
+// A fakeNode is a Node with preset responses. It describes each requested change on the channel named calls.
 type fakeNode struct {
 	status  raftstore.Status
 	members []raftstore.Member
@@ -25,7 +25,8 @@ type fakeNode struct {
 	err     error
 	block   chan struct{} // If block is set, requests to change the node wait until it is closed or they are canceled.
 
-	Sessions // Sessions handles the requests about stored sessions. It is nil in tests that make none.
+	// The embedded Sessions serves requests about cached sessions. It is nil in tests that send no such requests.
+	Sessions
 }
 
 func (f *fakeNode) Status() raftstore.Status { return f.status }
@@ -113,8 +114,8 @@ func TestReading(t *testing.T) {
 	}
 }
 
-// changes lists the Client calls that change a node or its cluster. Each entry includes the description that fakeNode
-// should record for the call.
+// changes lists the Client methods that change a node or its cluster. Each entry also has the text that fakeNode should
+// record when it receives the request.
 var changes = []struct {
 	call func(context.Context, *Client) error
 	note string

@@ -62,7 +62,7 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 func (c *Client) Status(ctx context.Context) (raftstore.Status, error) {
 	var reply struct {
 		raftstore.Status
-		// Servers is present only if the response comes from a dc_client, which is how a proxy is detected.
+		// Only dc_client includes "servers" in its status, so this field tells a dc_client from a dc_server.
 		Servers json.RawMessage `json:"servers"`
 	}
 	err := c.call(ctx, http.MethodGet, statusPath, nil, &reply)
@@ -87,7 +87,7 @@ func (c *Client) Members(ctx context.Context) (members []raftstore.Member, err e
 func (c *Client) Overview(ctx context.Context) (Overview, error) {
 	var reply struct {
 		Overview
-		// Servers is present only if the response comes from a dc_client, which is how a proxy is detected.
+		// Only dc_client includes "servers" in its response, so this field tells a dc_client from a dc_server.
 		Servers json.RawMessage `json:"servers"`
 	}
 	err := c.call(ctx, http.MethodGet, "/v1/overview", nil, &reply)
@@ -136,8 +136,8 @@ func (c *Client) Tickets(ctx context.Context, name string) (sets []TicketSet, er
 	return sets, err
 }
 
-// CreateTickets creates a set of TLS session ticket keys. every is the key rotation interval, and life is the ticket
-// lifetime.
+// CreateTickets creates a named set of TLS session ticket keys. The two durations are the key rotation interval and the
+// ticket lifetime.
 func (c *Client) CreateTickets(ctx context.Context, name string, every, life time.Duration) error {
 	return c.call(ctx, http.MethodPost, "/v1/tickets/create", ticketsCreateRequest{name, int64(every.Seconds()),
 		int64(life.Seconds())}, nil)
@@ -234,7 +234,8 @@ func (c *Client) call(ctx context.Context, method, path string, request, respons
 	return readResponse(ctx, resp, response)
 }
 
-// readResponse reads and closes the body of resp. It decodes the body as JSON into the value into, unless into is nil.
+// readResponse reads and closes the body of resp. It decodes the body as JSON into the last argument, unless that is
+// nil.
 func readResponse(ctx context.Context, resp *http.Response, into any) error {
 	defer resp.Body.Close()
 	reply, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
@@ -254,9 +255,8 @@ func readResponse(ctx context.Context, resp *http.Response, into any) error {
 // captures the field's name.
 var unknownField = regexp.MustCompile(`unknown field "(\w+)"`)
 
-// explainUnsupported returns an error saying that the node's version does not support a feature. what names the
-// unsupported route or request field. If the node's version cannot be fetched, explainUnsupported returns why, the
-// original error.
+// explainUnsupported returns an error that says that the node's version does not support the named route or request
+// field. If it cannot fetch the node's version, it returns the error that it was given.
 func (c *Client) explainUnsupported(ctx context.Context, what string, why error) error {
 	s, err := c.Status(ctx)
 	switch {
@@ -270,8 +270,9 @@ func (c *Client) explainUnsupported(ctx context.Context, what string, why error)
 		"version."}
 }
 
-// transportError removes the URL from an HTTP client error, because the operator never typed that URL. It also wraps
-// the error in ErrNotAdmin, unless the dial failed or ctx is done.
+// transportError prepares an HTTP client error for display. It removes the URL, which the operator never typed. If the
+// connection was made and ctx is not done, the listener probably speaks another protocol, so the result also wraps
+// ErrNotAdmin.
 func transportError(ctx context.Context, err error) error {
 	var outer *url.Error
 	if errors.As(err, &outer) {

@@ -19,7 +19,7 @@ type Overview struct {
 	Version string `json:"version,omitempty"`
 	Leader  string `json:"leader,omitempty"` // empty if there is no leader
 	Term    uint64 `json:"term"`
-	// Summary says whether the cluster is serving (see ServiceState). Older nodes omit it.
+	// Summary is a sentence or two that says whether the cluster is serving clients. Older nodes omit it.
 	Summary string `json:"summary"`
 	// Problems lists the cluster's problems, starting with the most likely cause of failed or slow requests. It is
 	// empty if the cluster is healthy.
@@ -48,22 +48,23 @@ var kindsByUrgency = []string{kindDiverged, NoLeader, kindUnreachable, NotReady,
 const (
 	// maxFailureRatio is the fraction of requests that may fail before that is reported as a problem.
 	maxFailureRatio = 0.01
-	// highCPUWaitRatio is a threshold for CPU starvation. A node may be starved if it spends at least this fraction of
-	// its runnable time waiting for a CPU.
+	// highCPUWaitRatio is the threshold for suspecting that a node is short of CPU time. It is compared with the time
+	// that the node waits for a CPU, as a fraction of the time that it is either running or waiting.
 	highCPUWaitRatio = 0.5
-	// highCPUUsage is the CPU usage, in cores, from which dc_server counts as heavily loaded.
+	// highCPUUsage is the CPU usage, in cores, at or above which dc_server counts as heavily loaded.
 	highCPUUsage = 0.5
 	// dominantClientShare is the fraction of a node's requests that one client must send to be named as the cause of
 	// the node's CPU shortage.
 	dominantClientShare = 0.75
-	// slowResponse is the latency from which a node counts as slow. It applies to the p99 request latency and to the
-	// round trip to a quorum.
+	// slowResponse is the latency at or above which a node counts as slow. It is compared with the p99 request latency,
+	// and with the leader's round-trip time to a majority of the voters.
 	slowResponse = 10 * time.Millisecond
 	// slowSync is the fsync latency of the Raft log at which a disk counts as slow.
 	slowSync = 20 * time.Millisecond
-	// slowdownFactor is the ratio between two latencies at which the diagnosis treats the higher latency as a slowdown.
+	// slowdownFactor is how many times higher than another latency a latency must be to count as much slower.
 	slowdownFactor = 4
-	// slowRound is the leader's round-trip time to a quorum at which the network is suspected of being slow.
+	// slowRound is the threshold for suspecting a slow network. It is compared with the time that the leader needs for
+	// a round trip to a majority of the voters.
 	slowRound = 20 * time.Millisecond
 )
 
@@ -82,7 +83,7 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 		performance := performanceProblems(&judged[i], members)
 		o.Problems = append(o.Problems, performance...)
 		if slices.ContainsFunc(performance, func(p loadstats.Problem) bool { return p.Kind == kindSlowDisk }) {
-			// Clear the member's own slow-disk warning, because performanceProblems has already reported the disk.
+			// The slow disk is already in o.Problems. Clear DiskSlow so that the disk is not reported twice.
 			judged[i].DiskSlow = ""
 		}
 	}
@@ -104,8 +105,8 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 	return o
 }
 
-// slowestRequests returns the slowest request of each type across all members, followed by the latency breakdown of the
-// leader's writes.
+// slowestRequests returns the slowest request of each type across all members. A final entry shows how long the
+// leader's writes spent in each stage.
 func slowestRequests(members []raftstore.Member) []loadstats.Slow {
 	found := []loadstats.Slow{}
 	for i := range members {
@@ -161,10 +162,10 @@ func cpuStarved(r *raftstore.Recent) bool {
 }
 
 // waitsForVoters reports whether the network seems to slow down replication. That is the case if the leader waits long
-// for a quorum, and no member has a slow disk.
+// for a majority of the voters to respond, although no member has a slow disk.
 //
-// CPU starvation lengthens both that wait and every fsync. So if a member is short of CPU, the wait must also be much
-// longer than the slowest fsync.
+// A CPU shortage also lengthens the leader's wait, but it slows down fsyncs too. So if a member is short of CPU, the
+// network is blamed only if the wait is much longer than the slowest fsync.
 func waitsForVoters(leader *raftstore.Member, members []raftstore.Member) bool {
 	if leader.Role != raftstore.RoleLeader || seconds(leader.Recent.Round) < slowRound {
 		return false
@@ -183,8 +184,8 @@ func waitsForVoters(leader *raftstore.Member, members []raftstore.Member) bool {
 
 // syncsSlowly reports whether member m has a slow disk, judging by its fsync latency.
 //
-// CPU starvation makes an fsync look slow on any disk. So if m is short of CPU, its disk counts as slow only if another
-// voter that is also short of CPU has a much lower fsync latency.
+// A CPU shortage makes fsyncs look slow on any disk. So if m is short of CPU, it is compared with the other voters that
+// are about as short of CPU. Its disk counts as slow only if one of them has much faster fsyncs.
 func syncsSlowly(m *raftstore.Member, members []raftstore.Member) bool {
 	if m.Recent == nil || seconds(m.Recent.LogSync) < slowSync {
 		return false
@@ -196,8 +197,8 @@ func syncsSlowly(m *raftstore.Member, members []raftstore.Member) bool {
 	})
 }
 
-// slowDiskImpact returns text that says how one member's slow disk affects writes. A write must reach the leader's disk
-// and the disks of a quorum.
+// slowDiskImpact returns a phrase that says whether one member's slow disk delays writes. A write is committed once it
+// is on a majority of the voters' disks, including the leader's.
 func slowDiskImpact(slow *raftstore.Member, members []raftstore.Member) string {
 	voters, fast := 0, []string{}
 	for i := range members {

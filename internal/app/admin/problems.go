@@ -12,7 +12,7 @@ import (
 // These are the values of a problem's Kind field. They appear in JSON output and must not change.
 const (
 	NoLeader = "no-leader"
-	// NotReady means that the queried node fails its own readiness check.
+	// NotReady means that the node that was asked for its status is not ready to serve clients.
 	NotReady        = "not-ready"
 	kindDiverged    = "diverged" // the members' data differs
 	kindClock       = "clock"
@@ -24,7 +24,8 @@ const (
 	kindInsecure    = "insecure"
 	kindSeal        = "seal"
 	kindDisk        = "disk"
-	kindLevel       = "level" // an upgrade is unfinished, or a member is too old for the cluster's format
+	// A rolling upgrade is unfinished, or a member is too old to read the cluster's data format.
+	kindLevel = "level"
 )
 
 // MaxLag is how many Raft log entries a member may be behind before that is reported as a problem. docs/alerts.yml uses
@@ -94,7 +95,8 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 	if m.Divergence != "" {
 		add(kindDiverged, "the members' data has diverged: %s", m.Divergence)
 	}
-	// Report a lagging member that gives no reason for being unready. Older versions do not report their own lag.
+	// A lagging member normally reports itself as not ready, and says why in m.Reason. Older versions do not, so detect
+	// their lag here.
 	if m.Lag > MaxLag && m.Reason == "" {
 		add(kindLag, "%d log entries behind", m.Lag)
 	}

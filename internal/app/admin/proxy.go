@@ -18,7 +18,7 @@ var ErrProxy error = fmt.Errorf("%w: this address belongs to a dc_client", errNo
 
 // A Proxy is the status of a dc_client, as reported by its admin listener.
 type Proxy struct {
-	// Summary says whether the proxy is serving (see ServiceState). Older proxies omit it.
+	// Summary is a sentence or two that says whether the proxy is serving clients. Older proxies omit it.
 	Summary  string              `json:"summary,omitempty"`
 	Problems []loadstats.Problem `json:"problems"`
 	// Recent holds the proxy's load statistics. It is nil for version 0.1.0, which does not report them.

@@ -109,11 +109,11 @@ func (s *Server) members(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) join(ctx context.Context, req joinRequest) error {
 	if len(req.Peers) == 0 {
-		return badRequest("join needs the address of at least one peer")
+		return badRequest(`"join" needs the address of at least one peer`)
 	}
 	err := s.node.Join(ctx, req.Peers, req.Discard)
-	// It is the cluster being joined that has no leader. Return a plain error, so that no hint about this node's own
-	// cluster is added.
+	// Here ErrNoLeader refers to the cluster being joined. Convert it to an *Error, because the caller would otherwise
+	// add a hint about this node's own cluster.
 	if errors.Is(err, raftstore.ErrNoLeader) {
 		return &Error{Code: http.StatusConflict, Message: err.Error()}
 	}
@@ -124,7 +124,7 @@ func (s *Server) leave(ctx context.Context, _ leaveRequest) error { return s.nod
 
 func (s *Server) remove(ctx context.Context, req removeRequest) error {
 	if req.Name == "" {
-		return badRequest("remove needs the name of a node")
+		return badRequest(`"remove" needs the name of a node`)
 	}
 	if !req.Force {
 		if err := s.checkNodeIsDown(ctx, req.Name); err != nil {
@@ -134,15 +134,16 @@ func (s *Server) remove(ctx context.Context, req removeRequest) error {
 	return s.node.RemoveNode(ctx, req.Name)
 }
 
-// checkNodeIsDown returns an error if the named member still responds. A running node should leave by itself, because a
-// removed node keeps running until it notices the removal.
+// checkNodeIsDown returns an error if the named member still responds. Such a member should be taken out with "dc_admin
+// leave". If it were removed by another node, it would keep running until it noticed the removal.
 func (s *Server) checkNodeIsDown(ctx context.Context, name string) error {
 	// Ignore the error: if the members cannot be listed, the removal fails too and reports the cause.
 	members, _ := s.node.Members(ctx)
 	for _, m := range members {
 		if m.Name == name && m.Error == "" && m.Role != raftstore.RoleUnreachable {
 			hint := fmt.Sprintf("Run \"dc_admin leave\" on %s itself.", name)
-			// Suggest -force only if the node is not the leader, because a leader cannot remove itself.
+			// Removal is done by the leader, and the leader cannot remove itself. So do not suggest -force if the
+			// member to remove is the leader.
 			if m.Role != raftstore.RoleLeader {
 				hint += " On the leader, -force removes it anyway."
 			}
@@ -160,8 +161,8 @@ func (s *Server) transfer(ctx context.Context, req transferRequest) error {
 
 func (s *Server) grant(_ context.Context, req grantRequest) error { return s.node.Grant(req.Name) }
 
-// changeHandler returns an HTTP handler for call, which changes the cluster's membership or leadership. Only one such
-// change runs at a time; concurrent requests are rejected.
+// changeHandler returns an HTTP handler for an operation that changes the cluster's membership or leadership. Only one
+// such change runs at a time; concurrent requests are rejected.
 func changeHandler[T any](s *Server, call func(context.Context, T) error) http.HandlerFunc {
 	return operationHandler(s, s.changeCtx, changeTimeout, func(ctx context.Context, req T) (any, error) {
 		if !s.changeMu.TryLock() {
@@ -203,9 +204,9 @@ func (s *Server) compact(ctx context.Context, _ compactRequest) (any, error) {
 	return s.node.Compact(ctx)
 }
 
-// operationHandler returns an HTTP handler that decodes a JSON request, logs it, runs call, and sends the result. call
-// gets a context that derives from parent and expires after timeout. A client disconnect does not cancel that context,
-// so the operation is not left half done.
+// operationHandler returns an HTTP handler that decodes and logs a JSON request, passes it to the function call, and
+// sends the result. The operation's context derives from the parent context and has the given timeout. It is not
+// canceled when the client disconnects, so the operation is not left half done.
 func operationHandler[T any](s *Server, parent context.Context, timeout time.Duration,
 	call func(context.Context, T) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {

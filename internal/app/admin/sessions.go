@@ -67,8 +67,8 @@ type (
 	}
 )
 
-// String formats the request for the audit log. It truncates the session ID, because a client uses the full ID to
-// resume the session.
+// String formats the request for the audit log. It truncates the ID of the TLS session, which is sensitive because
+// clients present it to resume that session.
 func (r sessionRequest) String() string {
 	return fmt.Sprintf("{ID:%s Data:%t}", truncateID(r.ID), r.Data)
 }

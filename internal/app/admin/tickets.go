@@ -17,7 +17,7 @@ type TicketSet struct {
 	Every int64       `json:"every_seconds"` // key rotation interval
 	Life  int64       `json:"life_seconds"`  // ticket lifetime
 	Keys  []TicketKey `json:"keys"`
-	// Status reports from the dc_client processes that deliver the ticket keys to TLS servers.
+	// Agents holds a status report from each dc_client that delivers these ticket keys to TLS servers.
 	Agents []tickets.Report `json:"agents"`
 }
 

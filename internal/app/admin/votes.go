@@ -7,9 +7,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// Votes returns text that says whether members can elect a leader: which voters respond, and how many a quorum needs. A
-// voter that has lost its data directory does not count as responding. If too many voters have lost their data, the
-// text also explains how to recover.
+// Votes explains to an operator whether the cluster can elect a leader. The text says which voters respond, and how
+// many are needed for a quorum. A voter that has lost its data directory does not count as responding. If too many
+// voters have lost their data, the text also explains how to recover.
 func Votes(members []raftstore.Member) string {
 	var up, down, lost []string
 	for _, m := range members {
@@ -47,8 +47,8 @@ func Votes(members []raftstore.Member) string {
 	return text
 }
 
-// recoveryAdvice returns instructions for recovering from the permanent loss of a quorum. The caller appends them to
-// the description of the loss, l. It returns "" if no reachable node has data to recover from.
+// recoveryAdvice returns instructions for recovering a cluster that has permanently lost its quorum. The text is meant
+// to follow the description of the loss. It is "" if no reachable node has data to recover from.
 func recoveryAdvice(l *raftstore.MajorityLoss) (text string) {
 	switch {
 	case l.Best.Name == "":

@@ -72,10 +72,10 @@ func ParseHostPort(text string, optionalHost bool) (string, error) {
 	return hostPort, nil
 }
 
-// Addresses adds a repeatable flag that appends addresses to *p. aliases are other names for the flag.
+// Addresses adds a repeatable flag that appends addresses to *p. The aliases are other names for the flag.
 //
-// One value may list several addresses, separated by commas or white space. On the command line or in quotes, a socket
-// path may itself contain those characters. There they act as separators only if another address follows.
+// One value may list several addresses, separated by commas or white space. A socket path may contain those characters
+// if it is quoted or given on the command line. In such a path, they act as separators only if another address follows.
 func (s *Set) Addresses(p *[]wire.Address, name, usage string, aliases ...string) {
 	var from source // from records whether the addresses in *p came from the command line, the environment or the file.
 	add := func(text string) (err error) {
@@ -111,8 +111,9 @@ func splitAddresses(text string) (words []string) {
 	}
 }
 
-// splitUnprefixed splits text, which is one address followed by any number of plain HOST:PORT addresses. A Unix socket
-// path may contain commas and spaces, so it ends only at a comma that is followed by HOST:PORT.
+// splitUnprefixed splits a list of addresses in which only the first may have a prefix such as UNIX:. The others have
+// the form HOST:PORT. A Unix socket path may contain commas and spaces, so the path ends only at a comma that is
+// followed by HOST:PORT.
 func splitUnprefixed(text string) []string {
 	if prefix, _, _ := strings.Cut(text, ":"); !strings.EqualFold(prefix, "UNIX") {
 		if words := Words(text); len(words) > 0 {
@@ -128,9 +129,9 @@ func splitUnprefixed(text string) []string {
 	return []string{text}
 }
 
-// Alternatives adds a flag that takes one or more addresses, separated by commas or white space. Repeating the flag
-// replaces the earlier value, unlike with [Set.Addresses]. The default value deflt is only shown in the help: *p stays
-// empty if the flag is not given.
+// Alternatives adds a flag that takes a list of addresses, separated by commas or white space. If the flag is repeated,
+// the later list replaces the earlier list. The parameter deflt is only shown in the help: *p stays empty if the flag
+// is not given.
 func (s *Set) Alternatives(p *[]wire.Address, deflt, name, usage string) {
 	s.Func(name, "ADDR", addressSyntax, deflt, usage, func(text string) (err error) {
 		*p, err = appendAddresses(nil, text)

@@ -15,7 +15,8 @@ const completeFlag = "-complete"
 type Completer struct {
 	// Operands returns the candidates for the next operand, given the operands already typed.
 	Operands func(before []string) []string
-	// Refuses reports whether flag is invalid for a subcommand. operands holds the words that name the subcommand.
+	// Refuses reports whether the subcommand named by operands rejects the given flag. Such a flag is not offered as a
+	// completion.
 	Refuses func(operands []string, flag string) bool
 }
 
@@ -63,8 +64,8 @@ func (s *Set) complete(w io.Writer, words []string) {
 	}
 }
 
-// scanWords parses the command-line words that precede the word being completed. It returns the operands, and the flag
-// that is still waiting for its value, if any.
+// scanWords parses the command-line words that precede the word being completed. It returns the operands among them. If
+// the final word is a flag that needs a value, it also returns that flag.
 func (s *Set) scanWords(words []string) (operands []string, open *value) {
 	for _, word := range words {
 		name, isFlag := strings.CutPrefix(word, "-")

@@ -69,7 +69,7 @@ func (v *value) read(raw string) (values []string, err error) {
 	if v.isList {
 		return textfile.Fields(raw)
 	}
-	// Convert the value to ASCII, unless it may be a file name or other free text.
+	// Replace typographic characters with their ASCII equivalents. Leave file names and other free text unchanged.
 	if !v.freeText && !strings.Contains(raw, "/") {
 		raw = textfile.ToASCII(raw)
 	}
@@ -87,13 +87,12 @@ func (v *value) read(raw string) (values []string, err error) {
 	return []string{val}, nil
 }
 
-// resolveAmbiguousPath decides whether quotes and a trailing comment in a path setting are part of the file name. The
-// parameter raw is the literal text, meant is the text without quotes and comment, and err is the error from parsing
-// raw.
+// resolveAmbiguousPath decides whether the quotes and the trailing comment in a path setting are part of the file name.
+// Normally they are not. But version 0.1.0 took them literally, so it may have stored data under such a name.
 //
-// Version 0.1.0 used the literal text, so a directory with that name may hold all the data. If such a path exists and
-// err is nil, resolveAmbiguousPath returns an error that asks the user to choose, unless the setting names a file that
-// the program creates itself.
+// The parameter raw is the literal text. The parameters meant and err are the results of stripping its quotes and
+// comment. If a file named raw exists and both readings are valid, the function returns an error that asks the user to
+// choose. Files that the program creates itself are exempt.
 func (v *value) resolveAmbiguousPath(raw, meant string, err error) (string, error) {
 	_, missing := os.Lstat(raw)
 	switch {
@@ -101,7 +100,8 @@ func (v *value) resolveAmbiguousPath(raw, meant string, err error) (string, erro
 		return meant, err
 	case err != nil:
 		return raw, nil
-	// A PATH flag names a file that the program creates itself, so an old file with the literal name can be ignored.
+	// Flags of type PATH name files that the program creates itself. An existing file whose name includes the quotes or
+	// the comment is only a leftover, so ignore it.
 	case v.arg == "PATH":
 		return meant, nil
 	}

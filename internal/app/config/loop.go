@@ -22,8 +22,8 @@ func CheckNoLoop(listen []ListenAddr, servers []wire.Address) error {
 	return nil
 }
 
-// reaches reports whether a client that dials the address server would reach a listener bound to the address listen. It
-// only compares the two addresses.
+// reaches reports whether dialing the first address would connect to a listener bound to the second address. It only
+// compares the addresses, and does not dial.
 func reaches(server, listen wire.Address) bool {
 	switch {
 	case server.Network() != listen.Network():

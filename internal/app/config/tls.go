@@ -22,7 +22,8 @@ type TLS struct {
 	source *tlsconf.Source
 	log    *slog.Logger // log receives warnings about the certificates. Load sets it.
 
-	// hostErr is set if the certificate does not cover a listener's host name. It describes the first such listener.
+	// hostErr is non-nil if the certificate is not valid for the host name of some listener. It describes the first
+	// such listener.
 	hostErr error
 }
 
@@ -53,8 +54,8 @@ func (s *Set) TLS(listens bool) *TLS {
 // Given reports whether any certificate file or directory is configured.
 func (t *TLS) Given() bool { return t.dir != "" || t.files != tlsconf.Files{} }
 
-// RequireCerts returns a usage error if addresses contains a TLS address but no certificates are configured. flag is
-// the flag to name in the error.
+// RequireCerts returns a usage error if one of the addresses uses TLS but no certificates are configured. The error
+// names the given flag.
 func (t *TLS) RequireCerts(flag string, addresses []wire.Address) error {
 	for _, a := range addresses {
 		if a.Secure() && !t.Given() {
@@ -65,8 +66,8 @@ func (t *TLS) RequireCerts(flag string, addresses []wire.Address) error {
 	return nil
 }
 
-// Load reads the certificate files, if any are configured. user is the UID that the process will switch to, or 0 if it
-// keeps its current user.
+// Load reads the certificate files, if any are configured. The parameter user is the UID that the process will switch
+// to, or 0 if it keeps its current user.
 func (t *TLS) Load(user int, log *slog.Logger) error {
 	if !t.Given() {
 		return nil

@@ -22,7 +22,8 @@ func (s *Set) Usage(w io.Writer) {
 	s.Flags(w)
 	example := s.Variable(s.groups[0].flags[0].name)
 	flag := "Flags"
-	// A tool with subcommands reads only its global flags from the environment, so the help says "Global flags".
+	// A tool with subcommands (which sets Completer.Refuses) reads only its global flags from the environment. Say so
+	// in the help.
 	if s.Completer.Refuses != nil {
 		flag = "Global flags"
 	}
@@ -116,8 +117,8 @@ func printRow(w io.Writer, left int, synopsis, description string) {
 	wrapText(w, usageWidth, line, indent, description)
 }
 
-// wrapText prints text word-wrapped to width columns. The first line starts with line, and later lines start with
-// indent.
+// wrapText prints text word-wrapped to the given width. The parameter line is the prefix of the first output line, and
+// indent is the prefix of the other lines.
 func wrapText(w io.Writer, width int, line, indent, text string) {
 	fresh := true
 	for _, word := range strings.Fields(text) {

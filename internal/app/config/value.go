@@ -25,21 +25,21 @@ type value struct {
 	set           func(string) error
 	isBool        bool // the flag needs no argument
 	isList        bool // the flag is repeatable, and each value may be a list
-	repeatable    bool // the flag is repeatable, with one value each time
+	repeatable    bool // the flag may be given several times, with one value each time
 	freeText      bool // the value may contain any characters
 	isAction      bool // the flag triggers an action and is valid only on the command line
 	hostDependent bool // the default depends on the machine
 	// from says where the flag was set: on the command line, in the environment or in the configuration file.
 	from source
-	line int // the last line of the configuration file that named the flag
+	line int // line is the number of the configuration file line that most recently set the flag.
 }
 
 // ErrInvalidValue is returned by a flag's set function to reject a value without further detail. The user then sees a
 // message that says which values the flag accepts.
 var ErrInvalidValue = errors.New("invalid value")
 
-// describeError turns the error from parsing text into a message that names the flag and the values it accepts. It
-// returns nil if err is nil.
+// describeError turns err, an error from parsing a flag's value, into a message that names the flag and the values it
+// accepts. It returns nil if err is nil.
 func (v *value) describeError(text string, err error) error {
 	switch err {
 	case nil:
@@ -60,14 +60,14 @@ func (s *Set) add(name, usage, deflt string, v *value) {
 	g.flags = append(g.flags, v)
 }
 
-// Func adds a flag whose value is parsed by calling set. arg is the value's placeholder in the help, such as ADDR. The
-// parameter takes describes the valid values. That description is added to every error that set returns.
+// Func adds a flag whose value is parsed by the function set. The parameter arg is the value's placeholder in the help,
+// such as ADDR. The string named takes describes the valid values, for use in error messages.
 func (s *Set) Func(name, arg, takes, deflt, usage string, set func(text string) error) {
 	s.add(name, usage, deflt, &value{arg: arg, takes: takes, set: set})
 }
 
-// setter returns a flag set function that parses its text with parse and stores the result in *p. It returns
-// ErrInvalidValue if parse reports false.
+// setter returns a function that parses a flag's text and stores the result in *p. That function returns
+// ErrInvalidValue if the text cannot be parsed.
 func setter[T any](p *T, parse func(text string) (T, bool)) func(string) error {
 	return func(text string) error {
 		v, ok := parse(text)
@@ -124,8 +124,8 @@ func (s *Set) MarkRepeatable(names ...string) {
 // MarkHostDependent records that the named flag's default depends on the machine, so [Set.Template] omits the default.
 func (s *Set) MarkHostDependent(name string) { s.flags[name].hostDependent = true }
 
-// String adds a flag that takes any non-empty string. takes describes the value in error messages, for example "the
-// path of a directory".
+// String adds a flag that accepts any non-empty string. The string named takes describes the value in error messages,
+// for example "the path of a directory".
 func (s *Set) String(p *string, name, arg, takes, usage string) {
 	s.Func(name, arg, takes, *p, usage, setter(p, func(text string) (string, bool) { return text, text != "" }))
 	s.flags[name].freeText = true

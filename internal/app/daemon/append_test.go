@@ -89,7 +89,8 @@ func TestStartupErrorIsLogged(t *testing.T) {
 	}
 }
 
-// A stuckOutput is a log output whose reopen blocks until release is closed, simulating a hung disk.
+// A stuckOutput is a log output that simulates a hung disk. Its reopen method blocks until the channel named release is
+// closed.
 type stuckOutput struct {
 	stream
 	entered, release chan struct{}
@@ -111,7 +112,7 @@ func TestExitsWhileLogReopenHangs(t *testing.T) {
 	done()
 }
 
-// A fullDisk is a writer that fails with ENOSPC while full is true.
+// A fullDisk is a writer that fails with ENOSPC while its field full is true.
 type fullDisk struct {
 	strings.Builder
 	full bool

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// logWriteTimeout is how long a logging goroutine waits for its line to be written.
+	// logWriteTimeout is the longest time that a call to the logger waits for its line to be written.
 	logWriteTimeout = 100 * time.Millisecond
 	// maxBacklog is the maximum number of bytes of log lines to queue while the output is blocked.
 	maxBacklog = 1 << 20

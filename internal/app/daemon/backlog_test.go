@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A blockingWriter is a writer whose Write blocks until the open channel is closed.
+// A blockingWriter is a writer whose Write blocks until the channel in the field open is closed.
 type blockingWriter struct {
 	open chan struct{}
 	mu   sync.Mutex

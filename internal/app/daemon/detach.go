@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// parentPipeVariable is the environment variable that gives the background process the file descriptor of the pipe to
-// its parent. The pipe is passed under its existing number, so that other inherited descriptors keep their numbers.
+// parentPipeVariable is the environment variable that tells the background process which file descriptor is the pipe to
+// its parent. The number cannot be fixed in advance, because it might clash with a socket that the program inherited.
 const parentPipeVariable = "DISTCACHE_STARTED_BY_FD"
 
 // An exitStatus is an error that makes Main return that exit status without printing anything, because the failure has
@@ -60,7 +60,8 @@ func startDetached(ctx context.Context) error {
 	if ws, ok := state.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
 		return fmt.Errorf("-daemon: the background process was killed by a signal: %v", ws.Signal())
 	}
-	// The child exited with status 0 before it was ready, so a signal stopped it. Report that as a failure.
+	// The child can exit with status 0 before it is ready only if a signal asked it to stop. The daemon is not running,
+	// so report a failure.
 	if state.Success() {
 		return exitStatus(1)
 	}
@@ -77,11 +78,11 @@ func parentPipe() (*os.File, error) {
 	os.Unsetenv(parentPipeVariable)
 	fd, err := strconv.Atoi(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s is reserved for internal use; unset it", parentPipeVariable)
+		return nil, fmt.Errorf("the environment variable %s is for internal use: unset it", parentPipeVariable)
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFIFO {
-		return nil, fmt.Errorf("%s is reserved for internal use; unset it", parentPipeVariable)
+		return nil, fmt.Errorf("the environment variable %s is for internal use: unset it", parentPipeVariable)
 	}
 	unix.CloseOnExec(fd)
 	return os.NewFile(uintptr(fd), "caller"), nil

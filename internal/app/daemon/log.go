@@ -61,8 +61,8 @@ func (s stream) Close() error          { s.backlog.wait(); return nil }
 // A logFile is a log output that writes to a file. SIGHUP reopens the file, to support log rotation.
 type logFile struct {
 	path string
-	// owner is the -user account, which must be able to reopen the file. It is nil if the process keeps its current
-	// user.
+	// owner is the account named by -user, or nil if the process does not switch user. That account must be able to
+	// reopen the log file.
 	owner   *account
 	logging *config.Logging
 	backlog *backlog

@@ -42,8 +42,8 @@ func (o *Options) limitMemory() int64 {
 	return 0
 }
 
-// Buffers returns the byte limit for each kind of buffered data, such as unsent responses. It is one eighth of the
-// memory limit, and at most 256 MiB.
+// Buffers returns how many bytes a server may use for one kind of buffer, such as its unsent responses. The result is
+// one eighth of the process's memory limit, and at most 256 MiB.
 func (p *Process) Buffers() int {
 	const maxBytes = 256 << 20
 	if p.Memory == 0 {

@@ -13,8 +13,10 @@ import (
 )
 
 // A pidFile is this process's PID file. The file stays locked while the process runs, so two processes cannot both own
-// it. The process keeps it open read-only. Root's scripts trust the file, so the process must not be able to modify it
-// after dropping privileges.
+// it.
+//
+// Scripts that run as root trust the PID in the file. The process therefore keeps the file open only for reading, so
+// that it cannot change the PID after dropping privileges.
 type pidFile struct {
 	path string // absolute path
 	f    *os.File
@@ -81,7 +83,7 @@ func tryPIDFile(path string) (*pidFile, error) {
 	return &pidFile{path, next}, nil
 }
 
-// checkStale returns nil if old, an existing PID file, is stale and may be replaced. It then leaves the file locked.
+// checkStale returns nil if an existing PID file is stale and may be replaced. In that case it leaves the file locked.
 //
 // A running daemon holds the lock on its PID file, so a file that can be locked is stale. Checking whether the PID
 // exists would be unreliable: after a reboot, the PID may belong to another program.

@@ -58,7 +58,7 @@ type Process struct {
 	detached     bool
 	pid          *pidFile
 	sockets      []string // paths of the Unix sockets that this process created
-	clientSocket string   // path of one of the Unix sockets for clients
+	clientSocket string   // path of any one Unix socket that clients connect to
 	remover      *remover
 	watchdog     *watchdog
 	stopping     bool
@@ -187,7 +187,7 @@ func (p *Process) DropPrivileges() error {
 	if err := p.account.become(); err != nil {
 		return err
 	}
-	p.Log.Info("running as another user",
+	p.Log.Info("dropped privileges and switched to the -user account",
 		"user", p.account.name, "uid", p.account.uid, "gid", p.account.gid, "groups", p.account.groups)
 	return nil
 }
@@ -237,7 +237,7 @@ func (p *Process) finish(err error) {
 	switch {
 	case err == nil:
 		p.Log.Info("stopped")
-	case p.separateLog: // standard error may go unread, so log the error too
+	case p.separateLog: // The caller prints err to standard error, but the log goes elsewhere, so log err too.
 		p.Log.Error("stopped", "error", err)
 	}
 	p.watchdog.close()

@@ -25,9 +25,10 @@ type remover struct {
 	paths []string
 	// requests is the pipe to the helper process that deletes files as root. Each line holds the index, in the paths
 	// field, of a file to delete.
-	requests  *os.File
-	replies   *bufio.Reader
-	replyPipe *os.File // replyPipe is the pipe from the helper process. The replies field is a buffered reader for it.
+	requests *os.File
+	replies  *bufio.Reader
+	// replyPipe is the pipe on which the helper process confirms deletions. It is read through the field replies.
+	replyPipe *os.File
 	proc      *os.Process
 }
 
@@ -58,8 +59,8 @@ func startRemover(paths []string) (*remover, error) {
 		return nil, err
 	}
 	defer null.Close()
-	// The helper process is started through /proc/self/exe, so that its process name differs from the daemon's. Running
-	// killall on the daemon then leaves the helper alive.
+	// Start the helper through /proc/self/exe, so that its process name differs from the daemon's. If an operator runs
+	// killall on the daemon, the helper survives and can still delete the daemon's files.
 	name := filepath.Base(os.Args[0]) + ": cleanup helper"
 	proc, err := os.StartProcess("/proc/self/exe", append([]string{name}, paths...), &os.ProcAttr{
 		Dir:   "/",

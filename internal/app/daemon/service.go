@@ -18,10 +18,12 @@ type Service struct {
 	process *Process
 	clients []clientListener
 	admins  []net.Listener
-	// failed signals Service.Wait to return. It receives a listener's error, or nil when no more clients can connect.
+	// The channel named failed makes Service.Wait return. It receives a listener's error, or nil when no more clients
+	// can connect.
 	failed   chan error
 	stopping atomic.Bool
-	watch    context.Context // watch is the context of the goroutines that Watch starts. CloseAll cancels it.
+	// The field watch is the context of the goroutines that Service.Watch starts. Service.CloseAll cancels it.
+	watch    context.Context
 	endWatch context.CancelFunc
 	wg       sync.WaitGroup
 }
@@ -39,8 +41,8 @@ func NewService(p *Process) *Service {
 	return s
 }
 
-// ListenClients opens a client listener on each of addresses. flag is the flag that supplied the addresses, such as
-// "-listen". The parameter who names the kind of client, for the log message.
+// ListenClients opens a client listener on each address, and logs "listening for" followed by the given description of
+// the clients. The parameter flag names the flag that supplied the addresses, such as "-listen".
 func (s *Service) ListenClients(ctx context.Context, who, flag string, addresses []wire.Address) error {
 	for _, at := range addresses {
 		l, err := s.process.Listen(ctx, at)
@@ -53,8 +55,8 @@ func (s *Service) ListenClients(ctx context.Context, who, flag string, addresses
 	return nil
 }
 
-// ListenAdmins opens an admin listener on each of addresses. The parameter who names the kind of client, for the log
-// message. If listening fails, explain is called to add advice to the error.
+// ListenAdmins opens an admin listener on each address, and logs "listening for" followed by the given description of
+// the clients. If listening fails, it passes the error to the callback, which can add advice.
 func (s *Service) ListenAdmins(ctx context.Context, who string, addresses []wire.Address,
 	explain func(wire.Address, error) error) error {
 	for _, at := range addresses {
@@ -97,8 +99,8 @@ func (s *Service) ServeClients(serve map[string]func(net.Listener) error, keepRu
 	}
 }
 
-// ServeAdmins calls serve for each admin listener in a new goroutine. The string who, such as "dc_admin", names the
-// expected client in error messages.
+// ServeAdmins runs the function serve on each admin listener, in a new goroutine. The string parameter describes the
+// expected clients, such as "dc_admin", for use in error messages.
 func (s *Service) ServeAdmins(who string, serve func(net.Listener) error) {
 	for _, l := range s.admins {
 		s.wg.Go(func() { s.listenerStopped(who, l, serve(l)) })
@@ -129,7 +131,7 @@ func (s *Service) LogWhenReady(ready func(context.Context) error) {
 
 func (s *Service) listenerStopped(who string, l net.Listener, err error) {
 	if err != nil && !s.stopping.Load() {
-		s.requestStop(fmt.Errorf("listener for %s on %v: %w", who, l.Addr(), err))
+		s.requestStop(fmt.Errorf("the listener for %s on %v failed: %w", who, l.Addr(), err))
 	}
 }
 
@@ -141,12 +143,12 @@ func (s *Service) requestStop(err error) {
 	}
 }
 
-// Wait blocks until ctx is canceled, done is closed, a listener fails, or no more clients can connect. It returns an
-// error only if a listener failed.
+// Wait blocks until the service should stop: ctx is canceled, the given channel is closed, a listener fails, or no more
+// clients can connect. It returns an error only if a listener failed.
 func (s *Service) Wait(ctx context.Context, done <-chan struct{}) error {
 	select {
 	case <-ctx.Done():
-		s.process.Log.Info("asked to stop")
+		s.process.Log.Info("received a request to stop; shutting down")
 	case err := <-s.failed:
 		return err
 	case <-done:

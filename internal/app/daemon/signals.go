@@ -25,8 +25,10 @@ func (o *Options) signals(ctx context.Context, p *Process) (stopped context.Cont
 	quit, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
-		ready := p.ready // ready is closed when the daemon becomes ready. The loop below then sets it to nil.
-		early := false   // true if a SIGHUP arrived before Ready
+		// This channel is closed when the daemon becomes ready. The loop then sets the variable to nil, so that its
+		// case runs only once.
+		ready := p.ready
+		early := false // true if a SIGHUP arrived before Ready
 		reload := func() {
 			if f := p.reload.Load(); f != nil {
 				(*f)()

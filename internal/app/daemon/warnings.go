@@ -38,8 +38,9 @@ func (o *Options) socketFlags() (flags []string) {
 	return flags
 }
 
-// lockedOut returns who ("the socket's owner", "the socket's group") cannot connect to a Unix socket with the given
-// mode, although the socket flags suggest that they need access. Connecting requires write permission.
+// lockedOut finds socket settings that are probably mistakes. Connecting to a Unix socket requires write permission.
+// The result lists "the socket's owner" and "the socket's group" if the mode denies them that permission, although the
+// flags suggest that they should have access.
 func (o *Options) lockedOut(mode fs.FileMode) (list []string) {
 	for _, who := range []struct {
 		name string

@@ -64,7 +64,7 @@ func connect(t *testing.T, s store.Records) []*testClient {
 	}
 }
 
-// recordClient uses the key-value operations (class 1) of distcache's own protocol.
+// recordClient is a test client that uses the general key-value operations of distcache's own protocol.
 type recordClient struct {
 	*testing.T
 	*client.Client
@@ -121,8 +121,8 @@ func (c *recordClient) do(r request) response {
 	return toResponse(c.T, got, err)
 }
 
-// toResponse returns the response got, adjusted for the request's error err. If the server rejected the request, the
-// result has ok set to false. Any other error fails the test.
+// toResponse combines the result of a request with its error. If the server rejected the request, the returned response
+// has the field ok set to false. Any other error fails the test.
 func toResponse(t *testing.T, got response, err error) response {
 	if status := wire.Status(0); errors.As(err, &status) && status != wire.Disconnected {
 		return response{}
@@ -238,7 +238,8 @@ func (c *binaryClient) do(r request) response {
 		line += fmt.Sprintf(" e=%08x", r.ttl)
 	case "incr":
 		by, _ := strconv.Atoi(r.value)
-		// In the binary protocol, the expiry ffffffff tells the server not to create a missing key.
+		// The extras of an increment request are the amount, the initial value and the expiry. The expiry ffffffff
+		// tells the server not to create a missing key.
 		line += fmt.Sprintf(" e=%016x%016xffffffff", by, 0)
 	}
 	c.Send(fronttest.Binary{}.Request(line + " k=" + r.key))
@@ -326,7 +327,7 @@ func (c redisClient) readReply() response {
 	return response{ok: true, value: line[1:]}
 }
 
-// sessionClient uses the TLS session operations (class 0) of distcache's own protocol.
+// sessionClient is a test client that stores TLS sessions through distcache's own protocol.
 type sessionClient struct {
 	*testing.T
 	*client.Client

@@ -114,8 +114,8 @@ func (o *Options) ListenAddrs() []config.ListenAddr {
 }
 
 // LoadCredentials configures TLS on the memcached and Redis addresses and reads the Redis password file. It warns about
-// plaintext addresses that are reachable over the network. Call it after tls.Load. user is the UID that the process
-// will switch to, or 0 if it keeps its current user.
+// plaintext addresses that are reachable over the network. Call it after tls.Load. The parameter user is the UID that
+// the process will switch to, or 0 if it keeps its current user.
 func (o *Options) LoadCredentials(tls *config.TLS, user int, log *slog.Logger) error {
 	config.WarnPlain(log, "-memcached", o.memcached)
 	config.WarnPlain(log, "-redis", o.redis)
@@ -147,8 +147,8 @@ func (o *Options) readPassword(user int) error {
 			maxPassword)
 	}
 	dir := filepath.Dir(o.passwordFile)
-	// Replace the error with one that omits the file name. The user may have given the password itself instead of a
-	// path.
+	// The user may have given the password itself in place of a path. Leave the file name out of the error, so that the
+	// password is not printed.
 	if errors.Is(err, fs.ErrNotExist) && (dir == "." || dir == "/") {
 		err = errors.New("no such file: the flag takes the path of a file that contains the password")
 	}

@@ -29,7 +29,7 @@ type request struct {
 type response struct {
 	ok    bool
 	value string // the value returned by a get or incr request
-	flags uint32 // set by get
+	flags uint32 // memcached flags returned by a get request
 }
 
 func (r request) String() string {
@@ -42,9 +42,11 @@ func (a response) String() string { return fmt.Sprintf("%v %q flags %d", a.ok, a
 type testClient struct {
 	name string
 	protocol
-	// redis marks the Redis protocol. It stores no memcached flags, and its incr and append create a missing key.
+	// redis is true for a Redis client. Redis differs from memcached in two ways: it stores no flags with a value, and
+	// its "incr" and "append" commands create a missing key.
 	redis bool
-	// sessions marks a protocol for TLS sessions. It supports only add, get and delete, and stores no memcached flags.
+	// The field sessions is true for a protocol that stores TLS sessions. Such a protocol supports only add, get and
+	// delete, and has no memcached flags.
 	sessions bool
 	silent   bool // silent marks a protocol in which only get requests receive a response.
 
@@ -93,7 +95,8 @@ func (m *model) do(f *testClient, r request) response {
 	case "touch":
 		next.value, next.flags = old.value, old.flags
 		if f.redis && r.ttl == 0 && old.expires.IsZero() {
-			return response{ok: found} // The request does not modify the key, so the key's version stays the same.
+			// Redis was asked to remove a TTL that the key does not have, so the key is unchanged.
+			return response{ok: found}
 		}
 	case "append":
 		next = old

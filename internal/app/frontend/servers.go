@@ -70,9 +70,9 @@ type Config struct {
 	Store      store.Records
 	Logger     *slog.Logger
 	Registry   prometheus.Registerer // where the servers register their metrics
-	MinTimeout time.Duration         // MinTimeout is the minimum session timeout; see server.Config.MinTimeout.
-	// PrivateRecords hides internal records, such as TLS ticket keys, from clients of distcache's own protocol. They
-	// are always hidden from clients of the other protocols.
+	MinTimeout time.Duration         // MinTimeout is the minimum TTL of a cached session. See server.Config.MinTimeout.
+	// PrivateRecords hides internal keys, such as those that hold TLS ticket keys, from clients of distcache's own
+	// protocol. Redis and memcached clients can never see these keys.
 	PrivateRecords bool
 	// Limits bounds the resources that clients can use. The limits on connections and memory apply to all protocol
 	// servers combined. The other limits apply to each server.

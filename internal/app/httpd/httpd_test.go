@@ -118,8 +118,8 @@ func TestManyRequests(t *testing.T) {
 	}
 }
 
-// stuckListener is a net.Listener that returns the connections sent on conns. The test uses it to supply a blocked
-// connection.
+// stuckListener is a net.Listener that returns the connections that the test sends on its channel. The test uses it to
+// supply a blocked connection.
 type stuckListener struct {
 	net.Listener
 	conns chan net.Conn

@@ -41,11 +41,12 @@ var (
 	by       = regexp.MustCompile(`\b(?:by|on|group_right|group_left) \(([^)]*)\)`)
 )
 
-// scraperLabels lists the labels that a query may use although the daemons do not define them.
+// scraperLabels lists the labels that Prometheus itself provides. A query may use them although the daemons do not
+// define them.
 var scraperLabels = []string{"job", "instance", "le"}
 
-// checkExpr calls report for each metric or label in the PromQL expression expr that does not occur in samples. where
-// identifies the expression in the messages.
+// checkExpr checks that every metric and label in the PromQL expression expr occurs in samples, and reports each that
+// does not. The string named where identifies the expression in the messages.
 func checkExpr(report func(format string, args ...any), where, expr string, samples map[string][]map[string]string) {
 	known := slices.Clone(scraperLabels)
 	found := false

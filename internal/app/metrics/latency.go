@@ -20,8 +20,8 @@ var Latencies = []float64{
 // as server.Config.Observe.
 type Latency struct {
 	byOp [wire.ClientOps]prometheus.Observer
-	// lazyByOp holds the latency histograms of the operations that only newer clients send. Each histogram is created
-	// on first use.
+	// lazyByOp holds the latency histograms of the operations that extend the original distcache protocol. Many servers
+	// never receive them, so each histogram is created on first use.
 	lazyByOp [endOfOps - wire.OpRead]func() prometheus.Observer
 	slowest
 }
@@ -83,8 +83,8 @@ func Observe[Command any](reg prometheus.Registerer, protocol string) func(Comma
 	}
 }
 
-// slowest tracks slow requests of the last minute, at most one per command. To keep the cost low, it records a request
-// only if the request is the slowest since the last Prometheus scrape. Most requests therefore cost just one atomic
+// The type slowest remembers the slow requests of the past minute, at most one per command. It records a request only
+// if no slower request has been seen since the latest Prometheus scrape. Most requests therefore cost just one atomic
 // load and a comparison.
 type slowest struct {
 	maxNanos atomic.Int64 // the longest request duration since the last scrape
@@ -98,7 +98,7 @@ type slowRequest struct {
 	until time.Time
 }
 
-// slowRequestTTL is how long a slow request continues to be reported.
+// slowRequestTTL is how long a request stays in the list of slowest requests.
 const slowRequestTTL = time.Minute
 
 func (s *slowest) exceeds(took time.Duration) bool { return int64(took) > s.maxNanos.Load() }

@@ -40,8 +40,9 @@ func New() *prometheus.Registry {
 }
 
 // Handler returns the /metrics handler. It serves the metrics in reg, plus the standard process and Go runtime metrics.
-// The standard metrics are not in reg, which a [Sampler] reads every second, because they are expensive to collect with
-// many open connections.
+//
+// The standard metrics are expensive to collect when many connections are open. They are kept out of reg because a
+// [Sampler] reads reg every second.
 func Handler(reg *prometheus.Registry) http.Handler {
 	process := prometheus.NewRegistry()
 	process.MustRegister(
@@ -70,7 +71,8 @@ func AddServer(reg prometheus.Registerer, stats func() server.Stats) {
 				out.Counter("requests_total", requestsHelp, float64(n), "operation", operation(op), "status", status(i))
 			}
 		}
-		// wire.Full is only a placeholder here. It stands for every unlisted status, and gets the label "other".
+		// Append one status that is not in server.Statuses. Its counter covers all unlisted statuses and gets the label
+		// "other". The choice of wire.Full is arbitrary.
 		statuses := append(slices.Clone(server.Statuses()), wire.Full)
 		for op := wire.OpRead; op < endOfOps; op++ {
 			for i, one := range statuses {

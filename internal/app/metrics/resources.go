@@ -13,7 +13,8 @@ import (
 // system does not provide it.
 type resourceUsage struct {
 	cpuTime time.Duration // user plus system CPU time of this process
-	// ran and waited are the total nanoseconds that this process's threads spent running and waiting for a CPU.
+	// The fields ran and waited are the total nanoseconds that this process's threads spent running and waiting for a
+	// CPU.
 	ran, waited float64
 	busy, all   float64 // busy and total time of all the machine's CPUs, in clock ticks
 	memory      int64   // resident set size, in bytes

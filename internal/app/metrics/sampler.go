@@ -48,11 +48,11 @@ type Sampler struct {
 	history   []loadstats.Recent
 }
 
-// NewSampler returns a Sampler that reads the metrics in reg.
+// NewSampler returns a Sampler that reads the metrics in reg. If onSample is not nil, the Sampler calls it every second
+// with the new statistics.
 //
-// If onSample is not nil, the Sampler calls it every second with the new statistics, which it may keep. The Sampler
-// gets per-client request totals from the callback callers, which must call add for each client. Several totals for the
-// same client are summed.
+// The Sampler uses the last parameter to find the busiest client. That function must report each client's request count
+// by calling add. If it reports a client more than once, the counts are summed.
 func NewSampler(reg *prometheus.Registry, onSample func(*loadstats.Recent),
 	callers func(add func(caller string, requests uint64))) *Sampler {
 	return &Sampler{reg: reg, onSample: onSample, callers: callers}
@@ -72,8 +72,8 @@ func (s *Sampler) Run(ctx context.Context) {
 	}
 }
 
-// add stores a new sample and updates the recent statistics. If endsStep is true, the sample completes one interval of
-// the hour-long history, and add also appends a point to that history.
+// add stores a new sample and updates the recent statistics. If endsStep is true, it also appends a point to the
+// history of the past hour.
 func (s *Sampler) add(next *sample, endsStep bool) {
 	s.samples = append(s.samples, next)
 	if len(s.samples) > samplesPerStep+1 {
@@ -96,8 +96,8 @@ func (s *Sampler) add(next *sample, endsStep bool) {
 	}
 }
 
-// slowest returns the slowest commands of the last minute. It adds one entry that breaks down write latency by stage,
-// for the second in which writes were slowest. Entries faster than minSlowSeconds are omitted.
+// slowest returns the slowest commands of the past minute. It adds one entry for the second in which writes were
+// slowest, with the time that those writes spent in each stage. Entries that took less than minSlowSeconds are omitted.
 func (s *Sampler) slowest(next, last *sample) []loadstats.Slow {
 	s.writes = append(s.writes, next.writes(last))
 	s.writes = s.writes[max(0, len(s.writes)-slowWriteSamples):]
@@ -231,7 +231,8 @@ func (s *histogram) add(h *dto.Histogram) {
 	}
 }
 
-// since computes the load statistics for the interval from before to s, in total and per protocol.
+// since computes the load statistics for the interval between the given earlier sample and s. It returns the totals and
+// the statistics of each protocol.
 func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstats.Protocol) {
 	seconds := s.at.Sub(before.at).Seconds()
 	if seconds <= 0 {
@@ -257,8 +258,8 @@ func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstat
 		DiskFree:   s.diskFree,
 	}
 	ran, waited := s.ran-before.ran, s.waited-before.waited
-	// Skip the ratio unless both times have grown. They are sums over all threads, so they can shrink when a thread
-	// exits.
+	// The run time and the CPU wait time are sums over the live threads, so they can shrink when a thread exits.
+	// Compute the ratio only if both have grown.
 	if ran > 0 && waited > 0 {
 		r.Waits = roundTo3Digits(waited / (ran + waited))
 	}
@@ -269,9 +270,9 @@ func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstat
 	return r, protocols
 }
 
-// writes returns the mean latency of the Raft log entries that this node proposed between the samples before and s. It
-// splits the latency into four stages: queueing, local fsync, waiting for a quorum, and applying. The leader fsyncs and
-// replicates concurrently, so only the wait after the fsync counts as waiting for a quorum.
+// writes returns the mean latency of the Raft log entries that this node proposed since the given earlier sample. It
+// splits the latency into four stages: queueing, local fsync, waiting for a quorum, and applying. Replication overlaps
+// with the local fsync, so only the time after the fsync counts as waiting for a quorum.
 func (s *sample) writes(before *sample) loadstats.Slow {
 	entries := s.entries.since(&before.entries).mean()
 	if entries == 0 {
@@ -285,14 +286,14 @@ func (s *sample) writes(before *sample) loadstats.Slow {
 	return w
 }
 
-// busiest returns the client that sent more than half of the requests between an earlier sample (before) and s, and
-// that client's share of the requests. It returns "" if there is no such client, or if fewer than two clients were
-// active.
+// busiest returns the client that sent more than half of the requests since the given earlier sample, and that client's
+// share of the requests. It returns "" if there is no such client. It also returns "" if only one client was active.
 func (s *sample) busiest(before *sample) (caller string, part float64) {
 	var all, highest uint64
 	callers := 0
 	for name, n := range s.callers {
-		// Count only increases, because a client's total drops when one of its connections closes.
+		// A client's request count is a sum over its open connections, so it drops when one closes. Ignore such
+		// decreases.
 		if was := before.callers[name]; n > was {
 			n -= was
 		} else {
