@@ -28,9 +28,9 @@ type Audit struct {
 	marker []byte
 	// marked is true if the log entry being applied is the entry that starts this audit. It is guarded by Machine.mu.
 	marked  bool
-	started chan struct{} // started is closed once index, stream and err are set.
+	started chan struct{} // started is closed once the fields index, stream and err are set.
 	index   uint64
-	stream  io.ReadCloser // stream delivers the audit's running item count and digest, as encoded auditTotals.
+	stream  io.ReadCloser // stream delivers the audit's progress, as a sequence of encoded auditTotals values.
 	err     error
 
 	// done is the number of items that the audit has read, and total is the number that it must read.
@@ -44,7 +44,7 @@ type AuditResult struct {
 	Digest uint64 `json:"digest"`
 }
 
-// auditTotals are the running item count and digest that an audit reports after reading each batch from the state file.
+// auditTotals is a progress report of an audit: the number of items read so far, and their combined hash.
 type auditTotals struct{ Items, Digest uint64 }
 
 // auditBatchBytes is the number of bytes that an audit reads from the state file between two pauses.
@@ -52,9 +52,9 @@ const auditBatchBytes = 256 << 10
 
 var errAuditOvertaken = errors.New("the node installed a snapshot during the verification")
 
-// NewAudit prepares an audit, which computes a digest of the whole state. The audit starts when a log entry removes the
-// session whose ID is marker. NewAudit aborts any earlier audit that has not started yet. The caller must call
-// RunAudit.
+// NewAudit prepares an audit, which hashes the whole state so that nodes can be compared. All nodes must start at the
+// same log entry: the one that removes a made-up session, whose ID is the argument marker. NewAudit aborts any earlier
+// audit that has not started yet. The caller must call Machine.RunAudit.
 func (m *Machine) NewAudit(marker []byte) *Audit {
 	a := &Audit{marker: marker, started: make(chan struct{})}
 	m.mu.Lock()
@@ -104,8 +104,8 @@ func (m *Machine) RunAudit(ctx context.Context, a *Audit) (AuditResult, error) {
 			return AuditResult{}, err
 		}
 		a.done.Store(totals.Items)
-		// Pause to limit CPU use. Pause for twice the batch's duration, because another goroutine is still busy reading
-		// the next batch during the first half of the pause.
+		// Pause so that the audit uses at most half of one CPU. The reading goroutine runs one batch ahead and so keeps
+		// working for part of the pause, which is why the pause is doubled.
 		boltfile.Pause(ctx, 2*time.Since(began))
 	}
 	return AuditResult{}, ctx.Err()
@@ -119,8 +119,8 @@ func (m *Machine) noteRemoval(id []byte) {
 	}
 }
 
-// startAudit starts the pending audit if noteRemoval saw its start signal in the log entry just applied. The caller
-// must hold m.mu.
+// startAudit starts the requested audit (a hash of the whole state), if the log entry just applied was the agreed
+// starting point. Machine.noteRemoval recognizes that entry. The caller must hold m.mu.
 func (m *Machine) startAudit() {
 	a := m.audit
 	if a == nil || !a.marked {
@@ -176,7 +176,7 @@ func (m *Machine) newAuditView(salt []byte) *auditView {
 	return v
 }
 
-// digest hashes all items, and writes the running auditTotals to w after each batch.
+// digest hashes all items. After every auditBatchBytes of data, it writes a progress report (auditTotals) to w.
 func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
 	totals, batch := auditTotals{Digest: v.meta}, 0
 	h, buf := sha256.New(), make([]byte, 0, sha256.Size)

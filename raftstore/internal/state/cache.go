@@ -45,8 +45,9 @@ func (c *cache) put(seq uint64, value []byte) {
 	c.add(seq, value)
 }
 
-// putIfUnchanged caches a value read from the state file. invalidations is the count that get returned before the read.
-// If anything has been invalidated since, the value may be stale and is not cached.
+// putIfUnchanged caches a value read from the state file, unless the value may have become stale during the read. The
+// argument invalidations is the counter that cache.get returned before the read. A counter that has moved since means
+// that some item has changed.
 func (c *cache) putIfUnchanged(seq uint64, value []byte, invalidations uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

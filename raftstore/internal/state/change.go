@@ -28,8 +28,8 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 	for p := range entry.Parts(op.Data) {
 		switch at := Database(p.DB); p.Do {
 		case wire.DoEmpty:
-			// Skip a database that is already empty. Each emptying allocates a generation number, and those numbers are
-			// limited.
+			// Skip a database that is already empty. Emptying it would use up one of the limited generation numbers,
+			// which tell a database's current items from its deleted ones.
 			if s := m.c.spaces[at]; s != nil && m.c.flushable(s) > 0 {
 				dropped += m.clear(at)
 			}
@@ -50,9 +50,9 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 	return entry.Result{Version: version}
 }
 
-// validateChange checks whether the Change operation encoded in data may be applied, and returns wire.OK if so. All its
-// conditions must hold, and each encrypted value must use the right key for its expiry time. validateChange also adds
-// the capacity that the Change requires to n.
+// validateChange returns wire.OK if the multi-record Change operation encoded in data may be applied. All its
+// conditions must hold, and each encrypted value must use the encryption key that matches its expiry time. As a side
+// effect, it adds the space that the operation needs to n.
 func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 	n.first = never
 	for p := range entry.Parts(data) {

@@ -38,8 +38,8 @@ func TestCheckRefusesWhatInstallDoes(t *testing.T) {
 	}
 }
 
-// TestInstallAfterCheck checks that Install accepts a snapshot file that was renamed after it passed Machine.Check.
-// Install must not reuse the contents that Check parsed when it is given a different file.
+// TestInstallAfterCheck checks when Machine.Install may reuse the snapshot contents that Machine.Check has parsed. It
+// may do so for the same file under a new name, but not for a different file.
 func TestInstallAfterCheck(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, id string) string {

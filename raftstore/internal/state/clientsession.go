@@ -32,14 +32,14 @@ const clientSessionStep = 5 * 1000 // milliseconds
 // clientSessionSweep is the interval, on the client session clock, between scans for expired client sessions.
 const clientSessionSweep = 60 * 1000 // milliseconds
 
-// MaxWindow is the maximum number of request results that one client session retains in order to detect retries. It
-// must cover all requests from a node's oldest pending request to its newest. Together with maxClientSessions, it
-// bounds the memory used for recorded results.
+// MaxWindow is the maximum number of results that one client session keeps for answering retries. The numbers of a
+// node's oldest and newest pending request must differ by less than this. The limit bounds the memory that a client
+// session uses.
 const MaxWindow = 1 << 18
 
-// maxVersions is the maximum number of record versions that a client session retains, so that a retried write gets its
-// original result. It exceeds the number of versions that a node's in-flight requests can create. The limit is lower
-// than MaxWindow because a version takes 16 bytes, while other results take one.
+// maxVersions limits how many write results a client session keeps for answering retries. Such a result is the version
+// of the written record. The limit exceeds the number of writes that a node can have in flight. It is lower than
+// MaxWindow because a version takes 16 bytes, while other results take one.
 const maxVersions = 1 << 13
 
 // maxClientSessions is the maximum number of open client sessions. Each server process needs one, and opens another
@@ -49,15 +49,16 @@ const maxClientSessions = 2048
 // A clientSession records the results of one server process's requests, so that retries are not executed twice (Raft
 // thesis, section 6.3). Results that the process no longer awaits are discarded.
 type clientSession struct {
-	low      uint64 // low is the number of the oldest request whose result is retained, which is window[0].
-	lastSeen uint64 // lastSeen is when the last request was applied, in milliseconds on clientSessions.clock.
-	dirty    bool   // dirty is true if the client session has changed since the last flush.
-	// window holds one byte per request, starting at the request number in the low field. The byte is 0 if the request
-	// has not been applied yet, and otherwise the request's status plus 1.
+	low uint64 // low is the number of the oldest request whose result is retained, which is window[0].
+	// lastSeen is when the client session's most recent request was applied, in milliseconds on clientSessions.clock.
+	lastSeen uint64
+	dirty    bool // dirty is true if the client session has changed since the last flush.
+	// window holds the results of consecutive requests, one byte each; window[0] belongs to request number s.low. A
+	// byte is 0 until its request is applied, and then the request's status plus 1.
 	window []byte
 
-	// versions holds the result of each recent write: the version number of the record that it stored. It may still
-	// include results that the sender no longer awaits.
+	// versions holds the record version that each recent write produced, so that a retry gets the same response. It may
+	// still include writes whose sender no longer awaits a response.
 	versions []version
 	// pruneAt is the length of the versions slice at which old elements are dropped. It is at most maxVersions.
 	pruneAt int
@@ -66,10 +67,12 @@ type clientSession struct {
 // A version pairs a request number with the version of the record that the request stored.
 type version struct{ counter, version uint64 }
 
-// cachedResult returns the recorded result of request number counter, or false if the request still has to be executed.
+// cachedResult returns the stored result of the request whose number is counter. It returns false if the request has
+// not been executed yet.
 //
-// A request outside the window of retained results gets wire.Disconnected and is not executed. If its number is too
-// low, the sender has already received the result or given up. If its number is far too high, the sender is faulty.
+// Results are stored only for a range of request numbers. A request outside that range gets wire.Disconnected and must
+// not be executed. Below the range, the sender has already received the result or given up. Above it, the sender is
+// faulty.
 func (s *clientSession) cachedResult(counter uint64) (entry.Result, bool) {
 	if counter < s.low || counter-s.low >= MaxWindow {
 		return entry.Result{Status: wire.Disconnected}, true
@@ -100,9 +103,9 @@ func (s *clientSession) record(counter uint64, r entry.Result) {
 	s.versions = append(s.versions, version{counter, r.Version})
 }
 
-// pruneVersions discards the saved results (record versions) of writes that the sender no longer awaits. If too many
-// results remain, it also discards the older half; a retry of such a write then gets wire.Disconnected (outcome
-// unknown). All replicas discard that half after the same request, regardless of when they last pruned.
+// pruneVersions shrinks the list of record versions that is kept for answering retried writes. It drops those of writes
+// whose sender no longer awaits a response. If too many remain, it also drops the older half, and a retry of such a
+// write gets wire.Disconnected (outcome unknown). All replicas drop that half after the same request.
 func (s *clientSession) pruneVersions() {
 	s.versions = s.liveVersions()
 	if len(s.versions) >= maxVersions {
@@ -189,8 +192,8 @@ func (cs *clientSessions) expired(o *clientSession) bool {
 	return o.lastSeen+clientSessionTTL < cs.clock
 }
 
-// advanceClock advances the client session clock by ms milliseconds, at most clientSessionStep, and periodically
-// removes expired client sessions.
+// advanceClock advances the clock by which client sessions expire by ms milliseconds, capped at clientSessionStep. From
+// time to time it also removes the expired client sessions.
 func (cs *clientSessions) advanceClock(ms uint64) {
 	cs.clock += min(ms, clientSessionStep)
 	if cs.clock < cs.swept+clientSessionSweep {

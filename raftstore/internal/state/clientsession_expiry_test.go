@@ -103,8 +103,8 @@ func TestClientSessionsExpire(t *testing.T) {
 	have(2)
 }
 
-// TestClientSessionExpiryIsDeterministic checks that a client session's expiry depends only on the log. It must not
-// depend on the time of the last sweep, which a restart loses.
+// TestClientSessionExpiryIsDeterministic checks that only the Raft log decides when a client session expires. The time
+// at which a node last removed expired client sessions must not matter, because a restart changes that time.
 func TestClientSessionExpiryIsDeterministic(t *testing.T) {
 	calm, other := newMachine(t, manualFlush), newMachine(t, manualFlush)
 	both := func(want wire.Status, op entry.Op) {
@@ -128,8 +128,8 @@ func TestClientSessionExpiryIsDeterministic(t *testing.T) {
 	}
 }
 
-// TestClientSessionsAreFewInAnIdleCluster checks that the number of client sessions stays bounded when log entries are
-// rare, although the client session clock then runs slow.
+// TestClientSessionsAreFewInAnIdleCluster checks that client sessions do not pile up when log entries are rare. They
+// expire more slowly then, because each entry advances their clock by a limited step.
 func TestClientSessionsAreFewInAnIdleCluster(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	const most = (clientSessionTTL + clientSessionSweep) / clientSessionStep

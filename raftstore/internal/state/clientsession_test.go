@@ -58,9 +58,8 @@ func TestExactlyOnce(t *testing.T) {
 	}
 }
 
-// TestVersionsOnRecordAreBounded checks that a client session retains a bounded number of write results (record
-// versions) while one old request stays pending. A client session reloaded from the state file must drop the same
-// results.
+// TestVersionsOnRecordAreBounded checks that the write results remembered for retries use bounded space, even while one
+// old request stays pending. A client session that is reloaded from the state file must remember the same results.
 func TestVersionsOnRecordAreBounded(t *testing.T) {
 	o := &clientSession{low: 1}
 	read := o

@@ -51,7 +51,7 @@ func (m *Machine) Compact(ctx context.Context) (before, after int64, err error) 
 	before = fileSize(c.from)
 	if err := c.run(own); err != nil {
 		c.end()
-		return 0, 0, fmt.Errorf("compact state file %s: %w", m.path, err)
+		return 0, 0, fmt.Errorf("cannot compact state file %s: %w", m.path, err)
 	}
 	after = fileSize(c.to)
 	readers := m.streamsOf(c.from)
@@ -70,8 +70,8 @@ type compaction struct {
 	from *bbolt.DB
 	file *os.File // the old state file, kept open so that it can be truncated
 	to   *bbolt.DB
-	// cancel aborts the compaction, and may be called at any time. If the old state file has already been replaced, it
-	// is closed at once instead of being truncated gradually.
+	// cancel aborts the compaction, and may be called at any time. Once the copy has replaced the state file, only the
+	// cleanup is cut short: the old file is closed at once instead of being truncated gradually.
 	cancel context.CancelFunc
 	done   chan struct{} // done is closed when the compaction has closed the old state file, or has given up.
 
@@ -165,7 +165,7 @@ func (c *compaction) swap(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	c.syncErr = fmt.Errorf("fsync the directory after renaming the compacted state file: %w", err)
+	c.syncErr = fmt.Errorf("cannot fsync the directory after renaming the compacted state file: %w", err)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.err == nil {

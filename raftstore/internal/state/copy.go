@@ -97,9 +97,9 @@ func (c *compaction) take() [][keySize]byte {
 	return changed
 }
 
-// takeIfLarge returns and resets the list of keys that changed during the compaction. It returns nil if the list has
-// fewer than largeBatchKeys entries. It omits keys that are >= the key next, because the compaction has not copied them
-// yet.
+// takeIfLarge returns the keys that have changed since the compaction copied them, and resets that list. It does
+// nothing and returns nil while the list has fewer than largeBatchKeys entries. The argument next is the first key that
+// has not been copied yet.
 func (c *compaction) takeIfLarge(next []byte) [][keySize]byte {
 	c.m.flushMu.Lock()
 	many := len(c.changed) >= largeBatchKeys
@@ -110,9 +110,9 @@ func (c *compaction) takeIfLarge(next []byte) [][keySize]byte {
 	return slices.DeleteFunc(c.take(), func(k [keySize]byte) bool { return bytes.Compare(k[:], next) >= 0 })
 }
 
-// recopy updates the compacted file by copying or deleting the keys that have changed in the state file. It normally
-// uses small transactions with pauses. If the list is long or hurry is set, it uses large transactions without pauses,
-// to keep up with flushes.
+// recopy brings the compacted copy up to date for the given keys, which have changed in the state file. It normally
+// uses small transactions with pauses. For many keys it uses large transactions without pauses, to keep up with
+// flushes. The argument hurry forces that mode.
 func (c *compaction) recopy(ctx context.Context, changed [][keySize]byte, hurry bool) error {
 	slices.SortFunc(changed, func(a, b [keySize]byte) int { return bytes.Compare(a[:], b[:]) })
 	changed = slices.Compact(changed)
@@ -133,9 +133,9 @@ func (c *compaction) recopy(ctx context.Context, changed [][keySize]byte, hurry 
 	return nil
 }
 
-// catchUp recopies the keys that have changed during the compaction, in rounds, until few enough remain to be copied
-// while flushes are blocked. The take function returns the keys for each round. catchUp returns ErrBehind if the
-// backlog stays large.
+// catchUp copies the keys again that have changed since the compaction copied them. It works in rounds, and gets each
+// round's keys from the function take. It stops once a round is small, so that the final copy blocks flushes only
+// briefly. It returns ErrBehind if the rounds do not shrink.
 func (c *compaction) catchUp(ctx context.Context, take func() [][keySize]byte) error {
 	smallest := math.MaxInt
 	for stuck := 0; stuck < catchUpRounds; stuck++ {

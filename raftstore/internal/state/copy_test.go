@@ -27,8 +27,8 @@ func sessionsIn(t *testing.T, db *bbolt.DB) map[string]string {
 	return all
 }
 
-// TestCopyTracksChanges checks that a compaction picks up concurrent changes, both to keys that it has copied and to
-// keys that it has not reached. It must track only the former for recopying.
+// TestCopyTracksChanges checks that a compaction picks up changes that are made while it copies the state file. Only a
+// changed key that it has already copied may be queued for a second copy.
 func TestCopyTracksChanges(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	const timeout = 1_000_000
@@ -110,8 +110,8 @@ func TestCatchUp(t *testing.T) {
 		return n
 	}
 	for name, tt := range map[string]struct {
-		// lists is the number of distinct changed keys in each catch-up round. The last number applies to all later
-		// rounds.
+		// lists holds the number of changed keys that each round of recopying finds. Its final element applies to all
+		// further rounds.
 		lists        []int
 		rounds       int
 		transactions int

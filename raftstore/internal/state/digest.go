@@ -29,8 +29,8 @@ func (m *Machine) Digest() (applied, digest uint64) {
 func (c *contents) metaDigest() (digest uint64) {
 	digest += fnv64(append([]byte{'g'}, c.generations.encode()...))
 	digest += fnv64(append([]byte{'d'}, c.generations.encodeDatabases()...))
-	// Include the key set versions only from the format level that added them, so that the digest matches that of
-	// earlier releases.
+	// Hash the counters of key creations and deletions only at format levels that have them. At lower levels, the
+	// digest must match the one that earlier releases compute.
 	if c.level >= level.KeySetVersions {
 		digest += fnv64(append([]byte{'k'}, c.keySets.encode()...))
 	}

@@ -11,10 +11,11 @@ import (
 // A surplus is the amount by which the store exceeds its item and byte limits, together with a cap on how much one
 // eviction pass may remove.
 type surplus struct {
-	// items and bytes are the amounts by which the store exceeds its two limits. They are negative if it is below them.
+	// items and bytes are how far the store is above its item limit and its byte limit. A negative value means below
+	// the limit.
 	items, bytes int
-	// maxItems and maxBytes are the number of items and of bytes that this eviction pass may still remove. While the
-	// store exceeds its byte limit, the pass continues until both fields are used up.
+	// maxItems and maxBytes are how many more items and bytes this round of eviction may remove. If the store is over
+	// its byte limit, the round may go on until both allowances are used up.
 	maxItems, maxBytes int
 }
 
@@ -31,7 +32,8 @@ func excess(n, limit uint64) int {
 	return int(n) - int(limit)
 }
 
-// remains reports whether a limit is still exceeded and this pass may still evict items.
+// remains reports whether eviction should continue: the store is still over a limit, and this round has not yet removed
+// as much as it may.
 func (x *surplus) remains() bool {
 	return x.bytes > 0 && (x.maxItems > 0 || x.maxBytes > 0) || x.items > 0 && x.maxItems > 0
 }
@@ -79,7 +81,7 @@ type demand struct {
 	internal internalkey.Usage
 }
 
-// require adds the capacity needed by one record to n.
+// require adds the space that one record needs to the total n.
 func (m *Machine) require(n *demand, key, value []byte, expiry uint64) {
 	if m.c.protects() && internalkey.Is(key) {
 		n.internal.Add(1, len(key)+len(value))
@@ -96,12 +98,12 @@ type itemRef struct {
 	ref
 }
 
-// empties reports whether the operation deletes all items of s.
+// empties reports whether the operation that n describes deletes all items of s.
 func (n *demand) empties(s *space) bool { return slices.Contains(n.replaced, itemRef{s, 0}) }
 
-// fits reports whether the new records described by n can be stored without being evicted at once. To make space, the
-// store may evict all sessions, and any record that expires no later than the earliest new record. Internal records are
-// checked against their own limits instead.
+// fits reports whether the new records described by n can be stored without being evicted at once. Eviction takes
+// sessions first, and then records in expiry order. So only sessions, and records that expire no later than any new
+// record, can make space. Records that distcache stores for its own use have separate limits.
 func (m *Machine) fits(h entry.Header, n *demand) bool {
 	sessions := m.c.spaces[Sessions].index
 	x := m.surplus(h, 2*n.items, 2*n.bytes)
@@ -136,8 +138,8 @@ func (m *Machine) fits(h entry.Header, n *demand) bool {
 	return !x.remains()
 }
 
-// evictUntil simulates making space in s for the new records described by n, without removing anything. Each item that
-// would be evicted before the new records is subtracted from x, the amount by which the store is over its limits.
+// evictUntil simulates eviction from s to make space for the new records described by n; it removes nothing. x is how
+// far the store is over its limits. evictUntil reduces x for each item that would be evicted ahead of the new records.
 func (m *Machine) evictUntil(x *surplus, s *space, n *demand) {
 	for r := range s.index.expiringBy(n.first) {
 		if !x.remains() {

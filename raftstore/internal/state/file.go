@@ -32,13 +32,15 @@ var (
 // formatTitle is the text that precedes the number in a state file's format string.
 const formatTitle = "distcache state "
 
-// These constants are indexes into formats, the list of state file formats. Format 0 holds only plaintext sessions of
-// one generation. A file moves to a higher format when it first uses one of that format's features.
+// These constants identify state file formats, as indexes into the slice named formats. The oldest format, 0, holds
+// only unencrypted sessions. A file is upgraded to a newer format when it first uses a feature of that format.
 const (
 	sealedFormat = 1 // sealedFormat is the first state file format that can hold encrypted sessions.
-	spacesFormat = 2 // spacesFormat is the first state file format that can hold records and multiple generations.
-	// levelFormat is the number of the state file format that goes with the second cluster format level, level.First+1.
-	// Each higher level uses the next format number.
+	// spacesFormat is the first state file format that supports Redis and memcached records, and emptying or restoring
+	// a whole namespace.
+	spacesFormat = 2
+	// levelFormat is the state file format of a cluster at format level level.First+1. Each further level has the next
+	// format.
 	levelFormat = 3
 )
 
@@ -53,7 +55,8 @@ func allFormats() (all [][]byte) {
 	return all
 }
 
-// formatOf returns the lowest file format, as an index into formats, that cluster level l requires.
+// formatOf returns the oldest state file format that a cluster at format level l may use. The result is an index into
+// the slice named formats.
 func formatOf(l int) int {
 	if l == level.First {
 		return 0
@@ -61,7 +64,8 @@ func formatOf(l int) int {
 	return levelFormat + l - level.First - 1
 }
 
-// levelOf returns the cluster level implied by a file format, given as an index into formats.
+// levelOf returns the cluster format level that goes with a state file format. The argument is an index into the slice
+// named formats.
 func levelOf(format int) int { return max(level.First, level.First+1+format-levelFormat) }
 
 const keySize = 16

@@ -38,8 +38,8 @@ type changes struct {
 	bytes   int             // bytes is the total data size of the items stored since the last flush.
 }
 
-// An added identifies an item that was stored since the last flush, by its index slot and sequence number. If the slot
-// now has a different sequence number, the item has been removed or overwritten.
+// An added refers to an item that was stored since the last flush. r locates the item in memory, and seq is its
+// sequence number. If the item at r now has another sequence number, the added item has been removed or overwritten.
 type added struct {
 	r   ref
 	seq uint64
@@ -48,7 +48,8 @@ type added struct {
 // A flushSet holds the changes that one flush writes. It is detached from the Machine so that Apply can continue during
 // the write.
 type flushSet struct {
-	order          sync.Mutex // order is held while writes and deletes are sorted, and while an audit reads them.
+	// order guards the slices writes and deletes, which the flush sorts while an audit may be reading them.
+	order          sync.Mutex
 	writes         []write
 	deletes        [][keySize]byte
 	clientSessions map[uint64][]byte
@@ -56,13 +57,16 @@ type flushSet struct {
 	applied        [16]byte
 	clock          [24]byte
 	index          uint64
-	// generations is the value to store under generationsKey. It is nil if no namespace was ever emptied or restored.
+	// generations is the encoded list of the generation numbers in use. It is nil if no namespace was ever emptied or
+	// restored.
 	generations []byte
-	// databases is the value to store under databasesKey. It is nil at format levels below level.KeyspaceFirst.
+	// databases is the encoded list of the generation numbers of databases other than 0. It is nil if the cluster's
+	// format level is too low for such databases.
 	databases []byte
-	// keySets is the value to store under keySetsKey. It is nil at format levels below level.KeySetVersions.
+	// keySets holds the encoded counters of key creations and deletions, one per database. It is nil if the cluster's
+	// format level is too low for them.
 	keySets []byte
-	hash    uint64 // running hash of the applied entries, or 0
+	hash    uint64 // hash is the hash of all applied log entries, or 0 if the cluster does not keep one.
 	// terms is the encoded list of the first log entries of recent Raft terms. It is nil if the list is unchanged.
 	terms  []byte
 	format []byte // format is the state file's new format string, or nil if the format is unchanged.
@@ -200,8 +204,8 @@ func (m *Machine) takeFlushSet() *flushSet {
 		if o.dirty {
 			o.dirty = false
 			set.clientSessions[id] = o.encode()
-			// Raise the file format if the client session holds record versions, which older releases would misread as
-			// statuses.
+			// If the client session's saved results include record versions, mark the file as having a newer format.
+			// Older releases would misread those bytes as status codes.
 			if len(o.versions) > 0 {
 				format = max(format, spacesFormat)
 			}
@@ -249,9 +253,9 @@ func (m *Machine) finishFlush(set *flushSet) {
 	m.flushed = set.index
 }
 
-// commit writes set to the state file. While the disk is full or read-only, it retries until the write succeeds or
-// BeginShutdown is called. Nothing is lost meanwhile, because the Raft log has every change, and Apply continues until
-// HoldBytes of data are unflushed. The caller must hold flushMu.
+// commit writes a set of changes to the state file. While the disk is full or read-only, it keeps retrying, until
+// Machine.BeginShutdown is called. Nothing is lost meanwhile, because the Raft log has every change. The caller must
+// hold flushMu.
 func (m *Machine) commit(set *flushSet) error {
 	for retrying := false; ; retrying = true {
 		began := time.Now()
@@ -271,7 +275,8 @@ func (m *Machine) commit(set *flushSet) error {
 		if !retrying {
 			m.setDiskFull(err)
 		}
-		// Back off in proportion to the attempt's duration, because bbolt rereads the whole file after a failed commit.
+		// Pause in proportion to how long the failed attempt took. An attempt can be expensive, because bbolt rereads
+		// the whole file after a failed commit.
 		t := time.NewTimer(max(minRetryPause, retryPauseFactor*time.Since(began)))
 		select {
 		case <-m.closing:

@@ -16,16 +16,18 @@ import (
 //  3. The value 0 means that there is no hash, and is never compared. A state that is past that entry without a hash
 //     never gets one, because members would start their hashes at different entries.
 
-// hashKey is the key of the running hash in the meta bucket.
+// hashKey is the metadata key under which the state file stores the hash of all applied log entries.
 var hashKey = []byte("running hash")
 
-// A Checkpoint is the running hash as of a log index.
+// A Checkpoint is the hash of all applied log entries up to Index. Nodes compare checkpoints to detect that their
+// states have diverged.
 type Checkpoint struct {
 	Index uint64 `json:"index"`
 	Hash  uint64 `json:"hash"`
 }
 
-// keptCheckpoints is the minimum number of recent log entries for which a machine remembers the running hash.
+// keptCheckpoints is for how many recent log entries, at least, a machine remembers the hash of the log up to that
+// entry.
 const keptCheckpoints = 1 << 13
 
 // extendHash adds the log entry just applied to the running hash of all applied entries. The before parameter is the
@@ -46,19 +48,20 @@ func (m *Machine) extendHash(index, term uint64, data []byte, before int) {
 	m.checkpoints = append(m.checkpoints, Checkpoint{index, m.c.hash})
 }
 
-// mix is the finalizer of SplitMix64. It is a bijection, so two hashes that differ stay different when the same
-// entries are added to both.
+// mix scrambles x with the final step of SplitMix64. It is a bijection, so once the log hashes of two nodes differ,
+// applying the same further entries cannot make them equal.
 func mix(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
 }
 
-// resetCheckpoints discards the remembered running hashes, keeping only the hash of the state that was just loaded.
+// resetCheckpoints forgets the log hashes remembered for earlier entries, and keeps only the hash at the current
+// applied index. It is called after a state has been loaded.
 func (m *Machine) resetCheckpoints() { m.checkpoints = []Checkpoint{{m.c.applied, m.c.hash}} }
 
-// Checkpoint returns the running hash as of index, or as of the applied index if that is lower. The hash is 0 if the
-// machine has none for that index.
+// Checkpoint returns the hash of all log entries up to index. For an index that is not applied yet, it returns the hash
+// up to the applied index instead. The hash is 0 if the machine does not remember it.
 func (m *Machine) Checkpoint(index uint64) Checkpoint {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

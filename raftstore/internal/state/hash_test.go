@@ -48,8 +48,8 @@ func TestRunningHash(t *testing.T) {
 	}
 }
 
-// TestAuditIgnoresFlushes checks that an audit's digest depends neither on which items have been flushed nor on entries
-// applied while the audit runs.
+// TestAuditIgnoresFlushes checks that an audit, which hashes the whole state as of one log entry, gives the same digest
+// whichever items have been flushed. Entries applied while the audit runs must not affect the digest either.
 func TestAuditIgnoresFlushes(t *testing.T) {
 	g := newGenerator(1)
 	machines := []*Machine{newMachine(t, manualFlush), newMachine(t, manualFlush), newMachine(t, manualFlush)}
@@ -110,8 +110,8 @@ func TestAuditIgnoresFlushes(t *testing.T) {
 	}
 }
 
-// BenchmarkRunningHash measures the cost of adding one log entry to the running hash. The cost does not depend on the
-// entry's size.
+// BenchmarkRunningHash measures the cost of adding one entry to the hash of all applied log entries. The cost does not
+// depend on the entry's size.
 func BenchmarkRunningHash(b *testing.B) {
 	m, data := newMachine(b, manualFlush), encode(entry.Header{Version: level.RunningHash})
 	m.c.level, m.c.hash = level.RunningHash, 1

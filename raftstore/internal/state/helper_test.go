@@ -244,8 +244,8 @@ func (g *generator) op() entry.Op {
 	if len(g.past) > 0 && g.r.IntN(6) == 0 {
 		op := g.past[g.r.IntN(len(g.past))]
 		if o := g.clientSessions[op.Origin-1]; g.r.IntN(2) == 0 && o.Low <= op.Counter {
-			// Update Low, the client's oldest pending request number, as a real retry would. Otherwise the operation
-			// simulates a delayed duplicate.
+			// A real retry carries the client's current oldest pending request number in the field Low. An operation
+			// that keeps the old number simulates a delayed duplicate.
 			op.Low = o.Low
 		}
 		return op

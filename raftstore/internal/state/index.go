@@ -38,7 +38,8 @@ type session struct {
 // metadata holds the attributes of an item that the index keeps in memory.
 type metadata struct {
 	expiry uint64 // expiry is when the item expires, in Unix milliseconds.
-	// seq is the item's sequence number, which combines its generation and its version. It is 0 in an unused entry.
+	// seq identifies the write that stored the item; see generationOf and versionOf for its two parts. It is 0 in an
+	// unused entry.
 	seq   uint64
 	flags uint32 // flags holds the opaque flags that a client stored with a record. Sessions have none.
 	place place
@@ -80,7 +81,7 @@ type index struct {
 	internal internalTotals
 }
 
-// internalTotals holds an index's statistics for only the records that distcache stores for its own use.
+// internalTotals holds the count, size and expiry statistics of the records that distcache stores for its own use.
 type internalTotals struct {
 	internalkey.Usage
 	expiring  int
@@ -166,7 +167,8 @@ func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) re
 	r := x.allocate()
 	e := x.at(r)
 	*e = session{metadata: a, idLen: uint8(len(id)), size: uint32(size)}
-	// Only a record can be internal; a session may have any ID. x.scans is non-nil only in an index of records.
+	// Reserved key names mark internal records, but mean nothing in a session ID. So first check that this is an index
+	// of records: only those have x.scans set.
 	e.internal = x.scans != nil && internalkey.Is(id)
 	x.count(e, 1)
 	if n := copy(e.id[:], id); n < len(id) {
@@ -294,8 +296,8 @@ func (x *index) next() ref {
 // is none. Its cost grows with the number of internal records that expire earlier.
 func (x *index) nextOfClients() ref { return x.firstOfClients(0) }
 
-// firstOfClients returns the non-internal item that expires first in the heap's subtree at position i, or 0 if there is
-// none.
+// firstOfClients searches the expiry heap's subtree at position i for the item that expires first. It skips the records
+// that distcache stores for its own use, and returns 0 if there is no other item.
 func (x *index) firstOfClients(i int) ref {
 	if i >= len(x.order) {
 		return 0

@@ -75,8 +75,9 @@ func (m *Machine) copySurvivors(from, to *space) {
 	}
 }
 
-// scanInternal returns the unexpired internal records of s whose keys start with prefix, without examining clients'
-// records. ok is false if prefix could also match a client's record, or if the keys do not fit into one response.
+// scanInternal is a fast path for a key scan that can match only internal records (data that distcache stores for its
+// own use). It returns the unexpired ones whose keys start with prefix. It returns false if the prefix is not reserved
+// for internal records. It also returns false if the keys do not fit into one response.
 func (s *space) scanInternal(prefix string, now uint64) (found []store.Found, ok bool) {
 	if !internalkey.Is(prefix) {
 		return nil, false

@@ -30,8 +30,8 @@ func TestFlushKeepsInternalRecords(t *testing.T) {
 	empty := entry.AppendPart(nil, &entry.Part{Part: wire.Part{Do: wire.DoEmpty}})
 	for _, version := range []byte{level.KeyspaceFirst, level.InternalRecords} {
 		for _, op := range []entry.Op{{Kind: entry.ClearRecords}, {Kind: entry.Change, Data: empty}} {
-			// Store distcache's internal records while the cluster's format level is still too low to protect them from
-			// deletion. The second machine, replica, receives the records only through a snapshot.
+			// Store internal records (data that distcache keeps for its own use) at a format level that does not yet
+			// protect them from deletion. Then copy them to a second machine through a snapshot.
 			m, replica := newMachine(t, manualFlush), newMachine(t, manualFlush)
 			applyNext(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storeOpWithTTL(ticketKey, 1000),
 				storeOpWithTTL(internalkey.Functions, 0), storeOpWithTTL("client", 0))
@@ -109,7 +109,8 @@ func TestInternalRecordsAreBounded(t *testing.T) {
 		op.Data = value
 		return applyNext(t, m, h, op)[0]
 	}
-	// fit is how many maximum-size values fit in the internal records' byte limit, leaving space for their keys.
+	// fit is how many values of maximum size fit in the byte limit for distcache's internal records. The "- 1" leaves
+	// space for their keys.
 	fit := internalkey.MaxBytes/wire.MaxValue - 1
 	for i := range fit {
 		testutil.OK(t, put(i).Err())

@@ -6,12 +6,12 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
 )
 
-// ringNumbers maps the IDs of encryption key rings to small numbers, starting at 1, so that the index needs only one
-// byte per item. The number 0 means plaintext.
+// ringNumbers assigns a one-byte number to each encryption key ring, so that items in memory need not store the full
+// ring ID. The numbers start at 1, because 0 means unencrypted.
 type ringNumbers []seal.RingID
 
-// otherRings is the number that stands for every encryption key ring after the first 254, which get unique numbers. A
-// key file has at most 8 rings.
+// otherRings is the one-byte number shared by all further encryption key rings once the numbers 1 to 254 are taken.
+// That is unlikely, because a key file holds at most 8 rings.
 const otherRings = 255
 
 func (r *ringNumbers) of(x item) uint8 {
@@ -52,8 +52,7 @@ func (m *Machine) OtherRings(ring seal.RingID) (sessions, records int) {
 	return sessions, records
 }
 
-// SealedRecords returns the total size that the keys and values of all records would have if the plaintext records were
-// encrypted too.
+// SealedRecords returns how many bytes the keys and values of all records would take if every record were encrypted.
 func (m *Machine) SealedRecords() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -61,20 +60,22 @@ func (m *Machine) SealedRecords() uint64 {
 	return m.c.bytes() - sessions.index.bytes + uint64(m.c.plain()-sessions.sealedBy[0])*seal.Overhead
 }
 
-// These constants limit the batch of records that one NotSealedWith call returns for re-encryption.
+// These constants limit how much one call of Machine.NotSealedWith returns for re-encryption.
 const (
 	resealBatchRecords = 32
-	// resealBatchBytes is the size in bytes at which a batch of records to re-encrypt is full. The last record may
-	// exceed it.
+	// resealBatchBytes limits the total size of the records returned for re-encryption in one call. The record that
+	// crosses the limit is still included.
 	resealBatchBytes = 256 << 10
 )
 
-// NotSealedWith returns a batch of records that are encrypted with a key ring other than ring. If plain is set, it
-// includes plaintext records too. from is a cursor: pass 0 at first, and then the returned next until next is 0.
+// NotSealedWith returns the names of some records that are encrypted with a key ring other than the given one. If the
+// argument plain is true, it includes unencrypted records too.
+//
+// To list all such records, pass 0 as the cursor from, then pass each returned cursor, until that is 0.
 func (m *Machine) NotSealedWith(ring seal.RingID, plain bool, from uint64) (names []Name, next uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	var done [256]bool // done marks, by key ring number, the rings whose records need no re-encryption.
+	var done [256]bool // done[n] is true if the records encrypted with key ring n can stay as they are.
 	done[m.c.rings.find(ring)] = true
 	done[0] = !plain
 	at, r := max(Records, Space(from>>32)), ref(from)
@@ -94,8 +95,8 @@ func (m *Machine) NotSealedWith(ring seal.RingID, plain bool, from uint64) (name
 	return names, uint64(at+1) << 32
 }
 
-// hasOthers reports whether s has items that need re-encryption. done is indexed by key ring number, and is true for
-// the rings whose items can stay as they are.
+// hasOthers reports whether s has items that need re-encryption. done[n] is true if the items encrypted with key ring n
+// can stay as they are.
 func (s *space) hasOthers(done *[256]bool) bool {
 	left := s.index.len()
 	for i, n := range s.sealedBy {
@@ -106,9 +107,9 @@ func (s *space) hasOthers(done *[256]bool) bool {
 	return left > 0
 }
 
-// others returns a batch of the items in s that need re-encryption, starting at index slot r. done is indexed by key
-// ring number, and is true for the rings whose items can stay as they are. The result last is the last slot examined,
-// or 0 at the end of the index.
+// others returns the names of some items in s that need re-encryption. done[n] is true if the items encrypted with key
+// ring n can stay as they are. The search starts at position r. The second result is the position at which it stopped,
+// or 0 if it has examined all items.
 func (s *space) others(at Space, done *[256]bool, r ref) (names []Name, last ref) {
 	size := 0
 	end := min(r+chunkSize, s.index.used+1)

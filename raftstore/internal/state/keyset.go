@@ -6,9 +6,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// keySetChanges holds one counter per database, which grows whenever a write creates or deletes a key. Clients read the
-// counter as the version of the computed record [virtualkey.KeySet]. All counters are 0 while the cluster's format
-// level is below level.KeySetVersions, because older state files do not store them.
+// keySetChanges holds one counter per database. A counter grows whenever a write creates or deletes a key, so clients
+// can tell whether the set of keys has changed; see [virtualkey.KeySet]. The counters stay 0 below format level
+// level.KeySetVersions, because older state files do not store them.
 type keySetChanges [wire.Databases]uint64
 
 // keySetsKey is the key of the keySetChanges in the meta bucket.
@@ -29,8 +29,8 @@ func (m *Machine) keySetChanged(in Space) {
 	if in == Sessions || m.c.level < level.KeySetVersions {
 		return
 	}
-	// Raise the version number of the database's key set to at least the write counter, which jumps ahead after a
-	// recovery or a restore. Version numbers from lost log entries are then never reused.
+	// Keep the database's change counter at least as high as the global write counter. The write counter jumps ahead
+	// after a recovery or a restore, so no value from a lost log entry is ever used again.
 	last := &m.c.keySets[in.DB()]
 	*last = max(*last+1, m.c.seq)
 }
@@ -45,7 +45,8 @@ func (m *Machine) isKeySet(key []byte) bool {
 // because version 0 stands for a missing record.
 func (m *Machine) keySetVersion(db uint8) uint64 { return versionOf(m.c.keySets[db] + 1) }
 
-// locateKeySet returns a lookup result for the virtual record whose version tracks a database's set of keys.
+// locateKeySet looks up [virtualkey.KeySet], a record that is computed instead of stored. Its version changes whenever
+// a key is created or deleted in the database, and its flags hold the number of clients' keys.
 func (m *Machine) locateKeySet(in Space) lookup {
 	f := lookup{metadata: metadata{expiry: never, seq: m.keySetVersion(in.DB())}, virtual: true}
 	if s := m.c.spaces[in]; s != nil {

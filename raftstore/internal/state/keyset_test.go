@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// keySetOf returns the version of the key set of database 0, or 0 if its virtual record is absent.
+// keySetOf returns the number that changes whenever a key is created or deleted in database 0. It returns 0 if the
+// cluster's format level is too low to have that number.
 func keySetOf(t *testing.T, m *Machine) uint64 {
 	t.Helper()
 	all, _, err := m.GetAll([]Name{{Records, []byte(virtualkey.KeySet)}}, true, 1, 0)
@@ -20,9 +21,9 @@ func keySetOf(t *testing.T, m *Machine) uint64 {
 	return all[0].Version
 }
 
-// TestKeySetVersionStartsAtItsLevel checks that a database's set of keys has no version number until the cluster
-// reaches level.KeySetVersions. Earlier writes must not affect the version number, because a restarted node does not
-// remember them.
+// TestKeySetVersionStartsAtItsLevel checks that key creations and deletions are not counted before the cluster reaches
+// format level level.KeySetVersions. Older state files do not store the count, so it would differ between nodes after a
+// restart.
 func TestKeySetVersionStartsAtItsLevel(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storeOp("a", wire.Condition{}))
@@ -50,9 +51,9 @@ func TestKeySetVersionIsInFileAndSnapshot(t *testing.T) {
 	}
 }
 
-// TestKeySetVersionIsNotReusedAfterRecovery checks the version number that tracks a database's set of keys. No number
-// may be issued twice after a recovery loses the last log entries, because a client may still hold a number from those
-// entries.
+// TestKeySetVersionIsNotReusedAfterRecovery checks that two different sets of keys in a database never get the same
+// version number, even if a recovery from quorum loss drops the newest log entries. A client may still hold a version
+// from the dropped entries.
 func TestKeySetVersionIsNotReusedAfterRecovery(t *testing.T) {
 	h := entry.Header{Stamp: 1, Version: level.KeySetVersions}
 	lost, recovered := newMachine(t, manualFlush), newMachine(t, manualFlush)

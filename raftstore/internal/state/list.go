@@ -40,7 +40,8 @@ func (m *Machine) List(in Space, prefix []byte, now uint64, limit int) (ids [][]
 	return ids, nil
 }
 
-// generationsIn reads from a state file's meta bucket which generation each namespace uses.
+// generationsIn reads from a state file's metadata the generation number of each namespace. Items in the file that have
+// any other number count as deleted.
 func generationsIn(meta *bbolt.Bucket) (g generations, err error) {
 	g = newGenerations()
 	for _, of := range []struct {
@@ -48,7 +49,8 @@ func generationsIn(meta *bbolt.Bucket) (g generations, err error) {
 		decode func([]byte) error
 	}{{generationsKey, g.decode}, {databasesKey, g.decodeDatabases}} {
 		record := meta.Get(of.key)
-		// A missing key is normal if no namespace was ever replaced, or if only database 0 exists.
+		// These keys are optional. The state file lacks them until a namespace is first emptied or restored, or a
+		// database other than 0 is used.
 		if record == nil {
 			continue
 		}

@@ -59,10 +59,10 @@ func read(path string) (c contents, empty bool, err error) {
 type loader struct {
 	contents
 	buckets int
-	// ours is true once the meta bucket, which is read first, has shown that the file has a supported format.
+	// ours is true once the file is known to be a state file in a supported format.
 	ours     bool
 	sessions bool // true if the file has a sessions bucket
-	// damage is the first error found in the meta bucket. It is reported only after the format key has been read,
+	// damage is the first corruption found in the file's metadata. Reporting it waits until the file's format is known,
 	// because a file in another format would also look corrupt.
 	damage   error
 	builders map[*space]*builder
@@ -157,14 +157,16 @@ var errMeta = fmt.Errorf("%w: checksum mismatch in the file's metadata", boltfil
 
 var errRecord = fmt.Errorf("%w: a stored item is corrupt", boltfile.ErrDamaged)
 
-// session adds one item from the state file to the index. Keys arrive in expiry order, so the heap needs no reordering.
+// session adds one item (a session or a record) from the state file to the in-memory index. The file is sorted by
+// expiry time, so the expiry heap needs no reordering.
 func (l *loader) session(key, value []byte) error {
 	x, ok := readRecord(key, value)
 	if len(key) != keySize || !ok {
 		return errRecord
 	}
 	seq := binary.BigEndian.Uint64(key[8:])
-	// Reject an item whose version is 0 or above the file's write counter. A later write could get the same key.
+	// An item's version comes from the write counter, which starts at 1. Reject a version that the counter has not
+	// reached yet, because a later write could get the same key in the file.
 	if v := versionOf(seq); v == 0 || v > l.seq {
 		return fmt.Errorf("%w: an item has an invalid sequence number", boltfile.ErrDamaged)
 	}

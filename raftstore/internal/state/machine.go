@@ -93,22 +93,24 @@ type Machine struct {
 	retiredGenerations int
 	err                error // err, once set, fails all later applies, flushes and reads. It is ErrClosed after Close.
 
-	checkpoints []Checkpoint // running hashes of recent entries, by ascending index
+	checkpoints []Checkpoint // checkpoints holds the hash of the applied log as of each recent entry, oldest first.
 	inFlight    *flushSet    // flush being written, or nil
-	audit       *Audit       // audit is the state audit that is waiting for the log entry that starts it, or nil.
+	// audit is a requested audit (a hash of the whole state) that has not started yet, or nil. A log entry starts it.
+	audit *Audit
 
 	streams   map[*stream]struct{} // open streams that read the state file
 	replacing bool                 // true while a snapshot is being installed; blocks new streams
 
-	verified atomic.Pointer[verifiedSnapshot] // verified is the snapshot that passed Check and awaits Install, or nil.
+	// verified is a received snapshot that Machine.Check has accepted and that is not installed yet, or nil.
+	verified atomic.Pointer[verifiedSnapshot]
 
 	// compacting is the compaction in progress, or nil. It stays set until the old state file is closed.
 	compacting *compaction
 
 	// flushMu is held while the state file is flushed or replaced. It must be acquired before mu.
 	flushMu sync.Mutex
-	// journal is the running compaction, which must be told which keys each flush changes, or nil. It is guarded by
-	// flushMu.
+	// journal is the compaction in progress, or nil. Each flush reports the keys that it changes to this compaction. It
+	// is guarded by flushMu.
 	journal *compaction
 	wake    chan struct{} // wake asks the flusher goroutine to flush immediately.
 	// thresholdReached tells the flusher goroutine that more than FlushBytes of data are unflushed.
@@ -237,9 +239,10 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	return results, nil
 }
 
-// mustFlush reports whether Apply must wait for the background flusher. That is the case if too much data is unflushed.
-// It is also the case if few generation numbers, which are needed to empty a namespace, are free. The flusher frees
-// them by deleting old items from the state file.
+// mustFlush reports whether Machine.Apply must wait for the background flusher. There are two reasons to wait:
+//   - Too much data is unflushed.
+//   - Few generation numbers are free. Emptying a namespace takes one, and it becomes free again only when the flusher
+//     has deleted the old items from the state file.
 func (m *Machine) mustFlush() bool {
 	return m.unflushedBytes > m.opts.HoldBytes ||
 		m.c.hasGarbage && m.c.free < minFreeGenerations && m.opts.HoldBytes < math.MaxInt
@@ -408,8 +411,8 @@ const NotKept wire.Status = 197
 // expires, or too long afterwards. Nothing is stored; the caller can encrypt the data again and retry.
 const SealAgain wire.Status = 199
 
-// covers reports whether data is encrypted under a key whose lifetime suits an item with this expiry time. lasts is
-// true if the item may outlive the maximum session TTL and so needs a long-lived key; see entry.Lasts.
+// covers reports whether the key that encrypted data lives as long as an item with this expiry time, and not much
+// longer. The argument lasts says that the item needs a key that is never destroyed; see entry.Lasts.
 func covers(data []byte, lasts bool, expiry uint64) bool {
 	if lasts {
 		expiry = seal.Forever
@@ -477,8 +480,8 @@ func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (versio
 	switch x.place {
 	case inMemory:
 		more -= int(x.size)
-	// Queue the old copy in the state file for deletion, in case the record is removed before the next flush overwrites
-	// that copy.
+	// The flush will overwrite the old copy in the state file. Also queue that copy for deletion, because the record
+	// may be removed before the flush and then never be written.
 	case onDisk:
 		m.cache.invalidate(x.seq)
 		m.dirty.deletes = append(m.dirty.deletes, sessionKey(x.expiry, x.seq))
@@ -523,9 +526,9 @@ func (m *Machine) releaseValue(s *space, r ref) {
 	}
 }
 
-// maxDropsPerEntry is the maximum number of items that one log entry removes because they have expired or a limit was
-// lowered. Later entries remove the rest, since removing a million at once would block the machine for seconds. Reads
-// never return expired items, whether or not they have been removed.
+// maxDropsPerEntry limits how many expired or excess items are removed while one log entry is applied. Later entries
+// remove the rest, because removing a million at once would block the machine for seconds. Reads never return expired
+// items, even before their removal.
 const maxDropsPerEntry = 4096
 
 func (m *Machine) expire() (dropped int) {

@@ -297,8 +297,8 @@ func TestGetDuringEverything(t *testing.T) {
 	m := newMachine(t, Options{FlushInterval: time.Millisecond})
 	applyNext(t, m, at(1), addOp("steady", 1<<31, "steady data"))
 	snapshot := snapshotBytes(t, m)
-	// added and removed are the last values added and removed under the ID "churn". found counts the successful reads
-	// of that ID.
+	// added and removed are the values most recently added and removed under the session ID "churn". found counts the
+	// successful reads of that ID.
 	var added, removed, found atomic.Int64
 	var wg sync.WaitGroup
 	ended := make(chan struct{})
@@ -382,8 +382,8 @@ func TestLimitOfBytes(t *testing.T) {
 	}
 }
 
-// TestSessionsGoBeforeRecords checks that all sessions are evicted before any record, however soon the record expires,
-// because it may be a lock. Records are then evicted in expiry order.
+// TestSessionsGoBeforeRecords checks that all TLS sessions are evicted before any record (a Redis or memcached key),
+// because a record may be a lock that a client relies on. Records are then evicted in expiry order.
 func TestSessionsGoBeforeRecords(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	h := entry.Header{Stamp: 1000, Capacity: 3}

@@ -341,7 +341,7 @@ func (m *model) check(t testing.TB, real *Machine) {
 		t.Fatalf("%d bytes, want %d", real.Bytes(), m.size())
 	}
 	for name, s := range m.sessions {
-		if s.expiry <= m.stamp { // expired, and removed by the next entry
+		if s.expiry <= m.stamp { // The item has expired, so reads must not be compared. A later log entry removes it.
 			continue
 		}
 		in, id := parseName(name)

@@ -64,17 +64,19 @@ func (m *Machine) fetch(f *lookup, d *Data) (there bool, err error) {
 	x, value, err := readItem(f.db, sessionKey(f.expiry, f.seq))
 	if value != nil {
 		m.cache.putIfUnchanged(f.seq, value, f.invalidations)
-		// Take Sealed from the file as well, because the record may have been re-encrypted since the index lookup.
+		// Use the file's own flag for whether the data is encrypted. The record may have been re-encrypted since it was
+		// looked up in memory.
 		d.Bytes, d.Sealed = x.data, x.sealed
 		return true, nil
 	}
 	if errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
-		// The state file was replaced during the read. Clear seq so that the retry does not report the item as lost.
+		// The state file was replaced during the read, so the caller must look the item up again. Reset f.seq, or the
+		// caller would conclude that the item is missing from the file.
 		f.seq = 0
 		return false, nil
 	}
 	if err != nil {
-		err = fmt.Errorf("read state file %s: %w", m.path, err)
+		err = fmt.Errorf("cannot read state file %s: %w", m.path, err)
 	}
 	return false, err
 }
@@ -83,14 +85,16 @@ func (m *Machine) errMissing() error {
 	return fmt.Errorf("state file %s: %w: an indexed item is missing from the file", m.path, boltfile.ErrDamaged)
 }
 
-// A lookup is a point-in-time copy of an item's index entry, with what is needed to read its data without the lock.
+// A lookup is the result of finding an item in memory: a copy of its attributes, and where its data is. The data can
+// then be read without holding the machine's lock.
 type lookup struct {
 	// metadata is a copy of the item's attributes from the index. Its seq field is 0 if the item does not exist.
 	metadata
 	size uint32 // length of the data in bytes
 	// value is the item's encoded value if it is in memory, or nil if it must be read from the state file.
-	value         []byte
-	invalidations uint64 // cache invalidation count at the time of the lookup
+	value []byte
+	// invalidations is the read cache's counter of invalidations when the item was looked up; see cache.putIfUnchanged.
+	invalidations uint64
 	db            *bbolt.DB
 	err           error // err is the error that stopped the machine, or nil.
 	virtual       bool  // virtual is true for a record that is computed on demand instead of stored, and has no data.

@@ -47,8 +47,8 @@ func (m *Machine) locateAll(found []lookup, names []Name, now uint64) (expiryPen
 	return expiryPending, m.err
 }
 
-// fetchAll reads the items that an index lookup returned in found. If an item has been removed since the lookup,
-// fetchAll returns that item in gone, and the caller must repeat the lookup.
+// fetchAll reads the items that were looked up earlier and are listed in the argument found. If one has been removed
+// since, fetchAll returns it as the result gone, and the caller must repeat the lookup.
 func (m *Machine) fetchAll(found []lookup, withData bool, maxBytes int) (all []Data, gone *lookup, err error) {
 	all = make([]Data, len(found))
 	for i := range found {

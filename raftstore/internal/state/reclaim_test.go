@@ -38,9 +38,10 @@ func TestCompactReclaimsSpace(t *testing.T) {
 	}
 }
 
-// TestReclaimWaitsForStreams checks how a compaction releases the old state file while a stream is still reading it.
-// Compact must return without waiting, and canceling its context afterwards must have no effect. When the stream ends,
-// the old file must be truncated gradually. If the compaction has been stopped, the file must just be closed.
+// TestReclaimWaitsForStreams checks that a compaction keeps the old state file for as long as a snapshot stream reads
+// it. Compact must return without waiting for the stream. Once the stream ends, the old file must be truncated
+// gradually, even if Compact's context has been canceled. If the compaction itself was stopped, the file must only be
+// closed.
 func TestReclaimWaitsForStreams(t *testing.T) {
 	for _, ended := range []bool{false, true} {
 		m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)

@@ -135,8 +135,8 @@ func (m *Machine) expireStaged() {
 	}
 }
 
-// retireSpace discards s, the old contents of a namespace, and marks its generation number as unused. The sweep method
-// later deletes the items from the state file.
+// retireSpace discards s, the old contents of a namespace that was emptied or replaced. The items stay in the state
+// file until Machine.sweep deletes them.
 func (m *Machine) retireSpace(s *space) {
 	m.c.plaintextGarbage += s.sealedBy[0]
 	adds := m.dirty.adds[:0]
@@ -218,8 +218,8 @@ func (m *Machine) endSweep(s *sweep, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	defer m.progress.Broadcast()
-	// Discard the scan's result if the state file was replaced during the scan, or if a generation number was allocated
-	// or retired. The scan could have mistaken items with a new generation number for garbage.
+	// Discard the result of the garbage scan if the state file was replaced meanwhile. Do the same if the set of
+	// generations in use has changed: the scan does not know a new generation, and would take its items for garbage.
 	if err != nil || m.db != s.db || m.retiredGenerations != s.retiredGenerations || m.c.last != s.last {
 		return
 	}

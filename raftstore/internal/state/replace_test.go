@@ -167,8 +167,8 @@ func TestResealWhileFlushing(t *testing.T) {
 	}
 }
 
-// TestRestoreThatStops checks that a stalled restore is aborted after stagedTTL. Machine.Clock must report that
-// deadline, so that an idle leader knows when to advance the log time.
+// TestRestoreThatStops checks that a backup restore is aborted once it has received no items for stagedTTL. Time passes
+// only through log entries, so Machine.Clock must report that deadline to tell an idle leader when to write one.
 func TestRestoreThatStops(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1000}, stageOp("r"),
@@ -203,8 +203,8 @@ func TestRestoredSessionsExpire(t *testing.T) {
 	}
 }
 
-// TestRestoreDuringSweep checks that the state file's garbage collection does not delete the sessions of a restore that
-// starts during its scan.
+// TestRestoreDuringSweep starts a backup restore while the state file is being scanned for garbage. It checks that the
+// restored sessions are not deleted as garbage.
 func TestRestoreDuringSweep(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1}, addOp("old", 60_000, "data"))

@@ -10,14 +10,15 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A scanOrder orders the records of an index by a key hash that is the same on all nodes, so that a SCAN cursor from
-// one node is valid on another. The index itself uses a randomly seeded hash, because clients choose the keys. Here,
-// colliding keys can slow down only the scan.
+// A scanOrder gives records an order for the SCAN command. It orders them by a hash of the key that is the same on all
+// nodes, so a cursor from one node is valid on another. Clients can choose keys that collide under that hash, but that
+// slows down only SCAN: lookups use a separate, randomly seeded hash.
 //
 // The top bits of the hash select a table, and the following bits select a bucket. Each table grows independently,
 // which keeps resizing short.
 type scanOrder struct {
-	// links holds each record's neighbors in its bucket, indexed by the record's slot number.
+	// links holds each record's neighbors in its hash bucket. It is indexed by the record's ref, in chunks of
+	// chunkSize.
 	links  []*[chunkSize]scanLink
 	tables [scanTables]scanTable
 }
@@ -106,8 +107,8 @@ func (o *scanOrder) remove(r ref, id []byte) {
 }
 
 const (
-	// maxScanRecords caps the number of records that one SCAN call may ask for. A call may return more in order to
-	// finish its last bucket.
+	// maxScanRecords caps the number of records that one SCAN call may ask for. A call may still return more, because
+	// it never stops in the middle of a hash bucket.
 	maxScanRecords = 10_000
 	// emptyBuckets is how many empty hash buckets a SCAN call may visit for the same cost as one record. It limits the
 	// work per call in a sparse table.

@@ -14,11 +14,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// Stream flushes the state and returns the size and contents of the state file, read in one transaction, for use as a
-// Raft snapshot. The copy includes at least everything applied before the call. If the disk is full, Stream returns the
-// file without flushing, which still covers every snapshot taken so far.
+// Stream flushes the state and returns the size and a consistent copy of the state file, for use as a Raft snapshot.
+// The copy includes everything applied before the call. On a full disk, Stream skips the flush; the file is then older,
+// but still as new as any snapshot taken so far.
 //
-// Apply continues while the stream is read. The caller must close the stream. Closing the Machine aborts it.
+// Machine.Apply continues while the stream is read. The caller must close the stream. Closing the Machine aborts it.
 func (m *Machine) Stream() (size int64, r io.ReadCloser, err error) {
 	return m.stream(false, func(tx *bbolt.Tx, w io.Writer) error {
 		n, err := tx.WriteTo(w)
@@ -29,9 +29,11 @@ func (m *Machine) Stream() (size int64, r io.ReadCloser, err error) {
 	})
 }
 
-// stream flushes the state and then calls write in one read transaction. It returns the state file's size and a reader
-// for write's output. If a full disk prevents the flush, stream fails if mustBeCurrent is set, and otherwise uses the
-// file as it is.
+// stream flushes the state and then calls the function write in one read transaction. It returns the state file's size
+// and a reader for that function's output.
+//
+// A full disk can prevent the flush. That is an error if mustBeCurrent is true. Otherwise stream reads the outdated
+// file.
 func (m *Machine) stream(mustBeCurrent bool, write func(*bbolt.Tx, io.Writer) error) (size int64,
 	r io.ReadCloser, err error) {
 	m.mu.Lock()
@@ -54,7 +56,7 @@ func (m *Machine) openStream(write func(*bbolt.Tx, io.Writer) error) (size int64
 		return err
 	})
 	if err != nil {
-		return 0, nil, fmt.Errorf("read state file %s: %w", m.path, err)
+		return 0, nil, fmt.Errorf("cannot read state file %s: %w", m.path, err)
 	}
 	out, in := io.Pipe()
 	s := &stream{PipeReader: out, m: m, db: m.db, done: make(chan struct{})}
@@ -128,7 +130,7 @@ func (m *Machine) Install(received string) error {
 		return m.err
 	}
 	if err := m.replace(received); err != nil {
-		m.err = fmt.Errorf("install the received snapshot: %w", err)
+		m.err = fmt.Errorf("cannot install the received snapshot: %w", err)
 		return m.err
 	}
 	m.c, m.dirty, m.unflushedBytes, m.flushed = c, changes{}, 0, c.applied
@@ -139,15 +141,16 @@ func (m *Machine) Install(received string) error {
 	return nil
 }
 
-// A verifiedSnapshot holds the contents of a snapshot that passed Check, so that Install need not read it again. file
-// identifies the snapshot even after a rename.
+// A verifiedSnapshot is a received snapshot that Machine.Check has accepted. It keeps the parsed contents, so that
+// Machine.Install need not read the file again. The field file identifies the file even after a rename.
 type verifiedSnapshot struct {
 	file os.FileInfo
 	c    contents
 }
 
-// Check returns an error unless a snapshot from another node can be installed and covers the Raft log up to index.
-// received is the path of the snapshot's file. Check keeps the parsed contents for the following Install.
+// Check validates a snapshot file from another node; the argument received is its path. The snapshot must be
+// installable and must cover the Raft log up to index. Check keeps the parsed contents, so that Machine.Install need
+// not read the file again.
 func (m *Machine) Check(received string, index uint64) error {
 	m.verified.Store(nil)
 	fi, err := os.Stat(received)
@@ -188,8 +191,8 @@ func (m *Machine) receive(received string) (contents, error) {
 	return readReceived(received)
 }
 
-// replace renames the snapshot file, whose path is received, over the state file and opens it. It first closes the old
-// state file, which waits for that file's readers.
+// replace makes a received snapshot file the state file, by renaming and opening it. It first closes the old state
+// file, which waits for that file's readers.
 func (m *Machine) replace(received string) error {
 	if err := m.db.Close(); err != nil {
 		return err

@@ -28,7 +28,8 @@ func (in Space) DB() uint8 { return uint8(in - Records) }
 
 // A space holds the items of a namespace, which are sessions or records.
 type space struct {
-	// generation is the number that marks the namespace's current items in the state file. See generationOf.
+	// generation tags this namespace's items in the state file. Emptying the namespace changes the number, which makes
+	// the old items invisible.
 	generation uint64
 	index      *index
 	unflushed  map[ref][]byte // encoded values of the items that are not in the state file yet
@@ -157,14 +158,17 @@ const never = math.MaxUint64
 //  2. An item whose generation belongs to no namespace is invisible. sweep deletes it from the file incrementally.
 //  3. A generation number is not reused while the file may still hold items of its previous use.
 
-// A sequence number consists of a generation number in its top generationBits bits, and a write counter, which is also
-// the record's version, in the rest. Generation numbers wrap around after 65535. Apply waits rather than reuse a number
-// whose old items may still be in the state file, because they would reappear after a restart.
+// An item's 64-bit sequence number has two parts. The top generationBits bits hold its generation, a number that
+// changes whenever the item's namespace is emptied. The other bits hold a write counter, which is also a record's
+// version.
+//
+// Generation numbers wrap around after 65535. Machine.Apply waits rather than reuse a number whose old items may still
+// be in the state file, because those items would reappear after a restart.
 const (
 	generationBits = 16
 	allGenerations = 1 << generationBits
-	// minFreeGenerations is how many generation numbers must be free before a log entry is applied. Emptying or
-	// replacing a namespace uses one such number, and no single entry can use this many.
+	// minFreeGenerations is how many generation numbers must be free before a log entry is applied. Each operation that
+	// empties or replaces a namespace takes one. The reserve is more than a single entry can take.
 	minFreeGenerations = allGenerations / 2
 )
 
@@ -174,32 +178,33 @@ func seqOf(generation, version uint64) uint64 { return generation<<(64-generatio
 
 func versionOf(seq uint64) uint64 { return seq << generationBits >> generationBits }
 
-// versionsPerMs is the number of record versions reserved per millisecond of log time. It exceeds a cluster's sustained
-// write rate.
+// versionsPerMs is the rate at which the record version counter is advanced with time, per millisecond. It exceeds a
+// cluster's sustained write rate, so a version derived from the current time has not been issued yet.
 const versionsPerMs = 32
 
 const (
-	// maxVersionTime is the latest log time from which record versions are derived, in Unix milliseconds (the year
-	// 2109). Half of all versions are still unused at that time.
+	// maxVersionTime caps the time, in Unix milliseconds, that is used to advance the record version counter. The cap
+	// is in the year 2109. It keeps a wrong clock from using up more than half of all versions.
 	maxVersionTime = 1 << 42
-	// maxSeq is the highest write counter that a valid state file may have. No real cluster reaches it.
+	// maxSeq is the highest count of writes, and so the highest record version, that a valid state file may have. No
+	// real cluster reaches it.
 	maxSeq = maxVersionTime * versionsPerMs * 3 / 2
 )
 
-// syncVersionsToTime advances the record version counter to at least the log time multiplied by versionsPerMs. This
-// avoids reissuing versions that clients may still hold. Such versions come from log entries lost in a recovery, or
-// from the cluster whose backup was restored.
+// syncVersionsToTime raises the record version counter to at least the log time multiplied by versionsPerMs. Time
+// advances faster than versions are used, so this skips versions that were issued earlier but that this state does not
+// know of. Clients may hold such versions after a recovery from quorum loss, or after a backup is restored.
 func (m *Machine) syncVersionsToTime() {
 	m.c.seq = max(m.c.seq, min(m.c.stamp, maxVersionTime)*versionsPerMs)
 }
 
-// recoveryVersionGap is the number of record versions skipped after a recovery from quorum loss, so that versions
-// issued by the lost members are not reused. The gap covers the extra versions that a cluster can issue, beyond
-// versionsPerMs per millisecond, while a member is down. It is small enough to allow a hundred recoveries.
+// recoveryVersionGap is the number of record versions skipped after a recovery from quorum loss. The lost members may
+// have issued versions that the survivors never saw, and those must not be issued again. The gap is small enough to
+// allow a hundred recoveries.
 const recoveryVersionGap = 1 << 40
 
-// SkipVersions jumps the version counter past every record version that the cluster may have issued before it lost its
-// quorum. It then sets the applied index and term, as if an entry with them had been applied, and flushes.
+// SkipVersions is used when recovering from quorum loss. It advances the record version counter past every version that
+// the old cluster may have issued. It then sets the applied index and term to the given values, and flushes.
 func (m *Machine) SkipVersions(index, term uint64) error {
 	m.mu.Lock()
 	if m.err == nil {
@@ -212,9 +217,9 @@ func (m *Machine) SkipVersions(index, term uint64) error {
 
 func (m *Machine) skipVersions() { m.c.seq = max(m.c.seq, min(m.c.seq+recoveryVersionGap, maxSeq/8*7)) }
 
-// enterTerm is called with each log entry's Raft term before the entry is applied. A recovery from quorum loss shows up
-// as a large jump in the term. enterTerm then advances the record version counter past any versions that lost entries
-// may have used. All nodes do so at the same entry.
+// enterTerm must be called with each log entry's Raft term before the entry is applied. A recovery from quorum loss
+// deliberately raises the term by far more than elections do. On seeing such a jump, enterTerm skips all record
+// versions that the lost members may have issued. Every node thus skips at the same entry.
 func (m *Machine) enterTerm(term uint64) {
 	if m.c.level >= level.KeyspaceFirst && recovery.Between(m.c.appliedTerm, term) {
 		m.skipVersions()
@@ -227,19 +232,18 @@ func (m *Machine) nextSeq(generation uint64) uint64 {
 	return seqOf(generation, m.c.seq)
 }
 
-// generations tracks the live namespaces and those of a restore in progress. It gives each a generation number, which
-// marks the namespace's current items in the state file.
+// generations holds the contents of all namespaces, including those that a restore is still filling. Each has its own
+// generation number, which tags its items in the state file. Items with any other number count as deleted.
 type generations struct {
 	spaces
 	last       uint64 // most recently allocated generation number
 	staged     *staged
 	hasGarbage bool // hasGarbage is true if the state file may still hold items from emptied or replaced namespaces.
-	// free is how many more generation numbers can be allocated before reaching one that deleted items in the state
-	// file may still use. free is valid only if hasGarbage is set.
+	// free is how many new generation numbers can be handed out safely. The number after those may still tag deleted
+	// items in the state file. The field is valid only if hasGarbage is true.
 	free uint64
 
-	// plaintextGarbage is the approximate number of unencrypted items from emptied or replaced namespaces that are
-	// still in the state file.
+	// plaintextGarbage estimates how many unencrypted items have been deleted in bulk but are still in the state file.
 	plaintextGarbage int
 }
 
@@ -250,8 +254,8 @@ func newGenerations() generations {
 // begin creates an empty space to hold the items of the given namespace, and allocates a new generation number for it.
 func (g *generations) begin(at Space) *space {
 	for {
-		// Skip generation numbers 0 and 1 on wraparound. The encode method interprets g.last == 1 as "no namespace was
-		// ever replaced".
+		// Skip 0 and 1 when the number wraps around. They are the initial generations, and g.last == 1 must keep
+		// meaning that no namespace was ever emptied or restored.
 		g.last = max((g.last+1)%allGenerations, 2)
 		g.free -= min(g.free, 1)
 		if g.find(g.last) == nil {
@@ -260,8 +264,8 @@ func (g *generations) begin(at Space) *space {
 	}
 }
 
-// space returns the space that holds the items of a namespace. It looks in the given table, and adds an empty space to
-// the table if the namespace has none.
+// space returns the container for one namespace's items from the given table. It first adds an empty container if the
+// table has none.
 func (g *generations) space(of *spaces, at Space) *space {
 	if of[at] == nil {
 		of[at] = g.begin(at)
@@ -269,7 +273,8 @@ func (g *generations) space(of *spaces, at Space) *space {
 	return of[at]
 }
 
-// retire records that generation is no longer in use, and that the state file may still hold its items.
+// retire records that a generation number is no longer in use, because its namespace was emptied or replaced. The state
+// file may still hold items with that number, so the number cannot be reused yet.
 func (g *generations) retire(generation uint64) {
 	if !g.hasGarbage {
 		g.hasGarbage, g.free = true, allGenerations
@@ -277,7 +282,8 @@ func (g *generations) retire(generation uint64) {
 	g.free = min(g.free, (generation-g.last-1)%allGenerations)
 }
 
-// find returns the live or staged space that uses generation, or nil if the generation is retired.
+// find returns the namespace contents that have the given generation number, including those of a restore in progress.
+// It returns nil if the number is no longer in use.
 func (g *generations) find(generation uint64) *space {
 	if s := g.of(generation); s != nil || g.staged == nil {
 		return s
@@ -300,7 +306,8 @@ func (g *generations) find(generation uint64) *space {
 //	…    ID of the restore
 var generationsKey = []byte("generations")
 
-// encode returns the value to store under generationsKey, or nil if no namespace has ever been replaced.
+// encode returns the generation numbers in use, in the form that the state file stores under generationsKey. It returns
+// nil if no namespace was ever emptied or restored.
 func (g *generations) encode() []byte {
 	if g.last == 1 {
 		return nil
@@ -351,7 +358,7 @@ func (g *generations) check(key []byte) error {
 	return nil
 }
 
-// each iterates over all spaces, including those staged by a restore.
+// each iterates over the contents of all namespaces, including those that a restore is still filling.
 func (g *generations) each(yield func(*space) bool) {
 	for _, s := range g.spaces.all {
 		if !yield(s) {
@@ -368,9 +375,11 @@ func (g *generations) each(yield func(*space) bool) {
 	}
 }
 
-// databasesKey is the meta bucket's key for the generations of databases other than 0. Its value has 9 bytes per
-// database in use: the database number, plus stagedFlag if a restore staged it, and the 8-byte generation. The key
-// sorts after generationsKey, which must be decoded first.
+// databasesKey is the metadata key under which the state file stores the generation number of each database other than
+// 0. The value has 9 bytes per database in use: the database number and the 8-byte generation. stagedFlag is added to
+// the number of a database that is still being restored.
+//
+// The key must sort after generationsKey, whose value has to be decoded first.
 var databasesKey = []byte("generations of databases")
 
 const stagedFlag = 0x80

@@ -6,10 +6,12 @@ import (
 	"slices"
 )
 
-// This file detects snapshots from a diverged history. A snapshot hides the log entries that it replaces, so the state
-// records the first entry of each recent term, and a machine refuses a snapshot whose list contradicts its own. A node
-// that restarts must be elected again. Two histories that diverge at a rollback therefore differ in the first entry of
-// some term, even if they use the same term numbers.
+// This file detects a snapshot that comes from a different log history, as can happen after nodes were rolled back to
+// older data. The log entries behind a snapshot are gone and cannot be compared. So the state keeps a list with the
+// first entry of each recent term, and a machine refuses a snapshot whose list contradicts its own.
+//
+// That is enough, because a rollback restarts the nodes, and so starts a new term. The two histories then differ in the
+// first entry of some term, even if they use the same term numbers.
 
 // ErrOtherHistory is returned by Check for a snapshot that lacks a log entry that this machine has applied.
 var ErrOtherHistory = errors.New("the received snapshot lacks a log entry that this node has applied")
@@ -20,8 +22,8 @@ var termsKey = []byte("terms")
 // keptTerms is the number of recent Raft terms whose first entry the state records.
 const keptTerms = 256
 
-// A termStart identifies the first command entry of a Raft term, and holds the hash of all applied entries up to that
-// one. Entries applied before the cluster began to keep that hash are ignored.
+// A termStart describes the first log entry that the state machine applied in a Raft term. Its hash covers all entries
+// applied up to and including that entry, counted from when the cluster began hashing entries.
 type termStart struct{ term, index, hash uint64 }
 
 // termStarts lists the first log entry of each recent Raft term, oldest first.
@@ -67,14 +69,14 @@ func (m *Machine) checkHistory(received *contents) error {
 		return nil
 	}
 	own := m.c.terms[len(m.c.terms)-1]
-	// No comparison is possible if this machine's last term began outside the range that the snapshot's term list
-	// covers.
+	// The check compares where this machine's newest term began. That is impossible if it began before the oldest term
+	// that the snapshot remembers, or after the snapshot's end.
 	if own.index < received.terms[0].index || own.index > received.applied {
 		return nil
 	}
 	i := slices.Index(received.terms, own)
-	// The log histories differ if the snapshot disagrees about the first entry of this machine's last term. They also
-	// differ if the snapshot's next term begins at an index that this machine has already applied.
+	// The log histories differ if the snapshot disagrees about the first entry of this machine's newest term. They also
+	// differ if that term ends earlier in the snapshot than on this machine.
 	if i < 0 || i+1 < len(received.terms) && own.term == m.c.appliedTerm && received.terms[i+1].index <= m.c.applied {
 		return fmt.Errorf("%w: entry %d of term %d", ErrOtherHistory, m.c.applied, m.c.appliedTerm)
 	}

@@ -20,8 +20,8 @@ import (
 // Sizes are in bytes. sealedBit is set in the first byte if the data is encrypted.
 const (
 	sealedBit = 0x80
-	// recordMark is the first byte of a stored string record. It cannot be mistaken for the length of a session ID, and
-	// neither can typeMark, because both are too large.
+	// recordMark is the first byte of a stored Redis or memcached string. A stored session starts with its ID length
+	// instead. No ID is as long as recordMark or typeMark, so the first byte tells the layouts apart.
 	recordMark = 0x7f
 	typeMark   = 0x7e
 )
@@ -93,8 +93,9 @@ func dataOf(v []byte) []byte {
 	return x.data
 }
 
-// recordOf returns the bytes to store under key in the state file: value, which makeValue produced, followed by a
-// checksum. It writes only to value's spare capacity, so other goroutines may read value concurrently.
+// recordOf appends a checksum to value, giving the bytes to store under key in the state file. value must come from
+// makeValue, which leaves spare capacity for the checksum. Only that capacity is written, so other goroutines may read
+// value concurrently.
 func recordOf(key [keySize]byte, value []byte) []byte {
 	return checksum.Append(value, key[:])
 }

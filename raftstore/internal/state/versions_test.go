@@ -20,13 +20,15 @@ func storeOp(key string, c wire.Condition) entry.Op {
 // quickly namespaces are cleared.
 func TestGenerationWraparound(t *testing.T) {
 	o := manualFlush
-	o.HoldBytes-- // A HoldBytes below math.MaxInt allows Apply to wait for the flusher.
+	// Turn backpressure back on, so that Machine.Apply waits for flushes. A HoldBytes of math.MaxInt turns it off.
+	o.HoldBytes--
 	m := newMachine(t, o)
 	applyNext(t, m, entry.Header{Stamp: 1}, addOp("gone", 60_000, "data"), storeOp("gone", wire.Condition{}))
 	flush(t, m)
 	const together = 64 // operations per log entry
 	clear := slices.Repeat([]entry.Op{clearOp(entry.ClearSessions), clearOp(entry.ClearRecords)}, together/2)
-	for range 1 << generationBits / together { // each operation uses up one generation number
+	// Use up all generation numbers. Each operation empties a namespace, which takes a new number.
+	for range 1 << generationBits / together {
 		applyNext(t, m, entry.Header{Stamp: 2}, clear...)
 	}
 	applyNext(t, m, entry.Header{Stamp: 3}, storeOp("gone", wire.Condition{If: wire.IfAbsent}))
@@ -34,7 +36,9 @@ func TestGenerationWraparound(t *testing.T) {
 		t.Errorf("%d items after a restart; the session is back: %v", m.Len(), have(t, m, "gone"))
 	}
 	replace := slices.Repeat([]entry.Op{stageOp("refused"), replaceOp("refused", 0, false)}, together/2)
-	for range 1 << generationBits / together { // refused restores use up generation numbers without deleting live items
+	// Use up all generation numbers again, this time with refused restores. Each takes new numbers but deletes no live
+	// item.
+	for range 1 << generationBits / together {
 		applyNext(t, m, entry.Header{Stamp: 4}, replace...)
 	}
 	if m.Len() != 1 {
@@ -76,9 +80,9 @@ func storeOps(count int, number *uint64) (ops []entry.Op) {
 	return ops
 }
 
-// TestVersionsAfterARecovery checks that record versions are not reissued when a cluster is recovered from one node
-// that lacks the last log entries. This must hold even if the cluster issued more than versionsPerMs versions per
-// millisecond.
+// TestVersionsAfterARecovery checks that no record version is issued twice when a cluster is recovered from a node that
+// lacks the newest log entries. The test writes faster than versionsPerMs, so a skip based on elapsed time alone would
+// be too small.
 func TestVersionsAfterARecovery(t *testing.T) {
 	// The test applies one log entry per millisecond.
 	const start, perEntry, lost = 1_700_000_000_000, 2*versionsPerMs + 1, 5
@@ -177,8 +181,9 @@ func TestVersionsAfterARecoveryOfTwo(t *testing.T) {
 	}
 }
 
-// TestVersionsNeedTheFormat checks that the state file's format number is raised when a client session holds a record
-// version, even if no record is left. Releases without record support would misread that client session.
+// TestVersionsNeedTheFormat stores a record and deletes it again, so that only the write's saved result remains. It
+// checks that the state file is still marked with the newer format, because releases without records would misread that
+// result.
 func TestVersionsNeedTheFormat(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1}, addOp("session", 60_000, "data"))

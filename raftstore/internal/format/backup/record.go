@@ -27,16 +27,17 @@ import (
 // it would lose data.
 const (
 	lengthSize = 4
-	// fixedSize is the total size in bytes of an item's kind, form, expiry, ID length and data length fields.
+	// fixedSize is the total size in bytes of the fixed-length fields that every item has; see the layout above.
 	fixedSize  = 1 + 1 + 8 + 1 + 4
 	flagsSize  = 4
-	dbTypeSize = 1 // dbTypeSize is the size of the field that holds a record's database number and value type.
+	dbTypeSize = 1 // dbTypeSize is the size in bytes of the field that holds a record's database number and value type.
 )
 
 const (
 	kindSession = 1
 	kindRecord  = 2
-	// kindTyped marks a record with an explicit database and value type. It requires level.KeyspaceFirst.
+	// kindTyped marks a record whose encoding includes a database number and a value type. Only a cluster at format
+	// level level.KeyspaceFirst or higher can restore it.
 	kindTyped = 3
 )
 
@@ -44,7 +45,7 @@ const (
 const MaxRecord = lengthSize + fixedSize + wire.MaxKey + wire.MaxLongValue + seal.Overhead + flagsSize + dbTypeSize
 
 // ErrFormat is wrapped by errors for an item that cannot be decoded.
-var ErrFormat = errors.New("record is malformed")
+var ErrFormat = errors.New("a backup record is malformed")
 
 // A Record is one item of a backup: a session, or a Redis or memcached record as described by wire.Record. After Next,
 // ID and Data alias the input buffer.
@@ -70,12 +71,12 @@ func (r *Record) kind() byte {
 	return kindRecord
 }
 
-// Placed reports whether r's encoding must include a database number and a value type. Sessions and strings in database
-// 0 need neither.
+// Placed reports whether r's encoding must include a database number and a value type. It is false for a session, and
+// for a Redis or memcached string in database 0.
 func (r *Record) Placed() bool { return r.State && (r.DB != 0 || r.Type != wire.TypeString) }
 
-// Later reports whether r can be stored only in a cluster whose format level is at least level.KeyspaceFirst. Older
-// clusters support only strings of at most wire.MaxValue bytes, in database 0.
+// Later reports whether r is too new for a cluster below format level level.KeyspaceFirst. The records of such a
+// cluster can only be strings of at most wire.MaxValue bytes, in database 0.
 func (r *Record) Later() bool {
 	maxData := wire.MaxValue
 	if r.Sealed {
@@ -200,7 +201,8 @@ func Check(b []byte) (err error) {
 // Plain reports whether any item encoded in b is unencrypted.
 func Plain(b []byte) bool { return anyRecord(b, func(r *Record) bool { return !r.Sealed }) }
 
-// Later reports whether any item encoded in b requires format level level.KeyspaceFirst; see [Record.Later].
+// Later reports whether any item encoded in b is too new for a cluster below format level level.KeyspaceFirst; see
+// [Record.Later].
 func Later(b []byte) bool { return anyRecord(b, (*Record).Later) }
 
 // anyRecord reports whether f returns true for any item encoded in b. It stops at the first malformed item.

@@ -12,8 +12,8 @@ import (
 type Part struct {
 	wire.Part
 	Sealed bool // true if the value is encrypted
-	// Reseal is true if the write only re-encrypts the record's existing value, so the record keeps its version. It
-	// applies only together with DoStore and KeepExpiry.
+	// Reseal is true if the write only re-encrypts the record's existing value, so the record keeps its version. It is
+	// ignored unless the part stores a value (wire.DoStore) and has the field KeepExpiry set.
 	Reseal bool
 }
 
@@ -61,9 +61,9 @@ func NextPart(b []byte) (p Part, rest []byte, err error) {
 	return p, rest, nil
 }
 
-// CheckChange returns an error unless b is valid Data for a Change operation. Parts that empty a database must come
-// first, and each database may be emptied only once. These rules exist because emptying a database uses up one of the
-// state machine's limited generation numbers.
+// CheckChange returns an error unless b is a valid encoding of a Change operation's parts. Parts that empty a database
+// must come first, and each database may be emptied only once. This bounds the emptyings per operation, each of which
+// takes a number from a limited pool in the state machine.
 func CheckChange(b []byte) error {
 	var emptied [wire.Databases]bool
 	others := false
@@ -77,7 +77,7 @@ func CheckChange(b []byte) error {
 		case p.Do != wire.DoEmpty:
 			others = true
 		case others || emptied[p.DB]:
-			return fmt.Errorf("%w: a CHANGE operation empties a database twice, or after a part on a record", ErrFormat)
+			return fmt.Errorf("%w: a CHANGE operation may empty a database only once, and only at its start", ErrFormat)
 		default:
 			emptied[p.DB] = true
 		}

@@ -145,7 +145,8 @@ type Identity struct {
 type Op struct {
 	Kind Kind
 	Identity
-	ID []byte // session ID, record key or restore ID; empty for Session, Change and the Clear kinds
+	// ID is the session ID, the record's key or the ID of a restore, depending on Kind. Some kinds have no ID.
+	ID []byte
 	// Data is the value for Add and Store, and the encoded arguments for Stage, Replace and Change.
 	Data    []byte
 	Timeout uint64 // TTL in milliseconds for Add and Store; for Store, 0 means no expiry
@@ -156,8 +157,8 @@ type Op struct {
 	// Keep is true if a Store operation must preserve the expiry time of the record that it overwrites. The Timeout
 	// field is then approximately the remaining TTL.
 	Keep bool
-	// Reseal is true if a Store operation only re-encrypts the record's existing value, so the record keeps its
-	// version. Reseal has no effect unless the Keep field is also true.
+	// Reseal is true if a Store operation only re-encrypts a record's value, which leaves the record's version
+	// unchanged. It is ignored unless the field Op.Keep is also true.
 	Reseal bool
 }
 

@@ -9,9 +9,9 @@ import (
 
 const replaceSize = 9
 
-// AppendReplace appends to dst the Data of a Replace operation, which completes a backup restore. count is the number
-// of items that the restore must have delivered. discard allows the restore to overwrite a store that has live items.
-// The encoding is count in 8 big-endian bytes, then discard in one byte.
+// AppendReplace appends the arguments of a Replace operation, which completes a backup restore, to dst. The argument
+// count (8 big-endian bytes) is the number of items that the restore must have delivered. The argument discard (1 byte)
+// allows the restore to overwrite a store that is not empty.
 func AppendReplace(dst []byte, count uint64, discard bool) []byte {
 	flag := byte(0)
 	if discard {

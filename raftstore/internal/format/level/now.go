@@ -2,6 +2,6 @@
 
 package level
 
-// next is the number of test-only format levels included in Newest. It is 1 in builds with the tag "next", which tests
-// use to simulate a future release with new format numbers.
+// next is the number of extra, test-only format levels that this build supports. It is 0 in a normal build. Tests
+// simulate a future release with the build tag "next", which makes it 1.
 const next = 0

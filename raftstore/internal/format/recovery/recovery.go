@@ -32,15 +32,16 @@ import (
 // MaxMembers is the maximum number of surviving nodes from which a cluster can be recovered.
 const MaxMembers = 2
 
-// termsPerRecovery is the number of Raft terms available between two recoveries from quorum loss. Each recovery
-// advances the term to the next multiple of this number.
+// termsPerRecovery is the step by which a recovery from quorum loss advances the Raft term: the term jumps to the next
+// multiple of this number. Elections alone never get that far, so crossing a multiple shows that a recovery happened.
 const termsPerRecovery = 1 << 20
 
-// FirstTerm returns the Raft term at which a recovered cluster starts, given the last term in a survivor's log. Two
-// survivors of the same cluster get the same result.
+// FirstTerm returns the Raft term at which a recovered cluster starts: the next multiple of termsPerRecovery above the
+// newest term in a surviving node's log. The step is so large that two survivors get the same result.
 func FirstTerm(last uint64) uint64 { return (last/termsPerRecovery + 1) * termsPerRecovery }
 
-// Between reports whether a recovery from quorum loss happened between Raft term a and the later term b.
+// Between reports whether a recovery from quorum loss happened between Raft term a and the later term b. A recovery
+// makes the term jump to a multiple of termsPerRecovery, which elections alone never reach.
 func Between(a, b uint64) bool { return a/termsPerRecovery < b/termsPerRecovery }
 
 // A Recovery records how to rewrite the membership in a server's old Raft log and snapshots after recovery from quorum

@@ -52,7 +52,9 @@ type ring struct {
 
 // A secret holds the key material of one key ring.
 type secret struct {
-	root  key // root is the permanent key, from which the ring's fingerprint and long-lived keys are derived.
+	// root is the key that never changes. The key ring's fingerprint and the keys for long-lived data are derived from
+	// it.
+	root  key
 	chain key // chain is the key from which the encryption keys of the current and all later epochs are derived.
 }
 

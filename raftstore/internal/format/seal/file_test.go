@@ -30,8 +30,8 @@ func TestFileSaysWhichRings(t *testing.T) {
 	}
 }
 
-// TestOlderCopyIsAdvanced checks that a destroyed key does not reappear in the key file. It tries reloading an older
-// copy of the file, and sharing the file with a process that lags behind.
+// TestOlderCopyIsAdvanced checks that a destroyed key never returns to the key file. Neither a process that still holds
+// the old key nor an older copy of the file may bring it back.
 func TestOlderCopyIsAdvanced(t *testing.T) {
 	path := keyFile(t)
 	before, _ := os.ReadFile(path)

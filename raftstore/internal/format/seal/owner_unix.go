@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// copyOwner sets the owner of f to the owner of the second file, so that the server can still read its key file after
-// an administrator has rewritten it.
+// copyOwner gives file f the same owner as the other file. This lets the server read its key file after an
+// administrator has rewritten it.
 func copyOwner(f, as *os.File) error {
 	fi, err := as.Stat()
 	if err != nil {

@@ -24,8 +24,8 @@ const (
 	Overhead = headerSize + nonceSize + tagSize
 )
 
-// Forever is the expiry to pass to Seal for data that may outlive any session. The key for such data is derived from
-// the ring's permanent root key and the current day, so that no single key encrypts too many messages.
+// Forever is the expiry time to pass to Seal for data that must stay readable indefinitely. Such data is encrypted with
+// a key that is never destroyed. A new key is derived each day, so that no single key encrypts too many messages.
 const Forever = 1<<64 - 1
 
 // longLivedFlag marks a ciphertext whose key is never destroyed (see Forever). It is the top bit of the header field
@@ -38,11 +38,12 @@ const day = uint64(24 * time.Hour / time.Millisecond)
 // is far beyond any real time, yet small enough that sums cannot overflow.
 const maxEnd = 1 << 53
 
-// maxAhead limits how far in the future an expiry time may be for its encryption key to be derived. It exceeds the
-// longest session TTL, which is a week.
+// maxAhead is the longest remaining lifetime for which an expiring encryption key is derived. It exceeds the longest
+// session TTL, which is a week.
 const maxAhead = 8 * 24 * time.Hour
 
-// maxSteps is the maximum number of epochs by which [Keys.Advance] advances a key chain in one call.
+// maxSteps is the maximum number of epochs (key periods) that one call of [Keys.Advance] may skip. A larger jump in
+// time is an error.
 const maxSteps = 10 * 366 * 24 * 60 // ten years of one-minute epochs, the shortest allowed
 
 // These errors are returned by Open, Seal and Covers.
@@ -51,7 +52,7 @@ var (
 	ErrClosed = errors.New("the seal keys are closed")
 	// ErrNoKey is returned for data that was encrypted with a key ring that is not in the key file.
 	ErrNoKey = errors.New("data was sealed with a key ring that is not in the key file")
-	// ErrForgotten is returned for data whose key has been destroyed because its epoch has ended.
+	// ErrForgotten is returned for data whose encryption key has expired and been destroyed.
 	ErrForgotten = errors.New("data was sealed with a key that has expired and been destroyed")
 	// ErrDamaged is returned for data that fails authentication, because it was modified or belongs to another ID.
 	ErrDamaged = errors.New("sealed data failed authentication")
@@ -85,7 +86,8 @@ type ringKeys struct {
 const (
 	// maxCiphers is the maximum number of ciphers cached per key ring.
 	maxCiphers = 1 << 14
-	// checkpointInterval is the distance, in epochs (key periods), between the future chain keys that a ring caches.
+	// checkpointInterval speeds up deriving the key for a distant expiry time. Each key is derived from the previous
+	// one, so a key ring caches every checkpointInterval-th intermediate result.
 	checkpointInterval = 64
 )
 
@@ -121,8 +123,7 @@ func (k *Keys) Reload() error {
 	return err
 }
 
-// refresh loads the rings from the key file and writes them back, advanced to the current epoch. The caller must hold
-// k.fileMu.
+// refresh reloads the key file and writes it back without the keys that have expired. The caller must hold k.fileMu.
 func (k *Keys) refresh() error {
 	unlock, err := lock(k.path)
 	if err != nil {
@@ -171,7 +172,7 @@ func (k *Keys) adopt(rings []*ring) error {
 		r.wipe()
 		list = append(list, old)
 	}
-	for _, r := range known { // The key rings still in known are no longer in the key file, so discard them.
+	for _, r := range known { // Erase the key rings that were in memory but are no longer in the key file.
 		r.wipe()
 	}
 	if k.rings = list; k.ring(k.active) == nil {
@@ -261,7 +262,8 @@ func (k *Keys) Rings() (infos []RingInfo) {
 	return infos
 }
 
-// check returns an error if now, in Unix milliseconds, is implausibly far ahead of the ring's current epoch.
+// check returns an error if the time now, in Unix milliseconds, is implausibly far beyond the period of the ring's
+// current key.
 func (r *ring) check(now uint64) error {
 	if epoch := now / r.length; epoch > r.epoch && epoch-r.epoch > maxSteps {
 		return fmt.Errorf("the Raft log's time is %s, more than ten years after the seal key's epoch; "+
@@ -279,8 +281,8 @@ func (r *ring) advance(now uint64) error {
 	return nil
 }
 
-// Advance moves all key rings forward to the log time now, in Unix milliseconds, and destroys the keys of epochs that
-// have ended. If an epoch has ended, it blocks while it rewrites the key file.
+// Advance destroys the keys that have expired by the time now, which is the Raft log's time in Unix milliseconds. If
+// any have expired, it also rewrites the key file before it returns.
 func (k *Keys) Advance(now uint64) error {
 	k.fileMu.Lock()
 	defer k.fileMu.Unlock()
@@ -308,7 +310,7 @@ func (k *Keys) advance(now uint64) (moved bool, err error) {
 	return moved, nil
 }
 
-// Due reports whether an epoch of any key ring ends between the times before and now, in Unix milliseconds.
+// Due reports whether an encryption key expires between the two given times, in Unix milliseconds.
 func (k *Keys) Due(before, now uint64) bool {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -320,8 +322,8 @@ func (k *Keys) Due(before, now uint64) bool {
 	return false
 }
 
-// Seal encrypts data and appends the result to dst. namespace and id are authenticated, and must be the same for Open.
-// expiry is the latest time at which the item expires, in Unix milliseconds, or Forever.
+// Seal encrypts data and appends the result to dst. The same namespace and id must be passed to Keys.Open to decrypt
+// it. expiry is the latest time at which the data may expire, in Unix milliseconds, or Forever.
 func (k *Keys) Seal(dst []byte, namespace byte, id, data []byte, expiry uint64) ([]byte, error) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -362,8 +364,8 @@ func additionalData(buf *[maxAAD]byte, header []byte, namespace byte, id []byte)
 	return append(append(b, namespace), id...)
 }
 
-// cipherOf returns the cipher that decrypts a ciphertext. end comes from the ciphertext's header: it is normally the
-// time at which the key's validity period ends. The caller must hold Keys.mu for reading.
+// cipherOf returns the cipher that decrypts a ciphertext. The argument end is the field of the ciphertext's header that
+// selects the key: normally the time at which that key expires. The caller must hold Keys.mu for reading.
 func (r *ringKeys) cipherOf(end uint64) (cipher.AEAD, error) {
 	switch {
 	case end&longLivedFlag != 0:
@@ -393,8 +395,8 @@ func (r *ringKeys) cipher(epoch uint64) (cipher.AEAD, error) {
 	}), nil
 }
 
-// cached returns the cipher that is cached under the given number. If there is none, it calls the derived function to
-// get a key, and creates and caches a cipher for that key.
+// cached returns the cipher that is cached under the given number. On a miss, it creates the cipher from the key that
+// the callback returns, and caches it.
 func (r *ringKeys) cached(number uint64, derived func() key) cipher.AEAD {
 	r.mu.RLock()
 	a := r.ciphers[number]
@@ -419,7 +421,8 @@ func (r *ringKeys) cached(number uint64, derived func() key) cipher.AEAD {
 func (r *ringKeys) chainAt(epoch uint64) key {
 	at, chain := r.epoch, r.chain
 	if mark := epoch / checkpointInterval * checkpointInterval; mark > at {
-		for m := mark; m > at; m -= checkpointInterval { // start from the nearest cached chain key at or before epoch
+		// Start from the nearest cached intermediate key that is not past the wanted epoch.
+		for m := mark; m > at; m -= checkpointInterval {
 			if k, ok := r.checkpoints[m]; ok {
 				at, chain = m, k
 				break
@@ -490,9 +493,8 @@ func header(sealed []byte) (id RingID, end uint64, err error) {
 // MaxEpoch plus this margin.
 const expirySlack = uint64(5 * time.Minute / time.Millisecond)
 
-// Covers reports whether the key that encrypted sealed has the right lifetime for an item that expires at expiry. The
-// key must be destroyed after expiry, but not much later. Covers reads only the header, so it needs no keys. It returns
-// ErrFormat if sealed is malformed.
+// Covers reports whether the key that encrypted the given data will be destroyed after the time expiry, but not much
+// later. It reads only the data's header, so it needs no keys. It returns ErrFormat if the header is malformed.
 func Covers(sealed []byte, expiry uint64) (bool, error) {
 	_, end, err := header(sealed)
 	if err != nil {
@@ -504,9 +506,9 @@ func Covers(sealed []byte, expiry uint64) (bool, error) {
 	return expiry < end && end-expiry <= uint64(MaxEpoch/time.Millisecond)+expirySlack, nil
 }
 
-// Early reports whether the key ring is dated too far in the future to encrypt items that expire soon. That is the case
-// if its current epoch ends more than a day after now, which is in Unix milliseconds. The cause is a ring created on a
-// machine whose clock was ahead.
+// Early reports whether the key ring was created on a machine whose clock was far ahead. The sign is that the ring's
+// current key expires more than a day after now (in Unix milliseconds). Such a ring cannot encrypt items that expire
+// soon.
 func (r RingInfo) Early(now uint64) bool {
 	return uint64(r.Until.UnixMilli()) > now+uint64(MaxEpoch/time.Millisecond)+expirySlack
 }

@@ -14,11 +14,11 @@ func newSecret() (*secret, error) {
 	page, err := unix.Mmap(-1, 0, int(unsafe.Sizeof(secret{})), unix.PROT_READ|unix.PROT_WRITE,
 		unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
-		return new(secret), fmt.Errorf("map a memory page for the encryption keys: %w", err)
+		return new(secret), fmt.Errorf("cannot map a memory page for the encryption keys: %w", err)
 	}
 	err = unix.Madvise(page, unix.MADV_DONTDUMP)
 	if locked := unix.Mlock(page); locked != nil {
-		err = fmt.Errorf("lock the encryption keys in memory: %w", locked)
+		err = fmt.Errorf("cannot lock the encryption keys in memory: %w", locked)
 	}
 	return (*secret)(unsafe.Pointer(unsafe.SliceData(page))), err
 }

@@ -38,7 +38,8 @@ const lockTimeout = time.Second
 const initialMmap = 1 << (26 + 10*(^uint(0)>>63))
 
 const (
-	// spaceShare limits a file's initial mapping to 1/spaceShare of the process's address space limit.
+	// spaceShare is the divisor that limits a file's initial memory mapping: with 8, the mapping may use an eighth of
+	// the process's address space limit.
 	spaceShare = 8
 	// minMmap is the smallest initial mapping to try, in bytes.
 	minMmap = 64 << 20
@@ -85,11 +86,12 @@ func OpenChecked(path string) (db *bbolt.DB, err error) {
 	return db, err
 }
 
-// With calls open, which must open the bbolt file at path with the options that it is given. If address space runs out,
-// With retries with a smaller mapping. The file must be missing or have just passed Check.
+// With opens the bbolt file at path through the callback open, which must use the options that it is given. If address
+// space runs out, the callback is called again with a smaller mapping size. An existing file must have just passed
+// Check.
 //
-// If a new file cannot be created, for example on a full disk, With removes the partial file, which would look damaged
-// at the next start.
+// If a new file cannot be created, for example on a full disk, the partial file is removed. It would look damaged at
+// the next start.
 func With(path string, open func(*bbolt.Options) error) error {
 	_, missing := os.Lstat(path)
 	if err := resyncIfUnlocked(path); err != nil {
@@ -129,7 +131,8 @@ func Resync(db *bbolt.DB, path string) error {
 		return err
 	}
 	defer f.Close()
-	// Unmap the file's pages, because the kernel does not drop mapped pages from its page cache.
+	// The resync below evicts pages from the kernel's page cache. Unmap them first, because the kernel keeps pages that
+	// are mapped.
 	if fi, err := f.Stat(); err == nil {
 		unmap(db, fi.Size())
 	}

@@ -19,8 +19,8 @@ func End(path string) (int64, error) {
 	return int64(m.pages) * int64(m.pageSize), err
 }
 
-// Preallocated returns how many bytes are allocated on the disk after the last page of the file, or 0 if that cannot be
-// determined. Unlike free pages, which may be fragmented, that space can take a value of any size.
+// Preallocated returns how many bytes of disk space are reserved beyond the last page of the bbolt file, or 0 if
+// unknown. That space is contiguous in the file, so a large value fits there even if the free pages are fragmented.
 func Preallocated(path string) int64 {
 	f, err := os.Open(path)
 	if err != nil {

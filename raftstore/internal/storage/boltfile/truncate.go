@@ -42,8 +42,8 @@ func truncateGradually(ctx context.Context, size int64, shrink func(int64) error
 	return nil
 }
 
-// Pause sleeps for d or until ctx is done. Background work that pauses in proportion to the duration of its last disk
-// operation leaves a fixed share of the disk to other work, however slow the disk is.
+// Pause sleeps for d or until ctx is done. Background tasks call it between disk operations, with d proportional to the
+// previous operation's duration. That leaves a fixed share of the disk's time to other work.
 func Pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()

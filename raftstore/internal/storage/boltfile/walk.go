@@ -52,7 +52,7 @@ func checkTree(f *os.File, m meta, visit Visit) (used int64, err error) {
 	w := walker{pageSize: uint64(m.pageSize), n: m.pages, seen: make([]bool, m.pages), visit: visit}
 	w.file, err = unix.Mmap(int(f.Fd()), 0, int(m.pages)*int(m.pageSize), unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
-		return 0, fmt.Errorf("map the file: %w", err)
+		return 0, fmt.Errorf("cannot map the file into memory: %w", err)
 	}
 	defer func() { _ = unix.Munmap(w.file) }()
 	populate(w.file)
@@ -116,8 +116,8 @@ func (w *walker) walk(id uint64, low, high []byte) error {
 
 func flags(p []byte) uint16 { return binary.NativeEndian.Uint16(p[8:]) }
 
-// elements returns the number of elements in page p, after checking that they fit in the page and that the page is
-// within maxDepth.
+// elements returns the number of elements in the bbolt page p. It fails if they do not fit in the page, or if the page
+// lies deeper in the tree than maxDepth.
 func (w *walker) elements(id uint64, p []byte) (n int, err error) {
 	if w.depth > maxDepth {
 		return 0, damaged(id, "is too deep in the tree")

@@ -43,7 +43,7 @@ func checkNoCopy(t testing.TB, path string) {
 type model struct {
 	r           *rand.Rand
 	term        uint64
-	first, last uint64 // first and last are the index range of the entries after the last gap.
+	first, last uint64 // first and last are the lowest and highest index of the newest run of consecutive entries.
 	entries     map[uint64]*raft.Log
 	values      map[string][]byte
 }

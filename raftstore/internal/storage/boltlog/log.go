@@ -60,7 +60,7 @@ func Open(path string, opts Options) (*Log, error) {
 	// Remove any leftover compaction copy. No other process can be writing it, because this process holds the log's
 	// file lock.
 	if err := fsutil.Remove(path + copySuffix); err != nil {
-		return nil, errors.Join(fmt.Errorf("remove the leftover compaction copy: %w", err), l.Close())
+		return nil, errors.Join(fmt.Errorf("cannot remove the leftover compaction copy: %w", err), l.Close())
 	}
 	return l, nil
 }

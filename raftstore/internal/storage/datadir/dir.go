@@ -83,12 +83,12 @@ func (d *Dir) Change(f func(*Identity)) error {
 	return nil
 }
 
-// ResetIdentity gives the node a new server ID, so that it can join a cluster as a new server. join lists the addresses
-// to join through, if any. seals says whether the node has a key for encryption at rest. No replica may be running on
-// the directory.
+// ResetIdentity gives the node a new server ID, so that it can join a cluster as a new server. The argument join lists
+// the addresses to join through, if any. The argument seals says whether the node has a key for encryption at rest.
+// Raft must not be running on the directory.
 //
-// Call Empty next. Until Empty succeeds, Identity.Discard stays set, so that the next start completes an interrupted
-// reset. Any error wraps raftlog.ErrDisk.
+// Call Dir.Empty next, to delete the old state. If the process stops before that succeeds, the next start deletes it.
+// Any error wraps raftlog.ErrDisk.
 func (d *Dir) ResetIdentity(join []string, seals bool) error {
 	return d.Change(func(id *Identity) {
 		*id = NewIdentity(id.Name)
@@ -107,11 +107,11 @@ func (d *Dir) ResetIdentity(join []string, seals bool) error {
 func (d *Dir) Empty() error {
 	for _, name := range append(raftlog.Names(), StateFile, SnapshotDir) {
 		if err := os.RemoveAll(filepath.Join(d.path, name)); err != nil {
-			return fmt.Errorf("%w: discard the node's state: %w", raftlog.ErrDisk, err)
+			return fmt.Errorf("%w: cannot discard the node's state: %w", raftlog.ErrDisk, err)
 		}
 	}
 	if err := fsutil.SyncDir(d.path); err != nil {
-		return fmt.Errorf("%w: discard the node's state: %w", raftlog.ErrDisk, err)
+		return fmt.Errorf("%w: cannot discard the node's state: %w", raftlog.ErrDisk, err)
 	}
 	return d.Change(func(id *Identity) { id.Discard = false })
 }

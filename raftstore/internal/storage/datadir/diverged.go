@@ -26,8 +26,8 @@ func (divergedError) Is(target error) bool { return target == raftlog.ErrForeign
 // A Divergence records in node.json that a server has permanently stopped serving because its state differs from the
 // cluster's.
 type Divergence struct {
-	// Server is the ID of the server that diverged. A cluster recovery gives the node a new ID, to which this
-	// Divergence no longer applies.
+	// Server is the ID that the node had when it diverged. If the node later gets a new ID, as in a recovery from
+	// quorum loss, the Divergence is ignored.
 	Server serverid.ID `json:"server"`
 	Reason string      `json:"reason"`
 	Peers  []string    `json:"peers"` // Peers lists the addresses of the other members.
@@ -55,12 +55,11 @@ func quote(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// Quarantine sets aside the files of a node whose state has diverged from its cluster's. It moves them into a
-// subdirectory of dir and returns that path. It also gives the node a new identity, with which the node will join its
-// former peers.
+// Quarantine prepares a node whose state differs from its cluster's to rejoin that cluster. It moves the node's files
+// into a subdirectory of dir and returns that path. It also gives the node a new server ID.
 //
-// The caller must hold the directory lock. node.json is replaced last, so after an interruption the node still refuses
-// to start and Quarantine can be retried.
+// The caller must hold the directory lock. node.json is replaced in the final step, so after an interruption the node
+// still refuses to start and Quarantine can be retried.
 func Quarantine(dir string) (kept string, err error) {
 	id, err := Read(dir)
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// These are the names of the files in a data directory, apart from the Raft log's.
+// These are the names of the files in a data directory. Package raftlog names the Raft log's files.
 const (
 	lockFile     = "lock"
 	IdentityFile = "node.json"
@@ -35,14 +35,14 @@ const (
 type Identity struct {
 	Format int    `json:"format"`
 	Name   string `json:"name"`
-	// Incarnation distinguishes servers with the same name, and is part of ID. It is generated when the directory is
-	// created and whenever the node discards its state.
+	// Incarnation is the random part of the node's server ID. It is generated when the directory is created and
+	// whenever the node discards its state, so that the cluster sees a new server with the same name.
 	Incarnation string `json:"incarnation"`
 	Phase       Phase  `json:"phase"`
 	// Join lists the addresses through which to join a cluster, if the node was told to join at run time.
 	Join []string `json:"join,omitempty"`
-	// Founder is the ID of the node, possibly this one, that is allowed to bootstrap a cluster with this node as a
-	// voter. Package cluster describes the bootstrap protocol.
+	// Founder is the ID of the only node that may create a new cluster with this node as a voter. It can be this node's
+	// own ID. Package cluster describes the bootstrap protocol.
 	Founder serverid.ID `json:"founder,omitempty"`
 	// Sealing is set once this node has begun to seal (encrypt at rest) session data. See package sealer.
 	Sealing bool `json:"sealing,omitempty"`
@@ -63,8 +63,8 @@ type Identity struct {
 // ID returns the node's Raft server ID.
 func (id Identity) ID() serverid.ID { return serverid.New(id.Name, id.Incarnation) }
 
-// Fresh reports whether the node has neither joined a cluster nor agreed to bootstrap one, so that its files can be
-// lost without harm.
+// Fresh reports whether the node has neither joined a cluster nor agreed to bootstrap one. No cluster depends on the
+// files of such a node.
 func (id Identity) Fresh() bool { return id.Phase == PhaseNew && id.Founder == "" }
 
 // A Phase is a node's stage in the cluster membership life cycle.
@@ -89,9 +89,8 @@ func (p Phase) known() bool {
 	return false
 }
 
-// format is the value of Identity.Format while the cluster uses its oldest data format, level.First. At higher format
-// levels, Identity.Format is the level itself, so that an older release rejects the directory before it reads any other
-// file.
+// format is the "format" number in node.json for a cluster at the oldest format level, level.First. At any higher
+// level, node.json holds the level itself. An older release then rejects the directory before it reads any other file.
 const format = 2
 
 // FormatAt returns the Identity.Format value for a directory whose files are at cluster format level l.
@@ -121,7 +120,7 @@ func Lock(dir string) (*os.File, error) {
 		if errors.Is(err, unix.EWOULDBLOCK) {
 			return nil, fmt.Errorf("%w: %s", errs.ErrInUse, dir)
 		}
-		return nil, fmt.Errorf("lock data directory %s: %w", dir, err)
+		return nil, fmt.Errorf("cannot lock data directory %s: %w", dir, err)
 	}
 	return f, nil
 }

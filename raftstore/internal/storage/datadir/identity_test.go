@@ -31,8 +31,8 @@ func TestUnknownFieldsArePreserved(t *testing.T) {
 	}
 }
 
-// TestChangeIgnoresFormerServer checks that an update for the node's previous server ID is not applied after
-// ResetIdentity. Otherwise the new server would appear to be a member that has lost its log.
+// TestChangeIgnoresFormerServer checks that once ResetIdentity has given the node a new server ID, a late update meant
+// for the old ID is ignored. Otherwise the reset node would look like a member that has lost its log.
 func TestChangeIgnoresFormerServer(t *testing.T) {
 	t.Parallel()
 	d, err := Open(t.TempDir())

@@ -133,8 +133,8 @@ func TestUnsyncedLeader(t *testing.T) {
 				futures = append(futures, leader.raft.Apply([]byte("x"), 0))
 			}
 			want := before + 3
-			// Without pipelining, followers receive further entries only after the first batch is on the leader's disk,
-			// so wait for the first entry only.
+			// Wait for the first entry only. Unless Raft pipelines its requests, it sends further entries only after
+			// the leader's blocked disk write has finished.
 			testutil.Eventually(t, "the followers have the first entry", func() bool {
 				for _, m := range members[1:] {
 					if m.last() <= before {
@@ -175,8 +175,8 @@ func TestUnsyncedOthers(t *testing.T) {
 	testutil.OK(t, f.Error())
 }
 
-// TestLastVoterSyncs checks that unsynced entries are not committed when the leader of two voters becomes the sole
-// voter.
+// TestLastVoterSyncs has a leader remove the only other voter while the leader's disk hangs. It checks that no entry is
+// committed before it is on the leader's disk.
 func TestLastVoterSyncs(t *testing.T) {
 	members := startCluster(t, 2)
 	leader := members[0]

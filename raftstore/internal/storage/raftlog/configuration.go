@@ -19,8 +19,8 @@ import (
 // be other voters, but it may be false while there are none.
 func (l *Log) SoleVoter() bool { return l.soleVoter.Load() }
 
-// InitVoters initializes SoleVoter from the configuration that Raft found at startup. The configuration must not change
-// until InitVoters returns.
+// InitVoters records whether this node is the only voter among servers, the configuration that Raft found at startup.
+// The configuration must not change until InitVoters returns.
 func (l *Log) InitVoters(servers []raft.Server) { l.soleVoter.Store(l.onlyVoter(servers)) }
 
 // VotersUnknown makes SoleVoter return false until the next configuration is stored. It is called, for example, when an
@@ -44,9 +44,8 @@ func (l *Log) onlyVoter(servers []raft.Server) bool {
 	return len(servers) > 0
 }
 
-// trackConfigurations notes any Raft membership changes among the log entries es, which are about to be stored. The
-// result changes is true if there is such an entry. The result sole is true if this node will be the only voter
-// afterwards.
+// trackConfigurations notes the Raft membership changes among the log entries es, which are about to be stored. It
+// reports whether they leave this node as the only voter, and whether there were any such changes.
 func (l *Log) trackConfigurations(es []*raft.Log) (sole, changes bool) {
 	for _, e := range es {
 		if e.Type != raft.LogConfiguration {
@@ -74,7 +73,7 @@ func (l *Log) trackConfigurations(es []*raft.Log) (sole, changes bool) {
 // identify the snapshot's last entry.
 func (l *Log) DropConflicting(index, term uint64) error {
 	if err := l.dropConflicting(index, term); err != nil {
-		return fmt.Errorf("delete log entries that conflict with the snapshot: %w", err)
+		return fmt.Errorf("cannot delete log entries that conflict with the snapshot: %w", err)
 	}
 	return nil
 }
@@ -96,20 +95,21 @@ func (l *Log) dropConflicting(index, term uint64) error {
 		l.stale.Store(true)
 		return l.DeleteRange(first, last)
 	case errors.Is(err, raft.ErrLogNotFound):
-		// The log has no entry at the snapshot's index, so delete only the entries up to that index. Any later entries
-		// follow another snapshot that is at least as new, and do not conflict.
+		// The log has a gap at the snapshot's index. Delete only the entries before the gap. Entries after it were
+		// appended after an earlier snapshot install that reached at least as far, so they cannot conflict.
 		return l.DeleteRange(first, min(index, last))
 	default:
 		return err
 	}
 }
 
-// Stale reports whether Raft's cached last log entry is an entry that DropConflicting has deleted.
+// Stale reports whether Raft still believes that the log ends with an entry that Log.DropConflicting has deleted.
 func (l *Log) Stale() bool { return l.stale.Load() }
 
-// FakeLastEntry works around hashicorp/raft's lack of a way to reset its cached last log entry. It is needed after
-// DropConflicting has deleted that entry. e is the last entry of the installed snapshot.
+// FakeLastEntry corrects Raft's idea of where the log ends, after Log.DropConflicting has deleted the newest entry.
+// hashicorp/raft caches that entry's index and term, and has no way to reset them. e is the newest entry of the
+// installed snapshot.
 //
-// Until FakeLastEntry is called with nil, GetLog returns an entry of a different term at e's index. Raft resolves that
-// conflict by replacing the entry with e, after which Stale returns false.
+// Until FakeLastEntry is called with nil, Log.GetLog returns a placeholder with another term at e's index. When Raft is
+// then given e, it sees a conflict, replaces the placeholder with e, and updates its cache.
 func (l *Log) FakeLastEntry(e *raft.Log) { l.fakeLast.Store(e) }

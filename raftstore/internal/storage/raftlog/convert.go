@@ -58,7 +58,7 @@ func Convert(ctx context.Context, dir string, to Kind, newest func() (uint64, er
 			if ok, _ := fsutil.Exists(c.path(c.From, "")); ok {
 				err = errors.Join(err, os.RemoveAll(c.path(to, newSuffix)))
 			}
-			return c.Conversion, fmt.Errorf("convert the raft log: %w", err)
+			return c.Conversion, fmt.Errorf("cannot convert the raft log: %w", err)
 		}
 	}
 	c.Done = true
@@ -94,8 +94,8 @@ func (c *conversion) alreadyDone() (done bool, err error) {
 	return to, nil
 }
 
-// steps returns the steps of the conversion, in order. After a crash in any step, finishConversion restores either the
-// old or the new log.
+// steps returns the steps of the conversion, in order. After a crash in any step, finishConversion can recover one
+// intact log, in the old or the new format.
 func (c *conversion) steps(ctx context.Context) []func() error {
 	return []func() error{
 		func() error { return c.copy(ctx) },

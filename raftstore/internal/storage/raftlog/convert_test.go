@@ -21,7 +21,8 @@ import (
 // covers returns a callback for Convert that reports index as the index of the newest snapshot.
 func covers(index uint64) func() (uint64, error) { return func() (uint64, error) { return index, nil } }
 
-// few and many are log lengths, in entries. many is more than a conversion copies in one write.
+// few and many are the numbers of entries in a short and a long test log. The long log takes more than one write to
+// convert.
 const few, many = 20, 1000
 
 // createLog returns a new data directory with a log of n entries starting at index first, a current term of 9 and a

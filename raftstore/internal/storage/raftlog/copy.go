@@ -81,7 +81,7 @@ func (c *conversion) verify(ctx context.Context) (err error) {
 	}
 	for _, key := range stableKeys {
 		if same, err := sameValue(src, dst, key); err != nil || !same {
-			return errors.Join(fmt.Errorf("converted log has a different value for %s", key), err)
+			return errors.Join(fmt.Errorf("the converted log has a different value for %s than the original", key), err)
 		}
 	}
 	for i := first; c.Entries > 0 && i <= last; i++ {
@@ -94,7 +94,7 @@ func (c *conversion) verify(ctx context.Context) (err error) {
 		}
 		if a.Index != i || b.Index != i || a.Term != b.Term || a.Type != b.Type || !bytes.Equal(a.Data, b.Data) ||
 			!bytes.Equal(a.Extensions, b.Extensions) || !a.AppendedAt.Equal(b.AppendedAt) {
-			return fmt.Errorf("converted log differs at entry %d", i)
+			return fmt.Errorf("the converted log differs at entry %d from the original", i)
 		}
 	}
 	return nil
@@ -113,8 +113,9 @@ func (c *conversion) open() (src, dst *disk, done func() error, err error) {
 	return src, dst, func() error { return errors.Join(src.Close(), dst.Close()) }, nil
 }
 
-// findEntries sets c.First, c.Last and c.Entries to the range to copy: the entries after the last gap in src. A bbolt
-// log has a gap after the node has received a snapshot. It is an error if the newest snapshot does not cover the gap.
+// findEntries determines the range of log entries to copy, and stores it in c. A received snapshot can leave a gap in
+// the indexes of a bbolt log. Only the entries after the newest gap are copied, so the newest snapshot must cover that
+// gap.
 func (c *conversion) findEntries(ctx context.Context, src *disk) error {
 	first, err := src.FirstIndex()
 	if err != nil {

@@ -113,7 +113,7 @@ func (d *disk) watch() {
 // A hangDetector detects a disk write that never completes. It counts watchdog ticks instead of elapsed time, so that a
 // process that was suspended during a write does not mistake the pause for a hung disk.
 type hangDetector struct {
-	write *time.Time // write points to the observed write's start time; the pointer identifies the write.
+	write *time.Time // write identifies the disk write being watched. It points to that write's start time.
 	times int
 }
 
@@ -285,8 +285,8 @@ func (d *disk) StoreLogs(es []*raft.Log) error {
 }
 
 // DeleteRange deletes the entries from first to last, inclusive. A failure to delete the oldest entries can be retried.
-// A failure to delete the newest entries stops the node, because a retry is unsafe: raft-wal would assume that it had
-// finalized a segment when it had not.
+// A failure to delete the newest entries stops the node, because it can leave raft-wal's in-memory state out of step
+// with its files.
 func (d *disk) DeleteRange(first, last uint64) error {
 	if err := d.brokenErr(); err != nil {
 		return err
@@ -296,7 +296,7 @@ func (d *disk) DeleteRange(first, last uint64) error {
 		err = d.withFiles(func(f Files) error { return f.DeleteRange(first, last) })
 	}
 	if err != nil && last >= end {
-		err = fmt.Errorf("%w: delete entries at the end of the log: %w", ErrDisk, err)
+		err = fmt.Errorf("%w: cannot delete entries at the end of the log: %w", ErrDisk, err)
 		d.markBroken(err)
 	}
 	return err
@@ -317,7 +317,7 @@ func (d *disk) GetLog(index uint64, e *raft.Log) error {
 // other failure.
 func (d *disk) read(index uint64, e *raft.Log) error {
 	err := d.readAny(index, e)
-	// Before reporting corruption, allow for the entry having been deleted and overwritten during the read.
+	// An entry that was deleted and overwritten during the read looks corrupt. Report it as not found instead.
 	if errors.Is(err, ErrDisk) {
 		if first, missing := d.FirstIndex(); missing == nil && index < first {
 			return raft.ErrLogNotFound
@@ -326,9 +326,8 @@ func (d *disk) read(index uint64, e *raft.Log) error {
 	return err
 }
 
-// readAny reads the entry at index and verifies its checksum. An entry that is deleted concurrently may appear corrupt.
-// readAny decodes into a new raft.Log, because decoding into e would overwrite buffers that another entry may still be
-// using.
+// readAny reads the entry at index into e and verifies its checksum. An entry that is being deleted may appear corrupt.
+// readAny does not reuse e's byte slices, because other code may still be reading them.
 func (d *disk) readAny(index uint64, e *raft.Log) error {
 	var found raft.Log
 	if err := d.withFiles(func(f Files) error { return f.GetLog(index, &found) }); err != nil {

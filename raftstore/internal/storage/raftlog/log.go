@@ -19,17 +19,17 @@ import (
 )
 
 // ErrClosed is returned by PurgeDeleted, and by calls that would wait for a write, once the log is closed.
-var ErrClosed = errors.New("log is closed")
+var ErrClosed = errors.New("the raft log is closed")
 
 // A Log implements raft.LogStore and raft.StableStore. It is safe for concurrent use, except that only one goroutine at
 // a time may append entries or delete entries at the end, as is the case with Raft. Entries passed to StoreLogs and
 // returned by GetLog share their byte slices, which must not be modified.
 type Log struct {
 	disk *disk
-	// mayBeUnsynced reports whether StoreLogs may return before the fsync. The Started method sets this field.
+	// mayBeUnsynced reports whether StoreLogs may return before its entries are fsynced. Log.Started sets this field.
 	mayBeUnsynced func() bool
-	// grown is the total size in bytes of the log entries stored since startup, plus those that were newer than the
-	// latest snapshot at startup.
+	// grown is how many bytes of entries have been added to the log, counted from the snapshot from which the node
+	// started.
 	grown atomic.Int64
 
 	mu          sync.Mutex // mu guards cache, numUnsynced, err and closed.
@@ -40,8 +40,8 @@ type Log struct {
 	closed      bool
 	done        chan struct{} // done is closed when writeLoop has exited.
 
-	// voteTerm is the term of the vote that Raft is storing. It is kept in memory until Raft supplies the candidate, so
-	// that both are written atomically. See vote.go.
+	// voteTerm holds the term of a vote until Raft also supplies the candidate. Raft stores the two in separate calls,
+	// but they must reach the disk atomically. See vote.go.
 	voteTerm uint64
 
 	kind        Kind
@@ -49,10 +49,10 @@ type Log struct {
 	recovered   *recovery.Recovery
 	soleVoter   atomic.Bool   // soleVoter is true if this node is known to be the only voter.
 	configIndex atomic.Uint64 // configIndex is the index of the newest configuration entry seen.
-	// stale is true while Raft still believes that an entry deleted by DropConflicting is the last in the log.
+	// stale is true while Raft still believes that the log ends with an entry that Log.DropConflicting has deleted.
 	stale atomic.Bool
-	// fakeLast is the entry that Raft must adopt as its last log entry after installing a snapshot, or nil. See
-	// FakeLastEntry.
+	// fakeLast is the newest entry of a snapshot that was just installed, while Raft is being made to treat it as the
+	// end of the log. Otherwise it is nil. See Log.FakeLastEntry.
 	fakeLast atomic.Pointer[raft.Log]
 }
 
@@ -64,9 +64,9 @@ func newLog(d *disk, opts Options) *Log {
 	return l
 }
 
-// Started tells the log that Raft is running, which has two effects. StoreLogs may return before the fsync whenever
-// mayBeUnsynced returns true. A disk error that would make Raft panic terminates the calling goroutine instead; see
-// disk.exitRaftGoroutine.
+// Started tells the log that Raft is running. This has two effects:
+//   - Log.StoreLogs may return before the fsync, whenever the function mayBeUnsynced returns true.
+//   - A disk error that would make Raft panic terminates the calling goroutine instead; see disk.exitRaftGoroutine.
 func (l *Log) Started(mayBeUnsynced func() bool) {
 	l.mayBeUnsynced = mayBeUnsynced
 	l.stale.Store(false)
@@ -76,8 +76,8 @@ func (l *Log) Started(mayBeUnsynced func() bool) {
 // Broken returns the first disk error, or nil if there has been none.
 func (l *Log) Broken() error { return l.disk.brokenErr() }
 
-// Grown returns the size in bytes of the entries that followed the newest snapshot at startup, plus all entries stored
-// since startup.
+// Grown returns how many bytes of entries have been added to the log. The count starts at the snapshot from which the
+// node started.
 func (l *Log) Grown() int64 { return l.grown.Load() }
 
 // Size returns the total size of the log's files and the free space in them that the next Open will reclaim, both in
@@ -130,15 +130,15 @@ func (l *Log) Close() error {
 // StoreLog stores one entry.
 func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs appends consecutive entries. Normally they are on disk when it returns. If the function passed to Started
-// allows write-behind, StoreLogs may return earlier, and WaitDurable waits for the fsync.
+// StoreLogs appends consecutive entries, and normally waits until they are on disk. It may skip that wait if the
+// function passed to Log.Started returns true. Log.WaitDurable then waits for the fsync.
 func (l *Log) StoreLogs(es []*raft.Log) error {
 	if len(es) == 0 {
 		return nil
 	}
 	if end := l.fakeLast.Load(); end != nil && len(es) == 1 && es[0] == end {
-		// Raft is storing the entry passed to FakeLastEntry, so its cached last entry is correct again. Skip the write,
-		// because the snapshot already contains the entry.
+		// This is the entry that was passed to Log.FakeLastEntry. Raft stores it only to correct its own idea of where
+		// the log ends. Nothing needs to be written, because the snapshot already contains the entry.
 		l.stale.Store(false)
 		return nil
 	}
@@ -161,7 +161,8 @@ func changesMembers(e *raft.Log) bool { return e.Type != raft.LogCommand && e.Ty
 // is no such entry.
 func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	if end := l.fakeLast.Load(); end != nil && end.Index == index {
-		*e = raft.Log{Index: index} // term 0 forces a conflict, so Raft replaces the entry
+		// Term 0 matches no real entry, so Raft sees a conflict and replaces this placeholder.
+		*e = raft.Log{Index: index}
 		return nil
 	}
 	if kept := l.inMemory(index); kept != nil {
@@ -232,9 +233,9 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	return l.disk.DeleteRange(first, last)
 }
 
-// IndexKeepingBytes returns the highest index up to which the log can be trimmed while keeping at least the given
-// number of bytes. It counts only entries up to last. It returns 0 if the log holds fewer bytes, or if an entry is
-// unreadable. An unreadable entry stops the node only when Raft itself requests it.
+// IndexKeepingBytes returns the highest index up to which old entries can be deleted, so that the given number of bytes
+// remains. Entries after the index last are not counted. It returns 0 if the log is too small. It also returns 0 if an
+// entry is unreadable; unlike in Log.GetLog, that does not stop the node.
 func (l *Log) IndexKeepingBytes(last uint64, bytes int64) uint64 {
 	if l.WaitDurable(last) != nil {
 		return 0
@@ -296,8 +297,8 @@ func (l *Log) Set(key, value []byte) error {
 	return err
 }
 
-// SetUint64 is like Set, but stores a number. The term of a vote is only held in memory, until Set stores it atomically
-// with the candidate.
+// SetUint64 is like Log.Set, but stores a number. As an exception, the term of a vote is only kept in memory. Raft
+// passes the vote's candidate to Log.Set next, which writes both atomically.
 func (l *Log) SetUint64(key []byte, value uint64) error {
 	if string(key) == voteTermKey {
 		l.voteTerm = value

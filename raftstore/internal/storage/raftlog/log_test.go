@@ -16,7 +16,7 @@ import (
 type slowLog struct {
 	memoryLog
 	mu     sync.Mutex
-	turn   chan struct{} // turn is a one-slot semaphore that each write acquires. hang holds it to block writes.
+	turn   chan struct{} // turn is a semaphore that each write must acquire. slowLog.hang holds it to block writes.
 	err    error
 	writes int
 }

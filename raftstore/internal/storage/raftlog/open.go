@@ -36,8 +36,8 @@ type Options struct {
 	Covered     func() uint64 // Covered, if not nil, returns the last log index that a snapshot covers.
 	// Recovered describes the cluster's recovery from quorum loss, or is nil if there was none.
 	Recovered *recovery.Recovery
-	// Look is true if the caller is a tool that only inspects the log. Open then does not compact the log, because such
-	// a tool may run as root.
+	// Look is true if the caller is a tool that only inspects the log. Open then does not compact the log, because a
+	// tool run as root would leave a new file that is owned by root.
 	Look bool
 
 	Fail func(error) // Fail, if not nil, is called when a disk error forces the node to stop.
@@ -49,7 +49,7 @@ type Options struct {
 
 	custom bool // custom is true if the caller supplied OpenFiles.
 	// compact enables compacting a bbolt file that is more than half free. It is off while the log is converted to
-	// another file format, because the conversion may run as root.
+	// another file format. A conversion may run as root, and the compacted file would then be owned by root.
 	compact bool
 }
 

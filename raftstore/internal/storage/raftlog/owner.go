@@ -24,14 +24,14 @@ func CheckExists(dir string, kind Kind) error {
 	return VotesLost(kind)
 }
 
-// Claim checks that the Raft log belongs to this server. fresh must be true if the node has never voted or acknowledged
-// entries.
+// Claim checks that the Raft log belongs to this server. The argument fresh says that the node has never voted or
+// acknowledged a log entry.
 //
-// Claim records this server as the log's owner in two cases: the log is new and fresh is true, or the log is the node's
-// own from before a cluster recovery.
+// Claim makes this server the owner of a new log, provided that fresh is true. It also takes over the log that this
+// node wrote under its previous server ID, before a recovery from quorum loss.
 //
-// Claim returns ErrForeign if another server owns the log. It also does so if the log is new but fresh is false,
-// because the node has then lost its votes and acknowledged entries.
+// Claim returns ErrForeign if another server owns the log. A new log on a node that is not fresh also gives ErrForeign,
+// because the node must have lost its earlier log.
 func (l *Log) Claim(fresh bool) error {
 	owner, err := l.Owner()
 	if err != nil {

@@ -19,8 +19,8 @@ var ErrTooLong = errors.New("the raft log is too large to rewrite while in use")
 // PurgeDeleted erases the bytes of deleted entries from the log's files, where they would otherwise remain until their
 // space is reused. Reads and writes block during the call. The log stays intact after a crash at any point.
 //
-// If rest is not 0, some deleted entries remain in WAL segments that are still in use. To remove those segments, the
-// caller must delete the entries up to index rest.
+// A WAL segment file cannot be purged while it still holds live entries. The result rest is then the index up to which
+// the caller must delete entries to get rid of that file. It is 0 if nothing remains to be purged.
 func (l *Log) PurgeDeleted() (rest uint64, err error) {
 	if l.disk.opts.custom {
 		return 0, nil
@@ -55,14 +55,14 @@ func (d *disk) purgeDeleted() (rest uint64, err error) {
 		return 0, nil
 	}
 	if err := d.files.Close(); err != nil {
-		err = fmt.Errorf("%w: close the log: %w", ErrDisk, err)
+		err = fmt.Errorf("%w: cannot close the log: %w", ErrDisk, err)
 		d.markBroken(err)
 		return 0, err
 	}
 	failed := change() // Reopen the log even if change fails, because a failure leaves the files intact.
 	f, err := OpenFiles(d.path, d.opts)
 	if err != nil {
-		err = fmt.Errorf("%w: reopen the raft log: %w", ErrDisk, err)
+		err = fmt.Errorf("%w: cannot reopen the raft log: %w", ErrDisk, err)
 		d.markBroken(err)
 		return 0, err
 	}

@@ -23,15 +23,15 @@ func (l *Log) encodeVote(key, value []byte) ([]byte, []byte) {
 	return voteKey, append(binary.BigEndian.AppendUint64(nil, l.voteTerm), value...)
 }
 
-// vote returns the last vote from the combined value under voteKey. candidate is nil if that value is missing or
-// outdated, in which case the caller reads the two separate values.
+// vote returns the node's most recent vote, which is stored as one value under voteKey. Older releases store the term
+// and the candidate under two separate keys instead. A nil candidate tells the caller to read those keys.
 func (l *Log) vote() (term uint64, candidate []byte, err error) {
 	v, err := l.disk.Get(voteKey)
 	if err != nil || len(v) < 8 {
 		return 0, nil, err
 	}
 	term = binary.BigEndian.Uint64(v)
-	// An older version of the program may since have stored a newer vote as two separate values.
+	// After a downgrade, an older release may have stored a newer vote, under separate keys for term and candidate.
 	later, err := l.disk.GetUint64([]byte(voteTermKey))
 	if err != nil || later > term {
 		return 0, nil, err

@@ -65,7 +65,7 @@ func (k *Sink) Close() error {
 	if k.local {
 		switch {
 		case s.newest.Received:
-			return errors.New("a received snapshot has not been installed yet")
+			return errors.New("cannot take a snapshot: a received snapshot has not been installed yet")
 		// Refuse a snapshot that is older than the newest one, because it would move Raft backward.
 		case s.newest.Meta.Index > k.meta.Index:
 			return errors.New("a newer snapshot was received while this one was being taken")

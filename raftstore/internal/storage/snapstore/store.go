@@ -73,7 +73,8 @@ type record struct {
 	Ahead uint64 `json:"ahead"`
 }
 
-// Open opens or creates the snapshot directory dir. live supplies the contents of the state file for local snapshots.
+// Open opens or creates the snapshot directory dir. This node's own snapshots are not stored as copies: their data is
+// read from live, the state file in use.
 func Open(dir string, live Live) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -94,9 +95,9 @@ func Open(dir string, live Live) (*Store, error) {
 	return s, nil
 }
 
-// SetCheck sets the function that validates a received file as a state file for the snapshot at index. By default any
-// file is accepted. A rejected file is deleted, so that it cannot replace the snapshot that this node is able to start
-// from. SetCheck must be called before the first snapshot arrives.
+// SetCheck sets the function that validates a snapshot file received from another node. By default any file is
+// accepted. A rejected file is deleted, and the node keeps its previous snapshot. SetCheck must be called before the
+// first snapshot arrives.
 func (s *Store) SetCheck(f func(file string, index uint64) error) { s.check = f }
 
 // SetLevel sets the function that returns the cluster's current format level, which is recorded with each snapshot.
@@ -154,8 +155,8 @@ func (s *Store) Pending() string {
 	return path
 }
 
-// Ahead returns the applied index of the last snapshot received from another node, or 0 if none was ever received. The
-// Raft log may end before that index.
+// Ahead returns the index of the newest log entry contained in the most recently installed snapshot from another node,
+// or 0 if there was none. This node's own Raft log may end before that index.
 func (s *Store) Ahead() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -176,9 +177,9 @@ func (s *Store) Installed(applied uint64) error {
 	return fsutil.Remove(s.path(receivedFile))
 }
 
-// Advance records the state file as a received snapshot with the given index, term and members. It is for a state file
-// whose applied index is beyond the end of the Raft log. The next start makes the log begin after index, as it does
-// after a crash during snapshot installation.
+// Advance handles a state file that is ahead of the Raft log. It records the file as if it were a snapshot received
+// from another node, with the given index, term and members. At the next start, the node then restarts its log after
+// that index.
 func (s *Store) Advance(index, term uint64, members []raft.Server) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -260,8 +261,8 @@ type Received struct {
 // that the file contains.
 func (r *Received) Installed(applied uint64) error { return r.store.Installed(applied) }
 
-// Create starts a snapshot. The caller must either call MarkLocal on the returned Sink, or write another node's
-// snapshot to it.
+// Create starts a snapshot. For a snapshot received from another node, the caller writes the data to the returned Sink.
+// For a snapshot of this node's own state, the caller calls Sink.MarkLocal instead.
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if version != 1 {

@@ -28,11 +28,11 @@ func (l *Log) HasManySegments() (bool, error) {
 	return len(segments) > maxSegments, err
 }
 
-// Finish finalizes the last segment of the log in dir, so that the next Open starts a new segment. The log must not be
-// open. The finalized segment can then be deleted as soon as its entries are, without having to fill up first.
+// Finish ends the newest segment file of the log in dir, so that the next Open starts a new one. The ended segment can
+// then be deleted together with its entries, without having to fill up first. The log must not be open.
 //
-// Finish appends an index frame, as raft-wal does when a segment is full. A crash leaves the segment valid, with or
-// without the index.
+// Finish appends a table of entry offsets, as raft-wal does when a segment is full. After a crash the segment is valid,
+// with or without that table.
 func Finish(dir string) error {
 	path := filepath.Join(dir, metadb.FileName)
 	db, err := boltfile.Open(path)
@@ -76,8 +76,8 @@ func finish(path string, si types.SegmentInfo) error {
 	return fsutil.WriteAt(path, indexWrite(b[:s.end]), int64(s.end))
 }
 
-// indexWrite returns the bytes that finalize the segment b: an index frame with the offsets of all entries, and a
-// commit frame. b must end with a commit frame.
+// indexWrite returns the bytes to append to the segment file contents b in order to end that segment: a table of all
+// entries' offsets, and a commit frame with its checksum. b must end with a complete write.
 func indexWrite(b []byte) []byte {
 	var offsets []byte
 	for at := headerSize; at < len(b); {

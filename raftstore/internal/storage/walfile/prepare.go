@@ -117,8 +117,8 @@ func checkSealed(path string, si types.SegmentInfo) error {
 	return nil
 }
 
-// prepareTail validates and repairs the last segment, which is the one being appended to. It calls rotate if the
-// segment is finalized but no successor has been started.
+// prepareTail validates and repairs the newest segment file. A crash can leave that segment full but without a
+// successor; prepareTail then calls the function rotate to start one.
 func prepareTail(path string, si types.SegmentInfo, rotate func(scan) error) error {
 	b, size, err := readFile(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -216,8 +216,9 @@ func readFile(path string) (b []byte, size int64, err error) {
 	return b, size, nil
 }
 
-// erase zeroes the byte range [from, to) of a segment, which holds a torn write left by a crash. raft-wal ignores torn
-// writes unless they contain an index frame, which makes it treat the segment as finalized.
+// erase zeroes the byte range [from, to) of a segment file, to remove a write that a crash left incomplete. raft-wal
+// ignores most such writes. But if the write contains the table of entry offsets that ends a segment, raft-wal would
+// treat the segment as finished.
 func erase(path string, from, to int) error {
 	return fsutil.WriteAt(path, make([]byte, to-from), int64(from))
 }

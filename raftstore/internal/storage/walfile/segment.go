@@ -46,7 +46,7 @@ type scan struct {
 	end     int    // end is the offset just past the last valid commit frame.
 	// index is the file offset of the segment's table of entry offsets, or 0 if the segment is not finalized.
 	index uint64
-	torn  int // torn is the end offset of a torn write after the last commit frame, or 0 if there is none.
+	torn  int // torn is the offset at which an incomplete write, left by a crash, ends. It is 0 if there is none.
 }
 
 // scanSegment validates b, the contents of the segment described by si, and summarizes it.
@@ -83,7 +83,8 @@ func scanSegment(b []byte, si types.SegmentInfo) (s scan, err error) {
 	return s, nil
 }
 
-// A batch describes one write to a segment: the frames up to and including a commit frame.
+// A batch describes one fsynced write to a segment file: some frames, followed by a commit frame that holds their
+// checksum.
 type batch struct {
 	entries uint64
 	// index is the file offset of the segment's table of entry offsets, or 0 if this write does not contain the table.
@@ -92,9 +93,9 @@ type batch struct {
 	end     int
 }
 
-// scanWrite parses the write that begins at offset start of segment b and has its first frame at offset first. The two
-// differ only for the first write, which includes the file header. ok is false if the write is incomplete or fails its
-// checksum.
+// scanWrite parses one write (a run of frames that ends with a checksum) in the segment file contents b. The write
+// begins at the offset start, and its frames at the offset first. These differ only when the write includes the file
+// header. ok is false if the write is incomplete or corrupt.
 func scanWrite(b []byte, start, first int) (w batch, ok bool) {
 	for at := first; at+frameSize <= len(b); {
 		kind := binary.LittleEndian.Uint32(b[at:])

@@ -22,16 +22,17 @@ const (
 	spareName   = "spare"
 	spareTemp   = "spare.new" // spareTemp is the name of the spare segment file while it is being created or zeroed.
 	metaReserve = 64 << 10    // bytes preallocated for wal-meta.db
-	// overrunDivisor sets the extra space reserved for a segment's last write, as 1/overrunDivisor of the segment size.
+	// overrunDivisor sets how much extra disk space is reserved for a segment file, as a fraction of its size. The
+	// write that fills a segment usually runs past its end.
 	overrunDivisor = 16
 )
 
 // MaxOverrun is how many bytes are preallocated for the write that goes past the end of a segment.
 const MaxOverrun = SegmentSize / overrunDivisor
 
-// Preallocate reserves a spare segment file, which keeps the log writable on a full disk. It creates the file only if
-// bytes is at least a quarter of the segment size. It returns how many bytes can be written without allocating more
-// disk space, not counting the current segment. A non-nil error explains why no more could be reserved.
+// Preallocate reserves a spare segment file, which keeps the log writable on a full disk. The argument bytes is the
+// amount of space wanted; no file is created for less than a quarter of a segment. Preallocate returns the number of
+// bytes in reserve, not counting the current segment. An error explains why it could not reserve more.
 func (l *Log) Preallocate(bytes int64) (room int64, err error) {
 	_, _ = boltfile.Preallocate(filepath.Join(l.fs.dir, metadb.FileName), metaReserve, bbolt.Stats{})
 	return l.fs.preallocate(bytes)

@@ -54,9 +54,9 @@ type Options struct {
 
 // A Log is an open Raft log backed by raft-wal.
 //
-// Although it allows no gaps, it deliberately does not implement raft.MonotonicLogStore. Raft would empty such a log
-// after every received snapshot, including entries after the snapshot that this node has acknowledged. StoreLogs
-// empties the log only when necessary instead.
+// A Log allows no gaps between indexes, but it deliberately does not say so by implementing raft.MonotonicLogStore. If
+// it did, Raft would empty the log after every received snapshot, and so lose newer entries that this node has
+// acknowledged. Instead, Log.StoreLogs empties the log only when a gap would arise.
 type Log struct {
 	raft.LogStore
 	raft.StableStore
@@ -111,8 +111,8 @@ func Open(dir string, opts Options) (*Log, error) {
 // StoreLog stores one entry and fsyncs.
 func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs appends es and fsyncs. The entries must follow the last entry, or follow a gap that a snapshot covers, in
-// which case all older entries are deleted first.
+// StoreLogs appends es and fsyncs. The entries must normally follow the log's newest entry. A gap is allowed if a
+// snapshot covers it; all older entries are then deleted first.
 func (l *Log) StoreLogs(es []*raft.Log) error {
 	if len(es) == 0 {
 		return nil
@@ -133,7 +133,7 @@ func (l *Log) StoreLogs(es []*raft.Log) error {
 	err = l.LogStore.StoreLogs(es)
 	if why := l.failed.load(); errors.Is(err, wal.ErrSealed) && why != nil {
 		// The last segment is full and has no successor. Report the cause, which raft-wal only logs.
-		return fmt.Errorf("create the next segment: %w", why)
+		return fmt.Errorf("cannot create the next segment file: %w", why)
 	}
 	return err
 }
@@ -155,8 +155,8 @@ func Keys(dir string) ([]string, error) {
 	return boltfile.Keys(filepath.Join(dir, metadb.FileName), metadb.StableBucket)
 }
 
-// restrict sets the mode of all files in dir to 0600, because raft-wal creates them world-readable (subject to the
-// umask). Until then, the directory's mode keeps other users out.
+// restrict sets the mode of all files in dir to 0600, because raft-wal creates them world-readable. Before this call,
+// only the directory's mode keeps other users out.
 func restrict(dir string) error {
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -198,7 +198,8 @@ type segmentFS struct {
 	failed  *failure
 
 	mu sync.Mutex // mu guards needsSpare and the spare segment file.
-	// needsSpare is true if the spare segment file has been used, so the next deleted segment must replace it.
+	// needsSpare is true if the spare file kept for a full disk has been used up. The next segment file to be deleted
+	// then becomes the new spare.
 	needsSpare bool
 }
 

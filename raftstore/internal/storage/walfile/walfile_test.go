@@ -224,7 +224,8 @@ func TestMetaWriteFails(t *testing.T) {
 	}
 }
 
-// sealed is a fake log whose last segment is full and has no successor.
+// sealed is a fake log whose writes fail with types.ErrSealed, as raft-wal's do when the newest segment is full and the
+// next one could not be created.
 type sealed struct{ raft.LogStore }
 
 func (sealed) LastIndex() (uint64, error)  { return 0, nil }
@@ -373,8 +374,8 @@ func TestDamage(t *testing.T) {
 		}
 		lastWrite := used
 		if name == tail {
-			// Corrupt only the first half of the last segment, because damage to the last write looks like a harmless
-			// torn write.
+			// Corrupt only the first half of the newest segment. Damage to its final write would look like a write
+			// interrupted by a crash, which is not an error.
 			lastWrite = used / 2
 		}
 		for range 50 {
@@ -482,7 +483,8 @@ func TestLaterVersion(t *testing.T) {
 		}
 	}
 
-	// A torn write with an unknown frame kind was never acknowledged, so Open may erase it.
+	// Turn the write that has the unknown frame kind into an incomplete write. It cannot have been acknowledged, so
+	// Open may erase it.
 	copy(another[end+len(frame):], make([]byte, frameSize))
 	write(t, path, another)
 	l = open(t, dir)
