@@ -56,7 +56,7 @@ func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out respo
 		a.noteAnnouncedAddress(req)
 	}
 	if op == peerrpc.OpJoin && a.Joining() {
-		return out, errs.Refuse("node %s is joining a cluster itself", a.Name)
+		return out, errs.Refuse("node %s cannot admit other nodes while it is joining a cluster itself", a.Name)
 	}
 	if !a.Leads() {
 		return out, batch.ErrRetry
@@ -195,9 +195,9 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 			return nil
 		}
 		if known {
-			// Give the node permission to join before removing its previous server ID from the cluster. If leadership
-			// changes after the removal, the new leader sees the node as a stranger, and would refuse it without that
-			// permission.
+			// The node is rejoining under a new server ID. Give it permission to join before its old ID is removed. If
+			// the leader changed right after the removal, the new leader would not know the node's name, and would
+			// refuse the node without that permission.
 			_ = a.grants.give(name, time.Now())
 			if err := a.Raft.Remove(old.ID); err != nil {
 				return err
@@ -216,8 +216,8 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 // machine.
 func (a *admission) checkReplaceable(ctx context.Context, old raftnode.Member) error {
 	name, up := old.ID.Name(), old.ID == a.ID
-	// Probe the old member. Even if the new server has the same address, it cannot respond in the old member's place,
-	// because a server ignores requests for other server IDs.
+	// Check whether the old member is still running. The joining server cannot be mistaken for it, even at the same
+	// address, because a server ignores requests for other server IDs.
 	if !up {
 		up = a.isReachable(ctx, old)
 	}
@@ -225,8 +225,8 @@ func (a *admission) checkReplaceable(ctx context.Context, old raftnode.Member) e
 		return errs.Refuse("a member named %s is already running at %s: give the new node a different name",
 			name, old.Address)
 	}
-	// Allow the replacement if a node with the same name but a new server ID responds at the old member's address. The
-	// old member's data directory is then gone.
+	// Let the joining node replace the old member if a node with the same name, but a new server ID, now runs at the
+	// old member's address. The new ID shows that the old data directory is gone, so the old member cannot return.
 	if there := a.Others.Replacement(ctx, old); there != nil && there.Name() == name {
 		return nil
 	}

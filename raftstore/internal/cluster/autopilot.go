@@ -90,7 +90,8 @@ func (a *autopilot) removeDeadVoter() {
 		return
 	}
 	a.nextCleanup = time.Now().Add(cleanupPause)
-	// Keep a voter that responds to a last probe. It only seemed dead because this node was cut off or suspended.
+	// Probe the voter once more before removing it. If it responds, it only seemed dead because this node was cut off
+	// or suspended.
 	if a.isReachable(a.Context, m) {
 		return
 	}
@@ -119,9 +120,9 @@ func (a *autopilot) yieldLeadership() {
 	}
 }
 
-// ReportRollback records that the Raft log of member id ends at index last, although the member had acknowledged index
-// acked. Such a member may have lost its votes too, so the leader will remove it. ReportRollback does not block. The
-// record is dropped when this node loses leadership, because the next leader brings the members' logs up to date.
+// ReportRollback reports that a member has lost log entries: its Raft log ends at index last, although it had
+// acknowledged index acked. The member may have forgotten its votes too, so the leader will remove it. The report is
+// discarded if this node loses leadership first. ReportRollback does not block.
 func (m *Member) ReportRollback(id serverid.ID, acked, last uint64) {
 	problem := fmt.Sprintf("its log ended at entry %d, and it had acknowledged entry %d: its directory was restored "+
 		"from an older copy, or its disk lost data after fsync", last, acked)

@@ -71,8 +71,8 @@ func (b bootstrapper) surveyList(ctx context.Context) (v listSurvey) {
 		case err != nil:
 			v.missing = append(v.missing, fmt.Sprintf("%s (%v)", c.Name, err))
 		case h.Phase != datadir.PhaseNew && b.isListed(h.Name()):
-			// Accept a node that has any name from the -cluster list, even the name listed for another address. Members
-			// may have moved or swapped addresses.
+			// This node already belongs to a cluster. Accept it if its name is anywhere in the -cluster list, because
+			// members may have moved or swapped addresses.
 			v.responded = append(v.responded, listedNode{h, c.Address})
 		case h.Name() != c.Name:
 			v.problems = append(v.problems, "the node at "+c.Address+" is called "+h.Name()+", not "+c.Name+
@@ -146,8 +146,9 @@ func (b bootstrapper) run() {
 // already has this node as a member.
 func (b bootstrapper) joinExisting(v listSurvey) (done bool) {
 	var founder serverid.ID
-	// Set the foundCluster flag while holding the lock on the node's identity file. Any concurrent promise to bootstrap
-	// a cluster has then been persisted, and is visible here.
+	// Setting foundCluster stops this node from promising to bootstrap a cluster with another node. Promises are stored
+	// under the identity file's lock. So set the flag under the same lock, and read any promise that was stored just
+	// before.
 	err := b.Dir.ChangeIfServer(b.ID, func(id *datadir.Identity) {
 		b.foundCluster.Store(true)
 		founder = id.Founder
@@ -170,8 +171,8 @@ func (b bootstrapper) joinExisting(v listSurvey) (done bool) {
 // reason describes what a new node is waiting for before it can bootstrap a cluster. The parameter late is true if the
 // node has already waited for a while.
 //
-// The result kind is a shorter description that omits the unreachable nodes. The caller logs a warning when kind
-// changes. kind is empty unless late is true or a misconfiguration was found.
+// The first result is the same text without the list of unreachable nodes. The caller logs a warning whenever that
+// shorter text changes. It is empty while the wait is still normal: not late, and with no misconfiguration found.
 func (v listSurvey) reason(late bool) (kind, reason string) {
 	reason = "waiting for the cluster's nodes to be up"
 	switch {
@@ -189,8 +190,8 @@ func (v listSurvey) reason(late bool) (kind, reason string) {
 	return kind, reason
 }
 
-// founderActive reports whether founder, the server that this node expects to bootstrap the cluster, is still active.
-// An active founder responds with the same server ID, and either has bootstrapped or is still trying to.
+// founderActive reports whether the server founder, which this node expects to bootstrap the cluster, has done so or is
+// still trying to. It is false if that server did not respond.
 func (v listSurvey) founderActive(founder serverid.ID) bool {
 	return slices.ContainsFunc(v.responded, func(l listedNode) bool {
 		return l.ID == founder && (l.Phase != datadir.PhaseNew || l.Founder == founder)
@@ -204,9 +205,9 @@ func (v listSurvey) allLogsEmpty(list []Listed) bool {
 		!slices.ContainsFunc(v.fresh, func(l listedNode) bool { return l.LastIndex > 0 })
 }
 
-// leavesMajority reports whether a -cluster list of the given length could produce two clusters. That is possible if
-// one cluster can run on so few nodes that the remaining nodes are a majority of the list. For example, three of five
-// nodes may be the initial voters, and two of those three are a quorum.
+// leavesMajority reports whether a -cluster list of the given length could produce two clusters. For example, three of
+// five listed nodes can bootstrap a cluster, and two of those three can keep it running. That leaves three nodes, which
+// are enough to bootstrap a second cluster.
 func leavesMajority(list int) bool {
 	voters := list/2 + 1
 	return list-(voters/2+1) > list/2
@@ -297,9 +298,11 @@ func (o *Options) hasOnlyBootstrapEntry() bool {
 	return o.Raft.LastIndex() == 1 && len(o.Raft.Members()) > 1
 }
 
-// watch monitors a newly bootstrapped cluster for as long as this node's Raft log has only the initial configuration.
-// It gives this node a new server ID, so that the node starts over, in two cases: the cluster can never elect a leader,
-// or the other nodes have bootstrapped a different cluster.
+// watch monitors a newly bootstrapped cluster until this node's Raft log gets its second entry. If the cluster turns
+// out to be a dead end, watch gives this node a new server ID, so that it starts over. There are two such cases:
+//
+//   - The cluster can never elect a leader.
+//   - The other nodes have bootstrapped a different cluster.
 func (b bootstrapper) watch() {
 	for range wait.Ticks(b.Context, b.Timing.BootstrapTimeout) {
 		if !b.hasOnlyBootstrapEntry() {
@@ -313,9 +316,8 @@ func (b bootstrapper) watch() {
 	}
 }
 
-// hasStarted reports whether the cluster with the given initial voters has started, which is the case when one of the
-// voters reports being a member. Every initial voter then counts towards the cluster's quorum, and must wait to receive
-// the Raft log.
+// hasStarted reports whether a newly bootstrapped cluster has started, that is, whether one of its initial voters
+// reports being a member. From then on the cluster counts on every initial voter for its quorum, so none may back out.
 func (v listSurvey) hasStarted(voters []raftnode.Member) bool {
 	return slices.ContainsFunc(v.responded, func(l listedNode) bool {
 		return l.Phase == datadir.PhaseMember &&
@@ -358,10 +360,10 @@ func (m *Member) bootstrap(voters []raftnode.Member) error {
 	if errors.Is(err, raftnode.ErrStopped) && m.Context.Err() != nil {
 		return context.Cause(m.Context)
 	}
-	// Fail even if the error only says that the Raft log is not empty. No other node knows this server ID, so none can
-	// have written the log.
+	// Treat every error as fatal, even "the Raft log is not empty". No other node knows this server ID yet, so no other
+	// node can have bootstrapped this log.
 	if err != nil {
-		return fmt.Errorf("start a new cluster: %w", err)
+		return fmt.Errorf("cannot start a new cluster: %w", err)
 	}
 	if len(voters) == 1 {
 		m.recordMembership()

@@ -120,13 +120,14 @@ func stillRunningReason(m raftnode.Member) string {
 // announced.
 func (o *Options) probeConfigured(ctx context.Context, m raftnode.Member) (probe.Hello, error) {
 	if m.Address == placeholderAddress(m.ID) || peernet.CheckAddress(m.Address) != nil {
-		return probe.Hello{}, errors.New("the member has no address")
+		return probe.Hello{}, errors.New("the member has no usable address in the Raft configuration")
 	}
 	return o.Others.Probe(ctx, peernet.Peer{ID: m.ID, Address: m.Address})
 }
 
-// mayBeCopy reports whether this node might be running on a copy of a data directory, while the original listens at the
-// address in the Raft configuration. It returns false in a single-member cluster, where a copy can do no harm.
+// mayBeCopy reports whether this node might be running on a copy of a member's data directory. It might if it listens
+// at another address than the Raft configuration has for it, because the original could still be running there. The
+// result is false in a single-member cluster, where a copy can do no harm.
 func (g *copyGuard) mayBeCopy() bool {
 	self, in := g.Raft.Member(g.ID)
 	return in && g.Layer != nil && len(g.Raft.Members()) > 1 && self.Address != g.Listen
@@ -147,9 +148,9 @@ func (g *copyGuard) stopIfCopy() bool {
 	return true
 }
 
-// stopIfRefused stops this node if err is a leader's response that this node runs on a copied data directory. It
-// reports whether it stopped the node. The other members must agree on who the leader is, so that one faulty member
-// cannot stop a node.
+// stopIfRefused stops this node if err is the leader's verdict that this node runs on a copied data directory. It
+// reports whether it stopped the node. It trusts the verdict only if the other members agree on who the leader is, so
+// that one faulty member cannot stop a node.
 func (g *copyGuard) stopIfRefused(err error) bool {
 	reason, ok := copyReason(err)
 	if !ok || !agreeOnLeader(g.Others.All(g.Context, g.Replica)) {
@@ -211,9 +212,9 @@ func (g *copyGuard) checkMove(ctx context.Context, m raftnode.Member, address st
 	return &h, nil
 }
 
-// checkLeadersMove is the leader's version of checkMove: it verifies that the member m has really moved to address. It
-// also refuses a node whose Raft log has entries from a term newer than the leader's term. Such entries can only come
-// from a second leader, elected by nodes that run on copied data directories.
+// checkLeadersMove runs on the leader, and verifies that the member m has really moved to address. In addition to the
+// checks of checkMove, it refuses a node whose Raft log has entries from a newer term than the leader's. Such entries
+// can only come from a second leader, elected by nodes that run on copied data directories.
 func (g *copyGuard) checkLeadersMove(ctx context.Context, m raftnode.Member, address string) error {
 	h, err := g.checkMove(ctx, m, address)
 	if err != nil || h == nil || h.LastTerm <= g.Raft.Term() {
@@ -254,12 +255,13 @@ func (g *copyGuard) accepts(p peernet.Peer) bool {
 	return h == nil || !g.waitsForMove(p)
 }
 
-// waitsForMove reports whether this node must refuse connections from the member p, which has a new address, until the
-// leader has recorded that address (rule 4 at the top of this file). If this node has a leader, it refuses every such
-// member except the leader.
+// waitsForMove reports whether this node must refuse connections from the member p, which connects from a new address.
+// The refusal lasts until the leader has recorded that address.
 //
-// If this node has no leader, it refuses p only briefly after startup. It accepts p immediately if its own address has
-// changed too, or if its -cluster list has p at the new address.
+//   - If this node has a leader, it refuses p unless p is that leader.
+//   - Otherwise it refuses p only briefly after startup, and only if it has not had a leader yet.
+//   - Without a leader, it never refuses p if its own address has changed too, or if its -cluster list has p at the new
+//     address.
 func (g *copyGuard) waitsForMove(p peernet.Peer) bool {
 	if leader := g.Raft.LeaderID(); leader != "" {
 		return leader != p.ID
@@ -280,10 +282,12 @@ func (g *copyGuard) seen(p peernet.Peer) {
 	}
 }
 
-// noteProgress records how much of the Raft log the leader is known to have stored, so that an outdated copy of its
-// data directory can be recognized. On the leader, it records the same for each follower.
+// noteProgress records a Raft log index that the leader is known to have stored. A node that later claims the leader's
+// ID with a shorter log must be running on an outdated copy of the data directory. If this node is the leader,
+// noteProgress also records such an index for each follower.
 func (g *copyGuard) noteProgress() {
-	// Read the applied index before the leader ID, so that the leader is certain to have all entries up to this index.
+	// Read the applied index first and the leader's ID second. A leader has every entry that was committed before, so
+	// this leader is certain to have stored the log up to this index.
 	applied, _ := g.State.Applied()
 	leader := g.Raft.LeaderID()
 	if leader == "" {
@@ -324,9 +328,9 @@ func (w copyWatch) Observe(all probe.Results) {
 			continue
 		}
 		g.noteStored(m.ID, m.Hello.Applied)
-		// If a member reports a different leader, ask that leader whether this node runs on a copied data directory.
-		// This node's own leader may not notice: if the directories of a majority were copied, the copies have elected
-		// their own leader.
+		// A member reports a different leader, so ask that leader whether this node runs on a copied data directory.
+		// Asking this node's own leader is not enough. If the directories of a majority were copied, that leader is
+		// itself a copy.
 		if !g.moved() || own.ID == "" || m.Hello.Leader.ID == "" || m.Hello.Leader == own {
 			continue
 		}

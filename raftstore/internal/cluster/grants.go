@@ -34,7 +34,7 @@ func (g *grants) give(name string, now time.Time) error {
 		}
 	}
 	if len(g.until) >= maxGrants {
-		return errs.Refuse("too many unused grants: the limit is %d", maxGrants)
+		return errs.Refuse("too many unused permissions to join the cluster: the limit is %d", maxGrants)
 	}
 	g.until[name] = now.Add(grantTTL)
 	return nil

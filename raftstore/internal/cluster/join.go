@@ -142,9 +142,9 @@ func (m *Member) Leave(ctx context.Context) error {
 func (o *Options) MayLeave() error {
 	switch len(o.Raft.Members()) {
 	case 0:
-		return errs.Refuse("this node is not a member of a cluster yet; stop it instead")
+		return errs.Refuse("cannot leave: this node is not a member of a cluster yet; stop it instead")
 	case 1:
-		return errs.Refuse("this node is its cluster's only member; stop it instead")
+		return errs.Refuse("cannot leave: this node is its cluster's only member; stop it instead")
 	}
 	return nil
 }
@@ -152,7 +152,7 @@ func (o *Options) MayLeave() error {
 // Remove asks the leader to remove the named node, which must not be this node, from the cluster.
 func (m *Member) Remove(ctx context.Context, name string) error {
 	if name == m.Name {
-		return errs.Refuse("%s is this node; use leave instead of remove", name)
+		return errs.Refuse("%s is this node, which cannot remove itself: run \"dc_admin leave\" instead", name)
 	}
 	if err := m.checkIsMember(); err != nil {
 		return err

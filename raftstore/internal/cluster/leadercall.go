@@ -81,7 +81,8 @@ func (m *Member) callLeaderVia(ctx context.Context, others []peernet.Peer, op wi
 		wg.Go(func() { all[i].Hello, all[i].err = m.Others.Probe(ctx, to) })
 	}
 	wg.Wait()
-	// A server that one cluster has already admitted must not try to join a different cluster (see split.go).
+	// If a cluster already counts this node as a member, send the join request to that cluster only. One server ID must
+	// never be in two clusters (see split.go).
 	admits := func(h probed) bool { return h.Phase == datadir.PhaseMember && h.Leader.ID != "" && h.KnowsRequester() }
 	admitted := op == peerrpc.OpJoin && !req.Dry && slices.ContainsFunc(all, admits)
 	var problems []error

@@ -17,8 +17,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// levelSpeedup is the factor by which a node polls the members more often just after a leader change. The polls ask
-// which format level (version of the data formats) each member supports.
+// levelSpeedup is how many times more often than usual a node asks the members which data formats they support, just
+// after a leader change.
 const levelSpeedup = 16
 
 // levelWaitRounds is how many Timing.Level intervals a node waits for unreachable members before it stops expecting the
@@ -32,7 +32,7 @@ type levelRaiser struct {
 	held    atomic.Pointer[HeldLevel]
 	settled atomic.Bool // settled is set once this node has stopped waiting for the cluster's format level to rise.
 
-	leader      serverid.ID // leader is the cluster's leader as of the last call of Interval.
+	leader      serverid.ID // leader is the leader that this node knew when levelRaiser.Interval was last called.
 	changed     time.Time   // changed is when the leader last changed.
 	firstLeader time.Time   // firstLeader is when this node first knew a leader, or zero.
 	// term is the last Raft term in which this node, as the leader, checked which format levels the members support.
@@ -46,24 +46,24 @@ type HeldLevel struct {
 	Reads bool
 	Since time.Time
 
-	// lasting is set if the cluster cannot upgrade its format level until an operator acts, because a member is
-	// configured to stay at its level or runs an older release. It is false if members are merely unreachable.
+	// lasting is set if only an operator can unblock the upgrade of the cluster's data formats. For example, a member
+	// may run an older release. It is false if members are merely unreachable.
 	lasting bool
 }
 
 // HeldLevel returns what prevents the cluster's format level from rising, or nil if nothing does.
 func (m *Member) HeldLevel() *HeldLevel { return m.levels.held.Load() }
 
-// LevelSettled reports whether this node no longer expects the cluster's format level to rise soon. That is the case
-// when the node's state already has the newest level, when a member blocks the upgrade, or when the node has waited
-// long enough. Once true, the result stays true.
+// LevelSettled reports whether this node has stopped expecting an upgrade of the cluster's data formats. It is true if
+// the cluster already uses the newest formats that this node supports. It is also true if a member blocks the upgrade,
+// or after a timeout. Once true, the result stays true.
 func (m *Member) LevelSettled() bool {
 	return m.levels.settled.Load() || m.State.Level() >= level.Newest
 }
 
-// limitWait ends this node's wait for an upgrade of the cluster's format level (the version of its data formats) after
-// a timeout. The timeout starts when the node first sees a leader. It is short if a member is known to block the
-// upgrade, for example by being unreachable, and longer otherwise.
+// limitWait makes this node stop waiting for the cluster to upgrade its data formats once a timeout has passed. The
+// timeout starts when the node first sees a leader. A shorter timeout applies if some member is known to block the
+// upgrade.
 func (l *levelRaiser) limitWait() {
 	if !l.hasLeader() {
 		return
@@ -88,8 +88,8 @@ func (l *levelRaiser) Interval() time.Duration {
 		l.leader, l.changed = now, time.Now()
 	}
 	l.limitWait()
-	// A new leader checks the members' format levels immediately, because client requests are waiting for the level to
-	// rise.
+	// A new leader asks the members at once which data formats they support, because client requests may be waiting for
+	// a format upgrade.
 	if l.Leads() && l.term != l.Raft.Term() {
 		return time.Millisecond
 	}
@@ -147,8 +147,9 @@ func (l *levelRaiser) commonLevel(all probe.Results) (next int, held *HeldLevel)
 	return now, &HeldLevel{Why: strings.Join(why, ", "), Reads: old, Since: time.Now(), lasting: old || holds}
 }
 
-// raise makes the next log entry raise the cluster's format level to the level to. It does nothing if the cluster's
-// membership differs from members. It holds configMu, so that no node is admitted concurrently.
+// raise upgrades the cluster's data formats to the given level, with the next log entry. The parameter members lists
+// the nodes that were found to support that level. If the membership has changed since, raise does nothing. It holds
+// configMu, so that no node can join meanwhile.
 func (l *levelRaiser) raise(members []raftnode.Member, to int) {
 	l.configMu.Lock()
 	defer l.configMu.Unlock()
@@ -159,8 +160,8 @@ func (l *levelRaiser) raise(members []raftnode.Member, to int) {
 	l.Logger.Info("raising the cluster level: all members support the newer formats", "level", to)
 }
 
-// recordLevel writes the format level of the data directory's files to node.json. If the disk is full, the next tick
-// retries.
+// recordLevel writes the current version of the data directory's file formats to node.json. It ignores a full disk,
+// because it is called periodically and will try again.
 func (m *Member) recordLevel() {
 	format := datadir.FormatAt(m.State.Level())
 	if m.Dir.Identity().Format >= format {
@@ -184,7 +185,9 @@ func (m *Member) CheckSnapshotReadable(id serverid.ID, address string) error {
 		return fmt.Errorf("%s supports only format level %d, but the data has level %d: upgrade that node", id.Name(),
 			h.Reads(), now)
 	}
-	return nil // Allow the snapshot even if the probe failed. Raft will get the same connection error itself.
+	// Allow the snapshot even if the member could not be asked for its format level. If the member is unreachable,
+	// sending the snapshot will fail anyway.
+	return nil
 }
 
 // checkJoinerLevel returns an error if the joining node's release does not support the cluster's format level.

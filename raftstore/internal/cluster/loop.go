@@ -33,11 +33,12 @@ func (l *loop) run() {
 	for range wait.Ticks(l.Context, l.Timing.Tick) {
 		l.recordLevel()
 		l.copies.noteProgress()
-		// Read the applied index before the Raft configuration, which may change concurrently.
+		// Read the applied index before the Raft configuration. Otherwise the check below could pair an old
+		// configuration with a newer index.
 		applied, _ := l.State.Applied()
 		self, in := l.Raft.Member(l.ID)
-		// A joining node is a member once its admission has committed. An initial voter is a member once the new
-		// cluster has elected a leader.
+		// Record that this node has become a member. For a joining node, that is when the log entry that added it has
+		// been applied. For a node that bootstrapped the cluster, it is when the first leader has been elected.
 		if in && !l.hasOnlyBootstrapEntry() && l.Log.ConfigurationIndex() <= max(applied, 1) {
 			l.recordMembership()
 		}

@@ -59,8 +59,9 @@ type Options struct {
 	JoinIfEmpty func(addresses []string) error
 	// LeaveAndJoin makes this node leave its cluster and join the cluster at addresses, unless its cluster has data.
 	LeaveAndJoin func(addresses []string) error
-	// Withdraw takes this node out of a cluster bootstrap by giving it a new server ID. It first stops Raft, and
-	// changes the ID only if harmless then returns true. It returns false if the node is busy with another operation.
+	// Withdraw takes this node out of a cluster that is being bootstrapped, by giving it a new server ID. It first
+	// stops Raft, and then calls the function harmless. The ID changes only if that call returns true. Withdraw returns
+	// false if the node is busy with another operation.
 	Withdraw func(harmless func() bool) bool
 	// Joining reports whether this node is about to discard its replica to join another cluster.
 	Joining func() bool
@@ -98,8 +99,8 @@ func New(o Options) *Member {
 // Start launches the background membership tasks, which run until the replica stops. It also bootstraps or joins a
 // cluster if needed.
 //
-// The result another is true if the node needs a new server ID before it can continue. That happens if the node agreed
-// to bootstrap a cluster under earlier settings, because that cluster may count the current ID as a voter.
+// Start returns true if the node needs a new server ID before it can continue. That happens if the node agreed to
+// bootstrap a cluster and its settings have changed since. That cluster may still count the current ID as a voter.
 func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 	m.Go((&loop{Member: m, autopilot: autopilot{admission: m.admission}}).run)
 	m.Go(func() {

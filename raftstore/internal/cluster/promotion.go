@@ -9,12 +9,12 @@ import (
 )
 
 // A promotion runs on the leader, and turns nonvoters into voters once they have caught up. It promotes one node at a
-// time, and first waits until all voters have stored the previous promotion. Voters that do not know each other as
-// voters could not elect a leader.
+// time, and first waits until all voters have stored the previous promotion. Otherwise the voters could disagree on who
+// may vote, and fail to elect a leader.
 type promotion struct {
 	*admission
-	// before is the leader's applied index at the previous check. A nonvoter must have applied that index to be
-	// promoted. before is 0 if there was no recent check.
+	// before is the leader's applied index when the nonvoters were last checked, or 0 if that was not recent. A
+	// nonvoter counts as caught up once it has applied that index.
 	before uint64
 	last   uint64    // last is the Raft log index of the last promotion.
 	when   time.Time // when is the time of the last promotion.

@@ -51,11 +51,12 @@ func (d *quorumLossDetector) Observe(all probe.Results) {
 	d.setStuck(why)
 }
 
-// replaced reports whether an operator has recovered the cluster from quorum loss and excluded this node, whose ID is
-// self. The last argument is the evidence: the hello response of a node that has the name of a member.
+// replaced reports whether an operator has rebuilt the cluster, after a loss of quorum, without this node. The
+// parameter self is this node's ID. The last argument is the status of the node that claims so. The claim counts only
+// if that node has the name of a member.
 //
-// The caller must not stop this node while it has a leader or is electing one. A working majority has all acknowledged
-// writes, and must survive both a mistaken recovery and a faulty member.
+// Even if the result is true, the caller must not stop this node while it has a leader or is electing one. Its cluster
+// then still works and has all acknowledged writes, so the recovery was a mistake or the claim is false.
 func replaced(self serverid.ID, all probe.Results, by *probe.Hello) bool {
 	return by != nil && slices.Contains(by.Replaced, self) &&
 		slices.ContainsFunc(all, func(m probe.Result) bool { return m.ID.Name() == by.Name() })

@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// TestReplaced checks when a node believes that an operator has recovered its cluster without it. Only a node that has
-// the name of a member is trusted to report this.
+// TestReplaced checks when a node concludes that an operator has rebuilt the cluster from other nodes' data and left
+// this node out. The node must believe such a report only from a node that has the name of a member.
 func TestReplaced(t *testing.T) {
 	t.Parallel()
 	all := probe.Results{{Member: raftnode.Member{ID: "n1/00000001"}}, {Member: raftnode.Member{ID: "n2/00000002"}}}

@@ -9,7 +9,7 @@ import (
 
 // A reason holds the explanations of why this node has not joined a cluster yet, or can never have a leader again.
 type reason struct {
-	mu        sync.Mutex // mu is never held during disk I/O.
+	mu        sync.Mutex // mu guards the fields below. It is never held during disk I/O.
 	notJoined string     // notJoined explains why this node has not been admitted to a cluster.
 	// kind is the category of the explanation in notJoined. It stays the same while the explanation's details change.
 	kind  string

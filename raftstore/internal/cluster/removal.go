@@ -59,12 +59,13 @@ func (a *admission) drop(ctx context.Context, req *request) (ready func() error,
 // because the requester may be faulty and a removed node stops permanently.
 func (a *admission) checkIsDown(ctx context.Context, m raftnode.Member) error {
 	if m.ID == a.ID { // the leader never removes itself at another member's request
-		return errs.Refuse("%s is running and is the leader: run leave on that node", a.Name)
+		return errs.Refuse("%s is running and is the leader: run \"dc_admin leave\" on that node", a.Name)
 	}
 	if !a.isReachable(ctx, m) {
 		return nil
 	}
-	return errs.Refuse("%s is still reachable from the leader %s: run leave on %[1]s, or remove on %[2]s", m.ID.Name(),
+	return errs.Refuse("%s is still reachable from the leader %s: "+
+		"run \"dc_admin leave\" on %[1]s, or \"dc_admin remove\" on %[2]s", m.ID.Name(),
 		a.Name)
 }
 

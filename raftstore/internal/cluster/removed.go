@@ -16,8 +16,8 @@ import (
 // Timing.Leaderless.
 const removalWaitFactor = 20
 
-// checkRemoved asks the leader whether this node is still a member, and at which address. It stops the node if the
-// removal is confirmed. A node that was never a member asks to join instead.
+// checkRemoved asks the leader whether this node is still a member. If the node was removed, and the other voters
+// confirm that, checkRemoved stops it. A node that never became a member asks to join again instead.
 func (l *loop) checkRemoved() {
 	ctx, cancel := context.WithTimeout(l.Context, 2*l.Timing.Hello)
 	defer cancel()
@@ -26,8 +26,8 @@ func (l *loop) checkRemoved() {
 		return
 	}
 	if err != nil && !errors.Is(err, errs.ErrRefused) {
-		// The other members may have moved. They may also have assigned this node's address to another member, and so
-		// have no address for this node.
+		// No leader responded, so search for the members, which may have moved. They may be unable to contact this node
+		// themselves, if they have assigned its address to another member.
 		l.findMembers(l.Context)
 	}
 	if err == nil && out.Member && out.Address != l.Address {
@@ -44,7 +44,8 @@ func (l *loop) checkRemoved() {
 	if !agreeOnLeader(all) {
 		return
 	}
-	// Ask to join again if this node was never a member: the entry that admitted it was not committed.
+	// This node was admitted but never became a member, so the log entry that added it must have been lost. Ask to join
+	// again.
 	if l.Dir.Identity().Fresh() {
 		if err := l.joinOnce(l.addresses()); err != nil {
 			l.setJoinReason(err.Error(), err.Error())
@@ -59,9 +60,9 @@ func (l *loop) checkRemoved() {
 	l.findMembers(l.Context)
 }
 
-// agreeOnLeader reports whether the hello responses in all agree on the leader: more nodes must name that leader than
-// contradict it. This guards against a faulty node that claims to be the leader. A node that does not regard this node
-// as a member, for example because it was removed itself, does not count as contradicting.
+// agreeOnLeader reports whether the probed nodes agree on who the leader is: more nodes must name one leader than
+// contradict it. This guards against a faulty node that claims to be the leader. A node never counts as contradicting
+// if it does not regard this node as a member, because it may have been removed itself.
 func agreeOnLeader(all probe.Results) bool {
 	names := make(map[serverid.ID]int)
 	var leader serverid.ID
@@ -82,16 +83,15 @@ func agreeOnLeader(all probe.Results) bool {
 	return names[leader] > against
 }
 
-// removalConfirmed reports whether the other nodes' hello responses confirm a leader's claim that this node was
-// removed.
+// removalConfirmed reports whether the other voters confirm a leader's claim that this node was removed.
 //
 // A removed node stops permanently, so the claim of one possibly faulty node is not enough. A majority of the other
-// voters in this node's last configuration must agree. A voter agrees by naming a leader while withholding its status,
-// which every release sends only to members.
+// voters must agree. A voter agrees if it has a leader but withholds its status from this node, because a node sends
+// its status only to members.
 //
-// Unreachable voters may have been removed or lost themselves, and would never confirm. So the claim is accepted
-// without them after a minute. If a faulty node is the only one that responds for that long, the cluster has no quorum
-// without it and must be recovered anyway, and Recover accepts a removed node.
+// Unreachable voters may never confirm, so after a minute the claim is accepted without them. A false claim does little
+// harm then. With so many voters unreachable, an operator must recover the cluster anyway, and can use this node's data
+// to do so.
 func (l *loop) removalConfirmed(all probe.Results) bool {
 	if l.removedSince.IsZero() {
 		l.removedSince = time.Now()
@@ -102,8 +102,9 @@ func (l *loop) removalConfirmed(all probe.Results) bool {
 	return time.Since(l.removedSince) > removalWaitFactor*l.Timing.Leaderless
 }
 
-// majorityConfirms reports whether a majority of the other voters confirm that the server self is no longer a member.
-// If a voter has lost its disk, the node with the same name at the voter's address responds in its place.
+// majorityConfirms reports whether a majority of the other voters confirm that the server self is no longer a member. A
+// voter may have lost its disk and restarted under a new server ID. Its response still counts if it has the same name
+// and address.
 func majorityConfirms(self serverid.ID, all probe.Results) bool {
 	voters, confirm := 0, 0
 	for _, m := range all {

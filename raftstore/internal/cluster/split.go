@@ -144,7 +144,8 @@ func (w *splitWatch) foreignMembers(all probe.Results) []listedNode {
 			w.Raft.Knows(l.ID) || w.Raft.Knows(l.Leader.ID) || l.Cluster == nil && l.Instance != ""
 	})
 	for i := range nodes {
-		if nodes[i].Cluster == nil { // older releases send no summary, so assume that the cluster has data
+		// Older releases do not report whether their cluster is empty, so assume that it has data.
+		if nodes[i].Cluster == nil {
 			nodes[i].Cluster = new(probe.Summary)
 		}
 	}
@@ -170,7 +171,8 @@ func (w *splitWatch) report(problem string) {
 	}
 }
 
-// merge performs this node's next step in dissolving its empty cluster and joining the cluster of others[0].
+// merge is called when this node's cluster is empty and must merge into another cluster, that of others[0]. Each call
+// takes one step towards moving this node there.
 func (w *splitWatch) merge(others []listedNode) {
 	defer w.merging.Store(false)
 	ctx, cancel := context.WithTimeout(w.Context, w.Timing.Change)
@@ -212,8 +214,8 @@ func (w *splitWatch) removeForeignMembers(ctx context.Context, others []listedNo
 	return nil
 }
 
-// cancelMerge abandons an attempt to move this node to another cluster. Once the leader confirms that this node is
-// still a member, it clears the join addresses that LeaveAndJoin has persisted.
+// cancelMerge abandons an attempt to move this node to another cluster. The attempt may have stored the other cluster's
+// addresses in node.json. cancelMerge deletes them once the leader confirms that this node is still a member.
 func (w *splitWatch) cancelMerge() {
 	w.failure.Store(nil)
 	if id := w.Dir.Identity(); id.Phase != datadir.PhaseMember || len(id.Join) == 0 || w.merging.Load() {

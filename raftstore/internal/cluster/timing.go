@@ -14,8 +14,9 @@ type Timing struct {
 	JoinTimeout time.Duration
 	// DryRun is the timeout for asking a cluster whether it would admit this node.
 	DryRun time.Duration
-	// Agreement is how long this node refuses to join another cluster after it has approved a dry-run join request. The
-	// pause keeps this node in its cluster until the real join request arrives.
+	// Agreement is how long this node stays in its cluster after telling another node, in a dry run, that it may join.
+	// Meanwhile this node refuses to join any other cluster, so that it is still there when the real join request
+	// arrives.
 	Agreement      time.Duration
 	BootstrapRetry time.Duration // BootstrapRetry is the delay between attempts to bootstrap a cluster.
 	// BootstrapTimeout is how long a new node waits for all nodes of the -cluster list before it bootstraps with only a
@@ -24,9 +25,9 @@ type Timing struct {
 	// Replace is how long a member must be unreachable before a node at another address may take its name. It is longer
 	// than a restart takes.
 	Replace time.Duration
-	// Promotion limits the leader's wait between two promotions of nonvoters to voters. The leader waits for every
-	// voter to store the first promotion, but gives up on an unreachable voter after this time, so that the cluster can
-	// still grow or be repaired.
+	// Promotion limits the pause between two promotions of a nonvoter to a voter. Before the leader promotes another
+	// node, it waits until every voter has stored the previous promotion. It stops waiting after this time, so that an
+	// unreachable voter cannot keep the cluster from growing.
 	Promotion time.Duration
 	// Level is how often members are polled for the format level that they support. Polling is faster just after a
 	// leader change, so that a new cluster reaches the newest level as soon as it starts serving.

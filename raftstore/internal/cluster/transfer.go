@@ -10,9 +10,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
 
-// transfer chooses a successor and returns a function that transfers leadership to it. If name is empty, transfer picks
-// the reachable voter with the highest applied index, preferring voters with fast disks. It first waits for the
-// successor to catch up, because writes are blocked during the transfer and catching up may need a snapshot.
+// transfer chooses the next leader, and returns a function that transfers leadership to it. If name is empty, it picks
+// the most up-to-date reachable voter, preferring voters with fast disks. Before it returns, transfer waits for that
+// voter to catch up. Doing so during the transfer itself would block writes for too long.
 func (a *admission) transfer(ctx context.Context, name string) (ready func() error, err error) {
 	if name == a.Name {
 		return func() error { return nil }, nil

@@ -34,8 +34,8 @@ const (
 	// record. Redis commands such as LMOVE, SMOVE and RENAME, and scripts, may move data into a new record. The
 	// allowance covers the new record's key, header and encryption overhead.
 	moveAllowance = 512
-	// deletionDivisor sets the part of the disk reserve that is kept for deletions and expiry: reserve/deletionDivisor
-	// bytes.
+	// deletionDivisor determines how much of the reserved disk space only deletions and expiry may use: the reserve
+	// divided by deletionDivisor.
 	deletionDivisor = 32
 	// drainRateDivisor sets the write rate limit on a nearly full disk. The limit, in bytes per second, is the size of
 	// the disk reserve divided by drainRateDivisor.
@@ -63,8 +63,8 @@ type admission struct {
 	self    serverid.ID
 	records recordIndex
 	health  *memberhealth.Members
-	// reserve is how many bytes of disk space the node keeps free. Only writes that Admit accepts may use that space.
-	// It is 0 if the node keeps no reserve.
+	// reserve is how many bytes of disk space the node tries to keep free, or 0 for none. Writes that shrink the stored
+	// data may still use that space.
 	reserve atomic.Int64
 }
 
@@ -113,8 +113,8 @@ type growth struct {
 	shrinks bool // shrinks is set if the operation makes a record smaller or deletes it.
 	// conflict is set if the operation expects a version of a record that is not the record's current version.
 	conflict bool
-	// reseals is set if the operation re-encrypts a value without changing it. Re-encryption can wait until disk space
-	// is free.
+	// reseals is set if the operation only re-encrypts a value. Such an operation is refused on a nearly full disk,
+	// because it can wait.
 	reseals bool
 }
 
@@ -141,14 +141,14 @@ func (g *growth) add(p *entry.Part) {
 			// The Flags of a stream record hold the size, in bytes, of its consumer groups' pending entries.
 			g.pending += max(0, int(int32(p.Flags-old.Flags)))
 		}
-	default: // Count the full size of a new record, or of an unconditional write that does not shrink the value.
+	default: // In all other cases, assume that the data grows by the full size of the key and value.
 		g.bytes += len(p.Key) + len(p.Value)
 	}
 }
 
-// drains reports whether the operation may run on a nearly full disk. An operation may run if it does not grow the
-// data, apart from a small allowance for moving elements and for pending stream entries. An operation that will fail
-// with a version conflict may also run.
+// drains reports whether the operation may run on a nearly full disk. In general it must not grow the stored data.
+// Small growth is allowed for moving an element to another key, and for a Redis stream's list of unacknowledged
+// entries. An operation that will fail with a version conflict may also run, because it stores nothing.
 func (g *growth) drains() bool {
 	allowed := g.pending
 	if g.shrinks {

@@ -45,8 +45,8 @@ func storePart(key string, version uint64, size int) entry.Part {
 	return entry.Part{Part: p}
 }
 
-// streamPart returns a part that grows the record "stream" by bytes, of which pending bytes are the pending entries of
-// consumer groups.
+// streamPart returns a write that grows the Redis stream named "stream". The parameter bytes is the total growth. The
+// parameter pending is how much of it is for tracking entries that consumers have not acknowledged.
 func streamPart(bytes int, pending uint32) entry.Part {
 	p := storePart("stream", testVersion, 1000+bytes)
 	p.Type, p.Flags = wire.TypeStream, math.MaxUint32+pending
@@ -115,7 +115,7 @@ func TestAdmitNeedsSpaceOnEveryMember(t *testing.T) {
 	report := func(age time.Duration, room memberhealth.DrainSpace) {
 		a.health.Record("n2/1", logtime.Moment{At: time.Now().Add(-age)}, memberhealth.State{Low: true, Drain: room})
 	}
-	// Date the follower's disk report an hour ahead, so that it stays recent however slowly the test runs.
+	// Give the follower's disk report a time one hour in the future, so that it never becomes stale during the test.
 	if report(-time.Hour, memberhealth.DrainSpace{Bytes: 1500, Known: true}); a.Admit(pop) {
 		t.Error("a pop was admitted although a follower has no space for it")
 	}

@@ -20,8 +20,8 @@ import (
 
 const (
 	// A follower counts as lagging when it lacks a log entry that is older than laggingAfter. It stops lagging once it
-	// has all entries older than caughtUpAfter. A healthy follower stores an entry within a few disk writes. Even a
-	// follower that is one second behind passes a readiness check, which waits for two seconds.
+	// has all entries older than caughtUpAfter. A healthy follower needs far less time to store an entry. caughtUpAfter
+	// is short enough for the follower to pass a readiness check, which waits for two seconds.
 	laggingAfter  = 2 * time.Second
 	caughtUpAfter = time.Second
 	// progressCheckInterval is how often the leader checks that a lagging follower is catching up. If the follower's
@@ -95,10 +95,9 @@ func (t *catchUpThrottle) observe(now replicationSample) (rateLimit int64) {
 	return rateLimit
 }
 
-// shouldThrottleFor reports whether writes should be throttled so that the follower id can catch up. lacks is the
-// number of entries by which the follower is behind, and is recorded for later calls. The result is false if the
-// follower's lag is not shrinking. It is also false until the follower has lagged long enough for its receive rate to
-// be known.
+// shouldThrottleFor reports whether the leader should slow down new writes so that the follower id can catch up. The
+// parameter lacks is how many log entries the follower is behind. Throttling starts only after the follower has lagged
+// long enough to measure how fast it receives entries. It stops if the lag is not shrinking.
 func (t *catchUpThrottle) shouldThrottleFor(id serverid.ID, now time.Time, lacks uint64) bool {
 	m := t.lagging[id]
 	if m == nil {

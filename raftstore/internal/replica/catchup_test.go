@@ -19,8 +19,8 @@ func TestCatchUpThrottle(t *testing.T) {
 	)
 	for _, c := range []struct {
 		what string
-		// lacks is the follower's initial lag in entries, and gets is the number of entries that it receives per
-		// second.
+		// The field lacks is how many log entries the follower is behind at the start. The field gets is how many
+		// entries it receives per second.
 		lacks, gets int
 		waits       bool
 		catchesUp   bool

@@ -108,10 +108,12 @@ func (w clockWatch) updateMedian() {
 	}
 }
 
-// knowsTime reports whether this leader may start to timestamp log entries. The parameter since is when it was elected.
-// Normally the leader first needs the median of the voters' clocks. After a timeout, it continues from the last
-// timestamp in the log instead. If the log has no timestamp, the leader keeps waiting, because sessions added at time
-// zero would expire at the first real timestamp.
+// knowsTime reports whether a new leader knows the time well enough to timestamp log entries. The parameter since is
+// when it was elected.
+//
+// Normally the leader waits for the median of the voters' clocks. After a timeout, it continues from the newest
+// timestamp in the log instead. If the log has none, the leader keeps waiting. Otherwise it would add sessions at time
+// zero, and they would expire as soon as the real time is known.
 func (l leaderLoop) knowsTime(since time.Time) bool {
 	if l.Clock.HasMedian() {
 		return true

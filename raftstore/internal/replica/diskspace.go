@@ -32,8 +32,8 @@ const (
 	defaultReserve = 256 << 20
 	// smallDiskDivisor caps the default reserve at the size of the disk divided by smallDiskDivisor.
 	smallDiskDivisor = 4
-	// preallocDivisor sets how much space the Raft log and the state file each preallocate: reserve/preallocDivisor
-	// bytes.
+	// preallocDivisor determines how much disk space the Raft log and the state file each preallocate: the space that
+	// the node keeps free, divided by preallocDivisor.
 	preallocDivisor = 8
 	// While the free space is at least ampleSpaceFactor times the reserve, a node checks its disk once per
 	// Timing.Clock. With less space it checks lowSpaceSpeedup times as often, and on a nearly full disk
@@ -83,8 +83,8 @@ func (w diskWatch) run() {
 	}
 }
 
-// checkLatency records the latency of Raft log writes, and reports whether the disk is slow. The parameter was holds
-// the previous result; a change is logged.
+// checkLatency records the latency of Raft log writes, and reports whether the disk is slow. The argument is the result
+// of the previous call. If the result has changed, checkLatency logs that.
 func (w diskWatch) checkLatency(was bool) (slow bool) {
 	took := w.Log.WriteTime()
 	slow = w.Health.RecordWriteLatency(took, w.settings.SlowDisk, time.Now())
@@ -97,8 +97,9 @@ func (w diskWatch) checkLatency(was bool) (slow bool) {
 	return slow
 }
 
-// checkFreeSpace preallocates a part of the reserved disk space, measures the free space, and reports whether the disk
-// is nearly full. The parameter was holds the previous result; a change is logged.
+// checkFreeSpace measures the free disk space, and reports whether the disk is nearly full. It also preallocates some
+// space in the node's files. The argument is the result of the previous call. If the result has changed, checkFreeSpace
+// logs that.
 func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	if w.settings.DiskReserve < 0 {
 		return false
@@ -141,9 +142,9 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	return low
 }
 
-// measureDrainSpace records how many bytes this node can still write for operations that shrink the data on a nearly
-// full disk. log and state are the bytes that the Raft log and the state file can absorb without growing, including
-// their free pages.
+// measureDrainSpace records how many bytes this node can still write on a nearly full disk, where only operations that
+// shrink the data are allowed. The parameters log and state are the unused bytes inside the Raft log and the state
+// file.
 func (w diskWatch) measureDrainSpace(reserve, free, log, state int64) {
 	w.admission.reserve.Store(reserve)
 	w.logSpace.Store(free + log)
@@ -152,11 +153,11 @@ func (w diskWatch) measureDrainSpace(reserve, free, log, state int64) {
 	switch kind := w.settings.RaftLog; {
 	case kind == raftlog.Bolt:
 		log = min(log, boltfile.Preallocated(filepath.Join(w.settings.Dir, kind.File())))
-	// The write-ahead log has no spare segment file, so subtract the size of the segment that it will allocate next.
+	// The write-ahead log has not allocated its next segment file yet, so set aside the space for that file.
 	case log == 0:
 		log = -walfile.SegmentSize
-	// The write-ahead log has a spare segment file, which is reserved for deletions. All other log entries must fit
-	// into the current segment.
+	// The write-ahead log has already allocated its next segment file. Do not count that file as available space,
+	// because it is reserved for log entries that delete data.
 	default:
 		log = kept + walfile.MaxOverrun
 	}
@@ -172,9 +173,8 @@ func (w diskWatch) space() (free, all int64, err error) {
 	return fsutil.Space(w.settings.Dir)
 }
 
-// logRetention returns how many bytes of the Raft log to keep while disk space is low. Otherwise it returns 0. The log
-// grows to twice the returned size before it is trimmed, so the result decreases as the space available to the log runs
-// out.
+// logRetention returns how many bytes of the Raft log to keep after a snapshot while disk space is low. It returns 0 if
+// there is enough space. The log can grow to twice the returned size, so the result shrinks as the free space runs out.
 func (w diskWatch) logRetention() int64 {
 	if !w.Health.LowOnSpace() {
 		return 0

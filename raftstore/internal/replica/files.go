@@ -23,7 +23,7 @@ func (r *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error 
 	// Fsync the directories first: a rename by the previous process may not be durable yet.
 	for _, dir := range []string{r.settings.Dir, filepath.Join(r.settings.Dir, datadir.SnapshotDir)} {
 		if err := fsutil.SyncDir(dir); err != nil {
-			return fmt.Errorf("data directory: %w", err)
+			return fmt.Errorf("cannot fsync the data directory: %w", err)
 		}
 	}
 	opened := make(chan error, 1)
@@ -76,7 +76,7 @@ func RecoverState(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store
 	applied, _ := m.Applied()
 	if file := snapshots.Pending(); file != "" && snapshots.Newest() > applied {
 		if err := m.Install(file); err != nil {
-			return fmt.Errorf("received snapshot: %w", err)
+			return fmt.Errorf("cannot finish installing a received snapshot: %w", err)
 		}
 		applied, _ = m.Applied()
 	}
@@ -85,31 +85,34 @@ func RecoverState(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store
 	}
 	if index, term, ok := snapshots.Unfinished(); ok {
 		if err := log.DropConflicting(index, term); err != nil {
-			return fmt.Errorf("raft log: %w", err)
+			return fmt.Errorf("cannot access the Raft log: %w", err)
 		}
 	}
 	if err := snapshots.Installed(applied); err != nil {
-		return fmt.Errorf("received snapshot: %w", err)
+		return fmt.Errorf("cannot finish installing a received snapshot: %w", err)
 	}
 	return nil
 }
 
-// CheckFiles returns an error if the state file, the Raft log and the snapshots do not belong together. It checks that
-// a member still has its stored term and vote. It also checks that the state file reaches both the start of the log and
-// the newest snapshot.
+// CheckFiles returns an error if the state file, the Raft log and the snapshots do not belong together. It checks three
+// things:
+//
+//   - A node that is a cluster member still has its stored Raft term.
+//   - There is no gap between the state file's last applied entry and the start of the log.
+//   - The state file is not older than the newest snapshot.
 func CheckFiles(m *state.Machine, log *raftlog.Log, kind raftlog.Kind, snapshots *snapstore.Store,
 	member bool) error {
 	snapshot := snapshots.Newest()
 	term, err := log.Term()
 	if err != nil {
-		return fmt.Errorf("raft log: %w", err)
+		return fmt.Errorf("cannot access the Raft log: %w", err)
 	}
 	if member && term == 0 {
 		return raftlog.VotesLost(kind)
 	}
 	first, err := log.FirstIndex()
 	if err != nil {
-		return fmt.Errorf("raft log: %w", err)
+		return fmt.Errorf("cannot access the Raft log: %w", err)
 	}
 	applied, _ := m.Applied()
 	if first > applied+1 {
@@ -123,7 +126,7 @@ func CheckFiles(m *state.Machine, log *raftlog.Log, kind raftlog.Kind, snapshots
 	return nil
 }
 
-// checkLevel returns level.ErrLater if a newer version wrote any log entry that has not been applied yet. Call it
+// checkLevel returns level.ErrLater if an unapplied log entry has a format that only a newer release can read. Call it
 // before modifying any file.
 func checkLevel(m *state.Machine, log *raftlog.Log) error {
 	applied, _ := m.Applied()
@@ -144,13 +147,13 @@ func checkLevel(m *state.Machine, log *raftlog.Log) error {
 	return nil
 }
 
-// checkLogEnd returns an error if the Raft log ends before the state file, which means that the disk has lost synced
-// entries. A WAL cannot detect this by itself, because lost entries look like preallocated space. raftstore.Recover can
-// continue from the state file.
+// checkLogEnd returns an error if the state file has applied entries beyond the end of the Raft log. That means that
+// the disk has lost fsynced log entries. The log cannot detect the loss by itself, because lost entries look like
+// unused, preallocated space. An operator can still keep the state file's data by running raftstore.Recover.
 func checkLogEnd(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store, cfg *Settings) error {
 	last, err := log.LastIndex()
 	if err != nil {
-		return fmt.Errorf("raft log: %w", err)
+		return fmt.Errorf("cannot access the Raft log: %w", err)
 	}
 	if applied, _ := m.Applied(); applied > max(last, snapshots.Ahead()) {
 		return fmt.Errorf("%w: %s holds log entry %d, and %s ends at %d: the disk has lost synced writes; if no "+

@@ -47,7 +47,8 @@ func (nopObserver) ObserveDrop(int, int, int)                           {}
 func (nopObserver) ObserveCampaign()                                    {}
 func (nopObserver) ObserveLeaderChange(serverid.ID)                     {}
 
-// newSession is the operation that opens the client session with ID 1.
+// newSession is the operation that opens Raft client session 1. The cluster uses client sessions to detect retried
+// writes.
 var newSession = entry.Op{Kind: entry.Session, Identity: entry.Identity{Origin: 1}}
 
 // startLeader starts a cluster of three voters and one unreachable nonvoter, and returns the leader once it is serving.

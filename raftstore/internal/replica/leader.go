@@ -67,7 +67,8 @@ func (l leaderLoop) run() {
 // expiryTick is how often the leader checks for data to expire or evict.
 const expiryTick = 50 * time.Millisecond
 
-// maxTimestampInterval is the longest time between log entries while the log time is ahead of the voters' wall clocks.
+// maxTimestampInterval is how long an idle leader may go without writing a log entry, while the cluster's clock is
+// ahead of the voters' wall clocks. The entry records the cluster's time, which the wall clocks cannot supply then.
 const maxTimestampInterval = time.Minute
 
 func (l leaderLoop) takeOver() {
@@ -114,8 +115,9 @@ func (l leaderLoop) proposeIfDue() time.Duration {
 	return wait
 }
 
-// due reports whether the leader should propose a log entry now, to expire or evict data or to advance the cluster's
-// clock. It also returns the time until the next check: expiryTick, or less if an item expires sooner.
+// due reports whether the leader should propose a log entry now, even without a client's write. Such an entry expires
+// data, evicts data, or advances the cluster's clock. due also returns the time until the next check, which is at most
+// expiryTick.
 func (l leaderLoop) due() (due bool, wait time.Duration) {
 	stamp, next := l.State.Clock()
 	l.Clock.Advance(stamp)
@@ -131,8 +133,8 @@ func (l leaderLoop) due() (due bool, wait time.Duration) {
 		return true, expiryTick
 	case behind < -logtime.MaxSkew && now-stamp > uint64(maxTimestampInterval/time.Millisecond) &&
 		stamp < entry.LastStamp:
-		// The log time is ahead of the voters' wall clocks, so propose an entry to persist it. After a restart of all
-		// nodes, it could not be derived from those clocks.
+		// The cluster's clock is ahead of the voters' wall clocks, so propose an entry to store its time in the log.
+		// Otherwise that time would be lost if all nodes restarted.
 		return true, expiryTick
 	case next != 0 && next-now < uint64(expiryTick/time.Millisecond):
 		return false, time.Duration(next-now) * time.Millisecond
@@ -160,9 +162,9 @@ func (r *Replica) HasJoined() bool {
 	return true
 }
 
-// A raisedLevel records a leader's decision to upgrade the cluster's format level (the version of its data formats),
-// until a log entry in the new format has been applied. The decision holds for one Raft term only, because the cluster
-// may have different members in a later term.
+// A raisedLevel records that the leader has decided to upgrade the cluster's data formats to a newer version. It is
+// needed only until the first log entry in the new format has been applied. The decision holds for one Raft term,
+// because a later term may have different members.
 type raisedLevel struct {
 	term uint64
 	to   int

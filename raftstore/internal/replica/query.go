@@ -17,13 +17,13 @@ type Query struct {
 	Data bool // whether to return the value as well as the metadata
 }
 
-// Read looks up q in this node's state. It returns wire.NotOK if the item is missing or has expired by now, the log
-// time in milliseconds.
+// Read looks up q in this node's state. The parameter now is the cluster's time in milliseconds. Read returns
+// wire.NotOK if the item is missing or has expired.
 //
-// If a record has expired but no log entry has deleted it yet, Read returns batch.ErrRetry instead. An in-flight entry
-// may have a timestamp earlier than now, so a conditional write in it could still find the record and revive it after a
-// client saw it missing. The leader proposes the deletion promptly. Sessions have no conditional writes, so they need
-// no such care.
+// For a record (a Redis or memcached key) that has expired but is not deleted yet, Read returns batch.ErrRetry instead.
+// A conditional write with an earlier timestamp may still be in flight. That write would revive the record after a
+// client had seen it missing. The leader deletes expired records promptly, so the retry soon succeeds. Sessions have no
+// conditional writes, so this does not apply to them.
 func (r *Replica) Read(q Query, now uint64) (d state.Data, err error) {
 	found := false
 	if q.Data {

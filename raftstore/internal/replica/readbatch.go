@@ -42,8 +42,8 @@ func (b *readBatch) close() {
 	b.wg.Wait()
 }
 
-// wait joins the next batch of reads and returns that batch's read index. It never joins a batch whose request to other
-// nodes began before the call.
+// wait returns the log index that a read must see (the read index). Concurrent callers share one request to the other
+// nodes. A caller never shares a request that was sent before its call, because the result could be stale.
 func (b *readBatch) wait(ctx context.Context) (ReadIndex, error) {
 	b.mu.Lock()
 	if b.closed {

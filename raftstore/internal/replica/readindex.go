@@ -54,8 +54,8 @@ const quorumCheckTimeout = time.Second
 // arrived before the call. Concurrent calls share one quorum check. It returns batch.ErrRetry if leadership could not
 // be confirmed.
 func (r *Replica) ConfirmLeadership(ctx context.Context) error {
-	// Call SoleVoter before Leads. In the opposite order, the node could lose leadership and then become the only voter
-	// between the two calls, and would wrongly skip the quorum check.
+	// Check for being the only voter before checking leadership. In the opposite order, the node could lose leadership
+	// and become the only voter between the two checks. It would then serve a read without being the leader.
 	alone := r.Raft.SoleVoter()
 	if !r.Leads() {
 		return batch.ErrRetry

@@ -65,8 +65,8 @@ type Replica struct {
 	results sync.Pool
 
 	cancel context.CancelFunc // cancels Context
-	// cancelMu is held while Context is canceled and while Go starts a goroutine, so that no goroutine starts after
-	// Halt.
+	// cancelMu ensures that Replica.Go starts no goroutine after Replica.Halt has canceled the replica's context. Both
+	// methods hold it.
 	cancelMu   sync.Mutex
 	haltOnce   sync.Once
 	rejectOnce sync.Once
@@ -91,7 +91,7 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 		}
 	}()
 
-	if !id.Fresh() { // Check for a lost log now, before opening creates an empty log.
+	if !id.Fresh() { // Check for a missing Raft log now, because opening the log below would create an empty one.
 		if err := raftlog.CheckExists(cfg.Dir, cfg.RaftLog); err != nil {
 			return nil, cfg.adviseForeign(err)
 		}
@@ -105,14 +105,14 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 		return r.State.Stream()
 	})
 	if err != nil {
-		return nil, fmt.Errorf("snapshots: %w", err)
+		return nil, fmt.Errorf("cannot access the snapshots: %w", err)
 	}
 	snapshots.SetRecovery(id.Recovered)
-	// After a recovery from quorum loss, raise the index of the newest snapshot, so that the Raft log continues after
-	// the last entry in the state file.
+	// After a recovery from quorum loss, the state file may be ahead of the Raft log. Raft resumes after the newest
+	// snapshot, so move that snapshot's index forward to where the recovered cluster must continue.
 	if recovered := id.Recovered; recovered != nil && recovered.Ahead > snapshots.Newest() {
 		if err := snapshots.Advance(recovered.Ahead, recovered.Term, recovered.Members); err != nil {
-			return nil, fmt.Errorf("snapshots: %w", err)
+			return nil, fmt.Errorf("cannot access the snapshots: %w", err)
 		}
 	}
 	snapshots.SetCheck(func(file string, index uint64) error { return r.State.Check(file, index) })
@@ -230,7 +230,8 @@ func (r *Replica) Halt() {
 		r.cancelMu.Lock()
 		r.cancel()
 		r.cancelMu.Unlock()
-		// Tell the state machine first, because Raft's shutdown waits for any flush that a snapshot has started.
+		// Tell the state machine to stop before Raft. Otherwise Raft's shutdown would wait for the state machine to
+		// finish writing a snapshot to disk.
 		r.State.BeginShutdown()
 		r.Raft.Stop()
 	})

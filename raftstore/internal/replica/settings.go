@@ -84,8 +84,8 @@ type PeerCalls struct {
 	OnLogRollback        func(id serverid.ID, acked, last uint64)
 }
 
-// adviseForeign appends s.ResetAdvice, which tells the operator how to reset the node, to err if err reports that the
-// files in the data directory do not belong together.
+// adviseForeign adds instructions for resetting the node to err, if err says that the files in the data directory do
+// not belong together. It returns other errors unchanged.
 func (s *Settings) adviseForeign(err error) error {
 	if errors.Is(err, raftlog.ErrForeign) {
 		return fmt.Errorf("%w; %s", err, s.ResetAdvice)

@@ -37,7 +37,8 @@ func (r *Replica) Write(ctx context.Context, ops []entry.Op) ([]entry.Result, er
 		if p != nil && r.Batcher.Withdraw(p) {
 			r.results.Put(res)
 		}
-		// If Withdraw failed, res must not return to the pool, because the batcher will still write to it.
+		// A write that could not be removed from the queue will still store its result in res. In that case res must
+		// not go back to the pool.
 		return nil, ctx.Err()
 	}
 }

@@ -7,12 +7,13 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A TermProof holds a follower's current Raft term and server ID. The follower sends it with each forwarded read or
-// read index request, to show the leader that it has not moved on to a newer term.
+// A TermProof holds a follower's current Raft term and server ID. The follower sends it to the leader with each read
+// request, to save a round trip.
 //
-// The follower reads its term after the clients' reads have arrived, so the leader can count the proof as the
-// follower's confirmation of its leadership (see verifyLeadership). If the leader and the follower form a quorum, as in
-// a cluster of three, the leader need not ask any other voter.
+// Before the leader serves a read, a quorum must confirm that it is still in the leader's term (see verifyLeadership).
+// A TermProof is the follower's confirmation. It is valid because the follower looks up its term after the client's
+// read has arrived. In a cluster of three, the leader and that follower form a quorum, so the leader need not ask any
+// other voter.
 type TermProof struct {
 	term uint64
 	ID   serverid.ID
@@ -38,8 +39,9 @@ func ParseTermProof(b []byte) (v TermProof, rest []byte, ok bool) {
 	return TermProof{binary.BigEndian.Uint64(b), serverid.ID(b[head:n])}, b[n:], true
 }
 
-// ProvenIndex returns the leader's read index without contacting other voters. v holds the ID and current Raft term of
-// a follower. ok is true only if that follower is in the leader's term, and the two nodes form a quorum.
+// ProvenIndex returns the log index that a linearizable read must see, without asking other voters whether this node
+// still leads. It relies on v, which holds the ID and current Raft term of one follower. ok is true only if that
+// follower is in the leader's term, and the two nodes form a quorum.
 func (r *Replica) ProvenIndex(v TermProof) (index ReadIndex, ok bool) {
 	term := r.Serving.Load()
 	if !r.Leads() || v.term != term || v.ID == r.ID || !raftnode.Majority(r.Raft.Members(), r.ID, v.ID) {

@@ -37,8 +37,8 @@ func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Me
 	if first.Index == 0 {
 		return ""
 	}
-	// Lagging members have returned hashes for different indexes. Query again at an index that all of them have
-	// applied.
+	// The members may have returned hashes for different log indexes, because some of them lag. Ask all of them again
+	// for one index, so that the hashes are comparable.
 	hashes := make(map[serverid.ID]uint64)
 	for id, a := range m.callAll(n.Context, n, answering, request{Index: first.Index}) {
 		if a.Checkpoint.Index == first.Index && a.Checkpoint.Hash != 0 {
@@ -52,9 +52,9 @@ func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Me
 	return ""
 }
 
-// compareDigests compares this node's digest from the latest data verification with the other members' digests. It does
-// so only after the verification has ended, so that the coordinating node gets this node's result before this node
-// stops.
+// compareDigests compares this node's hash of its data with the other members' hashes from the same cluster-wide
+// verification. A mismatch can stop this node. So compareDigests does nothing until the verification has ended, to let
+// the coordinating node collect this node's hash first.
 func (m *Monitor) compareDigests(n *replica.Replica, all []raftnode.Member, answers map[serverid.ID]response) string {
 	own, ended := m.auditStatus(n)
 	if !ended || own.Result == nil {

@@ -22,12 +22,14 @@ type logStatus struct {
 
 const rollbackHint = "disks were probably restored from snapshots"
 
-// compareLogs detects that the leader's Raft log lacks an entry that a member has applied. One of the two nodes must
-// then stop. The member stops if a majority has accepted entries of the leader's term. The leader stops if a majority
-// refuses its entries.
+// compareLogs checks whether the leader's Raft log lacks an entry that a member has applied. One of the two nodes must
+// then stop:
 //
-// applied and term are this node's applied index and Raft term, read before the members were probed. compareLogs
-// returns why this node must stop, or "" if it may continue.
+//   - The member stops if a majority has accepted the leader's entries.
+//   - The leader stops if a majority refuses its entries.
+//
+// The parameters applied and term are this node's applied index and Raft term, read before the members were probed.
+// compareLogs returns why this node must stop, or "" if it may continue.
 func (m *Monitor) compareLogs(n *replica.Replica, all probe.Results, applied, term uint64) (reason string) {
 	var leader serverid.ID
 	var leaderLast uint64
@@ -51,8 +53,9 @@ func (m *Monitor) compareLogs(n *replica.Replica, all probe.Results, applied, te
 			names(refusing), rollbackHint)
 	}
 
-	// Treat the leader's log as too short if it ends before this node's applied index. Act only if two consecutive
-	// checks find it too short, because the leader's status is not read atomically.
+	// A leader must have every entry that this node has applied, so its log is too short if it ends before that. Act
+	// only if two consecutive checks find this. The leader's status is not read atomically, so a single check can be
+	// wrong.
 	short := leader != "" && leaderLast < applied
 	lacks := short && m.shortTerm == term
 	if m.shortTerm = 0; short {

@@ -104,7 +104,9 @@ func (m *Monitor) Run(ctx context.Context) (diverged *replica.Replica, reason st
 func (m *Monitor) compare(n *replica.Replica) (reason string) {
 	m.expireAudit()
 	applied, _ := n.State.Applied()
-	term := n.Raft.Term() // Read the term after the applied index, and read both before probing the other members.
+	// Read the term after the applied index, so that every applied entry is from this term or an older one. Probe the
+	// other members only afterwards, so that their responses are newer than both values.
+	term := n.Raft.Term()
 	var all probe.Results
 	if applied > 0 && !mutant.NoComparison {
 		all = m.Others.All(n.Context, n)
@@ -196,8 +198,9 @@ func (m *Monitor) handle(n *replica.Replica, from serverid.ID, q request) (respo
 	return response{Checkpoint: n.State.Checkpoint(q.Index), Audit: status}, nil
 }
 
-// stillRuns reports whether the Raft server of the member id is still running. The caller uses it to check a shutdown
-// notice: if the member still runs, the notice came from a process on a copy of its data directory.
+// stillRuns reports whether the member id responds and has not begun to stop. It is used to verify a message in which
+// that member announced its shutdown. If the member still runs, the message came from another process, running on a
+// copy of the member's data directory.
 func (m *Monitor) stillRuns(n *replica.Replica, id serverid.ID) bool {
 	member, in := n.Raft.Member(id)
 	if !in {

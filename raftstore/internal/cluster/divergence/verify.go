@@ -67,9 +67,9 @@ type participant struct {
 	advanced time.Time // advanced is when the member last reported that it had hashed more of its data.
 }
 
-// Verify compares the data of all members at one Raft log index. The callback mark fixes that index: it must commit a
-// log entry that deletes the session ID passed to it, which serves as a marker. Verify returns errs.ErrRefused while
-// another verification is running.
+// Verify compares the data of all members at one Raft log index. It picks a random marker, and each member hashes its
+// data when it applies the log entry with that marker. The callback mark must commit that entry, as a deletion of the
+// session whose ID is the marker. Verify returns errs.ErrRefused while another verification is running.
 func (m *Monitor) Verify(ctx context.Context, n *replica.Replica, mark func(context.Context, []byte) error) (Report,
 	error) {
 	marker := make([]byte, markerSize)
@@ -79,8 +79,8 @@ func (m *Monitor) Verify(ctx context.Context, n *replica.Replica, mark func(cont
 	var begun []raftnode.Member
 	defer func() { m.callAll(context.WithoutCancel(ctx), n, begun, request{End: marker}) }()
 
-	// All coordinators contact the members in the same order, so the first member decides which of two concurrent
-	// verifications runs.
+	// Two nodes may start a verification at the same time. Both contact the members in ID order, so the first member
+	// accepts one verification and refuses the other.
 	parts := make([]participant, len(all))
 	for i, member := range all {
 		parts[i] = participant{Member: member, advanced: time.Now()}
@@ -117,7 +117,8 @@ func (m *Monitor) Verify(ctx context.Context, n *replica.Replica, mark func(cont
 func (m *Monitor) poll(ctx context.Context, n *replica.Replica, marker []byte, parts []participant) (running bool) {
 	var asked []raftnode.Member
 	for _, p := range parts {
-		// Also poll the members that have finished, because a member abandons a verification when the polls stop.
+		// Also poll the members that have finished hashing. A member that is no longer polled would abandon the
+		// verification.
 		if p.Error == "" {
 			asked = append(asked, p.Member)
 		}
@@ -148,8 +149,8 @@ func (m *Monitor) poll(ctx context.Context, n *replica.Replica, marker []byte, p
 // report compares the members' results of a data verification and returns the Report. It also records which members
 // differ from this node.
 func (m *Monitor) report(n *replica.Replica, all []raftnode.Member, parts []participant) Report {
-	// Report the lowest Raft log index at which any member hashed its data. The indexes can differ: a retry can write
-	// the entry that triggers the hashing twice, and a member may have seen only the second copy.
+	// Report the lowest Raft log index at which any member hashed its data. The indexes can differ, because a retry can
+	// put the entry that triggers the hashing into the log twice. A member may then have acted only on the second copy.
 	var r Report
 	for _, p := range parts {
 		if p.Result != nil && (r.Index == 0 || p.Result.Index < r.Index) {

@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// These constants limit the rate at which each node may open client sessions (Raft thesis, section 6.3). A process
-// normally opens one at startup and one after a failure.
+// These constants limit how often each node may open a Raft client session, which the cluster uses to detect retried
+// writes (Raft thesis, section 6.3). A process normally opens one at startup and one after a failure.
 const (
 	SessionBurst = 64
 	SessionEvery = 4 * time.Second

@@ -73,7 +73,8 @@ func (p *Peers) Call(ctx context.Context, to peernet.Peer, op wire.Op, in, out a
 	return json.Unmarshal(body, out)
 }
 
-// Write forwards ops to the leader for execution and returns one result per operation. Errors are as for forward.
+// Write forwards ops to the leader for execution and returns one result per operation. It returns batch.ErrRetry or
+// batch.ErrOutcomeUnknown if the request must be retried, and batch.ErrFull if the disks are nearly full.
 func (p *Peers) Write(ctx context.Context, leader peernet.Peer, ops []entry.Op) ([]entry.Result, error) {
 	payload := getBuffer()
 	defer putBuffer(payload)
@@ -88,8 +89,8 @@ func (p *Peers) Write(ctx context.Context, leader peernet.Peer, ops []entry.Op) 
 	return parseResults(resp, len(ops))
 }
 
-// Read forwards a read of one key to the leader. It also returns the leader's log time (the cluster's clock for
-// expiry), because this node's may be stale. Errors are as for forward.
+// Read forwards a read of one key to the leader. It also returns the cluster's time according to the leader, because
+// this node's clock may be stale. It returns batch.ErrRetry or batch.ErrOutcomeUnknown if the request must be retried.
 func (p *Peers) Read(ctx context.Context, leader peernet.Peer, proof replica.TermProof, q replica.Query) (d state.Data,
 	now uint64, err error) {
 	payload := getBuffer()

@@ -184,8 +184,9 @@ func (p *Peers) liveOrDial(c *peerConn, to peernet.Peer) (*client.Conn, *attempt
 	return nil, a, nil
 }
 
-// connect dials the peer and stores the result in the dial attempt a. It uses its own timeout, because several callers
-// share the attempt. Afterwards it closes lost, the previous connection to the peer, unless lost is nil.
+// connect dials the peer and stores the result in a. The dial has its own timeout instead of a caller's context,
+// because several callers wait for it. The parameter lost is the previous connection to the peer, or nil; connect
+// closes it after the dial.
 func (p *Peers) connect(to peernet.Peer, c *peerConn, a *attempt, lost *client.Conn) {
 	ctx, cancel := context.WithTimeout(p.ctx, dialTimeout)
 	nc, name, err := peernet.DialPeer(ctx, p.network, p.security, p.self(), to)

@@ -49,7 +49,7 @@ const (
 	OpClock
 	OpGranted
 	OpReadAll // OpReadAll reads several records atomically. It requires the cluster format level level.KeyspaceFirst.
-	OpCompare // OpCompare requires the cluster format level level.RunningHash.
+	OpCompare // OpCompare asks a member for hashes of its data. It requires format level level.RunningHash.
 
 	opCount = iota
 )
@@ -58,8 +58,8 @@ const (
 // response. It is safe to send to any release, because an older leader ignores the byte and omits the level.
 const wantLevel = 1
 
-// wantHash is an optional byte in a read index request (OpIndex), sent after wantLevel. It asks the leader to include
-// the running hash of its applied log entries in the response, if the leader has that hash.
+// wantHash is an optional byte that follows wantLevel in an OpIndex request. It asks the leader to include a hash of
+// all its applied log entries in the response, if it has one.
 const wantHash = 2
 
 // These response codes of the peer protocol supplement the wire.Status values.

@@ -60,8 +60,8 @@ func NewService(o Options) *Service {
 		MaxMessage: wire.Size(maxPayload),
 		Inline:     true,
 		Logger:     o.Logger.With("port", "peer"),
-		// Each node may open 32 connections. MaxRequests is twice the number of requests that these can have in flight,
-		// so that one faulty node cannot exhaust the limit.
+		// One node may open 32 connections, each with maxInFlight requests. MaxRequests is twice that total, so that
+		// one faulty node cannot use up the limit.
 		Limits: serve.Limits{RequestTimeout: memberTimeout, MaxInFlight: maxInFlight, MaxRequests: 64 * maxInFlight,
 			MessageTimeout: messageTimeout, WriteTimeout: messageTimeout},
 	})
@@ -87,8 +87,8 @@ type session struct {
 	from, to serverid.ID // from and to are the server IDs of the sender and the intended receiver. to may be empty.
 	remote   string
 	conn     *serve.Conn
-	// count is the number of requests received on this connection. Each request uses its number as its ordering key.
-	// Requests with different keys run concurrently, so no request waits for another.
+	// count is the number of requests received on this connection. It gives each request a unique ordering key, so that
+	// package serve runs all requests concurrently.
 	count  uint64
 	member chan struct{} // member is a semaphore with one element per membership request in flight.
 }
@@ -155,8 +155,8 @@ func (r *request) dispatch(payload []byte) {
 	case !isAuthorized(r.n, r.from, r.op):
 		r.PeerLog.WarnOf(r.from.Name(), "peer port: request refused: the node is not a member", "remote", r.remote,
 			"from", r.from)
-		// Make the sender retry forwarded reads and writes instead of failing them, because it may soon become a
-		// member.
+		// The sender is not a member, but may soon become one. So tell it to retry the reads and writes that it
+		// forwards, instead of failing them.
 		if r.forLeader() {
 			r.respond(nil, batch.ErrRetry)
 		} else {
@@ -187,9 +187,9 @@ func (r *request) forLeader() bool {
 // write proposes the operations that a follower has forwarded from its clients. They keep their original request IDs,
 // so that retries are deduplicated.
 func (r *request) write(payload []byte) {
-	// Validate the operations against the format level (the version of the data formats) in which this leader writes
-	// new entries. The level of the leader's applied state may still be lower, while the sending follower has already
-	// applied the upgrade.
+	// Validate the operations against the data format version in which this leader writes new log entries. Do not use
+	// the version of the leader's applied state: the sending follower may have applied a format upgrade before the
+	// leader did.
 	ops, err := parseWrite(payload, r.n.Level())
 	if err != nil {
 		r.respond(nil, err)
@@ -230,9 +230,9 @@ func (r *request) submit(ops []entry.Op, delay *reservation.Delay) {
 	})
 }
 
-// read handles a follower's request for data or for a read index. A read index request gets an immediate response if
-// the follower's Raft term, which the request carries, proves that this node is still the leader. All other requests
-// run asynchronously.
+// read handles a follower's request for data, or for the log index that it must apply before it serves a read (the read
+// index). The request carries the follower's Raft term. If that term is this leader's term and the two nodes form a
+// quorum, a read index is returned at once. All other requests run asynchronously.
 func (r *request) read(payload []byte) {
 	proof, rest, ok := replica.ParseTermProof(payload)
 	var changes []state.Name
@@ -294,8 +294,9 @@ func (r *request) read(payload []byte) {
 	}
 }
 
-// readIndex returns the read index for a follower's read. proof carries the follower's term. If proof is not enough to
-// show that this node is still the leader, readIndex confirms leadership with a quorum.
+// readIndex returns the log index that a follower's linearizable read must see. It must first confirm that this node is
+// still the leader. The follower's term, given in proof, may be enough for that. Otherwise readIndex asks a quorum of
+// the voters.
 func (r *request) readIndex(ctx context.Context, proof replica.TermProof) (replica.ReadIndex, error) {
 	if at, ok := r.n.ProvenIndex(proof); ok {
 		return at, nil

@@ -70,7 +70,8 @@ func (h *Hello) KnowsRequester() bool { return h.Self != "" }
 // Reads returns the highest cluster format level that the node supports.
 func (f *Facts) Reads() int { return max(f.ReadsLevel, level.First) }
 
-// A Greeting is the payload of a hello request. The project's first release relies on this payload.
+// A Greeting is the payload of a hello request, which asks another node for its identity and status. It is still sent
+// because the first release relies on it.
 type Greeting struct {
 	SealedBy string `json:"sealed_by,omitempty"` // SealedBy lists the sender's key rings for encryption at rest.
 }

@@ -55,7 +55,7 @@ func (p *Prober) Probe(ctx context.Context, to peernet.Peer) (h Hello, err error
 func (p *Prober) explain(err error) error {
 	switch {
 	case !errors.Is(err, client.ErrLost) && !errors.Is(err, client.ErrNotSent) && !errors.Is(err, client.ErrTimeout) &&
-		// EPIPE and ECONNRESET mean that the peer closed the connection before the connection header was sent.
+		// EPIPE and ECONNRESET mean that the peer closed the connection before this node could identify itself.
 		!errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET):
 		return err
 	case !p.Secure:

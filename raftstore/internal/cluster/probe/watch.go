@@ -16,9 +16,9 @@ type Watcher interface {
 	Observe(Results)
 }
 
-// Watch polls the members for the given watchers until the replica stops. Whenever a watcher's interval has elapsed,
-// Watch probes all members and passes the results to that watcher. It rereads the intervals at least once per pause,
-// and whenever the leader changes.
+// Watch polls the members on behalf of the given watchers until the replica stops. Whenever a watcher's interval has
+// elapsed, Watch probes all members and passes the results to that watcher. Intervals can change, so Watch asks for
+// them again at every leader change, and at least once per the duration pause.
 func (p *Prober) Watch(n *replica.Replica, pause time.Duration, watchers []Watcher) {
 	last := make([]time.Time, len(watchers))
 	looking := make([]atomic.Bool, len(watchers))

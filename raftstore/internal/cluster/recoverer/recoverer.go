@@ -29,7 +29,7 @@ import (
 )
 
 // ErrNoHistory is returned when a node's files contain no cluster state to recover from.
-var ErrNoHistory = errors.New("this node has no history of a cluster")
+var ErrNoHistory = errors.New("this node's files contain no cluster state to recover")
 
 // A Member is a surviving node that will belong to the recovered cluster.
 type Member struct{ Name, Address string }
@@ -70,8 +70,8 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 		if len(r.Members) > 1 { // Raise the Raft term if several members survive. Package recovery explains why.
 			return log.RaiseTerm(recovery.FirstTerm(s.term))
 		}
-		// Leave a gap after the Raft log, so that joining nodes get a snapshot. Replaying the log would no longer
-		// produce the same record versions.
+		// The recovery makes record versions jump ahead, which replaying the Raft log would not reproduce. So leave a
+		// gap after the log, which forces joining nodes to get a snapshot instead.
 		r.Ahead = s.last + 1
 		return m.SkipVersions(r.Ahead, s.term)
 	})
@@ -110,8 +110,8 @@ type nodeState struct {
 	last, term uint64        // last and term identify the last log entry.
 	logTime    uint64
 	sessions   int
-	// ahead is the last index if the state machine has applied entries beyond the end of the Raft log, and is 0
-	// otherwise.
+	// ahead is the index of the last applied entry if that entry lies beyond the end of the Raft log. Otherwise it is
+	// 0.
 	ahead uint64
 }
 
@@ -128,7 +128,7 @@ func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFile
 	}
 	snapshots, err := snapstore.Open(filepath.Join(dir, datadir.SnapshotDir), nil)
 	if err != nil {
-		return r, fmt.Errorf("snapshots: %w", err)
+		return r, fmt.Errorf("cannot access the snapshots: %w", err)
 	}
 	snapshots.SetRecovery(id.Recovered)
 	log, err := raftlog.Open(raftlog.Options{Dir: dir, Kind: kind, Self: id.ID(), Recovered: id.Recovered, Look: true,
@@ -190,7 +190,7 @@ func (r *nodeState) replay(ctx context.Context, m *state.Machine, log *raftlog.L
 		}
 		var e raft.Log
 		if err := log.GetLog(i, &e); err != nil {
-			return fmt.Errorf("raft log: entry %d: %w", i, err)
+			return fmt.Errorf("cannot replay entry %d of the Raft log: %w", i, err)
 		}
 		switch e.Type {
 		case raft.LogCommand:
@@ -208,8 +208,8 @@ func (r *nodeState) replay(ctx context.Context, m *state.Machine, log *raftlog.L
 	return nil
 }
 
-// planRecovery returns the recovery record for a cluster that continues with members, or with this node alone if
-// members is empty.
+// planRecovery describes the cluster that will replace one that has lost its quorum. The new cluster consists of the
+// given members, or of this node alone if none are given.
 func (r *nodeState) planRecovery(id datadir.Identity, members []Member) (*recovery.Recovery, error) {
 	own := slices.IndexFunc(r.members, func(m raft.Server) bool { return m.ID == raft.ServerID(id.ID()) })
 	if own < 0 {
@@ -255,7 +255,7 @@ func (r *nodeState) checkSurvivors(id datadir.Identity, members []Member) error 
 	}
 	switch {
 	case !names[id.Name]:
-		return errs.Refuse("this node, %s, is not among the members", id.Name)
+		return errs.Refuse("this node, %s, is not among the members listed for the recovered cluster", id.Name)
 	case len(members) > recovery.MaxMembers:
 		return errs.Refuse("at most %d survivors can be recovered, because more could outvote the node with the "+
 			"newest log: list the nodes with the newest logs, and let the others join with empty directories",

@@ -44,8 +44,8 @@ const (
 	writers   = 64 // writers is the number of log operations that a restore keeps in flight.
 )
 
-// StepTimeout is the timeout for each log operation of a restore or flush, so that neither hangs when there is no
-// leader.
+// StepTimeout limits how long a restore, or a deletion of all data, waits for each of its Raft log entries to commit.
+// Without it, they would hang when there is no leader.
 const StepTimeout = 30 * time.Second
 
 // A Log is a function that commits a cluster-wide operation through the leader and returns its numeric result.
@@ -128,7 +128,8 @@ func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (r
 	return read, live, err
 }
 
-// stageAll stages all items of a backup through the Raft log, and returns their number once they are committed.
+// stageAll uploads all items of a backup through the Raft log, where they stay invisible to clients until the restore
+// completes. It returns the number of items once all are committed.
 func (o *Options) stageAll(ctx context.Context, id []byte, from *backup.Reader) (items uint64, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

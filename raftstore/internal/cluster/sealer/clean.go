@@ -43,8 +43,8 @@ type cleaner struct {
 	*Sealer
 	*replica.Replica
 
-	// mark is an earlier end of the Raft log, with the time when it was recorded. Once that time is more than LogAge
-	// ago, the entries up to mark are purged.
+	// mark records where the Raft log ended at some earlier time. Once that time is more than LogAge ago, the entries
+	// up to that position are old enough to be purged.
 	mark logMark
 	// plain is the number of plaintext writes that had been applied when the Raft log was last purged of plaintext.
 	plain uint64
@@ -56,7 +56,7 @@ type cleaner struct {
 // A logMark records the last index of the Raft log at a point in time.
 type logMark struct {
 	index uint64
-	plain uint64 // plain is the number of plaintext writes applied so far.
+	plain uint64 // plain is the number of unencrypted writes that had been applied at that time.
 	when  time.Time
 }
 
@@ -91,18 +91,18 @@ func (c *cleaner) run() {
 	}
 }
 
-// checkStillSealed checks whether a plaintext session has arrived after this node's files were marked as free of
-// plaintext. If so, it clears that mark.
+// checkStillSealed checks that no unencrypted client data has been written since this node's files were marked as fully
+// encrypted. If some has, it logs a warning and clears the mark.
 func (c *cleaner) checkStillSealed() error {
 	if c.State.Plain() == 0 && c.State.PlainOps() == c.plain {
 		return nil
 	}
-	c.Logger.Warn("a plaintext session was added by a member that does not seal")
+	c.Logger.Warn("a member without encryption at rest has stored an unencrypted session")
 	return c.noteSealed(nil)
 }
 
-// plaintextGone reports whether no plaintext session is left and none is expected, because encryption is on and every
-// member has a key.
+// plaintextGone reports whether this node stores no unencrypted client data and expects none. No more is expected once
+// encryption is on and every member has a key.
 func (c *cleaner) plaintextGone() bool {
 	d := c.decided.Load()
 	return d != nil && d.seals && !d.keyless && c.State.Plain() == 0
@@ -111,7 +111,8 @@ func (c *cleaner) plaintextGone() bool {
 // cleanAll purges all leftover plaintext from the state file and the Raft log, and records the time in node.json.
 func (c *cleaner) cleanAll() error {
 	plain := c.State.PlainOps()
-	// Flush before compacting, because the state file may still hold the last plaintext sessions.
+	// Write pending changes to the state file before compacting it. Otherwise unencrypted sessions that were just
+	// deleted could survive the compaction.
 	if err := c.State.Flush(); err != nil {
 		return err
 	}
@@ -137,14 +138,15 @@ func (c *cleaner) cleanLog() error {
 	if time.Since(c.mark.when) < c.LogAge {
 		return nil
 	}
-	// Read the count of plaintext writes before the last log index, so that all counted writes are at or before that
-	// index.
+	// Count the unencrypted writes first, and read the log's final index second. Then every counted write lies at or
+	// before that index.
 	plain := c.State.PlainOps()
 	now := logMark{c.Raft.LastIndex(), plain, time.Now()}
-	// Rewrite the Raft log only once after startup, and afterwards only if new plaintext was written.
+	// Rewrite the Raft log once after startup. After that, rewrite it only if more unencrypted data has been written.
 	if !c.clean || c.mark.plain != c.plain {
 		err := c.cleanLogTo(c.mark.index)
-		// Ignore a log that is too long to rewrite. Such a log soon overwrites the deleted entries anyway.
+		// It is no error if the Raft log is too long to rewrite. A log that grows so fast soon overwrites the bytes of
+		// the deleted entries anyway.
 		if err != nil && !errors.Is(err, raftlog.ErrTooLong) {
 			return err
 		}
@@ -162,7 +164,7 @@ func (c *cleaner) cleanLogTo(index uint64) error {
 	}
 	rest, err := c.Log.PurgeDeleted()
 	if err != nil {
-		return fmt.Errorf("rewrite the Raft log: %w", err)
+		return fmt.Errorf("cannot rewrite the Raft log: %w", err)
 	}
 	if rest == 0 {
 		return nil
@@ -175,13 +177,14 @@ func (c *cleaner) trimTo(index uint64) error {
 		return err
 	}
 	if err := c.Raft.TrimTo(c.Context, index); err != nil {
-		return fmt.Errorf("trim the log: %w", err)
+		return fmt.Errorf("cannot trim the Raft log: %w", err)
 	}
 	return nil
 }
 
-// advancePast appends a no-op entry so that the entry at index can be deleted, because Raft always keeps its last
-// entry. It then waits, for at most replicationTimeout, until all members have applied an entry after index.
+// advancePast makes it possible to delete the Raft log entry at index. Raft never deletes its newest entry, so
+// advancePast appends a no-op entry. It then waits, for at most replicationTimeout, until all members have applied an
+// entry after index.
 func (c *cleaner) advancePast(index uint64) error {
 	ctx, cancel := context.WithTimeout(c.Context, replicationTimeout)
 	defer cancel()
@@ -211,9 +214,9 @@ func (s *Sealer) noteSealed(since *time.Time) error {
 	return s.Dir.Change(func(id *datadir.Identity) { id.SealedSince = since })
 }
 
-// Received must be called when this node receives a snapshot. The snapshot's free pages may contain plaintext, so
-// Received schedules a purge of plaintext from this node's files. No purge is needed if all members' files are known to
-// be free of plaintext.
+// Received must be called when this node receives a snapshot. Free pages in the snapshot may contain unencrypted data,
+// so Received schedules a purge of this node's files. It skips the purge if no member has unencrypted data in its
+// files.
 func (s *Sealer) Received() error {
 	if d := s.decided.Load(); s.Dir.Identity().SealedSince == nil || d != nil && d.clean {
 		return nil

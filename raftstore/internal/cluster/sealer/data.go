@@ -10,8 +10,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// expirySlack is how much later an item may expire than this node estimates, because the leader's timestamp determines
-// the actual expiry.
+// expirySlack is a safety margin that is added to this node's estimate of an item's expiry. The real expiry may be
+// later than the estimate, because the TTL counts from when the leader puts the write into the Raft log.
 const expirySlack = 15 * time.Second
 
 // Expiry returns an upper bound, in Unix milliseconds, on the expiry of an item that is stored now with the given TTL.
@@ -67,8 +67,8 @@ func (s *Sealer) seal(in state.Space, t wire.Type, id, data []byte, timeout uint
 	if err != nil {
 		return nil, err
 	}
-	// Fail now if the encryption key does not cover the item's expiry. The state machine would reject the value on
-	// every retry.
+	// Fail now if the encryption key expires before the item does. The state machine rejects such a value, so retrying
+	// the write would not help.
 	if ok, _ := seal.Covers(sealed, expiry); !ok {
 		s.warnLog.Warn("cannot store a session: the seal key is not valid yet at the current log time")
 		return nil, wire.Disconnected

@@ -25,8 +25,8 @@ import (
 //     read the records.
 
 const (
-	// resealPause is the minimum pause after re-encrypting one batch of records. The pause also lasts at least as long
-	// as the batch took, which leaves half of the disk's time to clients.
+	// resealPause is the minimum pause between two groups of records during re-encryption. If a group took longer than
+	// that, the pause is as long as the group took. Clients thus get at least half of the disk's time.
 	resealPause = 50 * time.Millisecond
 	// resealRetry is the delay before the next pass when some records could not be re-encrypted.
 	resealRetry = time.Minute

@@ -82,14 +82,15 @@ func (s *Sealer) Rings() string { return strings.Join(s.rings(), " ") }
 // Compatible reports whether a node with the given key rings shares a ring with this node, or neither node has a key.
 func (s *Sealer) Compatible(rings string) bool { return s.rings().compatible(parseRings(rings)) }
 
-// earlyRings returns this node's key rings that cannot be used yet, because their keys start too far in the future.
+// earlyRings returns this node's sets of encryption keys (key rings) that cannot be used yet, because they become valid
+// too far in the future.
 func (s *Sealer) earlyRings() (all ringSet) {
 	clock := &s.Replica().Clock
 	if s.keys == nil || !clock.HasMedian() {
 		return nil
 	}
-	// Estimate the current time. The log time stops while all nodes are down, so add how far it is behind the voters'
-	// clocks.
+	// Estimate the real time. The cluster's clock does not advance while all nodes are down, so add how far it lags
+	// behind the voters' wall clocks.
 	now := s.Expiry(0) + uint64(max(0, clock.Behind())/time.Millisecond)
 	for _, r := range s.keys.Rings() {
 		if r.Early(now) {
@@ -182,9 +183,9 @@ func (v *memberKeys) majority() bool {
 	return 2*n > v.voters
 }
 
-// choose returns the key ring with which to encrypt new data, or "" if data must stay plaintext. The parameter own
-// lists this node's rings. choose picks the one that the most members have, preferring the newest. The parameter early
-// lists the rings that are not valid yet, which are picked only as a last resort.
+// choose picks the set of encryption keys (the key ring) for new data. It returns "" if data must stay unencrypted.
+// Among this node's rings, given in the parameter own, it picks the ring that the most members have. A tie goes to the
+// newest ring. The parameter early lists rings that are not valid yet, which are picked only as a last resort.
 func (v *memberKeys) choose(own, early ringSet) (ring string) {
 	if !v.seals && v.keyless {
 		return ""
@@ -202,8 +203,9 @@ func (v *memberKeys) choose(own, early ringSet) (ring string) {
 	return ring
 }
 
-// majorityRingHolder returns the name of a voter whose encryption key ring is shared by a majority of the voters. It
-// returns "" if there is no such voter, or if a majority also shares one of this node's rings, which are listed in own.
+// majorityRingHolder checks whether this node's encryption keys are the odd ones out. If a majority of the voters
+// shares a set of keys (a key ring) that this node lacks, it returns the name of one such voter. It returns ""
+// otherwise, and also whenever a majority shares one of this node's rings. The parameter own lists this node's rings.
 func (v *memberKeys) majorityRingHolder(own ringSet) (inside string) {
 	for _, m := range v.responded {
 		for _, r := range m.rings {

@@ -48,8 +48,8 @@ func TestChooseRing(t *testing.T) {
 	}
 }
 
-// TestCommonRing checks that a key ring counts as common only if every member responds and has it. Until then old rings
-// must be kept.
+// TestCommonRing checks that a set of encryption keys (a key ring) counts as shared by all members only if every member
+// has responded and has it.
 func TestCommonRing(t *testing.T) {
 	v := memberKeys{others: 2, responded: []member{{rings: ringSet{"a", "b"}}}}
 	if v.common("a") {

@@ -72,12 +72,13 @@ func New(o Options) (*Sealer, error) {
 		if !id.Sealing && id.SealedSince == nil {
 			return s, nil
 		}
-		// Clear the persisted encryption state, so that this node follows the other members if it is given a key again.
+		// This node no longer has a key, so forget that it used to encrypt. If it gets a key again, it learns from the
+		// other members whether to encrypt.
 		return s, s.Dir.Change(func(id *datadir.Identity) { id.Sealing, id.SealedSince = false, nil })
 	}
 	keys, err := seal.Open(s.KeyFile)
 	if err != nil {
-		return nil, fmt.Errorf("seal key: %w", err)
+		return nil, fmt.Errorf("cannot load the seal key: %w", err)
 	}
 	if err := keys.Exposed(); err != nil {
 		s.Logger.Warn("the seal key may get into swap or a core dump", "error", err)
@@ -85,7 +86,8 @@ func New(o Options) (*Sealer, error) {
 	for _, r := range keys.Rings() {
 		s.Logger.Info("seal key", "ring", r.ID, "fingerprint", r.Fingerprint, "epoch", r.Epoch)
 	}
-	// Start encrypting immediately if encryption was on before and there is only one key ring to choose from.
+	// Normally the node polls the other members before it encrypts. Skip that if encryption was already on, and the key
+	// file has only one set of keys to choose from.
 	if id.Sealing && len(keys.Rings()) == 1 {
 		s.decided.Store(&decision{seals: true})
 	}
@@ -122,8 +124,8 @@ func (s *Sealer) Reload() error {
 // follows the members of its next cluster.
 func (s *Sealer) Reset() { s.decided.Store(nil) }
 
-// Run starts the background tasks that re-encrypt records and purge plaintext, which run until the replica n stops. The
-// caller must feed the members' hello responses to the returned watcher.
+// Run starts two background tasks: one re-encrypts records, and the other purges plaintext from the node's files. Both
+// run until the replica n stops. The caller must pass the results of polling the other members to the returned watcher.
 func (s *Sealer) Run(n *replica.Replica) probe.Watcher {
 	n.Go(func() { s.resealLoop(n) })
 	n.Go(func() { newCleaner(s, n).run() })

@@ -21,7 +21,8 @@ const keylessTimeout = 10 * time.Second
 // based on the latest poll of the members to which a majority responded.
 type decision struct {
 	seals bool // seals is set if new data is encrypted.
-	// common is the key ring in use, provided that every member is reachable and has that ring. Otherwise it is nil.
+	// common identifies the set of encryption keys (the key ring) that is in use. It is nil unless every member is
+	// reachable and has those keys.
 	common  *seal.RingID
 	keyless bool   // keyless is set if a member has no encryption key.
 	clean   bool   // clean is set if no member has plaintext session data in its files.
@@ -183,7 +184,7 @@ func (s *Sealer) use(ring string) (id seal.RingID, err error) {
 		}
 		s.Logger.Info("new sessions are sealed from now on", "ring", id)
 	} else if id != s.keys.Sealing() {
-		s.Logger.Info("new sessions are sealed with another ring", "ring", id)
+		s.Logger.Info("new sessions are now encrypted with a different key ring", "ring", id)
 	}
 	// Switch to the chosen key ring. Ignore the error, which means that the ring was just dropped from the key file.
 	// The newest ring is then used until the next poll of the members.

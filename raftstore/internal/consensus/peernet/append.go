@@ -10,7 +10,8 @@ import (
 )
 
 // handleAppendResponse records which entries a follower has acknowledged. It then blocks until this node has fsynced
-// the same entries, so that Raft does not count the response too early.
+// the same entries. Raft assumes that the leader's copy is already on disk, and would otherwise commit the entries too
+// early.
 func (t *Transport) handleAppendResponse(id raft.ServerID, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
 	if !resp.Success {
@@ -73,8 +74,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, address raft.ServerA
 	}), nil
 }
 
-// A pipeline wraps a raft.AppendPipeline. It calls fit to resize each request before sending it, and calls wait on each
-// response before passing it to Raft.
+// A pipeline wraps a raft.AppendPipeline with two callbacks. The field fit resizes each request before it is sent. The
+// field wait can delay each response before Raft sees it.
 type pipeline struct {
 	raft.AppendPipeline
 	fit       func(*raft.AppendEntriesRequest) error
@@ -92,9 +93,10 @@ func newPipeline(inner raft.AppendPipeline, fit func(*raft.AppendEntriesRequest)
 	return p
 }
 
-// pass forwards the followers' responses to Raft in order. It closes the pipeline if p.wait fails for a response,
-// because Raft must not count that response. It also closes the pipeline after a rejected request: Raft stops reading
-// responses then, and could otherwise block forever on a full pipeline.
+// pass forwards a follower's responses to Raft in order. It closes the pipeline in two cases:
+//
+//   - The callback p.wait fails, so Raft must not count the response.
+//   - The follower rejected a request. Raft then stops reading responses, and could block forever on a full pipeline.
 func (p *pipeline) pass() {
 	for {
 		select {

@@ -57,8 +57,8 @@ func TestRequestIsFilled(t *testing.T) {
 			if n := len(req.Entries); n != c.want || n > 0 && acknowledged(&req) != uint64(n) {
 				t.Errorf("%+v: %d entries, want %d", c, n, c.want)
 			}
-			// The fit method must fail after this node has lost leadership, because the log entries that it adds to the
-			// request might come from another leader.
+			// Transport.fit must fail after this node has lost leadership. It reads more entries from the log, and by
+			// then those entries might come from another leader.
 			if (err == nil) != leads {
 				t.Errorf("this node leads: %v, %v", leads, err)
 			}

@@ -68,7 +68,8 @@ func (h *followerHealth) outage(id serverid.ID, term uint64) <-chan struct{} {
 	return nil
 }
 
-// waitWhileDown blocks until over is closed or needed returns false.
+// waitWhileDown waits for an unreachable follower to respond again, which closes the channel over. It returns early if
+// the function needed returns false.
 func waitWhileDown(over <-chan struct{}, needed func() bool) {
 	t := time.NewTicker(downPoll)
 	defer t.Stop()

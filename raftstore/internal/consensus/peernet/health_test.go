@@ -17,8 +17,8 @@ import (
 
 var errUnreachable = errors.New("it is down")
 
-// TestFollowerHealth checks that replication blocks only for a follower that missed a heartbeat in the current term,
-// and resumes when the outage or the term ends.
+// TestFollowerHealth checks that the leader pauses replication only for a follower that missed a heartbeat in the
+// current term. Replication must resume when the follower responds again, or when the term ends.
 func TestFollowerHealth(t *testing.T) {
 	const id, term = "n2", 7
 	type beat struct {
@@ -29,8 +29,9 @@ func TestFollowerHealth(t *testing.T) {
 	cases := []struct {
 		name   string
 		before []beat
-		waits  bool   // waits is set if replication to the follower should block after the first series of heartbeats.
-		after  []beat // the heartbeats that happen while replication is blocked
+		// waits is set if replication to the follower should block after the heartbeats in the field before.
+		waits bool
+		after []beat // the heartbeats that happen while replication is blocked
 		// stops is set if replication should stay blocked until the leader removes the follower or otherwise stops
 		// replicating to it.
 		stops bool

@@ -153,8 +153,8 @@ func (l *Layer) Addr() net.Addr { return address(l.self.Address) }
 
 var errHeld = errors.New("this node is still checking that its data directory is not a copy of another node's")
 
-// dialTimeout is the maximum duration of Dial. TCP retransmits a lost packet after one second, then two, four and so
-// on, so a new connection attempt gets through sooner than a longer wait.
+// dialTimeout is the maximum duration of Layer.Dial. It is short because TCP doubles its pause after each lost packet.
+// After an outage, a fresh dial therefore connects sooner than a dial that keeps waiting.
 const dialTimeout = 2 * time.Second
 
 // Dial opens a Raft connection to another node. It tries the address that the node announced recently, if any, and then
@@ -210,9 +210,9 @@ func (c *announced) Close() error {
 	return c.Conn.Close()
 }
 
-// announcedTTL is how long this node keeps dialing an address that another node has announced as its new address. It is
-// also how long such an address is ignored after a failed connection. A node keeps announcing its new address until the
-// Raft configuration has it.
+// announcedTTL is how long this node keeps dialing an address that another node has announced as its new address. It
+// can be short, because a node repeats the announcement until the Raft configuration has the address. After a failed
+// dial, the address is ignored for the same duration.
 const announcedTTL = 5 * time.Second
 
 // maxSeen is the maximum number of nodes whose announced addresses are remembered. A cluster has far fewer members.

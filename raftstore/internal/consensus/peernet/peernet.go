@@ -209,7 +209,8 @@ func (m *Mux) refused(c *accepted, err error) {
 	}
 }
 
-// scanned wraps c so that its requests are validated and size-limited before Raft reads them.
+// scanned wraps the connection c so that each incoming Raft request is validated, and its size limited, before Raft
+// reads it.
 func (m *Mux) scanned(c *accepted, layer *Layer) net.Conn {
 	return &rpcConn{
 		Conn: &firstByteConn{accepted: c},
@@ -236,9 +237,9 @@ func (m *Mux) current() *Layer {
 // tlsHandshake is the first byte that a TLS client sends.
 const tlsHandshake = 0x16
 
-// rejectForeign logs a connection that does not speak the peer protocol. first is its first byte, which has already
-// been read. If the connection is a cache client's liveness check, the response tells the client that this is a peer
-// port.
+// rejectForeign handles a connection that does not speak the protocol between nodes, and logs it. The parameter first
+// is the connection's first byte, which has already been read. If a cache client has connected by mistake and sends a
+// liveness check, rejectForeign tells it that this is the peer port.
 func (m *Mux) rejectForeign(c *accepted, first byte) {
 	what := "rejected a connection with an unknown protocol"
 	var msg wire.Message
@@ -269,8 +270,8 @@ func DialPeer(ctx context.Context, network Network, s Security, from serverid.ID
 }
 
 // dial connects to address, performs the security handshake and sends the header g. The parameter lost is the TCP user
-// timeout: how long sent data may stay unacknowledged before the connection is closed. The timeout matters because a
-// stalled snapshot transfer keeps pages of the state file from being reused.
+// timeout: how long sent data may stay unacknowledged before the connection is closed. Without it, a snapshot transfer
+// to a dead node could stall for long, and keep the state file from reusing its pages.
 func dial(ctx context.Context, network Network, s Security, address string, g connHeader, lost time.Duration) (net.Conn,
 	string, error) {
 	hello, err := g.bytes()
@@ -314,8 +315,9 @@ func clientHandshake(ctx context.Context, raw net.Conn, s Security, to serverid.
 	return c, name, raw.SetDeadline(time.Time{})
 }
 
-// A firstByteConn is an accepted connection that clears its read deadline when the first byte after the header arrives.
-// A node connects only when it has something to send, but may then stay idle indefinitely.
+// A firstByteConn is an accepted connection whose read deadline applies only until the first byte after the header
+// arrives. A real node sends that byte promptly, because it connects only when it has something to send. Afterwards it
+// may stay idle indefinitely.
 type firstByteConn struct {
 	*accepted
 	spoke bool // spoke is set once a byte has arrived. Only Read uses it, from a single goroutine.
@@ -330,8 +332,8 @@ func (c *firstByteConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// served wraps c for Options.Serve. For a connection without TLS, the result keeps the non-blocking WriteNow method of
-// package rawconn.
+// served wraps c before it is passed to the callback Options.Serve. If c has the optional non-blocking method WriteNow,
+// which only connections without TLS have, the wrapper has it too.
 func (c *accepted) served() net.Conn {
 	type now interface{ WriteNow(b []byte) int }
 	if plain, ok := c.Conn.(now); ok {

@@ -92,7 +92,8 @@ func TestClientOnPeerPort(t *testing.T) {
 	if !strings.Contains(log.String(), "rejected a cache client, which must use the client port") {
 		t.Errorf("logged %s", log)
 	}
-	// Other requests must get no response, because a client would mistake the explanation for session data.
+	// Only a liveness check is told that this is the peer port. Other requests must get no response, because the client
+	// would mistake that text for session data.
 	expectClosed(t, dialTo(t, m, wire.AppendMessage(nil, &wire.Message{Op: wire.OpGet, Payload: []byte("an id")})...))
 	expectClosed(t, dialTo(t, m, wire.AppendMessage(nil, &wire.Message{Op: wire.OpHave, Payload: []byte("an id")})...))
 	if n := strings.Count(log.String(), "a cache client"); n != 3 {

@@ -44,7 +44,8 @@ type rpcConn struct {
 	refuse func(error)          // refuse logs why the connection is being closed.
 
 	timed bool // timed is set while a read deadline is active.
-	piece int  // piece counts the snapshot bytes received since the last multiple of pieceSize.
+	// piece is how many bytes of the current chunk of an incoming snapshot have arrived. A chunk has pieceSize bytes.
+	piece int
 	// waited is how long this connection has waited for the current chunk (pieceSize bytes) of an incoming snapshot.
 	waited time.Duration
 	slot   chan struct{} // slot is the semaphore that this connection last acquired to receive a large request.
@@ -53,8 +54,9 @@ type rpcConn struct {
 }
 
 func (c *rpcConn) Read(p []byte) (int, error) {
-	// If the previous request was large and is now complete, release its slot in the semaphore for large requests. Raft
-	// calls Read again only after it has responded to that request.
+	// Only a few large requests may be received at a time, each holding a semaphore slot. Release this connection's
+	// slot if its large request is complete. Raft is done with that request, because it calls Read again only after
+	// responding.
 	if !c.isLarge() {
 		c.releaseSlot()
 	}

@@ -110,8 +110,8 @@ func TestLargeRequestsAreLimited(t *testing.T) {
 		if len(done) != largeRPCs {
 			t.Fatalf("%d requests were read at once, want %d", len(done), largeRPCs)
 		}
-		// Read again from one finished connection, as Raft does after it has responded. This lets another large request
-		// in.
+		// Call Read again on a connection whose request is complete, as Raft does after responding. That releases the
+		// connection's slot, so that a waiting large request can proceed.
 		go conns[<-done].Read(make([]byte, 1))
 		synctest.Wait()
 		if len(done) != largeRPCs {

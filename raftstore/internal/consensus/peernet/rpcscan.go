@@ -10,8 +10,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// These constants limit the size of one Raft request. A sender includes at most sendBytes of entries, or a single entry
-// (see Transport.fit), so a legitimate request never exceeds maxRPC.
+// These constants limit the size of one Raft request. A request from a correct sender never exceeds maxRPC, because
+// Transport.fit puts at most sendBytes of log entries into it. Only a single large entry may exceed sendBytes.
 const (
 	maxRPC = 20 << 20 // maxRPC is the maximum request size in bytes, excluding snapshot data.
 	// maxRPCItems is the maximum number of MessagePack values in a request. Each log entry has 13.
@@ -55,9 +55,10 @@ type scanner struct {
 	field field  // field identifies the top-level field whose value comes next.
 	keep  []byte // keep buffers the bytes of a number or short string, which may arrive in several reads.
 	skip  int64  // skip is the number of string or snapshot bytes still to be skipped.
-	// do is called when the buffer keep has reached want bytes. It is nil while nothing is being buffered.
+	// do is the callback to run once the number or short string being buffered is complete. It is nil while nothing is
+	// being buffered.
 	do    func() error
-	want  int   // want is the number of bytes to collect in the buffer keep.
+	want  int   // want is the full length, in bytes, of the number or short string being buffered.
 	raw   int64 // raw is the size of the snapshot data that follows the current request.
 	hasID bool  // hasID is set once the current request has carried the sender's ID.
 }
@@ -187,7 +188,7 @@ func (s *scanner) value(first byte) error {
 	return fmt.Errorf("%w: unknown MessagePack type 0x%02x", errRPC, first)
 }
 
-// fixed reads a big-endian integer of width bytes, which is either a value or a length prefix, and passes it to do.
+// fixed reads a big-endian integer of width bytes from the input, and passes it to the callback do.
 func (s *scanner) fixed(width int, do func(n uint64, width int) error) error {
 	return s.collect(width, func() error {
 		var b [8]byte
@@ -196,7 +197,7 @@ func (s *scanner) fixed(width int, do func(n uint64, width int) error) error {
 	})
 }
 
-// collect buffers the next n bytes in s.keep and then calls do.
+// collect saves the next n bytes of input in the field keep. The callback do runs once all n bytes have arrived.
 func (s *scanner) collect(n int, do func() error) error {
 	if err := s.grow(int64(n)); err != nil {
 		return err
@@ -208,7 +209,7 @@ func (s *scanner) collect(n int, do func() error) error {
 // grow adds n bytes to the request's size before they are read, and fails if the size would exceed maxRPC.
 func (s *scanner) grow(n int64) error {
 	if n > maxRPC || s.size+int(n) > maxRPC {
-		return fmt.Errorf("%w: the request is over %d bytes", errRPC, maxRPC)
+		return fmt.Errorf("%w: the request exceeds the limit of %d bytes", errRPC, maxRPC)
 	}
 	s.size += int(n)
 	return nil
@@ -226,8 +227,8 @@ func (s *scanner) integer(n uint64) error {
 	return s.other(0)
 }
 
-// text starts scanning a string of n bytes. If the string is the ID field, text checks it against the connection's
-// sender.
+// text starts scanning a MessagePack string of n bytes. If the string is the sender's ID in a Raft request, it must
+// match the server that opened the connection.
 func (s *scanner) text(n int64) error {
 	if s.field != fieldID || n == 0 || n > maxID {
 		return s.other(n)

@@ -144,7 +144,8 @@ func FuzzRequests(f *testing.F) {
 	for _, b := range requests(f) {
 		f.Add(b[:min(len(b), 4000)])
 	}
-	// Raft's decoder reads an array of small integers as a string, which could smuggle in a second ID field.
+	// This seed spells the field name "ID" as an array of bytes. Raft's decoder accepts that as a string, so it could
+	// hide a second sender ID from the scanner.
 	f.Add(append(header(rpcRequestVote, 2), "\x92ID\xabn2/00000001"...))
 	f.Add(append(header(rpcRequestVote, 2), "\xa9RPCHeader\x81\xa2ID\xabn2/00000001"...))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -54,8 +54,8 @@ type Hooks struct {
 	// withheld.
 	Durable func(index uint64) error
 
-	// Entry returns the Raft log entry at index, or nil if there is none. If Entry is nil, requests contain only the
-	// entries that Raft has read itself.
+	// Entry returns the Raft log entry at index, or nil if there is none. The transport uses it to add more entries to
+	// an AppendEntries request that has space left. If Entry is nil, no entries are added.
 	Entry func(index uint64) *raft.Log
 
 	// Leads reports whether this node is still the leader in term. If it is not, the transport does not send an
@@ -63,9 +63,9 @@ type Hooks struct {
 	// is nil, the check is skipped.
 	Leads func(term uint64) bool
 
-	// Sends reports whether this node is still the leader in term and the member id is still configured at address.
-	// Replication to an unreachable member blocks as long as Sends returns true. If Sends is nil, replication never
-	// blocks.
+	// Sends reports whether this node should still replicate to the member id. That requires that this node still leads
+	// in term, and that the member still has the given address. The transport waits for an unreachable member for as
+	// long as Sends returns true. If Sends is nil, the transport never waits.
 	Sends func(id serverid.ID, address string, term uint64) bool
 
 	// CheckSnapshotReadable returns an error if a member cannot read this node's snapshot format, in which case no
@@ -169,12 +169,12 @@ func timeoutNow(id raft.ServerID) *raft.TimeoutNowRequest {
 	return &raft.TimeoutNowRequest{RPCHeader: header}
 }
 
-// HandedOver records that the leader has asked this node to take over in term. Only in that term does this node mark
-// its vote requests as a leadership transfer. Without the mark, voters refuse to vote while they have a leader.
+// HandedOver records that the leader has asked this node to take over in the given term. In that term, this node's vote
+// requests may carry the LeadershipTransfer flag, which makes voters vote even though they still have a leader.
 func (t *Transport) HandedOver(term uint64) { t.handed.Store(term) }
 
-// RequestVote sends a vote request. It clears the leadership transfer flag unless the leader asked this node to take
-// over in this term.
+// RequestVote sends a vote request to another node. The request's LeadershipTransfer flag makes voters vote even though
+// they have a leader. So RequestVote clears the flag, unless the leader asked this node to take over in this term.
 func (t *Transport) RequestVote(id raft.ServerID, address raft.ServerAddress,
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	asked := *req
@@ -235,8 +235,9 @@ func (s *SingleNodeTransport) Campaign() error {
 	return s.TimeoutNow(s.id, s.InmemTransport.LocalAddr(), timeoutNow(s.id), &raft.TimeoutNowResponse{})
 }
 
-// target combines a server ID and an address into the string ID=HOST:PORT. Raft's network transport pools connections
-// by address, so this keeps different servers at one address apart. [Layer.Dial] splits the string again.
+// target combines a server ID and an address into the string ID=HOST:PORT, which is passed to Raft's network transport
+// as the address. That transport pools connections by address. Including the ID keeps it from reusing a connection for
+// a different server at the same address. [Layer.Dial] splits the string again.
 func target(id raft.ServerID, address raft.ServerAddress) raft.ServerAddress {
 	return raft.ServerAddress(Peer{serverid.ID(id), string(address)}.String())
 }

@@ -54,7 +54,8 @@ func (n *Node) admits(rpc raft.RPC) bool {
 	var from serverid.ID
 	if command, ok := rpc.Command.(raft.WithRPCHeader); ok {
 		header := command.GetRPCHeader()
-		// Raft stores and compares votes by Addr, so Addr must equal the sender's ID (see peernet.Transport).
+		// Accept the sender's ID only if the header's Addr field holds the same value. Raft records its vote by Addr,
+		// and votes must be tied to IDs because addresses can change (see peernet.Transport).
 		if bytes.Equal(header.Addr, header.ID) || mutant.VoteByAddress {
 			from = serverid.ID(header.ID)
 		}
@@ -76,8 +77,8 @@ func (n *Node) admits(rpc raft.RPC) bool {
 	case *raft.AppendEntriesRequest:
 		n.health.markAlive(from)
 		n.noteLeaderTerm(from, req.Term)
-		// Cap the commit index. Raft would otherwise commit local entries beyond the range that this request has
-		// matched with the leader's log.
+		// Lower the leader's commit index to the end of this request's entries. This node's log may have stale entries
+		// beyond that point, and Raft would otherwise commit them.
 		req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 		return true
 	case *raft.InstallSnapshotRequest:
@@ -144,9 +145,9 @@ func (n *Node) mayLead(id serverid.ID, command any) bool {
 // admitsVote forwards a vote request to Raft, unless the sender cannot be a voter. It always returns false, which tells
 // the transport that the request has been handled.
 //
-// Raft refuses vote requests until a heartbeat timeout has passed without a leader, except during a leadership
-// transfer. If this node knows that the leader's process has died, admitsVote marks the request as a transfer so that
-// Raft votes immediately.
+// Raft normally refuses to vote until it has gone a heartbeat timeout without a leader. It makes an exception for a
+// leadership transfer. So if this node knows that the leader's process has died, admitsVote marks the request as a
+// transfer, and Raft votes immediately.
 func (n *Node) admitsVote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteRequest) bool {
 	switch {
 	case n.Voter(from):
@@ -177,8 +178,7 @@ func (n *Node) vote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteRequest
 	rpc.Respond(a.Response, a.Error)
 }
 
-// handlePreVote tells a candidate whether this node would vote for it, by the same rules as for real votes. It handles
-// pre-vote requests from both StartElection and Raft itself.
+// handlePreVote tells a candidate whether this node would vote for it, by the same rules as for real votes.
 func (n *Node) handlePreVote(rpc raft.RPC, from serverid.ID, req *raft.RequestPreVoteRequest) {
 	resp := &raft.RequestPreVoteResponse{RPCHeader: n.header(), Term: n.raft.CurrentTerm()}
 	defer func() { rpc.Respond(resp, nil) }()
@@ -195,9 +195,9 @@ func (n *Node) handlePreVote(rpc raft.RPC, from serverid.ID, req *raft.RequestPr
 	resp.Granted = n.health.grantPreVote(n.id < from && !longer, n.opts.Heartbeat/2)
 }
 
-// hasLeader reports whether this node has a leader other than candidate. That is the case if this node leads, follows
-// another leader, or has just voted for another node. hasLeader dials that leader to check whether its process has
-// died, instead of waiting for a timeout.
+// hasLeader reports whether this node has a live leader other than candidate. The leader may be this node itself, the
+// leader that it follows, or a node that it has just voted for. To find out at once whether another node is alive,
+// hasLeader dials it.
 func (n *Node) hasLeader(candidate serverid.ID) bool {
 	leader := n.LeaderID()
 	if leader == "" || n.health.isGone(leader) {

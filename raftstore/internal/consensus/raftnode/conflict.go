@@ -42,8 +42,8 @@ type Conflict struct {
 	Leader  serverid.ID
 	Term    uint64 // Term is the leader's term.
 	Applied uint64 // Applied is this node's applied index.
-	// Persistent is set once the leader has kept sending conflicting requests for a whole heartbeat timeout. A request
-	// that agrees with this node's applied entries restarts that period.
+	// Persistent is set once the leader has contradicted this node's applied log entries for a whole heartbeat timeout,
+	// without one agreeing request in between.
 	Persistent bool
 
 	since time.Time
@@ -68,8 +68,8 @@ func (n *Node) checkApplied(from serverid.ID, command any) error {
 	case *raft.InstallSnapshotRequest:
 		term, base = req.Term, position{req.LastLogIndex, req.LastLogTerm}
 	}
-	// Read the applied entry and the commit index before the current term. The term is then at least the term in which
-	// those entries were committed.
+	// Read the applied and committed positions first, and this node's term afterwards. Then the term cannot be older
+	// than those positions, so the check below reliably ignores requests from outdated leaders.
 	applied, committed := *n.fsm.last.Load(), n.raft.CommitIndex()
 	if base.index == 0 && len(entries) == 0 || applied.index == 0 && committed == 0 || term < n.Term() {
 		return nil
@@ -92,11 +92,12 @@ func (n *Node) checkApplied(from serverid.ID, command any) error {
 	return nil
 }
 
-// replaces reports whether the entry p would overwrite a different, committed entry in this node's log.
+// replaces reports whether accepting a leader's entry at position p would overwrite a different, committed entry in
+// this node's log.
 //
-// After a snapshot is installed, the state machine may be ahead of the Raft log, and the log may still contain entries
-// that were never committed. So replaces trusts the log's entries up to the applied index only if the log contains the
-// last applied entry.
+// An entry counts as committed if it is at or below the commit index. Entries up to the applied index count too, but
+// only if the log contains the last applied entry. Otherwise the state came from a snapshot, and the log may still hold
+// old entries that were never committed.
 func (n *Node) replaces(p, applied position, committed uint64) bool {
 	if p.index > committed && (p.index > applied.index || !n.holds(applied)) {
 		return false
@@ -111,9 +112,9 @@ func (n *Node) holds(p position) bool {
 	return n.logs.GetLog(p.index, &own) == nil && own.Term == p.term
 }
 
-// noteConflict records that the Raft log of the sender from lacks an entry that this node has applied. It does nothing
-// unless the sender is this node's current leader. No conflict is missed that way: this node recognizes a new leader at
-// its first heartbeat, and the leader then repeats the request.
+// noteConflict records that the sender of a Raft request lacks a log entry that this node has applied. It does nothing
+// unless the sender is this node's current leader. A new leader's conflict is not missed: its first heartbeat makes it
+// the current leader, and it then repeats the refused request.
 func (n *Node) noteConflict(from serverid.ID, term, applied uint64) {
 	if from != n.LeaderID() || term != n.Term() {
 		return

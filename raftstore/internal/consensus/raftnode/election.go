@@ -49,8 +49,8 @@ const (
 type leaderHealth struct {
 	mu   sync.Mutex
 	gone serverid.ID // gone is the leader whose process is known to have died, or "".
-	// skip signals that this node should start an election now, instead of waiting for the delay that staggers the
-	// voters' elections. It is buffered, so that the signal is kept if no goroutine is waiting.
+	// skip wakes the goroutine that is waiting to start an election, so that it starts at once. Normally each voter
+	// waits for a different time, to avoid a split vote. The channel is buffered, so that an early signal is not lost.
 	skip        chan struct{}
 	campaigning bool      // campaigning is set while this node is requesting pre-votes.
 	campaigned  time.Time // campaigned is when this node last requested votes.
@@ -163,9 +163,9 @@ func (h *leaderHealth) noteCampaign(now time.Time) {
 
 // grantPreVote reports whether this node may grant a pre-vote to another node, and records the grant.
 //
-// The parameter first is true if this node has priority over the requester. This node then refuses while it is running
-// for election itself. Its election counts as running for the given window after it sent its vote requests, because
-// voters need time to persist their votes.
+// It refuses only if this node has priority over the requester, as the parameter first says, and is running for
+// election itself. An election counts as running for the duration window after the vote requests were sent, because
+// voters need time to write their votes to disk.
 func (h *leaderHealth) grantPreVote(first bool, window time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -54,9 +54,10 @@ func (n *Node) handOver(ctx context.Context, to Member) error {
 	if err := n.awaitLog(ctx, to, term); err != nil {
 		return err
 	}
-	// The transfer cannot be undone from here on, so ignore cancellation. The requester may be the successor itself,
-	// which drops its connection to this leader. Accepting a new entry too early would make the successor lose the
-	// election.
+	// From here on the leadership transfer cannot be undone, so wait for its outcome even if ctx is canceled.
+	// Cancellation is likely if the next leader requested the transfer, because that node drops its connection to this
+	// node. If this node returned early and accepted a new log entry, the next leader would lack that entry and lose
+	// the election.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), takeOverTicks*n.opts.Heartbeat)
 	defer cancel()
 	req := &raft.TimeoutNowRequest{RPCHeader: n.header()}
@@ -86,12 +87,14 @@ func (n *Node) handOver(ctx context.Context, to Member) error {
 	}
 }
 
-// awaitLog waits until the log of the member to contains this leader's last entry. It polls with heartbeats, whose
-// responses carry the member's last index even if this node has not fsynced its own entries yet.
+// awaitLog waits until the given member has stored this leader's whole Raft log. It polls with heartbeats, whose
+// responses carry the member's last index. Ordinary acknowledgements would be slower, because they are held back until
+// this node has fsynced the entries too.
 func (n *Node) awaitLog(ctx context.Context, to Member, term uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverTicks*n.opts.Heartbeat)
 	defer cancel()
-	// Call VerifyLeader to wait until Raft has assigned an index to every entry that it has accepted.
+	// VerifyLeader serves only as a barrier here. When it returns, every entry that was proposed earlier has its log
+	// index.
 	if err := n.within(ctx, func() error { return n.raft.VerifyLeader().Error() }); err != nil {
 		return err
 	}
@@ -128,14 +131,14 @@ func (n *Node) within(ctx context.Context, f func() error) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return errors.New("timed out waiting for a response")
+		return errors.New("timed out waiting for a response during the leadership transfer")
 	case <-n.ctx.Done():
 		return ErrStopped
 	}
 }
 
-// A newLeader identifies the leader of a term that this node's Raft instance has not persisted yet. Tracking that
-// leader lets client requests reach it without waiting for a slow disk.
+// A newLeader identifies a newly elected leader whose term this node has not written to disk yet. Raft reports a leader
+// only after that write. A newLeader lets this node forward client requests earlier, even if its disk is slow.
 type newLeader struct {
 	id   serverid.ID
 	term uint64

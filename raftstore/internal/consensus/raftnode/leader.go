@@ -79,8 +79,9 @@ func (n *Node) Leader() (peernet.Peer, bool) {
 	return p, true
 }
 
-// leader is like Leader, but also returns a leader that is not in this node's configuration. The result is cached for
-// leaderCacheTTL, because every forwarded request needs it and each lookup copies Raft's configuration.
+// leader returns the current leader, unless that is this node, and whether the leader is in this node's Raft
+// configuration. The result is cached for leaderCacheTTL, because every forwarded request needs it and each lookup
+// copies the configuration.
 func (n *Node) leader() (p peernet.Peer, member bool) {
 	id := n.following()
 	if id == "" || id == n.id {
@@ -141,8 +142,8 @@ func (n *Node) observe() {
 	})
 }
 
-// observes is the filter that Raft calls synchronously for each event. It runs the callbacks in Options, and returns
-// true for changes of the leader or of this node's role.
+// observes is the filter of this node's raft.Observer, which Raft calls synchronously for each event. It runs the
+// callbacks in Options. It returns true, so that the event is delivered, if the leader or this node's role has changed.
 func (n *Node) observes(o *raft.Observation) bool {
 	switch d := o.Data.(type) {
 	case raft.RaftState:

@@ -87,9 +87,8 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 // ensures that it is at or past the snapshot's index.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) { return snapshot{f.m}, nil }
 
-// Restore installs a snapshot received from another node, which may change the configuration, and deletes the log
-// entries that conflict with it. The snapshot is marked as installed last, so that the next startup repeats both steps
-// after a crash.
+// Restore installs a snapshot received from another node, and deletes the log entries that conflict with it. Only then
+// does it mark the snapshot as installed. After a crash in between, the next startup therefore repeats both steps.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	f.log.VotersUnknown()
@@ -144,8 +143,8 @@ func (n *Node) Snapshot(entries uint64) error {
 	return err
 }
 
-// install passes an incoming snapshot to Raft and sends the response. Raft caches its last log entry, and that cache
-// may be wrong after the installation. If install cannot correct it, the response is an error, so that the leader
+// install passes an incoming snapshot to Raft and sends the response. Afterwards, Raft's cached position of the last
+// log entry may be wrong, and install corrects it. If that fails, install responds with an error, so that the leader
 // resends the snapshot.
 func (n *Node) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	// Wrap the snapshot data in a reader that fails early if the data cannot be a state file of the announced size. The
@@ -160,9 +159,9 @@ func (n *Node) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	rpc.Respond(a.Response, a.Error)
 }
 
-// fixLastEntry corrects Raft's cached last log entry after a snapshot has been installed. It sends Raft a synthetic
-// request, in the name of the snapshot's leader, to append the snapshot's last entry. Package raftlog only pretends to
-// store that entry.
+// fixLastEntry corrects the position of the last log entry that hashicorp/raft caches, which can be stale after a
+// snapshot is installed. The library updates that cache when it appends an entry. So fixLastEntry fakes a request from
+// the leader to append the snapshot's final entry. The entry is not really stored.
 func (n *Node) fixLastEntry(req *raft.InstallSnapshotRequest) error {
 	end := &raft.Log{Index: req.LastLogIndex, Term: req.LastLogTerm, Type: raft.LogNoop}
 	n.logs.FakeLastEntry(end)

@@ -22,9 +22,9 @@ import (
 
 // These are the Raft settings that users cannot change.
 //
-// commitTimeout is a trade-off. In a burst of more than peernet.MaxEntries entries, the last entry waits for
-// commitTimeout, but that needs Config.InFlight above one hundred. An idle leader also sends its commit index once per
-// commitTimeout: three idle nodes use a seventh of a CPU core at 5ms, and a sixteenth at 25ms.
+// commitTimeout is how often an idle leader sends its commit index to the followers. A shorter value costs CPU: three
+// idle nodes use a seventh of a core at 5ms, and a sixteenth at 25ms. A longer value delays the end of a burst of more
+// than peernet.MaxEntries entries. Such bursts occur only if Config.InFlight is above one hundred.
 const (
 	commitTimeout    = 25 * time.Millisecond
 	transportPool    = 3
@@ -46,8 +46,8 @@ type Options struct {
 
 	Heartbeat time.Duration // Heartbeat is how long a follower goes without heartbeats before it starts an election.
 	Lease     time.Duration // Lease is how long a leader goes without responses from a majority before it steps down.
-	// LogBytes is how many bytes the Raft log grows between two snapshots. Truncation keeps this many bytes of the log,
-	// or the size of the state if that is larger.
+	// LogBytes is how many bytes the Raft log grows between two snapshots. It is also how much of the log is kept after
+	// a snapshot, unless the state is larger. Then as many bytes are kept as the state has.
 	LogBytes int64
 	Timing   Timing
 
@@ -117,8 +117,7 @@ type Node struct {
 
 	health   leaderHealth
 	leaderAt atomic.Pointer[knownLeader] // leaderAt caches the result of Leader.
-	// newest is the leader with the highest term that has sent this node a request. The method named following reads
-	// it.
+	// newest is the leader with the highest term that has sent this node a request.
 	newest atomic.Pointer[newLeader]
 	// conflict is the latest leader request that contradicted an applied entry (see Conflict).
 	conflict atomic.Pointer[Conflict]
@@ -157,9 +156,10 @@ func Start(opts Options) (*Node, error) {
 		if n.peers != nil {
 			n.peers.Close()
 		}
-		return nil, fmt.Errorf("start raft: %w", err)
+		return nil, fmt.Errorf("cannot start Raft: %w", err)
 	}
-	n.logs.InitVoters(n.servers()) // must precede n.peers.Start, which lets other nodes change the configuration
+	// Record the voters before the transport starts below. From then on, other nodes can change the configuration.
+	n.logs.InitVoters(n.servers())
 	n.started.Store(true)
 	n.logs.Started(n.mayBeUnsynced)
 	n.observe()
@@ -173,9 +173,10 @@ func Start(opts Options) (*Node, error) {
 	return n, nil
 }
 
-// undoBootstrap resets the term to 0 if an earlier Bootstrap was interrupted. Raft persists term 1 before the first
-// entry, and refuses to bootstrap once a term is stored. Term 1 cannot have come from another server, because the first
-// leader has a higher term.
+// undoBootstrap resets the stored Raft term to 0 if a crash interrupted an earlier Node.Bootstrap. Bootstrapping stores
+// term 1 and then the first log entry. After a crash between the two steps, Raft would refuse to bootstrap again,
+// because a term is stored. An empty log with term 1 cannot come from contact with a leader, because every leader's
+// term is at least 2.
 func (n *Node) undoBootstrap() error {
 	last, err := n.logs.LastIndex()
 	if err != nil || last > 0 {
@@ -260,7 +261,8 @@ func (n *Node) entry(index uint64) *raft.Log {
 	return e
 }
 
-// sends reports whether this node is the leader in term and the member id is configured at address.
+// sends reports whether this node should still replicate to the member id. That requires that this node leads in term,
+// and that the member still has the given address.
 func (n *Node) sends(id serverid.ID, address string, term uint64) bool {
 	m, ok := n.Member(id)
 	return ok && m.Address == address && n.leadsIn(term)

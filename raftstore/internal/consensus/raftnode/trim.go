@@ -9,8 +9,8 @@ import (
 
 const (
 	trimTick = time.Second
-	// logEntries is the number of entries that triggers a snapshot regardless of their size. Truncation also never
-	// needs to keep more entries than this.
+	// logEntries is how many new log entries trigger a snapshot, however small they are. It also limits how many old
+	// entries need to be kept after a snapshot.
 	logEntries = 1 << 16
 	// tightTrimFactor is the factor by which the log's size is checked more often while the disk is nearly full.
 	tightTrimFactor = 10
@@ -23,8 +23,8 @@ func (n *Node) trim(newest uint64) {
 	t := time.NewTicker(n.opts.Timing.Trim)
 	defer t.Stop()
 	log := newTail(newest)
-	// spared is how many bytes had been written to the log when it was last trimmed for a nearly full disk, or -1 if
-	// never.
+	// The variable spared is the total number of bytes written to the log as of the most recent trim on a nearly full
+	// disk. It is -1 before the first such trim.
 	spared := int64(-1)
 	tight := false
 	for {
@@ -138,9 +138,9 @@ func newTail(newest uint64) *tail { return &tail{{index: newest}} }
 // newest returns the log index of the most recent snapshot.
 func (t tail) newest() uint64 { return t[len(t)-1].index }
 
-// due reports whether a snapshot is due. That is the case once the log has grown by step bytes, or by logEntries
-// entries, since the last snapshot. last is the last log index, and grown is the total number of bytes written to the
-// log.
+// due reports whether it is time for a snapshot, because the Raft log has grown enough since the previous snapshot. The
+// thresholds are step bytes and logEntries entries; reaching either is enough. The parameter last is the log's last
+// index, and grown is the total number of bytes ever written to the log.
 func (t tail) due(last uint64, grown, step int64) bool {
 	latest := t[len(t)-1]
 	return last > latest.index && (grown-latest.grown >= step || last-latest.index >= logEntries)
@@ -162,5 +162,6 @@ func (t *tail) keep(last uint64, grown, bytes int64) uint64 {
 	return (*t)[0].index
 }
 
-// note adds a mark for a snapshot taken at index last, when grown bytes had been written to the log.
+// note records that a snapshot was taken. The parameter last is the log index of the snapshot, and grown is the total
+// number of bytes written to the log until then.
 func (t *tail) note(last uint64, grown int64) { *t = append(*t, mark{last, grown}) }

@@ -45,13 +45,14 @@ var (
 const (
 	// maxLargeEntryBytes limits the size of a log entry of large operations. A single operation may exceed the limit.
 	maxLargeEntryBytes = 1 << 20
-	// maxPause is the upper limit of two durations: the pause that enforces the rate limit, and the period after a
-	// large entry during which small operations go first. Both are computed from an entry's latency, which can be huge
-	// if the process was suspended.
+	// maxPause caps two durations that are computed from a log entry's latency, which can be huge if the process was
+	// suspended:
+	//
+	//   - the pause between entries that enforces the rate limit
+	//   - the period after a large entry during which small operations go first
 	maxPause = 100 * time.Millisecond
-	// noPauseAfter is how long an operation may be queued before the Batcher stops enforcing its rate limit. The value
-	// lets the operation complete within a second, even if it still has to wait for one rate-limit pause and two large
-	// log entries.
+	// noPauseAfter bounds the delay that rate limiting may cause. Once any operation has been queued for this long, the
+	// Batcher stops pausing between log entries. The operation then still completes within a second.
 	noPauseAfter = 500 * time.Millisecond
 	// maxPauseFactor limits how long the Batcher pauses between log entries to enforce a rate limit. A pause lasts at
 	// most maxPauseFactor times the previous entry's latency.
@@ -171,7 +172,7 @@ func (b *Batcher) Close() {
 func (b *Batcher) Submit(ops []entry.Op, w Waiter) *Proposal {
 	p := &Proposal{ops: ops, count: len(ops), size: sizeOf(ops), waiter: w}
 	l := &b.small
-	if p.size > fair.Large || ops[0].Kind == entry.Stage { // The operations of a restore always count as large.
+	if p.size > fair.Large || ops[0].Kind == entry.Stage { // Operations that upload a backup always count as large.
 		l = &b.large
 	}
 	err := ErrFull
@@ -247,9 +248,11 @@ func (b *Batcher) Withdraw(p *Proposal) bool {
 // Options.Admission admits them.
 func (b *Batcher) SetDiskFull(full bool) { b.diskFull.Store(full) }
 
-// SetRateLimit caps new writes at bytesPerSecond, so that lagging followers can catch up; 0 removes the limit. The
-// limit is best effort: the pause after an entry is at most maxPauseFactor times the entry's latency, and is skipped
-// while any operation has been queued for noPauseAfter.
+// SetRateLimit limits new writes to bytesPerSecond, so that lagging followers can catch up. 0 removes the limit.
+//
+// The Batcher enforces the limit by pausing after each log entry, but only as a best effort. A pause lasts at most
+// maxPauseFactor times as long as the entry took to commit. There is no pause while any operation has been queued for
+// noPauseAfter.
 func (b *Batcher) SetRateLimit(bytesPerSecond int64) { b.rateLimit.Store(bytesPerSecond) }
 
 // rateLimitPause returns how long to pause after a log entry to stay within the rate limit. bytes is the entry's size,
@@ -286,8 +289,8 @@ func (b *Batcher) refuses(ops []entry.Op) bool {
 	return false
 }
 
-// drainPause returns how long to pause after the log entry x, which needed the duration took to commit. The pause keeps
-// writes to a nearly full disk within the rate limit from Admission.Rate.
+// drainPause returns how long to pause after the log entry x, so that writes to a nearly full disk stay within
+// Admission.Rate. The parameter took is how long x needed to commit.
 func (b *Batcher) drainPause(x *batch, took time.Duration) time.Duration {
 	if x.admitted == 0 || b.opts.Admission == nil {
 		return 0
@@ -326,8 +329,8 @@ func (b *Batcher) run() {
 	}
 }
 
-// take builds the next log entry, x, which is nil if no entry may be proposed now. The result late holds the proposals
-// that were dropped from the queues, which the caller must reject.
+// take builds the next log entry from the queued operations. The entry is nil if none may be proposed now. The second
+// result lists the proposals that take dropped from the queues, which the caller must reject.
 func (b *Batcher) take() (x *batch, late []*Proposal, closed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -348,9 +351,9 @@ func (b *Batcher) take() (x *batch, late []*Proposal, closed bool) {
 	return x, late, false
 }
 
-// next returns the queue from which a log entry may be proposed now, or nil. While another entry is in flight, next
-// waits until there are enough operations to fill an entry. Each entry has a fixed cost of dozens of operations, so
-// many small entries would reduce throughput. The caller must hold b.mu.
+// next returns the queue from which a log entry may be proposed now, or nil. While another entry is in flight, a queue
+// qualifies only if it has enough operations to fill an entry. Many small entries would reduce throughput, because an
+// entry's fixed overhead equals the cost of dozens of operations. The caller must hold b.mu.
 func (b *Batcher) next(now time.Time) *lane {
 	small := b.small.First()
 	switch {
@@ -373,13 +376,15 @@ func (b *Batcher) next(now time.Time) *lane {
 	return &b.small
 }
 
-// await waits for the entry x to complete, updates the scheduling state, and passes the results to x's waiters.
+// await waits until the log entry x has been applied or has failed. It then decides when the next entry may be
+// proposed, and passes the results to the operations' waiters.
 func (b *Batcher) await(wait func() ([]entry.Result, error), x *batch) {
 	results, err := wait()
 	took := time.Since(x.proposed)
 	b.opts.Observe(x.count, len(x.buf), x.proposed.Sub(x.began), took)
 	b.mu.Lock()
-	// Read the time under the lock, so that it is not earlier than a pausedUntil that a concurrent call has just set.
+	// Read the time while holding the lock. Otherwise a concurrent call could set b.pausedUntil to a later time, and
+	// the Batcher would wrongly appear to be paused.
 	now := time.Now()
 	b.inFlight--
 	rest := max(b.rateLimitPause(now, len(x.buf), took), b.drainPause(x, took))

@@ -18,9 +18,11 @@ type batch struct {
 	proposed time.Time
 }
 
-// gather builds the log entry x from as many proposals at the front of the queue l as fit, and at least one. It skips
-// proposals that have timed out, or that must be refused because disks are nearly full, and returns them as its second
-// result. x is nil if no proposal remains. The caller must hold b.mu.
+// gather builds one log entry, x, from the front of the queue l. It takes as many proposals as fit, and at least one. x
+// is nil if there is none to take.
+//
+// The second result lists the proposals that gather dropped, for the caller to reject. Those have timed out, or would
+// add data to nearly full disks. The caller must hold b.mu.
 func (b *Batcher) gather(l *lane, now time.Time) (x *batch, late []*Proposal) {
 	for p := l.First(); p != nil; p = l.First() {
 		if p.count > 0 && now.Sub(p.queuedAt) > queueTimeout || b.refuses(p.ops) {
@@ -55,9 +57,11 @@ const (
 	paddingEntries = 4
 )
 
-// pagePadding returns the empty entries to append after an entry with the given size and header, or nil if the entry is
-// small. bbolt keeps up to four entries in a page regardless of their size, and rewrites the last page on every append.
-// The padding moves a large entry off the last page, so that it is written only once.
+// pagePadding returns the empty log entries to append after a large entry, or nil if the entry is small. The parameters
+// are the entry's size and header.
+//
+// bbolt rewrites its final page on every append, and keeps up to four entries in a page regardless of their size. The
+// empty entries force a new page, so that the large entry is not rewritten by later appends.
 func pagePadding(bytes int, h entry.Header) [][]byte {
 	if bytes < minPaddedBytes {
 		return nil

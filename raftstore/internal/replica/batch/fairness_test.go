@@ -15,7 +15,7 @@ import (
 // their rejection. Large operations must still make progress, stay in order per client, and be rejected only under
 // overload.
 func TestSmallBesideLarge(t *testing.T) {
-	// Lasts is the duration of the test, and each is the latency of one large entry.
+	// The first constant is the duration of the test. The second is the latency of one large log entry.
 	const lasts, each = 5 * time.Second, 30 * time.Millisecond
 	for _, clients := range []int{24, 200} {
 		synctest.Test(t, func(t *testing.T) {
@@ -90,8 +90,8 @@ func sum(all []loadResult) (o loadResult) {
 	return o
 }
 
-// TestRestoreSharesTheLog checks that a restore uses about half of the log entries while other clients write, and all
-// of them otherwise.
+// TestRestoreSharesTheLog checks that restoring a backup does not starve other clients. While they write, the restore
+// must get about half of the log entries. Without them it must get all entries.
 func TestRestoreSharesTheLog(t *testing.T) {
 	for _, others := range []bool{true, false} {
 		const took, lasts = 10 * time.Millisecond, 2 * time.Second

@@ -26,8 +26,9 @@ const (
 	maxDelayBackoff = 127
 )
 
-// start begins a delay after an entry has completed, unless the delay is backing off. took is the entry's latency,
-// completed is its number of operations, and waiting is the number of operations already queued.
+// start begins to delay the next log entry, after the previous entry has completed. It does nothing while delays are
+// suspended because earlier ones timed out. The parameters took and completed are the previous entry's latency and
+// number of operations. The parameter waiting is the number of operations already queued.
 func (d *groupCommitDelay) start(now time.Time, took time.Duration, completed, waiting int) {
 	// Delay the next log entry until seven eighths of the clients that were just served have sent their next write.
 	want := waiting + completed - completed/8
@@ -44,8 +45,8 @@ func (d *groupCommitDelay) holds(now time.Time, waiting int) bool {
 	return waiting < d.want && now.Before(d.deadline)
 }
 
-// end is called when an entry is proposed. It stops the active delay, if any, and adjusts the backoff according to
-// whether the delay timed out.
+// end stops the active delay, if any, when a log entry is proposed. If the delay timed out, waiting did not help, so
+// end makes more of the following entries skip the delay. Otherwise it halves that backoff.
 func (d *groupCommitDelay) end(now time.Time) {
 	if d.want == 0 {
 		return

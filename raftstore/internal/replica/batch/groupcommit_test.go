@@ -14,8 +14,8 @@ import (
 // entryTime is the latency of one log entry in these tests, on the fake clock.
 const entryTime = 4 * time.Millisecond
 
-// averageWrite returns the average latency of writes to a Batcher, as a multiple of entryTime. The function callers
-// starts the simulated clients that do the writing.
+// averageWrite returns the average latency of writes to a Batcher, as a multiple of entryTime. The parameter callers is
+// a function that starts the simulated clients.
 func averageWrite(t *testing.T, callers func(wg *sync.WaitGroup, write func())) float64 {
 	var writes, took atomic.Int64
 	synctest.Test(t, func(t *testing.T) {
@@ -38,8 +38,9 @@ func averageWrite(t *testing.T, callers func(wg *sync.WaitGroup, write func())) 
 	return float64(took.Load()) / float64(writes.Load()) / float64(entryTime)
 }
 
-// TestClosedLoopClientsShareEntries checks that clients that write sequentially share log entries. If they split into
-// two alternating groups, each write would take 1.9 times the latency of an entry.
+// TestClosedLoopClientsShareEntries uses clients that each send a write as soon as their previous write completes. It
+// checks that their writes share log entries. If the clients split into two groups that take turns, each write would
+// take 1.9 times as long as one commit.
 func TestClosedLoopClientsShareEntries(t *testing.T) {
 	for callers, most := range map[int]float64{1: 1, 2: 1.1, 7: 1.1, 64: 1.25} {
 		got := averageWrite(t, func(wg *sync.WaitGroup, write func()) {

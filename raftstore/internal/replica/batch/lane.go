@@ -9,17 +9,17 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// Limits on queued operations. Nothing else on the leader limits the operations that followers forward; each follower
-// limits only its own.
+// These constants limit the operations that are queued on the leader. They are the only limit on the total that all
+// followers together can forward.
 const (
 	maxWaitingOps = 1 << 17
 	// maxWaitingBytes is the default limit on the total size of all queued operations; see Options.Waiting.
 	maxWaitingBytes = 256 << 20
 )
 
-// queueTimeout is how long an operation may stay queued before it is rejected. It matters for operations that a
-// follower has forwarded: the follower has given up by then, but cannot remove them from the queue. Local clients
-// remove their operations at their own deadlines.
+// queueTimeout is how long an operation may stay queued before it is rejected. It is needed for operations that a
+// follower has forwarded, because the follower cannot remove them from the queue when it gives up. Operations of the
+// leader's own clients are removed at the clients' deadlines.
 const queueTimeout = 2 * time.Second
 
 // A Proposal is a group of queued operations that must go into the same log entry. The Batcher does not copy the
@@ -57,7 +57,8 @@ func sizeOf(ops []entry.Op) (n int) {
 // enqueue appends p to the lane. It returns ErrBusy if the expected wait is too long, and ErrRetry if the lane is full.
 func (l *lane) enqueue(p *Proposal) error {
 	switch {
-	case p.count == 0: // Always accept an empty proposal: a new leader, for example, must commit an entry.
+	// Always accept a proposal without operations, even under overload. A new leader needs one to start serving.
+	case p.count == 0:
 	case l.busy():
 		return ErrBusy
 	case l.count+p.count > maxWaitingOps || l.bytes+p.size > l.maxBytes:
@@ -78,12 +79,13 @@ func (l *lane) dequeue(p *Proposal) {
 	p.lane, p.ops = nil, nil
 }
 
-// maxExpectedWait is the estimated queueing time above which new operations are rejected. It leaves a margin below
-// queueTimeout, because otherwise a slightly low estimate would make every response late.
+// maxExpectedWait is the estimated queueing time above which new operations are rejected. It is shorter than
+// queueTimeout, so that accepted operations do not time out when the estimate is slightly too low.
 const maxExpectedWait = queueTimeout / 4 * 3
 
-// busy reports whether a new operation would be expected to wait longer than maxExpectedWait. The estimate is per entry
-// rather than per byte, because a small entry takes almost as long as a full entry.
+// busy reports whether a new operation would probably wait longer than maxExpectedWait. The estimate is the number of
+// full log entries that are queued, times the average latency of an entry. Latency is tracked per entry, not per byte,
+// because a small entry takes almost as long as a full one.
 func (l *lane) busy() bool {
 	return time.Duration(l.bytes/l.limit)*l.latency.average > maxExpectedWait
 }
@@ -94,8 +96,8 @@ type latencyEWMA struct {
 	last    time.Time     // when the last entry completed
 }
 
-// minLatency lets the latency average grow from zero. Each sample is capped at 4 times the average, or at 4 times
-// minLatency if that is larger.
+// minLatency keeps the moving average of the latency from being stuck at zero. Each sample is capped at 4 times the
+// average, and for that cap the average counts as at least minLatency.
 const minLatency = time.Millisecond
 
 // observe adds the latency of one log entry to the moving average. The latency runs from began, when the entry's first
@@ -109,9 +111,9 @@ func (e *latencyEWMA) observe(began, now time.Time) {
 	e.average += (took - e.average) / 32
 }
 
-// ShouldShed reports whether a request that failed with err should be rejected instead of retried (load shedding). That
-// is the case if the queue is overloaded and ctx would expire during the wait. The client can then continue without the
-// cache, and the queued requests still complete in time.
+// ShouldShed reports whether a request that failed with err should be rejected instead of retried (load shedding). It
+// should if the write queue is overloaded, and ctx would expire before the request got through the queue. Rejecting it
+// lets the client continue without the cache, and keeps the queue short for other requests.
 func ShouldShed(ctx context.Context, err error) bool {
 	deadline, ok := ctx.Deadline()
 	return errors.Is(err, ErrBusy) && ok && time.Until(deadline) <= queueTimeout

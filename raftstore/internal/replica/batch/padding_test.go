@@ -11,8 +11,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltlog"
 )
 
-// TestLargeEntriesAreWrittenOnce checks that a bbolt log writes a large entry about once if padding entries follow it,
-// and at least three times otherwise.
+// TestLargeEntriesAreWrittenOnce checks that appending empty entries after a large log entry keeps bbolt from rewriting
+// it. With the empty entries, each large entry must be written to disk about once. Without them, it is written at least
+// three times.
 func TestLargeEntriesAreWrittenOnce(t *testing.T) {
 	const entries, size = 30, 4 * minPaddedBytes
 	written := func(behind [][]byte) float64 {

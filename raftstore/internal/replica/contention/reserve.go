@@ -41,8 +41,8 @@ func (t *Turns) Delay(ops []entry.Op) *reservation.Delay {
 	return t.reservations.Delay(slices.Values(names))
 }
 
-// changedKeySets returns the name of the key set of each database in which ops would create or delete a key. A key set
-// is a virtual record that stands for all keys of a database.
+// changedKeySets finds the databases in which ops would create or delete a key. For each, it returns the special name
+// under which a client can reserve that database's whole set of keys.
 func (t *Turns) changedKeySets(ops []entry.Op) (names []reservation.Name) {
 	var changed [wire.Databases]bool
 	note := func(do wire.Do, db uint8, key []byte) {

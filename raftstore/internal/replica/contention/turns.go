@@ -35,28 +35,30 @@ const (
 	// turnLease is the initial duration of a turn, a node's short lease on a key. The node's write must reach the
 	// leader within this time.
 	turnLease = 20 * time.Millisecond
-	// commitLease is the time by which a node's lease on a key is extended when the node's write arrives, so that the
-	// write can commit.
+	// commitLease is how much longer a node may hold its lease on a key once its write has reached the leader. The
+	// extra time lets the write commit.
 	commitLease = 10 * turnLease
 	// turnWaitTimeout is how long a read waits for a lease on a key before it proceeds without the lease.
 	turnWaitTimeout = time.Second
-	// maxTurns limits the total number of keys in all turns (short leases on keys), both active and waiting. Beyond the
-	// limit, reads proceed without a lease.
+	// maxTurns limits how many leases on keys may be held or awaited at a time. A lease counts once for each of its
+	// keys. Beyond the limit, reads proceed without a lease.
 	maxTurns = 1 << 16
 )
 
 // Turns is the leader's table of turns, which are short leases on keys. It is safe for concurrent use, and the zero
 // value is ready to use.
 type Turns struct {
-	// Settle, if not nil, waits until all submitted writes have been applied. Take calls it when it grants a lease on a
-	// key without queuing. Otherwise an earlier write could be applied between the lease holder's read and its write.
+	// Settle, if not nil, waits until all submitted writes have been applied. Turns.Take calls it when it grants a
+	// lease on a key immediately. Otherwise an earlier write could change the key between the lease holder's read and
+	// its write.
 	Settle func(context.Context)
-	// Exists, if not nil, reports whether a record exists. It is used to recognize writes that create or delete keys,
-	// which must wait while a client has reserved a database's whole set of keys. If Exists is nil, such writes do not
+	// Exists reports whether a record exists, which shows whether a write would create or delete a key. Such a write
+	// must wait while a client has reserved the database's whole set of keys. If Exists is nil, such writes do not
 	// wait.
 	Exists func(in state.Space, key []byte) bool
 
-	count atomic.Int64 // count is the total number of elements in all queues. maxTurns limits it.
+	// count is the number of leases that are held or awaited, counted once per key. maxTurns limits it.
+	count atomic.Int64
 
 	reservations reservation.Table
 
@@ -74,11 +76,13 @@ type recordName struct {
 // A turn is one node's short lease on a set of records. It becomes active on all of its records at once, which prevents
 // deadlocks.
 type turn struct {
-	owner  serverid.ID
-	names  []recordName
-	atHead int // atHead is the number of this turn's records for which it is first in the queue.
-	// needsSettle is set if the lease was granted without queuing. The Take method must then wait until earlier writes
-	// have been applied.
+	owner serverid.ID
+	names []recordName
+	// atHead counts the records for which this lease is first in line. The lease becomes active once it is first for
+	// all of its records.
+	atHead int
+	// needsSettle is set if the lease was granted immediately. Earlier writes to the records may then still be in
+	// flight, so Turns.Take must wait for them.
 	needsSettle bool
 	begun       chan struct{} // closed when the turn becomes active
 	timer       *time.Timer   // ends the turn when its lease expires; nil until the turn is active
@@ -87,9 +91,11 @@ type turn struct {
 	done         chan struct{} // done is closed when this lease on the records has ended.
 }
 
-// Take blocks until the given node holds a turn (a short lease) on the named records, ctx is done, or turnWaitTimeout
-// has passed. If names includes the special key that marks a client's reservation of keys, Take acquires or releases
-// that reservation instead.
+// Take gives one node a short lease on the named records, so that the node can read and then write them without
+// conflicts. Take blocks until the lease is granted, ctx is done, or turnWaitTimeout has passed.
+//
+// Take also carries the requests of package reservation, which are marked by a special key in names. For such a
+// request, Take acquires or releases the reservation and grants no lease.
 func (t *Turns) Take(ctx context.Context, by serverid.ID, names []state.Name) {
 	if t.reserve(ctx, names) {
 		return
@@ -215,7 +221,8 @@ func (t *Turns) BlockingTurn(by serverid.ID, ops []entry.Op) (over <-chan struct
 		queue := t.queues[n]
 		switch {
 		case len(queue) == 0 || queue[0].timer == nil:
-		// Extend the lease only for its holder's first write, so that the lease ends even if no write ever commits.
+		// Only the lease holder's first write extends the lease. Otherwise a holder that keeps sending writes could
+		// keep the lease forever.
 		case queue[0].owner == by && !queue[0].writeArrived:
 			queue[0].writeArrived = true
 			queue[0].resetLease(commitLease)

@@ -34,8 +34,8 @@ func (m Moment) Extrapolate(now time.Time) uint64 {
 // MaxReportAge is how long a member's clock or disk report, and the median computed from such reports, remain valid.
 const MaxReportAge = 5 * time.Second
 
-// slewDivisor limits how fast a follower slows its log clock to match the leader's clock: by at most one part in
-// slewDivisor. Quartz clocks drift by at most a tenth of that.
+// slewDivisor limits how much a follower slows its copy of the cluster's clock when that copy is ahead of the leader's.
+// The clock runs at most 1/slewDivisor slower. That is ten times the drift of a quartz clock.
 const slewDivisor = 1000
 
 // A Clock is this node's view of the log time, the cluster-wide clock by which data expires, in Unix milliseconds. It
@@ -91,12 +91,12 @@ func (c *Clock) Follow(stamp uint64) {
 	c.followLocked(stamp, time.Now())
 }
 
-// FollowReported synchronizes a follower's clock with ms, the log time that the leader has reported. last is the
-// timestamp of the last applied entry.
+// FollowReported synchronizes a follower's clock with ms, the cluster's time as reported by the leader. The parameter
+// last is the timestamp of the last applied log entry.
 //
-// FollowReported ignores ms if it is more than entry.LeapStep ahead of both last and the voters' clocks. Only a faulty
-// leader reports such a time: a correct leader writes a timestamp every minute while its log time is ahead of the
-// voters' clocks.
+// FollowReported ignores a time that is more than entry.LeapStep ahead of both that timestamp and the voters' wall
+// clocks. Only a faulty leader reports such a time. A correct leader that is ahead of the voters' clocks writes a log
+// entry every minute, so the timestamp is never that old.
 func (c *Clock) FollowReported(ms, last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -154,7 +154,8 @@ func (c *Clock) nextLocked(last uint64, now time.Time) uint64 {
 	if b := c.base.Load(); b != nil {
 		stamp = max(stamp, b.Extrapolate(now))
 	}
-	// Cap the timestamp at the maximum, which a faulty leader may already have reached.
+	// Never exceed the largest timestamp that a log entry can hold. A faulty leader may already have moved the clock
+	// that far.
 	return min(stamp, entry.LastStamp)
 }
 

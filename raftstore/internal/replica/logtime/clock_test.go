@@ -33,8 +33,9 @@ func TestMaxTimestamp(t *testing.T) {
 	})
 }
 
-// TestLeaderClock checks that a leader's log time advances from the last timestamp, and that the voters' wall clocks
-// affect reads only after an entry with their time has been applied.
+// TestLeaderClock checks that the leader's clock continues from the timestamp of the newest log entry. The voters' wall
+// clocks must affect only the timestamps of new entries. Clock.Read must not reflect them until such an entry has been
+// applied.
 func TestLeaderClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const s, h = time.Second, time.Hour
@@ -70,8 +71,8 @@ func TestLeaderClock(t *testing.T) {
 	})
 }
 
-// TestFollowerClock checks that a follower's clock jumps forward to the leader's timestamps, and is adjusted backwards
-// only gradually if it runs ahead of them.
+// TestFollowerClock checks how a follower's clock tracks the leader's timestamps. A clock that is behind must jump
+// forward. A clock that is ahead must be slowed only gradually.
 func TestFollowerClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const s, h = time.Second, time.Hour

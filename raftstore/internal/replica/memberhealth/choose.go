@@ -74,8 +74,8 @@ func (m *Members) Successor(self serverid.ID, members []raftnode.Member, now tim
 	default:
 		return "", ""
 	}
-	// best is the write latency that a successor must beat. If the leader's disk is nearly full, the loop also accepts
-	// a slower voter.
+	// best is the disk write latency that a voter must beat to become the next leader. If the leader's disk is nearly
+	// full, the loop also accepts a slower voter.
 	best := m.own.Write/minSpeedup + 1
 	for _, member := range members {
 		rep := m.reports[member.ID]

@@ -18,8 +18,8 @@ import (
 type State struct {
 	Low   bool          // whether the free space is below the disk reserve
 	Write time.Duration // the latency of a write to the Raft log
-	// Drain is the disk space that the node has left for operations that shrink the data. State.Append does not encode
-	// this field.
+	// Drain is how much the node can still write, on a nearly full disk, for operations that shrink the stored data.
+	// State.Append does not encode this field.
 	Drain DrainSpace
 }
 
@@ -54,8 +54,8 @@ type Members struct {
 	// slowSince is when the latency of Raft log writes rose above the slow-disk limit. It is zero while the latency is
 	// below the limit.
 	slowSince time.Time
-	// degradedSince is when the latency of Raft log writes rose above the slow-disk limit divided by degradedDivisor.
-	// It is zero while the latency is below that threshold.
+	// degradedSince is when Raft log writes became slow enough for a leader to look for a successor with a faster disk.
+	// That threshold is the slow-disk limit divided by degradedDivisor. degradedSince is zero while writes are faster.
 	degradedSince time.Time
 	reports       map[serverid.ID]report
 	isLow         stickyWarning // the warning that this node's disk is nearly full
@@ -63,8 +63,8 @@ type Members struct {
 	refuses stickyWarning
 }
 
-// A stickyWarning is a warning that stays active for warningHoldTime after its cause has ended. This prevents flapping:
-// a node that stores data as fast as it expires crosses the disk threshold many times per minute.
+// A stickyWarning is a warning that stays active for warningHoldTime after its cause has ended. Without this, a disk
+// that hovers around the nearly-full threshold would turn the warning on and off many times per minute.
 type stickyWarning struct {
 	text string
 	last time.Time
@@ -147,8 +147,8 @@ func (m *Members) RefusalReason(now time.Time) string {
 }
 
 func (m *Members) lowText() string {
-	// Report the smaller of m.free and m.available. m.available can be smaller because it accounts for changes that
-	// have not been flushed to disk yet.
+	// Report the file system's free space, or m.available if that is smaller. m.available also subtracts changes that
+	// have yet to be written to disk.
 	free := max(0, min(m.free, m.available))
 	return fmt.Sprintf("the disk is nearly full: %s free, and the reserve is %s", bytesize.Format(free),
 		bytesize.Format(m.reserve))
@@ -182,9 +182,9 @@ func (m *Members) RecordSpace(free, reserve, log, state int64, now time.Time) {
 const (
 	// slowGracePeriod is how long Raft log writes must exceed the latency limit before the disk is reported as slow.
 	slowGracePeriod = 5 * time.Second
-	// degradedDivisor sets the disk write latency at which a leader tries to transfer leadership to a node with a
-	// faster disk. That latency is the limit for reporting a disk as slow, divided by degradedDivisor. The threshold is
-	// low because all clients wait for the leader's disk, and a transfer delays them less than one slow write.
+	// degradedDivisor determines when a leader hands over to a node with a faster disk. It does so once its write
+	// latency exceeds the limit for a slow disk, divided by degradedDivisor. The threshold is this low because all
+	// clients wait for the leader's disk, and a handover is cheap.
 	degradedDivisor = 3
 	// degradedGracePeriod is how long the leader's write latency must stay high before it transfers leadership.
 	degradedGracePeriod = 3 * time.Second
@@ -201,8 +201,8 @@ func (m *Members) RecordWriteLatency(write, limit time.Duration, now time.Time) 
 	return m.isSlow(now)
 }
 
-// trackSince keeps *t set to the time at which a condition became true. The parameter is holds the condition's current
-// value. While the condition is false, *t is zero.
+// trackSince maintains *t as the time since which a condition has been true, or zero while the condition is false. The
+// second argument is the condition's current value.
 func trackSince(t *time.Time, is bool, now time.Time) {
 	switch {
 	case !is:
@@ -231,7 +231,8 @@ func (m *Members) slowText() string {
 	return fmt.Sprintf("the disk is slow: a write to the log takes %v", m.own.Write.Round(time.Millisecond))
 }
 
-// LowOnSpace reports whether this node has less than twice its disk reserve available.
+// LowOnSpace reports whether this node's available disk space is less than twice the amount that it is configured to
+// keep free.
 func (m *Members) LowOnSpace() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -148,14 +148,15 @@ func TestTooSlow(t *testing.T) {
 	}
 }
 
-// TestRecordSpace checks when a disk counts as nearly full. Space that is free inside the Raft log and the state file
-// counts only if both files have it, and a nearly full disk must free extra space to recover.
+// TestRecordSpace checks when a disk counts as nearly full. Unused space inside the Raft log, and inside the state
+// file, each counts for at most half of the required free space. A disk that is already nearly full needs extra free
+// space to count as healthy again.
 func TestRecordSpace(t *testing.T) {
 	const reserve = 100
 	for _, try := range []struct {
 		free, log, state int64
-		// low is whether a disk with enough space should become nearly full. still is whether a nearly full disk should
-		// stay so.
+		// Both fields say whether the disk should count as nearly full. The field low applies if the disk was healthy
+		// before, and the field still applies if it was already nearly full.
 		low, still bool
 	}{
 		{1000, 0, 0, false, false},
