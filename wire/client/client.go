@@ -139,7 +139,7 @@ func (c *Client) setAddress(a wire.Address) error {
 func (c *Client) connectOrClose(address string) (*Client, error) {
 	if _, err := c.connection(context.Background()); err != nil {
 		_ = c.Close()
-		return nil, fmt.Errorf("connect to %s: %w", address, err)
+		return nil, fmt.Errorf("cannot connect to %s: %w", address, err)
 	}
 	return c, nil
 }

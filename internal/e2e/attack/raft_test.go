@@ -184,7 +184,7 @@ func TestHugeRequests(t *testing.T) {
 		}
 	}
 	all.Wait()
-	attackUntilLogged(t, victim, func() {}, "connection dropped", "from="+m.id, "over 20971520 bytes")
+	attackUntilLogged(t, victim, func() {}, "connection dropped", "from="+m.id, "of 20971520 bytes")
 }
 
 // TestHugeSnapshot checks that a node rejects a snapshot that announces an impossible size, and does not install a 2

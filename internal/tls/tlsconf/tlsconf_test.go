@@ -291,7 +291,7 @@ func TestLoadRefuses(t *testing.T) {
 		{"no CA in it", Files{good.Cert, good.Key, good.Key, 0}, now, []string{good.Key, "no certificate"}},
 		{"expired", good, now.Add(2 * DefaultLife), []string{good.Cert, "expired on"}},
 		{"no identity", Files{filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca-key.pem"), "", 0}, now,
-			[]string{"0 names"}},
+			[]string{"0 URIs"}},
 	} {
 		_, err := load(c.files, slog.New(slog.DiscardHandler), func() time.Time { return c.at })
 		for _, w := range c.want {

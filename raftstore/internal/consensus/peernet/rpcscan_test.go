@@ -105,7 +105,7 @@ func TestScanRefuses(t *testing.T) {
 		{"a list for an ID", "within", []byte{0, 0x81, 0xa2, 'I', 'D', 0x91}},
 		{"an unknown kind", "kind", []byte{5}},
 		{"a list", "not a MessagePack map", []byte{0, 0x91}},
-		{"4 GiB announced", "over", append(header(0, 2), 0xa4, 'T', 'e', 'r', 'm', 0xc6, 0xff, 0xff, 0xff, 0xff)},
+		{"4 GiB announced", "limit", append(header(0, 2), 0xa4, 'T', 'e', 'r', 'm', 0xc6, 0xff, 0xff, 0xff, 0xff)},
 		{"2^32 entries", "more than", append(header(0, 2), 0xa7, 'E', 'n', 't', 'r', 'i', 'e', 's', 0xdd, 0xff, 0xff,
 			0xff, 0xff)},
 		{"2^32 pairs", "more than", []byte{0, 0xdf, 0xff, 0xff, 0xff, 0xff}},
