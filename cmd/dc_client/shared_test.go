@@ -59,7 +59,8 @@ func (c *textClient) roundTrip(request string) (answer, value string, known bool
 	if err != nil {
 		c.close()
 	}
-	known = err == nil && !strings.HasPrefix(answer, "SERVER_ERROR") && !strings.HasPrefix(answer, "-ERR no")
+	known = err == nil && !strings.HasPrefix(answer, "SERVER_ERROR") &&
+		!strings.Contains(answer, "no answer from the store")
 	return answer, value, known
 }
 

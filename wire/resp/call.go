@@ -78,7 +78,7 @@ func checkKey(key []byte) staticReply {
 	case wire.CheckKey(key) != nil:
 		return badKey
 	case store.IsOwn(key):
-		return "-ERR this key is distcache's own\r\n"
+		return "-FORBIDDEN this key is distcache's own\r\n"
 	}
 	return ""
 }

@@ -85,7 +85,7 @@ func (cc *clientConn) getUser(args [][]byte) staticReply {
 	return staticReply(appendHeader(appendBulk(out, "selectors"), '*', 0))
 }
 
-const userReadOnly = staticReply("-ERR this server does not let clients change this user\r\n")
+const userReadOnly = staticReply("-FORBIDDEN this server does not let clients change this user\r\n")
 
 // setUser executes ACL SETUSER username [rule ...].
 func (cc *clientConn) setUser(args [][]byte) staticReply {
@@ -101,7 +101,11 @@ func (cc *clientConn) setUser(args [][]byte) staticReply {
 		rules[i] = string(arg)
 	}
 	if rule, err := cc.s.users.set(name, rules, cc.s.table); err != nil {
-		return errorReply("Error in ACL SETUSER modifier '" + rule + "': " + err.Error())
+		code := "ERR"
+		if err == errACLLimit {
+			code = codeLimit
+		}
+		return codedError(code, "Error in ACL SETUSER modifier '"+rule+"': "+err.Error())
 	}
 	return ok
 }

@@ -144,9 +144,9 @@ func (cc *clientConn) beginBlocking(c *call) {
 	var refused staticReply
 	switch {
 	case sizeOf(c.args) > maxBlockingBytes:
-		refused = "-ERR a command that waits has up to 4 KiB here\r\n"
+		refused = "-LIMIT a command that waits has up to 4 KiB here\r\n"
 	case cc.s.waiters.n.Load() >= int64(cc.s.Limits().MaxRequests/blockedDivisor):
-		refused = "-ERR too many clients wait already\r\n"
+		refused = "-OVERLOADED too many clients wait already\r\n"
 	}
 	if refused != "" {
 		cc.conn.Answer(refused)

@@ -90,7 +90,7 @@ func (cc *clientConn) setAttribute(to *string, name []byte) staticReply {
 		}
 	}
 	if len(name) > maxName {
-		return errorReply("a client's name has up to 250 bytes here")
+		return codedError(codeLimit, "a client's name has up to 250 bytes here")
 	}
 	cc.s.clients.withLock(func() { *to = string(name) })
 	return ok

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	corruptValue   = staticReply("-ERR this value is damaged, or a later version stored it\r\n")
-	collectionFull = staticReply("-ERR this collection would be too large for one key here\r\n")
+	corruptValue   = staticReply("-DAMAGED this value is damaged, or a later version stored it\r\n")
+	collectionFull = staticReply("-LIMIT this collection would be too large for one key here\r\n")
 	notPositive    = staticReply("-ERR value is out of range, must be positive\r\n")
 )
 

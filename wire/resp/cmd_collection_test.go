@@ -72,7 +72,7 @@ func TestManySets(t *testing.T) {
 		all = append(all, "s")
 	}
 	p.Send(command(all...))
-	p.Want("-ERR these sets are too large: combine fewer at a time\r\n")
+	p.Want("-LIMIT these sets are too large: combine fewer at a time\r\n")
 }
 
 // TestLargestCollection checks that a command that would grow a collection beyond Config.MaxValue is rejected and
@@ -80,7 +80,7 @@ func TestManySets(t *testing.T) {
 func TestLargestCollection(t *testing.T) {
 	_, addr := start(t, resp.Config{MaxValue: 1000})
 	p := fronttest.Dial(t, addr)
-	refused := "-ERR this collection would be too large for one key here\r\n"
+	refused := "-LIMIT this collection would be too large for one key here\r\n"
 	p.Send(command("RPUSH", "l", strings.Repeat("a", 900)) + command("RPUSH", "l", strings.Repeat("b", 100)) +
 		command("LLEN", "l") + command("SADD", "s", strings.Repeat("a", 600)) +
 		command("SADD", "t", strings.Repeat("b", 600)) + command("SUNIONSTORE", "u", "s", "t") + command("EXISTS", "u"))

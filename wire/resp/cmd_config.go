@@ -94,7 +94,7 @@ func (cc *clientConn) configSet(args [][]byte) staticReply {
 		case !known:
 			return errorReply("Unknown option or number of arguments for CONFIG SET - '" + string(args[i]) + "'")
 		case cc.s.encodings[name] == nil && value != now:
-			return errorReply(failed + "clients can't set this here")
+			return codedError(codeForbidden, failed+"clients can't set this here")
 		case cc.s.encodings[name] != nil && !isNumber:
 			return errorReply(failed + "argument couldn't be parsed into an integer")
 		case cc.s.encodings[name] != nil:

@@ -97,7 +97,7 @@ func (c *call) compile(text string) (*script.Library, error) {
 		err = c.compileLibrary(l)
 	}
 	if err != nil {
-		return nil, errorReply(err.Error())
+		return nil, scriptError(err, "")
 	}
 	return l, nil
 }
@@ -128,7 +128,7 @@ func (c *call) storeFunctions(libraries []*script.Library) error {
 	}
 	value := collection.Make(wire.TypeHash, texts)
 	if len(value) > maxLibraries {
-		return errorReply("all libraries together have up to 262144 bytes here")
+		return codedError(codeLimit, "all libraries together have up to 262144 bytes here")
 	}
 	return c.tx.Put(functionsName, &wire.Record{Type: wire.TypeHash, Value: value})
 }
@@ -207,7 +207,8 @@ var functionSubcommands = newSubcommands("function",
 
 // noDump rejects FUNCTION DUMP and FUNCTION RESTORE, because their Redis-specific payload format is not implemented.
 func noDump(*clientConn, [][]byte) staticReply {
-	return errorReply("there is no FUNCTION DUMP and RESTORE here: use FUNCTION LIST WITHCODE and FUNCTION LOAD")
+	return codedError(codeUnsupported,
+		"there is no FUNCTION DUMP and RESTORE here: use FUNCTION LIST WITHCODE and FUNCTION LOAD")
 }
 
 // functionLoad executes FUNCTION LOAD [REPLACE] code.
@@ -227,7 +228,7 @@ func (c *call) functionLoad() error {
 	}
 	l, err := script.NewLibrary(string(text))
 	if err != nil {
-		return errorReply(err.Error())
+		return scriptError(err, "")
 	}
 	i, found := all.find(l.Name)
 	if found && len(options) == 0 {
@@ -238,7 +239,7 @@ func (c *call) functionLoad() error {
 		return nil
 	}
 	if err := c.compileLibrary(l); err != nil {
-		return errorReply(err.Error())
+		return scriptError(err, "")
 	}
 	libraries := slices.Clone(all.libraries)
 	if found {

@@ -44,7 +44,7 @@ func (c *call) lcs() error {
 		return err
 	}
 	if (len(a)+1)*(len(b)+1) > maxLCS {
-		return staticReply("-ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len\r\n")
+		return staticReply("-LIMIT Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len\r\n")
 	}
 	if err := c.reserve(2*(len(a)+1)*(len(b)+1) + 2*sliceCost*min(len(a), len(b))); err != nil {
 		return err

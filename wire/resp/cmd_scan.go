@@ -206,7 +206,7 @@ type matcher struct {
 	stepsLeft int // remaining matching steps; negative once the matcher has given up
 }
 
-const slowPattern = staticReply("-ERR it takes too long to look for this pattern\r\n")
+const slowPattern = staticReply("-LIMIT it takes too long to look for this pattern\r\n")
 
 func newMatcher(pattern string) *matcher {
 	const maxSteps = 1 << 28 // about one second of CPU time

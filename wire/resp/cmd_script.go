@@ -88,7 +88,7 @@ func (c *call) script() (*script.Script, error) {
 	}
 	s, err := c.client.loadScript(c.args[1])
 	if err != nil {
-		return nil, errorReply(err.Error())
+		return nil, scriptError(err, "")
 	}
 	return s, nil
 }
@@ -184,10 +184,8 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	switch {
 	case failed != nil: // A command that the script called has failed in the store, or must wait for memory.
 		return failed
-	case err == overMemoryLimit:
-		return errorReply(script.ErrMemory.Error() + " script: " + name)
 	case err != nil:
-		return errorReply(err.Error() + " script: " + name)
+		return scriptError(err, " script: "+name)
 	}
 	c.out = out
 	// The script's result has been counted as temporary memory so far. Release that reservation, and reserve the memory
@@ -204,7 +202,7 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 	cmd, refused := c.s.find(args)
 	switch {
 	case cmd == nil:
-		refused = "-ERR Unknown Redis command called from script\r\n"
+		refused = codedError(codeOf([]byte(refused)), "Unknown Redis command called from script")
 	case refused != "":
 		refused = "-ERR Wrong number of args calling Redis command from script\r\n"
 	case cmd.noScript || cmd.immediate || cmd.blocks != 0 && cmd.blocks != blockOption:
@@ -259,7 +257,7 @@ var scriptSubcommands = newSubcommands("script",
 	&command{name: "load", arity: 3, scratch: loadCost, run: func(n *clientConn, args [][]byte) staticReply {
 		s, err := n.loadScript(args[2])
 		if err != nil {
-			return errorReply(err.Error())
+			return scriptError(err, "")
 		}
 		return staticReply(appendBulk(nil, s.Sum))
 	}},

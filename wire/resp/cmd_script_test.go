@@ -73,7 +73,7 @@ func TestAbortedScripts(t *testing.T) {
 	p.Send(fronttest.Command("EVAL", endless, "1", "a"))
 	// The script is stopped shortly before the request times out. On a busy machine, the request timeout may fire
 	// first.
-	if line := p.Line(); !strings.HasPrefix(line, "-ERR the script takes too long script: ") &&
+	if line := p.Line(); !strings.HasPrefix(line, "-LIMIT the script takes too long script: ") &&
 		line+"\r\n" != outcomeUnknown {
 		t.Errorf("unexpected reply %q", line)
 	}

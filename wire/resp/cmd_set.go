@@ -154,7 +154,7 @@ func (c *call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 			return nil, err
 		}
 		if size += h.Size(); size > maxReply {
-			return nil, staticReply("-ERR these sets are too large: combine fewer at a time\r\n")
+			return nil, staticReply("-LIMIT these sets are too large: combine fewer at a time\r\n")
 		}
 		sets[i] = collection.Source{Collection: h.Collection, Weight: 1}
 	}

@@ -129,7 +129,7 @@ func (c *call) xread() error {
 			streams[string(key)] = s
 		} else if again += s.Size(); again > maxReply {
 			// Reject a command that names large streams repeatedly. Reading them thousands of times would take minutes.
-			return staticReply("-ERR these streams are too large: name each only once\r\n")
+			return staticReply("-LIMIT these streams are too large: name each only once\r\n")
 		}
 		if parts[i], err = c.parseCursor(&r, i, s); err != nil {
 			return err

@@ -146,7 +146,7 @@ func TestManyStreams(t *testing.T) {
 	p.Send(command("XADD", "s", "1", "a", strings.Repeat("v", 900<<10)))
 	p.Want("$3\r\n1-0\r\n")
 	p.Send(command(strings.Fields("XREAD STREAMS" + strings.Repeat(" s", 30000) + strings.Repeat(" 0", 30000))...))
-	p.Want("-ERR these streams are too large: name each only once\r\n")
+	p.Want("-LIMIT these streams are too large: name each only once\r\n")
 }
 
 // TestLargestStream checks that an XADD that would grow a stream beyond Config.MaxValue is rejected and changes
@@ -157,6 +157,6 @@ func TestLargestStream(t *testing.T) {
 	large := strings.Repeat("a", 600)
 	p.Send(command("XADD", "s", "1", "a", large) + command("XADD", "s", "2", "a", large) + command("XLEN", "s") +
 		command("XADD", "s", "MAXLEN", "1", "2", "a", large) + command("XLEN", "s"))
-	p.Want(fmt.Sprint("$3\r\n1-0\r\n", "-ERR this collection would be too large for one key here\r\n:1\r\n",
+	p.Want(fmt.Sprint("$3\r\n1-0\r\n", "-LIMIT this collection would be too large for one key here\r\n:1\r\n",
 		"$3\r\n2-0\r\n:1\r\n"))
 }

@@ -329,6 +329,10 @@ func (c *call) setRange() error {
 // overwrite copies the bytes of part into the string value of the record old, starting at the given byte offset. It
 // pads the string with zeros if necessary, and replies with the new length.
 func (c *call) overwrite(old *wire.Record, at int64, part []byte) error {
+	const redisMaxString = 512 << 20
+	if at > int64(redisMaxString-len(part)) {
+		return errorReply("string exceeds maximum allowed size (proto-max-bulk-len)")
+	}
 	if at > int64(c.s.cfg.MaxValue-len(part)) {
 		return tooLarge
 	}

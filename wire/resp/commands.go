@@ -277,8 +277,8 @@ func (s *Server) find(args [][]byte) (c *command, refused staticReply) {
 	if c.subcommands != nil && len(args) > 1 {
 		p := c.subcommands[strings.ToLower(string(args[1]))]
 		if p == nil {
-			return nil, errorReply(fmt.Sprintf("unknown subcommand '%.128s'. Try %s HELP.",
-				args[1], strings.ToUpper(c.name)))
+			return nil, codedError(unknownCode(c.name+"|", args[1]),
+				fmt.Sprintf("unknown subcommand '%.128s'. Try %s HELP.", args[1], strings.ToUpper(c.name)))
 		}
 		c = p
 	}
@@ -327,7 +327,8 @@ func unknownCommand(args [][]byte) staticReply {
 		}
 		rest = fmt.Appendf(rest, "'%s' ", shown(arg, 128-len(rest)))
 	}
-	return errorReply(fmt.Sprintf("unknown command '%s', with args beginning with: %s", shown(args[0], 128), rest))
+	return codedError(unknownCode("", args[0]),
+		fmt.Sprintf("unknown command '%s', with args beginning with: %s", shown(args[0], 128), rest))
 }
 
 // errorReply returns an error reply with the code ERR. The text may contain client input: line breaks are replaced with

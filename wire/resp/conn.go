@@ -21,7 +21,8 @@ type clientConn struct {
 	in   parser
 	clientInfo
 
-	current call // the command being dispatched
+	current  call     // the command being dispatched
+	handling *command // the table row of the command being handled, or nil if the command is unknown or not parsed
 
 	// drainFirst is true if the connection must finish its earlier commands before it parses the next command.
 	drainFirst bool
@@ -53,6 +54,7 @@ func (cc *clientConn) Next(b []byte) (taken int, err error) {
 		cc.conn.Drain()
 		cc.drainFirst = false
 	}
+	cc.handling = nil
 	taken, args, err := cc.in.next(b)
 	if broken, is := err.(protocolError); is {
 		cc.reply(errorReply("Protocol error: " + broken.text + broken.detail))
@@ -103,7 +105,7 @@ func (cc *clientConn) reply(w staticReply) { cc.replyPrepaid(w, 0) }
 // the memory budget.
 func (cc *clientConn) replyPrepaid(w staticReply, prepaid int) {
 	if w[0] == '-' {
-		cc.s.errors.add(codeOf([]byte(w)))
+		cc.s.countError(cc.handling, codeOf([]byte(w)))
 	}
 	cc.conn.AnswerPrepaid(w, prepaid)
 }
@@ -119,6 +121,7 @@ func (cc *clientConn) handleCommand(args [][]byte) {
 		return
 	}
 	c, refused := cc.s.find(args)
+	cc.handling = c
 	cc.lastCommand.Store(c)
 	cc.lastActive.Store(cc.conn.Arrival().UnixMilli())
 	if refused == "" && cc.in.needsAuth && !c.allowedBeforeAuth {

@@ -278,11 +278,13 @@ func (c *call) Free() {
 // AppendFailure implements [serve.Request]. It appends the error reply for a command that did not finish in time.
 func (c *call) AppendFailure(dst []byte) []byte {
 	c.client.conn.Budget().Requests.Give(c.requestBytes)
-	c.s.errors.add("ERR")
+	from := len(dst)
+	dst = appendError(dst, c.command, wire.Disconnected)
+	c.s.countError(c.command, codeOf(dst[from:]))
 	// Record only this command in the statistics, even if it is an EXEC or a script that contains other commands. It
 	// may still be running, so their results cannot be read safely.
 	c.s.countOne(c.command, wire.Disconnected, time.Since(c.arrival))
-	return appendError(dst, c.command, wire.Disconnected)
+	return dst
 }
 
 // recordResult updates the statistics and releases the request's memory once the reply is complete.

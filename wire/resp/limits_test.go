@@ -29,7 +29,7 @@ func TestDeclaredLengths(t *testing.T) {
 	p := fronttest.Dial(t, addr)
 	if n := fronttest.Allocated(func() {
 		p.Send("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$67108864\r\n")
-		p.Want("-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
+		p.Want("-LIMIT string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
 		for range 64 {
 			_, err := p.Write(chunk)
 			testutil.OK(t, err)
@@ -101,7 +101,7 @@ func TestTooManyArguments(t *testing.T) {
 	chunk := []byte(strings.Repeat("$1\r\nx\r\n", 1<<16))
 	if n := fronttest.Allocated(func() {
 		p.Send("*1048576\r\n")
-		p.Want("-ERR a command has up to 65536 arguments and 4 MiB here\r\n")
+		p.Want("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n")
 		for range 16 {
 			_, err := p.Write(chunk)
 			testutil.OK(t, err)
@@ -120,7 +120,7 @@ func TestLongCommand(t *testing.T) {
 	p := fronttest.Dial(t, addr)
 	value := strings.Repeat("x", 1<<20)
 	p.Send(command("MSET", "a", value, "b", value, "c", value, "d", value, "e", "") + "EXISTS a b\r\n")
-	p.Want("-ERR a command has up to 65536 arguments and 4 MiB here\r\n:0\r\n")
+	p.Want("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n:0\r\n")
 	p.Send(command("MSET", "a", value, "b", value, "c", value) + "EXISTS a b c\r\n")
 	p.Want("+OK\r\n:3\r\n")
 }
@@ -140,7 +140,7 @@ func TestLargeTransaction(t *testing.T) {
 			p.Want("+QUEUED\r\n")
 		}
 		p.Send(command("SET", "a", value))
-		p.Want("-ERR the transaction is too large\r\n")
+		p.Want("-LIMIT the transaction is too large\r\n")
 		p.Send("EXEC\r\nEXISTS a\r\n")
 		p.Want("-EXECABORT Transaction discarded because of previous errors.\r\n:0\r\n")
 	}
@@ -174,7 +174,7 @@ func TestLargeReplies(t *testing.T) {
 			p := fronttest.Dial(t, addr)
 			p.Send(command("SET", "a", strings.Repeat("x", 1<<20)))
 			p.Want("+OK\r\n")
-			much := "-ERR the answer would be too large: ask for fewer keys at a time\r\n"
+			much := "-LIMIT the answer would be too large: ask for fewer keys at a time\r\n"
 			// Repeat often enough to exhaust the server's memory budget if rejected replies leaked memory.
 			for range 8 {
 				p.Send("MGET" + strings.Repeat(" a", 1000) + "\r\n")
@@ -198,7 +198,7 @@ func TestLargeRepliesWithLittleMemory(t *testing.T) {
 	p.Send(command("SET", "a", strings.Repeat("x", 1<<20)))
 	p.Want("+OK\r\n")
 	p.Send("MGET" + strings.Repeat(" a", 20) + "\r\nPING\r\n")
-	p.Want("-ERR the answer would be too large: ask for fewer keys at a time\r\n+PONG\r\n")
+	p.Want("-LIMIT the answer would be too large: ask for fewer keys at a time\r\n+PONG\r\n")
 }
 
 // TestLargeRepliesReadLate checks that a client that pipelines many large reads, and is slow to read the replies,
@@ -379,7 +379,7 @@ func TestSlowPatterns(t *testing.T) {
 	p.Want(":1\r\n")
 	for _, pattern := range []string{"*" + strings.Repeat("a", 1<<20) + "b", "*[" + strings.Repeat("b", 1<<20)} {
 		p.Send(command("SSCAN", "s", "0", "MATCH", pattern))
-		p.Want("-ERR it takes too long to look for this pattern\r\n")
+		p.Want("-LIMIT it takes too long to look for this pattern\r\n")
 	}
 	p.Send("SSCAN s 0 MATCH *aaaaaaaaaaaaaaaa[^a]*\r\n")
 	p.Want("*2\r\n$1\r\n0\r\n*0\r\n")

@@ -34,9 +34,9 @@ const (
 )
 
 const (
-	memoryBusy = staticReply("-ERR too many large commands are under way: try again, " +
+	memoryBusy = staticReply("-OVERLOADED too many large commands are under way: try again, " +
 		"or with fewer keys at a time\r\n")
-	overMemoryLimit = staticReply("-ERR this command needs more memory than the server's -memory-limit allows\r\n")
+	overMemoryLimit = staticReply("-LIMIT this command needs more memory than the server's -memory-limit allows\r\n")
 )
 
 // memoryRefusal returns the error reply for a failure to reserve memory from the budget.

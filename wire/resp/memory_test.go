@@ -110,8 +110,8 @@ func TestMemoryIsTakenBeforeReading(t *testing.T) {
 // changes nothing.
 func TestCommandsBeyondTheBudget(t *testing.T) {
 	const (
-		needsMore = "-ERR this command needs more memory than the server's -memory-limit allows\r\n"
-		tooLarge  = "-ERR a transaction can change up to 1024 records, with 4 MiB, here\r\n"
+		needsMore = "-LIMIT this command needs more memory than the server's -memory-limit allows\r\n"
+		tooLarge  = "-LIMIT a transaction can change up to 1024 records, with 4 MiB, here\r\n"
 	)
 	withBudget(t, resp.Limits{}, func(t *testing.T, _ *budget.Budget, addr string) {
 		c := fronttest.Dial(t, addr)
@@ -119,8 +119,8 @@ func TestCommandsBeyondTheBudget(t *testing.T) {
 			"SETRANGE text 4000 x\r\n")
 		c.Want("+OK\r\n:1000\r\n:4001\r\n")
 		for _, test := range [][2]string{
-			{"SORT ids BY nosort GET *\r\n", "-ERR the answer would be too large: ask for fewer keys at a time\r\n"},
-			{"SORT ids GET * STORE k1\r\n", "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"},
+			{"SORT ids BY nosort GET *\r\n", "-LIMIT the answer would be too large: ask for fewer keys at a time\r\n"},
+			{"SORT ids GET * STORE k1\r\n", "-LIMIT string exceeds maximum allowed size (proto-max-bulk-len)\r\n"},
 			{"LCS text text\r\n", needsMore},
 			{command("EVAL", "for i = 1, 100 do redis.pcall('SETBIT', 'k' .. i, 800000, 1) end", "0"), tooLarge},
 		} {
@@ -153,7 +153,7 @@ func TestQueueWithoutMemory(t *testing.T) {
 		c.Send("MULTI\r\nSET a 1\r\n" + command("SET", "b", strings.Repeat("x", 100_000)) +
 			"SET c 1\r\nEXEC\r\nDBSIZE\r\n")
 		c.Want("+OK\r\n+QUEUED\r\n" +
-			"-ERR too many large commands are under way: try again, or with fewer keys at a time\r\n" +
+			"-OVERLOADED too many large commands are under way: try again, or with fewer keys at a time\r\n" +
 			"+QUEUED\r\n-EXECABORT Transaction discarded because of previous errors.\r\n:0\r\n")
 	})
 }
@@ -193,7 +193,8 @@ func TestRefusalWithoutMemory(t *testing.T) {
 		testutil.Eventually(t, "all memory is returned", func() bool { return b.Used() == 0 })
 		release := exhaust(t, pool)
 		c.Send(send + "PING\r\n")
-		c.Want("-ERR too many large commands are under way: try again, or with fewer keys at a time\r\n+PONG\r\n")
+		c.Want("-OVERLOADED too many large commands are under way: try again, or with fewer keys at a time\r\n" +
+			"+PONG\r\n")
 		release()
 	}
 	if m.Len() != 0 {

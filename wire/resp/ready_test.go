@@ -66,7 +66,7 @@ func TestReservedKeys(t *testing.T) {
 			}
 		}
 		p.Send(command(args...))
-		p.Want("-ERR this key is distcache's own\r\n")
+		p.Want("-FORBIDDEN this key is distcache's own\r\n")
 	}
 	r, err := m.Load(context.Background(), []byte(own), true)
 	if err != nil || string(r.Value) != "9" {

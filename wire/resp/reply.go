@@ -19,37 +19,33 @@ func (w staticReply) AppendAnswer(dst []byte) []byte { return append(dst, w...) 
 // client then receives only that reply.
 func (w staticReply) Error() string { return string(w) }
 
-// These replies are shared by several commands. They use Redis's wording where Redis has an equivalent.
+// These replies are shared by several commands. They use Redis's wording where Redis has an equivalent. The others
+// are refusals, whose error codes are explained in refusal.go.
 const (
 	ok          = staticReply("+OK\r\n")
 	zero        = staticReply(":0\r\n")
 	one         = staticReply(":1\r\n")
 	syntaxError = staticReply("-ERR syntax error\r\n")
 	notInteger  = staticReply("-ERR value is not an integer or out of range\r\n")
-	tooLarge    = staticReply("-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
-	tooLong     = staticReply("-ERR a command has up to 65536 arguments and 4 MiB here\r\n")
+	tooLarge    = staticReply("-LIMIT string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
+	tooLong     = staticReply("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n")
 	noSuchKey   = staticReply("-ERR no such key\r\n")
-	badKey      = staticReply("-ERR a key has from 1 to 250 bytes here\r\n")
-	noFlush     = staticReply("-ERR this server does not let clients delete everything\r\n")
+	badKey      = staticReply("-LIMIT a key has from 1 to 250 bytes here\r\n")
+	noFlush     = staticReply("-FORBIDDEN this server does not let clients delete everything\r\n")
 
-	storeFailed    = "-ERR no answer from the store\r\n"
-	outcomeUnknown = "-ERR no answer from the store: the change may still take effect\r\n"
-	replyTooLarge  = staticReply("-ERR the answer would be too large: ask for fewer keys at a time\r\n")
-	txTooLarge     = staticReply("-ERR the transaction is too large\r\n")
+	storeFailed    = "-UNAVAILABLE no answer from the store\r\n"
+	outcomeUnknown = "-INDOUBT no answer from the store: the change may still take effect\r\n"
+	replyTooLarge  = staticReply("-LIMIT the answer would be too large: ask for fewer keys at a time\r\n")
+	txTooLarge     = staticReply("-LIMIT the transaction is too large\r\n")
 )
-
-// notYetPrefix starts the error reply to a command that is unavailable until all nodes have been upgraded from
-// distcache's first release. It avoids the usual code ERR, which applications can overlook: php-redis returns false for
-// ERR, but throws an exception for other codes.
-const notYetPrefix = "-NOTYET "
 
 // appendError appends to dst the error reply for command c, which has failed with err.
 func appendError(dst []byte, c *command, err error) []byte {
 	switch {
 	case err == keyspace.ErrNeedsUpgrade:
-		return append(append(append(dst, notYetPrefix...), err.Error()...), "\r\n"...)
+		return append(dst, codedError(codeNotYet, err.Error())...)
 	case err == keyspace.ErrTooLarge:
-		return append(append(append(dst, "-ERR "...), err.Error()...), "\r\n"...)
+		return append(dst, codedError(codeLimit, err.Error())...)
 	case err == keyspace.ErrMemoryLimit:
 		return append(dst, replyTooLarge...)
 	case err == budget.ErrBusy:

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
@@ -77,6 +78,7 @@ type serverState struct {
 	// statsBaseline holds the statistics at the last CONFIG RESETSTAT. INFO subtracts them from the current values.
 	statsBaseline atomic.Pointer[Stats]
 	errors        errorCounter
+	refusalLog    *ratelog.Logger
 	maxMemory     atomic.Int64 // bytes set with CONFIG SET maxmemory, or 0 for no limit
 	clients       clientRegistry
 	users         *users
@@ -111,6 +113,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("resp: %w", err)
 	}
 	serve.SetBudget(s.Server, serve.NewBudget(s.Limits()))
+	s.refusalLog = s.RateLimited("refused Redis commands")
 	s.scripts = newScripts(2 * maxScriptMemory)
 	s.engine = keyspace.New(cfg.Store, s.Limits().MaxUntaken, s.RateLimited("store errors"))
 	return s, nil

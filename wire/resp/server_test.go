@@ -86,8 +86,8 @@ func TestTransactionInOrder(t *testing.T) {
 }
 
 const (
-	storeFailed    = "-ERR no answer from the store\r\n"
-	outcomeUnknown = "-ERR no answer from the store: the change may still take effect\r\n"
+	storeFailed    = "-UNAVAILABLE no answer from the store\r\n"
+	outcomeUnknown = "-INDOUBT no answer from the store: the change may still take effect\r\n"
 )
 
 // TestFailures checks that the client gets an error reply if the store times out or fails, and that the connection
@@ -114,7 +114,7 @@ func TestFailures(t *testing.T) {
 				p.Want(c.want)
 				p.Send("PING\r\n")
 				p.Want("+PONG\r\n")
-				if log.String() != "" {
+				if strings.Count(log.String(), "\n") != strings.Count(log.String(), "Redis command refused") {
 					t.Errorf("unexpected log output: %s", log.String())
 				}
 			})
@@ -272,7 +272,7 @@ func TestManyKeys(t *testing.T) {
 		p.Want("+OK\r\n:3000\r\n:3000\r\n:0\r\n")
 		if _, new := s.(store.Keyspace); new {
 			p.Send("MSETNX" + pairs.String() + "\r\nDBSIZE\r\n")
-			p.Want("-ERR a transaction can change up to 1024 records, with 4 MiB, here\r\n:0\r\n")
+			p.Want("-LIMIT a transaction can change up to 1024 records, with 4 MiB, here\r\n:0\r\n")
 		}
 	}
 }
@@ -340,7 +340,7 @@ func TestFlushIsRefused(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	p := fronttest.Dial(t, addr)
 	p.Send("SET a A\r\nFLUSHALL\r\nFLUSHDB\r\nMULTI\r\nFLUSHALL\r\nEXEC\r\nGET a\r\n")
-	no := "-ERR this server does not let clients delete everything\r\n"
+	no := "-FORBIDDEN this server does not let clients delete everything\r\n"
 	p.Want("+OK\r\n" + no + no + "+OK\r\n+QUEUED\r\n*1\r\n" + no + "$1\r\nA\r\n")
 }
 
@@ -355,13 +355,13 @@ func TestStoreRefusesFlush(t *testing.T) {
 	_, addr := start(t, resp.Config{Store: noClear{m}, AllowFlush: true})
 	p := fronttest.Dial(t, addr)
 	p.Send("FLUSHALL\r\n")
-	p.Want("-ERR this server does not let clients delete everything\r\n")
+	p.Want("-FORBIDDEN this server does not let clients delete everything\r\n")
 }
 
 func TestMaxValue(t *testing.T) {
 	_, addr := start(t, resp.Config{MaxValue: 20})
 	p := fronttest.Dial(t, addr)
-	grown := "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"
+	grown := "-LIMIT string exceeds maximum allowed size (proto-max-bulk-len)\r\n"
 	p.Send(command("SET", "a", strings.Repeat("x", 20)) + command("SET", "b", strings.Repeat("x", 21)) +
 		command("APPEND", "a", "x") + command("STRLEN", "a") + "SET b " + strings.Repeat("y", 21) + "\r\nEXISTS b\r\n")
 	p.Want("+OK\r\n" + grown + grown + ":20\r\n" + grown + ":0\r\n")
@@ -489,7 +489,7 @@ func TestMinReplicas(t *testing.T) {
 func TestManyRules(t *testing.T) {
 	_, addr := start(t, resp.Config{AllowFlush: true})
 	p := fronttest.Dial(t, addr)
-	const refused = "-ERR Error in ACL SETUSER modifier 'u': there are up to 1000 users here, with 4 KiB of rules " +
+	const refused = "-LIMIT Error in ACL SETUSER modifier 'u': there are up to 1000 users here, with 4 KiB of rules " +
 		"each\r\n"
 	pattern := strings.Repeat("k", 2500)
 	p.Send(command("ACL", "SETUSER", "u", "~"+pattern, "~l"+pattern))

@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-const collectionFull = "-ERR this collection would be too large for one key here\r\n"
+const collectionFull = "-LIMIT this collection would be too large for one key here\r\n"
 
 // startWithRecords starts a server and connects to it. The records are written directly to its store, so they may
 // exceed cfg.MaxValue.

@@ -50,7 +50,7 @@ func TestSlowCommandsTimeOut(t *testing.T) {
 		for strings.HasPrefix(line, "+") { // Skip the replies to MULTI and to the queued commands.
 			line = p.Line()
 		}
-		if line != "-ERR no answer from the store: the change may still take effect" {
+		if line != "-INDOUBT no answer from the store: the change may still take effect" {
 			t.Errorf("%.40q: got reply %q, want a timeout error", ask, line)
 		}
 	}
@@ -64,6 +64,6 @@ func TestSortExceedsReplyLimit(t *testing.T) {
 	p.Send(command(strings.Fields("SORT l BY none"+strings.Repeat(" GET #", 400))...) +
 		command("SORT", "l", "BY", strings.Repeat("w", 1000)+"*") +
 		command(strings.Fields("SORT l BY none LIMIT 0 1 GET #")...))
-	p.Want(strings.Repeat("-ERR the answer would be too large: ask for fewer keys at a time\r\n", 2) +
+	p.Want(strings.Repeat("-LIMIT the answer would be too large: ask for fewer keys at a time\r\n", 2) +
 		"*1\r\n$1\r\na\r\n")
 }

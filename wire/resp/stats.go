@@ -84,19 +84,17 @@ type errorCounter struct {
 	byCode map[string]uint64
 }
 
-// maxCodes limits the number of distinct error codes that INFO errorstats tracks.
+// maxCodes limits the number of distinct error codes that INFO errorstats tracks. The codes of refusals are always
+// tracked.
 const maxCodes = 128
 
 func (e *errorCounter) add(code string) {
-	if code == "" {
-		return
-	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.byCode == nil {
 		e.byCode = make(map[string]uint64)
 	}
-	if _, known := e.byCode[code]; known || len(e.byCode) < maxCodes {
+	if _, known := e.byCode[code]; known || len(e.byCode) < maxCodes || refusalReasons[code] != "" {
 		e.byCode[code]++
 	}
 }
@@ -146,7 +144,7 @@ func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
 	share := took / time.Duration(max(within, 1))
 	for e, n := range c.results {
 		for range n {
-			if s.errors.add(e.code); e.refused {
+			if s.countError(e.command, e.code); e.refused {
 				e.stats.refused.Add(1)
 			} else {
 				s.countOne(e.command, e.outcome, share)
@@ -156,7 +154,7 @@ func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
 			code = ""
 		}
 	}
-	s.errors.add(code)
+	s.countError(c.command, code)
 	if outcome == wire.OK && len(answer) > 0 && answer[0] == '-' {
 		outcome = wire.DataRange
 	}

@@ -27,6 +27,11 @@ func (s *Servers) collect(out metrics.Out) {
 		stats := s.redis.Stats()
 		out.Listener("frontend_", &stats.Stats, "protocol", "redis")
 		stats.Each(func(c string, status wire.Status, n uint64) { count("redis", c, status, n) })
+		stats.EachRefusal(func(code string, n uint64) {
+			out.Counter("frontend_refusals_total",
+				"Error replies that Redis itself would not give, such as for an exceeded limit, by error code.",
+				float64(n), "protocol", "redis", "code", code)
+		})
 	}
 	if s.sessiond != nil {
 		stats := s.sessiond.Stats()

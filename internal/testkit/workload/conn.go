@@ -107,8 +107,8 @@ func (c *client) classify(e Endpoint, sent command, message string) error {
 	switch {
 	case strings.HasPrefix(message, "OOM"):
 		return errFull
-	case strings.HasPrefix(message, "ERR no answer from the store"), strings.HasPrefix(message, "UNBLOCKED"),
-		strings.HasPrefix(message, "ERR the script takes too long"):
+	case strings.HasPrefix(message, "UNAVAILABLE"), strings.HasPrefix(message, "INDOUBT"),
+		strings.HasPrefix(message, "UNBLOCKED"), strings.HasPrefix(message, "LIMIT the script takes too long"):
 	case strings.Contains(message, "NOTYET"):
 		c.Fail(OldLevel, "%s: %v at %s: %s", c.key, sent[0], e.Name, message)
 	default:

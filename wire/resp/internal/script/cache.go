@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha1"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -46,6 +47,17 @@ type Refusal string
 func (r Refusal) Error() string { return string(r) }
 
 func refusal(format string, args ...any) error { return Refusal(fmt.Sprintf(format, args...)) }
+
+// A limitError is returned when source code exceeds a size limit that Redis does not have.
+type limitError string
+
+func (e limitError) Error() string { return string(e) }
+
+// IsLimit reports whether err means that a script or library has exceeded a limit on size, memory or time.
+func IsLimit(err error) bool {
+	return errors.As(err, new(limitError)) || errors.Is(err, ErrTime) || errors.Is(err, ErrMemory) ||
+		errors.Is(err, lua.ErrSteps)
+}
 
 // maxCachedSourceBytes is the maximum total source size of all cached scripts. Compiled scripts typically use about 40
 // times their source size, and at most 110 times.
@@ -96,7 +108,7 @@ func (r *Runner) Load(text []byte) (*Script, error) {
 		return s, nil
 	}
 	if len(text) > lua.MaxText {
-		return nil, refusal("a script has up to %d bytes here", lua.MaxText)
+		return nil, limitError(fmt.Sprintf("a script has up to %d bytes here", lua.MaxText))
 	}
 	s := &Script{Sum: sum, size: len(text)}
 	rest, err := s.readFlags(string(text))

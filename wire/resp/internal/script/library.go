@@ -3,6 +3,7 @@ package script
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -55,7 +56,7 @@ func newLibraryEnvironments(version string) (loading, calling *lua.Environment) 
 // compile the returned library.
 func NewLibrary(text string) (*Library, error) {
 	if len(text) > lua.MaxText {
-		return nil, refusal("a library has up to %d bytes here", lua.MaxText)
+		return nil, limitError(fmt.Sprintf("a library has up to %d bytes here", lua.MaxText))
 	}
 	if !strings.HasPrefix(text, "#!") {
 		return nil, refusal("Missing library metadata")
@@ -123,7 +124,7 @@ func (r *Runner) Compile(ctx context.Context, l *Library, reserve func(bytes int
 	case errors.Is(err, ErrTime), errors.Is(err, lua.ErrSteps):
 		return refusal("Error registering functions: ERR FUNCTION LOAD timeout")
 	case err != nil:
-		return refusal("Error registering functions: %v", err)
+		return fmt.Errorf("%w%w", Refusal("Error registering functions: "), err)
 	case len(host.functions) == 0:
 		return refusal("No functions registered")
 	}
