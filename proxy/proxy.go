@@ -56,7 +56,7 @@ type (
 
 var (
 	_ store.AsyncStore = (*Proxy)(nil)
-	_ store.Keyspace   = (*Proxy)(nil)
+	_ store.Wide       = (*Proxy)(nil)
 	_ store.Readier    = (*Proxy)(nil)
 )
 

@@ -9,13 +9,16 @@ import (
 //
 //	op      request                                  response, after the status OK
 //	READ    u8 mode (bit 1: return the values,       per key: u8 0 absent, 1 present, 2 present but value
-//	        bit 2: a CHANGE will follow);            omitted; unless absent: u8 type, u64 version, u64 TTL
-//	        per key: u8 database, u8 length, key     in ms (2^64-1: no expiry), u32 flags, u32 length, value
+//	        bit 2: a CHANGE will follow, bit 4:      omitted; unless absent: u8 type, u64 version, u64 TTL
+//	        return roots as they are stored);        in ms (2^64-1: no expiry), u32 flags, u32 length, value
+//	        per key: u8 database, u8 length, key
 //	CHANGE  a sequence of parts; see Part            u64 version
 //	SCAN    u8 database, u64 cursor, u32 count,      u64 next cursor; per key: u8 type, u8 length, key
 //	        prefix
 //	COUNT   empty                                    per database: u64 records, u64 records with an expiry,
 //	                                                 u64 their mean remaining TTL in ms
+//
+// A key length of 255 is followed by the real length as a u16. See [MaxWideKey] and [ScanWide] for such keys.
 //
 // These operations are not ordered with respect to other requests in flight on the same connection.
 //
@@ -35,17 +38,19 @@ const MaxLaterPayload = MaxChange + 64<<10
 // AppendName appends a one-byte number, the length of key, and key to dst. The meaning of the number depends on the
 // message: it is a database number or a record type.
 func AppendName[K string | []byte](dst []byte, number uint8, key K) []byte {
-	return append(append(dst, number, byte(len(key))), key...)
+	return appendKey(append(dst, number), key)
 }
 
 // ParseName decodes one entry written by [AppendName] from the start of b. It returns the entry's number (a database
 // number or record type), its key, and the remaining bytes.
 func ParseName(b []byte) (number uint8, key, rest []byte, err error) {
-	if len(b) < 2 || len(b) < 2+int(b[1]) {
+	if len(b) == 0 {
 		return 0, nil, nil, ErrState
 	}
-	n := 2 + int(b[1])
-	return b[0], b[2:n:n], b[n:], nil
+	if key, rest, err = parseKey(b[1:]); err != nil {
+		return 0, nil, nil, err
+	}
+	return b[0], key, rest, nil
 }
 
 // AppendRead appends r, encoded as one entry of a READ response, to dst. A record with version 0 is encoded as absent.
@@ -58,9 +63,10 @@ func AppendRead(dst []byte, r *Record) []byte {
 	default:
 		dst = append(dst, 1)
 	}
-	dst = binary.BigEndian.AppendUint64(append(dst, byte(r.Type)), r.Version)
+	t, flags := r.EncodeType()
+	dst = binary.BigEndian.AppendUint64(append(dst, byte(t)), r.Version)
 	dst = binary.BigEndian.AppendUint64(dst, encodeTTL(r.Timeout))
-	dst = binary.BigEndian.AppendUint32(dst, r.Flags)
+	dst = binary.BigEndian.AppendUint32(dst, flags)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(r.Value)))
 	return append(dst, r.Value...)
 }
@@ -75,10 +81,10 @@ func ParseRead(b []byte) (r Record, rest []byte, err error) {
 	case len(b) < fixed || b[0] > 2:
 		return r, nil, ErrState
 	}
-	r.LeftOut, r.Type = b[0] == 2, Type(b[1])
+	r.LeftOut = b[0] == 2
 	r.Version = binary.BigEndian.Uint64(b[2:])
 	r.Timeout = decodeTTL(binary.BigEndian.Uint64(b[10:]))
-	r.Flags = binary.BigEndian.Uint32(b[18:])
+	r.DecodeType(Type(b[1]), binary.BigEndian.Uint32(b[18:]))
 	n := uint64(binary.BigEndian.Uint32(b[22:]))
 	if b = b[fixed:]; r.Version == 0 || uint64(len(b)) < n {
 		return Record{}, nil, ErrState

@@ -62,9 +62,9 @@ const (
 // atomic: it applies all of its parts or none. A part is encoded as:
 //
 //	u8 action; with bit 0x80, a store keeps the record's current expiry
-//	u8 database + type*16
+//	u8 database + type*16; see PackDB and Record.EncodeType
 //	u8 condition; IfVersion is followed by the u64 version
-//	u8 key length, key
+//	u8 key length, key; the length 255 is followed by the real length as a u16
 //	for DoStore only: u32 flags, u64 timeout in ms (0: no expiry), u32 length, value
 //
 // With the action DoCheck, the conditions IfAbsent and IfPresent assert that the record is absent or present.
@@ -76,10 +76,15 @@ type Part struct {
 	Record
 }
 
-// Check validates p. It returns nil, or the [Status] with which a server rejects a CHANGE that contains p.
+// storeFields is the size of the flags, timeout and length fields of a part that stores a record.
+const storeFields = 4 + 8 + 4
+
+// Check validates p for a CHANGE that every server supports. It returns nil, or the [Status] with which the oldest such
+// server rejects p. See also [Part.CheckWide].
 func (p *Part) Check() error {
 	switch {
-	case p.Do > DoEmpty || p.DB >= Databases || p.Type >= numTypes || p.If.If > IfVersion:
+	case p.Do > DoEmpty || p.DB >= Databases || p.Type >= numTypes || p.If.If > IfVersion,
+		p.Do == DoStore && p.Tree != 0:
 		return Corrupt
 	case p.Do == DoEmpty && (len(p.Key) > 0 || p.If.If != Always):
 		return Corrupt
@@ -92,19 +97,23 @@ func (p *Part) Check() error {
 }
 
 // AppendPart appends the encoding of p, one element of a CHANGE request, to dst. The caller must have validated p with
-// [Part.Check].
+// [Part.Check] or [Part.CheckWide].
 func AppendPart(dst []byte, p *Part) []byte {
 	do := byte(p.Do)
 	if p.KeepExpiry {
 		do |= keepExpiryBit
 	}
-	dst = append(dst, do, p.DB|byte(p.Type)<<4, byte(p.If.If))
+	t, flags := p.Type, p.Flags
+	if p.Do == DoStore {
+		t, flags = p.EncodeType()
+	}
+	dst = append(dst, do, PackDB(p.DB, t), byte(p.If.If))
 	if p.If.If == IfVersion {
 		dst = binary.BigEndian.AppendUint64(dst, p.If.Version)
 	}
-	dst = append(append(dst, byte(len(p.Key))), p.Key...)
+	dst = appendKey(dst, p.Key)
 	if p.Do == DoStore {
-		dst = binary.BigEndian.AppendUint32(dst, p.Flags)
+		dst = binary.BigEndian.AppendUint32(dst, flags)
 		dst = binary.BigEndian.AppendUint64(dst, uint64((p.Timeout+time.Millisecond-1)/time.Millisecond))
 		dst = binary.BigEndian.AppendUint32(dst, uint32(len(p.Value)))
 		dst = append(dst, p.Value...)
@@ -123,7 +132,7 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	}
 	p.KeepExpiry = b[0]&^ignoreBits&keepExpiryBit != 0
 	p.Do = Do(b[0] &^ (ignoreBits | keepExpiryBit))
-	p.DB, p.Type = b[1]&0xf, Type(b[1]>>4)
+	p.DB, p.Type = UnpackDB(b[1])
 	p.If.If = If(b[2])
 	if b = b[3:]; p.If.If == IfVersion {
 		if len(b) < 8+1 {
@@ -131,23 +140,17 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 		}
 		p.If.Version, b = binary.BigEndian.Uint64(b), b[8:]
 	}
-	n := int(b[0])
-	if b = b[1:]; len(b) < n {
+	if p.Key, b, err = parseKey(b); err != nil || p.Do != DoStore {
+		return p, b, err
+	}
+	if len(b) < storeFields {
 		return p, nil, ErrState
 	}
-	p.Key, b = b[:n:n], b[n:]
-	if p.Do != DoStore {
-		return p, b, nil
-	}
-	const fixed = 4 + 8 + 4
-	if len(b) < fixed {
-		return p, nil, ErrState
-	}
-	p.Flags = binary.BigEndian.Uint32(b)
+	p.DecodeType(p.Type, binary.BigEndian.Uint32(b))
 	p.Timeout = time.Duration(min(binary.BigEndian.Uint64(b[4:]), uint64(MaxRecordTimeout/time.Millisecond)+1)) *
 		time.Millisecond // cap the TTL at 1 ms over the limit: this avoids overflow, and validation still rejects it
 	size := uint64(binary.BigEndian.Uint32(b[12:]))
-	if b = b[fixed:]; uint64(len(b)) < size {
+	if b = b[storeFields:]; uint64(len(b)) < size {
 		return p, nil, ErrState
 	}
 	p.Value = b[:size:size]

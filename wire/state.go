@@ -88,6 +88,10 @@ type Record struct {
 	Version uint64        // increases with each change and is never reused; ignored by STORE
 	Type    Type          // data type of Value
 
+	// Tree is 0 unless the record is the root of a paged collection. It is then the number of the tree that the record
+	// owns, and Flags is not stored. See [PageDB].
+	Tree uint32
+
 	// KeepExpiry makes a write keep the exact expiry time of the record that it replaces. When KeepExpiry is set, the
 	// Timeout field should hold the approximate remaining TTL.
 	KeepExpiry bool
@@ -119,9 +123,15 @@ func CheckStore(key []byte, r *Record) error {
 // CheckRecord validates a record and its key, allowing values of up to MaxLongValue bytes. It returns IDRange,
 // TimeoutRange, DataRange or nil.
 func CheckRecord(key []byte, r *Record) error {
+	if err := CheckKey(key); err != nil {
+		return err
+	}
+	return r.checkValue()
+}
+
+// checkValue validates the TTL and the size of r. It returns TimeoutRange, DataRange or nil.
+func (r *Record) checkValue() error {
 	switch {
-	case len(key) == 0 || len(key) > MaxKey:
-		return IDRange
 	case r.Timeout < 0 || r.Timeout > MaxRecordTimeout:
 		return TimeoutRange
 	case len(r.Value) > MaxLongValue:

@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-var _ store.Keyspace = (*Client)(nil)
+var _ store.Wide = (*Client)(nil)
 
 // Default timeouts of a [Client]; see [WithTimeout] and [WithDialTimeout].
 const (
@@ -260,6 +260,11 @@ func (c *Client) Scan(ctx context.Context, db uint8, cursor uint64, count int, p
 // Count returns record statistics for each database. See [store.Keyspace] for details.
 func (c *Client) Count(ctx context.Context) ([wire.Databases]store.Count, error) {
 	return remote.Keyspace(c.doKeyspaceOp).Count(ctx)
+}
+
+// CheckWide asks the server whether it accepts wide requests. See [store.Wide] for details.
+func (c *Client) CheckWide(ctx context.Context) error {
+	return remote.Keyspace(c.doKeyspaceOp).CheckWide(ctx)
 }
 
 // doKeyspaceOp sends a READ, CHANGE, SCAN or COUNT request and returns the response payload without its status byte.

@@ -78,12 +78,14 @@ func (r *extendedRequest) execute(ctx context.Context) (result store.Result) {
 func (r *extendedRequest) change(ctx context.Context) (version uint64, err error) {
 	var parts []wire.Part
 	seen := make(map[store.Name]bool)
+	var emptied [wire.Databases]bool
+	wide := false
 	for b := r.payload; len(b) > 0; {
 		var p wire.Part
-		if p, b, err = wire.ParsePart(b, 0); err != nil || len(parts) == wire.MaxParts {
+		if p, b, err = wire.ParsePart(b, 0); err != nil || len(parts) == wire.MaxWideParts {
 			return 0, wire.Corrupt
 		}
-		if err := p.Check(); err != nil {
+		if err := p.CheckWide(); err != nil {
 			return 0, err
 		}
 		if p.Do == wire.DoEmpty && !r.s.cfg.AllowClear {
@@ -92,13 +94,27 @@ func (r *extendedRequest) change(ctx context.Context) (version uint64, err error
 		if r.s.isPrivate(p.Key) && (p.Do != wire.DoCheck || !r.s.mayRead(p.Key)) {
 			return 0, errPrivate
 		}
-		n := store.Name{DB: p.DB, Key: string(p.Key)}
-		if seen[n] {
+		var twice bool
+		if n := (store.Name{DB: p.DB, Key: string(p.Key)}); p.Do == wire.DoEmpty {
+			twice, emptied[p.DB] = emptied[p.DB], true
+		} else {
+			twice, seen[n] = seen[n], true
+		}
+		if twice {
 			return 0, wire.Corrupt
 		}
-		parts, seen[n] = append(parts, p), true
+		parts, wide = append(parts, p), wide || p.IsWide()
+	}
+	if (wide || len(parts) > wire.MaxParts) && !r.s.isWide() {
+		return 0, wire.UnknownRequest
 	}
 	return r.s.keyspace.Commit(ctx, parts)
+}
+
+// isWide reports whether the server's store can be given wide requests.
+func (s *Server) isWide() bool {
+	_, ok := s.keyspace.(store.Wide)
+	return ok
 }
 
 // read executes a READ request, which reads several records, and returns the encoded records.
@@ -106,16 +122,13 @@ func (r *extendedRequest) read(ctx context.Context) (response []byte, err error)
 	if len(r.payload) == 0 {
 		return nil, wire.Corrupt
 	}
-	how := store.How(r.payload[0]) & (store.Values | store.ToChange)
+	how := store.How(r.payload[0]) & (store.Values | store.ToChange | store.Roots)
 	var names []store.Name
 	for b := r.payload[1:]; len(b) > 0; {
 		var n store.Name
 		var key []byte
-		if n.DB, key, b, err = wire.ParseName(b); err != nil || len(names) == wire.MaxParts {
+		if n.DB, key, b, err = wire.ParseName(b); err != nil || len(names) == wire.MaxWideParts {
 			return nil, wire.Corrupt
-		}
-		if n.DB >= wire.Databases || wire.CheckKey(key) != nil {
-			return nil, wire.IDRange
 		}
 		if !r.s.mayRead(key) {
 			return nil, errPrivate
@@ -123,13 +136,19 @@ func (r *extendedRequest) read(ctx context.Context) (response []byte, err error)
 		n.Key = string(key)
 		names = append(names, n)
 	}
+	switch wide, err := store.CheckNames(names); {
+	case err != nil:
+		return nil, err
+	case wide && !r.s.isWide():
+		return nil, wire.UnknownRequest
+	}
 	records, err := r.s.keyspace.Read(ctx, names, how)
 	if err != nil {
 		return nil, err
 	}
 	size := 0
 	for i := range records {
-		size += wire.StateOverhead + len(records[i].Value)
+		size += readOverhead + len(records[i].Value)
 	}
 	response = make([]byte, 0, size)
 	for i := range records {
@@ -138,6 +157,9 @@ func (r *extendedRequest) read(ctx context.Context) (response []byte, err error)
 	return response, nil
 }
 
+// readOverhead is the number of bytes that a record takes in a READ response, besides its value.
+const readOverhead = 26
+
 // maxScanCount is the maximum number of keys that one SCAN may request. The special count scanorder.All, which requests
 // all keys, is exempt.
 const maxScanCount = 4096
@@ -145,7 +167,11 @@ const maxScanCount = 4096
 // scan executes a SCAN request, and returns the encoded next cursor and keys.
 func (r *extendedRequest) scan(ctx context.Context) (response []byte, err error) {
 	db, cursor, count, prefix, err := wire.ParseScan(r.payload)
-	if err != nil || db >= wire.Databases || len(prefix) > wire.MaxKey {
+	wide, maxPrefix := db&wire.ScanWide != 0, wire.MaxKey
+	if db &^= wire.ScanWide; wide && r.s.isWide() {
+		maxPrefix = wire.MaxWideKey
+	}
+	if err != nil || db >= wire.Databases || len(prefix) > maxPrefix {
 		return nil, wire.Corrupt
 	}
 	if r.s.isPrivate(prefix) {
@@ -160,7 +186,7 @@ func (r *extendedRequest) scan(ctx context.Context) (response []byte, err error)
 	}
 	response = binary.BigEndian.AppendUint64(nil, next)
 	for _, f := range found {
-		if !r.s.cfg.PrivateRecords || !internalkey.Is(f.Key) {
+		if (wide || !wire.IsWideKey(f.Key)) && !(r.s.cfg.PrivateRecords && internalkey.Is(f.Key)) {
 			response = wire.AppendName(response, uint8(f.Type), f.Key)
 		}
 	}

@@ -28,13 +28,14 @@ type Memory struct {
 	items            map[itemKey]*item
 	queues           [3]expiryQueue // expiry queues: 0 for sessions, 1 for clients' records, 2 for internal records
 	internal         internalkey.Usage
+	trees            map[treeID]*tree
 	databases        [wire.Databases]database
 	keySets          [wire.Databases]uint64 // per database, the number of writes that created or deleted a key
 	lastSeq          uint64                 // the version (item.seq) of the most recently written item
 	expired          uint64                 // number of items removed because they expired
 	evicted          uint64                 // number of items evicted because the store was full
 	evictedRecords   uint64                 // number of evicted items that were records
-	bytes            uint64                 // total size in bytes of all session IDs, record keys and data
+	bytes            uint64                 // total size in bytes of all session IDs, record keys, data and pages
 	timer            *time.Timer
 	timerDue         time.Duration // when the expiry timer fires; 0 if it is not set
 	closed           bool
@@ -58,6 +59,7 @@ type item struct {
 	itemKey
 	data   []byte
 	flags  uint32
+	tree   uint32 // number of the tree of pages that the record owns, or 0
 	kind   wire.Type
 	expiry time.Duration
 	// seq is the item's version. It also breaks ties during eviction: among items with the same expiry time, the item
@@ -85,7 +87,8 @@ const (
 )
 
 var (
-	_ Keyspace    = (*Memory)(nil)
+	_ Wide        = (*Memory)(nil)
+	_ PageLister  = (*Memory)(nil)
 	_ NonBlocking = (*Memory)(nil)
 	_ Counter     = (*Memory)(nil)
 )
@@ -93,7 +96,8 @@ var (
 // NewMemory returns an empty store that holds at most limit sessions and records in total. A limit of 0 means no limit.
 // The caller must close the store after use.
 func NewMemory(limit int) *Memory {
-	return &Memory{limit: limit, start: time.Now(), items: make(map[itemKey]*item)}
+	return &Memory{limit: limit, start: time.Now(), items: make(map[itemKey]*item),
+		trees: make(map[treeID]*tree)}
 }
 
 // NonBlocking reports whether op can complete without waiting. Only Put and Erase ever wait, and only while a
@@ -122,6 +126,7 @@ func (m *Memory) Put(ctx context.Context, key []byte, r wire.Record, c wire.Cond
 	if err != nil {
 		return 0, err
 	}
+	r.Tree = 0 // only Commit stores roots
 	x, timeout := newRecordItem(0, key, &r)
 	return m.put(x, timeout, c)
 }
@@ -132,8 +137,12 @@ func newRecordItem(db uint8, key []byte, r *wire.Record) (x *item, timeout time.
 	if timeout = r.Timeout; timeout == 0 {
 		timeout = never
 	}
-	return &item{itemKey: itemKey{db + 1, string(key)}, data: bytes.Clone(r.Value), flags: r.Flags, kind: r.Type,
-		keepExpiry: r.KeepExpiry}, timeout
+	x = &item{itemKey: itemKey{db + 1, string(key)}, data: bytes.Clone(r.Value), tree: r.Tree, kind: r.Type,
+		keepExpiry: r.KeepExpiry}
+	if r.Tree == 0 {
+		x.flags = r.Flags
+	}
+	return x, timeout
 }
 
 // put stores x with the given TTL if the condition c holds, and evicts items if the store is then over its limit.
@@ -214,6 +223,7 @@ func (m *Memory) replace(x *item, timeout, now time.Duration) {
 		m.keySetChanged(x.itemKey)
 	}
 	m.items[x.itemKey] = x
+	m.retainTree(x.treeID())
 	m.bytes += x.size()
 	if x.isInternal() {
 		m.internal.Add(1, int(x.size()))
@@ -254,7 +264,7 @@ func (m *Memory) Load(_ context.Context, key []byte, value bool) (wire.Record, e
 // toRecord returns x as a wire.Record with its remaining TTL at the time now. It includes the value only if value is
 // true.
 func (x *item) toRecord(value bool, now time.Duration) wire.Record {
-	r := wire.Record{Flags: x.flags, Version: x.seq, Type: x.kind}
+	r := wire.Record{Flags: x.flags, Version: x.seq, Type: x.kind, Tree: x.tree}
 	if value {
 		r.Value = x.data
 	}
@@ -324,6 +334,7 @@ func (m *Memory) flushDatabase(db uint8) {
 	if m.databases[db].total == 0 {
 		m.databases[db] = database{} // free the hash buckets
 	}
+	m.flushPages(db)
 	m.keySets[db]++
 }
 
@@ -369,6 +380,7 @@ func (m *Memory) Close() error {
 		m.timer.Stop()
 	}
 	clear(m.items)
+	clear(m.trees)
 	m.bytes, m.noExpirySessions, m.internal = 0, 0, internalkey.Usage{}
 	m.queues = [3]expiryQueue{}
 	m.databases = [wire.Databases]database{}
@@ -432,6 +444,7 @@ func (m *Memory) drop(x *item) {
 // unindex removes x from the item map, the scan index and the size counters, but not from its expiry queue.
 func (m *Memory) unindex(x *item) {
 	delete(m.items, x.itemKey)
+	m.releaseTree(x.treeID())
 	m.bytes -= x.size()
 	if x.isInternal() {
 		m.internal.Add(-1, -int(x.size()))
@@ -442,6 +455,8 @@ func (m *Memory) unindex(x *item) {
 		m.noExpirySessions--
 	}
 }
+
+func (x *item) treeID() treeID { return treeID{x.space - 1, x.tree} }
 
 func (x *item) size() uint64 { return uint64(len(x.id) + len(x.data)) }
 

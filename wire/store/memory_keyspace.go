@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/virtualkey"
@@ -25,21 +26,21 @@ func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record
 	}
 	all, now, size := make([]wire.Record, len(names)), m.now(), 0
 	for i, n := range names {
-		if n.Key == virtualkey.KeySet {
-			all[i] = m.keySet(n.DB)
-			continue
+		r := &all[i]
+		if wire.IsPageDB(n.DB) {
+			*r = m.readPage(n)
+		} else if n.Key == virtualkey.KeySet {
+			*r = m.keySet(n.DB)
+		} else if x, err := m.lookup(itemKey{n.DB + 1, n.Key}); err == nil {
+			*r = x.toRecord(true, now)
 		}
-		x, err := m.lookup(itemKey{n.DB + 1, n.Key})
-		if err != nil {
-			continue
+		switch {
+		case how&Values == 0:
+			r.Value = nil
+		case size+len(r.Value) > MaxRead && len(names) > 1:
+			r.Value, r.LeftOut = nil, true
 		}
-		size += len(x.data)
-		fits := size <= MaxRead || len(names) == 1
-		all[i] = x.toRecord(how&Values != 0 && fits, now)
-		if how&Values != 0 && !fits {
-			all[i].LeftOut = true
-			size -= len(x.data)
-		}
+		size += len(r.Value)
 	}
 	return all, nil
 }
@@ -76,7 +77,7 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 	var internal internalkey.Usage // growth in the number and size of distcache's own (internal) records
 	for i := range parts {
 		p := &parts[i]
-		if p.Do == wire.DoEmpty {
+		if p.Do == wire.DoEmpty || wire.IsPageDB(p.DB) {
 			continue
 		}
 		if p.Do == wire.DoCheck && string(p.Key) == virtualkey.KeySet {
@@ -95,31 +96,50 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 			stores++
 		}
 	}
+	if m.sharesTree(parts) {
+		return 0, wire.OtherVersion
+	}
 	if m.limit > 0 && stores > m.limit || !m.internal.Allows(internal) {
 		return 0, ErrFull
+	}
+	return m.applyParts(parts, now), nil
+}
+
+// applyParts performs the writes of a commit whose conditions hold, and returns the highest version that it assigned.
+func (m *Memory) applyParts(parts []wire.Part, now time.Duration) (version uint64) {
+	// A tree may be without an owner between two parts, so hold a reference to it until the end.
+	for i := range parts {
+		m.retainTree(treeOfPart(&parts[i]))
 	}
 	var added []*item
 	for i := range parts {
 		p := &parts[i]
-		switch p.Do {
-		case wire.DoEmpty:
+		if p.Do == wire.DoStore {
+			version = m.nextVersion(now)
+		}
+		switch {
+		case p.Do == wire.DoEmpty:
 			m.flushDatabase(p.DB)
-		case wire.DoErase:
+		case wire.IsPageDB(p.DB):
+			m.writePage(p, version)
+		case p.Do == wire.DoErase:
 			if old := m.items[itemKey{p.DB + 1, string(p.Key)}]; old != nil {
 				m.drop(old)
 				m.keySetChanged(old.itemKey)
 			}
-		case wire.DoStore:
+		case p.Do == wire.DoStore:
 			x, timeout := newRecordItem(p.DB, p.Key, &p.Record)
-			x.seq = m.nextVersion(now)
-			version = x.seq
+			x.seq = version
 			m.replace(x, timeout, now)
 			added = append(added, x)
 		}
 	}
+	for i := range parts {
+		m.releaseTree(treeOfPart(&parts[i]))
+	}
 	m.evictExcept(added)
 	m.schedule()
-	return version, nil
+	return version
 }
 
 // evictExcept evicts sessions and records until the store is within its size limit. It never evicts the items that are

@@ -34,6 +34,9 @@ func (m *Memory) awaitReservations(ctx context.Context, parts ...wire.Part) (*re
 	names := make([]reservation.Name, 0, len(parts))
 	m.mu.RLock()
 	for i := range parts {
+		if wire.IsPageDB(parts[i].DB) {
+			continue
+		}
 		db, key := parts[i].DB, string(parts[i].Key)
 		names = append(names, reservation.Name{DB: db, Key: key})
 		if _, err := m.lookup(itemKey{db + 1, key}); virtualkey.ChangesKeySet(parts[i].Do, err == nil) {

@@ -12,6 +12,7 @@
 // Servers detect these optional interfaces and use them if present:
 //
 //   - [NonBlocking], [AsyncStore], [Sequencer] and [Batcher] reduce the cost per request.
+//   - [Wide] adds paged collections, long keys and large transactions.
 //   - [Registrar] makes writes safe to retry.
 //   - [Guide] directs proxies to the fastest node.
 //   - [Readier] and [Counter] supply health checks and statistics.

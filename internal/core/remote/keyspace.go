@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/distcache/distcache/wire"
@@ -22,18 +23,13 @@ type Keyspace func(ctx context.Context, op wire.Op, message []byte) (answer []by
 
 // Read implements [store.Keyspace].
 func (k Keyspace) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
-	if len(names) > wire.MaxParts {
-		return nil, wire.DataRange
+	wide, err := store.CheckNames(names)
+	if err != nil || len(names) == 0 {
+		return nil, err
 	}
 	size := 1
 	for i := range names {
-		if names[i].DB >= wire.Databases || len(names[i].Key) == 0 || len(names[i].Key) > wire.MaxKey {
-			return nil, wire.IDRange
-		}
-		size += 2 + len(names[i].Key)
-	}
-	if len(names) == 0 {
-		return nil, nil
+		size += wire.NameSize(len(names[i].Key))
 	}
 	message := append(newMessage(size), byte(how))
 	for i := range names {
@@ -41,7 +37,7 @@ func (k Keyspace) Read(ctx context.Context, names []store.Name, how store.How) (
 	}
 	b, err := k(ctx, wire.OpRead, message)
 	if err != nil {
-		return nil, err
+		return nil, refusal(err, wide)
 	}
 	records := make([]wire.Record, len(names))
 	for i := range records {
@@ -52,28 +48,44 @@ func (k Keyspace) Read(ctx context.Context, names []store.Name, how store.How) (
 	return records, nil
 }
 
+// refusal returns the error to report for a valid request that failed with err. A server that does not know wide
+// requests takes them for invalid ones; refusal reports that as UnknownRequest.
+func refusal(err error, wide bool) error {
+	if wide && (err == wire.Corrupt || err == wire.IDRange) {
+		return wire.UnknownRequest
+	}
+	return err
+}
+
+// CheckWide implements [store.Wide]. It asks whether an arbitrary page exists.
+func (k Keyspace) CheckWide(ctx context.Context) error {
+	_, err := k.Read(ctx, []store.Name{{DB: wire.PageDB(0), Key: strings.Repeat("\xff", wire.PageKeySize)}}, 0)
+	return err
+}
+
 // Commit implements [store.Keyspace].
 func (k Keyspace) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
-	size := 0
+	size, wide := 0, len(parts) > wire.MaxParts
 	for i := range parts {
-		if err := parts[i].Check(); err != nil {
+		if err := parts[i].CheckWide(); err != nil {
 			return 0, err
 		}
-		size += wire.StateOverhead + len(parts[i].Value)
+		size += parts[i].Size()
+		wide = wide || parts[i].IsWide()
+	}
+	if len(parts) == 0 || len(parts) > wire.MaxWideParts || size > wire.MaxLaterPayload {
+		return 0, wire.DataRange
 	}
 	message := newMessage(size)
 	for i := range parts {
 		message = wire.AppendPart(message, &parts[i])
-	}
-	if len(parts) == 0 || len(parts) > wire.MaxParts || len(message)-wire.OnceOverhead > wire.MaxLaterPayload {
-		return 0, wire.DataRange
 	}
 	b, err := k(ctx, wire.OpChange, message)
 	switch {
 	case err == wire.Full:
 		return 0, store.ErrFull
 	case err != nil:
-		return 0, err
+		return 0, refusal(err, wide)
 	case len(b) != 8:
 		return 0, wire.Disconnected
 	}
@@ -83,11 +95,20 @@ func (k Keyspace) Commit(ctx context.Context, parts []wire.Part) (version uint64
 // Scan implements [store.Keyspace].
 func (k Keyspace) Scan(ctx context.Context, db uint8, cursor uint64, count int, prefix []byte) (found []store.Found,
 	next uint64, err error) {
-	if db >= wire.Databases || len(prefix) > wire.MaxKey {
+	if db >= wire.Databases || len(prefix) > wire.MaxWideKey {
 		return nil, 0, wire.IDRange
 	}
 	maxKeys := uint32(min(max(count, 0), math.MaxInt32))
-	b, err := k(ctx, wire.OpScan, wire.AppendScan(newMessage(16+len(prefix)), db, cursor, maxKeys, prefix))
+	scan := func(db uint8) ([]byte, error) {
+		return k(ctx, wire.OpScan, wire.AppendScan(newMessage(16+len(prefix)), db, cursor, maxKeys, prefix))
+	}
+	b, err := scan(db | wire.ScanWide)
+	if err == wire.Corrupt { // the server does not know long keys
+		if len(prefix) > wire.MaxKey {
+			return nil, 0, nil
+		}
+		b, err = scan(db)
+	}
 	if err != nil {
 		return nil, 0, err
 	}

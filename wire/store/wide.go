@@ -1,0 +1,52 @@
+package store
+
+import (
+	"context"
+
+	"github.com/distcache/distcache/wire"
+)
+
+// A Wide is a [Keyspace] whose Read and Commit accept wide requests. These may use the pages and roots of paged
+// collections (see [wire.PageDB]), empty keys, keys of up to [wire.MaxWideKey] bytes, and up to [wire.MaxWideParts]
+// records. Validate their parts with [wire.Part.CheckWide]. The methods of [Records] keep their limits.
+//
+// Read and Commit return [wire.UnknownRequest] for a wide request, and change nothing, while a remote server or some
+// node of the cluster runs an older version.
+type Wide interface {
+	Keyspace
+	// CheckWide returns nil if the store accepts wide requests now, and wire.UnknownRequest if it does not. It may have
+	// to ask a server.
+	CheckWide(ctx context.Context) error
+}
+
+// CheckWide returns the result of s.CheckWide if s implements [Wide], and [wire.UnknownRequest] otherwise.
+func CheckWide(ctx context.Context, s Store) error {
+	if w, ok := s.(Wide); ok {
+		return w.CheckWide(ctx)
+	}
+	return wire.UnknownRequest
+}
+
+// CheckNames validates the names that are passed to [Keyspace.Read], and reports whether they make the read a wide
+// request; see [Wide]. The error is IDRange, DataRange or nil.
+func CheckNames(names []Name) (wide bool, err error) {
+	size := 0
+	for _, n := range names {
+		if err := wire.CheckName(n.DB, n.Key); err != nil {
+			return false, err
+		}
+		size += wire.NameSize(len(n.Key))
+		wide = wide || wire.IsWideName(n.DB, n.Key)
+	}
+	if len(names) > wire.MaxWideParts || size > wire.MaxChange {
+		return false, wire.DataRange
+	}
+	return wide || len(names) > wire.MaxParts, nil
+}
+
+// A PageLister is a [Store] that can list the pages of its paged collections. It serves consistency checks, which
+// compare the stored pages with those that can be reached from the roots.
+type PageLister interface {
+	// ListPages returns the sorted keys of all pages that belong to the collections of database db.
+	ListPages(ctx context.Context, db uint8) ([]string, error)
+}

@@ -1,0 +1,168 @@
+package wire
+
+import "encoding/binary"
+
+// A READ or CHANGE request is wide if it uses something that the second release did not have: a page or a root of a
+// paged collection, an empty key, a key longer than [MaxKey], or more than [MaxParts] records. An older server responds
+// to a wide request with Corrupt or IDRange and changes nothing. A server whose cluster still has older nodes responds
+// UnknownRequest.
+
+// Limits of a wide READ or CHANGE request. The limit on its size is still [MaxChange].
+const (
+	MaxWideKey   = 4096    // maximum key size in bytes; a key may be empty
+	MaxWideParts = 100_000 // maximum number of records
+)
+
+// IsWideKey reports whether key is empty or longer than [MaxKey]. LOAD, STORE and ERASE cannot carry such a key.
+func IsWideKey[K string | []byte](key K) bool { return len(key) == 0 || len(key) > MaxKey }
+
+// A large collection is stored as a tree. The record under the collection's key is the tree's root; see the field Tree
+// of [Record]. The other nodes are pages: immutable strings without expiry, in a page database of their own. A page's
+// key starts with the number of its tree. A store keeps these invariants:
+//
+//  1. At most one record of a database owns a tree. A CHANGE that would add a second owner fails with OtherVersion.
+//  2. A tree that has no owner at the end of an operation is deleted, with all its pages.
+//  3. Pages count towards the store's byte limit, but are never listed, counted or evicted on their own.
+
+// PageKeySize is the size in bytes of a page's key: the u32 number of its tree, which is not 0, and 12 more bytes.
+const PageKeySize = 16
+
+// PageDB returns the number of the database that holds the pages of the collections in database db.
+func PageDB(db uint8) uint8 { return db + Databases }
+
+// IsPageDB reports whether db is the number of a page database; see [PageDB].
+func IsPageDB(db uint8) bool { return db >= Databases && db < 2*Databases }
+
+// PageTree returns the number of the tree that the page with the given key belongs to, or 0 if key is not a page's key.
+func PageTree[K string | []byte](key K) uint32 {
+	if len(key) != PageKeySize {
+		return 0
+	}
+	return uint32(key[0])<<24 | uint32(key[1])<<16 | uint32(key[2])<<8 | uint32(key[3])
+}
+
+// CheckName returns IDRange unless a wide request may name the record with the given database and key.
+func CheckName[K string | []byte](db uint8, key K) error {
+	if db < Databases && len(key) <= MaxWideKey || IsPageDB(db) && PageTree(key) != 0 {
+		return nil
+	}
+	return IDRange
+}
+
+// IsWideName reports whether only a wide request can name the record with the given database and key.
+func IsWideName[K string | []byte](db uint8, key K) bool { return db >= Databases || IsWideKey(key) }
+
+// Values of an encoded type that are not types of their own.
+const (
+	rootBit  Type = 8  // added to the type of a root
+	typePage Type = 15 // marks a page, where a database and a type share one byte
+)
+
+// EncodeType returns the type and flags fields that represent r in messages and files. For a root, 8 is added to the
+// type, and the flags field holds the tree number.
+func (r *Record) EncodeType() (t Type, flags uint32) {
+	if r.Tree != 0 {
+		return r.Type | rootBit, r.Tree
+	}
+	return r.Type, r.Flags
+}
+
+// DecodeType sets r.Type, r.Flags and r.Tree from the fields that [Record.EncodeType] returns.
+func (r *Record) DecodeType(t Type, flags uint32) {
+	r.Type, r.Flags, r.Tree = t, flags, 0
+	if t > rootBit && t < rootBit+numTypes && flags != 0 {
+		r.Type, r.Flags, r.Tree = t-rootBit, 0, flags
+	}
+}
+
+// PackDB returns the byte that holds a database number and an encoded type: database + type*16. A page is written as
+// type 15 in the database of its collection.
+func PackDB(db uint8, t Type) byte {
+	if IsPageDB(db) {
+		db, t = db-Databases, typePage
+	}
+	return db | byte(t)<<4
+}
+
+// UnpackDB is the inverse of [PackDB].
+func UnpackDB(b byte) (db uint8, t Type) {
+	if db, t = b&0xf, Type(b>>4); t == typePage {
+		return PageDB(db), TypeString
+	}
+	return db, t
+}
+
+// longKey is the length byte of a key of 255 bytes or more. The u16 length follows.
+const longKey = 255
+
+// NameSize returns the number of bytes that [AppendName] writes for a key of keyLen bytes.
+func NameSize(keyLen int) int {
+	if keyLen >= longKey {
+		return 4 + keyLen
+	}
+	return 2 + keyLen
+}
+
+// appendKey appends the length of key, and key, to dst.
+func appendKey[K string | []byte](dst []byte, key K) []byte {
+	if len(key) >= longKey {
+		return append(binary.BigEndian.AppendUint16(append(dst, longKey), uint16(len(key))), key...)
+	}
+	return append(append(dst, byte(len(key))), key...)
+}
+
+// parseKey decodes what appendKey wrote at the start of b. The key aliases b.
+func parseKey(b []byte) (key, rest []byte, err error) {
+	if len(b) == 0 {
+		return nil, nil, ErrState
+	}
+	n := int(b[0])
+	if b = b[1:]; n == longKey {
+		if len(b) < 2 || binary.BigEndian.Uint16(b) < longKey {
+			return nil, nil, ErrState
+		}
+		n, b = int(binary.BigEndian.Uint16(b)), b[2:]
+	}
+	if len(b) < n {
+		return nil, nil, ErrState
+	}
+	return b[:n:n], b[n:], nil
+}
+
+// IsWide reports whether only a wide CHANGE can carry p.
+func (p *Part) IsWide() bool {
+	return p.Do != DoEmpty && IsWideName(p.DB, p.Key) || p.Do == DoStore && p.Tree != 0
+}
+
+// CheckWide is like [Part.Check], but accepts the parts of a wide CHANGE too.
+func (p *Part) CheckWide() error {
+	switch {
+	case !p.IsWide():
+		return p.Check()
+	case p.Do > DoErase || p.DB >= 2*Databases || p.Type >= numTypes || p.If.If > IfVersion,
+		p.Do == DoStore && p.Tree != 0 && p.Type == TypeString,
+		IsPageDB(p.DB) && (p.Do == DoCheck || p.Type != TypeString || p.If.If != Always || p.Timeout != 0):
+		return Corrupt
+	case CheckName(p.DB, p.Key) != nil:
+		return IDRange
+	case p.Do == DoStore:
+		return p.Record.checkValue()
+	}
+	return nil
+}
+
+// Size returns the number of bytes that [AppendPart] writes for p.
+func (p *Part) Size() int {
+	n := 2 + NameSize(len(p.Key))
+	if p.If.If == IfVersion {
+		n += 8
+	}
+	if p.Do == DoStore {
+		n += storeFields + len(p.Value)
+	}
+	return n
+}
+
+// ScanWide is added to the database number of a SCAN request by a client that accepts empty and long keys. Without it,
+// the server skips such keys. An older server responds Corrupt to it.
+const ScanWide = 0x80
