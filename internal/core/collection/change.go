@@ -87,6 +87,13 @@ func (c *Collection) append(dst []byte, e *Element) []byte {
 // It returns nil if no elements remain. For a sorted set, Replace can only delete, so no replacement elements may be
 // given.
 func (c *Collection) Replace(i, j int, others ...Element) []byte {
+	if c.paged != nil {
+		with := make([][]byte, len(others))
+		for k := range others {
+			with[k] = c.paged.encode(&others[k])
+		}
+		return c.paged.splice(treeEdit{i, j, with})
+	}
 	from := c.skip(1, i)
 	to := len(c.b)
 	if j < c.n {
@@ -95,9 +102,53 @@ func (c *Collection) Replace(i, j int, others ...Element) []byte {
 	return c.splice([]edit{{from: from, to: to, with: others}})
 }
 
+// Keep returns a new encoded collection that has only the elements at indexes [i, j), or nil if there are none.
+func (c *Collection) Keep(i, j int) []byte {
+	switch {
+	case i >= j:
+		return nil
+	case c.paged != nil:
+		return c.paged.splice(treeEdit{from: 0, to: i}, treeEdit{from: j, to: c.n})
+	}
+	from := c.skip(1, i)
+	return c.splice([]edit{{from: 1, to: from}, {from: c.skip(from, j-i), to: len(c.b)}})
+}
+
+// Delete returns a new encoded collection that omits the elements at the given ascending indexes. It returns nil if no
+// elements remain.
+func (c *Collection) Delete(indexes []int) []byte {
+	if c.paged == nil {
+		return c.Without(func(i int, _ Element) bool {
+			drop := len(indexes) > 0 && indexes[0] == i
+			if drop {
+				indexes = indexes[1:]
+			}
+			return drop
+		})
+	}
+	var edits []treeEdit
+	for _, i := range indexes {
+		if last := len(edits) - 1; last >= 0 && edits[last].to == i {
+			edits[last].to++
+		} else {
+			edits = append(edits, treeEdit{from: i, to: i + 1})
+		}
+	}
+	return c.paged.splice(edits...)
+}
+
 // Without returns a new encoded collection that omits the elements for which drop returns true. It returns nil if no
 // elements remain.
 func (c *Collection) Without(drop func(i int, e Element) bool) []byte {
+	if c.paged != nil {
+		var indexes []int
+		for i, e := range c.All() {
+			if drop(i, e) {
+				indexes = append(indexes, i)
+			}
+		}
+		return c.Delete(indexes)
+	}
 	value := append(make([]byte, 0, len(c.b)), version)
 	for i, at := 0, 1; at < len(c.b); i++ {
 		e, next := c.element(at)

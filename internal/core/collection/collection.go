@@ -1,10 +1,11 @@
 // Package collection encodes Redis hashes, sets, sorted sets, lists and streams as byte slices, which are stored as the
 // values of records (Redis keys).
 //
-// Encoded values are immutable. Each change builds a new value from the old bytes and the new elements (copy-on-write).
-// The cost of a change is therefore proportional to the size of the value, regardless of how many elements it touches.
+// A small collection is one flat value. Values are immutable, so each change copies the whole value. A large collection
+// is a counted B+tree (tree.go): the record's value is its root, and the other nodes are immutable [Pages]. A change
+// then rewrites only the root and the pages on the path to the changed elements.
 //
-// The encoding of a stream is described at [Stream]. Every other value consists of the version byte 1, followed by the
+// The encoding of a stream is described at [Stream]. Every other flat value consists of the version byte 1, followed by the
 // elements:
 //
 //	hash         uvarint length, field, uvarint length, value    in insertion order
@@ -46,12 +47,14 @@ type Element struct {
 // the encoded bytes.
 type Collection struct {
 	kind wire.Type
-	b    []byte
+	b    []byte // the flat value; nil if the collection is paged
 	n    int
+
+	paged *forest // nil if the collection is flat
 }
 
-// Open validates value, which may be untrusted, and returns a view of it as a collection of the given kind. An empty
-// value yields an empty collection.
+// Open validates a flat value, which may be untrusted, and returns a view of it as a collection of the given kind. An
+// empty value yields an empty collection.
 func Open(kind wire.Type, value []byte) (Collection, error) {
 	c := Collection{kind: kind, b: value}
 	if len(value) == 0 {
@@ -92,8 +95,16 @@ func (c *Collection) Type() wire.Type { return c.kind }
 // Len returns the number of elements.
 func (c *Collection) Len() int { return c.n }
 
-// Size returns the size of the encoded collection in bytes.
-func (c *Collection) Size() int { return len(c.b) }
+// Size returns the size in bytes of the collection's flat encoding.
+func (c *Collection) Size() int {
+	if c.paged != nil {
+		return 1 + c.paged.main.size()
+	}
+	return len(c.b)
+}
+
+// IsPaged reports whether the collection was opened from a root.
+func (c *Collection) IsPaged() bool { return c.paged != nil }
 
 // text decodes the length-prefixed string at the given byte offset, and returns the string and the offset that follows
 // it. It assumes that Open has validated the encoding.
@@ -134,6 +145,14 @@ func (c *Collection) All() iter.Seq2[int, Element] { return c.From(0) }
 // From returns an iterator over the elements of c, starting at index i.
 func (c *Collection) From(i int) iter.Seq2[int, Element] {
 	return func(yield func(int, Element) bool) {
+		if c.paged != nil {
+			for i, element := range c.paged.main.from(i) {
+				if !yield(i, c.paged.decode(element)) {
+					break
+				}
+			}
+			return
+		}
 		at := c.skip(1, i)
 		for ; at < len(c.b); i++ {
 			var e Element
@@ -149,6 +168,14 @@ func (c *Collection) Slice(i, j int) []Element {
 	if i >= j {
 		return nil
 	}
+	if c.paged != nil {
+		elements := c.paged.main.slice(i, j)
+		all := make([]Element, len(elements))
+		for k, element := range elements {
+			all[k] = c.paged.decode(element)
+		}
+		return all
+	}
 	all := make([]Element, 0, j-i)
 	for k, e := range c.From(i) {
 		if k == j {
@@ -161,6 +188,9 @@ func (c *Collection) Slice(i, j int) []Element {
 
 // Find returns the first element with the given key and its index, and reports whether there is such an element.
 func (c *Collection) Find(key []byte) (e Element, i int, found bool) {
+	if c.paged != nil && c.paged.byKey != nil {
+		return c.paged.find(key)
+	}
 	for i, e := range c.All() {
 		if string(e.Key) == string(key) {
 			return e, i, true
@@ -169,8 +199,14 @@ func (c *Collection) Find(key []byte) (e Element, i int, found bool) {
 	return Element{}, 0, false
 }
 
-// Search returns the index of the first element for which before returns false, or c.Len() if there is none.
+// Search returns the index of the first element for which before returns false, or c.Len() if there is none. In a
+// sorted set, before must agree with the set's order, and may be called with elements that are not in the set.
 func (c *Collection) Search(before func(Element) bool) int {
+	if c.paged != nil && c.kind == wire.TypeSortedSet {
+		return c.paged.main.search(func(key []byte) bool {
+			return before(Element{Score: scoreOf(binary.BigEndian.Uint64(key)), Key: key[scoreSize:]})
+		})
+	}
 	for i, e := range c.All() {
 		if !before(e) {
 			return i

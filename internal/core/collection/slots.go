@@ -19,6 +19,7 @@ type Slot struct {
 	score float64 // score is the member's score before any edits.
 	// from and to are the start and end offsets, in bytes, of the original element in the encoded collection.
 	from, to int
+	stored   []byte // stored is the encoding of the original element. It is set only in a paged collection.
 }
 
 // Slots holds a pending edit of several keys of one hash, set or sorted set, with one [Slot] per key. The keys are
@@ -34,7 +35,7 @@ type Slots struct {
 // With more keys, it puts the keys in a map.
 const maxLinearSlots = 16
 
-// Slots looks up keys in a single pass over the collection, and returns an editable slot for each key.
+// Slots looks up keys together, and returns an editable slot for each key.
 func (c *Collection) Slots(keys [][]byte) *Slots {
 	s := &Slots{c: c, all: make([]Slot, 0, len(keys)), Each: make([]*Slot, len(keys))}
 	find := func(key []byte) *Slot {
@@ -61,6 +62,10 @@ func (c *Collection) Slots(keys [][]byte) *Slots {
 		}
 		s.Each[i] = slot
 	}
+	if c.paged != nil {
+		c.paged.lookUp(s.all)
+		return s
+	}
 	for at, left := 1, len(s.all); at < len(c.b) && left > 0; {
 		e, next := c.element(at)
 		if slot := find(e.Key); slot != nil && !slot.had {
@@ -82,6 +87,9 @@ func (s *Slots) add(key []byte) *Slot {
 // Value returns a new encoded collection that includes the changes made to the slots. It returns nil if no elements
 // remain.
 func (s *Slots) Value() []byte {
+	if s.c.paged != nil {
+		return s.c.paged.apply(s.all)
+	}
 	kind := s.c.kind
 	edits, added := make([]edit, 0, len(s.all)+1), make([]Element, 0, len(s.all))
 	for i := range s.all {

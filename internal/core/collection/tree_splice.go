@@ -1,0 +1,182 @@
+package collection
+
+import "encoding/binary"
+
+// minPageSize is the size in bytes below which a rewritten page is merged with a neighbor.
+const minPageSize = pageSize / 4
+
+// A treeEdit replaces the elements at positions [from, to) of a tree with the encoded elements in with.
+type treeEdit struct {
+	from, to int
+	with     [][]byte
+}
+
+// splice applies edits, whose positions all refer to the tree before the call. The edits must be sorted and must not
+// overlap. splice puts the new pages and drops the pages that they replace. The tree retains the new elements.
+func (t *tree) splice(edits ...treeEdit) {
+	n, size := totals(t.top)
+	effective, end := make([]treeEdit, 0, len(edits)), 0
+	for _, ed := range edits {
+		// Positions that were found in a tree that is out of order can overlap.
+		if ed.from < end || ed.to < ed.from || ed.to > n {
+			panic(Failure{ErrCorrupt})
+		}
+		for _, element := range ed.with {
+			if size += len(element); size > maxTreeSize {
+				panic(Failure{ErrTooLarge})
+			}
+		}
+		if end = ed.to; ed.from < ed.to || len(ed.with) > 0 {
+			effective = append(effective, ed)
+		}
+	}
+	if len(effective) == 0 {
+		return
+	}
+	top, height := t.spliceNode(t.top, t.height, effective), t.height
+	for ; nodeSize(top) > pageSize; height++ {
+		top = t.write(nil, top, height)
+	}
+	for ; len(top) == 1 && (height > 1 || height == 1 && top[0].bytes <= pageSize); height-- {
+		only := &top[0]
+		top = t.child(only, height)
+		t.pages.Drop(only.secret())
+	}
+	if len(top) == 0 {
+		height = 0
+	}
+	if height > maxHeight {
+		panic(Failure{ErrCorrupt})
+	}
+	t.top, t.height = top, height
+}
+
+// appendElements appends one item per encoded element to items.
+func appendElements(items []item, elements [][]byte) []item {
+	for _, e := range elements {
+		items = append(items, item{e, 1, int32(len(e))})
+	}
+	return items
+}
+
+// spliceNode returns the items of a node after edits, whose positions are relative to the node. The result may be too
+// large or too small for one page.
+func (t *tree) spliceNode(items []item, height int, edits []treeEdit) []item {
+	out := make([]item, 0, len(items)+2)
+	if height == 0 {
+		at := 0
+		for _, ed := range edits {
+			out, at = appendElements(append(out, items[at:ed.from]...), ed.with), ed.to
+		}
+		return append(out, items[at:]...)
+	}
+	var run []item // the contents of consecutive changed children, not yet written
+	mergeable := func(ref *item) bool {
+		return len(run) > 0 && nodeSize(run) < minPageSize && (height > 1 || !isLargeElement(ref))
+	}
+	take := func(ref *item) []item {
+		below := t.child(ref, height)
+		t.pages.Drop(ref.secret())
+		return below
+	}
+	// flush writes run. A small run is first merged with the preceding page.
+	flush := func() {
+		if last := len(out) - 1; last >= 0 && mergeable(&out[last]) {
+			run, out = append(take(&out[last]), run...), out[:last]
+		}
+		out, run = t.write(out, run, height-1), nil
+	}
+	first := 0
+	for i := range items {
+		ref, n := &items[i], int(items[i].n)
+		var own []treeEdit
+		own, edits = editsWithin(edits, first, first+n, i == len(items)-1)
+		first += n
+		switch {
+		case len(own) == 1 && own[0].to-own[0].from == n && len(own[0].with) == 0:
+			t.eachPage(items[i:i+1], height, t.pages.Drop)
+		case height == 1 && isLargeElement(ref):
+			// Insert around a large element, or replace it, without reading or rewriting its page.
+			kept := true
+			for ; len(own) > 0 && own[0].from == 0; own = own[1:] {
+				run, kept = appendElements(run, own[0].with), kept && own[0].to == 0
+			}
+			if kept {
+				flush()
+				out = append(out, *ref)
+			} else {
+				t.pages.Drop(ref.secret())
+			}
+			for _, ed := range own {
+				run = appendElements(run, ed.with)
+			}
+		case len(own) > 0 || mergeable(ref):
+			if below := t.spliceNode(take(ref), height-1, own); len(run) == 0 {
+				run = below
+			} else {
+				run = append(run, below...)
+			}
+		default:
+			flush()
+			out = append(out, *ref)
+		}
+	}
+	flush()
+	return out
+}
+
+// isLargeElement reports whether ref, a reference to a leaf, stands for a single element that fills most of a page.
+func isLargeElement(ref *item) bool { return ref.n == 1 && ref.bytes > pageSize-minPageSize }
+
+// editsWithin splits off the edits of the child that holds positions [first, end), and makes their positions relative
+// to that child. An edit that extends beyond end is divided, in place. The last child also gets insertions at end.
+func editsWithin(edits []treeEdit, first, end int, last bool) (own, rest []treeEdit) {
+	for len(edits) > 0 && (edits[0].from < end || last) {
+		ed := edits[0]
+		own = append(own, treeEdit{ed.from - first, min(ed.to, end) - first, ed.with})
+		if ed.to > end {
+			edits[0] = treeEdit{from: end, to: ed.to}
+			break
+		}
+		edits = edits[1:]
+	}
+	return own, edits
+}
+
+// write stores items in pages of the given height and of similar size, and appends the pages' references to refs.
+func (t *tree) write(refs, items []item, height int) []item {
+	for left := nodeSize(items); len(items) > 0; {
+		goal := left / ((left + pageSize - 1) / pageSize)
+		k, size := 1, len(items[0].raw)
+		for ; k < len(items) && size < goal && size+len(items[k].raw) <= pageSize; k++ {
+			size += len(items[k].raw)
+		}
+		page := make([]byte, 0, size)
+		for i := range items[:k] {
+			page = append(page, items[i].raw...)
+		}
+		n, total := totals(items[:k])
+		secret, prefix := t.pages.Put(page), t.firstKeyPrefix(items[:k], height)
+		raw := append(make([]byte, 0, len(secret)+10+len(prefix)), secret[:]...)
+		raw = appendText(binary.AppendUvarint(binary.AppendUvarint(raw, uint64(n)), uint64(total)), prefix)
+		refs, items, left = append(refs, item{raw, int32(n), int32(total)}), items[k:], left-size
+	}
+	return refs
+}
+
+// firstKeyPrefix returns the key prefix for the reference to a page that consists of items. The prefix is slightly
+// longer than what the keys of a leaf have in common, so that it usually differs from the keys of other leaves.
+func (t *tree) firstKeyPrefix(items []item, height int) []byte {
+	switch {
+	case height > 0:
+		return items[0].keyPrefix()
+	case t.order == nil:
+		return nil
+	}
+	first, last := t.order(nil, items[0].raw), t.order(nil, items[len(items)-1].raw)
+	common := 0
+	for common < min(len(first), len(last)) && first[common] == last[common] {
+		common++
+	}
+	return first[:min(max(common+2, t.minKey+1), maxKeyPrefix, len(first))]
+}
