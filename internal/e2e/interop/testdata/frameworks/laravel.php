@@ -37,6 +37,13 @@ for ($i = 0; $i < 50; $i++) {
 }
 check("5 of 50 logins a minute, not $let", $let === 5);
 
+try {
+	$here->increment(str_repeat('k', 5000));
+	check('a refusal throws an exception', false);
+} catch (RedisException $e) {
+	check($e->getMessage(), str_starts_with($e->getMessage(), 'LIMIT '));
+}
+
 $sessions->set('session', 'user');
 $here->flush();
 check('flushing the cache empties it', $there->get('list') === null);
