@@ -48,6 +48,29 @@ type openStream struct {
 	delivered bool // delivered is true if XREADGROUP has modified the stream, so that the stream must be saved.
 }
 
+// These are the bytes of memory that a command reserves per element of a paged stream.
+const (
+	pagedEntryCost  = 256  // for an entry or a pending entry that is read as part of a range
+	pagedLookupCost = 1024 // for an entry or a pending entry that is looked up by its ID, and possibly changed
+)
+
+// entryCost returns the bytes of memory needed per entry that is read from a range of s.
+func (s *openStream) entryCost() int {
+	if s.IsPaged() {
+		return pagedEntryCost
+	}
+	return streamItemCost
+}
+
+// reserveLookups reserves memory for looking up n entries or pending entries of s by ID, and for changing them. A flat
+// stream needs nothing beyond what was reserved when it was opened.
+func (c *call) reserveLookups(s *openStream, n int) error {
+	if !s.IsPaged() {
+		return nil
+	}
+	return c.reserve(n * pagedLookupCost)
+}
+
 // stream returns the stream stored at key, or an empty stream if the key does not exist.
 func (c *call) stream(key []byte) (*openStream, error) {
 	r, err := c.get(key, wire.TypeStream)
@@ -185,6 +208,23 @@ func (c *call) entries(all []collection.Entry) {
 	}
 }
 
+// entryRange appends up to limit entries of s with IDs between from and to, inclusive, to the reply. A limit of 0 means
+// no limit. If backwards is true, it starts with the newest entry.
+func (c *call) entryRange(s *openStream, from, to collection.ID, limit int64, backwards bool) error {
+	i, j := s.Span(from, to, limit, backwards)
+	defer c.releaseScratch(c.scratch)
+	if err := c.reserve(min(j-i, collection.StreamChunk) * s.entryCost()); err != nil {
+		return err
+	}
+	c.array(j - i)
+	for e := range s.Entries(i, j, backwards) {
+		if c.entry(e); c.replyFull {
+			break
+		}
+	}
+	return nil
+}
+
 func (c *call) xlen() error {
 	s, err := c.stream(c.args[1])
 	if err != nil {
@@ -226,10 +266,7 @@ func (c *call) xrange() error {
 	case none && s.old != nil:
 		c.nullArray()
 	default:
-		if err := c.reserveEntries(s, count); err != nil {
-			return err
-		}
-		c.entries(s.Range(from, to, count, c.is("xrevrange")))
+		return c.entryRange(s, from, to, count, c.is("xrevrange"))
 	}
 	return nil
 }
@@ -432,6 +469,9 @@ func (c *call) xdel() error {
 	}
 	ids, err := parseIDs(c.args[2:])
 	if err != nil {
+		return err
+	}
+	if err := c.reserveLookups(s, len(ids)); err != nil {
 		return err
 	}
 	n := s.Delete(ids)

@@ -18,10 +18,15 @@ type claim struct {
 	force      bool // whether to also claim entries that are not pending
 }
 
+// isIdle reports whether the pending entry p has been idle long enough to be claimed.
+func (cl *claim) isIdle(p *collection.Pending, now int64) bool {
+	return cl.minIdle <= 0 || now-p.Delivered >= cl.minIdle
+}
+
 // take assigns the pending entry p to the claiming consumer and returns true. It returns false if p has been idle for
 // less than cl.minIdle.
 func (cl *claim) take(g *collection.Group, p *collection.Pending, now int64) bool {
-	if cl.minIdle > 0 && now-p.Delivered < cl.minIdle {
+	if !cl.isIdle(p, now) {
 		return false
 	}
 	consumer, _ := g.Consumer(cl.consumer, true)
@@ -78,7 +83,11 @@ func (c *call) xclaim() error {
 	if changed {
 		g.Last = last
 	}
+	if err := c.reserveLookups(s, len(ids)); err != nil {
+		return err
+	}
 	found := s.Find(ids)
+	g.Prefetch(ids)
 	var all []collection.Entry
 	for _, id := range ids {
 		e, there := found[id]
@@ -182,25 +191,37 @@ func (c *call) xautoclaim() error {
 // 10*count entries. The reply has three parts: the next cursor, the claimed entries, and the IDs of pending entries
 // that no longer exist in the stream.
 func (c *call) claimFrom(s *openStream, g *collection.Group, cl *claim, from collection.ID, count int64) error {
-	pending := g.Pending()
-	for len(pending) > 0 && pending[0].ID.Compare(from) < 0 {
-		pending = pending[1:]
+	attempts := 10 * count
+	if cl.minIdle <= 0 {
+		attempts = count // Every attempt will succeed.
 	}
-	looked := pending[:min(int64(len(pending)), 10*count)]
-	ids := make([]collection.ID, len(looked))
-	for i := range looked {
-		ids[i] = looked[i].ID
+	// The extra entry provides the next cursor.
+	pending, err := c.pendingRange(s, g, pendingQuery{from: from, to: collection.MaxID, limit: attempts + 1})
+	if err != nil {
+		return err
 	}
+	// The command stops at the latest when count entries are idle enough, so later entries need not be looked up.
+	n := 0
+	for idle := int64(0); n < len(pending) && int64(n) < attempts && idle < count; n++ {
+		if cl.isIdle(&pending[n], cl.delivered) {
+			idle++
+		}
+	}
+	if err := c.reserveLookups(s, n); err != nil {
+		return err
+	}
+	ids := idsOf(pending[:n])
 	found := s.Find(ids)
+	g.Prefetch(ids)
 	var all []collection.Entry
 	var gone []collection.ID
 	next := 0
-	for ; next < len(looked) && int64(len(all)+len(gone)) < count; next++ {
-		p := &looked[next]
+	for ; next < n && int64(len(all)+len(gone)) < count; next++ {
+		p := g.Add(ids[next], pending[next].Consumer) // This returns the existing pending entry.
 		if e, there := found[p.ID]; !there {
 			gone = append(gone, p.ID)
 			p.Consumer = nil
-		} else if cl.take(g, p, c.now()) {
+		} else if cl.take(g, p, cl.delivered) {
 			all = append(all, e)
 		}
 	}

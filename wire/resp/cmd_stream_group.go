@@ -187,6 +187,12 @@ func (c *call) deleteConsumer() error {
 		c.boolean(false)
 		return nil
 	}
+	// If the consumer has all pending entries of the group, they are dropped without being read.
+	if n := g.PendingCounts()[consumer]; s.IsPaged() && n < g.PendingLen() {
+		if err := c.reserve(2 * n * pagedEntryCost); err != nil {
+			return err
+		}
+	}
 	c.number(int64(g.DeleteConsumer(consumer)))
 	return c.save(s, false)
 }
@@ -206,6 +212,10 @@ func (c *call) xack() error {
 	if err != nil {
 		return err
 	}
+	if err := c.reserveLookups(s, len(ids)); err != nil {
+		return err
+	}
+	g.Prefetch(ids)
 	n := int64(0)
 	for _, id := range ids {
 		if p := g.Find(id); p != nil {
@@ -263,26 +273,20 @@ func (c *call) xpending() error {
 	if err != nil {
 		return err
 	}
-	_, g, err := c.groupToClaim()
+	s, g, err := c.groupToClaim()
 	if err != nil {
 		return err
 	}
-	var only *collection.Consumer
+	q := pendingQuery{from: from, to: to, idle: idle, limit: count}
 	if len(args) > 3 {
-		if only, _ = g.Consumer(args[3], false); only == nil {
+		if q.only, _ = g.Consumer(args[3], false); q.only == nil {
 			c.array(0)
 			return nil
 		}
 	}
-	var all []collection.Pending
-	for _, p := range g.Pending() {
-		if int64(len(all)) >= count || p.ID.Compare(to) > 0 {
-			break
-		}
-		if p.ID.Compare(from) >= 0 && (only == nil || p.Consumer == only) &&
-			(idle == 0 || c.now()-p.Delivered >= idle) {
-			all = append(all, p)
-		}
+	all, err := c.pendingRange(s, g, q)
+	if err != nil {
+		return err
 	}
 	c.array(len(all))
 	for _, p := range all {
@@ -295,6 +299,57 @@ func (c *call) xpending() error {
 	return nil
 }
 
+// A pendingQuery selects pending entries of a consumer group.
+type pendingQuery struct {
+	from, to collection.ID        // the range of IDs, inclusive
+	only     *collection.Consumer // the consumer that must have the entries, or nil for any consumer
+	idle     int64                // minimum milliseconds since the last delivery, or 0 for no minimum
+	limit    int64                // maximum number of entries
+}
+
+// pendingRange returns the pending entries of g that q selects, in ID order, and reserves memory for them. g is a group
+// of the stream s.
+func (c *call) pendingRange(s *openStream, g *collection.Group, q pendingQuery) ([]collection.Pending, error) {
+	if q.limit <= 0 {
+		return nil, nil
+	}
+	// firstChunk bounds the read-ahead at the start, because clients often combine a huge limit with a narrow range.
+	const firstChunk = 128
+	var all []collection.Pending
+	examined, reserved := 0, 0
+	for p := range g.PendingFrom(q.from, q.only, min(q.limit, firstChunk)) {
+		if p.ID.Compare(q.to) > 0 {
+			break
+		}
+		// Reserve memory for the result and for the iterator's next chunk, which is about as long as all earlier chunks
+		// together.
+		examined++
+		if need := len(all) + min(2*examined, collection.StreamChunk); s.IsPaged() && need > reserved {
+			more := max(need-reserved, min(need, firstChunk))
+			if err := c.reserve(more * pagedEntryCost); err != nil {
+				return nil, err
+			}
+			reserved += more
+		}
+		if q.idle != 0 && c.now()-p.Delivered < q.idle {
+			continue
+		}
+		if all = append(all, p); int64(len(all)) == q.limit {
+			break
+		}
+	}
+	return all, nil
+}
+
+// idsOf returns the IDs of the given pending entries.
+func idsOf(all []collection.Pending) []collection.ID {
+	ids := make([]collection.ID, len(all))
+	for i := range all {
+		ids[i] = all[i].ID
+	}
+	return ids
+}
+
 // pendingSummary executes the summary form of XPENDING. It replies with the number of pending entries, their lowest and
 // highest IDs, and the count per consumer.
 func (c *call) pendingSummary() error {
@@ -302,17 +357,18 @@ func (c *call) pendingSummary() error {
 	if err != nil {
 		return err
 	}
-	all := g.Pending()
+	total := g.PendingLen()
 	c.array(4)
-	if c.number(int64(len(all))); len(all) == 0 {
+	if c.number(int64(total)); total == 0 {
 		c.null()
 		c.null()
 		c.nullArray()
 		return nil
 	}
-	c.id(all[0].ID)
-	c.id(all[len(all)-1].ID)
-	counts := countPending(all)
+	low, high := g.PendingBounds()
+	c.id(low)
+	c.id(high)
+	counts := g.PendingCounts()
 	c.array(len(counts))
 	for _, consumer := range g.Consumers {
 		if n := counts[consumer]; n > 0 {
@@ -322,13 +378,4 @@ func (c *call) pendingSummary() error {
 		}
 	}
 	return nil
-}
-
-// countPending returns the number of pending entries per consumer. Consumers without pending entries are omitted.
-func countPending(all []collection.Pending) map[*collection.Consumer]int {
-	counts := make(map[*collection.Consumer]int)
-	for _, p := range all {
-		counts[p.Consumer]++
-	}
-	return counts
 }

@@ -1,6 +1,11 @@
 package resp
 
-import "github.com/distcache/distcache/internal/core/collection"
+import (
+	"cmp"
+	"math"
+
+	"github.com/distcache/distcache/internal/core/collection"
+)
 
 // xinfoSubcommands holds the subcommands of XINFO.
 var xinfoSubcommands = newSubcommands("xinfo",
@@ -82,14 +87,15 @@ func (c *call) streamInfo() error {
 	c.idField("recorded-first-entry-id", s.First())
 	if len(options) > 0 {
 		c.text("entries")
-		if err := c.reserveEntries(s, count); err != nil {
+		if err := c.entryRange(s, collection.ID{}, collection.MaxID, count, false); err != nil {
 			return err
 		}
-		c.entries(s.Range(collection.ID{}, collection.MaxID, count, false))
 		c.text("groups")
 		c.array(len(s.Groups))
 		for _, g := range s.Groups {
-			c.fullGroup(s, g, count)
+			if err := c.fullGroup(s, g, count); err != nil {
+				return err
+			}
 		}
 		return nil
 	}
@@ -116,34 +122,47 @@ func (c *call) position(s *openStream, g *collection.Group) {
 
 // fullGroup appends the description of consumer group g for XINFO STREAM FULL. It lists up to count pending entries for
 // the group and for each consumer. A count of 0 means all.
-func (c *call) fullGroup(s *openStream, g *collection.Group, count int64) {
-	pending := g.Pending()
-	each := make(map[*collection.Consumer][]collection.Pending)
-	for _, p := range pending {
-		if count == 0 || int64(len(each[p.Consumer])) < count {
-			each[p.Consumer] = append(each[p.Consumer], p)
-		}
+func (c *call) fullGroup(s *openStream, g *collection.Group, count int64) error {
+	defer c.releaseScratch(c.scratch)
+	q := pendingQuery{to: collection.MaxID, limit: cmp.Or(count, math.MaxInt64)}
+	pending, err := c.pendingRange(s, g, q)
+	if err != nil {
+		return err
 	}
-	counts := countPending(pending)
 	c.mapHeader(7)
 	c.text("name")
 	c.bulk(g.Name)
 	c.position(s, g)
-	c.field("pel-count", int64(len(pending)))
-	if count > 0 {
-		pending = pending[:min(int64(len(pending)), count)]
-	}
+	c.field("pel-count", int64(g.PendingLen()))
 	c.pending(pending, true)
+	// A flat stream has no index by consumer, so distribute its pending entries in one pass.
+	if !s.IsPaged() {
+		pending = g.Pending()
+	}
+	each := make(map[*collection.Consumer][]collection.Pending)
+	for _, p := range pending {
+		if int64(len(each[p.Consumer])) < q.limit {
+			each[p.Consumer] = append(each[p.Consumer], p)
+		}
+	}
+	counts := g.PendingCounts()
 	c.text("consumers")
 	c.array(len(g.Consumers))
 	for _, consumer := range g.Consumers {
+		own := each[consumer]
+		if q.only = consumer; int64(len(own)) < min(q.limit, int64(counts[consumer])) {
+			if own, err = c.pendingRange(s, g, q); err != nil {
+				return err
+			}
+		}
 		c.mapHeader(4)
 		c.text("name")
 		c.bulk(consumer.Name)
 		c.field("seen-time", consumer.Seen)
 		c.field("pel-count", int64(counts[consumer]))
-		c.pending(each[consumer], false)
+		c.pending(own, false)
 	}
+	return nil
 }
 
 // pending appends the "pending" field of XINFO STREAM FULL, which lists the given entries. If the boolean parameter is
@@ -176,7 +195,7 @@ func (c *call) groupsInfo() error {
 		c.text("name")
 		c.bulk(g.Name)
 		c.field("consumers", int64(len(g.Consumers)))
-		c.field("pending", int64(len(g.Pending())))
+		c.field("pending", int64(g.PendingLen()))
 		c.position(s, g)
 	}
 	return nil
@@ -191,7 +210,7 @@ func (c *call) consumersInfo() error {
 	if err != nil {
 		return err
 	}
-	counts := countPending(g.Pending())
+	counts := g.PendingCounts()
 	c.array(len(g.Consumers))
 	for _, consumer := range g.Consumers {
 		c.mapHeader(3)

@@ -1,11 +1,12 @@
 package resp
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -127,7 +128,7 @@ func (c *call) xread() error {
 				return err
 			}
 			streams[string(key)] = s
-		} else if again += s.Size(); again > maxReply {
+		} else if again += len(valueOf(s.old)); again > maxReply {
 			// Reject a command that names large streams repeatedly. Reading them thousands of times would take minutes.
 			return staticReply("-LIMIT these streams are too large: name each only once\r\n")
 		}
@@ -138,10 +139,11 @@ func (c *call) xread() error {
 	start, n := len(c.out), 0
 	r.bytesLeft = wire.MaxChange - len(parts)*wire.StateOverhead
 	for i := 0; i < len(parts) && !c.replyFull; i++ {
-		if err := c.reserveRead(&r, &parts[i]); err != nil {
+		before := len(c.out)
+		if err := c.readCursor(&r, &parts[i]); err != nil {
 			return err
 		}
-		if c.readCursor(&r, &parts[i]) {
+		if len(c.out) > before {
 			n++
 		}
 	}
@@ -219,59 +221,33 @@ func (c *call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCurso
 	return p, err
 }
 
-// reserveRead reserves temporary memory for reading a stream from position p. The memory covers the entries that will
-// be returned and, for XREADGROUP, the records that mark them as pending.
-func (c *call) reserveRead(r *xreadOptions, p *streamCursor) error {
-	after := p.after
-	if p.group != nil && !p.history {
-		after = p.group.Last
-	}
-	if !p.history && p.Top().Compare(after) <= 0 {
-		return nil
-	}
-	n := int64(p.Len())
-	if r.count > 0 {
-		n = min(n, r.count)
-	} else if n*streamItemCost > budget.Allowance {
-		// Only the entries after the read position will be returned, so reserve no memory for the others. Counting them
-		// takes a scan of the stream, which is worthwhile only for a large stream.
-		n -= p.Before(after)
-	}
-	return c.reserve(int(n) * streamItemCost)
-}
-
-// readCursor appends the stream's key and its entries after cursor p to the reply, and reports whether it appended
-// anything. For XREADGROUP it also marks the entries as delivered.
-func (c *call) readCursor(r *xreadOptions, p *streamCursor) bool {
+// readCursor appends the stream's key and its entries after cursor p to the reply. It appends nothing if there are no
+// new entries. For XREADGROUP it also marks the entries as delivered.
+func (c *call) readCursor(r *xreadOptions, p *streamCursor) error {
 	if p.group != nil && !p.history {
 		p.after = p.group.Last
 	}
-	if !p.history && p.Top().Compare(p.after) <= 0 {
-		return false
+	switch {
+	case p.history:
+		r.limitToFit(p, nil, c.now())
+		return c.history(p, c.startDelivery(r, p), r.count)
+	case p.Top().Compare(p.after) <= 0:
+		return nil
+	case p.group == nil:
+		c.streamKey(p)
+		return c.entryRange(p.openStream, p.after.Next(), collection.MaxID, r.count, false)
 	}
-	var all []collection.Entry
-	if !p.history {
-		all = p.Range(p.after.Next(), collection.MaxID, r.count, false)
+	all, err := c.entriesToDeliver(r, p)
+	if err != nil || len(all) == 0 {
+		return err
 	}
-	if p.group != nil {
-		if all = r.limitToFit(p, all, c.now()); len(all) == 0 && !p.history {
-			return false
+	consumer := c.startDelivery(r, p)
+	if !r.noAck {
+		ids := make([]collection.ID, len(all))
+		for i, e := range all {
+			ids[i] = e.ID
 		}
-	}
-	if !c.resp3 {
-		c.array(2)
-	}
-	c.bulk(p.key)
-	if p.group == nil {
-		c.entries(all)
-		return true
-	}
-	p.delivered = true
-	consumer, _ := p.group.Consumer(r.consumer, true)
-	consumer.Seen = c.now()
-	if p.history {
-		c.history(p, consumer, r.count)
-		return true
+		p.group.Prefetch(ids)
 	}
 	for _, e := range all {
 		p.Deliver(p.group, e.ID)
@@ -281,7 +257,51 @@ func (c *call) readCursor(r *xreadOptions, p *streamCursor) bool {
 		}
 	}
 	c.entries(all)
-	return true
+	return nil
+}
+
+// streamKey starts the part of an XREAD or XREADGROUP reply that belongs to the stream of p.
+func (c *call) streamKey(p *streamCursor) {
+	if !c.resp3 {
+		c.array(2)
+	}
+	c.bulk(p.key)
+}
+
+// startDelivery starts the part of an XREADGROUP reply that belongs to the stream of p. It returns the consumer, which
+// it creates if necessary, and marks the consumer as seen.
+func (c *call) startDelivery(r *xreadOptions, p *streamCursor) *collection.Consumer {
+	c.streamKey(p)
+	p.delivered = true
+	consumer, _ := p.group.Consumer(r.consumer, true)
+	consumer.Seen = c.now()
+	return consumer
+}
+
+// entriesToDeliver returns the entries after cursor p that XREADGROUP will deliver, and reserves memory for delivering
+// them. It returns fewer entries than the client asked for if they would not fit into one commit or one reply.
+func (c *call) entriesToDeliver(r *xreadOptions, p *streamCursor) ([]collection.Entry, error) {
+	i, j := p.Span(p.after.Next(), collection.MaxID, r.count, false)
+	if i == j {
+		return nil, nil
+	}
+	n, cost := j-i, p.entryCost()
+	if p.IsPaged() {
+		// Fill at most half of the reply, because the estimate rests on the average size of an entry.
+		const replyOverhead = 64 // typical bytes that RESP adds to an entry
+		n = min(n, (maxReply/2-len(c.out))/(p.Size()/p.Len()+replyOverhead))
+		if !r.noAck {
+			n, cost = min(n, r.bytesLeft/p.group.PendingSize(p.First(), c.now())), pagedLookupCost
+		}
+		if n < 1 && r.served {
+			return nil, nil
+		}
+		n = max(n, 1)
+	}
+	if err := c.reserve(n * cost); err != nil {
+		return nil, err
+	}
+	return r.limitToFit(p, p.Slice(i, i+n), c.now()), nil
 }
 
 // limitToFit returns as many of the leading entries as XREADGROUP can deliver. Delivery makes the stored stream larger,
@@ -293,7 +313,7 @@ func (c *call) readCursor(r *xreadOptions, p *streamCursor) bool {
 func (r *xreadOptions) limitToFit(p *streamCursor, entries []collection.Entry, now int64) []collection.Entry {
 	size := collection.MaxReadOverhead + len(r.consumer)
 	if !p.delivered {
-		size += len(valueOf(p.old))
+		size += len(valueOf(p.old)) + p.PathSize()
 	}
 	limit := min(r.bytesLeft, wire.MaxLongValue)
 	n := 0
@@ -316,20 +336,25 @@ func (r *xreadOptions) limitToFit(p *streamCursor, entries []collection.Entry, n
 
 // history appends up to count of the consumer's pending entries to an XREADGROUP reply, and marks them as delivered
 // again. An entry that has been deleted from the stream is returned with its ID but no fields.
-func (c *call) history(p *streamCursor, consumer *collection.Consumer, count int64) {
-	var ids []collection.ID
-	for _, e := range p.group.Pending() {
-		if e.Consumer == consumer && e.ID.Compare(p.after) > 0 {
-			if ids = append(ids, e.ID); int64(len(ids)) == count {
-				break
-			}
-		}
+func (c *call) history(p *streamCursor, consumer *collection.Consumer, count int64) error {
+	q := pendingQuery{from: p.after.Next(), to: collection.MaxID, only: consumer, limit: cmp.Or(count, math.MaxInt64)}
+	if p.after == collection.MaxID {
+		q.limit = 0
 	}
+	pending, err := c.pendingRange(p.openStream, p.group, q)
+	if err == nil {
+		err = c.reserveLookups(p.openStream, len(pending))
+	}
+	if err != nil {
+		return err
+	}
+	ids := idsOf(pending)
 	found := p.Find(ids)
+	p.group.Prefetch(ids)
 	c.array(len(ids))
 	for _, id := range ids {
 		if e, there := found[id]; there {
-			again := p.group.Find(id)
+			again := p.group.Add(id, consumer) // This returns the existing pending entry.
 			again.Delivered = c.now()
 			again.Times++
 			c.entry(e)
@@ -339,4 +364,5 @@ func (c *call) history(p *streamCursor, consumer *collection.Consumer, count int
 		c.id(id)
 		c.nullArray()
 	}
+	return nil
 }

@@ -126,15 +126,6 @@ func (c *call) slice(h *openCollection, i, j int) ([]collection.Element, error) 
 	return h.Slice(i, j), nil
 }
 
-// reserveEntries reserves scratch space for a slice of up to count entries of stream s. A count of 0 means all entries.
-func (c *call) reserveEntries(s *openStream, count int64) error {
-	n := int64(s.Len())
-	if count > 0 && count < n/2 {
-		n = 2 * count
-	}
-	return c.reserve(int(n) * streamItemCost)
-}
-
 // replyCopies is the number of copies of a reply in memory: one in the call and one in the connection's output buffer.
 const replyCopies = 2
 

@@ -3,6 +3,7 @@ package collection
 import (
 	"bytes"
 	"encoding/binary"
+	"iter"
 	"slices"
 )
 
@@ -17,6 +18,8 @@ type Group struct {
 	Read      int64 // Read is the number of stream entries that the group has read, or Unknown.
 	Consumers []*Consumer
 
+	// paged holds the unacknowledged entries if the stream is paged. The fields below it are then empty.
+	paged *pagedGroup
 	// pending holds the unacknowledged entries, sorted by ID. An item whose Consumer is nil has been deleted.
 	pending []Pending
 	// outOfOrder holds pending entries that were added out of ID order. They are merged into pending later.
@@ -29,6 +32,10 @@ type Consumer struct {
 	Seen int64 // time of the consumer's last request, in Unix milliseconds
 
 	index int // index is this consumer's position in Group.Consumers. It is set when the stream is encoded.
+
+	// The following fields are used only in a paged stream.
+	list    uint64 // number of the consumer's list in the pending tree, or 0 if it has not been assigned yet
+	pending int    // number of entries in that list
 }
 
 // A Pending is a stream entry that was delivered to a consumer but has not been acknowledged yet.
@@ -93,12 +100,18 @@ func (s *Stream) Group(name []byte) *Group {
 
 // AddGroup adds the consumer group g. The stream must not already have a group of that name.
 func (s *Stream) AddGroup(g *Group) {
+	if s.paged != nil {
+		s.paged.adopt(g)
+	}
 	i, _ := s.groupIndex(g.Name)
 	s.Groups = slices.Insert(s.Groups, i, g)
 }
 
 // DeleteGroup removes the consumer group g from the stream.
 func (s *Stream) DeleteGroup(g *Group) {
+	if g.paged != nil {
+		g.paged.destroy()
+	}
 	s.Groups = slices.DeleteFunc(s.Groups, func(x *Group) bool { return x == g })
 }
 
@@ -121,14 +134,75 @@ func (g *Group) Consumer(name []byte, add bool) (c *Consumer, added bool) {
 
 // DeleteConsumer removes c and its pending entries from the group. It returns the number of pending entries removed.
 func (g *Group) DeleteConsumer(c *Consumer) int {
-	before := len(g.Pending())
+	before := g.PendingLen()
+	if g.paged != nil {
+		g.paged.release(c)
+	}
 	g.pending = slices.DeleteFunc(g.pending, func(p Pending) bool { return p.Consumer == c })
 	g.Consumers = slices.DeleteFunc(g.Consumers, func(x *Consumer) bool { return x == c })
-	return before - len(g.pending)
+	return before - g.PendingLen()
 }
 
-// Pending returns the group's pending (delivered but unacknowledged) entries, sorted by ID.
+// PendingLen returns the number of the group's pending entries.
+func (g *Group) PendingLen() int {
+	if g.paged != nil {
+		return g.paged.len()
+	}
+	return len(g.Pending())
+}
+
+// PendingCounts returns the number of pending entries per consumer. It omits consumers without pending entries.
+func (g *Group) PendingCounts() map[*Consumer]int {
+	if g.paged != nil {
+		return g.paged.counts()
+	}
+	counts := make(map[*Consumer]int)
+	for _, p := range g.Pending() {
+		counts[p.Consumer]++
+	}
+	return counts
+}
+
+// PendingBounds returns the lowest and the highest ID of the group's pending entries. The group must have at least one.
+func (g *Group) PendingBounds() (low, high ID) {
+	if g.paged != nil {
+		return g.paged.bounds()
+	}
+	all := g.Pending()
+	return all[0].ID, all[len(all)-1].ID
+}
+
+// PendingFrom returns an iterator over the pending entries whose IDs are at least from, in ID order. If only is not
+// nil, it yields only that consumer's entries. expected is the number of entries that the caller will probably need,
+// which determines how many pages are read ahead. The group must not be modified during the iteration.
+func (g *Group) PendingFrom(from ID, only *Consumer, expected int64) iter.Seq[Pending] {
+	if g.paged != nil {
+		return g.paged.from(from, only, int(min(max(expected, 1), StreamChunk)))
+	}
+	return func(yield func(Pending) bool) {
+		all := g.Pending()
+		i, _ := slices.BinarySearchFunc(all, from, func(p Pending, id ID) int { return p.ID.Compare(id) })
+		for _, p := range all[i:] {
+			if (only == nil || p.Consumer == only) && !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// Prefetch reads the pages that [Group.Find] and [Group.Add] will need for the given IDs, with few requests. It is only
+// an optimization.
+func (g *Group) Prefetch(ids []ID) {
+	if g.paged != nil {
+		g.paged.load(ids)
+	}
+}
+
+// Pending returns all of the group's pending (delivered but unacknowledged) entries, sorted by ID.
 func (g *Group) Pending() []Pending {
+	if g.paged != nil {
+		return g.paged.all()
+	}
 	for _, p := range g.outOfOrder {
 		g.pending = append(g.pending, *p)
 	}
@@ -140,8 +214,8 @@ func (g *Group) Pending() []Pending {
 	return g.pending
 }
 
-// Find returns the pending entry with the given ID, or nil if there is none. To delete the pending entry, set its
-// Consumer to nil.
+// Find returns the pending entry with the given ID, or nil if there is none. The caller may modify the entry
+// until it next calls a method other than Find, Add or Prefetch. To delete the entry, set its Consumer to nil.
 func (g *Group) Find(id ID) *Pending {
 	if p := g.find(id); p != nil && p.Consumer != nil {
 		return p
@@ -150,6 +224,9 @@ func (g *Group) Find(id ID) *Pending {
 }
 
 func (g *Group) find(id ID) *Pending {
+	if g.paged != nil {
+		return g.paged.find(id)
+	}
 	i, found := slices.BinarySearchFunc(g.pending, id, func(p Pending, id ID) int { return p.ID.Compare(id) })
 	if found {
 		return &g.pending[i]
@@ -185,6 +262,9 @@ const MaxReadOverhead = 7 * binary.MaxVarintLen64
 // PendingSize returns the maximum number of bytes needed to record the entry id as pending in the group. now is the
 // delivery time, in Unix milliseconds.
 func (g *Group) PendingSize(id ID, now int64) int {
+	if g.paged != nil {
+		return g.paged.pendingSize(id, now)
+	}
 	var buf [5 * binary.MaxVarintLen64]byte
 	b := binary.AppendUvarint(appendID(buf[:0], id), uint64(len(g.Consumers)))
 	return len(binary.AppendUvarint(binary.AppendUvarint(b, uint64(now)), 1))
@@ -216,7 +296,7 @@ func (s *Stream) Lag(g *Group) (n int64, known bool) {
 
 // gapsFrom reports whether the stream may have a gap at or after id. XDEL leaves such gaps, but trimming does not.
 func (s *Stream) gapsFrom(id ID) bool {
-	return s.n > 0 && s.Deleted != ID{} && s.First().Compare(s.Deleted) <= 0 && id.Compare(s.Deleted) <= 0
+	return s.Len() > 0 && s.Deleted != ID{} && s.First().Compare(s.Deleted) <= 0 && id.Compare(s.Deleted) <= 0
 }
 
 // Distance returns the position of id among all entries ever added to the stream, counting from 1. Like Redis, it
@@ -226,12 +306,12 @@ func (s *Stream) Distance(id ID) int64 {
 	switch {
 	case added == 0:
 		return 0
-	case s.n == 0 && id.Compare(s.Last) <= 0, id == s.Last:
+	case s.Len() == 0 && id.Compare(s.Last) <= 0, id == s.Last:
 		return added
 	case id.Compare(s.Last) > 0, s.Deleted != ID{} && s.Deleted.Compare(first) >= 0, id.Compare(first) > 0:
 		return Unknown
 	case id == first:
-		return added - int64(s.n) + 1
+		return added - int64(s.Len()) + 1
 	}
-	return added - int64(s.n)
+	return added - int64(s.Len())
 }

@@ -47,7 +47,7 @@ func (a ID) String() string {
 
 // A Stream is a decoded Redis stream: its entries in ID order, and its consumer groups. It points into the encoded
 // value that it was opened from. Unlike a [Collection], a Stream can be modified. [Stream.Value] then encodes it again.
-// The encoding is:
+// A large stream keeps its entries and pending entries in pages instead (stream_root.go). The flat encoding is:
 //
 //	version byte 1
 //	last ID, greatest deleted ID, number of entries ever added
@@ -65,12 +65,40 @@ type Stream struct {
 	Added   uint64 // number of entries ever added
 	Groups  []*Group
 
-	entries []byte
-	// own is true once the entries field has been copied. Until then it points into the stored value, and must not be
-	// appended to.
-	own bool
-	n   int
-	top ID // ID of the last remaining entry
+	flat  flatEntries  // the entries, unless the stream is paged
+	paged *pagedStream // nil if the stream is flat
+}
+
+// An entryList holds the entries of a stream in ID order. An entry's index counts from 0, the oldest entry.
+type entryList interface {
+	// summary describes the list without reading any entries.
+	summary() entrySummary
+	// search returns the number of entries whose ID is less than id.
+	search(id ID) int
+	// slice returns the entries at indexes [i, j), which must be a valid, non-empty range.
+	slice(i, j int) []Entry
+	// find returns the entries with the given IDs, and omits IDs that are not in the list.
+	find(ids []ID) map[ID]Entry
+	// add appends an entry whose ID is greater than all IDs in the list.
+	add(id ID, texts [][]byte)
+	// remove removes the given entries, which find has returned.
+	remove(entries map[ID]Entry)
+	// trim removes the n oldest entries. n must be between 1 and the length of the list.
+	trim(n int)
+}
+
+// An entrySummary describes an entryList.
+type entrySummary struct {
+	n          int // number of entries
+	size       int // total encoded size of the entries in bytes
+	first, top ID  // IDs of the oldest and the newest entry, or zero if there are no entries
+}
+
+func (s *Stream) list() entryList {
+	if s.paged != nil {
+		return &s.paged.entries
+	}
+	return &s.flat
 }
 
 // An Entry is one entry of a stream: an ID and a list of alternating fields and values.
@@ -143,21 +171,26 @@ func appendText(dst, text []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
 }
 
-// OpenStream validates and decodes value, which may be untrusted. An empty value yields a new, empty stream.
+// appendEntry appends the encoding of an entry to dst. texts holds alternating fields and values.
+func appendEntry(dst []byte, id ID, texts [][]byte) []byte {
+	dst = binary.AppendUvarint(appendID(dst, id), uint64(len(texts)))
+	for _, text := range texts {
+		dst = appendText(dst, text)
+	}
+	return dst
+}
+
+// OpenStream validates and decodes the flat stream in value, which may be untrusted. An empty value yields a new, empty
+// stream.
 func OpenStream(value []byte) (*Stream, error) {
 	s := new(Stream)
 	if len(value) == 0 {
 		return s, nil
 	}
 	r := reader{b: value[1:]}
-	s.Last, s.Deleted, s.Added, s.entries = r.id(), r.id(), r.number(), r.text()
-	all := reader{b: s.entries}
-	for ; len(all.b) > 0; s.n++ {
-		e := all.entry()
-		if e.ID.Compare(s.top) <= 0 {
-			return nil, ErrCorrupt
-		}
-		s.top = e.ID
+	s.Last, s.Deleted, s.Added = r.id(), r.id(), r.number()
+	if !s.flat.open(r.text()) {
+		return nil, ErrCorrupt
 	}
 	for len(r.b) > 0 && !r.corrupt {
 		g := r.group()
@@ -166,25 +199,32 @@ func OpenStream(value []byte) (*Stream, error) {
 		}
 		s.Groups = append(s.Groups, g)
 	}
-	if value[0] != version || r.corrupt || all.corrupt || s.top.Compare(s.Last) > 0 {
+	if value[0] != version || r.corrupt || s.Top().Compare(s.Last) > 0 {
 		return nil, ErrCorrupt
 	}
 	return s, nil
 }
 
-// GroupsSize returns how many bytes of the encoded stream in value belong to consumer groups. Callers use it to
-// estimate the memory that [OpenStream] will allocate.
+// GroupsSize returns an upper bound on the bytes of the flat stream or root in value that belong to consumer groups.
+// Callers use it to estimate the memory that opening the stream will allocate.
 func GroupsSize(value []byte) int {
-	r := reader{b: value[min(1, len(value)):]}
+	if len(value) == 0 || value[0] != version {
+		return len(value)
+	}
+	r := reader{b: value[1:]}
 	_, _, _, _ = r.id(), r.id(), r.number(), r.text()
 	return len(r.b)
 }
 
-// Value returns the encoding of s in a new slice.
+// Value returns the flat encoding of s in a new slice. If s is paged, Value reads all of its pages.
 func (s *Stream) Value() []byte {
-	value := make([]byte, 0, len(s.entries)+64)
+	entries := s.flat.b
+	if s.paged != nil {
+		entries = s.paged.entries.flatten()
+	}
+	value := make([]byte, 0, len(entries)+64)
 	value = appendID(appendID(append(value, version), s.Last), s.Deleted)
-	value = appendText(binary.AppendUvarint(value, s.Added), s.entries)
+	value = appendText(binary.AppendUvarint(value, s.Added), entries)
 	for _, g := range s.Groups {
 		value = g.append(value)
 	}
@@ -192,89 +232,100 @@ func (s *Stream) Value() []byte {
 }
 
 // Len returns the number of entries in the stream.
-func (s *Stream) Len() int { return s.n }
+func (s *Stream) Len() int { return s.list().summary().n }
 
 // Size returns the total encoded size of the stream's entries in bytes.
-func (s *Stream) Size() int { return len(s.entries) }
+func (s *Stream) Size() int { return s.list().summary().size }
 
 // First returns the ID of the first entry, or the zero ID if the stream is empty.
-func (s *Stream) First() ID {
-	if s.n == 0 {
-		return ID{}
-	}
-	r := reader{b: s.entries}
-	return r.id()
-}
+func (s *Stream) First() ID { return s.list().summary().first }
 
 // Top returns the ID of the last entry, or the zero ID if the stream is empty.
-func (s *Stream) Top() ID { return s.top }
+func (s *Stream) Top() ID { return s.list().summary().top }
 
-// All returns an iterator over the stream's entries, in ID order.
-func (s *Stream) All() iter.Seq[Entry] {
+// Before returns the number of entries whose ID is less than id.
+func (s *Stream) Before(id ID) int64 {
+	switch all := s.list().summary(); {
+	case id.Compare(all.first) <= 0:
+		return 0
+	case id.Compare(all.top) > 0:
+		return int64(all.n)
+	case id == all.top:
+		return int64(all.n - 1)
+	}
+	return int64(s.list().search(id))
+}
+
+// Span returns the index range [i, j) of up to limit entries whose IDs are between from and to, inclusive. A limit of 0
+// means no limit. If backwards is true, the limit selects the newest matching entries instead of the oldest.
+func (s *Stream) Span(from, to ID, limit int64, backwards bool) (i, j int) {
+	i, j = int(s.Before(from)), s.Len()
+	if to != MaxID {
+		j = int(s.Before(to.Next()))
+	}
+	switch {
+	case i >= j:
+		return 0, 0
+	case limit <= 0 || limit >= int64(j-i):
+		return i, j
+	case backwards:
+		return j - int(limit), j
+	}
+	return i, i + int(limit)
+}
+
+// Slice returns the entries at indexes [i, j).
+func (s *Stream) Slice(i, j int) []Entry {
+	if i >= j {
+		return nil
+	}
+	return s.list().slice(i, j)
+}
+
+// Range returns up to limit entries whose IDs are between from and to, inclusive. A limit of 0 means no limit. If
+// backwards is true, Range returns the last matching entries, newest first.
+func (s *Stream) Range(from, to ID, limit int64, backwards bool) []Entry {
+	all := s.Slice(s.Span(from, to, limit, backwards))
+	if backwards {
+		slices.Reverse(all)
+	}
+	return all
+}
+
+// StreamChunk is the maximum number of entries, or of pending entries, that an iterator of a stream decodes at a time.
+const StreamChunk = 8192
+
+// Entries returns an iterator over the entries at indexes [i, j). It yields the newest first if backwards is true.
+func (s *Stream) Entries(i, j int, backwards bool) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
-		for r := (reader{b: s.entries}); len(r.b) > 0; {
-			if !yield(r.entry()) {
-				return
+		for i, j := i, j; i < j; {
+			var chunk []Entry
+			if n := min(j-i, StreamChunk); backwards {
+				chunk, j = s.Slice(j-n, j), j-n
+				slices.Reverse(chunk)
+			} else {
+				chunk, i = s.Slice(i, i+n), i+n
+			}
+			for _, e := range chunk {
+				if !yield(e) {
+					return
+				}
 			}
 		}
 	}
 }
 
-// Range returns up to limit entries whose IDs are between from and to, inclusive. A limit of 0 means no limit. If
-// backwards is true, Range returns the last matching entries, newest first.
-func (s *Stream) Range(from, to ID, limit int64, backwards bool) (all []Entry) {
-	for e := range s.All() {
-		if e.ID.Compare(to) > 0 || !backwards && limit > 0 && int64(len(all)) == limit {
-			break
-		}
-		if e.ID.Compare(from) < 0 {
-			continue
-		}
-		// When reading backwards, only the newest entries are returned. To bound memory use, drop the older ones
-		// whenever twice the limit has been collected.
-		if n := int64(len(all)); backwards && limit > 0 && n/2 >= limit {
-			all = append(all[:0], all[n-limit:]...)
-		}
-		all = append(all, e)
-	}
-	if backwards {
-		slices.Reverse(all)
-		if limit > 0 {
-			all = all[:min(int64(len(all)), limit)]
-		}
-	}
-	return all
-}
+// All returns an iterator over the stream's entries, in ID order.
+func (s *Stream) All() iter.Seq[Entry] { return s.Entries(0, s.Len(), false) }
 
 // Find returns the entries with the given IDs. IDs that are not in the stream are absent from the result.
-func (s *Stream) Find(ids []ID) map[ID]Entry {
-	wanted, found := make(map[ID]bool, len(ids)), make(map[ID]Entry)
-	for _, id := range ids {
-		wanted[id] = true
-	}
-	for e := range s.All() {
-		if len(found) == len(wanted) {
-			break
-		}
-		if wanted[e.ID] {
-			found[e.ID] = e
-		}
-	}
-	return found
-}
+func (s *Stream) Find(ids []ID) map[ID]Entry { return s.list().find(ids) }
 
 // Add appends an entry to the stream. id must be greater than all existing IDs, and texts holds alternating fields and
 // values.
 func (s *Stream) Add(id ID, texts [][]byte) {
-	if !s.own {
-		s.entries, s.own = slices.Clip(s.entries), true
-	}
-	s.entries = binary.AppendUvarint(appendID(s.entries, id), uint64(len(texts)))
-	for _, text := range texts {
-		s.entries = appendText(s.entries, text)
-	}
-	s.top, s.Last = id, id
-	s.n++
+	s.list().add(id, texts)
+	s.Last = id
 	s.Added++
 }
 
@@ -284,43 +335,18 @@ func (s *Stream) Delete(ids []ID) int {
 	if len(found) == 0 {
 		return 0
 	}
-	left := make([]byte, 0, len(s.entries))
-	s.top = ID{}
-	for r := (reader{b: s.entries}); len(r.b) > 0; {
-		from := r.b
-		e := r.entry()
-		if _, gone := found[e.ID]; gone {
-			if e.ID.Compare(s.Deleted) > 0 {
-				s.Deleted = e.ID
-			}
-			continue
+	for id := range found {
+		if id.Compare(s.Deleted) > 0 {
+			s.Deleted = id
 		}
-		left, s.top = append(left, from[:len(from)-len(r.b)]...), e.ID
 	}
-	s.entries, s.own = left, true
-	s.n -= len(found)
+	s.list().remove(found)
 	return len(found)
-}
-
-// Before returns the number of entries whose ID is less than id.
-func (s *Stream) Before(id ID) (n int64) {
-	for e := range s.All() {
-		if e.ID.Compare(id) >= 0 {
-			break
-		}
-		n++
-	}
-	return n
 }
 
 // Trim removes the n oldest entries.
 func (s *Stream) Trim(n int64) {
-	r := reader{b: s.entries}
-	for range n {
-		r.entry()
-	}
-	s.entries = r.b
-	if s.n -= int(n); s.n == 0 {
-		s.top = ID{}
+	if n > 0 {
+		s.list().trim(int(n))
 	}
 }
