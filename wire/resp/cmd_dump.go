@@ -101,6 +101,8 @@ func (c *call) restore() error {
 		return err
 	case errors.Is(err, rdb.ErrTooLarge):
 		return collectionFull
+	case errors.As(err, new(rdb.UnsupportedError)):
+		return codedError(codeUnsupported, err.Error())
 	case errors.Is(err, rdb.ErrFormat):
 		return errorReply("Bad data format")
 	case err != nil:

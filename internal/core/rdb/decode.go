@@ -14,9 +14,9 @@ import (
 )
 
 var (
-	// ErrChecksum is returned when a payload is corrupt, or has a newer format version than this package supports.
+	// ErrChecksum is returned when a payload is truncated or has a wrong checksum.
 	ErrChecksum = errors.New("DUMP payload version or checksum are wrong")
-	// ErrFormat is returned when a payload is malformed or holds an unsupported type.
+	// ErrFormat is returned when a payload is malformed or holds an unknown type.
 	ErrFormat = errors.New("bad data format")
 	// ErrTooLarge is returned when the decoded value would exceed the size limit.
 	ErrTooLarge = errors.New("the value would be too large")
@@ -24,7 +24,8 @@ var (
 
 const (
 	oldestVersion = 9  // RDB version of Redis 5, which newer releases can read
-	newestVersion = 12 // RDB version of Redis 7.4
+	newestVersion = 14 // RDB version of Redis 8.8
+	valkeyVersion = 80 // RDB version of Valkey 9; earlier releases of Valkey use the versions of Redis
 	trailerSize   = 2 + 8
 )
 
@@ -35,6 +36,7 @@ const (
 	plainSet      = 2
 	plainHash     = 4
 	plainSorted   = 5
+	module        = 7
 	ziplistList   = 10
 	intSet        = 11
 	ziplistSorted = 12
@@ -47,6 +49,14 @@ const (
 	stream7       = 19
 	packedSet     = 20
 	stream72      = 21
+
+	valkeyExpiringHash = 22
+	expiringHash       = 24
+	expiringPackedHash = 25
+	stream86           = 26 // adds idempotent producers
+	stream88           = 27 // adds pending entries without a consumer
+	array              = 28
+	keyMetadata        = 243 // precedes the type code of a key to which a module has attached metadata
 )
 
 var table = crc64.MakeTable(0x95ac9329ac4bc9b5)
@@ -59,9 +69,12 @@ func checksum(b []byte) uint64 { return ^crc64.Update(math.MaxUint64, table, b) 
 // before it allocates memory. If reserve returns an error, Decode returns that error.
 func Decode(payload []byte, maxBytes int, reserve func(bytes int) error) (wire.Type, []byte, error) {
 	size := len(payload) - trailerSize
-	if size < 1 || binary.LittleEndian.Uint16(payload[size:]) > newestVersion ||
-		binary.LittleEndian.Uint64(payload[size+2:]) != checksum(payload[:size+2]) {
+	if size < 1 || binary.LittleEndian.Uint64(payload[size+2:]) != checksum(payload[:size+2]) {
 		return 0, nil, ErrChecksum
+	}
+	version := binary.LittleEndian.Uint16(payload[size:])
+	if version > newestVersion && version != valkeyVersion {
+		return 0, nil, UnsupportedError("RDB version " + strconv.Itoa(int(version)))
 	}
 	// Let decompression produce up to twice maxBytes, because Redis's encoding of a value may be larger than
 	// distcache's.
@@ -69,7 +82,7 @@ func Decode(payload []byte, maxBytes int, reserve func(bytes int) error) (wire.T
 	if err := reserve(q.factor * size); err != nil {
 		return 0, nil, err
 	}
-	r := &reader{b: payload[1:size:size], quota: q}
+	r := &reader{b: payload[1:size:size], quota: q, version: version}
 	kind, value := r.value(payload[0])
 	switch {
 	case q.err != nil:
@@ -88,7 +101,7 @@ type quota struct {
 	left    int // left is how many more bytes the payload may expand to. It is negative once the quota is exceeded.
 	factor  int // bytes of memory to reserve per decoded byte
 	reserve func(bytes int) error
-	err     error // error returned by reserve, if any
+	err     error // error returned by reserve, or an UnsupportedError, or nil
 }
 
 // memoryFactor returns how many bytes of memory decoding needs per uncompressed payload byte. kind is the payload's RDB
@@ -134,6 +147,7 @@ func isValid(kind wire.Type, value []byte) bool {
 type reader struct {
 	b []byte
 	*quota
+	version uint16 // RDB version of the payload
 	corrupt bool
 }
 
@@ -172,9 +186,14 @@ func (r *reader) value(kind byte) (wire.Type, []byte) {
 		return wire.TypeList, r.quickList(kind)
 	case stream5, stream7, stream72:
 		return wire.TypeStream, r.stream(kind)
+	case stream86, stream88:
+		r.corrupt = r.version == valkeyVersion
+		return wire.TypeStream, r.stream(kind)
+	case module:
+		r.refuse(errModule)
+		return 0, nil
 	}
-	r.corrupt = true
-	return 0, nil
+	return wire.TypeHash, r.laterValue(kind)
 }
 
 // take consumes and returns the next n bytes.

@@ -1,6 +1,8 @@
 package rdb
 
 import (
+	"bytes"
+	"encoding/binary"
 	"iter"
 	"strconv"
 
@@ -153,15 +155,30 @@ func (r *reader) listpackEntry() (entry []byte) {
 	default:
 		r.corrupt = true
 	}
-	r.take(uint64(len(appendBacklen(nil, from-len(r.b)))))
+	r.backlen(from - len(r.b))
 	return entry
+}
+
+// backlen reads the length suffix of a listpack entry of size bytes, and marks the payload as corrupt if the suffix is
+// wrong. For a size such as 16383, which just fills its bytes, older servers write a leading zero byte and newer
+// servers do not. backlen accepts both forms.
+func (r *reader) backlen(size int) {
+	var buf [binary.MaxVarintLen64]byte
+	want := appendBacklen(buf[:0], size)
+	if want[0] == 0 && len(want) > 1 && len(r.b) > 0 && r.b[0] != 0 {
+		want = want[1:]
+		want[0] &^= 0x80
+	}
+	if !bytes.Equal(r.take(uint64(len(want))), want) {
+		r.corrupt = true
+	}
 }
 
 // appendBacklen appends the length suffix of a listpack entry of size bytes, which Redis uses to traverse a listpack
 // backwards. Each byte holds 7 bits, and all bytes but the first have the high bit set.
 func appendBacklen(dst []byte, size int) []byte {
 	n := 1
-	// Compute n, the number of bytes needed to store size at 7 bits per byte. The "+1" imitates Redis, which already
+	// Compute n, the number of bytes needed to store size at 7 bits per byte. The "+1" imitates Redis 7, which already
 	// adds a byte for a size such as 16383 that would just fit.
 	for size > 127 && size+1 >= 1<<(7*n) {
 		n++

@@ -132,7 +132,7 @@ func TestRefused(t *testing.T) {
 		want    error
 	}{
 		{"damaged", damaged, ErrChecksum},
-		{"newer version", later, ErrChecksum},
+		{"changed version", later, ErrChecksum},
 		{"empty payload", nil, ErrChecksum},
 		{"too large", good, ErrTooLarge},
 		{"compressed from 4 GB", appendTrailer(many), ErrTooLarge},
@@ -144,7 +144,7 @@ func TestRefused(t *testing.T) {
 		{"groups out of order, which would be slow to insert", appendTrailer(groups("b", "a")), ErrFormat},
 		{"consumers out of order", appendTrailer(consumers), ErrFormat},
 		{"trailing bytes", appendTrailer([]byte("\x00\x01ab")), ErrFormat},
-		{"no such type", appendTrailer([]byte("\x07\x01a")), ErrFormat},
+		{"no such type", appendTrailer([]byte("\x08\x01a")), ErrFormat},
 	} {
 		if _, _, err := Decode(test.payload, 40, unlimited); !errors.Is(err, test.want) {
 			t.Errorf("%s: got error %v, want %v", test.name, err, test.want)

@@ -45,6 +45,9 @@ func (r *reader) stream(kind byte) []byte {
 	for n := r.length(); n > 0 && !r.corrupt; n-- {
 		r.group(s, kind)
 	}
+	if kind >= stream86 {
+		r.producers()
+	}
 	return s.Value()
 }
 
@@ -109,7 +112,7 @@ func (r *reader) group(s *collection.Stream, kind byte) {
 			r.corrupt = true
 		}
 		c, _ := g.Consumer(name, true)
-		if c.Seen = int64(r.little(8)); kind == stream72 {
+		if c.Seen = int64(r.little(8)); kind >= stream72 {
 			r.little(8) // skip the time of the consumer's last successful read
 		}
 		for n := r.length(); n > 0 && !r.corrupt; n-- {
@@ -120,6 +123,9 @@ func (r *reader) group(s *collection.Stream, kind byte) {
 			p.Delivered, p.Times = was.Delivered, was.Times
 			r.corrupt = r.corrupt || !known
 		}
+	}
+	if kind >= stream88 {
+		r.releasedEntries()
 	}
 	if i := len(s.Groups); len(pending) > 0 || i > 0 && bytes.Compare(g.Name, s.Groups[i-1].Name) <= 0 {
 		r.corrupt = true
