@@ -25,7 +25,8 @@ import (
 //     streams, all clients are woken.
 //  4. A blocked client holds no execution memory, and pops nothing once it is known to have disconnected.
 //
-// Inside a transaction these commands do not block. Scripts may call only XREAD and XREADGROUP, without BLOCK.
+// Inside a transaction these commands do not block. Scripts may call BLMPOP and BZMPOP, which do not block
+// there either, and XREAD and XREADGROUP without BLOCK.
 
 // These constants say where a blocking command has its timeout argument. timeoutFirst means the first argument, and
 // timeoutLast means the last argument. Both timeouts are in seconds.

@@ -171,7 +171,7 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	scratch := c.scratch
 	out, err := run(&script.Call{
 		Keys: c.args[3 : 3+keys], Args: c.args[3+keys:], Command: c.args, RESP3: c.resp3,
-		NoStepLimit: c.s.busyAfter() > 0, Reserve: c.reserve,
+		Reserve: c.reserveForScript,
 		Do: func(args [][]byte, resp3 bool) (answer []byte, err error) {
 			answer, failed = c.fromScript(args, dialect{resp3: resp3}, readOnly, rights)
 			return answer, failed
@@ -195,6 +195,22 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	return nil
 }
 
+// reserveForScript is like reserve, but reports a reservation that can never be granted as script.ErrMemory. The
+// interpreter then tries to continue with the memory that it already has.
+func (c *call) reserveForScript(n int) error {
+	err := c.reserve(n)
+	if err == overMemoryLimit {
+		return script.ErrMemory
+	}
+	return err
+}
+
+// allowedInScript reports whether Redis 7.0 lets scripts call the command with args. Of the blocking commands, it
+// allows only BLMPOP, BZMPOP, XREAD and XREADGROUP, which do not block in a script.
+func (c *command) allowedInScript(args [][]byte) bool {
+	return !c.noScript && !c.immediate && c.blocks != timeoutLast && !(c.name == "cluster" && is(args[1], "RESET"))
+}
+
 // fromScript executes a command that a Lua script issues with redis.call or redis.pcall. It returns the reply, encoded
 // in the RESP version d. It rejects the command if scripts may not call it, or if the permissions r forbid it. If
 // readOnly is true, it also rejects writes.
@@ -205,7 +221,7 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 		refused = codedError(codeOf([]byte(refused)), "Unknown Redis command called from script")
 	case refused != "":
 		refused = "-ERR Wrong number of args calling Redis command from script\r\n"
-	case cmd.noScript || cmd.immediate || cmd.blocks != 0 && cmd.blocks != blockOption:
+	case !cmd.allowedInScript(args):
 		refused = "-ERR This Redis command is not allowed from script\r\n"
 	case readOnly && cmd.writes:
 		refused = "-ERR Write commands are not allowed from read-only scripts.\r\n"
@@ -220,12 +236,31 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 		if err := c.prefetch(cmd, args); err != nil && err != keyspace.ErrMemoryLimit {
 			return nil, err
 		}
-		return c.execNested(cmd, args, d)
+		known := len(c.changed)
+		reply, err := c.execNested(cmd, args, d)
+		if err == nil {
+			err = c.reserveChanged(known)
+		}
+		return reply, err
 	}
 	if cmd != nil {
 		c.noteResult(nestedResult{command: cmd, refused: true}, []byte(refused))
 	}
 	return []byte(refused), nil
+}
+
+// reserveChanged reserves memory for the keys that a script's latest command has added to c.changed, which start at the
+// index from. It drops the keys that were added recently, so that a loop over a few keys needs no further memory.
+func (c *call) reserveChanged(from int) error {
+	const recent, entryCost = 16, 128
+	added, size := c.changed[from:], 0
+	c.changed = c.changed[:from]
+	for _, k := range added {
+		if !slices.Contains(c.changed[max(0, len(c.changed)-recent):], k) {
+			c.changed, size = append(c.changed, k), size+entryCost+len(k.Key)
+		}
+	}
+	return c.reserve(size)
 }
 
 // maxScriptKeys is the maximum number of keys that are prefetched when a script is retried.

@@ -5,20 +5,16 @@ import "errors"
 // Limits holds the resource limits for one run of a program.
 type Limits struct {
 	// Steps is the maximum number of steps. A loop iteration or a call costs one step, and long operations cost more.
-	Steps  int
-	Memory int // Memory is the approximate maximum number of bytes that the run may allocate in total.
-	// Reserve, if not nil, is called to reserve memory before the run allocates more than its first 256 KiB. If Reserve
-	// returns an error, the run is aborted.
+	Steps int
+	// Memory is the approximate maximum number of bytes that the run may use at once. Garbage does not count.
+	Memory int
+	// Reserve, if not nil, is called to reserve memory before the run uses more than 256 KiB. If Reserve returns
+	// [ErrMemory], the run continues only if it has enough garbage to reuse. Any other error aborts the run.
 	Reserve func(bytes int) error
 	// Interrupt, if not nil, is called every thousand steps. If it returns an error, the run is aborted with that
 	// error.
 	Interrupt func() error
 }
-
-const (
-	freeMemory        = 256 << 10 // bytes that a run may allocate without calling Limits.Reserve
-	reserveChunkBytes = 256 << 10 // minimum bytes requested per call to Limits.Reserve
-)
 
 // These errors abort a run that exceeds its step or memory limit. A Lua program cannot catch them.
 var (
@@ -32,21 +28,15 @@ type abortError struct{ error }
 // stepsPerCheck is the number of steps between two checks of the step limit and of Limits.Interrupt.
 const stepsPerCheck = 1000
 
-// A budget tracks how many steps and how much memory a run may still use.
+// A budget tracks how many steps a run may still take.
 type budget struct {
 	interrupt func() error
 	// steps is the part of the step limit that is still unused and has not yet been moved to stepsUntilCheck.
 	steps           int
 	stepsUntilCheck int // interpreter steps left until the next call to checkLimits
-	memory          int
-	reservedLeft    int // reservedLeft is how many bytes of memory the program has reserved but not yet allocated.
-	reserve         func(bytes int) error
 }
 
-func newBudget(l Limits) budget {
-	return budget{interrupt: l.Interrupt, steps: l.Steps, memory: l.Memory, reservedLeft: freeMemory,
-		reserve: l.Reserve}
-}
+func newBudget(l Limits) budget { return budget{interrupt: l.Interrupt, steps: l.Steps} }
 
 // Abort stops the run with err. The Lua program cannot catch the error.
 func (b *budget) Abort(err error) { panic(abortError{err}) }
@@ -74,31 +64,6 @@ func (b *budget) checkLimits() {
 	}
 	b.stepsUntilCheck = min(stepsPerCheck, b.steps)
 	b.steps -= b.stepsUntilCheck
-}
-
-// Charge deducts bytes from the memory budget, and aborts the run if the budget is exceeded. Call it before allocating.
-// Large allocations also cost steps, for the time that it takes to fill them.
-func (b *budget) Charge(bytes int) {
-	if bytes < 0 || bytes > b.memory {
-		panic(abortError{ErrMemory})
-	}
-	b.memory -= bytes
-	if b.reservedLeft -= bytes; b.reservedLeft < 0 {
-		b.reserveMore()
-	}
-	if bytes >= longString {
-		b.Spend(bytes / longString)
-	}
-}
-
-func (b *budget) reserveMore() {
-	n := max(reserveChunkBytes, -b.reservedLeft)
-	if b.reserve != nil {
-		if err := b.reserve(n); err != nil {
-			panic(abortError{err})
-		}
-	}
-	b.reservedLeft += n
 }
 
 // longString is the number of bytes of a string that can be copied or compared for the cost of one interpreter step.

@@ -248,8 +248,12 @@ func (c *compiler) assignment(s *assign) step {
 			}
 		}
 		return func(f *frame) signal {
-			o, k := to.object(f), to.key(f)
-			to.set(f, o, k, value(f))
+			stack, top := f.t.stack, f.t.top
+			field := f.t.alloc(2)
+			field[0] = to.object(f)
+			field[1] = to.key(f)
+			to.set(f, field[0], field[1], value(f))
+			f.t.stack, f.t.top = stack, top
 			return done
 		}
 	}
@@ -263,7 +267,8 @@ func (c *compiler) assignment(s *assign) step {
 		fields := f.t.alloc(2 * len(to))
 		for i, to := range to {
 			if to.object != nil {
-				fields[2*i], fields[2*i+1] = to.object(f), to.key(f)
+				fields[2*i] = to.object(f)
+				fields[2*i+1] = to.key(f)
 			}
 		}
 		all := values(f)

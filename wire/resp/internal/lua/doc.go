@@ -14,7 +14,8 @@
 //
 //	scan.go, parse.go, tree.go   parse source code into a syntax tree with resolved variables
 //	compile.go, expression.go    compile the syntax tree into Go closures
-//	thread.go, budget.go         calls, errors, the stack and resource limits
+//	thread.go                    calls, errors and the stack
+//	budget.go, memory.go         the limits on steps and memory
 //	value.go, table.go, meta.go  values, operators and metamethods
 //	lib*.go, pattern.go          the standard libraries
 //

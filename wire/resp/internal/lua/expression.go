@@ -122,7 +122,8 @@ func (c *compiler) index(n *index) expr {
 	}
 	key := c.expr(n.key)
 	return func(f *frame) Value {
-		o, k := object(f), key(f)
+		o := object(f)
+		k := f.evalHolding(o, key)
 		if t, is := o.(*Table); is {
 			if i, is := position(k); is && i < len(t.list) && t.list[i] != nil {
 				return t.list[i]
@@ -136,7 +137,7 @@ func (c *compiler) index(n *index) expr {
 func (c *compiler) function(p *proto) expr {
 	compileFunction(p, c.globals)
 	return func(f *frame) Value {
-		f.t.Charge(64 + 8*len(p.up))
+		f.t.Charge(functionSize + 8*len(p.up))
 		fn := &Function{proto: p}
 		if len(p.up) > 0 {
 			fn.up = make([]*cell, len(p.up))
@@ -183,6 +184,7 @@ func (c *compiler) table(n *tableNode) expr {
 	return func(f *frame) Value {
 		t := f.t.NewTable()
 		stack, top := f.t.stack, f.t.top
+		f.t.hold(t)
 		list, n := f.t.alloc(listed), 0
 		for i, value := range values {
 			if keys[i] == nil {
@@ -191,7 +193,7 @@ func (c *compiler) table(n *tableNode) expr {
 				continue
 			}
 			k := keys[i](f)
-			f.t.rawSet(t, k, value(f))
+			f.t.rawSet(t, k, f.evalHolding(k, value))
 		}
 		if last != nil {
 			list = f.t.extend(list, last(f))
@@ -223,7 +225,7 @@ func (c *compiler) call(n *call) multi {
 }
 
 // prepare compiles the part of the Lua call n that evaluates the function and its arguments. The returned closure does
-// not make the call itself.
+// not make the call itself. Its caller must restore the stack.
 func (c *compiler) prepare(n *call) func(f *frame) (*Function, []Value) {
 	c.enterLevel()
 	defer func() { c.depth-- }()
@@ -234,7 +236,9 @@ func (c *compiler) prepare(n *call) func(f *frame) (*Function, []Value) {
 	if n.method == "" {
 		args := c.list(words, 0)
 		return func(f *frame) (*Function, []Value) {
-			v, args := object(f), args(f)
+			v := object(f)
+			f.t.hold(v)
+			args := args(f)
 			f.line, f.method = n.line, false
 			if fn, is := v.(*Function); is {
 				return fn, args
@@ -246,8 +250,10 @@ func (c *compiler) prepare(n *call) func(f *frame) (*Function, []Value) {
 	method := &index{n.f, &constant{n.method}, n.line}
 	return func(f *frame) (*Function, []Value) {
 		o := object(f)
+		f.t.hold(o)
 		f.line = n.line
 		v := f.t.index(o, n.method, method)
+		f.t.hold(v)
 		args := args(f)
 		args[0] = o
 		f.line, f.method = n.line, true
@@ -320,27 +326,40 @@ func (c *compiler) binary(n *binary) expr {
 			return b(f)
 		}
 	case "==":
-		return func(f *frame) Value { return f.equal(a(f), b(f), n.line) }
+		return func(f *frame) Value {
+			x := a(f)
+			return f.equal(x, f.evalHolding(x, b), n.line)
+		}
 	case "~=":
-		return func(f *frame) Value { return !f.equal(a(f), b(f), n.line) }
+		return func(f *frame) Value {
+			x := a(f)
+			return !f.equal(x, f.evalHolding(x, b), n.line)
+		}
 	case "<":
-		return func(f *frame) Value { return f.less(a(f), b(f), n.line) }
+		return func(f *frame) Value {
+			x := a(f)
+			return f.less(x, f.evalHolding(x, b), n.line)
+		}
 	case "<=":
-		return func(f *frame) Value { return f.lessOrEqual(a(f), b(f), n.line) }
+		return func(f *frame) Value {
+			x := a(f)
+			return f.lessOrEqual(x, f.evalHolding(x, b), n.line)
+		}
 	case ">":
 		return func(f *frame) Value {
-			x, y := a(f), b(f)
-			return f.less(y, x, n.line)
+			x := a(f)
+			return f.less(f.evalHolding(x, b), x, n.line)
 		}
 	case ">=":
 		return func(f *frame) Value {
-			x, y := a(f), b(f)
-			return f.lessOrEqual(y, x, n.line)
+			x := a(f)
+			return f.lessOrEqual(f.evalHolding(x, b), x, n.line)
 		}
 	}
 	op := operators[n.op]
 	return func(f *frame) Value {
-		x, y := a(f), b(f)
+		x := a(f)
+		y := f.evalHolding(x, b)
 		if x, is := x.(float64); is {
 			if y, is := y.(float64); is {
 				return number(op.do(x, y))

@@ -31,7 +31,7 @@ var iterateList = NewFunction("ipairs", func(t *Thread, args []Value) []Value {
 func addLibraries(g *Table) {
 	g.Set("_VERSION", "Lua 5.1")
 	for name, f := range (library{
-		"assert": baseAssert, "collectgarbage": baseCollect, "error": baseError, "gcinfo": baseCollect,
+		"assert": baseAssert, "collectgarbage": baseCollect, "error": baseError, "gcinfo": baseGCInfo,
 		"getmetatable": baseGetMetatable, "ipairs": baseIpairs, "load": baseLoad, "loadstring": baseLoadString,
 		"pairs": basePairs, "pcall": basePcall, "rawequal": baseRawEqual, "rawget": baseRawGet, "rawset": baseRawSet,
 		"select": baseSelect, "setmetatable": baseSetMetatable, "tonumber": baseToNumber, "tostring": baseToString,
@@ -74,10 +74,28 @@ func baseAssert(t *Thread, args []Value) []Value {
 	if !isTruthy(t.AnyArg(args, 0)) {
 		t.Fail("%s", t.OptString(args, 1, "assertion failed!"))
 	}
-	return args
+	return t.Return(args...)
 }
 
-func baseCollect(t *Thread, args []Value) []Value { return t.Return(number(0)) }
+// baseCollect implements Lua's collectgarbage. The options that tune the collector have no effect.
+func baseCollect(t *Thread, args []Value) []Value {
+	switch option := t.OptString(args, 0, "collect"); option {
+	case "count":
+		return t.Return(float64(t.memory.used) / 1024)
+	case "collect":
+		t.trace(0)
+	case "step":
+		return t.Return(true)
+	case "setpause", "setstepmul":
+		return t.Return(number(200))
+	case "stop", "restart":
+	default:
+		t.ArgError(0, "invalid option '"+option+"'")
+	}
+	return t.Return(number(0))
+}
+
+func baseGCInfo(t *Thread, _ []Value) []Value { return t.Return(number(float64(t.memory.used / 1024))) }
 
 func baseError(t *Thread, args []Value) []Value {
 	v, level := arg(args, 0), t.OptInt(args, 1, 1)
@@ -149,7 +167,7 @@ func baseLoad(t *Thread, args []Value) []Value {
 		if !is || piece == "" {
 			return t.load(all.String(), name)
 		}
-		t.Charge(len(piece))
+		t.Charge(3 * len(piece))
 		all.WriteString(piece)
 	}
 }
@@ -167,7 +185,7 @@ func (t *Thread) load(src, name string) []Value {
 		name = src
 	}
 	if name[:min(1, len(name))] == "@" || name[:min(1, len(name))] == "=" {
-		name = name[1:min(len(name), 60)]
+		name = strings.Clone(name[1:min(len(name), 60)])
 	} else {
 		line, _, more := strings.Cut(name, "\n")
 		if len(line) > 45 || more {
@@ -181,12 +199,15 @@ func (t *Thread) load(src, name string) []Value {
 	if len(src) > MaxText {
 		return t.Return(nil, name+": the text is too long")
 	}
-	t.Charge(programSize + codeSize*len(src))
+	size := programSize + codeSize*len(src)
+	t.Charge(size)
 	t.Spend(20 + len(src))
 	p, err := (&Environment{globals: t.globals}).Compile(name, src)
 	if err != nil {
 		return t.Return(nil, t.String(err.Error()))
 	}
+	// Compiled code never counts as garbage, because its string constants may refer to src long after it has run.
+	t.memory.permanent += size
 	return t.Return(p.main)
 }
 
@@ -254,7 +275,7 @@ func baseSelect(t *Thread, args []Value) []Value {
 	if i < 1 {
 		t.ArgError(0, "index out of range")
 	}
-	return args[min(i, len(args)):]
+	return t.Return(args[min(i, len(args)):]...)
 }
 
 func baseToNumber(t *Thread, args []Value) []Value {
@@ -267,6 +288,7 @@ func baseToNumber(t *Thread, args []Value) []Value {
 	}
 	s := t.StringArg(args, 0)
 	t.Charge(len(s))
+	t.Spend(len(s) / 32)
 	s = strings.Trim(s, whitespace)
 	if base < 2 || base > 36 {
 		t.ArgError(1, "base out of range")

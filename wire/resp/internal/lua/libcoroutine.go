@@ -6,6 +6,7 @@ import "iter"
 type Coroutine struct {
 	fn     *Function
 	status string
+	thread *Thread
 
 	resume func() (struct{}, bool)
 	stop   func()
@@ -14,19 +15,23 @@ type Coroutine struct {
 	passed []Value // values in transit: arguments of resume or yield, or the final results
 	err    *Error
 	fatal  any // panic value that aborts the whole run, or nil
+
+	traced      uint32 // number of the latest memory trace that has visited the coroutine
+	unreachable bool   // whether the latest memory trace found no reference to the coroutine
 }
 
 // coroutineSize is the number of bytes charged for a coroutine, including its goroutine.
 const coroutineSize = 16 << 10
 
-// stopped is the panic value that unwinds a coroutine that is still suspended when the run finishes.
+// stopped is the panic value that unwinds a coroutine that is still suspended when it becomes unreachable or the
+// run finishes.
 type stopped struct{}
 
 var coroutineLibrary = library{
 	"create": func(t *Thread, args []Value) []Value { return t.Return(t.newCoroutine(args)) },
 	"wrap": func(t *Thread, args []Value) []Value {
 		co := t.newCoroutine(args)
-		return t.Return(NewFunction("wrap", func(t *Thread, args []Value) []Value {
+		return t.Return(t.NewClosure("wrap", co, func(t *Thread, args []Value) []Value {
 			ret, err := t.resume(co, args)
 			if err != nil {
 				if s, is := err.Value.(string); is {
@@ -88,10 +93,11 @@ func (t *Thread) newCoroutine(args []Value) *Coroutine {
 	co := &Coroutine{fn: fn, status: "suspended"}
 	t.coroutines = append(t.coroutines, co)
 	own := newThread(t.Run)
-	own.co = co
+	own.co, co.thread = co, own
 	co.resume, co.stop = iter.Pull(func(yield func(struct{}) bool) {
 		defer func() {
 			co.status = "dead"
+			own.reset(mark{stack: own.firstChunk})
 			switch thrown := recover().(type) {
 			case nil, stopped:
 			case *Error:

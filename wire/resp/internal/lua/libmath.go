@@ -24,7 +24,7 @@ func (r *random) next() float64 {
 
 func mathLibrary() *Table {
 	lib := NewLibrary(library{
-		"fmod": binaryMathFunc(math.Mod), "atan2": binaryMathFunc(math.Atan2), "pow": binaryMathFunc(math.Pow),
+		"fmod": binaryMathFunc(math.Mod), "atan2": binaryMathFunc(math.Atan2), "pow": binaryMathFunc(pow),
 		"frexp": func(t *Thread, args []Value) []Value {
 			f, e := math.Frexp(t.NumberArg(args, 0))
 			return t.Return(f, number(float64(e)))
@@ -47,7 +47,7 @@ func mathLibrary() *Table {
 	})
 	for name, f := range map[string]func(float64) float64{
 		"abs": math.Abs, "acos": math.Acos, "asin": math.Asin, "atan": math.Atan, "ceil": math.Ceil, "cos": math.Cos,
-		"cosh": math.Cosh, "exp": math.Exp, "floor": math.Floor, "log": math.Log, "log10": math.Log10, "sin": math.Sin,
+		"cosh": math.Cosh, "exp": math.Exp, "floor": math.Floor, "log": math.Log, "log10": log10, "sin": math.Sin,
 		"sinh": math.Sinh, "sqrt": math.Sqrt, "tan": math.Tan, "tanh": math.Tanh,
 		"deg": func(f float64) float64 { return f / (math.Pi / 180) },
 		"rad": func(f float64) float64 { return f * (math.Pi / 180) },
@@ -59,6 +59,48 @@ func mathLibrary() *Table {
 	lib.Set("pi", math.Pi)
 	lib.Set("huge", math.Inf(1))
 	return lib
+}
+
+// pow returns x to the power of y. For an integer y, [math.Pow] accumulates rounding errors that C's pow does not, so
+// that 10^-23 differs from 1e-23. pow avoids them with double-double arithmetic (Dekker, 1971).
+func pow(x, y float64) float64 {
+	rough := math.Pow(x, y)
+	if y != math.Trunc(y) || math.Abs(y) > 1024 || !(math.Abs(rough) > 1e-290 && math.Abs(rough) < 1e290) {
+		return rough
+	}
+	// A pair holds a number as the sum of a rounded value and its rounding error.
+	type pair struct{ high, low float64 }
+	multiply := func(a, b pair) pair {
+		high := float64(a.high * b.high)
+		low := math.FMA(a.high, b.high, -high) + (a.high*b.low + a.low*b.high)
+		return pair{high + low, low - (high + low - high)}
+	}
+	result, square := pair{high: 1}, pair{high: x}
+	for n := int(math.Abs(y)); n > 0; n, square = n/2, multiply(square, square) {
+		if n%2 == 1 {
+			result = multiply(result, square)
+		}
+	}
+	if y >= 0 {
+		return result.high
+	}
+	inverse := 1 / result.high
+	return inverse + inverse*(math.FMA(-inverse, result.high, 1)-inverse*result.low)
+}
+
+// log10 returns the decimal logarithm of f, computed as in fdlibm. Unlike [math.Log10], it is exact for powers of ten.
+func log10(f float64) float64 {
+	if f <= 0 || math.IsInf(f, 0) || math.IsNaN(f) {
+		return math.Log(f)
+	}
+	// log10(2) is split into two parts, so that the product of an exponent and the first part is exact.
+	const log2High, log2Low = 3.01029995663611771306e-01, 3.69423907715893078616e-13
+	fraction, exponent := math.Frexp(f)
+	if exponent > 0 {
+		fraction, exponent = 2*fraction, exponent-1
+	}
+	e := float64(exponent)
+	return float64(e*log2Low) + float64(math.Log10E*math.Log(fraction)) + float64(e*log2High)
 }
 
 func binaryMathFunc(f func(a, b float64) float64) Native {

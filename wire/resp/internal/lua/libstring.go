@@ -80,8 +80,10 @@ var stringFunctions = library{
 	"sub": func(t *Thread, args []Value) []Value {
 		s := t.StringArg(args, 0)
 		from, to := substringBounds(len(s), t.IntArg(args, 1), t.OptInt(args, 2, -1))
-		t.Charge(16)
-		return t.Return(s[from:to])
+		if to-from == len(s) {
+			return t.Return(s)
+		}
+		return t.Return(t.Substring(s[from:to]))
 	},
 }
 
@@ -143,8 +145,7 @@ func (t *Thread) find(args []Value, places bool) []Value {
 
 func stringGmatch(t *Thread, args []Value) []Value {
 	s, pattern, at := t.StringArg(args, 0), t.StringArg(args, 1), 0
-	t.Charge(128)
-	return t.Return(NewFunction("gmatch", func(t *Thread, _ []Value) []Value {
+	return t.Return(t.NewClosure("gmatch", t.NewTable(s, pattern), func(t *Thread, _ []Value) []Value {
 		m := matcher{t: t, src: s, pat: pattern}
 		for ; at <= len(s); at++ {
 			m.level = 0

@@ -139,7 +139,10 @@ func tableSort(t *Thread, args []Value) []Value {
 	// Sort a copy, because the comparison function may modify the table during the sort.
 	t.Charge(16 * table.Len())
 	s.list = append([]Value(nil), table.list...)
+	stack, top := t.stack, t.top
+	t.hold(&Table{list: s.list})
 	sort.Sort(s)
+	t.stack, t.top = stack, top
 	table.list = s.list
 	table.trim()
 	return nil

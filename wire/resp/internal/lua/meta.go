@@ -189,7 +189,7 @@ var operators = map[string]operator{
 	"*": {"__mul", func(a, b float64) float64 { return a * b }},
 	"/": {"__div", func(a, b float64) float64 { return a / b }},
 	"%": {"__mod", func(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) }},
-	"^": {"__pow", math.Pow},
+	"^": {"__pow", pow},
 }
 
 var byEvent = func() map[string]func(a, b float64) float64 {
@@ -241,6 +241,9 @@ func (t *Thread) concat(f *frame, values []Value, n *concat) Value {
 	for _, v := range values {
 		s, _ := ToString(v)
 		all.WriteString(s)
+	}
+	if all.Len() < size/2 { // The numbers were much shorter than estimated. Do not retain the unused capacity.
+		return strings.Clone(all.String())
 	}
 	return all.String()
 }

@@ -327,7 +327,7 @@ func inClass(c, class byte) bool {
 // whole is true, it appends the whole match, m.src[from:end], instead.
 func (m *matcher) values(to []Value, from, end int, whole bool) []Value {
 	if m.level == 0 && whole {
-		return append(to, m.t.String(m.src[from:end]))
+		return append(to, m.t.Substring(m.src[from:end]))
 	}
 	for i := range m.level {
 		to = append(to, m.value(i, from, end))
@@ -341,7 +341,7 @@ func (m *matcher) value(i, from, end int) Value {
 		if i != 0 {
 			m.t.Fail("invalid capture index")
 		}
-		return m.t.String(m.src[from:end])
+		return m.t.Substring(m.src[from:end])
 	}
 	switch c := m.captures[i]; c.size {
 	case positionCapture:
@@ -350,7 +350,7 @@ func (m *matcher) value(i, from, end int) Value {
 		m.t.Fail("unfinished capture")
 		return nil
 	default:
-		return m.t.String(m.src[c.from : c.from+c.size])
+		return m.t.Substring(m.src[c.from : c.from+c.size])
 	}
 }
 

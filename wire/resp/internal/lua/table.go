@@ -14,6 +14,7 @@ type Table struct {
 	meta *Table
 	// readOnly is true if the table cannot be modified. Concurrent runs may share a read-only table.
 	readOnly bool
+	traced   uint32 // number of the latest memory trace that has visited the table
 }
 
 type pair struct{ key, value Value }
@@ -31,6 +32,12 @@ func NewTable(list ...Value) *Table {
 	t := &Table{list: list}
 	t.trim()
 	return t
+}
+
+// size returns the approximate bytes of memory that t uses, including its numbers but no other values.
+func (t *Table) size() int {
+	const slotSize, indexEntrySize = valueSize + 8, 96
+	return tableSize + slotSize*(cap(t.list)+2*cap(t.pairs)) + indexEntrySize*len(t.index)
 }
 
 // position returns the 0-based array index for key, and reports whether key is a positive integer.

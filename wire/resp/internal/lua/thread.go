@@ -3,18 +3,24 @@ package lua
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 )
 
 const (
+	// maxCalls is the maximum depth of a thread's Lua calls, as in Redis.
+	maxCalls = 20_000
 	// maxLevels limits the combined nesting depth of a thread's calls and expressions, and thereby the size of its Go
 	// stack.
-	maxLevels = 50_000
+	maxLevels = 500_000
 	// levelSize is the approximate number of bytes of goroutine stack that one nesting level uses.
 	levelSize = 256
 	// nativeLevels is how much a thread's nesting depth grows when a Go library function, such as pcall, calls back
-	// into Lua. It equals maxLevels/200, so that such calls can nest 200 deep, as in standard Lua.
+	// into Lua.
 	nativeLevels = 250
+	// maxNativeLevels limits the part of a thread's nesting depth that library functions use. It lets calls back into
+	// Lua nest 200 deep, as in standard Lua.
+	maxNativeLevels = 200 * nativeLevels
 )
 
 // A Thread holds the execution state of a Lua program or of one of its coroutines.
@@ -25,12 +31,15 @@ type Thread struct {
 	frames []*frame // active frames, followed by spare frames for reuse
 	depth  int      // number of active frames
 	levels int
+	// nativeDepth is the part of levels that library functions use.
+	nativeDepth int
 	// peak is the deepest nesting of Lua calls and expressions that the thread has reached so far. Memory for the Go
 	// stack is charged only when the thread nests deeper than peak.
 	peak int
 
-	stack *chunk
-	top   int // index of the first unused element of stack.values
+	firstChunk *chunk
+	stack      *chunk // chunk that holds the top of the stack
+	top        int    // index of the first unused element of stack.values
 
 	results  []Value   // results of the most recent call
 	tailArgs []Value   // arguments of the pending tail call
@@ -39,19 +48,25 @@ type Thread struct {
 	// code.
 	byNative bool
 	thrown   *Error // error that is propagating and has not been caught yet
+	// nativeBytes is the memory that the thread's unfinished library functions have charged.
+	nativeBytes int
 }
 
 // A Run holds the state of one execution of a program. The main thread and all its coroutines share it.
 type Run struct {
 	budget
-	globals *Table
-	random  random
+	memory    memoryAccount
+	main      *Thread
+	globals   *Table
+	variables int     // number of per-run globals, such as KEYS, at the start of globals.pairs
+	kept      []Value // values passed to [Thread.Keep]
+	random    random
 
 	// Host is the value that was passed to [Program.Run]. Library functions supplied by the embedding package keep
 	// their state in it.
 	Host any
 
-	coroutines []*Coroutine
+	coroutines []*Coroutine // coroutines whose goroutines may still exist
 }
 
 // A frame is the activation record of one call of a Lua function.
@@ -73,10 +88,11 @@ type chunk struct {
 	next   *chunk
 }
 
-const firstChunk = 64
+const firstChunkSize = 64
 
 func newThread(r *Run) *Thread {
-	return &Thread{Run: r, stack: &chunk{values: make([]Value, firstChunk)}}
+	first := &chunk{values: make([]Value, firstChunkSize)}
+	return &Thread{Run: r, firstChunk: first, stack: first}
 }
 
 // alloc allocates n slots on the value stack. The slots are not cleared. They stay allocated until the caller restores
@@ -117,18 +133,20 @@ func (t *Thread) extend(a, more []Value) []Value {
 
 // A mark is a snapshot of a thread's stack and call state, which is restored when an error is caught.
 type mark struct {
-	depth, levels, top int
-	stack              *chunk
-	native             *Function
-	byNative           bool
+	depth, levels, top       int
+	nativeDepth, nativeBytes int
+	stack                    *chunk
+	native                   *Function
+	byNative                 bool
 }
 
 func (t *Thread) mark() mark {
-	return mark{t.depth, t.levels, t.top, t.stack, t.native, t.byNative}
+	return mark{t.depth, t.levels, t.top, t.nativeDepth, t.nativeBytes, t.stack, t.native, t.byNative}
 }
 
 func (t *Thread) reset(m mark) {
 	t.depth, t.levels, t.top, t.stack, t.native, t.byNative = m.depth, m.levels, m.top, m.stack, m.native, m.byNative
+	t.nativeDepth, t.nativeBytes = m.nativeDepth, m.nativeBytes
 }
 
 // enter increases the thread's nesting depth by the given amount, and charges the memory budget for any growth of the
@@ -144,6 +162,19 @@ func (t *Thread) enter(levels int) {
 	t.peak = t.levels + 100
 }
 
+// enterNative is like [Thread.enter], but for levels that a library function uses. Call leaveNative afterwards.
+func (t *Thread) enterNative(levels int) {
+	if t.nativeDepth += levels; t.nativeDepth > maxNativeLevels {
+		t.Throw("C stack overflow")
+	}
+	t.enter(levels)
+}
+
+func (t *Thread) leaveNative(levels int) {
+	t.nativeDepth -= levels
+	t.levels -= levels
+}
+
 // call calls fn with args. The results are valid only until the thread runs other code.
 func (t *Thread) call(fn *Function, args []Value) []Value {
 	if fn.native != nil {
@@ -157,6 +188,7 @@ func (t *Thread) call(fn *Function, args []Value) []Value {
 		t.enter(p.levels)
 		f := t.push(fn)
 		f.vars = t.alloc(p.slots)
+		clear(f.vars)
 		for i, v := range p.params {
 			var arg Value
 			if i < len(args) {
@@ -187,6 +219,7 @@ func (t *Thread) call(fn *Function, args []Value) []Value {
 		fn = f.tail
 		args = t.alloc(len(t.tailArgs))
 		copy(args, t.tailArgs)
+		t.tailArgs = t.tailArgs[:0]
 	}
 }
 
@@ -207,6 +240,9 @@ func (f *frame) restTable() {
 
 func (t *Thread) push(fn *Function) *frame {
 	if t.depth == len(t.frames) {
+		if t.depth == maxCalls {
+			t.Fail("stack overflow")
+		}
 		t.frames = append(t.frames, &frame{t: t})
 	}
 	f := t.frames[t.depth]
@@ -217,11 +253,11 @@ func (t *Thread) push(fn *Function) *frame {
 
 func (t *Thread) callNative(fn *Function, args []Value, byNative bool) []Value {
 	t.Spend(1)
-	before, was := t.native, t.byNative
+	before, was, bytes := t.native, t.byNative, t.nativeBytes
 	t.native, t.byNative = fn, byNative
 	ret := fn.native(t, args)
 	t.Spend(len(ret) / 16)
-	t.native, t.byNative = before, was
+	t.native, t.byNative, t.nativeBytes = before, was, bytes
 	return ret
 }
 
@@ -232,8 +268,9 @@ func (t *Thread) Call(v Value, args ...Value) []Value {
 	if !is {
 		fn, args = t.callable(v, args, nil)
 	}
-	t.enter(nativeLevels)
+	t.enterNative(nativeLevels)
 	stack, top := t.stack, t.top
+	t.hold(fn)
 	kept := t.alloc(len(args)) // copy the arguments, so that the caller's slice is not retained
 	copy(kept, args)
 	var ret []Value
@@ -243,7 +280,7 @@ func (t *Thread) Call(v Value, args ...Value) []Value {
 		ret = t.call(fn, kept)
 	}
 	t.stack, t.top = stack, top
-	t.levels -= nativeLevels
+	t.leaveNative(nativeLevels)
 	return ret
 }
 
@@ -289,21 +326,27 @@ func (t *Thread) returnAfter(first Value, rest []Value) []Value {
 }
 
 func (t *Thread) newCell(v Value) *cell {
-	t.Charge(48)
-	return &cell{v}
+	t.Charge(cellSize)
+	return &cell{v: v}
 }
 
 // Nest counts one level of recursion in a library function, and raises a stack overflow error if the recursion is too
 // deep. Call [Thread.Unnest] to leave the level. Catching a Lua error also restores the depth.
-func (t *Thread) Nest() { t.enter(2) }
+func (t *Thread) Nest() { t.enterNative(2) }
 
 // Unnest leaves a recursion level that was entered with [Thread.Nest].
-func (t *Thread) Unnest() { t.levels -= 2 }
+func (t *Thread) Unnest() { t.leaveNative(2) }
 
 // String charges the memory budget for the newly allocated string s, and returns s as a Value.
 func (t *Thread) String(s string) Value {
 	t.Charge(len(s) + 16)
 	return s
+}
+
+// Substring returns a copy of s, which is part of a longer string, and charges the memory budget for the copy.
+func (t *Thread) Substring(s string) Value {
+	t.Charge(len(s) + 16)
+	return strings.Clone(s)
 }
 
 // SetField stores value under key in a table that a library function is building, and charges the memory budget for the
@@ -445,7 +488,8 @@ func (e *Environment) Compile(name, src string) (p *Program, err error) {
 // is [ErrSteps], [ErrMemory], or the error returned by Limits.Interrupt or Limits.Reserve.
 func (p *Program) Run(l Limits, host any, done func(t *Thread, result Value), variables ...Value) (err error) {
 	t := p.env.thread()
-	t.budget, t.Host = newBudget(l), host
+	t.budget, t.memory, t.Host = newBudget(l), newMemoryAccount(l), host
+	t.main, t.variables = t, len(variables)
 	for i, v := range variables {
 		t.globals.pairs[i].value = v
 	}
@@ -470,9 +514,15 @@ func (p *Program) Run(l Limits, host any, done func(t *Thread, result Value), va
 	if ret := t.call(p.main, nil); len(ret) > 0 {
 		result = ret[0]
 	}
+	// Run done like a library function, so that the memory that it charges counts as reachable.
+	t.hold(result)
+	t.native = hostFunction
 	done(t, result)
 	return nil
 }
+
+// hostFunction stands for the Go code that receives a program's result.
+var hostFunction = NewFunction("?", nil)
 
 // thread returns a clean thread, either from the pool or newly allocated.
 func (e *Environment) thread() *Thread {
@@ -494,7 +544,7 @@ const maxIdleFrames = 32
 // false if t has grown too large or has created coroutines. Its argument is the number of per-run globals, such as KEYS
 // and ARGV, that must be cleared.
 func (t *Thread) resetForReuse(variables int) bool {
-	if t.stack.next != nil || len(t.stack.values) > firstChunk || len(t.frames) > maxIdleFrames || t.coroutines != nil {
+	if t.firstChunk.next != nil || len(t.frames) > maxIdleFrames || t.coroutines != nil {
 		return false
 	}
 	for i := range variables {
@@ -505,6 +555,6 @@ func (t *Thread) resetForReuse(variables int) bool {
 		*f = frame{t: t}
 	}
 	*t.Run = Run{globals: t.globals}
-	*t = Thread{Run: t.Run, frames: t.frames, stack: t.stack}
+	*t = Thread{Run: t.Run, frames: t.frames, firstChunk: t.stack, stack: t.stack}
 	return true
 }

@@ -21,17 +21,29 @@ type Function struct {
 
 	proto *proto
 	up    []*cell // upvalues: captured variables of enclosing functions
+
+	traced uint32 // number of the latest memory trace that has visited the function
 }
 
-// A Native is a Lua function implemented in Go. It must not retain args. Its results are read before the thread runs
-// other code, so it may return the reusable buffer from [Thread.Return].
+// A Native is a Lua function implemented in Go. It must not retain or return args. Its results are read before the
+// thread runs other code, so it may return the reusable buffer from [Thread.Return].
 type Native func(t *Thread, args []Value) []Value
 
 // NewFunction wraps the Go function f as a Lua function. name appears in error messages about its arguments.
 func NewFunction(name string, f Native) *Function { return &Function{name: name, native: f} }
 
+// NewClosure is like [NewFunction], but for a function that is created while a program runs. It charges the memory
+// budget. captured is the Lua value that f refers to, which counts as reachable as long as the function does.
+func (t *Thread) NewClosure(name string, captured Value, f Native) *Function {
+	t.Charge(functionSize + cellSize)
+	return &Function{name: name, native: f, up: []*cell{{v: captured}}}
+}
+
 // A cell holds a local variable that a closure has captured, so that the variable can outlive its block.
-type cell struct{ v Value }
+type cell struct {
+	v      Value
+	traced uint32 // number of the latest memory trace that has visited the cell
+}
 
 // TypeName returns the name of v's type, as Lua's type function does.
 func TypeName(v Value) string {

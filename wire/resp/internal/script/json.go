@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// A jsonConfig holds the settings of the cjson library. Each run of a script has its own copy.
+// A jsonConfig holds the settings of the cjson library. Each run of a script has its own copy, and so
+// does each result of cjson.new.
 type jsonConfig struct {
 	sparseConvert           bool
 	sparseRatio, sparseSafe int
@@ -37,44 +38,64 @@ var jsonDefaults = jsonConfig{sparseRatio: 2, sparseSafe: 10, encodeDepth: 1000,
 // jsonNull is cjson.null. It represents JSON null, because a Lua table cannot hold nil.
 const jsonNull = lua.Light("(nil)")
 
+// A jsonFunction is a function of the cjson library. c holds the settings of the instance that it belongs to.
+type jsonFunction func(t *lua.Thread, c *jsonConfig, args []lua.Value) []lua.Value
+
+var jsonFunctions = map[string]jsonFunction{
+	"encode": jsonEncode,
+	"decode": jsonDecode,
+	"encode_sparse_array": func(t *lua.Thread, c *jsonConfig, args []lua.Value) []lua.Value {
+		jsonBool(t, args, 0, &c.sparseConvert)
+		jsonInt(t, args, 1, &c.sparseRatio, 0, math.MaxInt32)
+		jsonInt(t, args, 2, &c.sparseSafe, 0, math.MaxInt32)
+		return t.Return(c.sparseConvert, float64(c.sparseRatio), float64(c.sparseSafe))
+	},
+	"encode_max_depth": func(t *lua.Thread, c *jsonConfig, args []lua.Value) []lua.Value {
+		return jsonInt(t, args, 0, &c.encodeDepth, 1, math.MaxInt32)
+	},
+	"decode_max_depth": func(t *lua.Thread, c *jsonConfig, args []lua.Value) []lua.Value {
+		return jsonInt(t, args, 0, &c.decodeDepth, 1, math.MaxInt32)
+	},
+	"encode_number_precision": func(t *lua.Thread, c *jsonConfig, args []lua.Value) []lua.Value {
+		return jsonInt(t, args, 0, &c.digits, 1, 14)
+	},
+	"encode_keep_buffer": func(t *lua.Thread, c *jsonConfig, args []lua.Value) []lua.Value {
+		return jsonBool(t, args, 0, &c.keepBuffer)
+	},
+	"encode_invalid_numbers": func(t *lua.Thread, c *jsonConfig, args []lua.Value) []lua.Value {
+		return jsonInvalid(t, args, &c.encodeInvalid, true)
+	},
+	"decode_invalid_numbers": func(t *lua.Thread, c *jsonConfig, args []lua.Value) []lua.Value {
+		return jsonInvalid(t, args, &c.decodeInvalid, false)
+	},
+}
+
+// jsonLibrary returns the global table cjson, whose settings belong to the running script.
 func jsonLibrary() *lua.Table {
-	lib := lua.NewLibrary(map[string]lua.Native{
-		"encode": jsonEncode,
-		"decode": jsonDecode,
-		"encode_sparse_array": func(t *lua.Thread, args []lua.Value) []lua.Value {
-			c := config(t)
-			jsonBool(t, args, 0, &c.sparseConvert)
-			jsonInt(t, args, 1, &c.sparseRatio, 0, math.MaxInt32)
-			jsonInt(t, args, 2, &c.sparseSafe, 0, math.MaxInt32)
-			return t.Return(c.sparseConvert, float64(c.sparseRatio), float64(c.sparseSafe))
-		},
-		"encode_max_depth": func(t *lua.Thread, args []lua.Value) []lua.Value {
-			return jsonInt(t, args, 0, &config(t).encodeDepth, 1, math.MaxInt32)
-		},
-		"decode_max_depth": func(t *lua.Thread, args []lua.Value) []lua.Value {
-			return jsonInt(t, args, 0, &config(t).decodeDepth, 1, math.MaxInt32)
-		},
-		"encode_number_precision": func(t *lua.Thread, args []lua.Value) []lua.Value {
-			return jsonInt(t, args, 0, &config(t).digits, 1, 14)
-		},
-		"encode_keep_buffer": func(t *lua.Thread, args []lua.Value) []lua.Value {
-			return jsonBool(t, args, 0, &config(t).keepBuffer)
-		},
-		"encode_invalid_numbers": func(t *lua.Thread, args []lua.Value) []lua.Value {
-			return jsonInvalid(t, args, &config(t).encodeInvalid, true)
-		},
-		"decode_invalid_numbers": func(t *lua.Thread, args []lua.Value) []lua.Value {
-			return jsonInvalid(t, args, &config(t).decodeInvalid, false)
-		},
-	})
-	lib.Set("new", lua.NewFunction("new", func(t *lua.Thread, _ []lua.Value) []lua.Value { return t.Return(lib) }))
+	return newJSONInstance(func(t *lua.Thread) *jsonConfig { return &t.Host.(*run).json })
+}
+
+// jsonInstanceSize is the number of bytes charged for the result of cjson.new.
+const jsonInstanceSize = 4 << 10
+
+// newJSONInstance returns a table with the functions of the cjson library, which get their settings from config.
+func newJSONInstance(config func(*lua.Thread) *jsonConfig) *lua.Table {
+	lib := lua.NewTable()
+	for name, f := range jsonFunctions {
+		lib.Set(name, lua.NewFunction(name, func(t *lua.Thread, args []lua.Value) []lua.Value {
+			return f(t, config(t), args)
+		}))
+	}
+	lib.Set("new", lua.NewFunction("new", func(t *lua.Thread, _ []lua.Value) []lua.Value {
+		t.Charge(jsonInstanceSize)
+		own := jsonDefaults
+		return t.Return(newJSONInstance(func(*lua.Thread) *jsonConfig { return &own }))
+	}))
 	lib.Set("null", jsonNull)
 	lib.Set("_NAME", "cjson")
 	lib.Set("_VERSION", "2.1.0")
 	return lib
 }
-
-func config(t *lua.Thread) *jsonConfig { return &t.Host.(*run).json }
 
 // jsonInt implements an integer setting of cjson. If args[i] is present, jsonInt checks its range and stores it in
 // *option. It returns the setting's current value.
@@ -125,11 +146,11 @@ type encoder struct {
 	out []byte
 }
 
-func jsonEncode(t *lua.Thread, args []lua.Value) []lua.Value {
+func jsonEncode(t *lua.Thread, c *jsonConfig, args []lua.Value) []lua.Value {
 	if len(args) != 1 {
 		t.ArgError(0, "expected 1 argument")
 	}
-	e := encoder{t: t, c: config(t)}
+	e := encoder{t: t, c: c}
 	e.value(args[0], 0)
 	return t.Return(t.String(string(e.out)))
 }
@@ -297,11 +318,11 @@ const (
 var tokenNames = map[string]string{"{": "T_OBJ_BEGIN", "}": "T_OBJ_END", "[": "T_ARR_BEGIN", "]": "T_ARR_END",
 	",": "T_COMMA", ":": "T_COLON"}
 
-func jsonDecode(t *lua.Thread, args []lua.Value) []lua.Value {
+func jsonDecode(t *lua.Thread, c *jsonConfig, args []lua.Value) []lua.Value {
 	if len(args) != 1 {
 		t.ArgError(0, "expected 1 argument")
 	}
-	d := decoder{t: t, c: config(t), src: t.StringArg(args, 0)}
+	d := decoder{t: t, c: c, src: t.StringArg(args, 0)}
 	// Scanning a long input takes time even if it is all white space, so count its length against the script's step
 	// limit.
 	t.Spend(len(d.src) / 32)

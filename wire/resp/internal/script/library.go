@@ -146,7 +146,9 @@ func (r *Runner) CallFunction(ctx context.Context, f *Function, c *Call, dst []b
 			t.Throw("the function was not registered this time")
 		}
 		host.registering = false
-		dst = host.appendReply(t, t.Call1(host.functions[i].callback, stringList(c.Keys), stringList(c.Args)), dst)
+		result := t.Call1(host.functions[i].callback, stringList(c.Keys), stringList(c.Args))
+		t.Keep(result)
+		dst = host.appendReply(t, result, dst)
 	})
 	return appendUncaughtError(dst, err, f.Name, "@user_function")
 }
@@ -179,7 +181,10 @@ func registerFunction(t *lua.Thread, args []lua.Value) []lua.Value {
 	case slices.ContainsFunc(host.functions, func(one *Function) bool { return one.Name == f.Name }):
 		fail(t, "Function already exists in the library")
 	}
-	t.Charge(200)
+	t.Keep(t.NewTable(f.Name, f.callback))
+	if f.Description != nil {
+		t.Keep(*f.Description)
+	}
 	host.functions = append(host.functions, f)
 	return nil
 }

@@ -3,7 +3,6 @@ package script
 import (
 	"encoding/binary"
 	"math"
-	"strings"
 
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
@@ -54,6 +53,8 @@ func (p *packer) value(v lua.Value, depth int) {
 		switch n := len(v); {
 		case n < 32:
 			p.out = append(p.out, 0xa0|byte(n))
+		case n <= math.MaxUint8:
+			p.out = append(p.out, 0xd9, byte(n))
 		default:
 			p.size(0xda, n)
 		}
@@ -123,15 +124,15 @@ func (p *packer) number(f float64) {
 
 // table encodes table as a MessagePack array if its keys are 1 to n, and otherwise as a map.
 func (p *packer) table(table *lua.Table, depth int) {
-	n, isList := 0, true
+	n, largest, isList := 0, 0.0, true
 	p.t.Each(table, func(k, _ lua.Value) bool {
 		n++
-		_, is := k.(float64)
-		isList = isList && is
+		f, is := k.(float64)
+		isList, largest = isList && is && f >= 1 && f == math.Floor(f), max(largest, f)
 		return true
 	})
 	p.t.Spend(n / 4)
-	if isList && table.Len() == n {
+	if isList && largest == float64(n) {
 		if n < 16 {
 			p.out = append(p.out, 0x90|byte(n))
 		} else {
@@ -179,7 +180,7 @@ func unpackAll(t *lua.Thread, args []lua.Value, limit, offset int) []lua.Value {
 	}
 	for n := 0; u.rest != "" && (all || n < limit); n++ {
 		if len(values) > 8000 {
-			t.Fail("too many return values at once; use unpack_one or unpack_limit instead.")
+			t.Fail("stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)")
 		}
 		values = append(values, u.value())
 	}
@@ -194,7 +195,7 @@ func unpackAll(t *lua.Thread, args []lua.Value, limit, offset int) []lua.Value {
 }
 
 func (u *unpacker) take(n int) string {
-	if n > len(u.rest) {
+	if n < 0 || n > len(u.rest) {
 		u.t.Fail("Missing bytes in input.")
 	}
 	s := u.rest[:n]
@@ -210,7 +211,7 @@ func (u *unpacker) integer(size int) (n uint64) {
 	return n
 }
 
-func (u *unpacker) string(n int) lua.Value { return u.t.String(strings.Clone(u.take(n))) }
+func (u *unpacker) string(n int) lua.Value { return u.t.Substring(u.take(n)) }
 
 func (u *unpacker) value() lua.Value {
 	u.t.Spend(1)
@@ -234,11 +235,11 @@ func (u *unpacker) value() lua.Value {
 	case c == 0xcb:
 		return math.Float64frombits(u.integer(8))
 	case c >= 0xcc && c <= 0xcf:
-		return float64(u.integer(1 << (c - 0xcc)))
+		return float64(int64(u.integer(1 << (c - 0xcc)))) // As in Redis, integers from 2^63 become negative.
 	case c >= 0xd0 && c <= 0xd3:
 		size := 1 << (c - 0xd0)
 		return float64(int64(u.integer(size)<<(64-8*size)) >> (64 - 8*size))
-	case c == 0xd9: // MessagePack's "str 8" format. This package never encodes it, but other encoders do.
+	case c == 0xd9:
 		return u.string(int(u.integer(1)))
 	case c == 0xda, c == 0xdb:
 		return u.string(int(u.integer(2 << (c - 0xda))))
@@ -266,8 +267,10 @@ func (u *unpacker) pairs(n int) lua.Value {
 	table := u.t.NewTable()
 	for range n {
 		k, v := u.value(), u.value()
-		if f, is := k.(float64); k == nil || is && math.IsNaN(f) {
-			u.t.Fail("Bad data format in input.")
+		if f, is := k.(float64); is && math.IsNaN(f) {
+			u.t.Throw("table index is NaN")
+		} else if k == nil {
+			u.t.Throw("table index is nil")
 		}
 		u.t.SetField(table, k, v)
 	}

@@ -156,16 +156,27 @@ func commandWords(t *lua.Thread, args []lua.Value) (words [][]byte, problem stri
 		}
 	}
 	t.Charge(size)
-	all := make([]byte, 0, size)
+	// Short commands share one buffer among their arguments. Long commands do not, because the store may retain one
+	// argument, which would then keep the memory of all the others in use.
+	const maxShared = 512
+	var all []byte
+	if size <= maxShared {
+		all = make([]byte, 0, size)
+	}
 	words = make([][]byte, len(args))
 	for i, arg := range args {
+		if size > maxShared {
+			all = nil
+		}
 		from := len(all)
 		if s, is := arg.(string); is {
 			all = append(all, s...)
 		} else {
 			all = appendNumber(all, arg.(float64))
 		}
-		words[i] = all[from:len(all):len(all)]
+		if words[i] = all[from:len(all):len(all)]; words[i] == nil {
+			words[i] = []byte{}
+		}
 	}
 	return words, ""
 }
@@ -196,7 +207,7 @@ func errorTable(t *lua.Thread, text string) *lua.Table {
 // types that Lua lacks, such as {ok="PONG"}.
 func tagged(t *lua.Thread, name string, v lua.Value) *lua.Table {
 	if s, is := v.(string); is {
-		v = t.String(s)
+		v = t.Substring(s)
 	}
 	table := t.NewTable()
 	t.SetField(table, name, v)

@@ -21,10 +21,6 @@ var ErrMemory = lua.ErrMemory
 // ErrKilled is returned when a script is stopped by [Runner.Kill].
 var ErrKilled error = Refusal("Script killed by user with SCRIPT KILL...")
 
-// maxSteps is the maximum number of interpreter steps per run. It corresponds to between 0.2 seconds and a few seconds
-// of CPU time.
-const maxSteps = 10_000_000
-
 // A Runner compiles, caches and runs scripts. It is safe for concurrent use.
 type Runner struct {
 	env    *lua.Environment
@@ -41,12 +37,12 @@ type Runner struct {
 	longRuns map[*run]struct{}
 }
 
-// New returns a Runner. version is the Redis version reported to scripts, such as "7.0.15". Each script may allocate at
-// most memory/2 bytes. Use Call.Reserve to limit the total memory of all scripts.
+// New returns a Runner. version is the Redis version reported to scripts, such as "7.0.15". Each script may use at most
+// memory/2 bytes at once. Use Call.Reserve to limit the total memory of all scripts.
 func New(version string, memory int) *Runner {
 	r := &Runner{
 		env:       lua.NewEnvironment(libraries(redisLibrary(version)), "KEYS", "ARGV"),
-		limits:    lua.Limits{Steps: maxSteps, Memory: memory / 2},
+		limits:    lua.Limits{Steps: math.MaxInt, Memory: memory / 2},
 		scheduler: newScheduler(),
 		longRuns:  make(map[*run]struct{}),
 	}
@@ -69,8 +65,6 @@ type Call struct {
 
 	Function string   // function name, or "" for a script
 	Command  [][]byte // the client's command, reported by [Runner.Running]
-	// NoStepLimit disables the limit on interpreter steps. The time limit still applies.
-	NoStepLimit bool
 
 	// Do executes a Redis command for the script and returns the encoded reply, in RESP3 if resp3 is true. Do may
 	// retain args. The reply only needs to stay valid until the next call. If Do returns an error, the script is
@@ -78,8 +72,9 @@ type Call struct {
 	Do func(args [][]byte, resp3 bool) ([]byte, error)
 	// Permitted reports whether the client may execute the command in args, and whether the command exists.
 	Permitted func(args [][]byte) (may, known bool)
-	// Reserve, if not nil, is called to reserve memory before the script allocates more than its first 256 KiB. If
-	// Reserve returns an error, the script is aborted and Run returns that error.
+	// Reserve, if not nil, is called to reserve memory before the script uses more than 256 KiB. If Reserve returns
+	// an error, the script is aborted and Run returns that error. After [ErrMemory], however, the script continues if
+	// it has enough garbage to reuse.
 	Reserve func(bytes int) error
 }
 
@@ -208,7 +203,7 @@ func appendUncaughtError(dst []byte, err error, name, source string) ([]byte, er
 	return dst, err
 }
 
-// execute waits until the scheduler lets the script use a CPU, and then runs p within the time, step and memory limits.
+// execute waits until the scheduler lets the script use a CPU, and then runs p within the time and memory limits.
 func (r *Runner) execute(ctx context.Context, p *lua.Program, host *run, done func(*lua.Thread, lua.Value),
 	variables ...lua.Value) error {
 	host.slot.scheduler = r.scheduler
@@ -223,10 +218,7 @@ func (r *Runner) execute(ctx context.Context, p *lua.Program, host *run, done fu
 		host.deadline = host.began.Add(deadline.Sub(host.began) * 3 / 4)
 	}
 	limits := r.limits
-	limits.Reserve = host.Reserve
-	if limits.Interrupt = host.tick; host.NoStepLimit {
-		limits.Steps = math.MaxInt
-	}
+	limits.Reserve, limits.Interrupt = host.Reserve, host.tick
 	return p.Run(limits, host, done, variables...)
 }
 

@@ -26,7 +26,7 @@ func TestLongScriptsYield(t *testing.T) {
 	for range 2 * runtime.GOMAXPROCS(0) {
 		started.Add(1)
 		finished.Go(func() {
-			_, err := r.Run(ctx, endless, &script.Call{NoStepLimit: true, Do: func([][]byte, bool) ([]byte, error) {
+			_, err := r.Run(ctx, endless, &script.Call{Do: func([][]byte, bool) ([]byte, error) {
 				started.Done()
 				return nil, nil
 			}}, nil)

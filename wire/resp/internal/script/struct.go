@@ -41,7 +41,7 @@ func (l *layout) count(defaultValue int) int {
 	n := 0
 	for _, c := range []byte(l.format[:digits]) {
 		if n = n*10 + int(c-'0'); n > maxItem {
-			l.t.Fail("integral size %d is too large", n)
+			l.t.Fail("integral size overflow")
 		}
 	}
 	l.format = l.format[digits:]
@@ -71,7 +71,7 @@ func (l *layout) next() (item byte, size, padding int) {
 			size = 1
 		case 'h', 'H':
 			size = 2
-		case 'l', 'L', 'd':
+		case 'l', 'L', 'T', 'd':
 			size = 8
 		case 'f':
 			size = 4
@@ -81,8 +81,6 @@ func (l *layout) next() (item byte, size, padding int) {
 		case 'i', 'I':
 			if size = l.count(4); size > 32 {
 				l.t.Fail("integral size %d is larger than limit of 32", size)
-			} else if !powerOfTwo(size) {
-				l.t.Fail("integral size %d is not a power of 2", size)
 			}
 		default:
 			l.t.ArgError(0, "invalid format option '"+string(rune(item))+"'")
@@ -104,9 +102,9 @@ func structSize(t *lua.Thread, args []lua.Value) []lua.Value {
 		case item == 0:
 			return t.Return(float64(l.at))
 		case item == 's':
-			t.ArgError(0, "variable-length format")
+			t.ArgError(0, "option 's' has no fixed size")
 		case item == 'c' && size == 0:
-			t.ArgError(0, "variable-length format")
+			t.ArgError(0, "option 'c0' has no fixed size")
 		}
 	}
 }
@@ -180,14 +178,15 @@ func structUnpack(t *lua.Thread, args []lua.Value) []lua.Value {
 	var values []lua.Value
 	for {
 		item, size, _ := l.next()
+		if item == 0 {
+			return append(values, float64(l.at+1))
+		}
 		if l.at > len(data) {
 			t.ArgError(1, "data string too short")
 		}
 		piece := data[max(l.at-size, 0):l.at]
 		var v lua.Value
 		switch item {
-		case 0:
-			return append(values, float64(l.at+1))
 		case 'x':
 			continue
 		case 'f':
@@ -198,13 +197,13 @@ func structUnpack(t *lua.Thread, args []lua.Value) []lua.Value {
 			if size == 0 {
 				piece, values = l.readCounted(data, values)
 			}
-			v = t.String(strings.Clone(piece))
+			v = t.Substring(piece)
 		case 's':
 			end := strings.IndexByte(data[l.at:], 0)
 			if end < 0 {
 				t.Fail("unfinished string in data")
 			}
-			v = t.String(strings.Clone(data[l.at : l.at+end]))
+			v = t.Substring(data[l.at : l.at+end])
 			l.at += end + 1
 		default:
 			n := l.integer(piece)
@@ -225,7 +224,7 @@ func (l *layout) readCounted(data string, values []lua.Value) (string, []lua.Val
 	if len(values) == 0 {
 		l.t.Fail("format 'c0' needs a previous size")
 	}
-	n, is := values[len(values)-1].(float64)
+	n, is := lua.ToNumber(values[len(values)-1])
 	if !is {
 		l.t.Fail("format 'c0' needs a previous size")
 	}
