@@ -21,6 +21,9 @@ func keyCommands() []*command {
 		{name: "dump", arity: 2, keys: oneKey, do: (*call).dump},
 		{name: "restore", arity: -4, keys: oneKey, writes: true, metaOnly: true, blind: replaces, acl: "dangerous",
 			do: (*call).restore},
+		// MIGRATE sends RESTORE-ASKING instead of RESTORE if the source is a node of a Redis Cluster.
+		{name: "restore-asking", arity: -4, keys: oneKey, writes: true, metaOnly: true, blind: replaces,
+			acl: "dangerous", do: (*call).restore},
 		{name: "move", arity: 3, keys: oneKey, writes: true, frees: true, do: (*call).move},
 
 		{name: "ttl", arity: 2, keys: oneKey, metaOnly: true, do: (*call).ttl},

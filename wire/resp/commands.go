@@ -154,7 +154,7 @@ func commandGroups() map[string][]*command {
 	return map[string][]*command{
 		"string": stringCommands(), "bitmap": bitCommands(), "keyspace": keyCommands(), "hash": hashCommands(),
 		"set": setCommands(), "sortedset": sortedSetCommands(), "list": listCommands(), "stream": streamCommands(),
-		"scripting": scriptCommands(), "transaction": transactionCommands(),
+		"hyperloglog": hyperLogLogCommands(), "scripting": scriptCommands(), "transaction": transactionCommands(),
 		"connection": connectionCommands(), "": serverCommands(),
 	}
 }
@@ -219,6 +219,7 @@ func connectionCommands() []*command {
 		{name: "reset", arity: 1, allowedBeforeAuth: true, immediate: true, run: (*clientConn).reset},
 		{name: "quit", arity: -1, allowedBeforeAuth: true, immediate: true, run: (*clientConn).quit},
 		{name: "client", arity: -2, noScript: true, subcommands: clientSubcommands},
+		{name: "wait", arity: 3, noScript: true, run: waitForReplicas},
 		{name: "readonly", arity: 1, run: noCluster},
 		{name: "readwrite", arity: 1, run: noCluster},
 		{name: "command", arity: -1, run: (*clientConn).command, subcommands: commandSubcommands},
@@ -231,7 +232,7 @@ func serverCommands() []*command {
 	return []*command{
 		{name: "time", arity: 1, run: serverTime},
 		{name: "role", arity: 1, acl: "admin dangerous", run: (*clientConn).role},
-		{name: "cluster", arity: -2, noScript: true, run: noCluster},
+		{name: "cluster", arity: -2, run: noCluster},
 		{name: "config", arity: -2, noScript: true, subcommands: configSubcommands},
 		{name: "info", arity: -1, acl: "dangerous", do: (*call).info},
 		{name: "acl", arity: -2, noScript: true, subcommands: aclSubcommands},
@@ -309,6 +310,21 @@ func noCluster(*clientConn, [][]byte) staticReply {
 	return "-ERR This instance has cluster support disabled\r\n"
 }
 
+// waitForReplicas executes WAIT numreplicas timeout. It never waits, because a write is acknowledged only after a
+// quorum has it. It reports 0 replicas, as INFO and ROLE do, because the server presents itself as a standalone Redis.
+func waitForReplicas(_ *clientConn, args [][]byte) staticReply {
+	if _, isNumber := integer(args[1]); !isNumber {
+		return notInteger
+	}
+	switch timeout, isNumber := integer(args[2]); {
+	case !isNumber:
+		return "-ERR timeout is not an integer or out of range\r\n"
+	case timeout < 0:
+		return "-ERR timeout is negative\r\n"
+	}
+	return zero
+}
+
 func wrongArity(name string) staticReply {
 	return staticReply("-ERR wrong number of arguments for '" + name + "' command\r\n")
 }
@@ -342,13 +358,14 @@ func codedError(code, text string) staticReply {
 }
 
 // newSubcommands indexes the subcommands of the command name, and renames each to "name|subcommand". Scripts may call
-// only the subcommands of OBJECT, XGROUP, XINFO and COMMAND.
+// HELP, and all subcommands of OBJECT, XGROUP, XINFO, MEMORY and COMMAND.
 func newSubcommands(name string, parts ...*command) map[string]*command {
-	all, forScripts := make(map[string]*command, len(parts)), []string{"object", "xgroup", "xinfo", "command"}
+	all := make(map[string]*command, len(parts))
+	forScripts := slices.Contains([]string{"object", "xgroup", "xinfo", "memory", "command"}, name)
 	for _, p := range parts {
 		all[p.name] = p
+		p.noScript = !forScripts && p.name != "help"
 		p.name = name + "|" + p.name
-		p.noScript = !slices.Contains(forScripts, name)
 	}
 	return all
 }

@@ -20,7 +20,8 @@ const updateCommandLine = "go test ./wire/resp -run TestCommandsPage -update-com
 // groupTitles maps the keys of commandGroups to their headings in docs/redis-commands.md, in the order of the page.
 var groupTitles = []struct{ group, title string }{
 	{"string", "Strings"}, {"bitmap", "Bitmaps"}, {"hash", "Hashes"}, {"list", "Lists"}, {"set", "Sets"},
-	{"sortedset", "Sorted sets"}, {"stream", "Streams"}, {"keyspace", "Keys and expiry"},
+	{"sortedset", "Sorted sets"}, {"hyperloglog", "HyperLogLog"}, {"stream", "Streams"},
+	{"keyspace", "Keys and expiry"},
 	{"transaction", "Transactions"}, {"scripting", "Scripts and functions"}, {"connection", "Connections"},
 	{"", "Server and sorting"},
 }
@@ -68,8 +69,8 @@ func commandsPage(t *testing.T) string {
 distcache supports the %d Redis commands and subcommands below, over RESP2 and RESP3. Its replies follow Redis %s.
 See [the Redis section of the front ends guide](frontends.md#redis) for the limits and the differences from Redis.
 
-Any command or subcommand that is not on this page gets an "unknown command" or "unknown subcommand" error. This
-includes publish/subscribe and the geospatial and HyperLogLog commands.
+Any command or subcommand that is not on this page gets an "unknown command" or "unknown subcommand" error. If Redis 7.0
+has the command, the error code is UNSUPPORTED. This includes publish/subscribe and the geospatial commands.
 
 %s## Recognized but refused
 

@@ -84,7 +84,7 @@ var unsupportedCommands = strings.Fields(`
 	geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
 	psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe
 	asking bgrewriteaof bgsave debug failover lastsave latency lolwut migrate module monitor pfdebug pfselftest psync
-	replconf replicaof restore-asking save shutdown slaveof slowlog swapdb sync
+	replconf replicaof save shutdown slaveof slowlog swapdb sync
 	acl|dryrun acl|genpass acl|load acl|log acl|save command|getkeysandflags config|rewrite script|debug
 	client|caching client|getredir client|kill client|pause client|reply client|tracking client|trackinginfo
 	client|unpause memory|doctor memory|malloc-stats memory|purge memory|stats`)

@@ -43,11 +43,16 @@ setbit OWN 33000000 1
 bitop OR OWN STRING STRING
 bitfield OWN 16000*set,i64,33000000,1
 bitfield_ro STRING 21000*GET,i64,33000000
+pfadd OWN 65000*%
+pfcount 65000*k%
+pfmerge OWN 65000*k%
+! pfcount STRING
+wait 1 0
 del,unlink 65000*k%
 rename,renamenx,copy STRING OWN
 move STRING 1
 dump STREAM
-restore OWN 0 DUMP:SET
+restore,restore-asking OWN 0 DUMP:SET
 restore OWN 0 DUMP:ZSET
 restore OWN 0 DUMP:STREAM
 expire,pexpire,expireat,pexpireat STRING 9000000000000
@@ -140,6 +145,8 @@ xinfo|consumers STREAM g
 eval,eval_ro LUA:strings 0
 eval_ro LUA:tables 1 SET
 eval_ro LUA:encoders 0
+eval_ro LUA:garbage 0
+eval_ro LUA:recursion 0
 eval_ro LUA:arguments 0 65000*%
 ! eval LUA:bitmaps 1 OWN
 ! eval LUA:copies 2 STRING OWN
@@ -173,6 +180,8 @@ var scripts = map[string]string{
 	"strings":   "local t = {} for i = 1, 20 do t[i] = string.rep('x', 1e6) .. i end return t[1]",
 	"tables":    "return #redis.call('SMEMBERS', KEYS[1])",
 	"encoders":  "local t = {string.rep('x', 4e6)} return #cjson.decode(cjson.encode(t)) + #cmsgpack.pack(t)",
+	"garbage":   "local s = string.rep('x', 1e6) for i = 1, 300 do local t = {s .. i} end",
+	"recursion": "local function f(n) if n == 0 then return 0 end return 1 + f(n - 1) end return f(16000)",
 	"arguments": "return ARGV",
 	"bitmaps":   "for i = 1, 1000 do redis.call('SETBIT', KEYS[1] .. i, 33000000, 1) end",
 	"copies":    "for i = 1, 1000 do redis.call('COPY', KEYS[1], KEYS[2] .. i, 'REPLACE') end",
