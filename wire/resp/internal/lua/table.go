@@ -34,10 +34,12 @@ func NewTable(list ...Value) *Table {
 	return t
 }
 
-// size returns the approximate bytes of memory that t uses, including its numbers but no other values.
+// size returns the approximate bytes of memory that t uses, including its numbers but no other values. It leaves room
+// for the array part to grow, which briefly needs both the old and the new array.
 func (t *Table) size() int {
-	const slotSize, indexEntrySize = valueSize + 8, 96
-	return tableSize + slotSize*(cap(t.list)+2*cap(t.pairs)) + indexEntrySize*len(t.index)
+	const slotSize, indexEntrySize = 2 * (valueSize + 8), 96
+	list := itemSize*len(t.list) + valueSize*(cap(t.list)-len(t.list))
+	return tableSize + list + slotSize*cap(t.pairs) + indexEntrySize*len(t.index)
 }
 
 // position returns the 0-based array index for key, and reports whether key is a positive integer.
