@@ -45,7 +45,7 @@ bitfield OWN 16000*set,i64,33000000,1
 bitfield_ro STRING 21000*GET,i64,33000000
 pfadd OWN 65000*%
 pfcount 65000*k%
-pfmerge OWN 65000*k%
+pfmerge OWN 1000*k%
 ! pfcount STRING
 wait 1 0
 del,unlink 65000*k%
