@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -63,6 +64,10 @@ type call struct {
 	scriptConn *clientConn
 	allowOOM   bool // whether the running script may write although maxmemory is exceeded
 	results    map[nestedResult]int
+	// splitsElements is set if the command runs by itself and may be executed in pieces (pieces.go).
+	splitsElements bool
+	// maxRemoved, unless it is 0, limits the number of members that a piece of a ZREMRANGEBY command removes.
+	maxRemoved int
 	// lookups counts the keys that the command has looked up. The request's deadline is checked on every 16th lookup.
 	lookups int
 	argsBuf [5][]byte // inline storage for args, which saves an allocation for short commands
@@ -71,11 +76,11 @@ type call struct {
 // errType is the reply to a command whose key holds a value of the wrong type.
 const errType = staticReply("-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")
 
-// checkKey returns an error reply if key is empty, too long or reserved for distcache's internal use. It returns "" for
+// checkKey returns an error reply if key is too long or reserved for distcache's internal use. It returns "" for
 // a valid key.
 func checkKey(key []byte) staticReply {
 	switch {
-	case wire.CheckKey(key) != nil:
+	case len(key) > wire.MaxWideKey:
 		return badKey
 	case store.IsOwn(key):
 		return "-FORBIDDEN this key is distcache's own\r\n"
@@ -227,7 +232,7 @@ func (c *call) execute() error {
 }
 
 // handle reserves the scratch memory that every command needs, validates the keys, and calls the command's handler.
-func (c *call) handle() error {
+func (c *call) handle() (err error) {
 	// c.direct means that the command needs no transaction and its key has already been validated. Skip the checks
 	// below.
 	if c.direct {
@@ -246,6 +251,7 @@ func (c *call) handle() error {
 	if err := c.checkKeys(); err != nil {
 		return err
 	}
+	defer collection.Catch(&err)
 	return c.command.do(c)
 }
 
@@ -257,6 +263,12 @@ func replyForError(err error) (refused staticReply, is bool) {
 		return refused, true
 	case errors.Is(err, keyspace.ErrMemoryLimit):
 		return replyTooLarge, true
+	case err == keyspace.ErrKeyLength:
+		return keyNotYet, true
+	case err == collection.ErrCorrupt, err == collection.ErrMissingPage:
+		return corruptValue, true
+	case err == collection.ErrTooLarge:
+		return collectionFull, true
 	case err == wire.DataRange:
 		return tooLarge, true
 	}

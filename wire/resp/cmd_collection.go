@@ -33,8 +33,17 @@ func on(kind wire.Type, do func(*call, *openCollection) error) func(*call) error
 // does not exist, the collection is empty and old is nil.
 type openCollection struct {
 	collection.Collection
-	key []byte
-	old *wire.Record
+	key  []byte
+	old  *wire.Record
+	size int // the collection's size in bytes before the command
+}
+
+// elementCost returns the memory in bytes that is needed per element to extract elements from h.
+func (h *openCollection) elementCost() int {
+	if h.IsPaged() {
+		return elementCost + pagedElementCost
+	}
+	return elementCost
 }
 
 // open returns the collection stored at key, which must have one of the given types. If the key does not exist, open
@@ -49,9 +58,10 @@ func (c *call) open(key []byte, types ...wire.Type) (*openCollection, error) {
 		h.Collection, err = collection.Open(types[0], nil)
 		return h, err
 	}
-	if h.Collection, err = collection.Open(r.Type, r.Value); err != nil {
-		return nil, corruptValue
+	if h.Collection, err = c.decode(r); err != nil {
+		return nil, err
 	}
+	h.size = h.Size()
 	return h, nil
 }
 
@@ -63,14 +73,40 @@ func (c *call) storeCollection(h *openCollection, value []byte) error {
 		return nil
 	case value == nil:
 		return c.put(h.key, nil)
-	case !c.fitsCollection(h.Type(), h.old, len(value)):
-		return collectionFull
-	case h.old == nil:
-		return c.put(h.key, &wire.Record{Type: h.Type(), Value: value})
 	}
-	next := *h.old
+	next := wire.Record{Type: h.Type()}
+	if h.old != nil {
+		next = *h.old
+	}
 	next.Value = value
-	return c.putAnySize(h.key, &next)
+	return c.putCollection(h.key, &next, h.size)
+}
+
+// slots looks up the keys of h that the command may change. It fails if the command must be executed in pieces.
+func (c *call) slots(h *openCollection, keys [][]byte) (*collection.Slots, error) {
+	if err := c.checkAtomic(h, len(keys)); err != nil {
+		return nil, err
+	}
+	if h.IsPaged() {
+		if err := c.reserve(2*sizeOf(keys) + 2*orderKeyCost*len(keys)); err != nil {
+			return nil, err
+		}
+	}
+	return h.Slots(keys), nil
+}
+
+// removeRange deletes the elements of the list or sorted set h at indexes [i, j).
+func (c *call) removeRange(h *openCollection, i, j int) error {
+	// A paged sorted set looks up the removed members in its second tree, or rebuilds that tree from the others.
+	if n := min(j-i, h.Len()-(j-i)); h.IsPaged() && h.Type() == wire.TypeSortedSet {
+		if err := c.checkAtomic(h, n); err != nil {
+			return err
+		}
+		if err := c.reserve(n * (2*h.size/h.Len() + pagedElementCost + 2*orderKeyCost)); err != nil {
+			return err
+		}
+	}
+	return c.storeCollection(h, h.Replace(i, j))
 }
 
 // replace overwrites key with a new collection of the given elements, and replies with the number of elements. If there
@@ -84,7 +120,7 @@ func (c *call) replace(key []byte, kind wire.Type, all []collection.Element) err
 	for i := range all {
 		size += len(all[i].Key)
 	}
-	if !c.fitsCollection(kind, nil, size) {
+	if size > min(maxReply, c.maxCollectionSize(kind, true)) {
 		return collectionFull
 	}
 	if kind == wire.TypeSortedSet { // Reserve memory for the copy of the elements that collection.Make sorts.
@@ -93,11 +129,7 @@ func (c *call) replace(key []byte, kind wire.Type, all []collection.Element) err
 	if err := c.reserve(size + collection.MaxOverhead*len(all)); err != nil {
 		return err
 	}
-	value := collection.Make(kind, all)
-	if !c.fitsCollection(kind, nil, len(value)) {
-		return collectionFull
-	}
-	return c.put(key, &wire.Record{Type: kind, Value: value})
+	return c.putCollection(key, &wire.Record{Type: kind, Value: collection.Make(kind, all)}, 0)
 }
 
 // everyNth returns args[0], args[step], args[2*step] and so on. With step 2, for example, it extracts the fields from a
@@ -199,7 +231,7 @@ func (c *call) appendLookup(h *openCollection, e collection.Element, has bool) {
 // ZMSCORE.
 
 func (c *call) lookupOne(h *openCollection) error {
-	e, _, found := h.Find(c.args[2])
+	e, found := h.Get(c.args[2])
 	c.appendLookup(h, e, found)
 	return nil
 }
@@ -214,7 +246,7 @@ func (c *call) lookupMany(h *openCollection) error {
 
 // has executes HEXISTS: it replies 1 if h contains the field, and 0 otherwise.
 func (c *call) has(h *openCollection) error {
-	_, _, found := h.Find(c.args[2])
+	_, found := h.Get(c.args[2])
 	c.boolean(found)
 	return nil
 }
@@ -222,7 +254,10 @@ func (c *call) has(h *openCollection) error {
 // remove executes HDEL, SREM and ZREM: it deletes the named elements from h and replies with the number deleted.
 func (c *call) remove(h *openCollection) error {
 	n := int64(0)
-	slots := h.Slots(c.args[2:])
+	slots, err := c.slots(h, c.args[2:])
+	if err != nil {
+		return err
+	}
 	for _, s := range slots.Each {
 		if s.Has {
 			n++
@@ -235,16 +270,53 @@ func (c *call) remove(h *openCollection) error {
 	return c.storeCollection(h, slots.Value())
 }
 
-// A sampler picks a fixed number of elements uniformly at random in a single pass (selection sampling). Call next once
-// for each element to learn whether the element is picked.
-type sampler struct{ remaining, wanted int }
-
-func (c *sampler) next() bool {
-	chosen := rand.IntN(c.remaining) < c.wanted
-	if c.remaining--; chosen {
-		c.wanted--
+// sample picks n distinct elements of h uniformly at random, or all elements if h has fewer. It returns their ascending
+// indexes and the elements.
+func (c *call) sample(h *openCollection, n int64) ([]int, []collection.Element, error) {
+	wanted := int(min(n, int64(h.Len())))
+	if err := c.reserve(wanted * (8 + h.elementCost())); err != nil {
+		return nil, nil, err
 	}
-	return chosen
+	indexes := make([]int, 0, wanted)
+	if wanted > h.Len()/8 { // Use selection sampling, which visits every index.
+		for i := 0; len(indexes) < wanted; i++ {
+			if rand.IntN(h.Len()-i) < wanted-len(indexes) {
+				indexes = append(indexes, i)
+			}
+		}
+	}
+	for len(indexes) < wanted { // Draw indexes independently, and draw again to replace the duplicates.
+		for len(indexes) < wanted {
+			indexes = append(indexes, rand.IntN(h.Len()))
+		}
+		slices.Sort(indexes)
+		indexes = slices.Compact(indexes)
+	}
+	return indexes, h.Pick(indexes), nil
+}
+
+// sampleWithRepeats returns a function that yields n independently chosen random elements of h, one per call.
+func (c *call) sampleWithRepeats(h *openCollection, n int64) (func() collection.Element, error) {
+	if n >= int64(h.Len())/2 {
+		all, err := c.slice(h, 0, h.Len())
+		return func() collection.Element { return all[rand.IntN(len(all))] }, err
+	}
+	if err := c.reserve(int(n) * (16 + h.elementCost())); err != nil {
+		return nil, err
+	}
+	draws := make([]int, n)
+	for i := range draws {
+		draws[i] = rand.IntN(h.Len())
+	}
+	indexes := slices.Clone(draws)
+	slices.Sort(indexes)
+	indexes = slices.Compact(indexes)
+	picked := h.Pick(indexes)
+	return func() collection.Element {
+		i, _ := slices.BinarySearch(indexes, draws[0])
+		draws = draws[1:]
+		return picked[i]
+	}, nil
 }
 
 // random executes HRANDFIELD, SRANDMEMBER and ZRANDMEMBER, whose arguments are "key [count [WITHVALUES | WITHSCORES]]".
@@ -282,22 +354,17 @@ func (c *call) random(kind wire.Type, with string) error {
 		return nil
 	}
 	if n >= 0 {
-		choice := sampler{remaining: h.Len(), wanted: int(min(n, int64(h.Len())))}
-		c.elementsHeader(choice.wanted, withValues, c.resp3)
-		for _, e := range h.All() {
-			if choice.next() {
-				c.element(kind, e, withValues, c.resp3)
-			}
-		}
-		return nil
+		_, picked, err := c.sample(h, n)
+		c.elements(kind, picked, withValues, c.resp3)
+		return err
 	}
-	all, err := c.slice(h, 0, h.Len())
+	next, err := c.sampleWithRepeats(h, -n)
 	if err != nil {
 		return err
 	}
 	c.elementsHeader(int(-n), withValues, c.resp3)
 	for range -n { // A negative count allows the same element to be returned repeatedly.
-		if c.element(kind, all[rand.IntN(len(all))], withValues, c.resp3); c.replyFull {
+		if c.element(kind, next(), withValues, c.resp3); c.replyFull {
 			break
 		}
 	}
@@ -334,11 +401,17 @@ func (c *call) element(kind wire.Type, e collection.Element, with, nested bool) 
 	}
 }
 
-// scanCollection executes HSCAN, SSCAN and ZSCAN, whose arguments are "key cursor [MATCH pattern] [COUNT count]". It
-// ignores COUNT and returns all matches at once, as Redis does for small collections, because the whole collection has
-// been read anyway.
+// These constants limit one step of a scan of a paged collection, whatever its COUNT.
+const (
+	maxScanElements = 100_000
+	maxScanBytes    = 4 << 20
+)
+
+// scanCollection executes HSCAN, SSCAN and ZSCAN, whose arguments are "key cursor [MATCH pattern] [COUNT count]". For
+// a flat collection, it ignores COUNT and returns all matches at once, as Redis does for small collections.
 func (c *call) scanCollection(kind wire.Type) error {
-	if _, err := strconv.ParseUint(string(c.args[2]), 10, 64); err != nil {
+	cursor, err := strconv.ParseUint(string(c.args[2]), 10, 64)
+	if err != nil {
 		return staticReply("-ERR invalid cursor\r\n")
 	}
 	h, err := c.open(c.args[1], kind)
@@ -352,10 +425,14 @@ func (c *call) scanCollection(kind wire.Type) error {
 		}
 	}
 	m := newMatcher(o.pattern)
-	all, err := c.slice(h, 0, h.Len())
-	if err != nil {
+	count, cost := h.Len(), elementCost
+	if h.IsPaged() {
+		count, cost = int(min(o.count, int64(count), maxScanElements)), 3*elementCost // The result grows by appending.
+	}
+	if err := c.reserve(count * cost); err != nil {
 		return err
 	}
+	all, next := h.Scan(cursor, count, maxScanBytes)
 	all = slices.DeleteFunc(all, func(e collection.Element) bool {
 		return o.pattern != "*" && !m.matches(string(e.Key))
 	})
@@ -363,7 +440,7 @@ func (c *call) scanCollection(kind wire.Type) error {
 		return slowPattern
 	}
 	c.array(2)
-	c.text("0")
+	c.text(strconv.FormatUint(next, 10))
 	if kind == wire.TypeSet {
 		c.elements(kind, all, false, false)
 		return nil

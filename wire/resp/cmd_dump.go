@@ -16,6 +16,9 @@ func (c *call) dump() error {
 		c.null()
 		return err
 	}
+	if r, err = c.flat(r); err != nil {
+		return err
+	}
 	if err := c.reserveDump(r); err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ func (c *call) hkeys(h *openCollection) error {
 }
 
 func (c *call) hstrlen(h *openCollection) error {
-	e, _, _ := h.Find(c.args[2])
+	e, _ := h.Get(c.args[2])
 	c.number(int64(len(e.Value)))
 	return nil
 }
@@ -75,7 +75,10 @@ func (c *call) hset() error {
 		return err
 	}
 	added := int64(0)
-	slots := h.Slots(everyNth(c.args[2:], 2))
+	slots, err := c.slots(h, everyNth(c.args[2:], 2))
+	if err != nil {
+		return err
+	}
 	for i, s := range slots.Each {
 		if !s.Has {
 			added++

@@ -163,8 +163,13 @@ func (c *call) copy() error {
 			return err
 		}
 	}
+	c.db = from
+	if r, err = c.flat(r); err != nil {
+		return err
+	}
+	c.db = to
 	c.boolean(true)
-	return c.put(c.args[2], r)
+	return c.putCopy(c.args[2], r, 0)
 }
 
 // move executes MOVE key db.
@@ -188,8 +193,13 @@ func (c *call) move() error {
 		c.boolean(false)
 		return err
 	}
+	c.db = from
+	if r, err = c.flat(r); err != nil {
+		return err
+	}
+	c.db = to
 	c.boolean(true)
-	if err := c.putAnySize(c.args[1], r); err != nil {
+	if err := c.putCopy(c.args[1], r, len(r.Value)); err != nil {
 		return err
 	}
 	c.db = from

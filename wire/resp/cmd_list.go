@@ -151,50 +151,27 @@ func (c *call) lpos() error {
 // returns up to count matches, and examines at most maxLen elements. A negative rank searches from the end of the list.
 // A count or maxLen of 0 means no limit.
 func (c *call) positions(h *openCollection, key []byte, rank, count, maxLen int64) ([]int, error) {
-	backwards, from, to := rank < 0, 0, h.Len()
-	if maxLen > 0 && maxLen < int64(to) {
-		if backwards {
-			from = to - int(maxLen)
-		} else {
-			to = int(maxLen)
-		}
+	elements, skip := h.All(), max(rank, -rank)-1
+	if rank < 0 {
+		elements = h.Backward()
 	}
-	matches := func(yield func(int) bool) {
-		for i, e := range h.From(from) {
-			if i == to || string(e.Key) == string(key) && !yield(i) {
-				return
+	var found []int
+	for i, e := range elements {
+		if string(e.Key) == string(key) {
+			if skip--; skip < 0 {
+				if len(found) == cap(found) {
+					more := 2*len(found) + 4
+					if err := c.reserve(8 * more); err != nil {
+						return nil, err
+					}
+					found = append(make([]int, 0, more), found...)
+				}
+				found = append(found, i)
 			}
 		}
-	}
-	total := int64(0)
-	for range matches {
-		total++
-	}
-	skip := max(rank, -rank) - 1
-	n := max(total-skip, 0)
-	if count > 0 {
-		n = min(n, count)
-	}
-	if n == 0 {
-		return nil, nil
-	}
-	if backwards {
-		skip = total - skip - n
-	}
-	if err := c.reserve(int(n) * 8); err != nil {
-		return nil, err
-	}
-	found := make([]int, 0, n)
-	for i := range matches {
-		if skip--; skip >= 0 {
-			continue
-		}
-		if found = append(found, i); int64(len(found)) == n {
+		if maxLen--; maxLen == 0 || count > 0 && int64(len(found)) == count {
 			break
 		}
-	}
-	if backwards {
-		slices.Reverse(found)
 	}
 	return found, nil
 }
@@ -326,13 +303,12 @@ func (c *call) lrem() error {
 	if rank < 0 {
 		slices.Reverse(places)
 	}
-	return c.storeCollection(h, h.Without(func(i int, _ collection.Element) bool {
-		gone := len(places) > 0 && places[0] == i
-		if gone {
-			places = places[1:]
+	if h.IsPaged() {
+		if err := c.reserve(len(places) * pagedElementCost); err != nil {
+			return err
 		}
-		return gone
-	}))
+	}
+	return c.storeCollection(h, h.Delete(places))
 }
 
 func (c *call) ltrim() error {
@@ -344,7 +320,7 @@ func (c *call) ltrim() error {
 	if j-i == h.Len() {
 		return nil
 	}
-	return c.storeCollection(h, h.Without(func(k int, _ collection.Element) bool { return k < i || k >= j }))
+	return c.storeCollection(h, h.Keep(i, j))
 }
 
 // lmove executes "LMOVE source destination LEFT|RIGHT LEFT|RIGHT", "RPOPLPUSH source destination", and their blocking
@@ -382,8 +358,8 @@ func (c *call) lmove() error {
 	}
 	if target.old != nil && string(source.key) == string(target.key) {
 		// The source and destination are the same list, so the move does not make it larger. Remember its original
-		// record, so that the size check does not mistake pushing the element back for growth.
-		target.old = source.old
+		// size, so that the size check does not mistake pushing the element back for growth.
+		target.size = source.size
 	}
 	c.bulk(all[0].Key)
 	return c.storeCollection(target, target.pushed(toLast, all[0].Key))

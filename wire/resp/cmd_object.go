@@ -1,12 +1,15 @@
 package resp
 
-import "github.com/distcache/distcache/wire"
+import (
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/wire"
+)
 
 // objectSubcommands holds the subcommands of OBJECT. They describe Redis's memory internals, so most return fixed
 // replies. OBJECT ENCODING is emulated because test suites check it.
 var objectSubcommands = newSubcommands("object",
 	&command{name: "encoding", arity: 3, keys: subcommandKey, do: func(c *call) error {
-		return c.object(func(r *wire.Record) { c.text(c.s.encodings.of(r)) })
+		return c.object(func(r *wire.Record) { c.text(c.s.encodings.of(r, c.pages(r))) })
 	}},
 	&command{name: "refcount", arity: 3, keys: subcommandKey, metaOnly: true, do: func(c *call) error {
 		return c.object(func(*wire.Record) { c.number(1) })
@@ -41,7 +44,13 @@ var memorySubcommands = newSubcommands("memory",
 		if len(c.args) != 3 && (len(c.args) != 5 || !is(c.args[3], "SAMPLES")) {
 			return syntaxError
 		}
-		return c.object(func(r *wire.Record) { c.number(int64(recordCost + len(c.args[2]) + len(r.Value))) })
+		return c.object(func(r *wire.Record) {
+			size := len(r.Value)
+			if r.Tree != 0 {
+				size += collection.FlatSize(r.Type, r.Value, c.pages(r))
+			}
+			c.number(int64(recordCost + len(c.args[2]) + size))
+		})
 	}})
 
 // recordCost is the approximate memory overhead of a record in bytes, excluding its key and value.

@@ -35,7 +35,7 @@ func (c *call) pop(h *openCollection, n int64, last bool) ([]collection.Element,
 	if len(all) == 0 {
 		return nil, nil
 	}
-	return all, c.storeCollection(h, h.Replace(i, j))
+	return all, c.removeRange(h, i, j)
 }
 
 // popMany executes LMPOP, ZMPOP and their blocking forms: it pops elements from the first key that is not empty. at is

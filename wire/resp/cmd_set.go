@@ -49,7 +49,10 @@ func (c *call) srandMember() error {
 
 func (c *call) sadd(h *openCollection) error {
 	added := int64(0)
-	slots := h.Slots(c.args[2:])
+	slots, err := c.slots(h, c.args[2:])
+	if err != nil {
+		return err
+	}
 	for _, s := range slots.Each {
 		if !s.Has {
 			added++
@@ -72,23 +75,22 @@ func (c *call) spop() error {
 	if err != nil {
 		return err
 	}
-	choice := sampler{remaining: h.Len(), wanted: int(min(n, int64(h.Len())))}
+	indexes, picked, err := c.sample(h, n)
 	switch {
+	case err != nil:
+		return err
 	case len(c.args) == 3:
-		c.setHeader(choice.wanted)
+		c.setHeader(len(picked))
 	case h.Len() == 0:
 		c.null()
 	}
-	if choice.wanted == 0 {
+	if len(picked) == 0 {
 		return nil
 	}
-	return c.storeCollection(h, h.Without(func(_ int, e collection.Element) bool {
-		chosen := choice.next()
-		if chosen {
-			c.bulk(e.Key)
-		}
-		return chosen
-	}))
+	for _, e := range picked {
+		c.bulk(e.Key)
+	}
+	return c.storeCollection(h, h.Delete(indexes))
 }
 
 func (c *call) smove() error {
@@ -144,32 +146,52 @@ func (c *call) combineSets() error {
 	return nil
 }
 
-// sources opens the input sets of a union, intersection or difference. It limits their total size to maxReply, because
-// a command that names one large set thousands of times would run for minutes.
+// sources opens the input sets of a union, intersection or difference. It limits the bytes to be read to maxReply,
+// because a command that names one large set thousands of times would run for minutes.
 func (c *call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, error) {
+	const tooMuch = staticReply("-LIMIT these sets are too large: combine fewer at a time\r\n")
+	const probeBytes = 2 << 10 // the approximate number of bytes that are read to look up one member of a paged set
 	sets, size := make([]collection.Source, len(keys)), 0
 	for i, key := range keys {
 		h, err := c.open(key, types...)
 		if err != nil {
 			return nil, err
 		}
-		if size += h.Size(); size > maxReply {
-			return nil, staticReply("-LIMIT these sets are too large: combine fewer at a time\r\n")
+		if size += len(valueOf(h.old)); size > maxReply {
+			return nil, tooMuch
 		}
 		sets[i] = collection.Source{Collection: h.Collection, Weight: 1}
 	}
-	return sets, c.reserve(c.combineCost(keys, sets))
-}
-
-// combineCost returns how many bytes of temporary memory it takes to compute the union, intersection or difference of
-// sets. The estimate covers a map and a slice of all members that the result could contain.
-func (c *call) combineCost(keys [][]byte, sets []collection.Source) (size int) {
-	cost := func(s collection.Source) int { return s.Size() + s.Len()*(elementCost+indexCost) }
+	// bound is the set that contains every member of the result, if there is one.
+	var bound *collection.Source
 	switch name := c.command.name; {
 	case strings.Contains(name, "inter"):
-		return cost(slices.MinFunc(sets, func(a, b collection.Source) int { return a.Len() - b.Len() }))
+		smallest := slices.MinFunc(sets, func(a, b collection.Source) int { return a.Len() - b.Len() })
+		bound = &smallest
 	case strings.Contains(name, "diff"):
-		return cost(sets[0])
+		bound = &sets[0]
+	}
+	cost := combineCost(keys, sets, bound)
+	for i := range sets {
+		if s := &sets[i]; bound != nil && s.IsProbed(bound) {
+			size += min(s.Size(), probeBytes*bound.Len())
+			cost = max(cost, combineCost(keys, sets, bound)+2*orderKeyCost*bound.Len())
+		} else if s.IsPaged() {
+			size += s.Size()
+		}
+	}
+	if size > maxReply {
+		return nil, tooMuch
+	}
+	return sets, c.reserve(cost)
+}
+
+// combineCost returns how many bytes of temporary memory it takes to combine sets. The estimate covers a map and a slice
+// of all members that the result could contain: those of bound, or those of all sets if bound is nil.
+func combineCost(keys [][]byte, sets []collection.Source, bound *collection.Source) (size int) {
+	cost := func(s collection.Source) int { return s.Size() + s.Len()*(elementCost+indexCost) }
+	if bound != nil {
+		return cost(*bound)
 	}
 	seen := make(map[string]bool)
 	for i, s := range sets {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -83,7 +84,7 @@ func derive(pattern, element []byte) (d derivedKey, ok bool) {
 	if i := bytes.Index(tail, []byte("->")); i >= 0 && i+2 < len(tail) {
 		tail, d.field = tail[:i], tail[i+2:]
 	}
-	if len(head)+len(element)+len(tail) > wire.MaxKey {
+	if len(head)+len(element)+len(tail) > wire.MaxWideKey {
 		return d, false
 	}
 	d.key = slices.Concat(head, element, tail)
@@ -102,6 +103,8 @@ func (c *call) derived(pattern, element []byte) ([]byte, error) {
 	}
 	r, err := c.get(d.key)
 	switch {
+	case err == keyspace.ErrKeyLength:
+		return nil, nil
 	case r == nil || err != nil:
 		return nil, err
 	case d.field == nil && r.Type == wire.TypeString:
@@ -109,11 +112,11 @@ func (c *call) derived(pattern, element []byte) ([]byte, error) {
 	case d.field == nil || r.Type != wire.TypeHash:
 		return nil, nil
 	}
-	h, err := collection.Open(r.Type, r.Value)
+	h, err := c.decode(r)
 	if err != nil {
-		return nil, corruptValue
+		return nil, err
 	}
-	if e, _, found := h.Find(d.field); found {
+	if e, found := h.Get(d.field); found {
 		return notNil(e.Value), nil
 	}
 	return nil, nil
@@ -313,7 +316,7 @@ func (c *call) replySort(s *sortOptions, values [][]byte) error {
 	}
 	size := 1
 	for _, v := range values {
-		if size += 1 + len(v); size > c.s.cfg.MaxValue {
+		if size += 1 + len(v); size > min(maxReply, c.maxCollectionSize(wire.TypeList, true)) {
 			return tooLarge
 		}
 	}
@@ -325,5 +328,6 @@ func (c *call) replySort(s *sortOptions, values [][]byte) error {
 	for _, v := range values {
 		value = collection.Append(value, v)
 	}
-	return c.put(s.store, &wire.Record{Type: wire.TypeList, Value: value})
+	return c.putCollection(s.store, &wire.Record{Type: wire.TypeList, Value: value},
+		min(len(value), c.s.cfg.MaxValue))
 }

@@ -144,7 +144,10 @@ func (c *call) zadd() error {
 		return err
 	}
 	added, changed, done := int64(0), int64(0), false
-	slots := h.Slots(members)
+	slots, err := c.slots(h, members)
+	if err != nil {
+		return err
+	}
 	for i, s := range slots.Each {
 		score := scores[i]
 		if s.Has && options&increment != 0 {

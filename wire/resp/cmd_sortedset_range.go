@@ -154,10 +154,13 @@ func (c *call) zremRange() error {
 	if err != nil {
 		return err
 	}
+	if c.maxRemoved > 0 {
+		j = min(j, i+c.maxRemoved)
+	}
 	if c.number(int64(j - i)); i == j {
 		return nil
 	}
-	return c.storeCollection(h, h.Replace(i, j))
+	return c.removeRange(h, i, j)
 }
 
 // zrange executes ZRANGE key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]. It also executes

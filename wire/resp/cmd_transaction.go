@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	maxQueued = 32 << 20 // maximum bytes of memory for a transaction's queued commands and watched keys
+	maxQueued = 64 << 20 // maximum bytes of memory for a transaction's queued commands and watched keys
 	// queuedCost is the memory in bytes charged for each command queued after MULTI, in addition to its arguments.
 	queuedCost = 512
 	// smallReply is the size in bytes up to which a command's reply within a transaction is never rejected as too

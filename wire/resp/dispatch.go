@@ -37,7 +37,7 @@ func (cc *clientConn) dispatch(c *command, args [][]byte) {
 // Request implements [keyspace.Command]. It returns a single store request, and true, if the command only reads, writes
 // or deletes one string in database 0.
 func (c *call) Request() (store.Request, bool) {
-	if c.command.request == nil || c.db != 0 || checkKey(c.args[1]) != "" {
+	if c.command.request == nil || c.db != 0 || wire.IsWideKey(c.args[1]) || checkKey(c.args[1]) != "" {
 		return store.Request{}, false
 	}
 	r := store.Request{ID: c.args[1]}
@@ -78,6 +78,7 @@ func (c *call) Do(ctx context.Context) {
 	case c.command.singleRead:
 		err = c.read(ctx)
 	default:
+		c.splitsElements = len(c.args) > 3 && elementArguments[c.command.name] > 0 || c.removesRange()
 		err = c.runTxn(ctx, c.names(nil))
 	}
 	switch {
@@ -85,6 +86,8 @@ func (c *call) Do(ctx context.Context) {
 		err = c.executeNonAtomic(ctx)
 	case errors.Is(err, keyspace.ErrTooLarge) && c.transaction == nil && c.command.splittable:
 		err = c.executeInChunks(ctx, wire.MaxParts/2)
+	case errors.Is(err, keyspace.ErrTooLarge) && c.splitsElements:
+		err = c.executeInPieces(ctx)
 	}
 	c.err = c.s.engine.Status(c.command.name, err)
 }
@@ -116,6 +119,13 @@ func (c *call) tryRead(ctx context.Context) (err error) {
 			return err
 		}
 		if c.found, err = c.s.engine.Load(ctx, name); err != nil {
+			return err
+		}
+		if c.found.Tree != 0 { // Only a transaction can read the pages of a large collection.
+			root, txn := c.found, c.newTxn([]store.Name{name})
+			c.found, txn.Loaded = wire.Record{}, &root
+			err = c.s.engine.Do(ctx, txn)
+			c.endTxn(err)
 			return err
 		}
 		if !c.command.amplifies && len(c.found.Value) <= maxDirectValue && c.requestBytes == 0 {
@@ -295,7 +305,7 @@ func (c *call) recordResult(outcome wire.Status, answer []byte) {
 
 func outcomeOf(err error) wire.Status {
 	switch err {
-	case keyspace.ErrTooLarge, keyspace.ErrMemoryLimit, budget.ErrBusy:
+	case keyspace.ErrTooLarge, keyspace.ErrMemoryLimit, keyspace.ErrKeyLength, budget.ErrBusy:
 		return wire.DataRange
 	}
 	return wire.Disconnected

@@ -32,8 +32,8 @@ func newEncodings() encodings {
 // maxEmbstr is the length in bytes of the longest string that Redis stores with the "embstr" encoding.
 const maxEmbstr = 44
 
-// of returns the name of the encoding that Redis would use for r, as reported by OBJECT ENCODING.
-func (e encodings) of(r *wire.Record) string {
+// of returns the name of the encoding that Redis would use for r, as reported by OBJECT ENCODING. p holds r's pages.
+func (e encodings) of(r *wire.Record, p collection.Pages) string {
 	switch r.Type {
 	case wire.TypeString:
 		switch _, isInteger := integer(r.Value); {
@@ -49,6 +49,9 @@ func (e encodings) of(r *wire.Record) string {
 		return "stream"
 	}
 	c, err := collection.Open(r.Type, r.Value)
+	if p != nil {
+		c, err = collection.OpenPaged(r.Type, r.Value, p)
+	}
 	small := func(entries string) bool { return err == nil && int64(c.Len()) <= e[entries].Load() }
 	short := func(most string) bool {
 		return allElements(&c, func(el collection.Element) bool {
@@ -83,9 +86,9 @@ func allElements(c *collection.Collection, is func(collection.Element) bool) boo
 
 // collectionElements returns the elements of the list, set or sorted set in r, without scores, as the input for SORT.
 func (c *call) collectionElements(r *wire.Record) ([][]byte, error) {
-	elements, err := collection.Open(r.Type, r.Value)
+	elements, err := c.decode(r)
 	if err != nil {
-		return nil, corruptValue
+		return nil, err
 	}
 	if err := c.reserve(sliceCost * elements.Len()); err != nil {
 		return nil, err

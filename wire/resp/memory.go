@@ -120,7 +120,7 @@ func (c *call) releaseScratch(keep int) {
 // slice returns the elements of the collection h in the index range [i, j), and reserves temporary memory for the
 // result.
 func (c *call) slice(h *openCollection, i, j int) ([]collection.Element, error) {
-	if err := c.reserve(max(j-i, 0) * elementCost); err != nil {
+	if err := c.reserve(max(j-i, 0) * h.elementCost()); err != nil {
 		return nil, err
 	}
 	return h.Slice(i, j), nil

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -30,7 +31,8 @@ const (
 	tooLarge    = staticReply("-LIMIT string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
 	tooLong     = staticReply("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n")
 	noSuchKey   = staticReply("-ERR no such key\r\n")
-	badKey      = staticReply("-LIMIT a key has from 1 to 250 bytes here\r\n")
+	badKey      = staticReply("-LIMIT a key has up to 4096 bytes here\r\n")
+	keyNotYet   = staticReply("-NOTYET a key has from 1 to 250 bytes until all nodes have been upgraded\r\n")
 	noFlush     = staticReply("-FORBIDDEN this server does not let clients delete everything\r\n")
 
 	storeFailed    = "-UNAVAILABLE no answer from the store\r\n"
@@ -48,6 +50,10 @@ func appendError(dst []byte, c *command, err error) []byte {
 		return append(dst, codedError(codeLimit, err.Error())...)
 	case err == keyspace.ErrMemoryLimit:
 		return append(dst, replyTooLarge...)
+	case err == keyspace.ErrKeyLength:
+		return append(dst, keyNotYet...)
+	case err == collection.ErrCorrupt, err == collection.ErrMissingPage:
+		return append(dst, corruptValue...)
 	case err == budget.ErrBusy:
 		return append(dst, memoryBusy...)
 	case err == store.ErrFull:

@@ -1,20 +1,32 @@
 package resp
 
-import "github.com/distcache/distcache/wire"
+import (
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/wire"
+)
 
-// drainHeadroom is the number of bytes that lists, sets, sorted sets and streams must leave unused below the maximum
-// value size, [wire.MaxLongValue].
+// drainHeadroom is the number of bytes that flat lists, sets, sorted sets and streams must leave unused below the
+// maximum value size, [wire.MaxLongValue].
 //
 // Without this margin, clients could not consume a full collection. XREADGROUP grows a stream by adding pending
 // entries. LMOVE, SMOVE and queue scripts write a second collection in the same commit.
 const drainHeadroom = 128 << 10
 
-// fitsCollection reports whether a collection of size bytes is within the size limit. old is the record that the
+// maxCollectionSize returns the maximum size in bytes of a flat or paged collection. Config.MaxValue limits a paged
+// collection only if it is below its default.
+func (c *call) maxCollectionSize(kind wire.Type, paged bool) int {
+	switch limit := c.s.cfg.MaxValue; {
+	case paged && limit == wire.MaxLongValue:
+		return collection.MaxSize
+	case paged || kind == wire.TypeHash:
+		return limit
+	default:
+		return min(limit, wire.MaxLongValue-drainHeadroom)
+	}
+}
+
+// fitsCollection reports whether a flat collection of size bytes is within the size limit. old is the record that the
 // collection replaces, or nil. A collection that does not grow always fits, even if it was stored under a higher limit.
 func (c *call) fitsCollection(kind wire.Type, old *wire.Record, size int) bool {
-	limit := c.s.cfg.MaxValue
-	if kind != wire.TypeHash {
-		limit = min(limit, wire.MaxLongValue-drainHeadroom)
-	}
-	return size <= max(limit, len(valueOf(old)))
+	return size <= max(c.maxCollectionSize(kind, false), len(valueOf(old)))
 }

@@ -21,6 +21,7 @@ import (
 	"errors"
 	"iter"
 	"math"
+	"slices"
 
 	"github.com/distcache/distcache/wire"
 )
@@ -184,6 +185,80 @@ func (c *Collection) Slice(i, j int) []Element {
 		all = append(all, e)
 	}
 	return all
+}
+
+// Pick returns the elements at the given indexes, which must be strictly ascending.
+func (c *Collection) Pick(indexes []int) []Element {
+	picked := make([]Element, 0, len(indexes))
+	if c.paged != nil {
+		for _, element := range c.paged.main.pick(indexes) {
+			picked = append(picked, c.paged.decode(element))
+		}
+		return picked
+	}
+	for i, e := range c.All() {
+		if len(picked) == len(indexes) {
+			break
+		}
+		if i == indexes[len(picked)] {
+			picked = append(picked, e)
+		}
+	}
+	return picked
+}
+
+// Backward returns an iterator over the indexes and elements of c, in reverse order.
+func (c *Collection) Backward() iter.Seq2[int, Element] {
+	return func(yield func(int, Element) bool) {
+		if c.paged != nil {
+			for i, element := range c.paged.main.backFrom(c.n - 1) {
+				if !yield(i, c.paged.decode(element)) {
+					break
+				}
+			}
+			return
+		}
+		// A flat value can only be decoded forwards. Find the start of each block of elements, and reverse each block.
+		var block [256]int
+		var starts []int
+		for i, at := 0, 1; i < c.n; i += len(block) {
+			starts, at = append(starts, at), c.skip(at, min(len(block), c.n-i))
+		}
+		for b, at := range slices.Backward(starts) {
+			first := b * len(block)
+			n := min(len(block), c.n-first)
+			for k := range n {
+				block[k], at = at, c.skip(at, 1)
+			}
+			for k := n - 1; k >= 0; k-- {
+				if e, _ := c.element(block[k]); !yield(first+k, e) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Get is like Find, but does not determine the index. That saves a search in a paged sorted set.
+func (c *Collection) Get(key []byte) (e Element, found bool) {
+	if c.paged == nil || c.paged.byKey == nil {
+		e, _, found = c.Find(key)
+		return e, found
+	}
+	slots := []Slot{{Element: Element{Key: key}}}
+	if c.paged.lookUp(slots); !slots[0].Has {
+		return Element{}, false
+	}
+	return slots[0].Element, true
+}
+
+// Hash returns the hash by which a paged hash, set or sorted set places key. Keys with close hashes share pages. For
+// other collections, Hash returns 0.
+func (c *Collection) Hash(key []byte) uint64 {
+	if c.paged == nil {
+		return 0
+	}
+	return binary.BigEndian.Uint64(c.paged.hashOrder(nil, key))
 }
 
 // Find returns the first element with the given key and its index, and reports whether there is such an element.

@@ -18,10 +18,38 @@ type Source struct {
 func (s *Source) members() iter.Seq[Element] {
 	return func(yield func(Element) bool) {
 		for _, e := range s.All() {
-			if s.kind != wire.TypeSortedSet {
-				e.Score = 1
+			if !yield(s.weighted(e)) {
+				return
 			}
-			if e.Score = nanToZero(e.Score * s.Weight); !yield(e) {
+		}
+	}
+}
+
+func (s *Source) weighted(e Element) Element {
+	if s.kind != wire.TypeSortedSet {
+		e.Score = 1
+	}
+	e.Score = nanToZero(e.Score * s.Weight)
+	return e
+}
+
+// IsProbed reports whether [Intersect] and [Subtract] look up the members of the set other in s, instead of reading all
+// of s. They do so if s is paged and much larger.
+func (s *Source) IsProbed(other *Source) bool { return s.paged != nil && other.n < s.n/16 }
+
+// membersIn is like members, but may omit members that are not in the set other.
+func (s *Source) membersIn(other *Source) iter.Seq[Element] {
+	if !s.IsProbed(other) {
+		return s.members()
+	}
+	return func(yield func(Element) bool) {
+		slots := make([]Slot, other.n)
+		for i, e := range other.All() {
+			slots[i].Key = e.Key
+		}
+		s.paged.lookUp(slots)
+		for i := range slots {
+			if slots[i].Has && !yield(s.weighted(slots[i].Element)) {
 				return
 			}
 		}
@@ -88,7 +116,7 @@ func Intersect(sets []Source, aggregate func(a, b float64) float64, limit int) [
 		members[string(e.Key)] = &states[i]
 	}
 	for i := range sets {
-		for e := range sets[i].members() {
+		for e := range sets[i].membersIn(&sets[small]) {
 			if f := members[string(e.Key)]; f != nil && f.sets == i {
 				if f.sets++; i == 0 {
 					f.score = e.Score
@@ -116,7 +144,7 @@ func Subtract(sets []Source) []Element {
 		gone[string(e.Key)] = false
 	}
 	for i := range sets[1:] {
-		for _, e := range sets[1+i].All() {
+		for e := range sets[1+i].membersIn(&sets[0]) {
 			if _, has := gone[string(e.Key)]; has {
 				gone[string(e.Key)] = true
 			}

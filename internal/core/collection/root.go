@@ -3,6 +3,7 @@ package collection
 import (
 	"bytes"
 	"crypto/rand"
+	"math"
 	"slices"
 
 	"github.com/distcache/distcache/wire"
@@ -101,6 +102,23 @@ func Flat(kind wire.Type, value []byte, p Pages, limit int) []byte {
 	return c.paged.flat()
 }
 
+// FlatSize returns the approximate length of the result of [Flat], without reading any page. It may panic with a
+// [Failure].
+func FlatSize(kind wire.Type, value []byte, p Pages) int {
+	switch {
+	case !IsRoot(value):
+		return len(value)
+	case kind == wire.TypeStream:
+		s, err := OpenPagedStream(value, p)
+		if err != nil {
+			panic(Failure{err})
+		}
+		return s.PagedSize()
+	}
+	c := mustOpen(kind, value, p)
+	return c.Size()
+}
+
 // Flatten is like [Flat], but reads the page records of the given tree number with read, and returns errors instead of
 // panicking.
 func Flatten(kind wire.Type, value []byte, tree uint32, limit int, read ReadFunc) (flat []byte, err error) {
@@ -112,8 +130,17 @@ func Flatten(kind wire.Type, value []byte, tree uint32, limit int, read ReadFunc
 // reads only the pages that refer to other pages.
 func PageKeys(kind wire.Type, value []byte, treeNumber uint32, read ReadFunc) (keys []string, err error) {
 	defer Catch(&err)
+	for _, s := range Secrets(kind, value, storedPages{treeNumber, read}, math.MaxInt) {
+		keys = append(keys, s.Key(treeNumber))
+	}
+	return keys, nil
+}
+
+// Secrets is like [PageKeys], but returns the secrets of the pages. It may panic with a [Failure], whose error is
+// ErrTooLarge if there are more than limit pages.
+func Secrets(kind wire.Type, value []byte, p Pages, limit int) (secrets []Secret) {
 	var trees []*tree
-	switch p := (storedPages{treeNumber, read}); {
+	switch {
 	case !IsRoot(value):
 	case kind == wire.TypeStream:
 		trees = streamTrees(value, p)
@@ -126,8 +153,10 @@ func PageKeys(kind wire.Type, value []byte, treeNumber uint32, read ReadFunc) (k
 			if seen[s] {
 				panic(Failure{ErrCorrupt})
 			}
-			seen[s], keys = true, append(keys, s.Key(treeNumber))
+			if seen[s], secrets = true, append(secrets, s); len(secrets) > limit {
+				panic(Failure{ErrTooLarge})
+			}
 		})
 	}
-	return keys, nil
+	return secrets
 }

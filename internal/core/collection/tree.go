@@ -319,6 +319,35 @@ func (t *tree) slice(i, j int) [][]byte {
 	return elements
 }
 
+// pick returns the elements at the given ascending positions. It makes one request per level.
+func (t *tree) pick(positions []int) [][]byte {
+	items, firsts := selectItems(nil, nil, t.top, 0, positions)
+	for height := t.height; height > 0; height-- {
+		refs, refFirsts := items, firsts
+		items, firsts = nil, nil
+		for k, page := range t.fetch(refs) {
+			items, firsts = selectItems(items, firsts, t.open(&refs[k], height, page), refFirsts[k], positions)
+		}
+	}
+	elements := make([][]byte, len(items))
+	for k := range items {
+		elements[k] = items[k].raw
+	}
+	return elements
+}
+
+// selectItems appends to items each item of node that holds one of the ascending positions, and appends the item's first
+// position to firsts. first is the position of the node's first element.
+func selectItems(items []item, firsts []int, node []item, first int, positions []int) ([]item, []int) {
+	for _, x := range node {
+		if k, _ := slices.BinarySearch(positions, first); k < len(positions) && positions[k] < first+int(x.n) {
+			items, firsts = append(items, x), append(firsts, first)
+		}
+		first += int(x.n)
+	}
+	return items, firsts
+}
+
 // sizeOf returns an upper bound for the total size of the elements at positions [i, j), without reading any leaf.
 func (t *tree) sizeOf(i, j int) int {
 	if i >= j {

@@ -33,6 +33,9 @@ type batch struct {
 	// may then lack writes that this transaction must see.
 	late bool
 
+	pages batchPages
+	scout *scout // the scouting state of the running transaction, or nil if the transaction may not scout
+
 	emptied [wire.Databases]bool
 	// readCount counts the batch's separate store reads. The results of different reads may be inconsistent with each
 	// other.
@@ -71,6 +74,7 @@ type entry struct {
 	// saved is 1 plus the index of this entry's newest copy in an undo log. The log belongs to the transaction in the
 	// field changedBy.
 	saved int
+	flush bool // flush marks an element of an undo log that stands for the deletion of all records in a database.
 }
 
 // find returns the batch's entry for the record n, or nil if there is none.
@@ -111,6 +115,11 @@ func (b *batch) prefetch(txns []*Txn) {
 	how := store.How(0)
 	var names, others []store.Name
 	b.payer = txns[0].Memory
+	if r := txns[0].Loaded; r != nil {
+		txns[0].Loaded = nil
+		b.recordRead(b.entry(txns[0].Names[0]), r, true)
+		b.readCount++
+	}
 	for i, txn := range txns {
 		if !txn.Brief {
 			how = store.Values
@@ -138,6 +147,9 @@ func (b *batch) prefetch(txns []*Txn) {
 }
 
 func (b *batch) get(n store.Name, value bool) (*wire.Record, error) {
+	if err := b.checkName(n); err != nil {
+		return nil, err
+	}
 	e := b.find(n)
 	if e == nil {
 		if err := b.reserveMemory(entryCost); err != nil {
@@ -154,6 +166,9 @@ func (b *batch) get(n store.Name, value bool) (*wire.Record, error) {
 			if err := b.read([]store.Name{n}, how); err != nil {
 				return nil, err
 			}
+			if b.scout.isScouting() {
+				return nil, b.scout.countLookup()
+			}
 			if value && !e.hasValue {
 				return nil, cmp.Or(b.dropped, ErrMemoryLimit)
 			}
@@ -164,19 +179,22 @@ func (b *batch) get(n store.Name, value bool) (*wire.Record, error) {
 }
 
 // read fetches the named records from the store into the batch. It skips a record that the batch already has, unless
-// the value is requested and still missing. It returns the error that aborts the batch (b.failed), or an error from
-// reserveMemory.
+// the value is requested and still missing. It also skips names that the store cannot hold. It returns the error that
+// aborts the batch (b.failed), or an error from reserveMemory.
 func (b *batch) read(names []store.Name, how store.How) error {
 	missing, hasNew := names, false
 	turn := store.How(0)
 	if b.retry.takeTurn {
 		turn = store.ToChange
 	}
-	if len(b.entries) > 0 || len(names) > 1 {
+	if len(b.entries) > 0 || len(names) != 1 || wire.IsWideKey(names[0].Key) {
 		missing = nil
 		for _, n := range names {
 			if err := b.reserveMemory(0); err != nil {
 				return err
+			}
+			if b.checkName(n) != nil {
+				continue
 			}
 			e := b.entry(n)
 			if !e.changed && (!e.known || how&store.Values != 0 && !e.hasValue) {
@@ -196,8 +214,11 @@ func (b *batch) read(names []store.Name, how store.How) error {
 	} else {
 		hasNew = true
 	}
+	if b.scout.skipRead(missing, how) {
+		return b.failed
+	}
 	for b.failed == nil && len(missing) > 0 {
-		chunk := missing[:min(len(missing), wire.MaxParts)]
+		chunk := readChunk(missing)
 		missing = missing[len(chunk):]
 		if how&store.Values != 0 {
 			if err := b.reserveMemory(b.e.readHint(chunk)); err == budget.ErrBusy {
@@ -262,7 +283,7 @@ func (b *batch) recordRead(e *entry, r *wire.Record, value bool) {
 
 // empty deletes all records of database db within the batch, and logs the change in t's undo log.
 func (b *batch) empty(db uint8, t *Tx) {
-	t.undo = append(t.undo, entry{name: store.Name{DB: db}, changed: b.emptied[db]})
+	t.undo = append(t.undo, entry{name: store.Name{DB: db}, changed: b.emptied[db], flush: true})
 	wasEmptied := b.emptied[db]
 	b.emptied[db] = true
 	for _, e := range b.entries {
@@ -274,9 +295,9 @@ func (b *batch) empty(db uint8, t *Tx) {
 }
 
 // restore rolls back the change that one undo log element describes. Normally the element is a copy of a record's state
-// before the change. If its key is empty, the change was the deletion of all records in a database.
+// before the change. If its field flush is set, the change was the deletion of all records in a database.
 func (b *batch) restore(was *entry) {
-	if was.name.Key != "" {
+	if !was.flush {
 		e := b.entry(was.name)
 		b.written -= e.writtenSize()
 		b.overhead -= undoCost

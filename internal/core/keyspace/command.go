@@ -8,6 +8,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -223,15 +224,16 @@ func (j *job[T, O]) AppendFailure(dst []byte) []byte { return O(&j.cmd).AppendFa
 
 // Status converts err into the error to report to the client.
 //
-// If err wraps a known error, Status returns that known error. The known errors are this package's errors,
-// [store.ErrFull], [budget.ErrBusy], any [wire.Status], and the errors passed as extra arguments. Any other error
-// becomes [wire.Disconnected], and is logged with the command's name unless it is a context error.
+// If err wraps a known error, Status returns that known error. The known errors are this package's errors, those
+// of a damaged collection, [store.ErrFull], [budget.ErrBusy], any [wire.Status], and the errors passed as extra
+// arguments. Any other error becomes [wire.Disconnected], and is logged with the command's name unless it is a context
+// error.
 func (e *Engine) Status(command string, err error, own ...error) error {
 	if err == nil {
 		return nil
 	}
 	for _, is := range append(own, ErrWatched, ErrAbandoned, ErrTooLarge, ErrMemoryLimit, ErrNeedsUpgrade,
-		store.ErrFull, budget.ErrBusy) {
+		ErrKeyLength, collection.ErrCorrupt, collection.ErrMissingPage, store.ErrFull, budget.ErrBusy) {
 		if errors.Is(err, is) {
 			return is
 		}

@@ -2,7 +2,6 @@ package keyspace
 
 import (
 	"math/rand/v2"
-	"slices"
 
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -11,17 +10,19 @@ import (
 // A commit is the list of writes and version checks that a batch sends to the store.
 type commit struct {
 	parts []wire.Part
-	// entries[i] is the batch entry that parts[i] writes or checks. It is nil for a part that flushes a database.
+	// entries[i] is the batch entry that parts[i] writes or checks. It is nil for other parts, such as pages.
 	entries       []*entry
 	changes       int  // the number of elements of parts that are writes, not version checks
 	unconditional bool // unconditional is true if the commit checks no record versions.
-	size          int
+	wide          bool // wide is true if a part can only be sent in a wide request.
+	size          int  // an upper bound for the encoded size of parts
 }
 
 func (c *commit) add(p wire.Part, e *entry) {
 	const overhead = 32
 	c.parts, c.entries = append(c.parts, p), append(c.entries, e)
 	c.size += overhead + len(p.Key) + len(p.Value)
+	c.wide = c.wide || p.IsWide() || len(c.parts) > wire.MaxParts
 	c.unconditional = c.unconditional && p.If.If == wire.Always
 	if p.Do != wire.DoCheck {
 		c.changes++
@@ -65,14 +66,18 @@ func (b *batch) changes() commit {
 // returns errConflict if a record that the batch read has changed.
 func (b *batch) commit() error {
 	c := b.changes()
-	switch {
+	switch trees := b.changedTrees(&c); {
 	case c.changes == 0 && b.needsValidation(&c):
-		return b.validate(&c)
+		return b.validate(c.entries)
 	case c.changes == 0:
 		return nil
-	case c.fits():
+	case len(trees) > 0:
+		return b.commitWithPages(&c, trees)
+	case b.fits(&c):
 		b.claimReservation(&c)
 		return b.send(&c)
+	case b.failed != nil:
+		return b.failed
 	case !c.unconditional || b.shared:
 		return ErrTooLarge
 	}
@@ -81,7 +86,18 @@ func (b *batch) commit() error {
 }
 
 // fits reports whether c is within the store's limits on the number of parts and bytes in one commit.
-func (c *commit) fits() bool { return len(c.parts) <= wire.MaxParts && c.size <= wire.MaxChange }
+func (b *batch) fits(c *commit) bool {
+	return len(c.parts) <= wire.MaxParts && c.size <= wire.MaxChange ||
+		len(c.parts) <= wire.MaxWideParts && c.encodedSize() <= wire.MaxChange && b.isWide()
+}
+
+// encodedSize returns the exact size in bytes of c's parts in a request.
+func (c *commit) encodedSize() (size int) {
+	for i := range c.parts {
+		size += c.parts[i].Size()
+	}
+	return size
+}
 
 // needsValidation reports whether a read-only batch of transactions must check that its records are still current. The
 // check is needed in two cases (invariant 4 in doc.go):
@@ -94,14 +110,15 @@ func (b *batch) needsValidation(c *commit) bool {
 	return b.readCount > 1 && len(c.parts) > 1 && (len(c.parts) <= wire.MaxParts || b.shared)
 }
 
-// validate rereads the versions of the records in the commit c, and returns errConflict if any version has changed.
-func (b *batch) validate(c *commit) error {
-	for entries := range slices.Chunk(c.entries, wire.MaxParts) {
-		names := make([]store.Name, len(entries))
-		for i, e := range entries {
-			names[i] = e.name
-		}
-		current, err := b.fetch(names, 0)
+// validate rereads the versions of entries, and returns errConflict if any version has changed.
+func (b *batch) validate(entries []*entry) error {
+	names := make([]store.Name, len(entries))
+	for i, e := range entries {
+		names[i] = e.name
+	}
+	for len(names) > 0 {
+		chunk := readChunk(names)
+		current, err := b.fetch(chunk, 0)
 		if err != nil {
 			return err
 		}
@@ -110,6 +127,7 @@ func (b *batch) validate(c *commit) error {
 				return errConflict
 			}
 		}
+		names, entries = names[len(chunk):], entries[len(chunk):]
 	}
 	return nil
 }
@@ -120,7 +138,7 @@ func (b *batch) commitInPieces(c *commit) error {
 	for from := 0; from < len(c.parts); {
 		piece, first := commit{unconditional: true}, from == 0
 		for ; from < len(c.parts) && len(piece.parts) < wire.MaxParts; from++ {
-			if p := c.parts[from]; piece.size+len(p.Value) < wire.MaxChange/2 || len(piece.parts) == 0 {
+			if p := c.parts[from]; piece.size+p.Size() < wire.MaxChange/2 || len(piece.parts) == 0 {
 				piece.add(p, c.entries[from])
 				continue
 			}
@@ -141,10 +159,13 @@ func (b *batch) commitInPieces(c *commit) error {
 // the records of a commit consecutively, and the argument is the highest of those numbers.
 func (c *commit) setVersions(version uint64) {
 	for i := len(c.parts) - 1; i >= 0; i-- {
-		if c.parts[i].Do == wire.DoStore {
-			c.entries[i].current.Version = version
-			version--
+		if c.parts[i].Do != wire.DoStore {
+			continue
 		}
+		if e := c.entries[i]; e != nil {
+			e.current.Version = version
+		}
+		version--
 	}
 }
 

@@ -31,6 +31,12 @@
 //  7. The commands of one connection take effect in the order in which they were sent. If the outcome of a write is
 //     unknown, the commands that have already arrived behind it are not executed.
 //  8. A transaction that keeps losing conflicts eventually gets exclusive access to its records (retry.go).
+//  9. The pages of a large collection are immutable and have no conditions: the version of their root stands for all
+//     of them. So reading a page, from the store or from the cache, does not affect the linearization point.
+//  10. A missing page is a conflict if the read set has changed, and damage otherwise (pages.go).
+//  11. A root becomes visible only together with all of its pages. The commit that stores a root deletes the pages
+//     that the root no longer reaches, or replaces the whole tree (pagecommit.go).
+//  12. No result depends on a run in which a record was assumed to be absent without being read (scout.go).
 //
 // # Exceptions
 //

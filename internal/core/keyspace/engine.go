@@ -19,7 +19,11 @@ var (
 	// ErrWatched means that a record in Txn.Watched no longer has the expected version. The transaction had no effect.
 	ErrWatched = errors.New("a watched record has changed")
 	// ErrTooLarge means that a transaction exceeds the size limits of one commit. The transaction had no effect.
-	ErrTooLarge = errors.New("a transaction can change up to 1024 records, with 4 MiB, here")
+	ErrTooLarge = errors.New("a transaction can change up to 4 MiB here, and up to 1024 keys before all nodes " +
+		"are upgraded")
+	// ErrKeyLength means that the store cannot hold a key of this length. Empty keys and keys longer than wire.MaxKey
+	// need a [store.Wide].
+	ErrKeyLength = errors.New("the store does not support a key of this length")
 	// ErrMemoryLimit means that the values a transaction tried to read exceed the memory limit.
 	ErrMemoryLimit = errors.New("too many values at a time")
 	// ErrNeedsUpgrade means that the operation needs a newer store. A store of the first release supports only
@@ -38,6 +42,10 @@ type Txn struct {
 	// Names, they are not locked.
 	Reads  []store.Name
 	Writes bool // Writes is true if Run may write. Run then holds this node's locks on the keys in Names.
+
+	// Loaded, if not nil, is the record Names[0] as Engine.Load returned it after the command arrived. The first attempt
+	// uses it instead of reading the record again. It may be set only if Writes is false.
+	Loaded *wire.Record
 
 	// Watched maps records to the versions that they must still have, as in the Redis WATCH command. Version 0 means
 	// that the key must not exist.
@@ -76,7 +84,9 @@ type Engine struct {
 	seed        maphash.Seed
 	helpers     chan struct{}
 
-	sizes sizeHints
+	sizes     sizeHints
+	pageCache *pageCache
+	wide      atomic.Bool // wide is true once the store has confirmed that it accepts wide requests.
 
 	// contested tracks the keys that recently had write conflicts. It is indexed by key hash. Each element is the time,
 	// in Unix nanoseconds, until which other nodes are assumed to be writing that key too.
@@ -87,7 +97,7 @@ type Engine struct {
 // Txn.Memory is nil. Store failures are logged to log.
 func New(s store.Records, memory int, log *ratelog.Logger) *Engine {
 	e := &Engine{store: s, log: log, pool: budget.NewPool(memory), combiner: combiner.New[*Txn](),
-		seed: maphash.MakeSeed(), helpers: make(chan struct{}, maxHelpers)}
+		seed: maphash.MakeSeed(), helpers: make(chan struct{}, maxHelpers), pageCache: newPageCache()}
 	e.keyspace, _ = s.(store.Keyspace)
 	e.nonBlocking, _ = s.(store.NonBlocking)
 	e.async, _ = s.(store.AsyncStore)

@@ -42,8 +42,12 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		case err == nil:
 			return n
 		case err == errConflict:
+		case err == errNotWide && !b.retry.narrow:
+			b.retry.narrow = true
 		case len(txns) > 1 && mayFitAlone(err):
 			alone, txns = true, txns[:1]
+		case b.pages.newTree && !txns[0].group && mayFitAlone(err):
+			b.retry.flat = true
 		default:
 			// Fail every transaction that ran, since each may depend on the uncommitted changes of the earlier ones.
 			for _, txn := range txns[:n] {
@@ -80,6 +84,9 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 		if slices.ContainsFunc(txns[:n], func(txn *Txn) bool { return txn.err == nil && txn.isAbandoned() }) {
 			return n, errConflict // A client has disconnected, so retry the batch without its transaction.
 		}
+		if n == 1 && txns[0].err == ErrTooLarge && b.pages.newTree {
+			return n, ErrTooLarge // The transaction may fit if it stores flat values.
+		}
 		err = b.commit()
 	}
 	switch {
@@ -108,11 +115,12 @@ func (b *batch) run(txn *Txn) {
 	if txn.isAbandoned() {
 		txn.err = ErrAbandoned
 	} else if txn.err = t.checkWatched(); txn.err == nil {
-		txn.err = txn.Run(t)
+		txn.err = b.runScouting(t)
 	}
 	if txn.err != nil {
-		t.Undo(0)
+		t.rollBack()
 	}
+	t.keepPages(0)
 }
 
 func (txn *Txn) isAbandoned() bool { return txn.Abandoned != nil && txn.Abandoned() }

@@ -89,7 +89,9 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 			found = append(found, store.Found{Key: e.name.Key, Type: e.current.Type})
 		}
 	}
-	return slices.DeleteFunc(found, func(f store.Found) bool { return store.IsOwn([]byte(f.Key)) }), next, nil
+	return slices.DeleteFunc(found, func(f store.Found) bool {
+		return store.IsOwn([]byte(f.Key)) || strings.HasPrefix(f.Key, stagingPrefix)
+	}), next, nil
 }
 
 // Size returns the number of records in database db, not counting the record named by the parameter hidden. If another
@@ -187,12 +189,11 @@ func (b *batch) countStored() (all [wire.Databases]store.Count, err error) {
 }
 
 // readStored reads the metadata of the named records directly from the store, ignoring uncommitted changes. The commit
-// does not check the versions read here. The read is atomic if there are at most [wire.MaxParts] names.
+// does not check the versions read here. The read is atomic if the names fit into one request.
 func (b *batch) readStored(names []store.Name) (all []wire.Record, err error) {
-	for chunk := range slices.Chunk(names, wire.MaxParts) {
-		if b.failed != nil {
-			break
-		}
+	for len(names) > 0 && b.failed == nil {
+		chunk := readChunk(names)
+		names = names[len(chunk):]
 		records, err := b.fetch(chunk, 0)
 		if errors.Is(err, ErrNeedsUpgrade) && chunk[0].DB != 0 { // a store of the first release has only database 0
 			records, err = make([]wire.Record, len(chunk)), nil

@@ -3,6 +3,7 @@ package keyspace
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -19,7 +20,11 @@ func isUnknownRequest(err error) bool { return errors.Is(err, wire.UnknownReques
 // such a store, fetch fails with ErrNeedsUpgrade if the batch has several commands and needs several records.
 func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) {
 	if b.e.keyspace != nil {
-		if records, err := b.e.keyspace.Read(b.ctx, names, how); !isUnknownRequest(err) {
+		records, err := b.e.keyspace.Read(b.ctx, names, how|store.Roots)
+		if isUnknownRequest(err) && slices.ContainsFunc(names, func(n store.Name) bool { return wire.IsWideKey(n.Key) }) {
+			err = b.wideError(err)
+		}
+		if !isUnknownRequest(err) {
 			for i := range records {
 				if how&store.Values != 0 && !records[i].LeftOut {
 					b.e.noteSize(names[i], len(records[i].Value))
@@ -38,7 +43,13 @@ func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) 
 // Load reads the record named n. The returned record has version 0 if the key does not exist.
 func (e *Engine) Load(ctx context.Context, n store.Name) (wire.Record, error) {
 	b := batch{e: e, ctx: ctx}
+	if err := b.checkName(n); err != nil {
+		return wire.Record{}, err
+	}
 	records, err := b.fetch([]store.Name{n}, store.Values)
+	if err == errNotWide {
+		err = ErrKeyLength
+	}
 	if err != nil {
 		return wire.Record{}, err
 	}
@@ -53,6 +64,13 @@ func (b *batch) send(c *commit) error {
 			e.noteSize(changed.name, changed.writtenSize())
 		}
 	}
+	if c.wide {
+		version, err := b.commitWide(c.parts)
+		if err == nil {
+			c.setVersions(version)
+		}
+		return err
+	}
 	if len(c.parts) == 1 {
 		if r, ok := singleRequest(&c.parts[0]); ok {
 			version, err := e.doSingle(ctx, r)
@@ -64,16 +82,11 @@ func (b *batch) send(c *commit) error {
 	}
 	if e.keyspace != nil {
 		version, err := e.keyspace.Commit(ctx, c.parts)
-		switch {
-		case err == nil:
+		if err == nil {
 			c.setVersions(version)
-			return nil
-		case errors.Is(err, wire.OtherVersion):
-			return errConflict
-		case errors.Is(err, wire.Full):
-			return store.ErrFull
-		case !isUnknownRequest(err):
-			return err
+		}
+		if !isUnknownRequest(err) {
+			return commitError(err)
 		}
 	}
 	// Reject a batch of several commands, because the fallback for older stores is neither atomic nor ordered.
@@ -81,6 +94,17 @@ func (b *batch) send(c *commit) error {
 		return ErrNeedsUpgrade
 	}
 	return e.commitLegacy(ctx, c)
+}
+
+// commitError converts an error of the store's Commit method to the engine's error.
+func commitError(err error) error {
+	switch {
+	case errors.Is(err, wire.OtherVersion):
+		return errConflict
+	case errors.Is(err, wire.Full):
+		return store.ErrFull
+	}
+	return err
 }
 
 // singleRequest converts the operation p of a commit into a single-key request that stores of every release support. ok

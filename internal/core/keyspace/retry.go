@@ -36,12 +36,15 @@ const (
 type retrier struct {
 	takeTurn  bool // whether reads request a turn (a short lease on their keys)
 	conflicts int
+	narrow    bool // narrow is true if the store has turned out not to support wide requests.
+	flat      bool // flat is true if the batch must not convert flat values to pages.
 
-	reserved bool
-	marker   reservation.Marker
-	names    map[store.Name]struct{} // the records that the failed attempts have read
-	lease    time.Duration
-	expires  time.Time
+	reserved  bool
+	marker    reservation.Marker
+	names     map[store.Name]struct{} // the records that the failed attempts have read
+	nameBytes int                     // the encoded size of names
+	lease     time.Duration
+	expires   time.Time
 }
 
 // lostConflict prepares to retry txns, whose commit failed because another writer changed their records. runTime is how
@@ -49,8 +52,18 @@ type retrier struct {
 // writers wait.
 func (b *batch) lostConflict(txns []*Txn, runTime time.Duration) {
 	r := &b.retry
-	b.e.markContested(txns)
 	r.conflicts++
+	if b.pages.missed && !txns[0].Writes {
+		// A reader takes no turn, because only a commit would end the turn. Its retry is faster than this attempt,
+		// because most pages are now cached.
+		if r.conflicts >= maxConflicts {
+			b.reserve(runTime)
+		}
+		return
+	}
+	b.e.markContested(txns)
+	// A full store may keep evicting the temporary owner of a staged tree. A flat value needs no staging.
+	r.flat = r.flat || b.pages.newTree && r.conflicts > maxConflicts
 	if r.conflicts >= maxConflicts || runTime > slowRun {
 		b.reserve(runTime)
 	}
@@ -68,11 +81,15 @@ func (b *batch) reserve(runTime time.Duration) {
 	if r.names == nil {
 		r.names = make(map[store.Name]struct{})
 	}
-	before := len(r.names)
+	before, limit := len(r.names), wire.MaxParts
+	if len(b.entries) >= limit && b.isWide() {
+		limit = wire.MaxWideParts
+	}
 	for _, e := range b.entries {
 		// Stay one below the limit on names per request, because the reservation's ID is sent as one more name.
-		if e.known && len(r.names) < wire.MaxParts-1 {
+		if _, has := r.names[e.name]; e.known && !has && len(r.names) < limit-1 && r.nameBytes < wire.MaxChange/2 {
 			r.names[e.name] = struct{}{}
+			r.nameBytes += wire.NameSize(len(e.name.Key))
 		}
 	}
 	if r.reserved && len(r.names) == before && time.Until(r.expires) > 2*runTime {
@@ -87,7 +104,7 @@ func (b *batch) reserve(runTime time.Duration) {
 	}
 	r.marker = reservation.NewMarker(r.lease)
 	names := append(slices.Collect(maps.Keys(r.names)), store.Name(r.marker.Name()))
-	_, err := b.e.keyspace.Read(b.ctx, names, store.ToChange)
+	_, err := b.e.keyspace.Read(b.ctx, names, store.ToChange|store.Roots)
 	r.reserved, r.expires = err == nil, time.Now().Add(r.lease)
 }
 
@@ -101,7 +118,7 @@ func (b *batch) claimReservation(c *commit) {
 	marked := *c
 	marked.add(wire.Part{Do: wire.DoCheck, Key: []byte(b.retry.marker.Name().Key),
 		If: wire.Condition{If: wire.IfAbsent}}, nil)
-	if marked.fits() {
+	if b.fits(&marked) {
 		*c = marked
 	} else {
 		b.releaseReservation(b.ctx)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 
+	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -16,6 +17,9 @@ type Tx struct {
 	txn   *Txn
 	undo  []entry // the undo log: the state of entries before this Tx changed them
 	marks []int   // marks holds, for each open savepoint, its index in the undo log.
+	// pageUndo holds the undo logs for pages: first for the whole transaction, then for each open savepoint.
+	pageUndo []pageUndo
+	scout    scout
 }
 
 // Context returns a context that is done when the transaction times out.
@@ -42,20 +46,26 @@ func (t *Tx) Fetch(names []store.Name, values bool) error {
 
 // Put writes r under the name n, or deletes the record if r is nil. If r.Timeout is unchanged from Get, the record
 // keeps its exact expiry time. The Tx retains r and its value until the transaction finishes. Put fails, without
-// effect, with an error of [wire.CheckRecord], ErrTooLarge or [budget.ErrBusy].
+// effect, with an error of [wire.Part.CheckWide], ErrKeyLength, ErrTooLarge or [budget.ErrBusy].
 func (t *Tx) Put(n store.Name, r *wire.Record) error {
-	size := 0
+	if err := t.b.checkName(n); err != nil {
+		return err
+	}
+	p := wire.Part{Do: wire.DoStore, Key: []byte(n.Key)}
 	if r != nil {
-		if err := wire.CheckRecord([]byte(n.Key), r); err != nil {
+		// A root that is overwritten by a flat value no longer owns its tree.
+		if p.Record = *r; r.Type == wire.TypeString || !collection.IsRoot(r.Value) {
+			p.Tree = 0
+		}
+		if err := p.CheckWide(); err != nil {
 			return err
 		}
-		size = len(r.Value)
 	}
-	if err := t.reserveWrite(size); err != nil {
+	if err := t.reserveWrite(len(p.Value)); err != nil {
 		return err
 	}
 	if r != nil {
-		next := *r
+		next := p.Record
 		// Copy the value, because the running transaction may reuse its buffer before later transactions of the batch
 		// read the value.
 		if !t.b.last {
@@ -66,6 +76,9 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 		r = &next
 	}
 	e := t.b.entry(n)
+	if r != nil && e.changed && (e.current == nil || !e.current.Drains) {
+		r.Drains = false // The commit merges this write with an earlier write that may have added elements.
+	}
 	t.save(e)
 	e.saved = len(t.undo)
 	e.current, e.changed, e.hasValue, e.changedBy = r, true, true, t.txn
@@ -114,6 +127,7 @@ func (t *Tx) Mark() int {
 func (t *Tx) Keep() {
 	last, from := len(t.marks)-1, 0
 	mark := t.marks[last]
+	t.keepPages(len(t.marks))
 	if t.marks = t.marks[:last]; last > 0 {
 		from = t.marks[last-1]
 	}
@@ -132,9 +146,16 @@ func (t *Tx) Keep() {
 	}
 }
 
-// Undo rolls back all changes since the savepoint mark, and closes the savepoint. A mark of 0 rolls back the whole
-// transaction.
+// rollBack undoes all changes of the transaction, and closes all savepoints.
+func (t *Tx) rollBack() {
+	t.marks = nil
+	t.Undo(0)
+}
+
+// Undo rolls back all changes since the most recent savepoint, which is mark, and closes the savepoint. If no savepoint
+// is open, mark must be 0, and Undo rolls back the whole transaction.
 func (t *Tx) Undo(mark int) {
+	t.undoPages(len(t.marks))
 	if last := len(t.marks) - 1; last >= 0 {
 		t.marks = t.marks[:last]
 	}

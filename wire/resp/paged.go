@@ -1,0 +1,118 @@
+package resp
+
+import (
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/wire"
+)
+
+// This file decides whether a collection is stored as one flat value or as a tree of pages (see package collection).
+// Handlers edit a collection in the form that it has, and call.putCollection converts it when it has grown large.
+// Operations on pages panic with a collection.Failure, which call.handle turns into the handler's error.
+
+const (
+	// pagedElementCost is the memory in bytes needed per element to decode or rewrite the pages that hold the element.
+	pagedElementCost = 96
+	// orderKeyCost is the additional memory in bytes needed per element to sort elements into a tree, or to look them up.
+	orderKeyCost = 192
+)
+
+// pages returns the pages of the collection whose record is r, or nil if r is nil or flat.
+func (c *call) pages(r *wire.Record) collection.Pages {
+	if r == nil || r.Tree == 0 {
+		return nil
+	}
+	return c.tx.Pages(c.db, r.Tree)
+}
+
+// decode returns a view of the hash, list, set or sorted set in r, which is a record of the selected database.
+func (c *call) decode(r *wire.Record) (view collection.Collection, err error) {
+	if r.Tree == 0 {
+		view, err = collection.Open(r.Type, r.Value)
+	} else {
+		view, err = collection.OpenPaged(r.Type, r.Value, c.pages(r))
+	}
+	if err != nil {
+		return view, corruptValue
+	}
+	return view, nil
+}
+
+// flat returns r, a record of the selected database, or a copy with a flat value if r is a root.
+func (c *call) flat(r *wire.Record) (*wire.Record, error) {
+	if r.Tree == 0 {
+		return r, nil
+	}
+	size, next := collection.FlatSize(r.Type, r.Value, c.pages(r)), *r
+	if size > maxReply {
+		return nil, collectionFull
+	}
+	if err := c.reserve(size); err != nil {
+		return nil, err
+	}
+	next.Value, next.Tree = collection.Flat(r.Type, r.Value, c.pages(r), maxReply), 0
+	return &next, nil
+}
+
+// putCollection stores the collection r under key, and may modify r. If r.Value is a root, r.Tree must be its tree. A
+// large flat value is converted to pages if possible. The collection is rejected if it exceeds both the size limit and
+// allowed, which is usually its previous size in bytes.
+func (c *call) putCollection(key []byte, r *wire.Record, allowed int) error {
+	size, drains := len(r.Value), false
+	if collection.IsRoot(r.Value) {
+		size = collection.FlatSize(r.Type, r.Value, c.pages(r))
+		// A stream also drains when its consumer groups grow, because its entries could otherwise not be consumed.
+		drains = c.command.frees && (size <= allowed || r.Type == wire.TypeStream)
+	} else if size > collection.MaxFlatSize && size <= max(allowed, c.maxCollectionSize(r.Type, true)) {
+		if err := c.spread(r); err != nil {
+			return err
+		}
+	}
+	if size > max(allowed, c.maxCollectionSize(r.Type, collection.IsRoot(r.Value))) {
+		return collectionFull
+	}
+	r.Drains = drains
+	return c.putAnySize(key, r)
+}
+
+// spread converts the flat collection r to pages. It leaves r unchanged if the store does not support pages, or if the
+// conversion would exceed the server's memory limit.
+func (c *call) spread(r *wire.Record) error {
+	pages := c.tx.NewTree(c.db)
+	if pages == nil {
+		return nil
+	}
+	cost := 8 * len(r.Value)
+	if r.Type != wire.TypeStream {
+		flat, err := collection.Open(r.Type, r.Value)
+		if err != nil {
+			return corruptValue
+		}
+		if cost = pagedElementCost * flat.Len(); r.Type != wire.TypeList {
+			cost += orderKeyCost*flat.Len() + 2*len(r.Value)
+		}
+	}
+	defer c.releaseScratch(c.scratch)
+	switch err := c.reserve(cost); err {
+	case nil:
+		r.Value, r.Tree = collection.Spread(r.Type, r.Value, pages), pages.Tree()
+	case overMemoryLimit:
+	default:
+		return err
+	}
+	return nil
+}
+
+// putCopy stores a copy of the flat record r under key. allowed is as for putCollection.
+func (c *call) putCopy(key []byte, r *wire.Record, allowed int) error {
+	if r.Type != wire.TypeString {
+		if collection.IsRoot(r.Value) {
+			return corruptValue
+		}
+		next := *r
+		return c.putCollection(key, &next, allowed)
+	}
+	if len(r.Value) > max(allowed, c.s.cfg.MaxValue) {
+		return tooLarge
+	}
+	return c.putAnySize(key, r)
+}
