@@ -91,6 +91,9 @@ type Record struct {
 	// Tree is 0 unless the record is the root of a paged collection. It is then the number of the tree that the record
 	// owns, and Flags is not stored. See [PageDB].
 	Tree uint32
+	// Drains declares that the write of a root adds no elements to its collection, although the tree may grow. A store
+	// whose disk is nearly full then accepts the write. Drains is not stored, and is ignored if Tree is 0.
+	Drains bool
 
 	// KeepExpiry makes a write keep the exact expiry time of the record that it replaces. When KeepExpiry is set, the
 	// Timeout field should hold the approximate remaining TTL.
