@@ -43,7 +43,7 @@ func TestWait(t *testing.T) {
 		{"BLPOP l 0.01", "", "*-1\r\n"},
 		{"BLMOVE l m LEFT RIGHT 0.01", "", "*-1\r\n"},
 		{"BLPOP l -1", "", "-ERR timeout is negative\r\n"},
-		{`BLMOVE "" "" LEFT RIGHT 0`, "", "-LIMIT a key has from 1 to 250 bytes here\r\n"},
+		{"BLMOVE a b UP DOWN 0", "", "-ERR syntax error\r\n"},
 		{"BLPOP l " + strings.Repeat("k ", 5000) + "0", "", "-LIMIT a command that waits has up to 4 KiB here\r\n"},
 		{"BLPOP l x", "", "-ERR timeout is not a float or out of range\r\n"},
 	} {

@@ -253,13 +253,13 @@ func TestChangedInTransaction(t *testing.T) {
 	}
 }
 
-// TestManyKeys checks that MSET and DEL succeed with more keys than fit in one commit, and that MSETNX, which cannot be
-// split, is rejected.
+// TestManyKeys checks that MSET and DEL succeed with thousands of keys on every store. MSETNX cannot be split, so it
+// needs a store with wide commits.
 func TestManyKeys(t *testing.T) {
 	testutil.Large(t)
 	m := store.NewMemory(0)
 	defer m.Close()
-	for _, s := range []store.Records{m, fronttest.Waiting(m), fronttest.Old(m)} {
+	for _, s := range []store.Records{m, fronttest.Narrow(m), fronttest.Old(m)} {
 		_, addr := start(t, resp.Config{Store: s})
 		p := fronttest.Dial(t, addr)
 		var keys, pairs strings.Builder
@@ -270,9 +270,12 @@ func TestManyKeys(t *testing.T) {
 		p.Send("MSET" + pairs.String() + "\r\nEXISTS" + keys.String() + "\r\nDEL none" + keys.String() +
 			"\r\nEXISTS" + keys.String() + "\r\n")
 		p.Want("+OK\r\n:3000\r\n:3000\r\n:0\r\n")
-		if _, new := s.(store.Keyspace); new {
+		if _, wide := s.(store.Wide); wide {
 			p.Send("MSETNX" + pairs.String() + "\r\nDBSIZE\r\n")
-			p.Want("-LIMIT a transaction can change up to 1024 records, with 4 MiB, here\r\n:0\r\n")
+			p.Want(":1\r\n:3000\r\n")
+		} else if _, new := s.(store.Keyspace); new {
+			p.Send("MSETNX" + pairs.String() + "\r\nDBSIZE\r\n")
+			p.Want("-LIMIT a transaction can change up to 4 MiB here (1024 keys during an upgrade)\r\n:0\r\n")
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 const collectionFull = "-LIMIT this collection would be too large for one key here\r\n"
 
 // startWithRecords starts a server and connects to it. The records are written directly to its store, so they may
-// exceed cfg.MaxValue.
+// exceed cfg.MaxValue. The store does not support pages, so all collections are flat.
 func startWithRecords(t *testing.T, cfg resp.Config, records map[string]wire.Record) fronttest.Client {
 	t.Helper()
 	m := store.NewMemory(0)
@@ -26,7 +26,7 @@ func startWithRecords(t *testing.T, cfg resp.Config, records map[string]wire.Rec
 		_, err := m.Commit(t.Context(), []wire.Part{{Do: wire.DoStore, Key: []byte(key), Record: r}})
 		testutil.OK(t, err)
 	}
-	cfg.Store = m
+	cfg.Store = fronttest.Narrow(m)
 	_, addr := start(t, cfg)
 	return fronttest.Dial(t, addr)
 }

@@ -46,7 +46,7 @@ type recordingStore struct {
 }
 
 func (s *recordingStore) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
-	s.modes = append(s.modes, how)
+	s.modes = append(s.modes, how&^store.Roots)
 	return s.countingStore.Read(ctx, names, how)
 }
 

@@ -23,8 +23,16 @@ func Wrap(m *store.Memory) []store.Records {
 func Waiting(m *store.Memory) store.Records { return waiting{m, m} }
 
 type waiting struct {
-	store.Keyspace
+	store.Wide
 	store.Counter
+}
+
+// Narrow wraps m so that it does not implement [store.Wide], like a cluster that still has a node of the second release.
+func Narrow(m *store.Memory) store.Records {
+	return struct {
+		store.Keyspace
+		store.Counter
+	}{m, m}
 }
 
 // Old wraps m so that it does not implement [store.Keyspace], like a cluster that still has a node of the first
@@ -39,7 +47,7 @@ func Old(m *store.Memory) store.Records {
 type callbackStore struct{ waiting }
 
 func (c callbackStore) Start(r *store.Request, deadline time.Time, done store.Completion) {
-	callBack(c.Keyspace, r, deadline, done)
+	callBack(c.Wide, r, deadline, done)
 }
 
 func callBack(s store.Records, r *store.Request, deadline time.Time, done store.Completion) {
