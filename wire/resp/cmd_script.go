@@ -6,7 +6,6 @@ import (
 
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire/resp/internal/script"
-	"github.com/distcache/distcache/wire/store"
 )
 
 // scriptCommands returns the command table rows for Lua scripts and functions. The commands that a script calls run in
@@ -169,12 +168,12 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		return err
 	}
 	var failed error
-	scratch, ahead := c.scratch, readAhead{ids: c.args[3+keys:]}
+	scratch := c.scratch
 	out, err := run(&script.Call{
 		Keys: c.args[3 : 3+keys], Args: c.args[3+keys:], Command: c.args, RESP3: c.resp3,
 		Reserve: c.reserveForScript,
 		Do: func(args [][]byte, resp3 bool) (answer []byte, err error) {
-			answer, failed = c.fromScript(args, dialect{resp3: resp3}, readOnly, rights, &ahead)
+			answer, failed = c.fromScript(args, dialect{resp3: resp3}, readOnly, rights)
 			return answer, failed
 		},
 		Permitted: func(args [][]byte) (may, known bool) {
@@ -214,8 +213,8 @@ func (c *command) allowedInScript(args [][]byte) bool {
 
 // fromScript executes a command that a Lua script issues with redis.call or redis.pcall. It returns the reply, encoded
 // in the RESP version d. It rejects the command if scripts may not call it, or if the permissions r forbid it. If
-// readOnly is true, it also rejects writes. ahead predicts the keys that the script will use next.
-func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permissions, ahead *readAhead) ([]byte, error) {
+// readOnly is true, it also rejects writes.
+func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permissions) ([]byte, error) {
 	cmd, refused := c.s.find(args)
 	switch {
 	case cmd == nil:
@@ -232,37 +231,22 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 		refused = "-ERR The user executing the script can't access at least one of the keys mentioned in the " +
 			"command arguments\r\n"
 	default:
-		return c.execForScript(cmd, args, d, ahead)
+		// Prefetch the command's keys. Ignore a memory limit error here, because executing the command produces the
+		// proper error reply.
+		if err := c.prefetch(cmd, args); err != nil && err != keyspace.ErrMemoryLimit {
+			return nil, err
+		}
+		known := len(c.changed)
+		reply, err := c.execNested(cmd, args, d)
+		if err == nil {
+			err = c.reserveChanged(known)
+		}
+		return reply, err
 	}
 	if cmd != nil {
 		c.noteResult(nestedResult{command: cmd, refused: true}, []byte(refused))
 	}
 	return []byte(refused), nil
-}
-
-// execForScript is like execNested, but first prefetches the command's keys and the keys that ahead predicts.
-func (c *call) execForScript(cmd *command, args [][]byte, d dialect, ahead *readAhead) ([]byte, error) {
-	names, predicted := c.noteScriptKeys(cmd, args), false
-	if len(names) == 1 {
-		var more []store.Name
-		more, predicted = ahead.predict(names[0], !cmd.metaOnly)
-		names = append(names, more...)
-	}
-	if len(names) > 1 {
-		// Ignore a memory limit error here, because executing the command produces the proper error reply.
-		if err := c.tx.Fetch(names, !cmd.metaOnly); err != nil && err != keyspace.ErrMemoryLimit {
-			return nil, err
-		}
-	}
-	known := len(c.changed)
-	reply, err := c.execNested(cmd, args, d)
-	if err == nil {
-		err = c.reserveChanged(known)
-	}
-	if err == nil && !predicted { // A reply inside a loop must not replace the list that the loop walks through.
-		err = ahead.observe(reply, c.reserve)
-	}
-	return reply, err
 }
 
 // reserveChanged reserves memory for the keys that a script's latest command has added to c.changed, which start at the
@@ -282,9 +266,9 @@ func (c *call) reserveChanged(from int) error {
 // maxScriptKeys is the maximum number of keys that are prefetched when a script is retried.
 const maxScriptKeys = 1000
 
-// noteScriptKeys returns the keys that cmd, a command that a script has issued, will read. It also adds the keys to
+// prefetch reads all keys of cmd, a command that a script has issued, from the store at once. It also adds the keys to
 // c.scriptKeys, so that a retry of the script can read them in advance.
-func (c *call) noteScriptKeys(cmd *command, args [][]byte) []store.Name {
+func (c *call) prefetch(cmd *command, args [][]byte) error {
 	command, savedArgs := c.command, c.args
 	c.command, c.args = cmd, args
 	names := c.names(nil)
@@ -294,7 +278,10 @@ func (c *call) noteScriptKeys(cmd *command, args [][]byte) []store.Name {
 			c.scriptKeys = append(c.scriptKeys, n)
 		}
 	}
-	return names
+	if len(names) < 2 {
+		return nil
+	}
+	return c.tx.Fetch(names, !cmd.metaOnly)
 }
 
 // loadCost returns the bytes of scratch memory that SCRIPT LOAD needs to compile its argument.
