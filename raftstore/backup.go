@@ -86,24 +86,27 @@ func ReadBackup(r io.Reader, progress func(sessions uint64)) (info BackupInfo, e
 		case err != nil:
 			return info, err
 		}
-		if info.Sessions++; progress != nil && info.Sessions%4096 == 0 {
+		n := uint64(1) // what s adds to the numbers of items
+		if s.IsPage() {
+			n = 0
+		} else if info.Sessions++; progress != nil && info.Sessions%4096 == 0 {
 			progress(info.Sessions)
 		}
 		if s.State {
-			info.Records++
+			info.Records += n
 		}
 		info.Bytes += uint64(len(s.ID) + len(s.Data))
 		if s.Expiry <= now {
 			info.Expired++
 		}
 		if !s.Sealed {
-			info.Plain++
+			info.Plain += n
 			continue
 		}
 		ring, err := seal.RingOf(s.Data)
 		if err != nil {
 			return info, fmt.Errorf("%w: cannot identify the key ring of an encrypted item: %w", ErrNoBackup, err)
 		}
-		rings[ring]++
+		rings[ring] += n
 	}
 }

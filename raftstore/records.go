@@ -14,7 +14,8 @@ import (
 
 var _ interface {
 	store.Records
-	store.Keyspace
+	store.Wide
+	store.PageLister
 } = (*Store)(nil)
 
 // Load returns the record with the given key; see [store.Records]. Config.Reads determines its consistency.
@@ -26,8 +27,10 @@ func (s *Store) Load(ctx context.Context, key []byte, value bool) (wire.Record, 
 // time in milliseconds.
 func (s *Store) record(d *state.Data, now uint64) wire.Record {
 	stamp, _ := s.node.Load().State.Clock()
-	return wire.Record{Flags: d.Flags, Version: d.Version, Type: d.Type, LeftOut: d.LeftOut,
+	r := wire.Record{Version: d.Version, LeftOut: d.LeftOut,
 		Timeout: time.Duration(remainingTTL(d, max(now, stamp))) * time.Millisecond}
+	r.DecodeType(d.Type, d.Flags)
+	return r
 }
 
 // remainingTTL returns the TTL of d in milliseconds, or 0 if d never expires. now is the current log time. The result
@@ -55,26 +58,29 @@ func (s *Store) Read(ctx context.Context, names []store.Name, how store.How) ([]
 	if err := s.requireLevelToRead(ctx, level.KeyspaceFirst); err != nil {
 		return nil, err
 	}
-	if len(names) > wire.MaxParts {
-		return nil, wire.DataRange
+	wide, err := store.CheckNames(names)
+	if err == nil && wide {
+		err = s.requireLevelToRead(ctx, level.Wide)
+	}
+	if err != nil {
+		return nil, err
 	}
 	all := make([]state.Name, len(names))
 	for i, n := range names {
-		if n.DB >= wire.Databases || wire.CheckKey([]byte(n.Key)) != nil {
-			return nil, wire.IDRange
-		}
 		all[i] = state.Name{In: state.Database(n.DB), ID: []byte(n.Key)}
 	}
 	if len(all) == 0 {
 		return nil, nil
 	}
-	return s.records(ctx, all, how)
+	return s.records(ctx, all, how&^store.Roots)
 }
 
 func (s *Store) records(ctx context.Context, names []state.Name, how store.How) ([]wire.Record, error) {
-	found, now, err := s.readAll(ctx, names, how)
-	if err != nil {
-		return nil, err
+	found, now, err := s.localPages(names, how), uint64(0), error(nil)
+	if found == nil {
+		if found, now, err = s.readAll(ctx, names, how); err != nil {
+			return nil, err
+		}
 	}
 	records := make([]wire.Record, len(found))
 	for i := range found {

@@ -32,7 +32,7 @@ func (s *Store) FlushSessions(ctx context.Context) (dropped int, err error) {
 func (s *Store) FlushRecords(ctx context.Context) (dropped int, err error) {
 	ctx, cancel := s.replicaContext(ctx)
 	defer cancel()
-	databases, err := s.hasDatabases(ctx)
+	databases, err := s.hasLevelSoon(ctx, level.KeyspaceFirst)
 	if err != nil {
 		return 0, err
 	}
@@ -46,12 +46,11 @@ func (s *Store) FlushRecords(ctx context.Context) (dropped int, err error) {
 	return restore.Log(s.writeClusterOp).Replace(ctx, op)
 }
 
-// hasDatabases reports whether the cluster's data format supports multiple databases and Redis data types. It times out
-// if there is no leader.
-func (s *Store) hasDatabases(ctx context.Context) (bool, error) {
+// hasLevelSoon is like hasLevel, but times out if there is no leader.
+func (s *Store) hasLevelSoon(ctx context.Context, want int) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, restore.StepTimeout)
 	defer cancel()
-	return s.hasLevel(ctx, level.KeyspaceFirst)
+	return s.hasLevel(ctx, want)
 }
 
 // Restored is the result of [Store.Restore].
@@ -88,11 +87,15 @@ func (s *Store) Restore(ctx context.Context, from io.Reader, discard bool) (done
 			return done, fmt.Errorf("%w: the cluster has %s: %w", ErrRefused, n.describeContents(), ErrOccupied)
 		}
 	}
-	databases, err := s.hasDatabases(ctx)
+	databases, err := s.hasLevelSoon(ctx, level.KeyspaceFirst)
 	if err != nil {
 		return done, err
 	}
-	o := restore.Options{Log: s.writeClusterOp, Sealing: s.sealing, Databases: databases,
+	wide, err := s.hasLevelSoon(ctx, level.Wide)
+	if err != nil {
+		return done, err
+	}
+	o := restore.Options{Log: s.writeClusterOp, Sealing: s.sealing, Databases: databases, Wide: wide,
 		ProtectsInternal: s.node.Load().State.Level() >= level.InternalRecords,
 		Ahead:            s.node.Load().logTimeAhead(), Sessions: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes}
 	done.Read, done.Sessions, err = o.Run(ctx, r, discard)

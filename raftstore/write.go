@@ -3,7 +3,6 @@ package raftstore
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
@@ -84,25 +83,29 @@ func (s *Store) Commit(ctx context.Context, parts []wire.Part) (version uint64, 
 	if err := s.requireLevel(ctx, level.KeyspaceFirst); err != nil {
 		return 0, err
 	}
-	if len(parts) == 0 || len(parts) > wire.MaxParts {
+	if len(parts) == 0 || len(parts) > wire.MaxWideParts {
 		return 0, wire.DataRange
 	}
-	list := make([]entry.Part, len(parts))
+	list, wide := make([]entry.Part, 0, len(parts)), len(parts) > wire.MaxParts
 	for i := range parts {
-		if err := parts[i].Check(); err != nil {
+		if err := parts[i].CheckWide(); err != nil {
 			return 0, err
 		}
-		list[i].Part = parts[i]
+		if wide = wide || parts[i].IsWide(); parts[i].Do == wire.DoEmpty {
+			list = append(list, entry.Part{Part: parts[i]})
+		}
 	}
-	slices.SortStableFunc(list, func(a, b entry.Part) int { return flushRank(b) - flushRank(a) })
+	if wide {
+		if err := s.requireLevel(ctx, level.Wide); err != nil {
+			return 0, err
+		}
+	}
+	for i := range parts {
+		if parts[i].Do != wire.DoEmpty {
+			list = append(list, entry.Part{Part: parts[i]})
+		}
+	}
 	return s.commit(ctx, list)
-}
-
-func flushRank(p entry.Part) int {
-	if p.Do == wire.DoEmpty {
-		return 1
-	}
-	return 0
 }
 
 // commit writes parts to the Raft log as one atomic operation. It returns wire.DataRange if the operation is too large.
@@ -111,7 +114,7 @@ func flushRank(p entry.Part) int {
 func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64, err error) {
 	size := 0
 	for i := range parts {
-		size += wire.StateOverhead + len(parts[i].Value)
+		size += parts[i].Size()
 	}
 	data, sealed := make([]byte, 0, size), 0
 	for i := range parts {
@@ -120,7 +123,7 @@ func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64,
 			sealed += seal.Overhead
 		}
 	}
-	if int64(len(data)+sealed) > min(entry.MaxChange, s.cfg.LogBytes/int64(s.cfg.InFlight+1)) {
+	if int64(len(data)+sealed) > min(int64(entry.ChangeLimit(len(parts))), s.cfg.LogBytes/int64(s.cfg.InFlight+1)) {
 		return 0, wire.DataRange
 	}
 	// Reject a malformed transaction now. Once in the Raft log, it would crash every node that applies it, again after

@@ -61,7 +61,7 @@ const (
 // A Part is one element of a CHANGE request: a condition on one record and an action on that record. A CHANGE is
 // atomic: it applies all of its parts or none. A part is encoded as:
 //
-//	u8 action; with bit 0x80, a store keeps the record's current expiry
+//	u8 action; with bit 0x80, a store keeps the record's current expiry; bit 0x20 is Record.Drains
 //	u8 database + type*16; see PackDB and Record.EncodeType
 //	u8 condition; IfVersion is followed by the u64 version
 //	u8 key length, key; the length 255 is followed by the real length as a u16
@@ -75,6 +75,9 @@ type Part struct {
 	If  Condition
 	Record
 }
+
+// drainsBit encodes Record.Drains in the first byte of a Part.
+const drainsBit = 0x20
 
 // storeFields is the size of the flags, timeout and length fields of a part that stores a record.
 const storeFields = 4 + 8 + 4
@@ -106,6 +109,9 @@ func AppendPart(dst []byte, p *Part) []byte {
 	t, flags := p.Type, p.Flags
 	if p.Do == DoStore {
 		t, flags = p.EncodeType()
+		if p.Drains && p.Tree != 0 {
+			do |= drainsBit
+		}
 	}
 	dst = append(dst, do, PackDB(p.DB, t), byte(p.If.If))
 	if p.If.If == IfVersion {
@@ -133,6 +139,9 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	p.KeepExpiry = b[0]&^ignoreBits&keepExpiryBit != 0
 	p.Do = Do(b[0] &^ (ignoreBits | keepExpiryBit))
 	p.DB, p.Type = UnpackDB(b[1])
+	if p.Do == DoStore|drainsBit && p.Type > rootBit {
+		p.Do, p.Drains = DoStore, true
+	}
 	p.If.If = If(b[2])
 	if b = b[3:]; p.If.If == IfVersion {
 		if len(b) < 8+1 {

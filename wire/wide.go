@@ -1,6 +1,10 @@
 package wire
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/distcache/distcache/internal/base/internalkey"
+)
 
 // A READ or CHANGE request is wide if it uses something that the second release did not have: a page or a root of a
 // paged collection, an empty key, a key longer than [MaxKey], or more than [MaxParts] records. An older server responds
@@ -140,7 +144,7 @@ func (p *Part) CheckWide() error {
 	case !p.IsWide():
 		return p.Check()
 	case p.Do > DoErase || p.DB >= 2*Databases || p.Type >= numTypes || p.If.If > IfVersion,
-		p.Do == DoStore && p.Tree != 0 && p.Type == TypeString,
+		p.Do == DoStore && p.Tree != 0 && (p.Type == TypeString || internalkey.Is(p.Key)),
 		IsPageDB(p.DB) && (p.Do == DoCheck || p.Type != TypeString || p.If.If != Always || p.Timeout != 0):
 		return Corrupt
 	case CheckName(p.DB, p.Key) != nil:

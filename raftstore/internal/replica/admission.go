@@ -21,7 +21,8 @@ import (
 //  1. The leader decides before it proposes an operation. The state machine knows nothing of disks, so nodes of every
 //     release apply the same log in the same way.
 //  2. An operation is admitted if it does not grow the data. Two small kinds of growth are exempt, because consumers
-//     cannot work without them: the overhead of moving an element to another key, and a stream's pending entries.
+//     cannot work without them: the overhead of moving an element to another key, and a stream's pending entries. A
+//     paged collection counts as one value, made of its root and its pages; see treeGrowth.
 //  3. The leader measures growth against the state that it has applied. If an operation expects another version of a
 //     record, its growth is unknown. It is admitted, so that the client gets the conflict, or the result of an earlier
 //     attempt.
@@ -55,6 +56,7 @@ func drainSpace(free, log, state int64) int64 {
 // recordIndex looks up the metadata of applied records. [state.Machine] implements it.
 type recordIndex interface {
 	Have(in state.Space, id []byte, now uint64) (state.Data, bool, error)
+	TreeBytes(db uint8, number uint32) int
 }
 
 // admission decides which writes the leader accepts while disks are nearly full. It implements [batch.Admission], and
@@ -85,7 +87,7 @@ func (a *admission) Admit(op *entry.Op) bool {
 	default:
 		return false
 	}
-	if !g.drains() {
+	if g.addTrees(); !g.drains() {
 		return false
 	}
 	need := writeAmplification * int64(len(op.Data))
@@ -109,13 +111,15 @@ type growth struct {
 	records recordIndex
 
 	bytes   int  // bytes is the net change in the total size of keys and values that the operation causes.
-	pending int  // pending is how many bytes the operation adds to the pending entry lists of stream consumer groups.
+	pending int  // pending is how many of those bytes are exempt, such as the pending entries of consumer groups.
 	shrinks bool // shrinks is set if the operation makes a record smaller or deletes it.
 	// conflict is set if the operation expects a version of a record that is not the record's current version.
 	conflict bool
 	// reseals is set if the operation only re-encrypts a value. Such an operation is refused on a nearly full disk,
 	// because it can wait.
 	reseals bool
+
+	trees map[treeID]*treeGrowth // the paged collections that the operation changes, which addTrees adds to the totals
 }
 
 // add adds to g the change in data size that p, one part of an operation, would cause. Emptying a database does not
@@ -130,6 +134,7 @@ func (g *growth) add(p *entry.Part) {
 	g.conflict = g.conflict || versioned && (!exists || old.Version != p.If.Version)
 	g.reseals = g.reseals || p.Reseal
 	switch {
+	case g.addToTree(p, &old, exists):
 	case p.Do == wire.DoErase && exists:
 		g.bytes -= len(p.Key) + old.Size
 		g.shrinks = true

@@ -16,7 +16,7 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 	if status := m.validateChange(op.Data, &n); status != wire.OK {
 		return entry.Result{Status: status}
 	}
-	stores := n.items+n.internal.Records > 0
+	stores := n.items+n.bytes+n.internal.Records > 0
 	if stores && !m.fits(h, &n) {
 		return entry.Result{Status: NotKept}
 	}
@@ -24,15 +24,17 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 		m.syncVersionsToTime()
 	}
 	var dropped int
+	for _, at := range n.flushes {
+		// Skip a database that is already empty. Emptying it would use up one of the limited generation numbers, which
+		// tell a database's current items from its deleted ones.
+		if m.c.flushable(m.c.spaces[at]) > 0 {
+			dropped += m.clear(at)
+		}
+	}
+	held := m.holdTrees(op.Data, &n)
 	var version uint64
 	for p := range entry.Parts(op.Data) {
 		switch at := Database(p.DB); p.Do {
-		case wire.DoEmpty:
-			// Skip a database that is already empty. Emptying it would use up one of the limited generation numbers,
-			// which tell a database's current items from its deleted ones.
-			if s := m.c.spaces[at]; s != nil && m.c.flushable(s) > 0 {
-				dropped += m.clear(at)
-			}
 		case wire.DoStore:
 			version = m.storePart(m.c.space(&m.c.spaces, at), &p)
 		case wire.DoErase:
@@ -41,6 +43,9 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 				m.keySetChanged(at)
 			}
 		}
+	}
+	for _, id := range held {
+		m.releaseTree(m.c.spaces[id.in].forest, id.number)
 	}
 	// Evict items to get back within the limits. The earlier capacity check ensures that the new records survive.
 	m.evict(m.surplus(h, 2*n.items, 2*n.bytes))
@@ -58,7 +63,10 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 	for p := range entry.Parts(data) {
 		if p.Do == wire.DoEmpty {
 			if s := m.c.spaces[Database(p.DB)]; s != nil {
-				n.replaced = append(n.replaced, itemRef{s, 0})
+				n.flushes, n.emptied = append(n.flushes, Database(p.DB)), append(n.emptied, s)
+				if s.forest.pages != nil {
+					n.emptied = append(n.emptied, s.forest.pages)
+				}
 			}
 			continue
 		}
@@ -74,11 +82,14 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 			return wire.OtherVersion
 		case p.Do == wire.DoCheck:
 			continue
-		case r != 0 && n.empties(s) && !(m.c.protects() && internalkey.SurvivesFlush(p.Key)):
+		case r != 0 && n.empties(s) && !(m.c.protected(s, r) && internalkey.SurvivesFlush(p.Key)):
 			r = 0
 		case r != 0 && p.Reseal: // a re-encrypted value needs no additional capacity
-		case r != 0:
+		case r != 0 && !wire.IsPageDB(p.DB):
 			n.replaced = append(n.replaced, itemRef{s, r})
+		}
+		if r == 0 || !p.Reseal {
+			n.noteTrees(&p, s, r)
 		}
 		if p.Do == wire.DoErase {
 			continue
@@ -87,10 +98,13 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 		if p.Sealed && !covers(p.Value, entry.Lasts(timeoutOf(&p)), expiry) {
 			return SealAgain
 		}
-		if r != 0 && p.Reseal {
+		if r != 0 && p.Reseal || wire.IsPageDB(p.DB) {
 			continue
 		}
 		m.require(n, p.Key, p.Value, expiry)
+	}
+	if !m.settleTrees(n) {
+		return wire.OtherVersion
 	}
 	return wire.OK
 }
@@ -133,7 +147,8 @@ func (m *Machine) storePart(s *space, p *entry.Part) (version uint64) {
 		return m.reseal(s, old, p.Key, p.Value, p.Sealed)
 	}
 	expiry := m.partExpiry(p, s, old)
-	x := item{record: true, sealed: p.Sealed, flags: p.Flags, kind: p.Type, id: p.Key, data: p.Value}
+	kind, flags := p.EncodeType()
+	x := item{record: true, sealed: p.Sealed, flags: flags, kind: kind, id: p.Key, data: p.Value}
 	version = versionOf(m.store(s, old, x, expiry))
 	if old == 0 {
 		m.keySetChanged(Database(p.DB))

@@ -5,7 +5,8 @@
 // # Terms
 //
 //   - An item is a session (an entry of distcache's own protocol) or a record (a Redis or memcached key).
-//   - A namespace is either the set of all sessions or one database of records.
+//   - A namespace is the set of all sessions, one database of records, or the pages of one database's large
+//     collections. Pages are stored like records, but belong to the record that is their root (trees.go).
 //   - Log time is the highest timestamp of any applied entry, in Unix milliseconds. Items expire by log time.
 //   - Sealed data is encrypted at rest; see package seal.
 //   - The level is the cluster's format level; see package level.

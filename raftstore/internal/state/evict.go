@@ -63,7 +63,7 @@ func (m *Machine) evict(x surplus) {
 		// Count only clients' items as freed capacity, because distcache's internal records do not count towards the
 		// limits.
 		if !m.c.protected(s, r) {
-			x.evicted(1, s.index.at(r).bytes())
+			x.evicted(1, s.weight(r))
 		}
 		m.drop(s, r)
 	}
@@ -75,6 +75,11 @@ type demand struct {
 	items, bytes int
 	first        uint64    // first is the earliest expiry time among the records to be stored.
 	replaced     []itemRef // existing records that the operation overwrites or deletes
+	flushes      []Space   // databases that the operation empties
+	emptied      []*space  // contents of those databases, and of their namespaces of pages
+
+	trees map[treeID]*treeChange // the trees whose roots or pages the operation writes
+	freed int                    // size in bytes of the existing pages that the operation removes, unless it empties their namespace
 
 	// internal is the number and size of the records to be stored that are for distcache's own use. Such records have
 	// separate limits, so the other fields exclude them.
@@ -92,14 +97,14 @@ func (m *Machine) require(n *demand, key, value []byte, expiry uint64) {
 	n.first = min(n.first, expiry)
 }
 
-// An itemRef identifies an item in a namespace. A ref of 0 stands for all items of the namespace.
+// An itemRef identifies an item in a namespace.
 type itemRef struct {
 	*space
 	ref
 }
 
 // empties reports whether the operation that n describes deletes all items of s.
-func (n *demand) empties(s *space) bool { return slices.Contains(n.replaced, itemRef{s, 0}) }
+func (n *demand) empties(s *space) bool { return slices.Contains(n.emptied, s) }
 
 // fits reports whether the new records described by n can be stored without being evicted at once. Eviction takes
 // sessions first, and then records in expiry order. So only sessions, and records that expire no later than any new
@@ -108,17 +113,19 @@ func (m *Machine) fits(h entry.Header, n *demand) bool {
 	sessions := m.c.spaces[Sessions].index
 	x := m.surplus(h, 2*n.items, 2*n.bytes)
 	x.items += n.items
-	x.bytes += n.bytes
+	x.bytes += n.bytes - n.freed
+	for _, s := range n.emptied {
+		protected := m.c.protectedIn(s)
+		if s != s.forest.pages {
+			x.items -= s.index.len() - protected.Records
+		}
+		x.bytes -= int(s.index.bytes) - protected.Bytes
+	}
 	growth := n.internal
 	for _, old := range n.replaced {
-		switch {
-		case old.ref == 0:
-			protected := m.c.protectedIn(old.space)
-			x.items -= old.index.len() - protected.Records
-			x.bytes -= int(old.index.bytes) - protected.Bytes
-		case m.c.protected(old.space, old.ref):
+		if m.c.protected(old.space, old.ref) {
 			growth.Add(-1, -int(old.index.at(old.ref).bytes()))
-		default:
+		} else {
 			x.items--
 			x.bytes -= int(old.index.at(old.ref).bytes())
 		}
@@ -127,26 +134,30 @@ func (m *Machine) fits(h entry.Header, n *demand) bool {
 		return false
 	}
 	x.evicted(sessions.len(), sessions.bytes)
-	for _, s := range m.c.spaces[Records:] {
-		if !x.remains() {
-			return true
-		}
+	if !x.remains() {
+		return true
+	}
+	replaced := make(map[itemRef]bool, len(n.replaced))
+	for _, old := range n.replaced {
+		replaced[old] = true
+	}
+	for _, s := range m.c.spaces[Records:firstPages] {
 		if s != nil && !n.empties(s) {
-			m.evictUntil(&x, s, n)
+			m.evictUntil(&x, s, n.first, replaced)
 		}
 	}
 	return !x.remains()
 }
 
-// evictUntil simulates eviction from s to make space for the new records described by n; it removes nothing. x is how
-// far the store is over its limits. evictUntil reduces x for each item that would be evicted ahead of the new records.
-func (m *Machine) evictUntil(x *surplus, s *space, n *demand) {
-	for r := range s.index.expiringBy(n.first) {
+// evictUntil simulates eviction from s to make space for new records; it removes nothing. x is how far the store is
+// over its limits. evictUntil reduces x for each item that expires by the time first and is not about to be replaced.
+func (m *Machine) evictUntil(x *surplus, s *space, first uint64, replaced map[itemRef]bool) {
+	for r := range s.index.expiringBy(first) {
 		if !x.remains() {
 			return
 		}
-		if !m.c.protected(s, r) && !slices.Contains(n.replaced, itemRef{s, r}) {
-			x.evicted(1, s.index.at(r).bytes())
+		if !m.c.protected(s, r) && !replaced[itemRef{s, r}] {
+			x.evicted(1, s.weight(r))
 		}
 	}
 }

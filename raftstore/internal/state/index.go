@@ -29,7 +29,7 @@ type session struct {
 	next  ref    // next entry in the hash bucket or in the free list
 	pos   uint32 // position in the expiry heap
 	size  uint32 // length of the item's data in bytes
-	idLen uint8
+	idLen uint16
 	id    [shortID]byte
 
 	internal bool // true for an internal record; see package internalkey
@@ -44,7 +44,7 @@ type metadata struct {
 	flags uint32 // flags holds the opaque flags that a client stored with a record. Sessions have none.
 	place place
 	ring  uint8     // ring identifies the key ring that encrypted the data, and is 0 for plaintext. See ringNumbers.
-	kind  wire.Type // kind is the type of a record's value, such as string. Sessions have none.
+	kind  wire.Type // kind is the type of a record's value; see wire.Record.EncodeType. Sessions have none.
 }
 
 // bytes returns the size that the item counts towards the byte limit: the length of its ID plus its stored data.
@@ -166,7 +166,7 @@ func (x *index) add(id []byte, a metadata, size int) bool {
 func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) ref {
 	r := x.allocate()
 	e := x.at(r)
-	*e = session{metadata: a, idLen: uint8(len(id)), size: uint32(size)}
+	*e = session{metadata: a, idLen: uint16(len(id)), size: uint32(size)}
 	// Reserved key names mark internal records, but mean nothing in a session ID. So first check that this is an index
 	// of records: only those have x.scans set.
 	e.internal = x.scans != nil && internalkey.Is(id)

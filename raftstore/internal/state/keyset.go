@@ -26,7 +26,7 @@ func (k *keySetChanges) decode(b []byte) error {
 
 // keySetChanged records that a write has created or deleted a key in a namespace.
 func (m *Machine) keySetChanged(in Space) {
-	if in == Sessions || m.c.level < level.KeySetVersions {
+	if in == Sessions || in.HoldsPages() || m.c.level < level.KeySetVersions {
 		return
 	}
 	// Keep the database's change counter at least as high as the global write counter. The write counter jumps ahead

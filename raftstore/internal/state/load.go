@@ -43,6 +43,9 @@ func read(path string) (c contents, empty bool, err error) {
 	if err == nil && duplicate {
 		err = fmt.Errorf("%s: %w: two items have the same ID", path, boltfile.ErrDamaged)
 	}
+	if err == nil && !(l.spaces.rebuildTrees() && (l.staged == nil || l.staged.rebuildTrees())) {
+		err = fmt.Errorf("%s: %w: a page is malformed or has no database", path, boltfile.ErrDamaged)
+	}
 	if err == nil && l.buckets > 0 && !(l.ours && l.sessions) {
 		err = fmt.Errorf("%s: %w", path, ErrForeign)
 	}
@@ -188,7 +191,7 @@ func (l *loader) session(key, value []byte) error {
 		kind: x.kind},
 		len(x.data))
 	s.sealedBy[ring]++
-	if x.record && internalkey.Is(x.id) {
+	if s.index.scans != nil && internalkey.Is(x.id) {
 		s.internal[string(x.id)] = makeValue(x)
 	}
 	return nil

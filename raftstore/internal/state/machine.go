@@ -366,6 +366,7 @@ func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 		m.require(&n, op.ID, op.Data, expiry)
 		if found != 0 {
 			n.replaced = []itemRef{{s, found}}
+			n.freed = int(s.weight(found) - s.index.at(found).bytes())
 		}
 		if !m.fits(h, &n) {
 			return entry.Result{Status: NotKept}
@@ -453,9 +454,11 @@ func (m *Machine) storeAs(s *space, r ref, x item, expiry, seq uint64) {
 	if r == 0 {
 		r = s.index.insert(x.id, next, len(x.data))
 	} else {
+		m.detach(s, r)
 		m.releaseValue(s, r)
 		s.index.replace(r, next, len(x.data))
 	}
+	s.attach(r)
 	s.setValue(r, x)
 	s.sealedBy[ring]++
 	m.unflushedBytes += len(x.data)
@@ -496,12 +499,21 @@ func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (versio
 	s.sealedBy[x.ring]--
 	x.place, x.ring = inMemory, m.c.rings.of(now)
 	s.sealedBy[x.ring]++
+	if s == s.forest.pages {
+		s.treeOfPage(r).bytes += uint64(len(data)) - uint64(x.size)
+	}
 	s.index.resize(r, len(data))
 	return versionOf(x.seq)
 }
 
-// drop removes item r from s and, with the next flush, from the state file.
+// drop removes item r from s and, with the next flush, from the state file. If r is a root, its tree goes too.
 func (m *Machine) drop(s *space, r ref) {
+	m.detach(s, r)
+	m.remove(s, r)
+}
+
+// remove is like drop, but leaves the item's tree unchanged.
+func (m *Machine) remove(s *space, r ref) {
 	m.releaseValue(s, r)
 	delete(s.unflushed, r)
 	if s.index.at(r).internal {

@@ -22,7 +22,7 @@ type Data struct {
 	Expiry  uint64    // Expiry is when the item expires, in Unix milliseconds.
 	Version uint64    // Version identifies the write that stored a record. It is not used for sessions.
 	Flags   uint32    // Flags holds the opaque flags that a client stored with a record. Sessions have none.
-	Type    wire.Type // Type is the type of a record's value, such as string. Sessions have none.
+	Type    wire.Type // Type is the type of a record's value; see wire.Record.EncodeType. Sessions have none.
 	Sealed  bool
 	LeftOut bool // true if GetAll omitted Bytes to stay within its size limit
 }

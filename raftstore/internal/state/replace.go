@@ -96,6 +96,7 @@ func (m *Machine) applyReplace(op *entry.Op) entry.Result {
 	for at, in := range s.spaces {
 		m.swapSpace(Space(at), in)
 	}
+	m.dropUnownedTrees()
 	return entry.Result{Version: uint64(s.len())}
 }
 
@@ -105,6 +106,9 @@ func (m *Machine) clear(at Space) (dropped int) {
 	old, next := m.c.spaces[at], m.c.begin(at)
 	m.copySurvivors(old, next)
 	m.swapSpace(at, next)
+	if old.forest.pages != nil {
+		m.swapSpace(pagesOf(at), nil)
+	}
 	return old.index.len() - m.c.protectedIn(old).Records
 }
 

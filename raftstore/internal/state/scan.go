@@ -172,7 +172,7 @@ func (m *Machine) Scan(in Space, cursor uint64, count int, prefix []byte, now ui
 	size := 0
 	next = s.index.scan(cursor, count, func(r *session, key []byte) bool {
 		if r.expiry > now && bytes.HasPrefix(key, prefix) {
-			found = append(found, store.Found{Key: string(key), Type: r.kind})
+			found = append(found, store.Found{Key: string(key), Type: r.decoded().Type})
 			size += scanorder.Cost(len(key))
 		}
 		return size < scanorder.MaxBytes

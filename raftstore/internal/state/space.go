@@ -10,11 +10,11 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Space identifies a namespace: the sessions, or one database of records. Items with the same ID in different
-// namespaces are unrelated.
+// A Space identifies a namespace: the sessions, one database of records, or the pages of one database. Items with the
+// same ID in different namespaces are unrelated.
 type Space int
 
-// The first namespace holds the sessions. The databases of records follow it in order.
+// The first namespace holds the sessions. The databases of records follow it in order, and then their pages.
 const (
 	Sessions Space = iota
 	Records        // Records is the namespace of database 0.
@@ -36,12 +36,13 @@ type space struct {
 	sealedBy   [256]int       // number of items per encryption key ring; see ringNumbers
 
 	internal map[string][]byte // the values of all internal records, by key; see internal.go
+	forest   *forest           // the trees of the database; see trees.go
 }
 
 func newSpace(at Space, generation uint64) *space {
 	s := &space{generation: generation, index: newIndex(), unflushed: make(map[ref][]byte),
-		internal: make(map[string][]byte)}
-	if at != Sessions {
+		internal: make(map[string][]byte), forest: &forest{trees: make(map[uint32]*tree)}}
+	if at != Sessions && !at.HoldsPages() {
 		s.index.scans = newScanOrder()
 	}
 	return s
@@ -49,7 +50,7 @@ func newSpace(at Space, generation uint64) *space {
 
 // spaces holds the contents of all namespaces, indexed by Space. A database other than 0 is nil until its first record
 // is stored.
-type spaces [1 + wire.Databases]*space
+type spaces [1 + 2*wire.Databases]*space
 
 // all iterates over the non-nil namespaces.
 func (s *spaces) all(yield func(Space, *space) bool) {
@@ -60,8 +61,18 @@ func (s *spaces) all(yield func(Space, *space) bool) {
 	}
 }
 
+// keyed iterates over the non-nil namespaces that hold sessions or records, not pages.
+func (s *spaces) keyed(yield func(Space, *space) bool) {
+	for at, in := range s[:firstPages] {
+		if in != nil && !yield(Space(at), in) {
+			return
+		}
+	}
+}
+
+// len returns the number of sessions and records.
 func (s *spaces) len() (n int) {
-	for _, in := range s {
+	for _, in := range s[:firstPages] {
 		if in != nil {
 			n += in.index.len()
 		}
@@ -69,9 +80,9 @@ func (s *spaces) len() (n int) {
 	return n
 }
 
-// live reports whether any item is still unexpired at time now.
+// live reports whether any session or record is still unexpired at time now.
 func (s *spaces) live(now uint64) bool {
-	for _, in := range s.all {
+	for _, in := range s.keyed {
 		// Search backwards, because unexpired items are most likely to be at the end of the expiry heap.
 		for _, r := range slices.Backward(in.index.order) {
 			if in.index.at(r).expiry > now {
@@ -101,7 +112,7 @@ func (s *spaces) plain() (n int) {
 }
 
 // next returns the item that expires first in any namespace. r is 0 if there are no items.
-func (s *spaces) next() (in *space, r ref) { return first(s[:], (*index).next) }
+func (s *spaces) next() (in *space, r ref) { return first(s[:firstPages], (*index).next) }
 
 // first calls the next function to pick one candidate item from each of the given namespaces, and returns the candidate
 // that expires first.
@@ -126,9 +137,9 @@ func (c *contents) evictionCandidate() (in *space, r ref) {
 		return s[Sessions], r
 	}
 	if c.protects() {
-		return first(s[Records:], (*index).nextOfClients)
+		return first(s[Records:firstPages], (*index).nextOfClients)
 	}
-	return first(s[Records:], (*index).next)
+	return first(s[Records:firstPages], (*index).next)
 }
 
 // at returns the namespace that has the given generation number, and reports whether there is one.
@@ -269,6 +280,9 @@ func (g *generations) begin(at Space) *space {
 func (g *generations) space(of *spaces, at Space) *space {
 	if of[at] == nil {
 		of[at] = g.begin(at)
+		if at.HoldsPages() {
+			g.space(of, at-wire.Databases).linkPages(of[at])
+		}
 	}
 	return of[at]
 }
@@ -408,7 +422,7 @@ func (g *generations) decodeDatabases(b []byte) error {
 		} else if b[0] != db {
 			return malformed(databasesKey)
 		}
-		if db == 0 || db >= wire.Databases || of[Database(db)] != nil {
+		if db == 0 || db >= 2*wire.Databases || of[Database(db)] != nil {
 			return malformed(databasesKey)
 		}
 		of[Database(db)] = newSpace(Database(db), binary.BigEndian.Uint64(b[1:]))

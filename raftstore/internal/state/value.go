@@ -17,13 +17,15 @@ import (
 //	string record:  recordMark (1), key length (1), flags (4), key, data
 //	other record:   typeMark (1), type (1), key length (1), flags (4), key, data
 //
-// Sizes are in bytes. sealedBit is set in the first byte if the data is encrypted.
+// Sizes are in bytes. sealedBit is set in the first byte if the data is encrypted. A key length of longKey means
+// that the real length (2) follows the flags.
 const (
 	sealedBit = 0x80
 	// recordMark is the first byte of a stored Redis or memcached string. A stored session starts with its ID length
 	// instead. No ID is as long as recordMark or typeMark, so the first byte tells the layouts apart.
 	recordMark = 0x7f
 	typeMark   = 0x7e
+	longKey    = 0xff
 )
 
 const recordHead = 1 + 4 // size of a record's key length and flags fields
@@ -40,7 +42,7 @@ type item struct {
 
 // makeValue encodes x. The result has spare capacity for the checksum that recordOf appends.
 func makeValue(x item) []byte {
-	v := make([]byte, 0, 2+recordHead+len(x.id)+len(x.data)+checksum.Size)
+	v := make([]byte, 0, 4+recordHead+len(x.id)+len(x.data)+checksum.Size)
 	switch {
 	case !x.record:
 		v = append(v, byte(len(x.id)))
@@ -50,7 +52,10 @@ func makeValue(x item) []byte {
 		v = append(v, typeMark, byte(x.kind))
 	}
 	if x.record {
-		v = binary.BigEndian.AppendUint32(append(v, byte(len(x.id))), x.flags)
+		v = binary.BigEndian.AppendUint32(append(v, byte(min(len(x.id), longKey))), x.flags)
+		if len(x.id) >= longKey {
+			v = binary.BigEndian.AppendUint16(v, uint16(len(x.id)))
+		}
 	}
 	if x.sealed {
 		v[0] |= sealedBit
@@ -77,10 +82,12 @@ func itemOf(v []byte) (x item, ok bool) {
 			return x, false
 		}
 		x.record, x.flags = true, binary.BigEndian.Uint32(v[1:])
-		n, maxID, minData = int(v[0]), wire.MaxKey, 0
-		v = v[recordHead:]
+		n, maxID, minData = int(v[0]), wire.MaxWideKey, 0
+		if v = v[recordHead:]; n == longKey && len(v) >= 2 {
+			n, v = int(binary.BigEndian.Uint16(v)), v[2:]
+		}
 	}
-	if n == 0 || n > maxID || len(v) < n+minData {
+	if n == 0 && !x.record || n > maxID || len(v) < n+minData {
 		return x, false
 	}
 	x.id, x.data = v[:n:n], v[n:len(v):len(v)]

@@ -89,7 +89,7 @@ func parseQueryAll(b []byte) (q replica.QueryAll, ok bool) {
 	q.How, b = store.How(b[0]), b[1:]
 	for len(b) > 0 {
 		db, key, rest, err := wire.ParseName(b)
-		if err != nil || db >= wire.Databases || wire.CheckKey(key) != nil || len(q.Names) == wire.MaxParts {
+		if err != nil || wire.CheckName(db, key) != nil || len(q.Names) == wire.MaxWideParts {
 			return q, false
 		}
 		q.Names, b = append(q.Names, state.Name{In: state.Database(db), ID: key}), rest
@@ -205,6 +205,9 @@ func parseWrite(b []byte, clusterLevel int) (ops []entry.Op, err error) {
 		}
 		if clusterLevel < level.KeyspaceFirst &&
 			(op.Kind == entry.Change || op.Kind == entry.Stage && backup.Later(op.Data)) {
+			return nil, wire.Corrupt
+		}
+		if clusterLevel < level.Wide && op.Wide() {
 			return nil, wire.Corrupt
 		}
 		if op.Kind == entry.Add && op.Timeout > uint64(wire.MaxTimeout/time.Millisecond) {

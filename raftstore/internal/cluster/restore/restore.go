@@ -94,6 +94,7 @@ type Options struct {
 	Log       Log
 	Sealing   *sealer.Sealer
 	Databases bool // Databases is set if all nodes support multiple databases and typed values.
+	Wide      bool // Wide is set if all nodes support paged collections, and empty and long keys.
 	// Ahead is how many milliseconds the cluster's log time is ahead of the wall clock. Expiry times in a backup use
 	// the wall clock.
 	Ahead    int64
@@ -114,8 +115,9 @@ func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (r
 	replace := func(ctx context.Context, count uint64) (int, error) {
 		return o.Log.Replace(ctx, entry.Op{Kind: entry.Replace, ID: id, Data: entry.AppendReplace(nil, count, discard)})
 	}
-	if read, err = o.stageAll(ctx, id, from); err == nil {
-		live, err = replace(ctx, read)
+	t := tally{expired: make(map[treeID]bool)}
+	if err = o.stageAll(ctx, id, from, &t); err == nil {
+		live, err = replace(ctx, t.items+t.pages)
 	}
 	switch {
 	case err == nil, errors.Is(err, errAbandoned), errors.Is(err, errs.ErrNoLeader), errors.Is(err, ErrUnknown):
@@ -125,12 +127,47 @@ func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (r
 		const givenUp = math.MaxUint64
 		_, _ = replace(context.WithoutCancel(ctx), givenUp)
 	}
-	return read, live, err
+	return t.items, live, err
+}
+
+// A tally counts what has been read from a backup.
+type tally struct {
+	items, pages uint64 // items counts sessions and records
+	live, bytes  uint64 // number and total size of the items that count towards the limits; bytes includes their pages
+	// expired holds the trees whose roots have expired. A backup is sorted by expiry time, so these roots precede all
+	// pages.
+	expired map[treeID]bool
+}
+
+// A treeID identifies the tree of a paged collection by its number and by the database of its pages.
+type treeID struct {
+	db     uint8
+	number uint32
+}
+
+// add counts r. The parameter counts says whether r, unless it is a page, counts towards the limits.
+func (t *tally) add(r *backup.Record, counts bool) {
+	switch {
+	case r.IsPage():
+		t.pages++
+		counts = !t.expired[treeID{r.DB, wire.PageTree(r.ID)}]
+	case counts:
+		t.items++
+		t.live++
+	default:
+		t.items++
+		if number := r.Tree(); number != 0 {
+			t.expired[treeID{wire.PageDB(r.DB), number}] = true
+		}
+	}
+	if counts {
+		t.bytes += uint64(len(r.ID) + len(r.Data))
+	}
 }
 
 // stageAll uploads all items of a backup through the Raft log, where they stay invisible to clients until the restore
-// completes. It returns the number of items once all are committed.
-func (o *Options) stageAll(ctx context.Context, id []byte, from *backup.Reader) (items uint64, err error) {
+// completes. It counts the items in t, and returns once all are committed.
+func (o *Options) stageAll(ctx context.Context, id []byte, from *backup.Reader, t *tally) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	pieces := make(chan []byte)
@@ -148,7 +185,7 @@ func (o *Options) stageAll(ctx context.Context, id []byte, from *backup.Reader) 
 	for unknown != nil && wait.Poll(ctx, nil) {
 		seals, unknown = o.Sealing.Seals()
 	}
-	items, err = o.split(from, seals, func(p []byte) error {
+	err := o.split(from, seals, t, func(p []byte) error {
 		select {
 		case pieces <- p:
 			return nil
@@ -161,40 +198,36 @@ func (o *Options) stageAll(ctx context.Context, id []byte, from *backup.Reader) 
 		cancel(err)
 	}
 	wg.Wait()
-	return items, context.Cause(ctx)
+	return context.Cause(ctx)
 }
 
 // split divides a backup into pieces that each fit into one log operation, and passes the pieces to send. If seals is
 // set, it encrypts plaintext items. It fails as soon as the unexpired items exceed the configured limits.
-func (o *Options) split(from *backup.Reader, seals bool, send func([]byte) error) (items uint64, err error) {
+func (o *Options) split(from *backup.Reader, seals bool, t *tally, send func([]byte) error) error {
 	var piece []byte
-	var live, bytes uint64 // live and bytes are the number and the total size of the backup's unexpired items.
 	now := o.Sealing.Expiry(0)
 	for {
 		var one backup.Record
 		switch err := from.Next(&one); {
 		case err == io.EOF:
 			if len(piece) > 0 {
-				return items, send(piece)
+				return send(piece)
 			}
-			return items, nil
+			return nil
 		case err != nil:
-			return items, err
+			return err
 		}
 		one.Expiry = backup.Shift(one.Expiry, o.Ahead)
 		if err := o.prepare(&one, seals); err != nil {
-			return items, err
+			return err
 		}
-		if one.Expiry > now && !(o.ProtectsInternal && one.State && internalkey.Is(one.ID)) {
-			live++
-			bytes += uint64(len(one.ID) + len(one.Data))
-		}
-		if err := o.checkLimits(live, bytes); err != nil {
-			return items, err
+		t.add(&one, one.Expiry > now && !(o.ProtectsInternal && one.State && internalkey.Is(one.ID)))
+		if err := o.checkLimits(t.live, t.bytes); err != nil {
+			return err
 		}
 		if len(piece) > 0 && len(piece)+one.Size() > pieceSize {
 			if err := send(piece); err != nil {
-				return items, err
+				return err
 			}
 			piece = nil
 		}
@@ -202,14 +235,13 @@ func (o *Options) split(from *backup.Reader, seals bool, send func([]byte) error
 			piece = make([]byte, 0, max(pieceSize, one.Size()))
 		}
 		piece = one.Append(piece)
-		items++
 	}
 }
 
 // prepare validates the backup item r, and encrypts it if it is plaintext and the parameter seals is true. It returns
 // an error if some node runs a release that cannot store r, or if r is encrypted with a key that this node lacks.
 func (o *Options) prepare(r *backup.Record, seals bool) (err error) {
-	if r.Later() && !o.Databases {
+	if r.Later() && !o.Databases || r.Wide() && !o.Wide {
 		return errs.Refuse("the backup has records that some node's version does not support; nothing was changed")
 	}
 	if !r.Sealed {

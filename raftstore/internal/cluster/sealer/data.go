@@ -89,7 +89,7 @@ func (s *Sealer) SealUntil(in state.Space, t wire.Type, id, data []byte, expiry 
 }
 
 // namespace encodes an item's key space and type in one byte. The byte is authenticated with the ciphertext, so that a
-// value cannot be moved to another key space or type.
+// value cannot be moved to another key space or type. A root gets the byte of its type, whether t is encoded or not.
 func namespace(in state.Space, t wire.Type) byte { return byte(in) + byte(t)*32 }
 
 // Open returns an item's plaintext, decrypting it if necessary. A session that cannot be decrypted is reported as

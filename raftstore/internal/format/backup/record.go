@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
 	"github.com/distcache/distcache/wire"
@@ -16,12 +17,12 @@ import (
 //	4      1    kind       1: session, 2: string in database 0, 3: any other record
 //	5      1    form       1: the data is encrypted (sealed), 0: plaintext
 //	6      8    expiry     Unix ms, or 2^64-1 for none; wall-clock time in a backup, log time in a log entry
-//	14     1    ID length  1..64 for a session, 1..250 for a record
+//	14     1    ID length  1..64 for a session, 0..254 for a record; 255 is followed by the real length (2)
 //	15     n    ID
 //	…      4    data length
 //	…      m    data
 //	…      4    flags      kinds 2 and 3 only
-//	…      1    database + type*16; kind 3 only
+//	…      1    database + type*16, see wire.PackDB; kind 3 only
 //
 // Future kinds may add fields after the data. A reader rejects an item with an unknown kind or field, because skipping
 // it would lose data.
@@ -30,6 +31,8 @@ const (
 	// fixedSize is the total size in bytes of the fixed-length fields that every item has; see the layout above.
 	fixedSize  = 1 + 1 + 8 + 1 + 4
 	flagsSize  = 4
+	longID     = 255 // the ID length that is followed by the real length
+	longIDSize = 2
 	dbTypeSize = 1 // dbTypeSize is the size in bytes of the field that holds a record's database number and value type.
 )
 
@@ -42,7 +45,8 @@ const (
 )
 
 // MaxRecord is the maximum encoded size of an item, in bytes.
-const MaxRecord = lengthSize + fixedSize + wire.MaxKey + wire.MaxLongValue + seal.Overhead + flagsSize + dbTypeSize
+const MaxRecord = lengthSize + fixedSize + longIDSize + wire.MaxWideKey + wire.MaxLongValue + seal.Overhead +
+	flagsSize + dbTypeSize
 
 // ErrFormat is wrapped by errors for an item that cannot be decoded.
 var ErrFormat = errors.New("a backup record is malformed")
@@ -57,7 +61,7 @@ type Record struct {
 	Data   []byte
 	Flags  uint32    // Flags holds the opaque flags that a memcached client stored with a record. Sessions have none.
 	DB     uint8     // DB is the number of the Redis database that holds a record. Sessions have none.
-	Type   wire.Type // Type is the type of a record's value, such as string. Sessions have none.
+	Type   wire.Type // Type is the type of a record's value; see wire.Record.EncodeType. Sessions have none.
 }
 
 // kind returns the kind byte with which r is encoded.
@@ -85,6 +89,25 @@ func (r *Record) Later() bool {
 	return r.Placed() || r.State && len(r.Data) > maxData
 }
 
+// IsPage reports whether r is a page of a paged collection.
+func (r *Record) IsPage() bool { return wire.IsPageDB(r.DB) }
+
+// part returns a part that stores r, without its value and expiry.
+func (r *Record) part() wire.Part {
+	p := wire.Part{Do: wire.DoStore, DB: r.DB, Key: r.ID}
+	p.DecodeType(r.Type, r.Flags)
+	return p
+}
+
+// Tree returns the number of the tree whose root r is, or 0.
+func (r *Record) Tree() uint32 { return r.part().Tree }
+
+// Wide reports whether r is too new for a cluster below format level level.Wide.
+func (r *Record) Wide() bool {
+	p := r.part()
+	return r.State && p.IsWide()
+}
+
 // Shift returns expiry moved by the given number of milliseconds, but not below 0. The value that means "no expiry" is
 // returned unchanged.
 func Shift(expiry uint64, by int64) uint64 {
@@ -97,6 +120,9 @@ func Shift(expiry uint64, by int64) uint64 {
 // Size returns the encoded size of r in bytes.
 func (r *Record) Size() int {
 	n := lengthSize + fixedSize + len(r.ID) + len(r.Data)
+	if len(r.ID) >= longID {
+		n += longIDSize
+	}
 	switch r.kind() {
 	case kindRecord:
 		n += flagsSize
@@ -115,7 +141,10 @@ func (r *Record) Append(dst []byte) []byte {
 	}
 	dst = append(dst, kind, form)
 	dst = binary.BigEndian.AppendUint64(dst, r.Expiry)
-	dst = append(dst, byte(len(r.ID)))
+	dst = append(dst, byte(min(len(r.ID), longID)))
+	if len(r.ID) >= longID {
+		dst = binary.BigEndian.AppendUint16(dst, uint16(len(r.ID)))
+	}
 	dst = append(dst, r.ID...)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(r.Data)))
 	dst = append(dst, r.Data...)
@@ -123,7 +152,7 @@ func (r *Record) Append(dst []byte) []byte {
 		dst = binary.BigEndian.AppendUint32(dst, r.Flags)
 	}
 	if kind == kindTyped {
-		dst = append(dst, r.DB|byte(r.Type)<<4)
+		dst = append(dst, wire.PackDB(r.DB, r.Type))
 	}
 	return dst
 }
@@ -145,17 +174,22 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 	*r = Record{State: kind != kindSession}
 	minData, maxID, maxData := 1, wire.MaxID, wire.MaxData
 	if r.State {
-		minData, maxID, maxData = 0, wire.MaxKey, wire.MaxLongValue
+		minData, maxID, maxData = 0, wire.MaxWideKey, wire.MaxLongValue
 	}
 	if n < fixedSize || b[1] > 1 {
 		return nil, fmt.Errorf("%w: its fields do not match its kind", ErrFormat)
 	}
 	r.Sealed, r.Expiry = b[1] == 1, binary.BigEndian.Uint64(b[2:])
-	id := int(b[10])
-	if id == 0 || id > maxID || int(n) < fixedSize+id {
+	id, b := int(b[10]), b[11:]
+	if id == longID && binary.BigEndian.Uint16(b) >= longID {
+		id, b = int(binary.BigEndian.Uint16(b)), b[longIDSize:]
+	} else if id == longID {
+		id = maxID + 1
+	}
+	if id == 0 && !r.State || id > maxID || len(b) < id+4 {
 		return nil, fmt.Errorf("%w: invalid ID length %d", ErrFormat, id)
 	}
-	r.ID, b = b[11:11+id:11+id], b[11+id:]
+	r.ID, b = b[:id:id], b[id:]
 	if r.Sealed {
 		maxData += seal.Overhead
 	}
@@ -182,9 +216,9 @@ func (r *Record) readDBAndType(b []byte) (before []byte, err error) {
 	if last < flagsSize {
 		return nil, fmt.Errorf("%w: truncated", ErrFormat)
 	}
-	r.DB, r.Type = b[last]&0xf, wire.Type(b[last]>>4)
-	p := wire.Part{Do: wire.DoErase, DB: r.DB, Key: r.ID, Record: wire.Record{Type: r.Type}}
-	if p.Check() != nil || r.kind() != kindTyped {
+	r.DB, r.Type = wire.UnpackDB(b[last])
+	r.Flags = binary.BigEndian.Uint32(b[last-flagsSize:])
+	if p := r.part(); p.CheckWide() != nil || r.kind() != kindTyped || r.IsPage() && r.Expiry != math.MaxUint64 {
 		return nil, fmt.Errorf("%w: invalid value type %d for database %d", ErrFormat, r.Type, r.DB)
 	}
 	return b[:last], nil
@@ -204,6 +238,9 @@ func Plain(b []byte) bool { return anyRecord(b, func(r *Record) bool { return !r
 // Later reports whether any item encoded in b is too new for a cluster below format level level.KeyspaceFirst; see
 // [Record.Later].
 func Later(b []byte) bool { return anyRecord(b, (*Record).Later) }
+
+// Wide reports whether any item encoded in b is too new for a cluster below format level level.Wide.
+func Wide(b []byte) bool { return anyRecord(b, (*Record).Wide) }
 
 // anyRecord reports whether f returns true for any item encoded in b. It stops at the first malformed item.
 func anyRecord(b []byte, f func(*Record) bool) bool {

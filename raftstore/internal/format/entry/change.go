@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
 	"github.com/distcache/distcache/wire"
 )
@@ -24,7 +25,11 @@ const (
 )
 
 // MaxChange is the maximum length of a Change operation's Data, in bytes.
-const MaxChange = wire.MaxChange + wire.MaxParts*seal.Overhead
+const MaxChange = wire.MaxChange + wire.MaxWideParts*seal.Overhead
+
+// ChangeLimit returns the maximum length in bytes of the Data of a Change operation with the given number of parts. It
+// allows for the encryption of every part.
+func ChangeLimit(parts int) int { return wire.MaxChange + max(parts, wire.MaxParts)*seal.Overhead }
 
 // AppendPart appends the encoding of p to dst, the Data of a Change operation. Parts that empty a database must come
 // first.
@@ -55,7 +60,10 @@ func NextPart(b []byte) (p Part, rest []byte, err error) {
 	}
 	other := p.Part
 	other.Value = nil
-	if err := other.Check(); err != nil || len(p.Value) > maxSize {
+	if wire.IsPageDB(p.DB) && p.If.If <= wire.IfVersion {
+		other.If.If = wire.Always // clients cannot put a condition on a page, but re-encryption does
+	}
+	if err := other.CheckWide(); err != nil || len(p.Value) > maxSize {
 		return p, nil, fmt.Errorf("%w: a part of a CHANGE operation has an invalid field or size", ErrFormat)
 	}
 	return p, rest, nil
@@ -72,7 +80,7 @@ func CheckChange(b []byte) error {
 		switch {
 		case err != nil:
 			return err
-		case n == wire.MaxParts:
+		case n == wire.MaxWideParts:
 			return fmt.Errorf("%w: a CHANGE operation has too many parts", ErrFormat)
 		case p.Do != wire.DoEmpty:
 			others = true
@@ -84,6 +92,23 @@ func CheckChange(b []byte) error {
 		b = rest
 	}
 	return nil
+}
+
+// Wide reports whether op may be applied only at level.Wide or above.
+func (op *Op) Wide() bool {
+	switch op.Kind {
+	case Stage:
+		return backup.Wide(op.Data)
+	case Change:
+		n := 0
+		for p := range Parts(op.Data) {
+			if n++; n > wire.MaxParts || p.IsWide() {
+				return true
+			}
+		}
+		return len(op.Data) > ChangeLimit(n)
+	}
+	return false
 }
 
 // Parts iterates over the parts in a Change operation's Data. It stops at a malformed part, which cannot occur in an

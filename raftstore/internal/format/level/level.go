@@ -34,6 +34,9 @@ const (
 	// RunningHash is the format level that adds a running hash of the applied log entries to the state file. Members
 	// compare their hashes to detect diverged states. See package divergence.
 	RunningHash = 11
+	// Wide is the format level that adds the pages and roots of paged collections, empty and long keys, and reads and
+	// changes of more than wire.MaxParts records. See store.Wide.
+	Wide = 11
 
 	// First is the level of the first release, and the minimum level of any cluster. A member that reports no level is
 	// assumed to support only First.

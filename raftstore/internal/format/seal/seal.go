@@ -352,7 +352,8 @@ func (k *Keys) Seal(dst []byte, namespace byte, id, data []byte, expiry uint64) 
 	return a.Seal(dst, dst[start+headerSize:], data, aad), nil
 }
 
-// maxAAD is the maximum size of GCM's additional authenticated data: the header, the namespace and the longest ID.
+// maxAAD is the size of a buffer for GCM's additional authenticated data: the header, the namespace and an ID. Only
+// the rare longer key needs an allocation.
 const maxAAD = headerSize + 1 + 256
 
 // aadPool holds buffers for GCM's additional authenticated data, to avoid a heap allocation per call.

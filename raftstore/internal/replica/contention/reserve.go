@@ -61,7 +61,9 @@ func (t *Turns) changedKeySets(ops []entry.Op) (names []reservation.Name) {
 			note(wire.DoEmpty, 0, nil)
 		case entry.Change:
 			for p := range entry.Parts(op.Data) {
-				note(p.Do, p.DB, p.Key)
+				if !wire.IsPageDB(p.DB) {
+					note(p.Do, p.DB, p.Key)
+				}
 			}
 		}
 	}

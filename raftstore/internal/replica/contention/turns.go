@@ -260,7 +260,10 @@ func recordsOf(ops []entry.Op) iter.Seq2[recordName, wire.Condition] {
 				continue
 			}
 			for p := range entry.Parts(op.Data) {
-				if p.Do != wire.DoEmpty && !yield(recordName{state.Database(p.DB), string(p.Key)}, p.If) {
+				if p.Do == wire.DoEmpty || wire.IsPageDB(p.DB) {
+					continue
+				}
+				if !yield(recordName{state.Database(p.DB), string(p.Key)}, p.If) {
 					return
 				}
 			}
