@@ -56,6 +56,7 @@ func TestRecords(t *testing.T) {
 	defer c.Close()
 	storetest.Records(t, c, p)
 	storetest.Keyspace(t, c, p)
+	storetest.Wide(t, c, p)
 }
 
 // TestServerWithoutRecords checks that sessions keep working when a client sends record requests through the proxy to a

@@ -55,6 +55,9 @@ func (s *Store) RecordKeys(ctx context.Context, prefix []byte, limit int) ([][]b
 
 // Read reads the named records atomically; see [store.Keyspace]. Config.Reads determines its consistency.
 func (s *Store) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
+	if how&store.Roots == 0 {
+		return store.ReadFlat(ctx, s, names, how)
+	}
 	if err := s.requireLevelToRead(ctx, level.KeyspaceFirst); err != nil {
 		return nil, err
 	}

@@ -31,6 +31,7 @@ func TestRecords(t *testing.T) {
 			storetest.Records(t, nodes...)
 			testutil.OK(t, keyspaces[0].Clear(t.Context()))
 			storetest.Keyspace(t, keyspaces...)
+			storetest.Wide(t, keyspaces...)
 			c.Agree()
 		}
 	}

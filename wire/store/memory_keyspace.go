@@ -13,6 +13,9 @@ import (
 
 // Read implements [Keyspace].
 func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record, error) {
+	if how&Roots == 0 {
+		return ReadFlat(ctx, m, names, how)
+	}
 	if how&ToChange != 0 {
 		m.reserve(ctx, names)
 	}

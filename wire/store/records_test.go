@@ -23,6 +23,7 @@ func TestMemoryRecords(t *testing.T) {
 	defer m.Close()
 	storetest.Records(t, m)
 	storetest.Keyspace(t, m)
+	storetest.Wide(t, m)
 	if n := m.Len(); n != 0 {
 		t.Errorf("%d items are left", n)
 	}
