@@ -41,6 +41,8 @@ func errorOf(s wire.Status) error {
 	switch s {
 	case state.NotKept:
 		return store.ErrFull
+	case state.SharedTree:
+		return wire.OtherVersion
 	case state.SealAgain:
 		return wire.Disconnected
 	}

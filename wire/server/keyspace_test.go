@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"context"
+	"strconv"
 	"testing"
 
 	"github.com/distcache/distcache/wire"
@@ -17,8 +18,8 @@ func TestKeyspaceRequestsOutOfRange(t *testing.T) {
 	part := func(p wire.Part) []byte { return wire.AppendPart(nil, &p) }
 	stored := part(wire.Part{Do: wire.DoStore, Key: []byte("k"), Record: wire.Record{Value: []byte("v")}})
 	var many, names []byte
-	for i := range wire.MaxParts + 1 {
-		key := string(rune(i + 1))
+	for i := range wire.MaxWideParts + 1 {
+		key := strconv.Itoa(i)
 		many = append(many, part(wire.Part{Key: []byte(key)})...)
 		names = wire.AppendName(names, 0, key)
 	}
@@ -31,7 +32,7 @@ func TestKeyspaceRequestsOutOfRange(t *testing.T) {
 		{"two parts for one record", wire.OpChange, append(stored[:len(stored):len(stored)], stored...), wire.Corrupt},
 		{"a part cut off", wire.OpChange, stored[:len(stored)-1], wire.Corrupt},
 		{"too many parts", wire.OpChange, many, wire.Corrupt},
-		{"a part without a key", wire.OpChange, part(wire.Part{Do: wire.DoErase}), wire.IDRange},
+		{"a key too long", wire.OpChange, part(wire.Part{Key: make([]byte, wire.MaxWideKey+1)}), wire.IDRange},
 		{"a database emptied", wire.OpChange, part(wire.Part{Do: wire.DoEmpty}), wire.NotOK},
 		{"a READ of nothing", wire.OpRead, nil, wire.Corrupt},
 		{"a name cut off", wire.OpRead, []byte{1, 0, 2, 'a'}, wire.Corrupt},
@@ -45,6 +46,23 @@ func TestKeyspaceRequestsOutOfRange(t *testing.T) {
 	}
 	if version, err := wire.ParseStored(c.roundTrip(wire.OpChange, stored)); version == 0 || err != nil {
 		t.Errorf("CHANGE: %d, %v", version, err)
+	}
+}
+
+// TestScanOfOlderClient checks that a SCAN without wire.ScanWide skips the keys that its client cannot decode or use.
+func TestScanOfOlderClient(t *testing.T) {
+	c := start(t, "tcp", server.Config{Store: newMemory(t)}).dial(t)
+	c.r = wire.NewReader(c, wire.Responses.WithState())
+	var parts []byte
+	for _, n := range []int{0, 1, wire.MaxKey + 1, wire.MaxWideKey} {
+		parts = wire.AppendPart(parts, &wire.Part{Do: wire.DoStore, Key: make([]byte, n)})
+	}
+	if _, err := wire.ParseStored(c.roundTrip(wire.OpChange, parts)); err != nil {
+		t.Fatal(err)
+	}
+	want := wire.AppendName(make([]byte, 1+8), 0, "\x00") // status, cursor and one key
+	if got := c.roundTrip(wire.OpScan, wire.AppendScan(nil, 0, 0, 100, nil)); string(got) != string(want) {
+		t.Errorf("SCAN returned %d bytes, want only the key of one byte", len(got))
 	}
 }
 

@@ -17,8 +17,10 @@ type fakeRecords map[string]state.Data
 
 func (f fakeRecords) Have(in state.Space, id []byte, _ uint64) (state.Data, bool, error) {
 	d, ok := f[string(id)]
-	return d, ok && in == state.Records, nil
+	return d, ok && (in == state.Records || in.HoldsPages()), nil
 }
+
+func (f fakeRecords) TreeBytes(uint8, uint32) int { return 2000 }
 
 const testVersion = 7
 
@@ -98,6 +100,45 @@ func TestAdmitByGrowth(t *testing.T) {
 		"session":                   {&entry.Op{Kind: entry.Add, ID: []byte("string"), Data: []byte{1}}, false},
 	} {
 		if got := testAdmission(1 << 20).Admit(tc.op); got != tc.want {
+			t.Errorf("%s: admitted = %v, want %v", name, got, tc.want)
+		}
+	}
+}
+
+func TestAdmitPagedCollections(t *testing.T) {
+	const tree, oldPage = 1, "\x00\x00\x00\x01old page    "
+	root := func(key string, version uint64, drains bool) entry.Part {
+		p := storePart(key, version, 100)
+		p.Type, p.Tree, p.Drains = wire.TypeList, tree, drains
+		return p
+	}
+	page := func(size int) entry.Part {
+		p := storePart("\x00\x00\x00\x01new page    ", 0, size)
+		p.DB = wire.PageDB(0)
+		return p
+	}
+	erasePage := entry.Part{Part: wire.Part{Do: wire.DoErase, DB: wire.PageDB(0), Key: []byte(oldPage)}}
+	eraseRoot := entry.Part{Part: wire.Part{Do: wire.DoErase, Key: []byte("paged")}}
+	same := root("paged", testVersion, false)
+	for name, tc := range map[string]struct {
+		op   *entry.Op
+		want bool
+	}{
+		"pop":                       {changeOp(erasePage, page(990), same), true},
+		"push":                      {changeOp(erasePage, page(1001), same), false},
+		"move to a new key":         {changeOp(erasePage, page(990), same, storePart("new", 0, 11)), true},
+		"group read":                {changeOp(erasePage, page(2000), root("paged", testVersion, true)), true},
+		"rename":                    {changeOp(eraseRoot, root("a longer key", 0, false)), true},
+		"pop that makes it flat":    {changeOp(storePart("paged", testVersion, 1900)), true},
+		"pop that makes it paged":   {changeOp(page(1050), root("list", testVersion, false)), true},
+		"large push makes it paged": {changeOp(page(1500), root("list", testVersion, false)), false},
+		"new collection":            {changeOp(page(10), root("new", 0, false)), false},
+	} {
+		a := testAdmission(1 << 20)
+		d := state.Data{Size: 100, Version: testVersion}
+		d.Type, d.Flags = same.EncodeType()
+		a.records.(fakeRecords)["paged"], a.records.(fakeRecords)[oldPage] = d, state.Data{Size: 1000, Version: 1}
+		if got := a.Admit(tc.op); got != tc.want {
 			t.Errorf("%s: admitted = %v, want %v", name, got, tc.want)
 		}
 	}

@@ -104,7 +104,7 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 		m.require(n, p.Key, p.Value, expiry)
 	}
 	if !m.settleTrees(n) {
-		return wire.OtherVersion
+		return SharedTree
 	}
 	return wire.OK
 }

@@ -21,6 +21,10 @@ import (
 // firstPages is the namespace of the pages of database 0. Those of the other databases follow in order.
 const firstPages = Records + wire.Databases
 
+// SharedTree is the status of a Change that was refused because it would give a tree a second owner. Clients get
+// wire.OtherVersion instead. The node must be able to tell the two apart, because it retries some failed conditions.
+const SharedTree wire.Status = 196
+
 // HoldsPages reports whether in is a namespace of pages.
 func (in Space) HoldsPages() bool { return in >= firstPages }
 
