@@ -44,6 +44,8 @@ type openStream struct {
 	*collection.Stream
 	key []byte
 	old *wire.Record
+	// size is the stream's size in bytes when it was opened: the length of a flat value, or the size of the trees.
+	size int
 
 	delivered bool // delivered is true if XREADGROUP has modified the stream, so that the stream must be saved.
 }
@@ -83,11 +85,20 @@ func (c *call) stream(key []byte) (*openStream, error) {
 	if err := c.reserve(groupsFactor * collection.GroupsSize(valueOf(r))); err != nil {
 		return nil, err
 	}
-	s, err := collection.OpenStream(valueOf(r))
+	var s *collection.Stream
+	if r == nil || r.Tree == 0 {
+		s, err = collection.OpenStream(valueOf(r))
+	} else {
+		s, err = collection.OpenPagedStream(r.Value, c.pages(r))
+	}
 	if err != nil {
 		return nil, corruptValue
 	}
-	return &openStream{Stream: s, key: key, old: r}, nil
+	h := &openStream{Stream: s, key: key, old: r, size: len(valueOf(r))}
+	if s.IsPaged() {
+		h.size = s.PagedSize()
+	}
+	return h, nil
 }
 
 // save writes the modified stream h to the store. If wakes is true, clients blocked on the stream are woken after the
@@ -97,19 +108,26 @@ func (c *call) save(h *openStream, wakes bool) error {
 	if h.old != nil {
 		next = *h.old
 	}
-	next.Value = h.Value()
-	switch size := len(next.Value); {
+	next.Value, next.Drains = h.Encode(), c.command.frees
+	paged, allowed := collection.IsRoot(next.Value), h.size
+	if !paged {
+		next.Tree = 0
+	}
 	// Commands such as XREADGROUP record pending entries, which makes the stream larger. They may exceed the normal
 	// size limit, or else a full stream could never be consumed.
-	case c.command.frees && size <= wire.MaxLongValue:
-		// Record by how many bytes commands such as XREADGROUP have grown the stream in total. A stream keeps this
-		// total in its Flags field (see wire.Record).
-		next.Flags += uint32(max(0, size-len(valueOf(h.old))))
-	case !c.fitsCollection(wire.TypeStream, h.old, size):
-		return collectionFull
+	switch {
+	case c.command.frees && paged:
+		allowed = max(allowed, 2*collection.MaxSize)
+	case c.command.frees:
+		allowed = wire.MaxLongValue
+		// Record by how many bytes such commands have grown the stream in total. A flat stream keeps this total in its
+		// Flags field (see wire.Record).
+		next.Flags += uint32(max(0, len(next.Value)-len(valueOf(h.old))))
+	case paged && !c.fitsCollection(wire.TypeStream, h.old, len(next.Value)):
+		return collectionFull // The root is full of groups and consumers.
 	}
 	changed := len(c.changed)
-	err := c.putAnySize(h.key, &next)
+	err := c.putCollection(h.key, &next, allowed)
 	if !wakes {
 		c.changed = c.changed[:changed]
 	}

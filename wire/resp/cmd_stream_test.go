@@ -138,10 +138,12 @@ func TestStreamTimes(t *testing.T) {
 	}
 }
 
-// TestManyStreams checks that an XREAD that names one large stream 30,000 times is rejected instead of running for
-// minutes.
+// TestManyStreams checks that an XREAD that names one large flat stream 30,000 times is rejected instead of running
+// for minutes.
 func TestManyStreams(t *testing.T) {
-	_, addr := start(t, resp.Config{})
+	m := store.NewMemory(0)
+	t.Cleanup(func() { m.Close() })
+	_, addr := start(t, resp.Config{Store: fronttest.Narrow(m)})
 	p := fronttest.Dial(t, addr)
 	p.Send(command("XADD", "s", "1", "a", strings.Repeat("v", 900<<10)))
 	p.Want("$3\r\n1-0\r\n")

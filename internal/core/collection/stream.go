@@ -205,14 +205,16 @@ func OpenStream(value []byte) (*Stream, error) {
 	return s, nil
 }
 
-// GroupsSize returns an upper bound on the bytes of the flat stream or root in value that belong to consumer groups.
-// Callers use it to estimate the memory that opening the stream will allocate.
+// GroupsSize returns how many bytes of the flat stream or root in value belong to consumer groups. Callers use it to
+// estimate the memory that opening the stream will allocate.
 func GroupsSize(value []byte) int {
-	if len(value) == 0 || value[0] != version {
-		return len(value)
+	r := reader{b: value[min(1, len(value)):]}
+	_, _, _ = r.id(), r.id(), r.number()
+	if IsRoot(value) {
+		_, _, _ = r.id(), r.id(), r.number()
+		_, _, _ = r.number(), r.text(), r.number() // the entry tree, and the height of the pending tree
 	}
-	r := reader{b: value[1:]}
-	_, _, _, _ = r.id(), r.id(), r.number(), r.text()
+	r.text() // the entries of a flat stream, or the top node of the pending tree
 	return len(r.b)
 }
 

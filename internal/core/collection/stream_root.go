@@ -28,8 +28,6 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
-
-	"github.com/distcache/distcache/wire"
 )
 
 const (
@@ -37,9 +35,6 @@ const (
 	// becomes flat again if they hold at most maxFoldSize bytes. The gap prevents a conversion on every command.
 	minSpreadSize = MaxFlatSize / 2
 	maxFoldSize   = MaxFlatSize / 4
-	// maxSpreadSize is the maximum number of bytes that the conversion of a flat stream may write. A larger flat stream
-	// stays flat, because its pages would not fit into one commit.
-	maxSpreadSize = wire.MaxChange - 64<<10
 )
 
 // A pagedStream holds the trees of a paged stream.
@@ -221,18 +216,6 @@ func streamTrees(root []byte, p Pages) []*tree {
 	return []*tree{s.paged.entries.tree, s.paged.pending}
 }
 
-// SpreadSize returns an estimate of the bytes that a commit needs to convert the flat stream s to pages.
-func (s *Stream) SpreadSize() int {
-	size := s.Size()
-	for _, g := range s.Groups {
-		size += len(g.Name) + MaxReadOverhead
-		for _, c := range g.Consumers {
-			size += len(c.Name) + 2*binary.MaxVarintLen64
-		}
-	}
-	return withPageOverhead(size + s.pendingTreeSize())
-}
-
 // pendingTreeSize returns an upper bound on the size of the pending tree for the flat stream s.
 func (s *Stream) pendingTreeSize() (size int) {
 	lists := uint64(0)
@@ -246,10 +229,10 @@ func (s *Stream) pendingTreeSize() (size int) {
 }
 
 // spreadStream converts a flat stream to pages and returns the root. It returns flat if the stream consists mostly of
-// groups and consumers, which would stay in the root, or if the pages would not fit into one commit.
+// groups and consumers, which would stay in the root.
 func spreadStream(flat []byte, p Pages) []byte {
 	s := mustOpenStream(flat, nil)
-	if s.Size()+s.pendingTreeSize() <= minSpreadSize || s.SpreadSize() > maxSpreadSize {
+	if s.Size()+s.pendingTreeSize() <= minSpreadSize {
 		return flat
 	}
 	elements := make([][]byte, 0, s.Len())
