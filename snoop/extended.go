@@ -70,6 +70,7 @@ func (l *messageLine) readExtendedRequest(m *message) (id []byte) {
 		}
 	case wire.OpScan:
 		l.db, _, _, id, _ = wire.ParseScan(kept)
+		l.db &^= wire.ScanWide
 	case wire.OpChange:
 		id = l.readPart(m)
 	}
@@ -93,7 +94,10 @@ func (l *messageLine) readPart(m *message) (key []byte) {
 	if p.Do != wire.DoStore {
 		return p.Key
 	}
-	at := 3 + 1 + len(p.Key) + 4 + 8 // offset of the value's length field
+	if err != nil && p.Key == nil { // the key is truncated, so the position of the value is unknown
+		return nil
+	}
+	at := 2 + wire.NameSize(len(p.Key)) + 4 + 8 // offset of the value's length field
 	if p.If.If == wire.IfVersion {
 		at += 8
 	}

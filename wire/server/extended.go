@@ -32,9 +32,31 @@ func (sess *session) handleExtended(m *wire.Message) error {
 	}
 	w := &extendedRequest{reply: sess.current}
 	w.payload = w.Keep(m.Payload)
+	w.Overhead = recordOverhead * countRecords(m)
 	w.Waits = true
 	sess.conn.Begin(w, key)
 	return nil
+}
+
+// recordOverhead estimates the memory, in bytes, that each record of a READ or CHANGE occupies while the request is
+// decoded and executed.
+const recordOverhead = 400
+
+// countRecords returns the number of records that m names if it is a READ or CHANGE, and otherwise 0. It stops at the
+// first malformed one, and at wire.MaxWideParts.
+func countRecords(m *wire.Message) (n int) {
+	var err error
+	switch b := m.Payload; {
+	case m.Op == wire.OpChange:
+		for ; len(b) > 0 && err == nil && n < wire.MaxWideParts; n++ {
+			_, b, err = wire.ParsePart(b, 0)
+		}
+	case m.Op == wire.OpRead && len(b) > 0:
+		for b = b[1:]; len(b) > 0 && err == nil && n < wire.MaxWideParts; n++ {
+			_, _, b, err = wire.ParseName(b)
+		}
+	}
+	return n
 }
 
 // An extendedRequest is a request for an operation added to the protocol after the first release: REGISTER, READ,

@@ -18,7 +18,7 @@ type Record struct {
 	Key     string     `json:"key"` // Key is the record's key, in hex.
 	Type    string     `json:"type"`
 	Expires *time.Time `json:"expires,omitempty"`
-	Size    *int       `json:"size,omitempty"` // value size in bytes; omitted in listings
+	Size    *int       `json:"size,omitempty"` // value size in bytes; omitted in listings and above 4 MiB
 	Data    string     `json:"data,omitempty"` // hex-encoded value, if requested
 }
 
@@ -83,8 +83,10 @@ func recordError(err error) error {
 	case err == wire.NotOK:
 		return &Error{Code: http.StatusNotFound, Message: "there is no such record"}
 	case err == wire.IDRange:
-		return badRequest(fmt.Sprintf("a key must have 1 to %d bytes and must not start with distcache's reserved "+
-			"prefix", wire.MaxKey))
+		return badRequest(fmt.Sprintf("a key must have at most %d bytes and must not start with distcache's "+
+			"reserved prefix", wire.MaxWideKey))
+	case err == wire.DataRange:
+		return badRequest("the collection is too large to show its value; read it with a Redis client")
 	}
 	return err
 }
@@ -115,7 +117,7 @@ func listRecords(ctx context.Context, s store.Keyspace, req recordsRequest) (lis
 				names = append(names, store.Name{DB: req.DB, Key: f.Key})
 			}
 		}
-		for part := range slices.Chunk(names, wire.MaxParts) {
+		for part := range slices.Chunk(names, wire.MaxChange/wire.NameSize(wire.MaxWideKey)) {
 			records, err := s.Read(ctx, part, 0)
 			if err != nil {
 				return list, err
@@ -153,7 +155,7 @@ func (r recordRequest) name() (store.Name, error) {
 	if err != nil {
 		return store.Name{}, badRequest("the key is not in hex")
 	}
-	if wire.CheckKey(key) != nil || store.IsOwn(key) || r.DB >= wire.Databases {
+	if len(key) > wire.MaxWideKey || store.IsOwn(key) || r.DB >= wire.Databases {
 		return store.Name{}, wire.IDRange
 	}
 	return store.Name{DB: r.DB, Key: string(key)}, nil
@@ -165,6 +167,10 @@ func getRecord(ctx context.Context, s store.Keyspace, req recordRequest) (Record
 		return Record{}, err
 	}
 	records, err := s.Read(ctx, []store.Name{name}, store.Values)
+	tooLarge := err == wire.DataRange
+	if tooLarge && !req.Data {
+		records, err = s.Read(ctx, []store.Name{name}, 0)
+	}
 	if err != nil {
 		return Record{}, err
 	}
@@ -173,7 +179,9 @@ func getRecord(ctx context.Context, s store.Keyspace, req recordRequest) (Record
 		return Record{}, wire.NotOK
 	}
 	out, size := describe(name.Key, r), len(r.Value)
-	out.Size = &size
+	if !tooLarge {
+		out.Size = &size
+	}
 	if req.Data {
 		out.Data = hex.EncodeToString(r.Value)
 	}

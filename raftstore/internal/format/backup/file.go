@@ -48,7 +48,7 @@ const (
 
 const (
 	blockHeader = 9
-	blockBytes  = 64 << 10 // blockBytes is the size at which a Writer writes out its buffered data block.
+	blockBytes  = 64 << 10               // blockBytes is the size at which a Writer writes out its buffered data block.
 	maxBlock    = blockBytes + MaxRecord // maxBlock is the maximum length of a block's content, in bytes.
 	endSize     = 8 + checksum.Size
 )

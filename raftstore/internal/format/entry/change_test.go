@@ -48,17 +48,17 @@ func TestMalformedChanges(t *testing.T) {
 	plain.Sealed = false
 	unknown := checking
 	unknown.Type = wire.TypeStream + 1
-	keyless := erasing
-	keyless.Key = nil
+	longKey := erasing
+	longKey.Key = make([]byte, wire.MaxWideKey+1)
 	for name, parts := range map[string][]byte{
 		"none":              nil,
 		"cut off":           appendParts(erasing, checking)[:7],
-		"too many":          appendParts(slices.Repeat([]Part{checking}, wire.MaxParts+1)...),
+		"too many":          appendParts(slices.Repeat([]Part{checking}, wire.MaxWideParts+1)...),
 		"emptied twice":     appendParts(emptying, emptying),
 		"emptied late":      appendParts(checking, emptying),
 		"too large a value": appendParts(plain),
 		"unknown type":      appendParts(unknown),
-		"no key":            appendParts(keyless),
+		"key too long":      appendParts(longKey),
 	} {
 		op := Op{Kind: Change, Identity: Identity{1, 2, 1}, Data: parts}
 		if _, _, err := decode(build(Header{}, op)); !errors.Is(err, ErrFormat) {
