@@ -186,8 +186,8 @@ func (c *call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 	return sets, c.reserve(cost)
 }
 
-// combineCost returns how many bytes of temporary memory it takes to combine sets. The estimate covers a map and a slice
-// of all members that the result could contain: those of bound, or those of all sets if bound is nil.
+// combineCost returns how many bytes of temporary memory it takes to combine sets. The estimate covers a map and a
+// slice of all members that the result could contain: those of bound, or those of all sets if bound is nil.
 func combineCost(keys [][]byte, sets []collection.Source, bound *collection.Source) (size int) {
 	cost := func(s collection.Source) int { return s.Size() + s.Len()*(elementCost+indexCost) }
 	if bound != nil {

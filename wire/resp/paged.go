@@ -12,7 +12,7 @@ import (
 const (
 	// pagedElementCost is the memory in bytes needed per element to decode or rewrite the pages that hold the element.
 	pagedElementCost = 96
-	// orderKeyCost is the additional memory in bytes needed per element to sort elements into a tree, or to look them up.
+	// orderKeyCost is the additional memory in bytes needed per element to sort or look up elements in a tree.
 	orderKeyCost = 192
 )
 

@@ -136,11 +136,14 @@ func TestRandomElementsOfPagedSet(t *testing.T) {
 	s := newSpyStore(t)
 	p := s.dial()
 	p.expect(":1000", bulk("SADD", "s", 0, 1000, 40)...)
-	members := func(reply string) []string { return strings.Fields(strings.Trim(reply[strings.Index(reply, "("):], "()")) }
+	members := func(reply string) []string {
+		return strings.Fields(strings.Trim(reply[strings.Index(reply, "("):], "()"))
+	}
 	left := members(p.do("SMEMBERS", "s"))
 	for _, n := range []int{1, 50, 400} {
 		repeated := members(p.do("SRANDMEMBER", "s", strconv.Itoa(-n)))
-		if len(repeated) != n || slices.ContainsFunc(repeated, func(m string) bool { return !slices.Contains(left, m) }) {
+		foreign := func(m string) bool { return !slices.Contains(left, m) }
+		if len(repeated) != n || slices.ContainsFunc(repeated, foreign) {
 			t.Errorf("SRANDMEMBER -%d returned %d members, or a member that is not in the set", n, len(repeated))
 		}
 		before, popped := len(left), members(p.do("SPOP", "s", strconv.Itoa(n)))
@@ -270,7 +273,8 @@ func TestChangesInPieces(t *testing.T) {
 func TestScriptReadsKeysOneAtATime(t *testing.T) {
 	s := newSpyStore(t)
 	p := s.dial()
-	p.expect("+OK", "EVAL", `for i = 1, 3000 do redis.call('SET', 'k' .. i, i) end return redis.call('SET', 'n1', 2)`, "0")
+	p.expect("+OK", "EVAL", `for i = 1, 3000 do redis.call('SET', 'k' .. i, i) end
+		return redis.call('SET', 'n1', 2)`, "0")
 	s.reads.Store(0)
 	s.commits.Store(0)
 	// If a key wrongly appears to be missing, this script returns a wrong sum or loops forever.

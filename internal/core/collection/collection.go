@@ -5,8 +5,8 @@
 // is a counted B+tree (tree.go): the record's value is its root, and the other nodes are immutable [Pages]. A change
 // then rewrites only the root and the pages on the path to the changed elements.
 //
-// The encoding of a stream is described at [Stream]. Every other flat value consists of the version byte 1, followed by the
-// elements:
+// The encoding of a stream is described at [Stream]. Every other flat value consists of the version byte 1, followed
+// by the elements:
 //
 //	hash         uvarint length, field, uvarint length, value    in insertion order
 //	set, list    uvarint length, member                          in insertion or list order

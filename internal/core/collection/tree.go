@@ -336,8 +336,8 @@ func (t *tree) pick(positions []int) [][]byte {
 	return elements
 }
 
-// selectItems appends to items each item of node that holds one of the ascending positions, and appends the item's first
-// position to firsts. first is the position of the node's first element.
+// selectItems appends to items each item of node that holds one of the ascending positions, and appends the item's
+// first position to firsts. first is the position of the node's first element.
 func selectItems(items []item, firsts []int, node []item, first int, positions []int) ([]item, []int) {
 	for _, x := range node {
 		if k, _ := slices.BinarySearch(positions, first); k < len(positions) && positions[k] < first+int(x.n) {

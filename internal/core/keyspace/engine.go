@@ -42,8 +42,8 @@ type Txn struct {
 	Reads  []store.Name
 	Writes bool // Writes is true if Run may write. Run then holds this node's locks on the keys in Names.
 
-	// Loaded, if not nil, is the record Names[0] as Engine.Load returned it after the command arrived. The first attempt
-	// uses it instead of reading the record again. It may be set only if Writes is false.
+	// Loaded, if not nil, is the record Names[0] as Engine.Load returned it after the command arrived. The first
+	// attempt uses it instead of reading the record again. It may be set only if Writes is false.
 	Loaded *wire.Record
 
 	// Watched maps records to the versions that they must still have, as in the Redis WATCH command. Version 0 means

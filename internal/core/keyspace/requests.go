@@ -21,7 +21,7 @@ func isUnknownRequest(err error) bool { return errors.Is(err, wire.UnknownReques
 func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) {
 	if b.e.keyspace != nil {
 		records, err := b.e.keyspace.Read(b.ctx, names, how|store.Roots)
-		if isUnknownRequest(err) && slices.ContainsFunc(names, func(n store.Name) bool { return wire.IsWideKey(n.Key) }) {
+		if isUnknownRequest(err) && slices.ContainsFunc(names, hasWideKey) {
 			err = b.wideError(err)
 		}
 		if !isUnknownRequest(err) {

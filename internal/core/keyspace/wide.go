@@ -38,10 +38,12 @@ func (b *batch) isWide() bool {
 	return false
 }
 
+func hasWideKey(n store.Name) bool { return wire.IsWideKey(n.Key) }
+
 // checkName returns ErrKeyLength if the store cannot hold a record named n.
 func (b *batch) checkName(n store.Name) error {
 	switch {
-	case !wire.IsWideKey(n.Key), len(n.Key) <= wire.MaxWideKey && b.isWide():
+	case !hasWideKey(n), len(n.Key) <= wire.MaxWideKey && b.isWide():
 		return nil
 	case b.failed != nil:
 		return b.failed

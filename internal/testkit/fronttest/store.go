@@ -27,7 +27,7 @@ type waiting struct {
 	store.Counter
 }
 
-// Narrow wraps m so that it does not implement [store.Wide], like a cluster that still has a node of the second release.
+// Narrow wraps m so that it does not implement [store.Wide], like a cluster with a node of the second release.
 func Narrow(m *store.Memory) store.Records {
 	return struct {
 		store.Keyspace
