@@ -278,14 +278,14 @@ func TestScriptReadsKeysOneAtATime(t *testing.T) {
 	s.reads.Store(0)
 	s.commits.Store(0)
 	// If a key wrongly appears to be missing, this script returns a wrong sum or loops forever.
-	p.expect(":4501500", "EVAL", `local sum = 0
+	p.expect(":4501500", "EVAL", `local sum = 0 redis.call('INCR', '')
 		for i = 1, 3000 do sum = sum + (redis.call('GET', 'k' .. i) or 0) redis.call('DEL', 'k' .. i) end
 		while not redis.call('GET', 'n1') do end
-		redis.call('INCR', 'runs') return sum`, "0")
+		return sum`, "0")
 	if s.reads.Load() > 200 || s.commits.Load() != 1 {
 		t.Errorf("the script made %d reads and %d commits", s.reads.Load(), s.commits.Load())
 	}
-	p.expect(`"1"`, "GET", "runs")
+	p.expect(`"1"`, "GET", "") // The writes of scouting runs have been rolled back.
 	p.expect(":2", "DBSIZE")
 }
 

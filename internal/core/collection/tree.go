@@ -279,10 +279,9 @@ func (t *tree) locate(keys [][]byte) []location {
 	return found
 }
 
-// cover returns the items of the given height that hold the elements at positions [i, j), and the position of the first
-// of these items. It makes one request per level.
-func (t *tree) cover(i, j, height int) (items []item, first int) {
-	items = t.top
+// leafItems returns the items of the elements at positions [i, j). It makes one request per level.
+func (t *tree) leafItems(i, j int) []item {
+	items, first := t.top, 0 // first is the position of the first element of items[0].
 	for h := t.height; ; h-- {
 		for len(items) > 0 && first+int(items[0].n) <= i {
 			first, items = first+int(items[0].n), items[1:]
@@ -291,8 +290,8 @@ func (t *tree) cover(i, j, height int) (items []item, first int) {
 		for end := first; k < len(items) && end < j; k++ {
 			end += int(items[k].n)
 		}
-		if items = items[:k]; h <= height {
-			return items, first
+		if items = items[:k]; h == 0 {
+			return items
 		}
 		var below []item
 		for k, page := range t.fetch(items) {
@@ -311,7 +310,7 @@ func (t *tree) slice(i, j int) [][]byte {
 	if i >= j {
 		return nil
 	}
-	items, _ := t.cover(i, j, 0)
+	items := t.leafItems(i, j)
 	elements := make([][]byte, len(items))
 	for k := range items {
 		elements[k] = items[k].raw
@@ -346,16 +345,6 @@ func selectItems(items []item, firsts []int, node []item, first int, positions [
 		first += int(x.n)
 	}
 	return items, firsts
-}
-
-// sizeOf returns an upper bound for the total size of the elements at positions [i, j), without reading any leaf.
-func (t *tree) sizeOf(i, j int) int {
-	if i >= j {
-		return 0
-	}
-	items, _ := t.cover(i, j, 1)
-	_, size := totals(items)
-	return size
 }
 
 // from returns an iterator over the positions and elements from position i to the end. The tree must not be spliced
