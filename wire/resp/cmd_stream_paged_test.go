@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/storetest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -289,4 +291,26 @@ func TestStreamOfManyConsumers(t *testing.T) {
 	if records[0].Tree != 0 {
 		t.Error("the flat stream owns a tree")
 	}
+}
+
+// TestGroupReadWithinMemoryBudget checks that XREADGROUP without COUNT delivers a backlog in several replies if
+// delivering all of it would exceed the memory budget.
+func TestGroupReadWithinMemoryBudget(t *testing.T) {
+	testutil.Large(t)
+	m := store.NewMemory(0)
+	t.Cleanup(func() { m.Close() })
+	s, err := resp.New(resp.Config{Store: m, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
+	testutil.OK(t, err)
+	serve.SetBudget(s.Server, budget.New(8<<20))
+	l := testutil.Listen(t, "unix")
+	testutil.Serve(t, l, s)
+	c := dialStreams(t, l.Addr().String())
+	c.fill(6000, 10)
+	c.want("XGROUP CREATE s g 0", "+OK")
+	for _, id := range []string{">", ">", ">", ">", ">", "0"} {
+		if reply := c.do("XREADGROUP GROUP g c STREAMS s " + id)[0]; reply[0] != '*' {
+			t.Fatalf("reading from %s: got %.100s", id, reply)
+		}
+	}
+	c.want("XPENDING s g", `*4(:6000 "1-0" "6000-0" *1(*2("c" "6000")))`)
 }

@@ -230,7 +230,7 @@ func (c *call) readCursor(r *xreadOptions, p *streamCursor) error {
 	switch {
 	case p.history:
 		r.limitToFit(p, nil, c.now())
-		return c.history(p, c.startDelivery(r, p), r.count)
+		return c.history(r, p, c.startDelivery(r, p))
 	case p.Top().Compare(p.after) <= 0:
 		return nil
 	case p.group == nil:
@@ -287,11 +287,8 @@ func (c *call) entriesToDeliver(r *xreadOptions, p *streamCursor) ([]collection.
 	}
 	n, cost := j-i, p.entryCost()
 	if p.IsPaged() {
-		// Fill at most half of the reply, because the estimate rests on the average size of an entry.
-		const replyOverhead = 64 // typical bytes that RESP adds to an entry
-		n = min(n, (maxReply/2-len(c.out))/(p.Size()/p.Len()+replyOverhead))
-		if !r.noAck {
-			n, cost = min(n, r.bytesLeft/p.group.PendingSize(p.First(), c.now())), pagedLookupCost
+		if n = min(n, c.maxDelivery(r, p)); !r.noAck {
+			cost = pagedLookupCost
 		}
 		if n < 1 && r.served {
 			return nil, nil
@@ -302,6 +299,21 @@ func (c *call) entriesToDeliver(r *xreadOptions, p *streamCursor) ([]collection.
 		return nil, err
 	}
 	return r.limitToFit(p, p.Slice(i, i+n), c.now()), nil
+}
+
+// maxDelivery returns how many entries of the paged stream of p one XREADGROUP can deliver within the limits of one
+// reply, one commit and the server's memory budget. The result may be 0 or negative. It rests on the average size of an
+// entry, so it uses only half of the reply and of the budget.
+func (c *call) maxDelivery(r *xreadOptions, p *streamCursor) int {
+	const replyOverhead = 64 // typical bytes that RESP adds to an entry
+	size := p.Size()/max(p.Len(), 1) + replyOverhead
+	// An entry is in memory once in its page, and then in the copies of the reply.
+	memory := (c.client.conn.Budget().Work.Limit()/2 - c.memory.Used()) / (pagedLookupCost + (1+replyCopies)*size)
+	n := min(memory, (maxReply/2-len(c.out))/size)
+	if !r.noAck {
+		n = min(n, r.bytesLeft/p.group.PendingSize(p.Top(), c.now()))
+	}
+	return n
 }
 
 // limitToFit returns as many of the leading entries as XREADGROUP can deliver. Delivery makes the stored stream larger,
@@ -334,10 +346,13 @@ func (r *xreadOptions) limitToFit(p *streamCursor, entries []collection.Entry, n
 	return entries[:n]
 }
 
-// history appends up to count of the consumer's pending entries to an XREADGROUP reply, and marks them as delivered
+// history appends up to r.count of the consumer's pending entries to an XREADGROUP reply, and marks them as delivered
 // again. An entry that has been deleted from the stream is returned with its ID but no fields.
-func (c *call) history(p *streamCursor, consumer *collection.Consumer, count int64) error {
-	q := pendingQuery{from: p.after.Next(), to: collection.MaxID, only: consumer, limit: cmp.Or(count, math.MaxInt64)}
+func (c *call) history(r *xreadOptions, p *streamCursor, consumer *collection.Consumer) error {
+	q := pendingQuery{from: p.after.Next(), to: collection.MaxID, only: consumer, limit: cmp.Or(r.count, math.MaxInt64)}
+	if p.IsPaged() {
+		q.limit = min(q.limit, int64(max(c.maxDelivery(r, p), 1)))
+	}
 	if p.after == collection.MaxID {
 		q.limit = 0
 	}

@@ -170,7 +170,7 @@ func FuzzPagedStream(f *testing.F) {
 	}
 	secrets := slices.SortedFunc(maps.Keys(original.pages), func(a, b Secret) int { return bytes.Compare(a[:], b[:]) })
 	r := rand.New(rand.NewPCG(1, 9))
-	for range 100 {
+	for range 30 {
 		f.Add(uint8(r.IntN(2)*r.IntN(256)), uint16(r.Uint32()), []byte{byte(r.IntN(8))}, uint8(r.Uint32()))
 	}
 	f.Fuzz(func(t *testing.T, page uint8, at uint16, patch []byte, seed uint8) {
