@@ -2,7 +2,9 @@ package collection
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
+	"encoding/binary"
 	"math"
 	"slices"
 
@@ -71,19 +73,37 @@ func Spread(kind wire.Type, flat []byte, p Pages) []byte {
 	return f.root()
 }
 
-// fill sorts elements in place by t's order, if t has one, and inserts them into the empty tree t.
+// fill inserts elements into the empty tree t, in t's order if it has one.
 func (t *tree) fill(elements [][]byte) {
-	if t.order != nil {
-		keyed := make([][2][]byte, len(elements))
-		for i, key := range t.keysOf(elements) {
-			keyed[i] = [2][]byte{key, elements[i]}
-		}
-		slices.SortFunc(keyed, func(a, b [2][]byte) int { return bytes.Compare(a[0], b[0]) })
-		for i := range keyed {
-			elements[i] = keyed[i][1]
-		}
+	if t.order == nil {
+		t.splice(treeEdit{with: elements})
+		return
 	}
-	t.splice(treeEdit{with: elements})
+	// Sort by the first 8 bytes of the order keys, which needs no allocation per element. Compare whole keys on a tie.
+	type sortKey struct {
+		prefix uint64
+		index  int
+	}
+	var a, b []byte
+	keys := make([]sortKey, len(elements))
+	for i, element := range elements {
+		var prefix [8]byte
+		a = t.order(a[:0], element)
+		copy(prefix[:], a)
+		keys[i] = sortKey{binary.BigEndian.Uint64(prefix[:]), i}
+	}
+	slices.SortFunc(keys, func(x, y sortKey) int {
+		if x.prefix != y.prefix {
+			return cmp.Compare(x.prefix, y.prefix)
+		}
+		a, b = t.order(a[:0], elements[x.index]), t.order(b[:0], elements[y.index])
+		return bytes.Compare(a, b)
+	})
+	sorted := make([][]byte, len(elements))
+	for i, key := range keys {
+		sorted[i] = elements[key.index]
+	}
+	t.splice(treeEdit{with: sorted})
 }
 
 // Flat returns the flat encoding of a value of any collection type. It may panic with a [Failure], whose error is

@@ -1,6 +1,9 @@
 package collection
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+)
 
 // minPageSize is the size in bytes below which a rewritten page is merged with a neighbor.
 const minPageSize = pageSize / 4
@@ -53,6 +56,7 @@ func (t *tree) splice(edits ...treeEdit) {
 
 // appendElements appends one item per encoded element to items.
 func appendElements(items []item, elements [][]byte) []item {
+	items = slices.Grow(items, len(elements))
 	for _, e := range elements {
 		items = append(items, item{e, 1, int32(len(e))})
 	}
