@@ -79,7 +79,7 @@ type demand struct {
 	emptied      []*space  // contents of those databases, and of their namespaces of pages
 
 	trees map[treeID]*treeChange // the trees whose roots or pages the operation writes
-	freed int                    // size in bytes of the existing pages that the operation removes, unless it empties their namespace
+	freed int                    // bytes of the pages that the operation removes, other than by a flush
 
 	// internal is the number and size of the records to be stored that are for distcache's own use. Such records have
 	// separate limits, so the other fields exclude them.
