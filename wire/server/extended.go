@@ -212,6 +212,11 @@ func (r *extendedRequest) scan(ctx context.Context) (response []byte, err error)
 			response = wire.AppendName(response, uint8(f.Type), f.Key)
 		}
 	}
+	// A store finishes the hash bucket at which it stops, and many long keys may share that bucket. A client would
+	// close its connection on an oversized response.
+	if len(response) >= wire.MaxLaterPayload {
+		return nil, wire.DataRange
+	}
 	return response, nil
 }
 
