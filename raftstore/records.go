@@ -92,6 +92,9 @@ func (s *Store) records(ctx context.Context, names []state.Name, how store.How) 
 			continue
 		}
 		r := s.record(d, now)
+		if r.Timeout != 0 {
+			r.ExpiresAt = int64(d.Expiry)
+		}
 		if how&store.Values != 0 && !d.LeftOut {
 			switch r.Value, err = s.sealing.Open(name.In, name.ID, d); err {
 			case nil:

@@ -53,18 +53,24 @@ func ParseName(b []byte) (number uint8, key, rest []byte, err error) {
 	return b[0], key, rest, nil
 }
 
+// expiryPrefix starts the optional prefix of an entry in a READ response. The u64 Record.ExpiresAt follows. A server
+// sends the prefix only if the request asked for roots, and named at most MaxParts records.
+const expiryPrefix = 3
+
 // AppendRead appends r, encoded as one entry of a READ response, to dst. A record with version 0 is encoded as absent.
 func AppendRead(dst []byte, r *Record) []byte {
+	presence := byte(1)
 	switch {
 	case r.Version == 0:
 		return append(dst, 0)
 	case r.LeftOut:
-		dst = append(dst, 2)
-	default:
-		dst = append(dst, 1)
+		presence = 2
+	}
+	if r.ExpiresAt != 0 {
+		dst = binary.BigEndian.AppendUint64(append(dst, expiryPrefix), uint64(r.ExpiresAt))
 	}
 	t, flags := r.EncodeType()
-	dst = binary.BigEndian.AppendUint64(append(dst, byte(t)), r.Version)
+	dst = binary.BigEndian.AppendUint64(append(dst, presence, byte(t)), r.Version)
 	dst = binary.BigEndian.AppendUint64(dst, encodeTTL(r.Timeout))
 	dst = binary.BigEndian.AppendUint32(dst, flags)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(r.Value)))
@@ -78,8 +84,11 @@ func ParseRead(b []byte) (r Record, rest []byte, err error) {
 	switch {
 	case len(b) > 0 && b[0] == 0:
 		return r, b[1:], nil
-	case len(b) < fixed || b[0] > 2:
-		return r, nil, ErrState
+	case len(b) > 1+8 && b[0] == expiryPrefix:
+		r.ExpiresAt, b = int64(binary.BigEndian.Uint64(b[1:])), b[1+8:]
+	}
+	if len(b) < fixed || b[0] == 0 || b[0] > 2 {
+		return Record{}, nil, ErrState
 	}
 	r.LeftOut = b[0] == 2
 	r.Version = binary.BigEndian.Uint64(b[2:])

@@ -66,6 +66,7 @@ const (
 //	u8 condition; IfVersion is followed by the u64 version
 //	u8 key length, key; the length 255 is followed by the real length as a u16
 //	for DoStore only: u32 flags, u64 timeout in ms (0: no expiry), u32 length, value
+//	(if the timeout has its highest bit set, the u64 Record.ExpiresAt comes before the value)
 //
 // With the action DoCheck, the conditions IfAbsent and IfPresent assert that the record is absent or present.
 type Part struct {
@@ -87,7 +88,7 @@ const storeFields = 4 + 8 + 4
 func (p *Part) Check() error {
 	switch {
 	case p.Do > DoEmpty || p.DB >= Databases || p.Type >= numTypes || p.If.If > IfVersion,
-		p.Do == DoStore && p.Tree != 0:
+		p.Do == DoStore && (p.Tree != 0 || p.HasExactExpiry()):
 		return Corrupt
 	case p.Do == DoEmpty && (len(p.Key) > 0 || p.If.If != Always):
 		return Corrupt
@@ -120,8 +121,15 @@ func AppendPart(dst []byte, p *Part) []byte {
 	dst = appendKey(dst, p.Key)
 	if p.Do == DoStore {
 		dst = binary.BigEndian.AppendUint32(dst, flags)
-		dst = binary.BigEndian.AppendUint64(dst, uint64((p.Timeout+time.Millisecond-1)/time.Millisecond))
+		timeout := uint64((p.Timeout + time.Millisecond - 1) / time.Millisecond)
+		if p.HasExactExpiry() {
+			timeout |= exactExpiryBit
+		}
+		dst = binary.BigEndian.AppendUint64(dst, timeout)
 		dst = binary.BigEndian.AppendUint32(dst, uint32(len(p.Value)))
+		if p.HasExactExpiry() {
+			dst = binary.BigEndian.AppendUint64(dst, uint64(p.ExpiresAt))
+		}
 		dst = append(dst, p.Value...)
 	}
 	return dst
@@ -156,10 +164,16 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 		return p, nil, ErrState
 	}
 	p.DecodeType(p.Type, binary.BigEndian.Uint32(b))
-	p.Timeout = time.Duration(min(binary.BigEndian.Uint64(b[4:]), uint64(MaxRecordTimeout/time.Millisecond)+1)) *
-		time.Millisecond // cap the TTL at 1 ms over the limit: this avoids overflow, and validation still rejects it
-	size := uint64(binary.BigEndian.Uint32(b[12:]))
-	if b = b[storeFields:]; uint64(len(b)) < size {
+	const maxTimeout = uint64(MaxRecordTimeout / time.Millisecond)
+	timeout, size := binary.BigEndian.Uint64(b[4:]), uint64(binary.BigEndian.Uint32(b[12:]))
+	b = b[storeFields:]
+	if timeout > exactExpiryBit && timeout <= exactExpiryBit+maxTimeout && !p.KeepExpiry && len(b) >= 8 {
+		timeout -= exactExpiryBit
+		p.ExactExpiry, p.ExpiresAt, b = true, int64(binary.BigEndian.Uint64(b)), b[8:]
+	}
+	// Cap the TTL at 1 ms over the limit. This avoids overflow, and validation still rejects it.
+	p.Timeout = time.Duration(min(timeout, maxTimeout+1)) * time.Millisecond
+	if uint64(len(b)) < size {
 		return p, nil, ErrState
 	}
 	p.Value = b[:size:size]

@@ -98,6 +98,12 @@ type Record struct {
 	// KeepExpiry makes a write keep the exact expiry time of the record that it replaces. When KeepExpiry is set, the
 	// Timeout field should hold the approximate remaining TTL.
 	KeepExpiry bool
+	// ExpiresAt is the record's expiry time in Unix milliseconds, or 0 if that is not known. Only a READ that asks for
+	// roots returns it. A write ignores it unless ExactExpiry is set.
+	ExpiresAt int64
+	// ExactExpiry makes a wide CHANGE store the record with the expiry time ExpiresAt. Timeout must still hold the
+	// approximate TTL; see [Record.Expiry].
+	ExactExpiry bool
 	// LeftOut reports that a READ of several records omitted this record's value, because the values were too large in
 	// total. Read the record on its own to get the value.
 	LeftOut bool

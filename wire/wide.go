@@ -7,8 +7,8 @@ import (
 )
 
 // A READ or CHANGE request is wide if it uses something that the second release did not have: a page or a root of a
-// paged collection, an empty key, a key longer than [MaxKey], or more than [MaxParts] records. An older server responds
-// to a wide request with Corrupt or IDRange and changes nothing. A server whose cluster still has older nodes responds
+// paged collection, an empty key, a key longer than [MaxKey], more than [MaxParts] records, or an exact expiry time.
+// An older server refuses a wide request and changes nothing. A server whose cluster still has older nodes responds
 // UnknownRequest.
 
 // Limits of a wide READ or CHANGE request. The limit on its size is still [MaxChange].
@@ -135,7 +135,7 @@ func parseKey(b []byte) (key, rest []byte, err error) {
 
 // IsWide reports whether only a wide CHANGE can carry p.
 func (p *Part) IsWide() bool {
-	return p.Do != DoEmpty && IsWideName(p.DB, p.Key) || p.Do == DoStore && p.Tree != 0
+	return p.Do != DoEmpty && IsWideName(p.DB, p.Key) || p.Do == DoStore && (p.Tree != 0 || p.HasExactExpiry())
 }
 
 // CheckWide is like [Part.Check], but accepts the parts of a wide CHANGE too.
@@ -163,6 +163,9 @@ func (p *Part) Size() int {
 	}
 	if p.Do == DoStore {
 		n += storeFields + len(p.Value)
+		if p.HasExactExpiry() {
+			n += 8
+		}
 	}
 	return n
 }

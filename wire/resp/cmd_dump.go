@@ -95,7 +95,7 @@ func (c *call) restore() error {
 	case !inRange:
 		return badExpiry("restore")
 	case string(t.number) != "0":
-		next.Timeout = left
+		t.apply(next, left)
 	}
 	var err error
 	next.Type, next.Value, err = rdb.Decode(c.args[3], c.s.cfg.MaxValue, c.reserve)

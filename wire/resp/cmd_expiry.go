@@ -69,6 +69,15 @@ func (t *expiry) ttl(now time.Time) (left time.Duration, isNumber, inRange bool)
 	return min(left, wire.MaxRecordTimeout), true, true
 }
 
+// apply gives r the TTL left, which was computed from t. If t is a Unix time, the store is asked to keep it exactly.
+func (t *expiry) apply(r *wire.Record, left time.Duration) {
+	r.Timeout, r.ExpiresAt, r.ExactExpiry = left, 0, false
+	if t.absolute && left > 0 && left < wire.MaxRecordTimeout {
+		n, _ := integer(t.number)
+		r.ExpiresAt, r.ExactExpiry = n*t.unit, true
+	}
+}
+
 func badExpiry(command string) staticReply {
 	return staticReply("-ERR invalid expire time in '" + command + "' command\r\n")
 }
@@ -149,17 +158,17 @@ func (c *call) expire() error {
 		return nil
 	}
 	c.boolean(true)
-	return c.setTTL(old, left)
+	return c.setTTL(old, t, left)
 }
 
-// setTTL changes the TTL of the existing record old. The parameter left is the new TTL: 0 means no expiry, and
-// alreadyExpired deletes the key.
-func (c *call) setTTL(old *wire.Record, left time.Duration) error {
+// setTTL changes the TTL of the existing record old. The parameter left is the new TTL, computed from t: 0 means no
+// expiry, and alreadyExpired deletes the key.
+func (c *call) setTTL(old *wire.Record, t expiry, left time.Duration) error {
 	if left == alreadyExpired {
 		return c.put(c.args[1], nil)
 	}
 	next := *old
-	next.Timeout = left
+	t.apply(&next, left)
 	return c.putAnySize(c.args[1], &next)
 }
 
@@ -170,7 +179,7 @@ func (c *call) persist() error {
 		return err
 	}
 	c.boolean(true)
-	return c.setTTL(old, 0)
+	return c.setTTL(old, expiry{}, 0)
 }
 
 // getEX executes GETEX key [EX seconds | PX ms | EXAT time | PXAT time | PERSIST].
@@ -198,7 +207,7 @@ func (c *call) getEX() error {
 	if c.value(r); r == nil || len(c.args) == 2 || persist && r.Timeout == 0 {
 		return nil
 	}
-	return c.setTTL(r, left)
+	return c.setTTL(r, t, left)
 }
 
 // ttl executes TTL, PTTL, EXPIRETIME and PEXPIRETIME.
@@ -219,10 +228,13 @@ func (c *call) ttl() error {
 		unit = time.Millisecond
 	}
 	left := r.Timeout + unit/2
-	if name[len(name)-1] == 'e' {
-		c.number(time.Now().Add(left).UnixMilli() / unit.Milliseconds())
-	} else {
+	switch {
+	case name[len(name)-1] != 'e':
 		c.number(int64(left / unit))
+	case r.ExpiresAt != 0:
+		c.number((r.ExpiresAt + unit.Milliseconds()/2) / unit.Milliseconds())
+	default:
+		c.number(time.Now().Add(left).UnixMilli() / unit.Milliseconds())
 	}
 	return nil
 }

@@ -136,6 +136,7 @@ func (c *call) getRange() error {
 type setOptions struct {
 	value   []byte
 	timeout time.Duration // the TTL, 0 for no expiry, or alreadyExpired
+	expiry  expiry        // the argument from which timeout was computed
 	keepTTL bool          // whether to keep the key's current TTL
 	cond    wire.If
 	get     bool // whether to reply with the old value
@@ -178,6 +179,7 @@ func (c *call) parseSet() (s setOptions, err error) {
 			t.unit = millisecond
 		}
 	}
+	s.expiry = t
 	s.timeout, err = c.timeout(t)
 	return s, err
 }
@@ -198,7 +200,7 @@ func isBlindWrite(args [][]byte) bool {
 func (c *call) plainSet(r *store.Request) bool {
 	s, err := c.parseSet()
 	r.Op, r.Data, r.Timeout, r.If.If = store.Put, s.value, s.timeout, s.cond
-	return err == nil && !s.get && !s.keepTTL && s.timeout != alreadyExpired &&
+	return err == nil && !s.get && !s.keepTTL && s.timeout != alreadyExpired && !s.expiry.absolute &&
 		len(s.value) <= min(c.s.cfg.MaxValue, wire.MaxValue)
 }
 
@@ -228,7 +230,8 @@ func (c *call) set() error {
 	}
 	done := s.cond == wire.Always || (old != nil) == (s.cond == wire.IfPresent)
 	if done {
-		next := &wire.Record{Value: s.value, Timeout: s.timeout}
+		next := &wire.Record{Value: s.value}
+		s.expiry.apply(next, s.timeout)
 		if s.keepTTL && old != nil {
 			next.Timeout = old.Timeout
 		}

@@ -174,6 +174,9 @@ func (r *extendedRequest) read(ctx context.Context) (response []byte, err error)
 	}
 	response = make([]byte, 0, size)
 	for i := range records {
+		if how&store.Roots == 0 || len(records) > wire.MaxParts {
+			records[i].ExpiresAt = 0 // an older client could not decode it, and a large response has no space for it
+		}
 		response = wire.AppendRead(response, &records[i])
 	}
 	return response, nil

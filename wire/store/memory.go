@@ -68,8 +68,9 @@ type item struct {
 	// A version is at least the Unix time of the write in microseconds. A version that a client read before a restart
 	// therefore cannot match a newer record.
 	seq        uint64
-	index      int  // position of the item in the heap that orders items by expiry time
-	keepExpiry bool // whether to inherit the expiry of the item that this item replaces
+	index      int   // position of the item in the heap that orders items by expiry time
+	expiresAt  int64 // the exact expiry time that the writer asked for, in Unix milliseconds, or 0
+	keepExpiry bool  // whether to inherit the expiry of the item that this item replaces
 
 	position          uint64 // hash of a record's key, which determines the order of a scan
 	ilist.Links[item]        // links a record into its hash bucket
@@ -126,7 +127,7 @@ func (m *Memory) Put(ctx context.Context, key []byte, r wire.Record, c wire.Cond
 	if err != nil {
 		return 0, err
 	}
-	r.Tree = 0 // only Commit stores roots
+	r.Tree, r.ExactExpiry = 0, false // only Commit stores roots and exact expiry times
 	x, timeout := newRecordItem(0, key, &r)
 	return m.put(x, timeout, c)
 }
@@ -141,6 +142,12 @@ func newRecordItem(db uint8, key []byte, r *wire.Record) (x *item, timeout time.
 		keepExpiry: r.KeepExpiry}
 	if r.Tree == 0 {
 		x.flags = r.Flags
+	}
+	if r.HasExactExpiry() {
+		now := time.Now()
+		if at, exact := r.Expiry(now.UnixMilli()); exact {
+			x.expiresAt, timeout = at, time.UnixMilli(at).Sub(now)
+		}
 	}
 	return x, timeout
 }
@@ -216,7 +223,7 @@ func (m *Memory) replace(x *item, timeout, now time.Duration) {
 	x.expiry = now + min(timeout, never-now)
 	if old := m.items[x.itemKey]; old != nil {
 		if x.keepExpiry {
-			x.expiry = old.expiry
+			x.expiry, x.expiresAt = old.expiry, old.expiresAt
 		}
 		m.drop(old)
 	} else {

@@ -36,6 +36,7 @@ func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record
 			*r = m.keySet(n.DB)
 		} else if x, err := m.lookup(itemKey{n.DB + 1, n.Key}); err == nil {
 			*r = x.toRecord(true, now)
+			r.ExpiresAt = x.expiresAt
 		}
 		switch {
 		case how&Values == 0:

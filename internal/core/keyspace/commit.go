@@ -48,7 +48,8 @@ func (b *batch) changes() commit {
 		case !e.changed:
 		case e.current != nil:
 			p.Do, p.Record = wire.DoStore, *e.current
-			p.KeepExpiry = e.inReadSet && e.version != 0 && p.Timeout == e.ttl
+			p.ExactExpiry = p.ExactExpiry && b.isWide()
+			p.KeepExpiry = e.inReadSet && e.version != 0 && p.Timeout == e.ttl && !p.ExactExpiry
 		// No delete is needed: the commit already empties the database, or checks that the record is absent.
 		case b.emptied[e.name.DB], e.inReadSet && e.version == 0:
 		default:

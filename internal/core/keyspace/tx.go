@@ -76,6 +76,12 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 		r = &next
 	}
 	e := t.b.entry(n)
+	if r != nil && !r.ExactExpiry {
+		// An unchanged TTL keeps the expiry time, also one that this batch has set. Any other TTL makes it unknown.
+		if r.ExpiresAt = 0; e.current != nil && e.current.Timeout == r.Timeout {
+			r.ExpiresAt, r.ExactExpiry = e.current.ExpiresAt, e.current.ExactExpiry
+		}
+	}
 	if r != nil && e.changed && (e.current == nil || !e.current.Drains) {
 		r.Drains = false // The commit merges this write with an earlier write that may have added elements.
 	}

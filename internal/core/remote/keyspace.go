@@ -51,7 +51,7 @@ func (k Keyspace) Read(ctx context.Context, names []store.Name, how store.How) (
 // refusal returns the error to report for a valid request that failed with err. A server that does not know wide
 // requests takes them for invalid ones; refusal reports that as UnknownRequest.
 func refusal(err error, wide bool) error {
-	if wide && (err == wire.Corrupt || err == wire.IDRange) {
+	if wide && (err == wire.Corrupt || err == wire.IDRange || err == wire.TimeoutRange) {
 		return wire.UnknownRequest
 	}
 	return err

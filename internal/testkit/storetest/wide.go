@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -23,7 +24,30 @@ func Wide(t *testing.T, clients ...store.Keyspace) {
 	t.Run("Ownership", func(t *testing.T) { ownership(t, writer, reader) })
 	t.Run("Flat", func(t *testing.T) { flat(t, writer, reader) })
 	t.Run("Keys", func(t *testing.T) { wideKeys(t, writer, reader) })
+	t.Run("ExactExpiry", func(t *testing.T) { exactExpiry(t, writer, reader) })
 	t.Run("ManyParts", func(t *testing.T) { manyParts(t, writer, reader) })
+}
+
+// exactExpiry checks that a store keeps an exact expiry time that is close to the result of the TTL, and otherwise
+// uses the TTL.
+func exactExpiry(t *testing.T, writer, reader store.Keyspace) {
+	const ttl = time.Hour
+	name := store.Name{DB: 12, Key: "exact"}
+	put := func(at int64) wire.Record {
+		mustCommit(t, writer, wire.Part{Do: wire.DoStore, DB: name.DB, Key: []byte(name.Key),
+			Record: wire.Record{Timeout: ttl, ExpiresAt: at, ExactExpiry: true}})
+		return mustRead(t, reader, store.Roots, name)[0]
+	}
+	if r := put(time.Now().Add(100 * ttl).UnixMilli()); r.Timeout > ttl {
+		t.Errorf("with a distant expiry time: got TTL %v, want at most %v", r.Timeout, ttl)
+	}
+	start := time.Now()
+	at := start.Add(ttl).UnixMilli()
+	// On an overloaded machine the write can take so long that the store rightly ignores the expiry time.
+	if r := put(at); r.ExpiresAt != at && time.Since(start) < 4*time.Second {
+		t.Errorf("got expiry time %d, want %d", r.ExpiresAt, at)
+	}
+	mustCommit(t, writer, wire.Part{Do: wire.DoErase, DB: name.DB, Key: []byte(name.Key)})
 }
 
 func mustCommit(t *testing.T, s store.Keyspace, parts ...wire.Part) {

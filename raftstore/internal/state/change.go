@@ -137,7 +137,8 @@ func (m *Machine) partExpiry(p *entry.Part, s *space, old ref) uint64 {
 	case p.Timeout == 0:
 		return never
 	}
-	return m.c.stamp + timeoutOf(p)
+	expiry, _ := p.Expiry(int64(m.c.stamp))
+	return uint64(expiry)
 }
 
 // storePart stores the record described by p in s and returns the record's version.
