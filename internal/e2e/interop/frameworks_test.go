@@ -22,6 +22,8 @@ type framework struct {
 	command []string
 	needs   []string
 	modules []string // npm modules to install
+	// moduleDir is the directory in which the npm modules have been installed.
+	moduleDir string
 }
 
 // script returns a framework that runs the named file from testdata/frameworks.
@@ -84,23 +86,34 @@ func TestFrameworks(t *testing.T) {
 	})
 }
 
+// installModules installs the framework's npm modules in a directory that lasts until test t ends. If the installation
+// fails, it skips the subtest given as the second argument.
+func (w *framework) installModules(t, skipped *testing.T) {
+	if w.modules == nil {
+		return
+	}
+	w.moduleDir = t.TempDir()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	args := append([]string{"install", "--no-audit", "--no-fund", "--prefix", w.moduleDir}, w.modules...)
+	if out, err := exec.CommandContext(ctx, "npm", args...).CombinedOutput(); err != nil {
+		skipped.Skipf("npm install failed: %v\n%s", err, out[max(0, len(out)-300):])
+	}
+}
+
+// cmd returns a command that runs the framework's script with the given arguments.
+func (w *framework) cmd(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, w.command[0], slices.Concat(w.command[1:], args)...)
+	cmd.Env = append(cmd.Environ(), "NODE_PATH="+filepath.Join(w.moduleDir, "node_modules"))
+	return cmd
+}
+
 // runner installs the framework's npm modules, and returns a function that runs the framework's test script against
 // cluster f. If the installation fails, runner skips the subtest given as the second argument.
 func (w *framework) runner(t, skipped *testing.T, f *testCluster) func(context.Context) error {
-	modules := t.TempDir()
-	if w.modules != nil {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		args := append([]string{"install", "--no-audit", "--no-fund", "--prefix", modules}, w.modules...)
-		if out, err := exec.CommandContext(ctx, "npm", args...).CombinedOutput(); err != nil {
-			skipped.Skipf("npm install failed: %v\n%s", err, out[max(0, len(out)-300):])
-		}
-	}
+	w.installModules(t, skipped)
 	return func(ctx context.Context) error {
-		args := append(slices.Clone(w.command[1:]), port(f.places[0].redis), port(f.places[1].redis))
-		cmd := exec.CommandContext(ctx, w.command[0], args...)
-		cmd.Env = append(cmd.Environ(), "NODE_PATH="+filepath.Join(modules, "node_modules"))
-		if out, err := cmd.CombinedOutput(); err != nil {
+		if out, err := w.cmd(ctx, port(f.places[0].redis), port(f.places[1].redis)).CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w\n%s", w.name, err, out)
 		}
 		return nil

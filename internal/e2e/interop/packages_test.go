@@ -49,6 +49,7 @@ var packages = map[string]string{
 	"/usr/share/doc/python3-flask-limiter":   "python3-flask-limiter",
 	"/usr/share/doc/ruby-activesupport":      "ruby-activesupport",
 	"/usr/share/doc/ruby-dalli":              "ruby-dalli",
+	"/usr/share/doc/ruby-sidekiq":            "ruby-sidekiq",
 	"/usr/share/doc/ruby-redis":              "ruby-redis",
 }
 
