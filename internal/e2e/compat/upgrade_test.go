@@ -208,6 +208,9 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	if _, err := f.connect(n1).Count(ctx); err != want {
 		t.Errorf("COUNT in a mixed-version cluster: got %v, want %v", err, want)
 	}
+	if l.large != nil {
+		l.large.exchange()
+	}
 	l.step("wipe n3 and rejoin it with the older version", func() {
 		testutil.OK(t, n3.Stop())
 		testutil.OK(t, os.RemoveAll(n3.Dir))
@@ -217,6 +220,9 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	l.step("wait for the cluster format level to rise", f.waitForNewestLevel)
 	l.step("rotate leadership", l.rotateLeadership)
 	l.finish()
+	if l.large != nil {
+		l.large.checkPaged()
+	}
 	for _, do := range then {
 		do(f)
 	}
