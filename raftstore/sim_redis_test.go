@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/distcache/distcache/internal/testkit/storetest"
 	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
@@ -43,9 +44,17 @@ func (s *sim) planWorkloads(names []string) {
 	if s.noClients || s.maxBytes > 0 || deletes || isRollback(s.kinds) {
 		return
 	}
+	// One commit may fill only a fraction of the Raft log, so the backlog workload needs a large log.
+	const backlogLogBytes = 4 << 20
+	if s.logBytes < 1<<20 {
+		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == workload.Backlog })
+	}
 	order := rand.New(rand.NewPCG(s.seed, 'w')).Perm(len(names))
 	for _, i := range order[:min(simWorkloads, len(order))] {
 		s.workloads = append(s.workloads, names[i])
+	}
+	if slices.Contains(s.workloads, workload.Backlog) {
+		s.logBytes = backlogLogBytes
 	}
 	s.logf("Redis workloads: %v", s.workloads)
 }
@@ -153,6 +162,32 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 		}
 		for _, stop := range stops {
 			stop()
+		}
+	}
+}
+
+// checkPages checks that each member stores exactly the pages that are reachable from the roots of its collections.
+// Commands that have timed out may still commit during the check, so it is repeated until it passes. That cannot hide a
+// fault, because a leaked or lost page stays leaked or lost.
+func (s *sim) checkPages() {
+	if !slices.Contains(s.workloads, workload.Backlog) {
+		return
+	}
+	for _, n := range s.members() {
+		var err error
+		exact := func() bool {
+			ctx, cancel := context.WithTimeout(context.Background(), s.recoveryTimeout)
+			defer cancel()
+			if p := n.running(); p != nil {
+				err = storetest.CheckPages(ctx, p.Store)
+				return err == nil
+			}
+			return true
+		}
+		if !s.waitUntil(s.recoveryTimeout, "the stored pages are the reachable ones", exact) &&
+			!s.pulse.overloaded(s.slowdown) {
+			s.fail("pages", "%s: %v", n.name, err)
+			return
 		}
 	}
 }

@@ -296,6 +296,7 @@ func (s *sim) run() {
 		if s.maxBytes == 0 {
 			s.checkAccounts()
 		}
+		s.checkPages()
 	}
 	s.history.check()
 	s.checkDivergence()

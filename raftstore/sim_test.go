@@ -65,8 +65,8 @@ import (
 // "state mismatch", "stale read", "session lost", "expired returned", "not linearizable" (if none of the previous three
 // explains the responses), "version used twice", "over the limit", "backup", "restore", "removed", "unavailable",
 // "start", "unexpected exit", "goroutines", "copy keeps running", "harmed by a copy", "split", "diverged silently",
-// "false divergence", or "simulation" for an error in the simulation itself. Package internal/testkit/workload defines
-// the rules for the Redis clients.
+// "false divergence", "pages", or "simulation" for an error in the simulation itself. Package
+// internal/testkit/workload defines the rules for the Redis clients.
 
 // simOptions holds the settings that all simulations of one test share.
 type simOptions struct {
@@ -121,6 +121,7 @@ func TestSimShort(t *testing.T) {
 		{5, 3, "wipe,join", "append,flush,noop"},
 		{8, 1, "resend", "append,queue,drain"},
 		{7, 3, "transfer,delay", "seat,dbsize,rename,pipeline"},
+		{5, 2, "kill,transfer", "backlog"},
 	} {
 		t.Run(fmt.Sprint("seed ", c.seed), func(t *testing.T) {
 			t.Parallel()

@@ -37,6 +37,9 @@ const (
 // Starvation is the name of the only workload that checks liveness. Run it only while the cluster has no faults.
 const Starvation = "starvation"
 
+// Backlog is the name of the only workload whose collections are large enough to be stored in pages.
+const Backlog = "backlog"
+
 // rounds maps the name of each workload to the function that runs one round of it. The function reports whether it got
 // enough responses to check anything.
 var rounds = map[string]func(*client) bool{
@@ -44,6 +47,7 @@ var rounds = map[string]func(*client) bool{
 	"flush":    flushRound,
 	"append":   appendRound,
 	"queue":    queueRound,
+	Backlog:    backlogRound,
 	"drain":    drainRound,
 	"seat":     seatRound,
 	"dbsize":   dbsizeRound,

@@ -74,7 +74,7 @@ func TestOneStorePasses(t *testing.T) {
 func TestSplitBrainFails(t *testing.T) {
 	for name, rule := range map[string]string{
 		"noop": StaleResponse, "flush": OldLevel, "append": NotSerializable, "queue": NotOnce,
-		"seat": Phantom, "dbsize": Phantom, "rename": Phantom, "pipeline": OutOfOrder,
+		"seat": Phantom, "dbsize": Phantom, "rename": Phantom, "pipeline": OutOfOrder, "backlog": NotOnce,
 	} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			failures := runOn(t, name, 10*time.Second, rule, store.NewMemory(0), store.NewMemory(0))
@@ -127,6 +127,28 @@ func TestCheckAppends(t *testing.T) {
 	} {
 		if got := checkAppends(append(c.history, ok(10, c.final))); got != c.want {
 			t.Errorf("%s: verdict %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestCheckBacklog(t *testing.T) {
+	var jobs []string
+	for i := range backlogJobs {
+		jobs = append(jobs, job(i))
+	}
+	for _, c := range []struct {
+		name            string
+		queue, archived []string
+		ok              bool
+	}{
+		{"archive in any order", jobs[2:], []string{job(1), job(0)}, true},
+		{"lost", jobs[2:], jobs[:1], false},
+		{"in both collections", jobs[2:], jobs[:3], false},
+		{"one lost and one doubled", jobs[2:], []string{job(0), job(0)}, false},
+		{"queue out of order", append([]string{job(1), job(0)}, jobs[2:]...), nil, false},
+	} {
+		if _, err := checkBacklog(c.queue, c.archived); (err == nil) != c.ok {
+			t.Errorf("%s: got the error %v", c.name, err)
 		}
 	}
 }
