@@ -12,6 +12,7 @@ ROUNDS   ?= 5
 DURATION ?= 2s
 SESSIONS ?= 1000000
 PARTS    ?=
+SIZES    ?= 100,10000,1000000
 FAILOVERS ?= 100
 OTHER    ?=
 LOGS     ?=
@@ -48,12 +49,12 @@ UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 .DEFAULT_GOAL := help
 .PHONY: help build demo cluster test lint check run demo-secure install uninstall dist caddy clean record \
 	race sim sim-mutants soak upgrade interop docs-check limits attack fuzz cross dist-check \
-	bench bench-peers bench-short bench-scale bench-failover test-raced test-others test-unraced
+	bench bench-peers bench-short bench-scale bench-collections bench-failover test-raced test-others test-unraced
 
 # A line that starts with "##@" is a heading, and the text after "##" describes a target.
 help:
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \
-		/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+		/^[a-z-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 ##@ Everyday
 
@@ -200,6 +201,9 @@ bench-short: build ## measure one connection per request through dc_client, for 
 bench-scale: ## measure with SESSIONS (1000000); PARTS=get,add,restart,join,backup,compact
 	DISTCACHE_SCALE=$(SESSIONS) DISTCACHE_SCALE_PARTS=$(PARTS) \
 		$(GO) test -v -count 1 -run '^TestScale$$' -timeout 4h ./cmd/dc_server
+
+bench-collections: ## compare collections of SIZES (100,10000,1000000) elements with Redis
+	DISTCACHE_COLLECTIONS=$(SIZES) $(GO) test -v -count 1 -timeout 1h ./internal/e2e/collections
 
 bench-failover: ## kill the leader FAILOVERS (100) times; OTHER=path compares another dc_server
 	DISTCACHE_FAILOVERS=$(FAILOVERS) DISTCACHE_FAILOVER_OTHER=$(OTHER) DISTCACHE_FAILOVER_LOGS=$(LOGS) \
