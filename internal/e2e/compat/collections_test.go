@@ -10,6 +10,9 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
+// pagesLevel is the first cluster level at which large collections are stored in pages.
+const pagesLevel = 11
+
 // A collectionType describes how to write and read one type of Redis collection.
 type collectionType struct {
 	key     string   // key is the Redis key of the test's collection of this type.

@@ -30,7 +30,7 @@ type load struct {
 	*upgradeCluster
 	ledger   *loadtest.Ledger
 	counters []*counterClient
-	large    *largeCollections // large is nil if the older version has no collections.
+	large    *largeCollections // large is nil unless the older version has collections but no pages.
 	stop     context.CancelFunc
 	ended    chan error // ended receives one result from each group of clients when it stops.
 	stalled  bool       // stalled is true if the clients ever went without a response for silenceLimit.
@@ -67,7 +67,9 @@ func (f *upgradeCluster) startLoad(after string, proxyFlags []string) *load {
 	if f.hasKeyspace(f.servers[0]) {
 		_, laterRedis := f.startProxy("newer proxy", after, proxyFlags)
 		l.counters = []*counterClient{{name: "older", address: redis}, {name: "newer", address: laterRedis}}
-		l.large = newLargeCollections(f.t, redis, laterRedis)
+		if f.newestLevel(f.servers[0]) < pagesLevel {
+			l.large = newLargeCollections(f.t, redis, laterRedis)
+		}
 	}
 	var err error
 	l.ledger, err = loadtest.NewLedger(loadtest.LedgerConfig{Addresses: []wire.Address{listen}, Writers: 4,
