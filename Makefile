@@ -18,6 +18,7 @@ OTHER    ?=
 LOGS     ?=
 TIMEOUT  ?= 20m
 WAIT     ?= 12s
+INTEROP_SKIP ?=
 LISTEN   ?= IP:127.0.0.1:9001
 DATA     ?= ./distcache-data
 PREFIX   ?= /usr/local
@@ -167,7 +168,8 @@ upgrade: ## upgrade clusters under load, from each release and to a future forma
 	DISTCACHE_UPGRADE=1 $(GO) test -v -count 1 -run '^TestUpgrades$$' -timeout 30m ./internal/e2e/compat
 
 interop: ## test with real applications and TLS servers; as root, install those that are missing
-	DISTCACHE_INTEROP=1 DISTCACHE_INTEROP_WAIT=$(WAIT) $(GO) test -v -count 1 -timeout 15m -parallel 16 ./internal/e2e/interop
+	DISTCACHE_INTEROP=1 DISTCACHE_INTEROP_WAIT=$(WAIT) $(GO) test -v -count 1 -timeout 15m -parallel 16 \
+		-skip '$(INTEROP_SKIP)' ./internal/e2e/interop
 
 docs-check: ## run the commands in the README and the guides, and compare their output
 	DISTCACHE_DOCS=1 $(GO) test -v -count 1 -run '^TestGuides$$' -timeout 10m ./internal/e2e/docscheck

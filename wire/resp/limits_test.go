@@ -135,7 +135,7 @@ func TestLargeTransaction(t *testing.T) {
 	for range 2 {
 		p.Send("MULTI\r\n")
 		p.Want("+OK\r\n")
-		for range 31 {
+		for range 63 {
 			p.Send(command("SET", "a", value))
 			p.Want("+QUEUED\r\n")
 		}
