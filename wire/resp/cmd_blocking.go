@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -209,7 +210,7 @@ func (w *blockedCall) Do(ctx context.Context) {
 	look.Stop()
 	s.waiters.remove(&w.waiter)
 	if w.err == keyspace.ErrAbandoned {
-		w.err, w.outcome, w.refused = nil, wire.NotOK, unblockedByStop
+		w.err, w.outcome, w.refused = nil, wire.NotOK, cmp.Or(w.user.check(w.command, w.args), unblockedByStop)
 	}
 	if w.err == nil && w.outcome == wire.NotOK {
 		w.out = append(w.out[:0], w.refused...)

@@ -164,7 +164,8 @@ func (c *call) newTxn(names []store.Name) *keyspace.Txn {
 		w.Reads = []store.Name{functionsName}
 	}
 	if c.blocking && !mutant.GoneWaiterPops {
-		w.Abandoned = c.client.conn.Over
+		// A blocked client must not take an element after it has disconnected or lost the permission to do so.
+		w.Abandoned = func() bool { return c.client.conn.Over() || c.user.check(c.command, c.args) != "" }
 	}
 	w.Run = func(tx *keyspace.Tx) error {
 		c.releaseReply(0)

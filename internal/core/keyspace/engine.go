@@ -54,8 +54,9 @@ type Txn struct {
 	// rolled back.
 	Run func(*Tx) error
 
-	// Abandoned, if not nil, reports whether the client has disconnected. It is called before Run and again just before
-	// the commit. An abandoned transaction has no effect and fails with ErrAbandoned.
+	// Abandoned, if not nil, reports whether the transaction must not take effect, for example because the client has
+	// disconnected. It is called before Run and again just before the commit. An abandoned transaction fails with
+	// ErrAbandoned.
 	Abandoned func() bool
 
 	// Memory is the account to which the memory of the transaction's records is charged. If it is nil, the engine's own
