@@ -77,7 +77,7 @@ func (n linkNetwork) Dial(ctx context.Context, address string) (net.Conn, error)
 	return c, nil
 }
 
-// A link is an outgoing connection between test nodes. Its first byte tells whether it carries Raft traffic or peer
+// A link is an outgoing connection between test nodes. Its first byte gives the protocol: Raft traffic or peer
 // requests. If the test has cut that kind of traffic, the first Write fails with ECONNREFUSED.
 type link struct {
 	net.Conn

@@ -29,7 +29,7 @@ type clientConn struct {
 	queue      *queue
 	watched    map[store.Name]uint64 // version of each watched key at the time of its WATCH
 	// watchPending is true while a WATCH command is in progress, and stays true if WATCH fails. EXEC then aborts the
-	// transaction, because it cannot tell whether the keys have changed.
+	// transaction, because it cannot detect a change to the keys.
 	watchPending bool
 	txMemory     budget.Lease // memory reserved for queued commands and watched keys
 	closeErr     error        // if not nil, the reason for closing the connection

@@ -111,7 +111,7 @@ func (p *Process) detach() error {
 	err = errors.Join(err, p.parent.Close())
 	p.parent = nil
 	if errors.Is(err, syscall.EPIPE) {
-		return nil // The parent process has already exited, so nobody is waiting for the notification.
+		return nil // The parent process, which waits for this notification, has already exited.
 	}
 	return err
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/distcache/distcache/internal/base/ratelog"
 )
 
-// An acceptor is a task that accepts connections from one listener. The goroutine that accepts a connection goes on to
-// serve it, while another goroutine takes over accepting. This way the connection's first request does not wait for a
+// An acceptor is a task that accepts connections from one listener. The goroutine that accepts a connection also
+// serves it, while another goroutine takes over accepting. This way the connection's first request does not wait for a
 // goroutine to wake up.
 type acceptor struct {
 	s      *Server

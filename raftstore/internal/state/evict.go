@@ -15,7 +15,7 @@ type surplus struct {
 	// the limit.
 	items, bytes int
 	// maxItems and maxBytes are how many more items and bytes this round of eviction may remove. If the store is over
-	// its byte limit, the round may go on until both allowances are used up.
+	// its byte limit, the round may continue until both allowances are used up.
 	maxItems, maxBytes int
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 // keySetChanges holds one counter per database. A counter grows whenever a write creates or deletes a key, so clients
-// can tell whether the set of keys has changed; see [virtualkey.KeySet]. The counters stay 0 below format level
+// can detect a change in the set of keys; see [virtualkey.KeySet]. The counters stay 0 below format level
 // level.KeySetVersions, because older state files do not store them.
 type keySetChanges [wire.Databases]uint64
 

@@ -173,7 +173,7 @@ func treeOfPart(p *entry.Part) treeID {
 	return treeID{Database(p.DB), p.Tree}
 }
 
-// A treeChange sums up what a Change would do to one tree.
+// A treeChange sums up the effects of a Change operation on one tree.
 type treeChange struct {
 	owners         int // change in the number of roots
 	stored, erased int // size in bytes of the pages that are written, and of those that are overwritten or deleted
