@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
 // pagesLevel is the first cluster level at which large collections are stored in pages.
@@ -56,9 +57,9 @@ func (l *largeCollections) do(address string, commands ...[]string) []string {
 	nc, err := net.Dial("tcp", address)
 	testutil.OK(l.t, err)
 	defer nc.Close()
-	conn, response := newRedisConn(nc), ""
+	conn, response := workload.NewConn(nc, testutil.Timeout), ""
 	for _, command := range slices.Concat([][]string{{"MULTI"}}, commands, [][]string{{"EXEC"}}) {
-		if response, err = conn.do(command...); err != nil {
+		if response, err = conn.Do(command...); err != nil {
 			l.t.Fatalf("%s %s (older proxy: %v): %v", commands[0][0], commands[0][1], address == l.older, err)
 		}
 	}

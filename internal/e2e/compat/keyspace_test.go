@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp"
@@ -79,15 +80,15 @@ func splitCommands(lines ...string) (commands [][]string) {
 
 // fillKeyspace writes the Redis test data through conn. It then reads the data back and returns the responses, for
 // comparison with later releases. The store s must already contain the test's TLS ticket keys.
-func fillKeyspace(ctx context.Context, conn *redisConn, s store.Records) (k *keyspace, err error) {
+func fillKeyspace(ctx context.Context, conn *workload.Conn, s store.Records) (k *keyspace, err error) {
 	for _, command := range keyspaceWrites() {
-		if _, err := conn.do(command...); err != nil {
+		if _, err := conn.Do(command...); err != nil {
 			return nil, fmt.Errorf("%.40q: %w", command, err)
 		}
 	}
 	k = &keyspace{Records: keyspaceRecords}
 	for _, command := range keyspaceQueries() {
-		response, err := conn.do(command...)
+		response, err := conn.Do(command...)
 		if err != nil {
 			return nil, fmt.Errorf("%q: %w", command, err)
 		}
@@ -122,9 +123,9 @@ func (k *keyspace) check(ctx context.Context, s store.Records) (err error) {
 	near, far := net.Pipe()
 	defer near.Close()
 	go server.ServeConn(far)
-	conn := newRedisConn(near)
+	conn := workload.NewConn(near, testutil.Timeout)
 	for _, q := range k.Queries {
-		if got, failed := conn.do(q.Command...); failed != nil || got != q.Response {
+		if got, failed := conn.Do(q.Command...); failed != nil || got != q.Response {
 			err = errors.Join(err, fmt.Errorf("%q: got %.200q, %v, want %.200q", q.Command, got, failed, q.Response))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/wire"
 )
@@ -51,7 +52,7 @@ func (f *upgradeCluster) startProxy(name, bin string, flags []string) (listen wi
 			return errors.Join(err, proxy.Died())
 		}
 		defer nc.Close()
-		_, err = newRedisConn(nc).do("GET", "probe")
+		_, err = workload.NewConn(nc, testutil.Timeout).Do("GET", "probe")
 		return err
 	})
 	return testutil.Address(f.t, "IP:"+free[0]), free[1]

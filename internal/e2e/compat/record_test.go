@@ -14,6 +14,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire/client"
 )
@@ -153,7 +154,7 @@ func (r recorder) fill(held *contents, s *procs.Server, redis string) {
 	nc, err := net.Dial("tcp", redis)
 	testutil.OK(r.t, err)
 	defer nc.Close()
-	held.Keyspace, err = fillKeyspace(ctx, newRedisConn(nc), c)
+	held.Keyspace, err = fillKeyspace(ctx, workload.NewConn(nc, testutil.Timeout), c)
 	testutil.OK(r.t, err)
 }
 

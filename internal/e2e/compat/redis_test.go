@@ -1,73 +1,16 @@
 package compat
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 )
-
-// A redisConn is a minimal Redis client.
-type redisConn struct {
-	net.Conn
-	in *bufio.Reader
-}
-
-func newRedisConn(nc net.Conn) *redisConn { return &redisConn{nc, bufio.NewReader(nc)} }
-
-// A redisError is an error response.
-type redisError string
-
-func (e redisError) Error() string { return string(e) }
-
-// do sends a command and returns the response as text. An array is formatted as its elements in brackets, separated by
-// spaces.
-func (c *redisConn) do(args ...string) (string, error) {
-	if err := c.SetDeadline(time.Now().Add(testutil.Timeout)); err != nil {
-		return "", err
-	}
-	if _, err := io.WriteString(c, fronttest.Command(args...)); err != nil {
-		return "", err
-	}
-	return c.read()
-}
-
-func (c *redisConn) read() (string, error) {
-	line, err := c.in.ReadString('\n')
-	if err != nil {
-		return "", err
-	}
-	kind, text := line[0], strings.TrimSuffix(line[1:], "\r\n")
-	n, _ := strconv.Atoi(text)
-	switch {
-	case kind == '-':
-		return "", redisError(text)
-	case kind != '$' && kind != '*':
-		return text, nil
-	case n < 0:
-		return "nil", nil
-	case kind == '$':
-		b := make([]byte, n+len("\r\n"))
-		_, err := io.ReadFull(c.in, b)
-		return string(b[:n]), err
-	}
-	elements := make([]string, n)
-	for i := range elements {
-		var failed error
-		elements[i], failed = c.read()
-		err = errors.Join(err, failed)
-	}
-	return "[" + strings.Join(elements, " ") + "]", err
-}
 
 // A counterClient runs transactions that increment three counters together: a string, a hash field and the length of a
 // list. It alternates between MULTI and a Lua script, and is the only writer of its keys. If transactions are atomic,
@@ -91,11 +34,11 @@ func (c *counterClient) run(ctx context.Context) error {
 		return err
 	}
 	defer nc.Close()
-	conn := newRedisConn(nc)
+	conn := workload.NewConn(nc, testutil.Timeout)
 	for i, last := 0, int64(0); ctx.Err() == nil; i++ {
 		time.Sleep(loadPause)
 		got, err := c.increment(conn, i%2 == 0)
-		if refused := redisError(""); errors.As(err, &refused) {
+		if refused := workload.ErrorReply(""); errors.As(err, &refused) {
 			c.lastError.Store(refused)
 			c.failed.Add(1)
 			continue
@@ -114,15 +57,15 @@ func (c *counterClient) run(ctx context.Context) error {
 	return nil
 }
 
-func (c *counterClient) increment(conn *redisConn, byScript bool) (string, error) {
+func (c *counterClient) increment(conn *workload.Conn, byScript bool) (string, error) {
 	text, hash, list := c.name+":string", c.name+":hash", c.name+":list"
 	if byScript {
-		return conn.do("EVAL", incrementScript, "3", text, hash, list)
+		return conn.Do("EVAL", incrementScript, "3", text, hash, list)
 	}
 	for _, command := range [][]string{{"MULTI"}, {"INCR", text}, {"HINCRBY", hash, "n", "1"}, {"RPUSH", list, ""}} {
-		if _, err := conn.do(command...); err != nil {
+		if _, err := conn.Do(command...); err != nil {
 			return "", fmt.Errorf("%s was not queued: %v", command[0], err)
 		}
 	}
-	return conn.do("EXEC")
+	return conn.Do("EXEC")
 }

@@ -9,13 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
 // enabled is true under "make interop". Otherwise the tests are skipped, because they are slow and may install
@@ -103,7 +102,7 @@ func (f *testCluster) ensureRunning(t *testing.T) {
 	testutil.OK(t, err)
 	for i, at := range f.places {
 		testutil.Eventually(t, f.proxies[i].Name+" serves writes", func() bool {
-			return redisCommand(at.redis, "SET a 1") == "+OK"
+			return redisCommand(at.redis, "SET", "a", "1") == "OK"
 		})
 	}
 }
@@ -158,21 +157,17 @@ func freeze(t *testing.T, all ...*procs.Process) (thaw func()) {
 	}
 }
 
-// redisCommand sends an inline Redis command to the address at. It returns the first line of the reply, or the text of
-// the error.
-func redisCommand(at, command string) string {
-	c, err := net.Dial("tcp", at)
+// redisCommand sends one Redis command on a new connection to the address at. It returns the reply, or the text of the
+// error.
+func redisCommand(at string, command ...string) string {
+	conn, err := workload.Dial(at, testutil.Timeout)
 	if err != nil {
 		return err.Error()
 	}
-	defer c.Close()
-	c.SetDeadline(time.Now().Add(testutil.Timeout))
-	fmt.Fprintf(c, "%s\r\n", command)
-	answer := make([]byte, 512)
-	n, err := c.Read(answer)
+	defer conn.Close()
+	reply, err := conn.Do(command...)
 	if err != nil {
 		return err.Error()
 	}
-	line, _, _ := strings.Cut(string(answer[:n]), "\r\n")
-	return line
+	return reply
 }

@@ -67,7 +67,7 @@ func startDurableRedis(t *testing.T) string {
 		"--dir", t.TempDir(), "--save", "", "--appendonly", "yes", "--appendfsync", "always"}}
 	p.KillOnCleanup(t)
 	testutil.OK(t, p.Start())
-	testutil.Eventually(t, "Redis serves", func() bool { return redisCommand(at, "PING") == "+PONG" })
+	testutil.Eventually(t, "Redis serves", func() bool { return redisCommand(at, "PING") == "PONG" })
 	return at
 }
 
@@ -135,7 +135,7 @@ func writeSessions(ctx context.Context, t *testing.T, at string) (stop func() ti
 		defer close(stopped)
 		for again := true; again; again = ctx.Err() == nil {
 			began := time.Now()
-			if reply := redisCommand(at, "SET session "+strings.Repeat("x", 500)+" EX 60"); reply != "+OK" {
+			if reply := redisCommand(at, "SET", "session", strings.Repeat("x", 500), "EX", "60"); reply != "OK" {
 				t.Errorf("a session write failed: %s", reply)
 			}
 			latencies = append(latencies, time.Since(began))

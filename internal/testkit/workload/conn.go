@@ -30,15 +30,19 @@ func multi(commands ...command) []command {
 	return append(append([]command{{"MULTI"}}, commands...), command{"EXEC"})
 }
 
-// A reply is a RESP2 value. A null has neither text nor items.
+// A reply is a RESP value. A null has neither text nor items.
 type reply struct {
 	text  string // value of a string or an integer
 	items []reply
+	null  bool
 }
 
-// String returns r for a failure message.
+// String returns r as text. An array is its elements in brackets, separated by spaces, and a null is "nil".
 func (r reply) String() string {
-	if r.items != nil {
+	switch {
+	case r.null:
+		return "nil"
+	case r.items != nil:
 		return fmt.Sprint(r.items)
 	}
 	return r.text
@@ -87,11 +91,7 @@ func (c *client) send(e Endpoint, commands ...command) (net.Conn, error) {
 	}
 	var out []byte
 	for _, command := range commands {
-		out = fmt.Appendf(out, "*%d\r\n", len(command))
-		for _, arg := range command {
-			text := fmt.Sprint(arg)
-			out = fmt.Appendf(out, "$%d\r\n%s\r\n", len(text), text)
-		}
+		out = appendCommand(out, command)
 	}
 	_ = conn.SetDeadline(time.Now().Add(c.Timeout))
 	if _, err := conn.Write(out); err != nil {
@@ -133,7 +133,12 @@ func readReply(in *bufio.Reader, onError func(message string)) (r reply, err err
 		r.text = text
 	case kind == '-':
 		onError(text)
-	case kind == '*':
+	case kind == '_', n < 0:
+		r.null = true
+	case kind == '*', kind == '>', kind == '~', kind == '%': // an array, push, set or map
+		if r.items = []reply{}; kind == '%' {
+			n *= 2
+		}
 		for ; n > 0 && err == nil; n-- {
 			var item reply
 			item, err = readReply(in, onError)
@@ -141,7 +146,7 @@ func readReply(in *bufio.Reader, onError func(message string)) (r reply, err err
 		}
 	case kind != '$' || n > maxReplyBytes:
 		onError(fmt.Sprintf("malformed reply of type %q", kind))
-	case n >= 0:
+	default:
 		data := make([]byte, n+len("\r\n"))
 		_, err = io.ReadFull(in, data)
 		r.text = string(data[:n])
