@@ -175,6 +175,12 @@ func testForgedConflictStopsNobody(t *testing.T) {
 // corrupt stops n, changes one byte of test session 1 in its state file, updates the checksum to match, and restarts n.
 func corrupt(t *testing.T, n *testcluster.Node) {
 	t.Helper()
+	corruptValue(t, n, data(1))
+}
+
+// corruptValue is like corrupt, but changes the item whose value is stored.
+func corruptValue(t *testing.T, n *testcluster.Node, stored []byte) {
+	t.Helper()
 	n.Stop()
 	db, err := bbolt.Open(filepath.Join(n.Config.Dir, "state.db"), 0o600, nil)
 	testutil.OK(t, err)
@@ -182,12 +188,12 @@ func corrupt(t *testing.T, n *testcluster.Node) {
 		b := tx.Bucket([]byte("sessions"))
 		cursor := b.Cursor()
 		for key, record := cursor.First(); key != nil; key, record = cursor.Next() {
-			if value, _ := checksum.Cut(bytes.Clone(record), key); bytes.HasSuffix(value, data(1)) {
+			if value, _ := checksum.Cut(bytes.Clone(record), key); bytes.HasSuffix(value, stored) {
 				value[len(value)-1] ^= 1
 				return b.Put(bytes.Clone(key), checksum.Append(value, key))
 			}
 		}
-		return errors.New("the session is not in the file")
+		return errors.New("the item is not in the file")
 	}))
 	testutil.OK(t, db.Close())
 	n.Start()

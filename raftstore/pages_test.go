@@ -119,3 +119,45 @@ func testTreesAreEvictedWhole(t *testing.T) {
 		t.Errorf("%d items were evicted, want 1", evicted)
 	}
 }
+
+// TestSnapshotWithPages checks that a follower that catches up from a snapshot gets the current trees, loses its
+// outdated trees, and knows which record owns each tree.
+func TestSnapshotWithPages(t *testing.T) { testutil.Bubble(t, testSnapshotWithPages) }
+
+func testSnapshotWithPages(t *testing.T) {
+	c := testcluster.Start(t, 3)
+	c.Newest()
+	leader, away := c.Leader(), c.Followers()[0]
+	testutil.OK(t, putTree(t, leader, storetest.NewTree(0, 1, 100), "", 0))
+	c.Agree()
+	away.Stop()
+	left := leader.Status().LastIndex
+	trees := map[string]*storetest.Tree{"": storetest.NewTree(0, 2, 100), "b": storetest.NewTree(9, 3, 100)}
+	for range 3 {
+		for key, tree := range trees {
+			testutil.OK(t, putTree(t, leader, tree, key, 0))
+		}
+	}
+	trimLogsPast(t, left, c.Running()...)
+	away.Start()
+	c.Agree()
+	wantTrees(t, c, trees)
+	_, err := away.Commit(ctxFor(t, requestTimeout), []wire.Part{{Do: wire.DoErase}})
+	testutil.OK(t, err)
+	delete(trees, "")
+	wantTrees(t, c, trees)
+	wantVerdicts(t, away, "ok ok ok")
+}
+
+func TestVerifyFindsChangedPage(t *testing.T) { testutil.Bubble(t, testVerifyFindsChangedPage) }
+
+func testVerifyFindsChangedPage(t *testing.T) {
+	c := testcluster.Start(t, 3)
+	c.Newest()
+	tree := storetest.NewTree(3, 1, 100)
+	testutil.OK(t, putTree(t, c.Leader(), tree, "a", 0))
+	c.Agree()
+	wantVerdicts(t, c.Nodes["n1"], "ok ok ok")
+	corruptValue(t, c.Nodes["n2"], tree.Pages[1].Value)
+	wantVerdicts(t, c.Nodes["n1"], "ok differs ok")
+}
