@@ -226,16 +226,41 @@ func TestStagedTree(t *testing.T) {
 	p := s.dial()
 	p.expect(":3000", bulk("ZADD", "z", 0, 3000, 1000)...) // The set's two trees have 6 MB.
 	before := s.pages()
+	staged, resume, reply := make(chan struct{}), make(chan struct{}), make(chan string, 1)
 	failLast := func(parts []wire.Part) error {
-		if string(parts[0].Key) == "z" {
-			return wire.Full
+		if string(parts[0].Key) != "z" {
+			return nil
 		}
-		return nil
+		close(staged)
+		<-resume
+		return wire.Full
 	}
 	const rescore = `for _, m in ipairs(redis.call('ZRANGE', 'z', 0, -1)) do redis.call('ZINCRBY', 'z', 0.5, m) end
 		return redis.call('ZCOUNT', 'z', 0.5, 0.5)`
 	s.beforeCommit.Store(&failLast)
-	p.expect("-OOM", "EVAL", rescore, "0")
+	p.Send(command("EVAL", rescore, "0"))
+	go func() {
+		line, _ := p.r.ReadString('\n')
+		reply <- line
+	}()
+	func() {
+		defer close(resume)
+		select {
+		case <-staged:
+		case line := <-reply:
+			t.Fatalf("got %q before the last commit", line)
+		}
+		other := s.dial() // It must not see the temporary owner of the staged tree.
+		other.expect(":1", "DBSIZE")
+		other.expect(`*1("z")`, "KEYS", "*")
+		other.expect(`"z"`, "RANDOMKEY")
+		if info := other.do("INFO", "keyspace"); !strings.Contains(info, "keys=1,expires=0,avg_ttl=0") {
+			t.Errorf("INFO returned %s", info)
+		}
+	}()
+	if line := <-reply; !strings.HasPrefix(line, "-OOM") {
+		t.Fatalf("got %q, want -OOM", line)
+	}
 	if s.beforeCommit.Store(nil); !slices.Equal(s.pages(), before) {
 		t.Error("a failed commit changed the stored pages")
 	}

@@ -18,7 +18,7 @@ type database struct {
 	// no single write has to rehash all records.
 	tables          [1 << tableBits]table
 	total           int    // number of records, including internal records
-	records         int    // number of records, excluding the internal records that survive a flush
+	records         int    // number of records for which isCounted is true
 	noExpiry        int    // how many of the records in the previous field have no TTL
 	expirySumMillis uint64 // sum of the records' expiry times in ms, for computing the mean TTL
 }
@@ -41,6 +41,11 @@ func (t *table) bucket(position uint64) *ilist.List[item, *item] {
 	return &t.buckets[position>>(innerBits-t.bits)&(1<<t.bits-1)]
 }
 
+// isCounted reports whether key counts include the record with this key; see package internalkey.
+func isCounted(key string) bool {
+	return !internalkey.SurvivesFlush(key) && !internalkey.IsStaging(key)
+}
+
 func (d *database) add(x *item) {
 	x.position = scanorder.Position(x.id)
 	t := &d.tables[x.position>>innerBits]
@@ -50,7 +55,7 @@ func (d *database) add(x *item) {
 	t.bucket(x.position).Push(x)
 	t.records++
 	d.total++
-	if internalkey.SurvivesFlush(x.id) {
+	if !isCounted(x.id) {
 		return
 	}
 	d.records++
@@ -66,7 +71,7 @@ func (d *database) remove(x *item) {
 	t.bucket(x.position).Remove(x)
 	t.records--
 	d.total--
-	if internalkey.SurvivesFlush(x.id) {
+	if !isCounted(x.id) {
 		return
 	}
 	d.records--

@@ -10,5 +10,5 @@ import "github.com/distcache/distcache/internal/base/internalkey"
 // keys.
 const OwnPrefix = internalkey.Prefix
 
-// IsOwn reports whether key starts with [OwnPrefix] and so names an internal record.
-func IsOwn(key []byte) bool { return internalkey.Is(key) }
+// IsOwn reports whether key starts with [OwnPrefix], and so is reserved for distcache's own use.
+func IsOwn(key []byte) bool { return internalkey.IsReserved(key) }

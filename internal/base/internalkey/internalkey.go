@@ -6,6 +6,8 @@
 //  2. Flushing a database keeps them, and a database's key count omits them.
 //  3. The record [Functions] is exempt from rule 2. The Redis front end writes it back after a flush, and subtracts it
 //     from key counts. Released proxies do the same, so a store must not do it a second time.
+//  4. A key that starts with [StagingPrefix] is reserved, but is not an internal record. Key counts omit it. In all
+//     other respects, a store treats it like a client's record.
 package internalkey
 
 const (
@@ -13,6 +15,9 @@ const (
 	Prefix = "\x00distcache\x00"
 	// Functions is the key of the record that holds the function libraries of the Redis front end.
 	Functions = Prefix + "functions"
+	// StagingPrefix starts the key of the temporary record that owns the pages of a large collection while they are
+	// written in several commits. Eviction and flushing must be able to delete those pages.
+	StagingPrefix = Prefix + "staged-tree\x00"
 )
 
 // These constants limit the records that distcache stores for its own use. A store refuses a write that would exceed
@@ -23,8 +28,16 @@ const (
 )
 
 // Is reports whether key is the key of an internal record.
-func Is[K string | []byte](key K) bool {
-	return len(key) >= len(Prefix) && string(key[:len(Prefix)]) == Prefix
+func Is[K string | []byte](key K) bool { return IsReserved(key) && !IsStaging(key) }
+
+// IsReserved reports whether key starts with [Prefix]. Redis and memcached clients must never see such a key.
+func IsReserved[K string | []byte](key K) bool { return hasPrefix(key, Prefix) }
+
+// IsStaging reports whether key starts with [StagingPrefix].
+func IsStaging[K string | []byte](key K) bool { return hasPrefix(key, StagingPrefix) }
+
+func hasPrefix[K string | []byte](key K, prefix string) bool {
+	return len(key) >= len(prefix) && string(key[:len(prefix)]) == prefix
 }
 
 // SurvivesFlush reports whether the record with this key is kept when its database is flushed (emptied).

@@ -89,9 +89,7 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 			found = append(found, store.Found{Key: e.name.Key, Type: e.current.Type})
 		}
 	}
-	return slices.DeleteFunc(found, func(f store.Found) bool {
-		return store.IsOwn([]byte(f.Key)) || strings.HasPrefix(f.Key, stagingPrefix)
-	}), next, nil
+	return slices.DeleteFunc(found, func(f store.Found) bool { return store.IsOwn([]byte(f.Key)) }), next, nil
 }
 
 // Size returns the number of records in database db, not counting the record named by the parameter hidden. If another

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -16,17 +17,16 @@ import (
 // staged first:
 //
 //  1. All pages of the tree, changed or not, are written under a new tree number, in several commits. The owner of the
-//     new tree is a temporary record, which scans omit. It is not an internal record, because those cannot own trees.
+//     new tree is a temporary record, which clients cannot see; see [internalkey.StagingPrefix].
 //  2. The batch's commit stores the root with the new tree number and deletes the temporary record. The store then
 //     drops the old tree. So the change is still atomic.
 //  3. Every commit after the first checks the version of the temporary record, so no page is lost to expiry, eviction
 //     or a flush. If the engine stops halfway, the temporary record expires and takes the pages with it.
 
 const (
-	stagingPrefix  = "\x00distcache-staged-tree\x00" // followed by the tree number
-	stagingTimeout = time.Minute                     // the TTL of the temporary owner of a staged tree
-	maxStagedTrees = 16                              // the maximum number of trees that one batch stages
-	maxStagedPages = 16 << 10                        // the maximum number of pages of a staged tree
+	stagingTimeout = time.Minute // the TTL of the temporary owner of a staged tree
+	maxStagedTrees = 16          // the maximum number of trees that one batch stages
+	maxStagedPages = 16 << 10    // the maximum number of pages of a staged tree
 	// stagingBytes is the size of the pages in one commit while a tree is staged. A small size keeps the delay for
 	// other clients' writes short.
 	stagingBytes = 1 << 20
@@ -98,7 +98,7 @@ func (b *batch) commitWithPages(c *commit, trees []*changedTree) (err error) {
 	for _, t := range trees[:staged] {
 		root, id := &c.parts[t.root], treeID{t.id.db, newTreeNumber()}
 		erase := wire.Part{Do: wire.DoErase, DB: id.db,
-			Key: strconv.AppendUint([]byte(stagingPrefix), uint64(id.number), 10)}
+			Key: strconv.AppendUint([]byte(internalkey.StagingPrefix), uint64(id.number), 10)}
 		if b.emptied[id.db] {
 			return ErrTooLarge // The commit's flush would delete the staged pages.
 		}

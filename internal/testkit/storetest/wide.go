@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -75,7 +77,7 @@ func namesOf(parts []wire.Part) (names []store.Name) {
 
 // ownership stores a tree under the key "a", commits one change, and checks whether the tree's pages remain.
 func ownership(t *testing.T, writer, reader store.Keyspace) {
-	const db = 15
+	const db, staged = 15, internalkey.StagingPrefix + "7"
 	tree, other := NewTree(db, 7, 200), NewTree(db, 8, 200)
 	erase := wire.Part{Do: wire.DoErase, DB: db, Key: []byte("a")}
 	flush := wire.Part{Do: wire.DoEmpty, DB: db}
@@ -96,6 +98,7 @@ func ownership(t *testing.T, writer, reader store.Keyspace) {
 		{"second owner", []wire.Part{tree.RootPart("b")}, wire.OtherVersion, true, 1},
 		{"two new owners", []wire.Part{erase, tree.RootPart("b"), tree.RootPart("c")}, wire.OtherVersion, true, 1},
 		{"another tree", other.Parts("a"), nil, false, 1},
+		{"a staged tree is not counted", []wire.Part{erase, tree.RootPart(staged)}, nil, true, 0},
 		{"pages without a root", other.Pages, nil, true, 1},
 		{"flush", []wire.Part{flush}, nil, false, 0},
 		{"flush, then the root alone", []wire.Part{flush, tree.RootPart("b")}, nil, false, 1},
@@ -109,6 +112,9 @@ func ownership(t *testing.T, writer, reader store.Keyspace) {
 		// Count goes first, because a node that is behind may return a deleted page.
 		if counts, err := reader.Count(t.Context()); err != nil || counts[db].Records != c.keys {
 			t.Errorf("%s: Count = %d, %v; want %d", c.name, counts[db].Records, err, c.keys)
+		}
+		if r := mustRead(t, reader, 0, store.Name{DB: db, Key: virtualkey.KeySet})[0]; uint64(r.Flags) != c.keys {
+			t.Errorf("%s: the key set has %d keys, want %d", c.name, r.Flags, c.keys)
 		}
 		for i, r := range mustRead(t, reader, 0, namesOf(tree.Pages)...) {
 			if (r.Version != 0) != c.stays {

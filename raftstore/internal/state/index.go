@@ -33,6 +33,7 @@ type session struct {
 	id    [shortID]byte
 
 	internal bool // true for an internal record; see package internalkey
+	staging  bool // true for the temporary owner of a staged tree; see internalkey.StagingPrefix
 }
 
 // metadata holds the attributes of an item that the index keeps in memory.
@@ -78,10 +79,11 @@ type index struct {
 	expirySum uint64     // expirySum is the sum of the expiry times of all items that expire, modulo 2^64.
 	scans     *scanOrder // scans orders the records for the SCAN command. It is nil in an index of sessions.
 
-	internal internalTotals
+	internal internalTotals // the totals of the internal records
+	staging  internalTotals // the totals of the temporary owners of staged trees
 }
 
-// internalTotals holds the count, size and expiry statistics of the records that distcache stores for its own use.
+// internalTotals holds the count, size and expiry statistics of records that distcache stores for its own use.
 type internalTotals struct {
 	internalkey.Usage
 	expiring  int
@@ -170,6 +172,7 @@ func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) re
 	// Reserved key names mark internal records, but mean nothing in a session ID. So first check that this is an index
 	// of records: only those have x.scans set.
 	e.internal = x.scans != nil && internalkey.Is(id)
+	e.staging = x.scans != nil && internalkey.IsStaging(id)
 	x.count(e, 1)
 	if n := copy(e.id[:], id); n < len(id) {
 		x.long[r] = string(id[n:])
@@ -198,10 +201,14 @@ func (x *index) count(e *session, by int) {
 	x.bytes += e.bytes() * uint64(by)
 	x.expiring += expiring
 	x.expirySum += expirySum
-	if e.internal {
-		x.internal.Add(by, by*int(e.bytes()))
-		x.internal.expiring += expiring
-		x.internal.expirySum += expirySum
+	if e.internal || e.staging {
+		own := &x.internal
+		if e.staging {
+			own = &x.staging
+		}
+		own.Add(by, by*int(e.bytes()))
+		own.expiring += expiring
+		own.expirySum += expirySum
 	}
 }
 

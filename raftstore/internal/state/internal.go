@@ -60,6 +60,9 @@ func (c *contents) flushable(s *space) int {
 	return n
 }
 
+// keyCount returns the number of keys in s that is reported to clients, for example by DBSIZE.
+func (c *contents) keyCount(s *space) int { return c.flushable(s) - s.index.staging.Records }
+
 // copySurvivors preserves distcache's internal records when a client empties a database, as with FLUSHDB. It copies the
 // records that must survive from the old contents to the new contents. The records keep their versions.
 func (m *Machine) copySurvivors(from, to *space) {

@@ -50,7 +50,7 @@ func (m *Machine) keySetVersion(db uint8) uint64 { return versionOf(m.c.keySets[
 func (m *Machine) locateKeySet(in Space) lookup {
 	f := lookup{metadata: metadata{expiry: never, seq: m.keySetVersion(in.DB())}, virtual: true}
 	if s := m.c.spaces[in]; s != nil {
-		f.flags = uint32(m.c.flushable(s))
+		f.flags = uint32(m.c.keyCount(s))
 	}
 	return f
 }

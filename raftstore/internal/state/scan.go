@@ -181,7 +181,7 @@ func (m *Machine) Scan(in Space, cursor uint64, count int, prefix []byte, now ui
 }
 
 // Counts returns record statistics for each database. The counts include expired records that have not been removed
-// yet, and exclude the internal records that survive a client's flush command.
+// yet, and exclude the records that package internalkey omits from key counts.
 func (m *Machine) Counts(now uint64) (all [wire.Databases]store.Count) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -190,9 +190,9 @@ func (m *Machine) Counts(now uint64) (all [wire.Databases]store.Count) {
 		if s == nil {
 			continue
 		}
-		protected := m.c.protectedIn(s)
-		n.Records, n.Expiring = uint64(m.c.flushable(s)), uint64(s.index.expiring-protected.expiring)
-		if left := int64(s.index.expirySum - protected.expirySum - n.Expiring*now); left > 0 {
+		protected, staging := m.c.protectedIn(s), s.index.staging
+		n.Records, n.Expiring = uint64(m.c.keyCount(s)), uint64(s.index.expiring-protected.expiring-staging.expiring)
+		if left := int64(s.index.expirySum - protected.expirySum - staging.expirySum - n.Expiring*now); left > 0 {
 			n.Left = time.Duration(uint64(left)/n.Expiring) * time.Millisecond
 		}
 	}
