@@ -35,6 +35,8 @@ type call struct {
 	once           bool // whether the latest attempt to send the write included its request ID
 	outcomeUnknown bool // whether an earlier attempt of this write may have been applied
 
+	missedBy []*upstream // the servers that have responded Missed to this WATCH request
+
 	// link is the server connection on which the request was sent. This field and the following fields are set each
 	// time the request is sent.
 	link *link
@@ -144,6 +146,9 @@ func (c *call) handleResponse(l *link, payload []byte) {
 			return
 		}
 		c.fail(result.Err)
+	case c.op == wire.OpWatch && result.Err == wire.Missed:
+		l.good.Add(1)
+		c.handleMissed(l)
 	case c.once && result.Err == wire.UnknownClient:
 		c.handleExpiredSession()
 	case c.outcomeUnknown && !isRecorded(c.op, result.Err) && !mutant.ForgetUnknown:

@@ -57,6 +57,7 @@ type (
 var (
 	_ store.AsyncStore = (*Proxy)(nil)
 	_ store.Wide       = (*Proxy)(nil)
+	_ store.Feed       = (*Proxy)(nil)
 	_ store.Readier    = (*Proxy)(nil)
 )
 

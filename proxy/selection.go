@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"errors"
+	"slices"
 	"time"
 )
 
@@ -333,12 +334,12 @@ func (p *Proxy) demote(u *upstream) {
 	}
 }
 
-// readyExcept returns the connection to the first ready server other than u, or nil if there is none.
-func (p *Proxy) readyExcept(u *upstream) *link {
+// readyExcept returns the connection to the first ready server that is not in except, or nil if there is none.
+func (p *Proxy) readyExcept(except ...*upstream) *link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, other := range p.upstreams {
-		if other != u && other.state == Ready {
+		if other.state == Ready && !slices.Contains(except, other) {
 			return other.link
 		}
 	}

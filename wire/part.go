@@ -46,6 +46,9 @@ const (
 	DoStore           // store the record
 	DoErase           // delete the record if it exists
 	DoEmpty           // delete all records in the database; takes no key and no condition
+	// DoPublish publishes the value as a message on the channel that the key names, and stores nothing. It takes
+	// database 0 and no condition. Only a wide CHANGE can carry it, and several parts may name the same channel.
+	DoPublish
 )
 
 // Limits of a CHANGE request.
@@ -61,12 +64,13 @@ const (
 // A Part is one element of a CHANGE request: a condition on one record and an action on that record. A CHANGE is
 // atomic: it applies all of its parts or none. A part is encoded as:
 //
-//	u8 action; with bit 0x80, a store keeps the record's current expiry; bit 0x20 is Record.Drains
+//	u8 action; with bit 0x80, a store keeps the record's current expiry; bit 0x20 is Record.Drains or Part.Moved
 //	u8 database + type*16; see PackDB and Record.EncodeType
 //	u8 condition; IfVersion is followed by the u64 version
 //	u8 key length, key; the length 255 is followed by the real length as a u16
 //	for DoStore only: u32 flags, u64 timeout in ms (0: no expiry), u32 length, value
 //	(if the timeout has its highest bit set, the u64 Record.ExpiresAt comes before the value)
+//	for DoPublish only: u32 length, value
 //
 // With the action DoCheck, the conditions IfAbsent and IfPresent assert that the record is absent or present.
 type Part struct {
@@ -74,11 +78,17 @@ type Part struct {
 	DB  uint8
 	Key []byte
 	If  Condition
+	// Moved declares that a DoErase part deletes its record because the CHANGE stores the record under another name. The
+	// event then has the kind [Moved] instead of [Deleted]. Stores omit this hint for servers that do not know it.
+	Moved bool
 	Record
 }
 
 // drainsBit encodes Record.Drains in the first byte of a Part.
 const drainsBit = 0x20
+
+// movedBit encodes Part.Moved in the first byte of a Part.
+const movedBit = 0x20
 
 // storeFields is the size of the flags, timeout and length fields of a part that stores a record.
 const storeFields = 4 + 8 + 4
@@ -114,11 +124,17 @@ func AppendPart(dst []byte, p *Part) []byte {
 			do |= drainsBit
 		}
 	}
+	if p.Do == DoErase && p.Moved {
+		do |= movedBit
+	}
 	dst = append(dst, do, PackDB(p.DB, t), byte(p.If.If))
 	if p.If.If == IfVersion {
 		dst = binary.BigEndian.AppendUint64(dst, p.If.Version)
 	}
 	dst = appendKey(dst, p.Key)
+	if p.Do == DoPublish {
+		return append(binary.BigEndian.AppendUint32(dst, uint32(len(p.Value))), p.Value...)
+	}
 	if p.Do == DoStore {
 		dst = binary.BigEndian.AppendUint32(dst, flags)
 		timeout := uint64((p.Timeout + time.Millisecond - 1) / time.Millisecond)
@@ -150,6 +166,9 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	if p.Do == DoStore|drainsBit && p.Type > rootBit {
 		p.Do, p.Drains = DoStore, true
 	}
+	if p.Do == DoErase|movedBit {
+		p.Do, p.Moved = DoErase, true
+	}
 	p.If.If = If(b[2])
 	if b = b[3:]; p.If.If == IfVersion {
 		if len(b) < 8+1 {
@@ -157,7 +176,10 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 		}
 		p.If.Version, b = binary.BigEndian.Uint64(b), b[8:]
 	}
-	if p.Key, b, err = parseKey(b); err != nil || p.Do != DoStore {
+	if p.Key, b, err = parseKey(b); err == nil && p.Do == DoPublish {
+		p.Value, b, err = parseData(b)
+	}
+	if err != nil || p.Do != DoStore {
 		return p, b, err
 	}
 	if len(b) < storeFields {

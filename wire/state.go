@@ -20,7 +20,7 @@ import (
 // If bit 0x80 of its condition byte is set, a STORE keeps the record's current expiry. The timeout field should then
 // hold the approximate remaining TTL.
 //
-// See [OpRead] and [OpRegister] for the operations added after the first release.
+// See [OpRead], [OpRegister] and [OpWatch] for the operations added after the first release.
 const (
 	OpLoad Op = Op(ClassState)<<8 + iota
 	OpStore
@@ -30,7 +30,7 @@ const (
 	// StateOps is the number of record operations (ClassState) that the first release of this module supported.
 	StateOps = 4
 	// StateOpsNow is the number of record operations (ClassState) that this release supports.
-	StateOpsNow = 10
+	StateOpsNow = 11
 )
 
 // Size limits of records, in bytes.

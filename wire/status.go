@@ -41,6 +41,10 @@ const (
 	// UnknownClient means that the client ID in a ONCE request has expired after a long idle period. The write was not
 	// executed, and the client must register again.
 	UnknownClient Status = 109
+	// Missed means that the server cannot supply all events after the position in a WATCH request.
+	Missed Status = 110
+	// Denied means that a WATCH request asked for events about sessions, which this server does not reveal.
+	Denied Status = 111
 )
 
 // statuses maps each status to its protocol name and its error text.
@@ -58,6 +62,8 @@ var statuses = map[Status]struct{ name, text string }{
 	OtherType:       {"OTHER_TYPE", "the record is of another type"},
 	Full:            {"FULL", "store is full: record not stored"},
 	UnknownClient:   {"UNKNOWN_CLIENT", "client session expired; register again"},
+	Missed:          {"MISSED", "events were missed: the position is too old or belongs to another store"},
+	Denied:          {"DENIED", "the server does not allow watching sessions; start it with -watch-sessions"},
 }
 
 // Error returns a description of the status.

@@ -7,9 +7,9 @@ import (
 )
 
 // A READ or CHANGE request is wide if it uses something that the second release did not have: a page or a root of a
-// paged collection, an empty key, a key longer than [MaxKey], more than [MaxParts] records, or an exact expiry time.
-// An older server refuses a wide request and changes nothing. A server whose cluster still has older nodes responds
-// UnknownRequest.
+// paged collection, an empty key, a key longer than [MaxKey], more than [MaxParts] records, an exact expiry time, or a
+// message. An older server refuses a wide request and changes nothing. A server whose cluster still has older nodes
+// responds UnknownRequest.
 
 // Limits of a wide READ or CHANGE request. The limit on its size is still [MaxChange].
 const (
@@ -135,7 +135,8 @@ func parseKey(b []byte) (key, rest []byte, err error) {
 
 // IsWide reports whether only a wide CHANGE can carry p.
 func (p *Part) IsWide() bool {
-	return p.Do != DoEmpty && IsWideName(p.DB, p.Key) || p.Do == DoStore && (p.Tree != 0 || p.HasExactExpiry())
+	return p.Do == DoPublish || p.Do != DoEmpty && IsWideName(p.DB, p.Key) ||
+		p.Do == DoStore && (p.Tree != 0 || p.HasExactExpiry())
 }
 
 // CheckWide is like [Part.Check], but accepts the parts of a wide CHANGE too.
@@ -143,13 +144,14 @@ func (p *Part) CheckWide() error {
 	switch {
 	case !p.IsWide():
 		return p.Check()
-	case p.Do > DoErase || p.DB >= 2*Databases || p.Type >= numTypes || p.If.If > IfVersion,
+	case p.Do == DoPublish && (p.DB != 0 || p.Type != TypeString || p.If.If != Always || p.KeepExpiry),
+		p.Do > DoPublish || p.DB >= 2*Databases || p.Type >= numTypes || p.If.If > IfVersion,
 		p.Do == DoStore && p.Tree != 0 && (p.Type == TypeString || internalkey.Is(p.Key)),
 		IsPageDB(p.DB) && (p.Do == DoCheck || p.Type != TypeString || p.If.If != Always || p.Timeout != 0):
 		return Corrupt
 	case CheckName(p.DB, p.Key) != nil:
 		return IDRange
-	case p.Do == DoStore:
+	case p.Do == DoStore, p.Do == DoPublish:
 		return p.Record.checkValue()
 	}
 	return nil
@@ -160,6 +162,9 @@ func (p *Part) Size() int {
 	n := 2 + NameSize(len(p.Key))
 	if p.If.If == IfVersion {
 		n += 8
+	}
+	if p.Do == DoPublish {
+		n += 4 + len(p.Value)
 	}
 	if p.Do == DoStore {
 		n += storeFields + len(p.Value)

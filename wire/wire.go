@@ -36,7 +36,7 @@
 //	REMOVE  ID                                                  one status byte
 //	HAVE    ID                                                  one status byte
 //
-// See [OpLoad], [OpRead] and [OpRegister] for the payloads of class 1.
+// See [OpLoad], [OpRead], [OpRegister] and [OpWatch] for the payloads of class 1.
 //
 // Session data contains TLS secrets, so this package never includes it in an error or a string.
 package wire
@@ -169,6 +169,8 @@ func (o Op) String() string {
 		return "REGISTER"
 	case OpOnce:
 		return "ONCE"
+	case OpWatch:
+		return "WATCH"
 	}
 	return "UNKNOWN"
 }

@@ -13,12 +13,16 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/distcache/distcache/internal/base/rawconn"
+	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/remote"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
 
-var _ store.Wide = (*Client)(nil)
+var (
+	_ store.Wide = (*Client)(nil)
+	_ store.Feed = (*Client)(nil)
+)
 
 // Default timeouts of a [Client]; see [WithTimeout] and [WithDialTimeout].
 const (
@@ -267,8 +271,22 @@ func (c *Client) CheckWide(ctx context.Context) error {
 	return remote.Keyspace(c.doKeyspaceOp).CheckWide(ctx)
 }
 
-// doKeyspaceOp sends a READ, CHANGE, SCAN or COUNT request and returns the response payload without its status byte.
-// The first wire.OnceOverhead bytes of the parameter message are unused padding, and the rest is the request payload.
+// Events returns the events after a position, and waits briefly if there are none. See [store.Feed] for details, and
+// [store.Watch] for an iterator. A waiting call counts as a request in flight.
+func (c *Client) Events(ctx context.Context, after store.Position, filters []store.Filter) ([]store.Event,
+	store.Position, error) {
+	if _, has := ctx.Deadline(); !has && c.timeout > 0 {
+		ctx = feed.LimitWait(ctx, c.timeout/2)
+	}
+	events, next, err := remote.Keyspace(c.doKeyspaceOp).Events(ctx, after, filters)
+	if errors.Is(err, ErrClosed) {
+		err = fmt.Errorf("%w: %w", store.ErrFeedClosed, err)
+	}
+	return events, next, err
+}
+
+// doKeyspaceOp sends a READ, CHANGE, SCAN, COUNT or WATCH request and returns the response payload without its status
+// byte. The first wire.OnceOverhead bytes of message are unused padding, and the rest is the request payload.
 func (c *Client) doKeyspaceOp(ctx context.Context, op wire.Op, message []byte) ([]byte, error) {
 	response, conn, err := c.do(ctx, op, message[wire.OnceOverhead:])
 	if errors.Is(err, wire.UnknownRequest) {

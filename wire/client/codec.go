@@ -67,7 +67,7 @@ func Decode(op wire.Op, payload []byte) (r store.Result, err error) {
 		r.Data, r.Version, r.Timeout, r.Flags = l.Value, l.Version, l.Timeout, l.Flags
 	case wire.OpStore:
 		r.Version, r.Err = wire.ParseStored(payload)
-	case wire.OpRead, wire.OpChange, wire.OpScan, wire.OpCount:
+	case wire.OpRead, wire.OpChange, wire.OpScan, wire.OpCount, wire.OpWatch:
 		if r.Err = wire.Disconnected; len(payload) > 0 {
 			r.Data, r.Err = payload[1:], wire.Status(payload[0]).Err()
 		}

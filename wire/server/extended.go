@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// handleExtended starts executing the request m, whose operation is REGISTER, READ, CHANGE, SCAN or COUNT. These
-// extended operations may execute in any order, except that a connection executes only one REGISTER at a time.
+// handleExtended starts executing the request m, whose operation is REGISTER, READ, CHANGE, SCAN, COUNT or WATCH.
+// These operations may execute in any order, except that a connection executes only one REGISTER at a time.
 func (sess *session) handleExtended(m *wire.Message) error {
 	s, key := sess.s, uint64(0)
 	switch m.Op {
@@ -27,6 +27,8 @@ func (sess *session) handleExtended(m *wire.Message) error {
 		}
 		sess.lastKey++
 		key = sess.lastKey
+	case wire.OpWatch:
+		return sess.beginWatch(m.Payload)
 	default:
 		return wire.UnknownRequest
 	}
@@ -119,7 +121,7 @@ func (r *extendedRequest) change(ctx context.Context) (version uint64, err error
 		var twice bool
 		if n := (store.Name{DB: p.DB, Key: string(p.Key)}); p.Do == wire.DoEmpty {
 			twice, emptied[p.DB] = emptied[p.DB], true
-		} else {
+		} else if p.Do != wire.DoPublish {
 			twice, seen[n] = seen[n], true
 		}
 		if twice {

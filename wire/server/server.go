@@ -36,7 +36,8 @@ type Config struct {
 	// logged.
 	Logger *slog.Logger
 	// Observe, if not nil, is called for each response with the operation, the status and the time since the request
-	// arrived. It is called concurrently from the serving goroutines, and must return quickly.
+	// arrived. It is called concurrently from the serving goroutines, and must return quickly. It is not called
+	// for WATCH, whose duration is mostly the wait for an event.
 	Observe func(op wire.Op, status wire.Status, took time.Duration)
 	// MinTimeout is the minimum TTL of a session: the server raises a shorter timeout in an ADD to this value. Apache
 	// httpd's mod_socache_dc needs it, because that module always requests less than a second, regardless of its
@@ -45,9 +46,12 @@ type Config struct {
 	// AllowClear enables the CLEAR operation, which deletes all records. If it is false, CLEAR fails with NotOK.
 	AllowClear bool
 	// PrivateRecords hides internal records, such as TLS ticket keys, from clients (see store.OwnPrefix). Requests that
-	// read or change them fail with IDRange, and SCAN omits them. The records that hold Lua functions for the Redis
-	// FCALL command remain readable.
+	// read or change them fail with IDRange, and SCAN and WATCH omit them. The records that hold Lua functions for the
+	// Redis FCALL command remain readable.
 	PrivateRecords bool
+	// WatchSessions lets clients watch sessions. If it is false, a WATCH for a kind in wire.SessionKinds fails with
+	// Denied. Such events reveal session IDs, which no other request lists and which suffice to read the sessions.
+	WatchSessions bool
 	// Limits bounds the resources that clients may use. A request that exceeds a limit fails with Disconnected.
 	Limits
 }
@@ -76,6 +80,10 @@ type serverState struct {
 	registrar store.Registrar // cfg.Store, if it implements store.Registrar; otherwise nil
 	keyspace  store.Keyspace  // cfg.Store, if it implements store.Keyspace; otherwise nil
 	guide     store.Guide     // cfg.Store, if it implements store.Guide; otherwise nil
+	feed      store.Feed      // cfg.Store, if it implements store.Feed; otherwise nil
+
+	stopping    context.Context // done once the server shuts down, which ends all WATCH requests
+	stopWatches context.CancelFunc
 }
 
 // New returns a server for cfg, or an error if cfg is invalid. The server is idle until [Server.Serve] is called.
@@ -104,6 +112,8 @@ func New(cfg Config) (*Server, error) {
 	s.registrar, _ = cfg.Store.(store.Registrar)
 	s.keyspace, _ = cfg.Store.(store.Keyspace)
 	s.guide, _ = cfg.Store.(store.Guide)
+	s.feed, _ = cfg.Store.(store.Feed)
+	s.stopping, s.stopWatches = context.WithCancel(context.Background())
 	var err error
 	s.Server, err = serve.New(serve.Config{
 		Open:       func(c *serve.Conn) serve.Session { return &session{s: s, conn: c, current: reply{s: s}} },
@@ -127,8 +137,11 @@ func (s Server) Serve(l net.Listener) error { return s.Server.Serve(l) }
 
 // Shutdown stops the server gracefully. It closes the listeners, responds to the requests that have already arrived,
 // and closes the connections. If ctx is done first, Shutdown closes all connections immediately and returns ctx's
-// error. Shutdown does not close the store.
-func (s Server) Shutdown(ctx context.Context) error { return s.Server.Shutdown(ctx) }
+// error. Shutdown does not close the store. Waiting WATCH requests fail immediately with Disconnected.
+func (s Server) Shutdown(ctx context.Context) error {
+	s.stopWatches()
+	return s.Server.Shutdown(ctx)
+}
 
 // Close stops the server immediately. It closes the listeners and connections, cancels the store calls in flight, and
 // waits for them to return. It does not wait for requests that were started on a [store.AsyncStore]. Close may be

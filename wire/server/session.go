@@ -26,6 +26,8 @@ type session struct {
 	// at a time, so a request with a unique key never waits for another.
 	lastKey uint64
 
+	watches atomic.Int32 // number of WATCH requests that are executing
+
 	// farewellUID is 0 unless the client has asked to be notified of a shutdown. Otherwise it is the UID of that
 	// request plus 1. The server sends the notice as a second response to that request.
 	farewellUID atomic.Uint64

@@ -105,7 +105,7 @@ func (s *Server) count(op wire.Op, status wire.Status, arrival time.Time) {
 		i += extendedIndex(op)
 	}
 	s.responseCounts[i][statusIndex(status)].Add(1)
-	if s.cfg.Observe != nil {
+	if s.cfg.Observe != nil && op != wire.OpWatch {
 		s.cfg.Observe(op, status, time.Since(arrival))
 	}
 	if p := s.progress.Load(); p != nil {

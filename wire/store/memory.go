@@ -39,6 +39,7 @@ type Memory struct {
 	timer            *time.Timer
 	timerDue         time.Duration // when the expiry timer fires; 0 if it is not set
 	closed           bool
+	feed             memoryFeed
 	noExpirySessions int // number of sessions that never expire
 }
 
@@ -89,6 +90,8 @@ const (
 
 var (
 	_ Wide        = (*Memory)(nil)
+	_ Feed        = (*Memory)(nil)
+	_ FeedCounter = (*Memory)(nil)
 	_ PageLister  = (*Memory)(nil)
 	_ NonBlocking = (*Memory)(nil)
 	_ Counter     = (*Memory)(nil)
@@ -155,7 +158,7 @@ func newRecordItem(db uint8, key []byte, r *wire.Record) (x *item, timeout time.
 // put stores x with the given TTL if the condition c holds, and evicts items if the store is then over its limit.
 func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version uint64, err error) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
+	defer m.unlock()
 	if m.closed {
 		return 0, wire.Disconnected
 	}
@@ -230,6 +233,7 @@ func (m *Memory) replace(x *item, timeout, now time.Duration) {
 		m.keySetChanged(x.itemKey)
 	}
 	m.items[x.itemKey] = x
+	m.emit(Stored, x.itemKey)
 	m.retainTree(x.treeID())
 	m.bytes += x.size()
 	if x.isInternal() {
@@ -298,7 +302,7 @@ func (m *Memory) Erase(ctx context.Context, key []byte, c wire.Condition) error 
 
 func (m *Memory) remove(n itemKey, c wire.Condition) error {
 	m.mu.Lock()
-	defer m.mu.Unlock()
+	defer m.unlock()
 	x, err := m.lookup(n)
 	if err != nil {
 		return err
@@ -307,6 +311,7 @@ func (m *Memory) remove(n itemKey, c wire.Condition) error {
 		return err
 	}
 	m.drop(x)
+	m.emit(Deleted, n)
 	m.keySetChanged(n)
 	return nil
 }
@@ -314,7 +319,7 @@ func (m *Memory) remove(n itemKey, c wire.Condition) error {
 // Clear implements [Records].
 func (m *Memory) Clear(context.Context) error {
 	m.mu.Lock()
-	defer m.mu.Unlock()
+	defer m.unlock()
 	if m.closed {
 		return wire.Disconnected
 	}
@@ -343,6 +348,7 @@ func (m *Memory) flushDatabase(db uint8) {
 	}
 	m.flushPages(db)
 	m.keySets[db]++
+	m.emit(Emptied, itemKey{space: db + 1})
 }
 
 // Have implements [Store].
@@ -359,7 +365,7 @@ func (m *Memory) Len() int {
 		m.mu.Lock()
 		more := m.sweep()
 		n := m.clientItems()
-		m.mu.Unlock()
+		m.unlock()
 		if !more {
 			return n
 		}
@@ -381,8 +387,11 @@ func (m *Memory) Expiring() int {
 // Close discards all sessions and records. Later requests fail with Disconnected.
 func (m *Memory) Close() error {
 	m.mu.Lock()
-	defer m.mu.Unlock()
+	defer m.unlock()
 	m.closed = true
+	if m.feed.ring != nil {
+		m.feed.ring.Close()
+	}
 	if m.timer != nil {
 		m.timer.Stop()
 	}
@@ -434,7 +443,9 @@ func (m *Memory) EvictedRecords() uint64 {
 func (m *Memory) expireOrEvict(x *item, now time.Duration) {
 	if x.expiry <= now {
 		m.expired++
+		m.emit(Expired, x.itemKey)
 	} else {
+		m.emit(Evicted, x.itemKey)
 		m.evicted++
 		if x.isRecord() {
 			m.evictedRecords++
@@ -541,7 +552,7 @@ func (m *Memory) expire() {
 		if !more && !m.closed {
 			m.schedule()
 		}
-		m.mu.Unlock()
+		m.unlock()
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
 )
@@ -73,7 +74,7 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 		return 0, err
 	}
 	m.mu.Lock()
-	defer m.mu.Unlock()
+	defer m.unlock()
 	if m.closed {
 		return 0, wire.Disconnected
 	}
@@ -81,7 +82,7 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 	var internal internalkey.Usage // growth in the number and size of distcache's own (internal) records
 	for i := range parts {
 		p := &parts[i]
-		if p.Do == wire.DoEmpty || wire.IsPageDB(p.DB) {
+		if p.Do == wire.DoEmpty || p.Do == wire.DoPublish || wire.IsPageDB(p.DB) {
 			continue
 		}
 		if p.Do == wire.DoCheck && string(p.Key) == virtualkey.KeySet {
@@ -124,11 +125,14 @@ func (m *Memory) applyParts(parts []wire.Part, now time.Duration) (version uint6
 		switch {
 		case p.Do == wire.DoEmpty:
 			m.flushDatabase(p.DB)
+		case p.Do == wire.DoPublish && m.feed.ring != nil:
+			m.feed.ring.AddMessage(p.Key, p.Value, false)
 		case wire.IsPageDB(p.DB):
 			m.writePage(p, version)
 		case p.Do == wire.DoErase:
 			if old := m.items[itemKey{p.DB + 1, string(p.Key)}]; old != nil {
 				m.drop(old)
+				m.emit(feed.EraseKind(p), old.itemKey)
 				m.keySetChanged(old.itemKey)
 			}
 		case p.Do == wire.DoStore:

@@ -99,7 +99,7 @@ func (m *Memory) sharesTree(parts []wire.Part) bool {
 		switch p := &parts[i]; {
 		case p.Do == wire.DoEmpty:
 			emptied[p.DB] = true
-		case p.Do != wire.DoCheck && !wire.IsPageDB(p.DB):
+		case p.Do != wire.DoCheck && p.Do != wire.DoPublish && !wire.IsPageDB(p.DB):
 			if old := m.items[itemKey{p.DB + 1, string(p.Key)}]; old != nil && old.tree != 0 && !emptied[p.DB] {
 				gained[old.treeID()]--
 			}

@@ -34,7 +34,7 @@ func (m *Memory) awaitReservations(ctx context.Context, parts ...wire.Part) (*re
 	names := make([]reservation.Name, 0, len(parts))
 	m.mu.RLock()
 	for i := range parts {
-		if wire.IsPageDB(parts[i].DB) {
+		if wire.IsPageDB(parts[i].DB) || parts[i].Do == wire.DoPublish {
 			continue
 		}
 		db, key := parts[i].DB, string(parts[i].Key)

@@ -13,6 +13,7 @@
 //
 //   - [NonBlocking], [AsyncStore], [Sequencer] and [Batcher] reduce the cost per request.
 //   - [Wide] adds paged collections, long keys and large transactions.
+//   - [Feed] reports changes and published messages; see [Watch].
 //   - [Registrar] makes writes safe to retry.
 //   - [Guide] directs proxies to the fastest node.
 //   - [Readier] and [Counter] supply health checks and statistics.

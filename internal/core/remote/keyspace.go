@@ -6,9 +6,11 @@ import (
 	"context"
 	"encoding/binary"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -82,6 +84,13 @@ func (k Keyspace) Commit(ctx context.Context, parts []wire.Part) (version uint64
 	}
 	b, err := k(ctx, wire.OpChange, message)
 	switch {
+	case err == wire.Corrupt && slices.ContainsFunc(parts, func(p wire.Part) bool { return p.Moved }):
+		// An older server does not know the hint Part.Moved, and has changed nothing.
+		parts = slices.Clone(parts)
+		for i := range parts {
+			parts[i].Moved = false
+		}
+		return k.Commit(ctx, parts)
 	case err == wire.Full:
 		return 0, store.ErrFull
 	case err != nil:
@@ -141,6 +150,24 @@ func (k Keyspace) Count(ctx context.Context) (all [wire.Databases]store.Count, e
 				time.Millisecond}
 	}
 	return all, nil
+}
+
+// Events implements [store.Feed].
+func (k Keyspace) Events(ctx context.Context, after store.Position, filters []store.Filter) ([]store.Event,
+	store.Position, error) {
+	if err := wire.CheckFilters(filters); err != nil {
+		return nil, after, err
+	}
+	request := wire.Watch{After: after, Wait: feed.WaitTime(ctx), Filters: filters}
+	b, err := k(ctx, wire.OpWatch, wire.AppendWatch(newMessage(64), &request))
+	if err != nil {
+		return nil, after, err
+	}
+	events, next, err := wire.ParseEvents(b)
+	if err != nil || next.IsZero() {
+		return nil, after, wire.Disconnected
+	}
+	return events, next, nil
 }
 
 // newMessage returns a buffer for a request with size bytes of payload. The buffer starts with wire.OnceOverhead spare

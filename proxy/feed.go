@@ -1,0 +1,33 @@
+package proxy
+
+import (
+	"context"
+
+	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// Events implements [store.Feed]. It returns [store.ErrMissed] only if no ready server has the events.
+func (p *Proxy) Events(ctx context.Context, after store.Position, filters []store.Filter) ([]store.Event,
+	store.Position, error) {
+	if p.ctx.Err() != nil {
+		return nil, after, store.ErrFeedClosed
+	}
+	// The server must respond before the proxy takes its silence for a failure. Failure detection then works as it does
+	// for any other read.
+	return p.keyspace.Events(feed.LimitWait(ctx, p.timing.silence/2), after, filters)
+}
+
+// handleMissed handles the status Missed, with which the server on l has responded to the WATCH request c. A server
+// that has restarted or installed a snapshot lacks events that other servers may still have. So handleMissed sends c to
+// a ready server that has not refused it yet, and fails c only if there is none.
+func (c *call) handleMissed(l *link) {
+	for l != nil {
+		c.missedBy = append(c.missedBy, l.u)
+		if l = c.p.readyExcept(c.missedBy...); l != nil && l.start(c) == nil {
+			return
+		}
+	}
+	c.fail(wire.Missed)
+}

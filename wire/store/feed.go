@@ -1,0 +1,159 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/distcache/distcache/wire"
+)
+
+// These types describe events; see their definitions in package wire.
+type (
+	Event    = wire.Event
+	Filter   = wire.Filter
+	Kinds    = wire.Kinds
+	Position = wire.Position
+)
+
+// The kinds of events, and sets of kinds; see [wire.Stored].
+const (
+	Stored    = wire.Stored
+	Deleted   = wire.Deleted
+	Moved     = wire.Moved
+	Expired   = wire.Expired
+	Evicted   = wire.Evicted
+	Emptied   = wire.Emptied
+	Published = wire.Published
+
+	SessionAdded    = wire.SessionAdded
+	SessionRemoved  = wire.SessionRemoved
+	SessionExpired  = wire.SessionExpired
+	SessionEvicted  = wire.SessionEvicted
+	SessionsEmptied = wire.SessionsEmptied
+
+	RecordKinds  = wire.RecordKinds
+	SessionKinds = wire.SessionKinds
+	AllKinds     = wire.AllKinds
+)
+
+// AnyDB is the database number with which a [Filter] selects the records of all databases.
+const AnyDB = wire.AnyDB
+
+// ErrMissed means that a store cannot supply all events after a position. The events are too old, or the position comes
+// from another store or from a history that a recovery has discarded. Start again from [Now].
+var ErrMissed error = wire.Missed
+
+// ErrFeedClosed matches the error that [Feed.Events] returns after the program has closed the store or client. It also
+// matches wire.Disconnected.
+var ErrFeedClosed = fmt.Errorf("the store is closed: %w", wire.Disconnected)
+
+// A Feed is a store that reports its changes and published messages as events (a change feed). All watchers see the
+// events in the same order. A read that starts after an event was received sees that event's change. Most programs use
+// [Watch] instead of calling Events.
+type Feed interface {
+	// Events returns the events after the position after that match any of the filters, and the position to pass to the
+	// next call. If after is zero, it returns the present position and no events. It is safe for concurrent use.
+	//
+	// If there is no such event yet, Events waits for at most [wire.MaxWatchWait]. It may return no events, even
+	// without waiting. The result keeps within [wire.MaxEvents] and [wire.MaxEventBytes].
+	//
+	// The error is [ErrMissed], an error of [wire.CheckFilters], [wire.Denied] if a server does not reveal sessions, or
+	// [wire.UnknownRequest] while a server or some node of the cluster runs an older version. After any other error
+	// but [ErrFeedClosed], call Events again with the same position.
+	Events(ctx context.Context, after Position, filters []Filter) (events []Event, next Position, err error)
+}
+
+// A FeedCounter is a [Feed] that keeps events in its own memory and reports statistics about them.
+type FeedCounter interface {
+	// FeedStats returns the current statistics. It is safe for concurrent use.
+	FeedStats() FeedStats
+}
+
+// FeedStats holds the statistics of a [FeedCounter].
+type FeedStats struct {
+	Events  int    // number of events in memory
+	Bytes   int    // memory that the events occupy
+	Waiting int    // number of calls that are waiting for an event
+	Missed  uint64 // number of calls that failed with ErrMissed
+}
+
+// Now returns the present position of f. Every change that was acknowledged before the call is at or before that
+// position, and every change that starts after the call is after it.
+func Now(ctx context.Context, f Feed) (Position, error) {
+	_, now, err := f.Events(ctx, Position{}, nil)
+	return now, err
+}
+
+// minWatchInterval is the minimum time between the starts of two requests of [Watch] if the first returned no events.
+const minWatchInterval = 50 * time.Millisecond
+
+// Watch returns an iterator over the events of f that come after the position after and match any of the filters. If
+// after is zero, it starts at the present position as of the start of the iteration. It yields each event exactly once,
+// in order, and retries while the store is unreachable.
+//
+// The iteration ends with one error: ctx's error, [ErrMissed], [ErrFeedClosed], or a refusal as described at [Feed]. To
+// resume later, pass the position of the last event to Watch again.
+func Watch(ctx context.Context, f Feed, after Position, filters ...Filter) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		for at := after; ctx.Err() == nil; {
+			began := time.Now()
+			events, next, err := f.Events(ctx, at, filters)
+			if isFinal(err) {
+				yield(Event{}, err)
+				return
+			}
+			for _, e := range events {
+				if !yield(e, nil) {
+					return
+				}
+			}
+			if len(events) == 0 && (err != nil || !at.IsZero()) {
+				sleep(ctx, minWatchInterval-time.Since(began))
+			}
+			if err == nil {
+				at = next
+			}
+		}
+		yield(Event{}, ctx.Err())
+	}
+}
+
+// isFinal reports whether err, the result of [Feed.Events], means that a retry is pointless.
+func isFinal(err error) bool {
+	var status wire.Status
+	return errors.Is(err, ErrFeedClosed) || errors.As(err, &status) && status != wire.Disconnected
+}
+
+// sleep waits until d has passed or ctx is done.
+func sleep(ctx context.Context, d time.Duration) {
+	if d <= 0 {
+		return
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}
+
+// Publish sends a message to the watchers of channel, who receive an event of the kind [Published]. The message is not
+// stored. If Publish returns nil, the message was published exactly once. After Disconnected or a lost connection, it
+// was published once or not at all.
+//
+// channel may have up to [wire.MaxWideKey] bytes, and data up to [wire.MaxLongValue] bytes. To publish as part of a
+// transaction, pass a part with the action [wire.DoPublish] to [Keyspace.Commit].
+func Publish(ctx context.Context, k Keyspace, channel string, data []byte) error {
+	p := wire.Part{Do: wire.DoPublish, Key: []byte(channel), Record: wire.Record{Value: data}}
+	if err := p.CheckWide(); err != nil {
+		return err
+	}
+	if _, ok := k.(Wide); !ok {
+		return wire.UnknownRequest
+	}
+	_, err := k.Commit(ctx, []wire.Part{p})
+	return err
+}

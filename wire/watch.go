@@ -1,0 +1,151 @@
+package wire
+
+import (
+	"encoding/binary"
+	"math/bits"
+	"time"
+)
+
+// OpWatch is a read that waits (a long poll): it asks for the events after a position. The server keeps no
+// subscription. The client sends the position from the response in its next request, to any server of the cluster.
+//
+//	position  u64 index, u64 stamp, u32 number
+//	request   position (all zero: ask for the present position), u16 maximum wait in ms;
+//	          per filter: u16 kinds, u8 1 if the prefix is the whole key and otherwise 0, u8 database, u8 length, prefix
+//	response  status; if OK: the position to continue from;
+//	          per event: position, u16 kind, u8 database, u8 length, key, u32 length, data
+//
+// A length of 255 before a key or prefix is followed by the real length as a u16. The status Missed means that the
+// server cannot supply all events after the position.
+const OpWatch = Op(ClassState)<<8 + 10
+
+// Limits of a WATCH request.
+const (
+	MaxFilters   = 256                    // maximum number of filters in a request
+	MaxWatchWait = 500 * time.Millisecond // maximum time for which a server waits for a matching event
+	MaxEvents    = 4096                   // maximum number of events in a response
+	// MaxEventBytes is the maximum total size of the events in a response. A single larger message is sent alone.
+	MaxEventBytes = 1 << 20
+)
+
+const positionSize = 8 + 8 + 4
+
+func appendPosition(dst []byte, p Position) []byte {
+	dst = binary.BigEndian.AppendUint64(dst, p.Index)
+	dst = binary.BigEndian.AppendUint64(dst, p.Stamp)
+	return binary.BigEndian.AppendUint32(dst, p.Number)
+}
+
+// decodePosition decodes the position at the start of b, which must hold at least positionSize bytes.
+func decodePosition(b []byte) Position {
+	return Position{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:]), binary.BigEndian.Uint32(b[16:])}
+}
+
+// A Watch holds the fields of a WATCH request.
+type Watch struct {
+	After   Position      // the position after which the client wants events; zero asks for the present position
+	Wait    time.Duration // how long the server may wait for a matching event; limited to MaxWatchWait
+	Filters []Filter
+}
+
+// AppendWatch appends the payload of a WATCH request to dst. The caller must have validated the filters with
+// [CheckFilters].
+func AppendWatch(dst []byte, w *Watch) []byte {
+	dst = appendPosition(dst, w.After)
+	dst = binary.BigEndian.AppendUint16(dst, uint16(min(max(w.Wait, 0), MaxWatchWait).Milliseconds()))
+	for _, f := range w.Filters {
+		dst = append(binary.BigEndian.AppendUint16(dst, uint16(f.Kinds)), boolByte(f.Exact))
+		dst = AppendName(dst, f.DB, f.Prefix)
+	}
+	return dst
+}
+
+// ParseWatch decodes the payload of a WATCH request. The error is ErrState if the payload is malformed, and otherwise
+// the result of [CheckFilters].
+func ParseWatch(b []byte) (w Watch, err error) {
+	if len(b) < positionSize+2 {
+		return w, ErrState
+	}
+	w.After = decodePosition(b)
+	w.Wait = min(time.Duration(binary.BigEndian.Uint16(b[positionSize:]))*time.Millisecond, MaxWatchWait)
+	for b = b[positionSize+2:]; len(b) > 0 && len(w.Filters) <= MaxFilters; {
+		if len(b) < 3 || b[2] > 1 {
+			return Watch{}, ErrState
+		}
+		f := Filter{Kinds: Kinds(binary.BigEndian.Uint16(b)), Exact: b[2] == 1}
+		var prefix []byte
+		if f.DB, prefix, b, err = ParseName(b[3:]); err != nil {
+			return Watch{}, err
+		}
+		f.Prefix = string(prefix)
+		w.Filters = append(w.Filters, f)
+	}
+	return w, CheckFilters(w.Filters)
+}
+
+// EventSize returns the number of bytes that an event with a key and data of the given lengths takes in a response.
+func EventSize(keyLen, dataLen int) int { return positionSize + 2 + NameSize(keyLen) + 4 + dataLen }
+
+// EventsSize returns the number of bytes that [AppendEvents] writes for events.
+func EventsSize(events []Event) int {
+	n := positionSize
+	for i := range events {
+		n += EventSize(len(events[i].Key), len(events[i].Data))
+	}
+	return n
+}
+
+// AppendEvents appends the part of a WATCH response that follows the status OK to dst.
+func AppendEvents(dst []byte, events []Event, next Position) []byte {
+	dst = appendPosition(dst, next)
+	for i := range events {
+		e := &events[i]
+		dst = binary.BigEndian.AppendUint16(appendPosition(dst, e.Position), uint16(e.Kind))
+		dst = binary.BigEndian.AppendUint32(AppendName(dst, e.DB, e.Key), uint32(len(e.Data)))
+		dst = append(dst, e.Data...)
+	}
+	return dst
+}
+
+// ParseEvents decodes the part of a WATCH response that follows the status OK. The events' data alias b. It returns
+// ErrState if b is malformed.
+func ParseEvents(b []byte) (events []Event, next Position, err error) {
+	if len(b) < positionSize {
+		return nil, Position{}, ErrState
+	}
+	for next, b = decodePosition(b), b[positionSize:]; len(b) > 0; {
+		var e Event
+		if e, b, err = parseEvent(b); err != nil || len(events) == MaxEvents {
+			return nil, Position{}, ErrState
+		}
+		events = append(events, e)
+	}
+	return events, next, nil
+}
+
+func parseEvent(b []byte) (e Event, rest []byte, err error) {
+	if len(b) < positionSize+2 {
+		return e, nil, ErrState
+	}
+	e.Position, e.Kind = decodePosition(b), Kinds(binary.BigEndian.Uint16(b[positionSize:]))
+	var key []byte
+	e.DB, key, b, err = ParseName(b[positionSize+2:])
+	if err != nil || bits.OnesCount16(uint16(e.Kind)) != 1 || e.DB >= Databases || len(key) > MaxWideKey {
+		return e, nil, ErrState
+	}
+	e.Key = string(key)
+	e.Data, rest, err = parseData(b)
+	return e, rest, err
+}
+
+// parseData decodes a u32 length and that many bytes from the start of b. data aliases b, and is nil if it is empty.
+func parseData(b []byte) (data, rest []byte, err error) {
+	if len(b) < 4 || uint64(len(b)-4) < uint64(binary.BigEndian.Uint32(b)) {
+		return nil, nil, ErrState
+	}
+	end := 4 + int(binary.BigEndian.Uint32(b))
+	if end > 4 {
+		data = b[4:end:end]
+	}
+	return data, b[end:], nil
+}
