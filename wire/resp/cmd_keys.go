@@ -118,6 +118,7 @@ func (c *call) rename() error {
 		if err := c.put(from, nil); err != nil {
 			return err
 		}
+		c.tx.MarkMoved(store.Name{DB: c.db, Key: string(from)})
 		if err := c.putAnySize(to, r); err != nil {
 			return err
 		}

@@ -23,6 +23,9 @@ func (cc *clientConn) dispatch(c *command, args [][]byte) {
 	o.dialect, o.s, o.client, o.command, o.args = cc.dialect, cc.s, cc, c, args
 	o.db, o.arrival = cc.db, cc.conn.Arrival()
 	o.user, o.lease = cc.user, cc.conn.Budget().Work.Lease()
+	if c.writes {
+		cc.s.hub.AwaitSubscriptions(o.arrival)
+	}
 	if c.mayBlock(args) {
 		cc.conn.Drain() // A blocking command's timeout starts only when the earlier commands have finished.
 		cc.beginBlocking(o)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/core/hub"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
@@ -72,6 +73,7 @@ type Server struct {
 type serverState struct {
 	cfg     Config
 	engine  *keyspace.Engine
+	hub     *hub.Hub
 	table   map[string]*command
 	scripts *scripts
 	started time.Time
@@ -116,6 +118,8 @@ func New(cfg Config) (*Server, error) {
 	s.refusalLog = s.RateLimited("refused Redis commands")
 	s.scripts = newScripts(2 * maxScriptMemory)
 	s.engine = keyspace.New(cfg.Store, s.Limits().MaxUntaken, s.RateLimited("store errors"))
+	s.hub = hub.New(hub.Config{Store: cfg.Store, Engine: s.engine, Timeout: s.Limits().RequestTimeout,
+		Log: s.RateLimited("store event errors"), Match: matches})
 	return s, nil
 }
 
@@ -128,9 +132,17 @@ func (s Server) Serve(l net.Listener) error { return s.Server.Serve(l) }
 // Shutdown stops the server gracefully. It closes the listeners, replies to the commands that have already arrived, and
 // closes the connections. Clients that are blocked in commands such as BLPOP receive an UNBLOCKED error. If ctx is done
 // first, Shutdown closes all connections immediately and returns ctx's error. Shutdown does not close the store.
-func (s Server) Shutdown(ctx context.Context) error { return s.Server.Shutdown(ctx) }
+func (s Server) Shutdown(ctx context.Context) error {
+	defer s.hub.Close()
+	err := s.Server.Shutdown(ctx)
+	s.hub.Counts.Settle(ctx)
+	return err
+}
 
 // Close stops the server immediately. It closes the listeners and connections, cancels the commands in flight, and
 // waits for them to return. It may be called more than once, and during or after [Server.Shutdown]. Close does not
 // close the store.
-func (s Server) Close() error { return s.Server.Close() }
+func (s Server) Close() error {
+	s.hub.Close()
+	return s.Server.Close()
+}

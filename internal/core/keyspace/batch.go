@@ -36,6 +36,9 @@ type batch struct {
 	pages batchPages
 	scout *scout // the scouting state of the running transaction, or nil if the transaction may not scout
 
+	messages []message
+	writes   int // the number of writes and messages so far, including those that were rolled back
+
 	emptied [wire.Databases]bool
 	// readCount counts the batch's separate store reads. The results of different reads may be inconsistent with each
 	// other.
@@ -74,7 +77,11 @@ type entry struct {
 	// saved is 1 plus the index of this entry's newest copy in an undo log. The log belongs to the transaction in the
 	// field changedBy.
 	saved int
-	flush bool // flush marks an element of an undo log that stands for the deletion of all records in a database.
+	order int  // the value of batch.writes at the record's first write, or 0 if there was none
+	moved bool // whether the record was deleted because it was renamed
+
+	published bool // published marks an element of an undo log that stands for a message.
+	flush     bool // flush marks an element of an undo log that stands for the deletion of all records in a database.
 }
 
 // find returns the batch's entry for the record n, or nil if there is none.
@@ -295,8 +302,13 @@ func (b *batch) empty(db uint8, t *Tx) {
 }
 
 // restore rolls back the change that one undo log element describes. Normally the element is a copy of a record's state
-// before the change. If its field flush is set, the change was the deletion of all records in a database.
+// before the change. If its field flush is set, the change was the deletion of all records in a database. If
+// its field published is set, the change was a message.
 func (b *batch) restore(was *entry) {
+	if was.published {
+		b.unpublish()
+		return
+	}
 	if !was.flush {
 		e := b.entry(was.name)
 		b.written -= e.writtenSize()

@@ -233,7 +233,7 @@ func (e *Engine) Status(command string, err error, own ...error) error {
 		return nil
 	}
 	for _, is := range append(own, ErrWatched, ErrAbandoned, ErrTooLarge, ErrMemoryLimit, ErrNeedsUpgrade,
-		ErrKeyLength, collection.ErrCorrupt, collection.ErrMissingPage, store.ErrFull, budget.ErrBusy) {
+		ErrKeyLength, ErrNoMessages, collection.ErrCorrupt, collection.ErrMissingPage, store.ErrFull, budget.ErrBusy) {
 		if errors.Is(err, is) {
 			return is
 		}

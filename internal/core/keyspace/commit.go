@@ -36,7 +36,9 @@ func (b *batch) changes() commit {
 			c.add(wire.Part{Do: wire.DoEmpty, DB: uint8(db)}, nil)
 		}
 	}
-	for _, e := range b.entries {
+	messages := b.messages
+	for _, e := range b.inWriteOrder() {
+		messages = c.addMessages(messages, e.order)
 		p := wire.Part{Do: wire.DoCheck, DB: e.name.DB}
 		if e.inReadSet {
 			p.If = wire.Condition{If: wire.IfAbsent}
@@ -53,13 +55,14 @@ func (b *batch) changes() commit {
 		// No delete is needed: the commit already empties the database, or checks that the record is absent.
 		case b.emptied[e.name.DB], e.inReadSet && e.version == 0:
 		default:
-			p.Do = wire.DoErase
+			p.Do, p.Moved = wire.DoErase, e.moved
 		}
 		if p.Do != wire.DoCheck || e.inReadSet {
 			p.Key = []byte(e.name.Key)
 			c.add(p, e)
 		}
 	}
+	c.addMessages(messages, b.writes+1)
 	return c
 }
 

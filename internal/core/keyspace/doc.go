@@ -8,7 +8,8 @@
 //
 // Transactions share reads and commits in two ways. Concurrent transactions on the same records form a batch, which one
 // goroutine executes (flat combining, see package combiner). Consecutive commands of one connection form a group, which
-// takes part in a batch as a single transaction (pipeline.go).
+// takes part in a batch as a single transaction (pipeline.go). So do blocked commands that are served together
+// (chain.go).
 //
 // # Invariants
 //
@@ -37,6 +38,9 @@
 //  11. A root becomes visible only together with all of its pages. The commit that stores a root deletes the pages
 //     that the root no longer reaches, or replaces the whole tree (pagecommit.go).
 //  12. No result depends on a run in which a record was assumed to be absent without being read (scout.go).
+//  13. A message is a write: it is published exactly if its transaction's changes are committed, and a rollback takes
+//     it back. A commit lists messages and changed records in the order of their first writes, so watchers never see
+//     a message before an earlier change. Several changes of one record in a commit make one event (messages.go).
 //
 // # Exceptions
 //

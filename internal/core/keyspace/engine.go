@@ -41,6 +41,12 @@ type Txn struct {
 	// Names, they are not locked.
 	Reads  []store.Name
 	Writes bool // Writes is true if Run may write. Run then holds this node's locks on the keys in Names.
+	// Publishes is true if Run may publish messages. Such transactions share commits even if they name no records. It
+	// may be set only if Writes is true.
+	Publishes bool
+	// Speculative is true if Run may well find nothing to do, like a blocked command that competes with other servers
+	// for one element. Its first attempts ask for no lease on their keys, because an unused lease delays other writers.
+	Speculative bool
 
 	// Loaded, if not nil, is the record Names[0] as Engine.Load returned it after the command arrived. The first
 	// attempt uses it instead of reading the record again. It may be set only if Writes is false.
@@ -66,7 +72,7 @@ type Txn struct {
 	// first let go of everything that it has charged.
 	Memory *budget.Lease
 
-	group bool // whether Run executes the transactions of several pipelined commands
+	group bool // whether Run executes the transactions of several commands
 	ctx   context.Context
 	err   error
 }
@@ -133,7 +139,7 @@ func (e *Engine) Do(ctx context.Context, txn *Txn) error {
 // try executes txn like Do, but returns budget.ErrBusy instead of waiting for memory.
 func (e *Engine) try(ctx context.Context, txn *Txn) error {
 	txn.ctx, txn.err = ctx, nil
-	if !txn.Writes || len(txn.Names) == 0 && len(txn.Watched) == 0 {
+	if !txn.Writes || len(txn.Names) == 0 && len(txn.Watched) == 0 && !txn.Publishes {
 		e.execute(func() []*Txn { return []*Txn{txn} })
 		return txn.err
 	}
@@ -143,6 +149,9 @@ func (e *Engine) try(ctx context.Context, txn *Txn) error {
 	}
 	for n := range txn.Watched {
 		keyHashes = append(keyHashes, e.hash(&n))
+	}
+	if len(keyHashes) == 0 {
+		keyHashes = append(keyHashes, publishLock)
 	}
 	if !e.combiner.Do(ctx, keyHashes, txn, e.execute, (*Txn).failAfterPanic) {
 		return wire.Disconnected

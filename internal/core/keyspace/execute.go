@@ -24,7 +24,7 @@ const (
 // transactions, followed by any that have arrived since.
 func (e *Engine) execute(waiting func() []*Txn) int {
 	txns := waiting()
-	b := &batch{e: e, retry: retrier{takeTurn: txns[0].Writes && e.isContested(txns)}}
+	b := &batch{e: e, retry: retrier{takeTurn: txns[0].Writes && e.isContested(txns) && !allSpeculative(txns)}}
 	defer b.free()
 	defer b.releaseReservation(txns[0].ctx)
 	for alone := false; ; b.free() {
@@ -102,7 +102,7 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 // isFull reports whether the batch has reached a size or time limit, and should be committed before another transaction
 // runs.
 func (b *batch) isFull() bool {
-	return b.producedBytes > maxBatchBytes || len(b.entries) >= maxBatchRecords ||
+	return b.producedBytes > maxBatchBytes || len(b.entries)+len(b.messages) >= maxBatchRecords ||
 		time.Since(b.started) > maxBatchRunTime
 }
 

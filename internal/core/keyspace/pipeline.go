@@ -100,6 +100,7 @@ func combine[T any, O interface {
 		}
 		whole.Reads = append(whole.Reads, j.txn.Reads...)
 		whole.Writes = whole.Writes || j.txn.Writes
+		whole.Publishes = whole.Publishes || j.txn.Publishes
 		whole.Brief = whole.Brief && j.txn.Brief
 	}
 	whole.Run = func(tx *Tx) error {

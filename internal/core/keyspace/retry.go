@@ -61,6 +61,9 @@ func (b *batch) lostConflict(txns []*Txn, runTime time.Duration) {
 		}
 		return
 	}
+	if r.conflicts == 1 && allSpeculative(txns) {
+		return // The winner has probably taken the data. Look again before asking for a turn.
+	}
 	b.e.markContested(txns)
 	// A full store may keep evicting the temporary owner of a staged tree. A flat value needs no staging.
 	r.flat = r.flat || b.pages.newTree && r.conflicts > maxConflicts
@@ -132,6 +135,11 @@ func (b *batch) releaseReservation(ctx context.Context) {
 		r.reserved = false
 		_, _ = b.e.keyspace.Read(ctx, []store.Name{store.Name(r.marker.Release().Name())}, store.ToChange)
 	}
+}
+
+// allSpeculative reports whether all of txns have the field Speculative set.
+func allSpeculative(txns []*Txn) bool {
+	return !slices.ContainsFunc(txns, func(txn *Txn) bool { return !txn.Speculative })
 }
 
 // isContested reports whether any record named by txns has had a write conflict within the last contestedTime.

@@ -87,11 +87,15 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 	}
 	t.save(e)
 	e.saved = len(t.undo)
+	if t.b.writes++; e.order == 0 {
+		e.order = t.b.writes
+	}
+	e.moved = false
 	e.current, e.changed, e.hasValue, e.changedBy = r, true, true, t.txn
 	return nil
 }
 
-// reserveWrite charges the memory budget for a value of size bytes that Put is about to store.
+// reserveWrite charges the memory budget for a value or message of size bytes that is about to be written.
 func (t *Tx) reserveWrite(size int) error {
 	b := t.b
 	if b.written+size > maxWritten && b.conditional {

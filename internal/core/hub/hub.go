@@ -1,0 +1,353 @@
+package hub
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/ilist"
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+const (
+	// sweepInterval is how often the hub removes ended subscriptions from its filter, and stops if none is left. Until
+	// then the filter lingers, so a client that blocks on the same key again causes no extra request.
+	sweepInterval = 10 * time.Second
+	// retryInterval is the pause after a failed request for events. While there are no events, the keys of blocked
+	// clients are polled at this interval.
+	retryInterval = 100 * time.Millisecond
+	// probeInterval is how often the hub asks whether a store without a change feed has been upgraded.
+	probeInterval = time.Second
+	// unsupportedTimeout is how long the hub keeps its position while the store rejects requests for events as unknown.
+	// A proxy may reach a server of an older release for a short time during a failover.
+	unsupportedTimeout = 5 * time.Second
+	// maxAbandoned is how many requests in a row the hub abandons before it makes its filter coarser. Otherwise a
+	// steady stream of new subscriptions could keep every request from finishing.
+	maxAbandoned = 8
+	// minEmptyInterval is the shortest time between the starts of two requests if the first has waited in vain. A store
+	// with too many watchers responds without waiting.
+	minEmptyInterval = 10 * time.Millisecond
+)
+
+// Config holds the settings for [New]. All fields are required.
+type Config struct {
+	Store   store.Records    // the source of the events, if it is a store.Feed
+	Engine  *keyspace.Engine // executes the hub's reads and writes of records in Store
+	Timeout time.Duration    // the timeout of one store request, not counting the wait for events
+	Log     *ratelog.Logger  // receives store failures
+	// Match reports whether a channel matches a subscribed pattern.
+	Match func(pattern, channel string) bool
+}
+
+// A Hub distributes the events of one store. It is safe for concurrent use. Create one with [New].
+type Hub struct {
+	// Counts holds the numbers of subscribers on all servers.
+	Counts *Counts
+
+	cfg    Config
+	feed   store.Feed
+	ctx    context.Context // canceled by Close
+	cancel context.CancelFunc
+	done   sync.WaitGroup
+
+	mu      sync.Mutex
+	running bool                 // whether the goroutine that requests events exists
+	clients map[*Client]struct{} // the clients that have subscriptions
+	index   index
+	filter  filter
+	// tooWide is true if the filter may be wider than the active subscriptions need.
+	tooWide bool
+	swept   time.Time // when the filter was last narrowed, or the goroutine was started
+
+	position store.Position // where the next request starts; zero if the hub has no position
+	// epoch counts how often the hub has lost its position. Positions of different epochs may belong to different
+	// histories, for example after the recovery of a cluster, and must not be compared.
+	epoch   uint64
+	present snapshot           // the store's position as Hub.now last read it
+	abandon context.CancelFunc // cancels the request in flight; nil if there is none or it has been abandoned
+	// longPolling is true if the latest request lets the store wait for an event.
+	longPolling bool
+	served      []*Client // the clients that have received an event of the current response
+
+	delivered store.Position // all events up to this position have been delivered
+	syncing   int            // the number of calls of Sync that wait for events to be delivered
+	progress  chan struct{}  // if not nil, closed when the field "delivered" is next set
+
+	pending      ilist.List[pendingSubscription, *pendingSubscription] // oldest first
+	pendingCount atomic.Int64                                          // the length of pending
+
+	waiting *Client // owns the subscriptions of the wait queues
+	queues  map[queueName]*queue
+	parked  int // the number of parked waiters
+}
+
+// New returns a Hub for cfg. It sends no request until it has a subscription. The caller must call [Hub.Close].
+func New(cfg Config) *Hub {
+	h := &Hub{cfg: cfg, clients: make(map[*Client]struct{}), index: newIndex(), filter: newFilter(),
+		queues: make(map[queueName]*queue)}
+	var ok bool
+	if h.feed, ok = cfg.Store.(store.Feed); !ok {
+		h.feed = noFeed{}
+	}
+	h.ctx, h.cancel = context.WithCancel(context.Background())
+	h.waiting = h.NewClient(queueListener{h})
+	h.Counts = newCounts(cfg)
+	return h
+}
+
+// noFeed stands in for the change feed of a store that has none.
+type noFeed struct{}
+
+func (noFeed) Events(context.Context, store.Position, []store.Filter) ([]store.Event, store.Position, error) {
+	return nil, store.Position{}, wire.UnknownRequest
+}
+
+// Close cancels the hub's requests and waits for its goroutines. It may be called more than once.
+func (h *Hub) Close() {
+	h.mu.Lock()
+	h.cancel()
+	h.mu.Unlock()
+	h.done.Wait()
+	h.Counts.close()
+}
+
+// widen makes the filter cover t, and ensures that events are being requested. The caller holds h.mu.
+func (h *Hub) widen(t Topic) {
+	if h.filter.add(t) {
+		h.abandonRequest()
+	}
+	if !h.running && h.ctx.Err() == nil {
+		h.running, h.swept = true, time.Now()
+		h.done.Go(h.run)
+	}
+}
+
+// abandonRequest cancels the request for events that is in flight, if any. The caller holds h.mu.
+func (h *Hub) abandonRequest() {
+	if h.abandon != nil {
+		h.abandon()
+		h.abandon = nil
+	}
+}
+
+// errAbandoned means that a request for events was abandoned while it was in flight.
+var errAbandoned = errors.New("the request was abandoned")
+
+// run requests and distributes events until the hub is closed or has no subscriptions.
+func (h *Hub) run() {
+	abandoned, supported := 0, time.Now()
+	for h.ctx.Err() == nil && h.sweep() {
+		err := h.advance(abandoned >= maxAbandoned)
+		if err == errAbandoned {
+			abandoned++
+			continue
+		}
+		abandoned = 0
+		unsupported := errors.Is(err, wire.UnknownRequest)
+		if !unsupported {
+			supported = time.Now()
+		}
+		switch {
+		case err == nil, h.ctx.Err() != nil:
+		case errors.Is(err, store.ErrMissed):
+			h.losePosition(false)
+		case unsupported:
+			if time.Since(supported) >= unsupportedTimeout {
+				h.losePosition(true)
+			}
+			h.awaitUpgrade()
+		default:
+			h.cfg.Log.Warn("cannot get events from the store", "error", err)
+			h.fail()
+		}
+	}
+}
+
+// sweep narrows the filter to the active subscriptions, at most once per sweepInterval. It returns false if there are
+// none, in which case the goroutine must exit.
+func (h *Hub) sweep() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if time.Since(h.swept) < sweepInterval {
+		return true
+	}
+	if h.swept = time.Now(); h.tooWide {
+		h.filter, h.tooWide = newFilter(), false
+		for s := range h.index.all() {
+			h.filter.add(s.Topic)
+		}
+	}
+	if len(h.clients) == 0 {
+		h.running, h.position = false, store.Position{}
+		h.setDelivered(h.position)
+	}
+	return h.running
+}
+
+// advance sends one request to the feed, and distributes the events of the response. If the hub has no position, the
+// request reads the present position instead. If coarsen is true, advance first makes the filter coarser.
+func (h *Hub) advance(coarsen bool) error {
+	ctx, cancel := context.WithTimeout(h.ctx, h.cfg.Timeout+wire.MaxWatchWait)
+	defer cancel()
+	h.mu.Lock()
+	if coarsen {
+		h.filter.shorten()
+		h.tooWide = true
+	}
+	after, filters, longPolling := h.position, h.filter.list(), h.syncing == 0
+	if h.longPolling = longPolling; !after.IsZero() {
+		h.abandon = cancel
+	}
+	h.mu.Unlock()
+	if after.IsZero() {
+		return h.start(ctx)
+	}
+	request, began := ctx, time.Now()
+	if !longPolling {
+		request = feed.LimitWait(ctx, 0)
+	}
+	events, next, err := h.feed.Events(request, after, filters)
+	h.mu.Lock()
+	if h.abandon == nil {
+		err = errAbandoned
+	} else if h.abandon = nil; err == nil {
+		h.position = next
+	}
+	h.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	for i := range events {
+		h.deliver(&events[i])
+	}
+	h.finishDelivery(next)
+	if len(events) == 0 && (longPolling || next == after) {
+		sleep(h.ctx, minEmptyInterval-time.Since(began))
+	}
+	return nil
+}
+
+// start reads the store's present position, and starts from there unless the hub has got a position meanwhile.
+func (h *Hub) start(ctx context.Context) error {
+	present, err := store.Now(ctx, h.feed)
+	if err == nil {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.startAt(present)
+	}
+	return err
+}
+
+// deliver passes e to the subscriptions that match it. The lock is released between events, so that a large response
+// does not delay new subscriptions.
+func (h *Hub) deliver(e *store.Event) {
+	if e.Kind != store.Published {
+		if internalkey.IsReserved(e.Key) {
+			return
+		}
+	} else if channel, sharded := strings.CutPrefix(e.Key, keyspace.ShardPrefix); sharded {
+		e.DB, e.Key = keyspace.ShardDB, channel
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for s := range h.index.matching(e) {
+		if s.epoch == h.epoch && e.Position.Compare(s.after) <= 0 {
+			continue
+		}
+		if c := s.client; !c.served {
+			c.served, h.served = true, append(h.served, c)
+		}
+		s.client.listener.OnEvent(s, e)
+	}
+}
+
+// finishDelivery ends the delivery of a response whose last position is p.
+func (h *Hub) finishDelivery(p store.Position) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, c := range h.served {
+		if c.served = false; !c.closed {
+			c.listener.OnDelivered()
+		}
+	}
+	clear(h.served)
+	h.served = h.served[:0]
+	h.setDelivered(p)
+}
+
+// startAt gives the hub the position p if it has none (invariant 6). The caller holds h.mu.
+func (h *Hub) startAt(p store.Position) {
+	if h.position.IsZero() {
+		h.position = p
+		h.setDelivered(p)
+		h.reportGap()
+	}
+}
+
+// reportGap tells all clients that events are lost. The caller holds h.mu.
+func (h *Hub) reportGap() {
+	for c := range h.clients {
+		c.listener.OnGap()
+	}
+}
+
+// losePosition forgets the hub's position. The clients are told of the gap when the hub has a new position. If report
+// is true they are also told now, because a new position is not expected soon.
+func (h *Hub) losePosition(report bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.position.IsZero() {
+		return
+	}
+	h.position, h.present = store.Position{}, snapshot{}
+	h.setDelivered(h.position)
+	if h.epoch++; report {
+		h.reportGap()
+	}
+}
+
+// fail tells all clients that events are late, polls the keys of blocked clients, and pauses.
+func (h *Hub) fail() {
+	h.mu.Lock()
+	for c := range h.clients {
+		c.listener.OnFailure()
+	}
+	h.mu.Unlock()
+	h.pollQueues()
+	sleep(h.ctx, retryInterval)
+}
+
+// awaitUpgrade serves the clients without events until it is time to ask the store again: after probeInterval, or as
+// soon as the hub has a position.
+func (h *Hub) awaitUpgrade() {
+	for began := time.Now(); h.ctx.Err() == nil && time.Since(began) < probeInterval; {
+		h.fail()
+		h.mu.Lock()
+		hasPosition := !h.position.IsZero()
+		h.mu.Unlock()
+		if hasPosition {
+			return
+		}
+	}
+}
+
+// sleep waits until d has passed or ctx is done.
+func sleep(ctx context.Context, d time.Duration) {
+	if d <= 0 {
+		return
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}

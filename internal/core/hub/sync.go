@@ -1,0 +1,127 @@
+package hub
+
+import (
+	"context"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/ilist"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file orders changes of subscriptions with respect to the store's events and the server's other commands.
+
+// maxSnapshotAge is how long a position that was read from the store may be reused.
+const maxSnapshotAge = time.Second
+
+// A snapshot is the store's position at some time after the time "asked".
+type snapshot struct {
+	position store.Position
+	asked    time.Time
+}
+
+// now returns a position of the current epoch that the store had at some time after since. The caller holds h.mu, which
+// now releases while it waits for the store.
+func (h *Hub) now(ctx context.Context, since time.Time) (store.Position, error) {
+	if h.present.asked.After(since) && time.Since(h.present.asked) <= maxSnapshotAge {
+		return h.present.position, nil
+	}
+	for {
+		epoch, asked := h.epoch, time.Now()
+		h.mu.Unlock()
+		position, err := store.Now(ctx, h.feed)
+		h.mu.Lock()
+		if err != nil {
+			return position, err
+		}
+		if epoch == h.epoch {
+			if asked.After(h.present.asked) {
+				h.present = snapshot{position, asked}
+			}
+			return position, nil
+		}
+	}
+}
+
+// Sync waits until every event that was committed before the time since has been delivered to the active subscriptions.
+// It returns [store.ErrMissed] if the hub loses its position meanwhile.
+func (h *Hub) Sync(ctx context.Context, since time.Time) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	goal, err := h.now(ctx, since)
+	if err != nil || !h.running {
+		return err
+	}
+	h.startAt(goal)
+	h.syncing++
+	defer func() { h.syncing-- }()
+	for epoch := h.epoch; h.running && h.delivered.Compare(goal) < 0; {
+		if h.longPolling {
+			h.abandonRequest()
+		}
+		if h.progress == nil {
+			h.progress = make(chan struct{})
+		}
+		progress := h.progress
+		h.mu.Unlock()
+		select {
+		case <-progress:
+		case <-ctx.Done():
+			err = ctx.Err()
+		case <-h.ctx.Done():
+			err = h.ctx.Err()
+		}
+		if h.mu.Lock(); err != nil {
+			return err
+		}
+		if epoch != h.epoch {
+			return store.ErrMissed
+		}
+	}
+	return nil
+}
+
+// setDelivered records that all events up to p have been delivered, and wakes the callers of Sync. The caller holds
+// h.mu.
+func (h *Hub) setDelivered(p store.Position) {
+	if h.delivered = p; h.progress != nil {
+		close(h.progress)
+		h.progress = nil
+	}
+}
+
+// A pendingSubscription is a call of Client.Subscribe that has not returned yet.
+type pendingSubscription struct {
+	began time.Time
+	done  chan struct{}
+	ilist.Links[pendingSubscription]
+}
+
+// beginSubscribing registers a call of Client.Subscribe, and returns the function that ends the registration. The
+// caller holds h.mu during both calls.
+func (h *Hub) beginSubscribing() (end func()) {
+	p := &pendingSubscription{began: time.Now(), done: make(chan struct{})}
+	h.pending.Push(p)
+	h.pendingCount.Add(1)
+	return func() {
+		h.pending.Remove(p)
+		h.pendingCount.Add(-1)
+		close(p.done)
+	}
+}
+
+// AwaitSubscriptions blocks until the calls of [Client.Subscribe] that began no later than arrival have returned.
+//
+// A server calls it before it executes a write. Some clients, such as Celery, send SUBSCRIBE without waiting for the
+// response, and then use another connection for the write that leads to the awaited message. That write must not
+// overtake the subscription, which could otherwise happen during a failover.
+func (h *Hub) AwaitSubscriptions(arrival time.Time) {
+	for h.pendingCount.Load() > 0 {
+		h.mu.Lock()
+		oldest := h.pending.First()
+		h.mu.Unlock()
+		if oldest == nil || oldest.began.After(arrival) {
+			return
+		}
+		<-oldest.done
+	}
+}

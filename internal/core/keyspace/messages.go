@@ -1,0 +1,97 @@
+package keyspace
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file publishes messages as part of a commit, and orders the events of a commit (invariant 13 in doc.go).
+
+// ErrNoMessages means that the store, or some node of the cluster, is too old to publish messages.
+var ErrNoMessages = errors.New("a node or server of an older version cannot publish messages")
+
+// The store has one namespace for channels, and Redis has a second namespace for sharded channels. ShardDB selects the
+// second namespace in [Tx.Publish]. In the store, the names of its channels begin with ShardPrefix.
+const (
+	ShardDB     = 1
+	ShardPrefix = "\x00shard\x00"
+)
+
+// publishLock is the key hash of the lock that transactions take if they publish but name no records.
+const publishLock = 0
+
+// A message is an uncommitted message of a batch.
+type message struct {
+	channel, data []byte
+	order         int // the message's place among the batch's writes; see batch.writes
+}
+
+func (m *message) size() int { return len(m.channel) + len(m.data) }
+
+// Publish sends data to the subscribers of channel when the transaction commits. db is 0 for an ordinary channel and
+// ShardDB for a sharded channel. Publish copies its arguments. It fails, without effect, with an error of
+// [wire.Part.CheckWide], ErrNoMessages, ErrTooLarge or [budget.ErrBusy].
+func (t *Tx) Publish(db uint8, channel, data []byte) error {
+	b, name := t.b, string(channel)
+	if db == ShardDB {
+		name = ShardPrefix + name
+	} else if strings.HasPrefix(name, ShardPrefix) {
+		return wire.IDRange
+	}
+	p := wire.Part{Do: wire.DoPublish, Key: []byte(name), Record: wire.Record{Value: data}}
+	if err := p.CheckWide(); err != nil {
+		return err
+	}
+	if !b.isWide() {
+		return cmp.Or(b.failed, ErrNoMessages)
+	}
+	if err := t.reserveWrite(len(name) + len(data)); err != nil {
+		return err
+	}
+	b.writes++
+	b.messages = append(b.messages, message{channel: p.Key, data: bytes.Clone(data), order: b.writes})
+	b.producedBytes += len(name) + len(data)
+	b.overhead += entryCost + undoCost
+	t.undo = append(t.undo, entry{published: true})
+	return nil
+}
+
+// unpublish takes back the batch's latest message.
+func (b *batch) unpublish() {
+	last := len(b.messages) - 1
+	b.written -= b.messages[last].size()
+	b.overhead -= entryCost + undoCost
+	b.messages = slices.Delete(b.messages, last, last+1)
+}
+
+// MarkMoved declares that the record n, which the transaction has just deleted, lives on under another name. Watchers
+// then receive the event [store.Moved] instead of [store.Deleted].
+func (t *Tx) MarkMoved(n store.Name) {
+	if e := t.b.find(n); e != nil && e.changed && e.current == nil {
+		e.moved = true
+	}
+}
+
+// inWriteOrder returns the batch's entries in the order of their first writes, after the entries that have none.
+func (b *batch) inWriteOrder() []*entry {
+	compare := func(x, y *entry) int { return x.order - y.order }
+	if slices.IsSortedFunc(b.entries, compare) {
+		return b.entries
+	}
+	return slices.SortedStableFunc(slices.Values(b.entries), compare)
+}
+
+// addMessages adds to c the leading messages whose order is less than before, and returns the other messages.
+func (c *commit) addMessages(messages []message, before int) (rest []message) {
+	for ; len(messages) > 0 && messages[0].order < before; messages = messages[1:] {
+		m := &messages[0]
+		c.add(wire.Part{Do: wire.DoPublish, Key: m.channel, Record: wire.Record{Value: m.data}}, nil)
+	}
+	return messages
+}
