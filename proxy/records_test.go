@@ -23,7 +23,7 @@ import (
 // listen starts a server for the store s, and returns a dial function that connects to it through an in-memory pipe.
 func listen(t *testing.T, s store.Store) func(context.Context) (net.Conn, error) {
 	limits := server.Limits{RequestTimeout: testutil.Timeout}
-	srv, err := server.New(server.Config{Store: s, AllowClear: true, Limits: limits})
+	srv, err := server.New(server.Config{Store: s, AllowClear: true, WatchSessions: true, Limits: limits})
 	testutil.OK(t, err)
 	t.Cleanup(func() { srv.Close() })
 	return func(context.Context) (net.Conn, error) {
@@ -57,6 +57,7 @@ func TestRecords(t *testing.T) {
 	storetest.Records(t, c, p)
 	storetest.Keyspace(t, c, p)
 	storetest.Wide(t, c, p)
+	storetest.Feed(t, c, p)
 }
 
 // TestServerWithoutRecords checks that sessions keep working when a client sends record requests through the proxy to a

@@ -32,6 +32,7 @@ func TestRecords(t *testing.T) {
 			testutil.OK(t, keyspaces[0].Clear(t.Context()))
 			storetest.Keyspace(t, keyspaces...)
 			storetest.Wide(t, keyspaces...)
+			storetest.Feed(t, keyspaces...)
 			c.Agree()
 		}
 	}

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
@@ -100,9 +101,16 @@ func (s *Store) Commit(ctx context.Context, parts []wire.Part) (version uint64, 
 			return 0, err
 		}
 	}
-	for i := range parts {
-		if parts[i].Do != wire.DoEmpty {
-			list = append(list, entry.Part{Part: parts[i]})
+	// Part.Moved is only a hint, which older nodes cannot decode.
+	knowsMoved := true
+	if slices.ContainsFunc(parts, func(p wire.Part) bool { return p.Moved }) {
+		if knowsMoved, err = s.hasLevel(ctx, level.Feed); err != nil {
+			return 0, wire.Disconnected
+		}
+	}
+	for _, p := range parts {
+		if p.Moved = p.Moved && knowsMoved; p.Do != wire.DoEmpty {
+			list = append(list, entry.Part{Part: p})
 		}
 	}
 	return s.commit(ctx, list)
@@ -119,7 +127,7 @@ func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64,
 	data, sealed := make([]byte, 0, size), 0
 	for i := range parts {
 		data = entry.AppendPart(data, &parts[i])
-		if parts[i].Do == wire.DoStore && s.sealing.HasKey() {
+		if (parts[i].Do == wire.DoStore || parts[i].Do == wire.DoPublish) && s.sealing.HasKey() {
 			sealed += seal.Overhead
 		}
 	}

@@ -95,7 +95,7 @@ func ParsePosition(s string) (p Position, err error) {
 type Event struct {
 	Position
 	Kind Kinds
-	DB   uint8  // database of the record; 0 for messages and sessions
+	DB   uint8  // database of the record or message; 0 for sessions
 	Key  string // key of the record, channel of the message, or ID of the session
 	Data []byte // contents of the message; must not be modified
 }
@@ -109,7 +109,7 @@ const AnyDB = 255
 // A Filter selects events. An event matches if it meets the conditions of all fields.
 type Filter struct {
 	Kinds  Kinds  // the kinds to select
-	DB     uint8  // the database, or AnyDB; ignored for messages and sessions
+	DB     uint8  // the database, or AnyDB; ignored for sessions
 	Prefix string // the start of the key, channel or session ID; ignored for Emptied and SessionsEmptied
 	Exact  bool   // whether Prefix must be the whole key
 }
@@ -129,7 +129,7 @@ func MatchesAny[K string | []byte](filters []Filter, kind Kinds, db uint8, key K
 
 func matches[K string | []byte](f *Filter, kind Kinds, db uint8, key K) bool {
 	switch n := len(f.Prefix); {
-	case f.Kinds&kind == 0, kind&RecordKinds != 0 && f.DB != AnyDB && f.DB != db:
+	case f.Kinds&kind == 0, kind&SessionKinds == 0 && f.DB != AnyDB && f.DB != db:
 		return false
 	case kind&(Emptied|SessionsEmptied) != 0:
 		return true

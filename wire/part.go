@@ -46,8 +46,9 @@ const (
 	DoStore           // store the record
 	DoErase           // delete the record if it exists
 	DoEmpty           // delete all records in the database; takes no key and no condition
-	// DoPublish publishes the value as a message on the channel that the key names, and stores nothing. It takes
-	// database 0 and no condition. Only a wide CHANGE can carry it, and several parts may name the same channel.
+	// DoPublish publishes the value as a message on the channel that the key names, and stores nothing. It takes no
+	// condition. Each database has its own channels. Only a wide CHANGE can carry DoPublish, and several parts may name
+	// the same channel.
 	DoPublish
 )
 

@@ -144,7 +144,7 @@ func (p *Part) CheckWide() error {
 	switch {
 	case !p.IsWide():
 		return p.Check()
-	case p.Do == DoPublish && (p.DB != 0 || p.Type != TypeString || p.If.If != Always || p.KeepExpiry),
+	case p.Do == DoPublish && (p.DB >= Databases || p.Type != TypeString || p.If.If != Always || p.KeepExpiry),
 		p.Do > DoPublish || p.DB >= 2*Databases || p.Type >= numTypes || p.If.If > IfVersion,
 		p.Do == DoStore && p.Tree != 0 && (p.Type == TypeString || internalkey.Is(p.Key)),
 		IsPageDB(p.DB) && (p.Do == DoCheck || p.Type != TypeString || p.If.If != Always || p.Timeout != 0):

@@ -140,9 +140,9 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// Publish sends a message to the watchers of channel, who receive an event of the kind [Published]. The message is not
-// stored. If Publish returns nil, the message was published exactly once. After Disconnected or a lost connection, it
-// was published once or not at all.
+// Publish sends a message to the watchers of channel in database 0, who receive an event of the kind [Published]. The
+// message is not stored. If Publish returns nil, the message was published exactly once. After Disconnected or a lost
+// connection, it was published once or not at all.
 //
 // channel may have up to [wire.MaxWideKey] bytes, and data up to [wire.MaxLongValue] bytes. To publish as part of a
 // transaction, pass a part with the action [wire.DoPublish] to [Keyspace.Commit].

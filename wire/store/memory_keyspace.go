@@ -126,7 +126,7 @@ func (m *Memory) applyParts(parts []wire.Part, now time.Duration) (version uint6
 		case p.Do == wire.DoEmpty:
 			m.flushDatabase(p.DB)
 		case p.Do == wire.DoPublish && m.feed.ring != nil:
-			m.feed.ring.AddMessage(p.Key, p.Value, false)
+			m.feed.ring.AddMessage(p.DB, p.Key, p.Value, false)
 		case wire.IsPageDB(p.DB):
 			m.writePage(p, version)
 		case p.Do == wire.DoErase:

@@ -24,6 +24,7 @@ func TestMemoryRecords(t *testing.T) {
 	storetest.Records(t, m)
 	storetest.Keyspace(t, m)
 	storetest.Wide(t, m)
+	storetest.Feed(t, m)
 	if n := m.Len(); n != 0 {
 		t.Errorf("%d items are left", n)
 	}

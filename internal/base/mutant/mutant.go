@@ -16,6 +16,8 @@ const (
 	ExpireByLogTimeOnly = false
 	// If true, applied Raft log entries can be overwritten, and nodes do not compare their states.
 	NoComparison = false
+	// If true, a follower reports the events that it has applied without asking the leader for a read index.
+	EventsWithoutReadIndex = false
 
 	// If true, a read-only command is served from data that was read before the command arrived.
 	TrustOldReads = false

@@ -3,13 +3,14 @@
 package mutant
 
 var (
-	NoQuorumCheck       bool
-	NoDeduplication     bool
-	VoteByAddress       bool
-	ReuseServerID       bool
-	AnyVersion          bool
-	ExpireByLogTimeOnly bool
-	NoComparison        bool
+	NoQuorumCheck          bool
+	NoDeduplication        bool
+	VoteByAddress          bool
+	ReuseServerID          bool
+	AnyVersion             bool
+	ExpireByLogTimeOnly    bool
+	NoComparison           bool
+	EventsWithoutReadIndex bool
 
 	TrustOldReads   bool
 	OwnLevel        bool

@@ -89,7 +89,7 @@ func (r *Ring) Position(upTo uint64) (wire.Position, error) {
 }
 
 // An Opener decrypts the sealed data of a message. It must not modify data.
-type Opener func(channel, data []byte) ([]byte, error)
+type Opener func(db uint8, channel, data []byte) ([]byte, error)
 
 // Read returns the events after the position after that match any of the filters, and the position to continue from. It
 // ignores entries whose index exceeds upTo, and keeps within the limits of a WATCH response. It does not wait.
@@ -137,7 +137,7 @@ func (r *Ring) scan(after wire.Position, upTo uint64, filters []wire.Filter, max
 			return events, next, true, nil
 		}
 		if c.sealed {
-			if c.data, err = open(c.key, c.data); err != nil && len(events) == 0 {
+			if c.data, err = open(c.db, c.key, c.data); err != nil && len(events) == 0 {
 				return nil, after, false, err
 			} else if err != nil {
 				return events, next, true, nil

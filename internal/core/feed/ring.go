@@ -71,7 +71,7 @@ type Ring struct {
 // A chunk holds consecutive records. A record is either the start of an entry or an event:
 //
 //	entry  u8 entryTag, u64 index, u64 stamp
-//	event  u8 number of the kind's bit, u8 database (for a message: 1 if it is sealed), u16 key length,
+//	event  u8 number of the kind's bit, u8 database (plus sealedBit for a sealed message), u16 key length,
 //	       u32 data length, key, data
 //
 // Ring.mu guards the fields buf, events and next.
@@ -85,6 +85,7 @@ type chunk struct {
 
 const (
 	entryTag    = 0xff
+	sealedBit   = 0x80
 	entrySize   = 1 + 8 + 8
 	eventHeader = 1 + 1 + 2 + 4
 )
@@ -101,10 +102,7 @@ type event struct {
 func (e *event) decode(b []byte) (size int) {
 	keyEnd := eventHeader + int(binary.LittleEndian.Uint16(b[2:]))
 	size = keyEnd + int(binary.LittleEndian.Uint32(b[4:]))
-	*e = event{kind: 1 << b[0], db: b[1], key: b[eventHeader:keyEnd]}
-	if e.kind == wire.Published {
-		e.db, e.sealed = 0, b[1] == 1
-	}
+	*e = event{kind: 1 << b[0], db: b[1] &^ sealedBit, sealed: b[1]&sealedBit != 0, key: b[eventHeader:keyEnd]}
 	if size > keyEnd {
 		e.data = b[keyEnd:size:size]
 	}
@@ -130,12 +128,11 @@ func (r *Ring) Add(kind wire.Kinds, db uint8, key []byte) { r.add(kind, db, key,
 
 // AddMessage adds a published message to the current entry. It copies channel and data. sealed says that data is
 // encrypted; see [Ring.Read].
-func (r *Ring) AddMessage(channel, data []byte, sealed bool) {
-	var flag uint8
+func (r *Ring) AddMessage(db uint8, channel, data []byte, sealed bool) {
 	if sealed {
-		flag = 1
+		db |= sealedBit
 	}
-	r.add(wire.Published, flag, channel, data)
+	r.add(wire.Published, db, channel, data)
 }
 
 func (r *Ring) add(kind wire.Kinds, db uint8, key, data []byte) {
@@ -250,6 +247,16 @@ func (r *Ring) discardAll() {
 	for w := r.waiters.First(); w != nil; w = r.waiters.First() {
 		r.wake(w)
 	}
+}
+
+// Floor returns the position after which the ring holds all events.
+func (r *Ring) Floor() wire.Position {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.chunks) == 0 {
+		return r.last
+	}
+	return r.chunks[0].start
 }
 
 // Stats returns the ring's current statistics.

@@ -49,32 +49,34 @@ func WaitTime(ctx context.Context) time.Duration {
 }
 
 // Wait blocks until [Ring.Read] has something to report for the given position and filters, but no longer than
-// [WaitTime] and only until ctx is done. It may return early.
-func (r *Ring) Wait(ctx context.Context, after wire.Position, filters []wire.Filter) {
+// [WaitTime] and only until ctx is done. It may return early. It reports whether a matching event has probably arrived.
+func (r *Ring) Wait(ctx context.Context, after wire.Position, filters []wire.Filter) bool {
 	d := WaitTime(ctx)
 	if d <= 0 {
-		return
+		return false
 	}
 	// Register before the scan, so that no event can arrive unnoticed between the scan and the wait.
 	w := &waiter{filters: filters, kinds: wire.KindsOf(filters), woken: make(chan struct{})}
 	newest, ok := r.register(w)
 	if !ok {
-		return
+		return false
 	}
 	defer r.unregister(w)
 	// A position that is ahead of the ring may be valid, because another node can have applied more entries.
 	if after.Index <= newest {
 		if _, _, more, err := r.scan(after, newest, filters, 0, nil); more || err != nil {
-			return
+			return more
 		}
 	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-w.woken:
+		return true
 	case <-timer.C:
 	case <-ctx.Done():
 	}
+	return false
 }
 
 // register adds w to the waiters, and returns the index of the newest entry. ok is false if w may not wait.

@@ -29,6 +29,8 @@ import (
 //  4. An operation is admitted only if every member that reports its free space can write it without using the last
 //     part of its disk reserve, which is kept for deletions and expiry.
 //  5. Admitted operations are rate limited, so that every node trims its Raft log faster than the log grows.
+//  6. A published message takes space only in the Raft log, so it does not count as growth. A script that releases a
+//     lock and announces it therefore keeps working.
 
 const (
 	// moveAllowance is how many bytes an operation may add on a nearly full disk if it also shrinks or deletes a
@@ -91,9 +93,9 @@ func (a *admission) Admit(op *entry.Op) bool {
 		return false
 	}
 	need := writeAmplification * int64(len(op.Data))
-	// Require extra free disk space for a write that grows the data, so that such writes cannot use up the space that
-	// deletions need.
-	if g.bytes > 0 {
+	// Require extra free disk space for a write that grows the data or publishes, so that such writes cannot use up the
+	// space that deletions need.
+	if g.bytes > 0 || g.publishes {
 		need += a.reserve.Load() / deletionDivisor
 	}
 	room := a.health.MinDrainSpace(a.self, time.Now())
@@ -117,7 +119,8 @@ type growth struct {
 	conflict bool
 	// reseals is set if the operation only re-encrypts a value. Such an operation is refused on a nearly full disk,
 	// because it can wait.
-	reseals bool
+	reseals   bool
+	publishes bool // publishes is set if the operation publishes a message.
 
 	trees map[treeID]*treeGrowth // the paged collections that the operation changes, which addTrees adds to the totals
 }
@@ -125,7 +128,8 @@ type growth struct {
 // add adds to g the change in data size that p, one part of an operation, would cause. Emptying a database does not
 // count as shrinking the data, because the space is freed only later.
 func (g *growth) add(p *entry.Part) {
-	if p.Do == wire.DoEmpty {
+	g.publishes = g.publishes || p.Do == wire.DoPublish
+	if p.Do == wire.DoEmpty || p.Do == wire.DoPublish {
 		return
 	}
 	// The error can be ignored: a failed state machine reports every record as missing, and applies no more writes.

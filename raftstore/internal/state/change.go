@@ -5,6 +5,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/wire"
 )
@@ -37,9 +38,13 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 		switch at := Database(p.DB); p.Do {
 		case wire.DoStore:
 			version = m.storePart(m.c.space(&m.c.spaces, at), &p)
+		case wire.DoEmpty:
+			m.emit(wire.Emptied, at, nil)
+		case wire.DoPublish:
+			m.publish(&p)
 		case wire.DoErase:
 			if s, r := m.recordOf(&p); r != 0 {
-				m.drop(s, r)
+				m.drop(s, r, feed.EraseKind(&p.Part))
 				m.keySetChanged(at)
 			}
 		}
@@ -68,6 +73,9 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 					n.emptied = append(n.emptied, s.forest.pages)
 				}
 			}
+			continue
+		}
+		if p.Do == wire.DoPublish {
 			continue
 		}
 		if p.Do == wire.DoCheck && m.isKeySet(p.Key) {
@@ -151,6 +159,7 @@ func (m *Machine) storePart(s *space, p *entry.Part) (version uint64) {
 	kind, flags := p.EncodeType()
 	x := item{record: true, sealed: p.Sealed, flags: flags, kind: kind, id: p.Key, data: p.Value}
 	version = versionOf(m.store(s, old, x, expiry))
+	m.emit(wire.Stored, s.at, p.Key)
 	if old == 0 {
 		m.keySetChanged(Database(p.DB))
 	}

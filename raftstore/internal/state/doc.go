@@ -33,6 +33,10 @@
 // retired generations are invisible and are deleted incrementally. A restore stages its items in separate generations
 // until all have arrived (replace.go).
 //
+// # Events
+//
+// Each change also adds an event to the change feed, which is kept only in memory (events.go).
+//
 // # Durability
 //
 // Apply changes only memory. A background flusher writes all changes since the last flush, together with the applied

@@ -6,6 +6,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/wire"
 )
 
 // A surplus is the amount by which the store exceeds its item and byte limits, together with a cap on how much one
@@ -51,9 +52,11 @@ func (m *Machine) evict(x surplus) {
 	var expired, evicted, records int
 	for x.remains() {
 		s, r := m.c.next()
+		kind := wire.Expired
 		if m.expired(s, r) {
 			expired++
 		} else {
+			kind = wire.Evicted
 			evicted++
 			s, r = m.c.evictionCandidate()
 			if s != m.c.spaces[Sessions] {
@@ -65,7 +68,7 @@ func (m *Machine) evict(x surplus) {
 		if !m.c.protected(s, r) {
 			x.evicted(1, s.weight(r))
 		}
-		m.drop(s, r)
+		m.drop(s, r, kind)
 	}
 	m.countDropped(expired, evicted, records)
 }

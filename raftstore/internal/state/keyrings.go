@@ -32,7 +32,8 @@ func (r *ringNumbers) of(x item) uint8 {
 // find returns the number of the key ring id, or 0 if it has none.
 func (r *ringNumbers) find(id seal.RingID) uint8 { return uint8(slices.Index(*r, id) + 1) }
 
-// OtherRings returns the number of sessions and records that are encrypted with a key ring other than ring.
+// OtherRings returns the number of sessions and records that are encrypted with a key ring other than ring. The
+// recent messages of each such key ring count as one session, because they too need the ring until they expire.
 func (m *Machine) OtherRings(ring seal.RingID) (sessions, records int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -49,7 +50,7 @@ func (m *Machine) OtherRings(ring seal.RingID) (sessions, records int) {
 			records += n
 		}
 	}
-	return sessions, records
+	return sessions + m.otherMessageRings(ring), records
 }
 
 // SealedRecords returns how many bytes the keys and values of all records would take if every record were encrypted.

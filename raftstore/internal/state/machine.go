@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
@@ -98,6 +99,11 @@ type Machine struct {
 	// audit is a requested audit (a hash of the whole state) that has not started yet, or nil. A log entry starts it.
 	audit *Audit
 
+	feed *feed.Ring // feed holds the recent events; see events.go.
+	// messageRings holds, for each key ring, about the index of the latest log entry with a message sealed by that ring.
+	messageRings map[seal.RingID]uint64
+	idBuffer     []byte // idBuffer is reused for the ID of an item that is being removed.
+
 	streams   map[*stream]struct{} // open streams that read the state file
 	replacing bool                 // true while a snapshot is being installed; blocks new streams
 
@@ -150,6 +156,8 @@ func Open(path string, opts Options) (*Machine, error) {
 	}
 	m.cache = newCache(m.opts.CacheBytes)
 	m.resetCheckpoints()
+	m.feed = feed.NewRing(feed.DefaultBytes(), c.applied, m.feedStamp(c.appliedTerm))
+	m.messageRings = make(map[seal.RingID]uint64)
 	m.progress = sync.NewCond(&m.mu)
 	go m.flusher()
 	return m, nil
@@ -184,6 +192,7 @@ func (m *Machine) Close() error {
 	m.err = ErrClosed
 	m.progress.Broadcast()
 	m.mu.Unlock()
+	m.feed.Close()
 	close(m.stop)
 	<-m.done
 
@@ -221,7 +230,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	if index <= m.c.applied {
 		return nil, nil
 	}
-	m.enterTerm(term)
+	m.enterTerm(index-1, term)
 	before := m.c.level
 	results, err := m.applyEntry(data)
 	if err != nil {
@@ -232,6 +241,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	}
 	m.advance(index, term)
 	m.extendHash(index, term, data, before)
+	m.feed.Commit(index, m.feedStamp(term))
 	m.startAudit()
 	if m.dirty.bytes > m.opts.FlushBytes {
 		notify(m.thresholdReached)
@@ -283,7 +293,7 @@ func (m *Machine) Advance(index, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if index > m.c.applied && m.err == nil {
-		m.enterTerm(term)
+		m.enterTerm(index, term)
 		m.advance(index, term)
 	}
 }
@@ -320,9 +330,11 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 		r = m.applyReplace(op)
 	case entry.ClearRecords:
 		r.Version = uint64(m.clear(Records))
+		m.emit(wire.Emptied, Records, nil)
 	case entry.ClearSessions:
 		m.unstage() // Also abort any restore in progress, which would bring back items from before the clear.
 		r.Version = uint64(m.clear(Sessions))
+		m.emit(wire.Emptied, Sessions, nil)
 	case entry.Change:
 		r = m.applyChange(op, h)
 	default:
@@ -373,7 +385,7 @@ func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 		}
 	}
 	if !stores {
-		m.drop(s, found)
+		m.drop(s, found, wire.Deleted)
 		m.keySetChanged(in)
 		return entry.Result{}
 	}
@@ -397,7 +409,7 @@ func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 func (m *Machine) current(s *space, id []byte) ref {
 	r := s.index.find(id)
 	if r != 0 && m.expired(s, r) {
-		m.drop(s, r)
+		m.drop(s, r, wire.Expired)
 		m.countDropped(1, 0, 0)
 		return 0
 	}
@@ -436,6 +448,7 @@ func (m *Machine) add(s *space, old ref, op *entry.Op, expiry uint64) (version u
 	if expiry <= m.c.stamp { // Do not store an item that has already expired, as happens for an Add with a TTL of 0.
 		return versionOf(m.nextSeq(s.generation))
 	}
+	m.emit(wire.Stored, s.at, op.ID)
 	return versionOf(m.store(s, old, x, expiry))
 }
 
@@ -506,8 +519,11 @@ func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (versio
 	return versionOf(x.seq)
 }
 
-// drop removes item r from s and, with the next flush, from the state file. If r is a root, its tree goes too.
-func (m *Machine) drop(s *space, r ref) {
+// drop removes item r from s and, with the next flush, from the state file. If r is a root, its tree goes too. The
+// removal causes an event of the given kind.
+func (m *Machine) drop(s *space, r ref, kind wire.Kinds) {
+	m.idBuffer = s.index.appendID(m.idBuffer[:0], r)
+	m.emit(kind, s.at, m.idBuffer)
 	m.detach(s, r)
 	m.remove(s, r)
 }
@@ -549,7 +565,7 @@ func (m *Machine) expire() (dropped int) {
 		if r == 0 || !m.expired(s, r) {
 			break
 		}
-		m.drop(s, r)
+		m.drop(s, r, wire.Expired)
 	}
 	m.countDropped(dropped, 0, 0)
 	return dropped

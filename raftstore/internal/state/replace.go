@@ -95,6 +95,7 @@ func (m *Machine) applyReplace(op *entry.Op) entry.Result {
 	m.c.staged = nil
 	for at, in := range s.spaces {
 		m.swapSpace(Space(at), in)
+		m.emit(wire.Emptied, Space(at), nil)
 	}
 	m.dropUnownedTrees()
 	return entry.Result{Version: uint64(s.len())}

@@ -28,6 +28,7 @@ func (in Space) DB() uint8 { return uint8(in - Records) }
 
 // A space holds the items of a namespace, which are sessions or records.
 type space struct {
+	at Space // at is the namespace whose contents these are.
 	// generation tags this namespace's items in the state file. Emptying the namespace changes the number, which makes
 	// the old items invisible.
 	generation uint64
@@ -40,7 +41,7 @@ type space struct {
 }
 
 func newSpace(at Space, generation uint64) *space {
-	s := &space{generation: generation, index: newIndex(), unflushed: make(map[ref][]byte),
+	s := &space{at: at, generation: generation, index: newIndex(), unflushed: make(map[ref][]byte),
 		internal: make(map[string][]byte), forest: &forest{trees: make(map[uint32]*tree)}}
 	if at != Sessions && !at.HoldsPages() {
 		s.index.scans = newScanOrder()
@@ -230,10 +231,12 @@ func (m *Machine) skipVersions() { m.c.seq = max(m.c.seq, min(m.c.seq+recoveryVe
 
 // enterTerm must be called with each log entry's Raft term before the entry is applied. A recovery from quorum loss
 // deliberately raises the term by far more than elections do. On seeing such a jump, enterTerm skips all record
-// versions that the lost members may have issued. Every node thus skips at the same entry.
-func (m *Machine) enterTerm(term uint64) {
+// versions that the lost members may have issued. Every node thus skips at the same entry. It also empties the
+// feed, whose floor becomes the log index floor.
+func (m *Machine) enterTerm(floor, term uint64) {
 	if m.c.level >= level.KeyspaceFirst && recovery.Between(m.c.appliedTerm, term) {
 		m.skipVersions()
+		m.feed.Reset(floor, m.feedStamp(term))
 	}
 }
 

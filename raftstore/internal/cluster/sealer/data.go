@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
 	"github.com/distcache/distcache/raftstore/internal/state"
@@ -13,6 +14,14 @@ import (
 // expirySlack is a safety margin that is added to this node's estimate of an item's expiry. The real expiry may be
 // later than the estimate, because the TTL counts from when the leader puts the write into the Raft log.
 const expirySlack = 15 * time.Second
+
+const (
+	// typeMessage is the type under which a published message is sealed. No record has this type.
+	typeMessage wire.Type = 7
+	// messageTimeout is how long the key of a published message must last. A follower that applies the message late
+	// keeps it for longer than the leader does.
+	messageTimeout = 2 * feed.MaxAge
+)
 
 // Expiry returns an upper bound, in Unix milliseconds, on the expiry of an item that is stored now with the given TTL.
 func (s *Sealer) Expiry(timeout time.Duration) uint64 {
@@ -43,9 +52,12 @@ func (s *Sealer) Seal(op *entry.Op) error {
 	case entry.Change:
 		data := make([]byte, 0, len(op.Data)+seal.Overhead) // enough capacity for one encrypted value
 		for p := range entry.Parts(op.Data) {
-			if p.Do == wire.DoStore {
-				timeout := uint64(p.Timeout / time.Millisecond)
-				if p.Value, err = s.seal(state.Database(p.DB), p.Type, p.Key, p.Value, timeout); err != nil {
+			if p.Do == wire.DoStore || p.Do == wire.DoPublish {
+				t, timeout := p.Type, uint64(p.Timeout/time.Millisecond)
+				if p.Do == wire.DoPublish {
+					t, timeout = typeMessage, uint64(messageTimeout/time.Millisecond)
+				}
+				if p.Value, err = s.seal(state.Database(p.DB), t, p.Key, p.Value, timeout); err != nil {
 					return err
 				}
 				p.Sealed = true
@@ -114,6 +126,16 @@ func (s *Sealer) Open(in state.Space, id []byte, d *state.Data) ([]byte, error) 
 		return nil, wire.Disconnected
 	}
 	return nil, wire.NotOK
+}
+
+// OpenMessage decrypts a sealed message that was published on channel. It returns wire.Missed if the key has expired,
+// and wire.Disconnected if this node cannot decrypt the message for another reason.
+func (s *Sealer) OpenMessage(db uint8, channel, sealed []byte) ([]byte, error) {
+	data, err := s.Open(state.Database(db), channel, &state.Data{Bytes: sealed, Sealed: true, Type: typeMessage})
+	if err == wire.NotOK {
+		err = wire.Missed
+	}
+	return data, err
 }
 
 // noteUnopened logs why data could not be decrypted. The warning is rate-limited separately for each key ring that this

@@ -102,7 +102,7 @@ func (op *Op) Wide() bool {
 	case Change:
 		n := 0
 		for p := range Parts(op.Data) {
-			if n++; n > wire.MaxParts || p.IsWide() {
+			if n++; n > wire.MaxParts || p.IsWide() || p.Moved {
 				return true
 			}
 		}

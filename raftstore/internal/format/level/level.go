@@ -37,6 +37,9 @@ const (
 	// Wide is the format level that adds the pages and roots of paged collections, empty and long keys, and reads and
 	// changes of more than wire.MaxParts records. See store.Wide.
 	Wide = 11
+	// Feed is the format level from which all members derive the same events from the log, and serve WATCH requests. It
+	// adds published messages and the hint wire.Part.Moved to the Change operation.
+	Feed = 11
 
 	// First is the level of the first release, and the minimum level of any cluster. A member that reports no level is
 	// assumed to support only First.

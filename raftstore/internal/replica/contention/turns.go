@@ -260,7 +260,7 @@ func recordsOf(ops []entry.Op) iter.Seq2[recordName, wire.Condition] {
 				continue
 			}
 			for p := range entry.Parts(op.Data) {
-				if p.Do == wire.DoEmpty || wire.IsPageDB(p.DB) {
+				if p.Do == wire.DoEmpty || p.Do == wire.DoPublish || wire.IsPageDB(p.DB) {
 					continue
 				}
 				if !yield(recordName{state.Database(p.DB), string(p.Key)}, p.If) {

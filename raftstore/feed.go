@@ -1,0 +1,64 @@
+package raftstore
+
+import (
+	"context"
+
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// WATCH as a linearizable read that waits
+//
+// Every node derives the same events from the Raft log; see package state. Whatever Config.Reads is, the invariants
+// are:
+//
+//  1. A node reveals no event that the leader has not applied. A follower can apply an entry before the leader does, so
+//     it stops at the leader's read index. Otherwise a read after an event could miss that event's change.
+//  2. A node reports the present position, the absence of events, or ErrMissed only after it has applied the log up to
+//     a read index that it obtained after the wait. So a node that is cut off fails instead of reporting silence.
+//  3. A leader that has matching events returns them without a quorum check. They are committed, and every later leader
+//     applies them before it serves a read.
+
+var _ interface {
+	store.Feed
+	store.FeedCounter
+} = (*Store)(nil)
+
+// Events returns the events after a position, and waits briefly if there are none; see [store.Feed]. It needs a leader,
+// whatever Config.Reads is. It returns [store.ErrMissed] if this node does not have all the events, although another
+// node may have them.
+func (s *Store) Events(ctx context.Context, after store.Position, filters []store.Filter) (events []store.Event,
+	next store.Position, err error) {
+	if err := wire.CheckFilters(filters); err != nil {
+		return nil, after, err
+	}
+	if s.ctx.Err() != nil {
+		return nil, after, store.ErrFeedClosed
+	}
+	if err := s.requireLevel(ctx, level.Feed); err != nil {
+		return nil, after, err
+	}
+	if n := s.node.Load(); !after.IsZero() && n.State.Feed().Wait(ctx, after, filters) {
+		if applied, _ := n.State.Applied(); n.Leads() || mutant.EventsWithoutReadIndex {
+			if events, next, _ = n.State.Feed().Read(after, applied, filters, s.sealing.OpenMessage); len(events) > 0 {
+				return events, next, nil
+			}
+		}
+	}
+	n, at, err := s.catchUp(ctx)
+	if err != nil {
+		return nil, after, wire.Disconnected
+	}
+	if after.IsZero() {
+		next, err = n.State.Feed().Position(at.Index)
+		return nil, next, err
+	}
+	return n.State.Feed().Read(after, at.Index, filters, s.sealing.OpenMessage)
+}
+
+// FeedStats returns statistics about the events that this node keeps in memory; see [store.FeedCounter].
+func (s *Store) FeedStats() store.FeedStats {
+	return store.FeedStats(s.node.Load().State.Feed().Stats())
+}

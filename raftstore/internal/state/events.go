@@ -1,0 +1,63 @@
+package state
+
+import (
+	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/recovery"
+	"github.com/distcache/distcache/raftstore/internal/format/seal"
+	"github.com/distcache/distcache/wire"
+)
+
+// The change feed
+//
+// While the machine applies a log entry, it adds an event to its feed.Ring for each change. The invariants are:
+//
+//  1. The events of an entry, and their order, depend only on the Raft log. A position therefore means the same on
+//     every node. Changing which events an entry causes needs a new cluster level.
+//  2. The ring is not part of the state. It starts empty after a restart, a snapshot or a recovery from quorum loss.
+//  3. An entry's events are in the ring before any reader sees the entry's index as applied.
+//  4. Pages, re-encryption and the staging of a restore cause no events.
+
+// Feed returns the ring that holds the machine's recent events. Callers may only read from it.
+func (m *Machine) Feed() *feed.Ring { return m.feed }
+
+// feedStamp returns the stamp for the positions of the last applied entry. It covers the running hash, and the number
+// of recoveries before the given Raft term. So all earlier positions become invalid with a recovery. That is necessary
+// because a watcher may have read data that the recovery has discarded.
+func (m *Machine) feedStamp(term uint64) uint64 {
+	history := m.c.hash
+	if history == 0 {
+		history = mix(m.c.applied) ^ m.c.stamp
+	}
+	return mix(history) ^ recovery.Count(term)
+}
+
+// emit adds an event about the session or record with the given ID. kind is the kind for a record.
+func (m *Machine) emit(kind wire.Kinds, at Space, id []byte) {
+	switch {
+	case at == Sessions:
+		m.feed.Add(feed.SessionKind(kind), 0, id)
+	case !at.HoldsPages():
+		m.feed.Add(kind, at.DB(), id)
+	}
+}
+
+// publish adds the message in p to the feed.
+func (m *Machine) publish(p *entry.Part) {
+	m.feed.AddMessage(p.DB, p.Key, p.Value, p.Sealed)
+	if id, err := seal.RingOf(p.Value); p.Sealed && err == nil {
+		m.messageRings[id] = m.c.applied + 1
+	}
+}
+
+// otherMessageRings returns the number of key rings, other than the given one, that are needed to decrypt the messages
+// in the feed.
+func (m *Machine) otherMessageRings(ring seal.RingID) (n int) {
+	floor := m.feed.Floor().Index
+	for id, index := range m.messageRings {
+		if id != ring && index > floor {
+			n++
+		}
+	}
+	return n
+}
