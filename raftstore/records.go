@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
@@ -60,6 +61,14 @@ func (s *Store) Read(ctx context.Context, names []store.Name, how store.How) ([]
 	}
 	if err := s.requireLevelToRead(ctx, level.KeyspaceFirst); err != nil {
 		return nil, err
+	}
+	if len(names) == 1 {
+		switch names[0].Key {
+		case virtualkey.Copies:
+			return s.readCopies(ctx)
+		case virtualkey.NoEviction:
+			return s.readNoEviction(ctx)
+		}
 	}
 	wide, err := store.CheckNames(names)
 	if err == nil && wide {

@@ -56,6 +56,7 @@ func (s *Store) hasLevelSoon(ctx context.Context, want int) (bool, error) {
 // Restored is the result of [Store.Restore].
 type Restored struct {
 	Sessions int       `json:"sessions"` // the number of sessions and records restored
+	Records  int       `json:"records"`  // how many of the restored items are records
 	Read     uint64    `json:"read"`     // the number of items in the backup, including expired items
 	Time     time.Time `json:"time"`     // the point in time that the backup captures
 }
@@ -98,7 +99,7 @@ func (s *Store) Restore(ctx context.Context, from io.Reader, discard bool) (done
 	o := restore.Options{Log: s.writeClusterOp, Sealing: s.sealing, Databases: databases, Wide: wide,
 		ProtectsInternal: s.node.Load().State.Level() >= level.InternalRecords,
 		Ahead:            s.node.Load().logTimeAhead(), Sessions: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes}
-	done.Read, done.Sessions, err = o.Run(ctx, r, discard)
+	done.Read, done.Sessions, done.Records, err = o.Run(ctx, r, discard)
 	return done, err
 }
 

@@ -96,9 +96,11 @@ func (c *call) printRestored(ctx context.Context, done raftstore.Restored) error
 	if c.json {
 		return c.printJSON(done)
 	}
-	there := fmt.Sprintf("%d sessions and records", done.Sessions)
-	if s, err := c.node.Status(ctx); err == nil && s.Records <= done.Sessions {
-		there = formatCounts(uint64(done.Sessions-s.Records), uint64(s.Records))
+	there := formatCounts(uint64(done.Sessions-done.Records), uint64(done.Records))
+	if done.Records == 0 { // A node of an older release does not count the restored records.
+		if s, err := c.node.Status(ctx); err != nil || s.Records > 0 {
+			there = fmt.Sprintf("%d sessions and records", done.Sessions)
+		}
 	}
 	return c.printSuccess("Restored %s. Skipped %d expired entries.", there, done.Read-uint64(done.Sessions))
 }

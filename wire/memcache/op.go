@@ -55,9 +55,9 @@ func (o *op) AppendAnswer(dst []byte) []byte {
 	return o.appendReply(o, dst, &o.outcome)
 }
 
-// AppendFailure is like AppendAnswer, but responds with a temporary failure regardless of the outcome. It implements
-// [serve.Request].
-func (o *op) AppendFailure(dst []byte) []byte {
+// AppendTimeout is like AppendAnswer, but responds with a temporary failure regardless of the outcome. It implements
+// [keyspace.Command].
+func (o *op) AppendTimeout(dst []byte, _ bool) []byte {
 	o.requests.Give(o.admitted)
 	o.s.count(o.command, wire.Disconnected, o.arrival)
 	return o.appendReply(o, dst, &outcome{err: wire.Disconnected})

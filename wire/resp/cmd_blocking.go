@@ -275,7 +275,7 @@ func (w *blockedCall) await(ctx context.Context, over, look <-chan time.Time) bo
 func (w *blockedCall) AppendAnswer(dst []byte) []byte { return w.call.AppendAnswer(dst) }
 
 // AppendFailure implements [serve.Request] by forwarding to the embedded call.
-func (w *blockedCall) AppendFailure(dst []byte) []byte { return w.call.AppendFailure(dst) }
+func (w *blockedCall) AppendFailure(dst []byte) []byte { return w.call.AppendTimeout(dst, w.Started()) }
 
 // A waitKey identifies what a blocked client waits for: a key, and the type of value that the client's command expects
 // there.

@@ -3,6 +3,7 @@ package resp
 import (
 	"maps"
 	"slices"
+	"strings"
 )
 
 // This file implements COMMAND and its subcommands, which describe the command table to clients.
@@ -29,13 +30,9 @@ var commandSubcommands = newSubcommands("command",
 		return staticReply(n.appendMap(nil, 0))
 	}},
 	&command{name: "getkeys", arity: -4, run: (*clientConn).getKeys},
-	&command{name: "list", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
-		all := appendHeader(nil, '*', len(n.s.table))
-		for _, name := range slices.Sorted(maps.Keys(n.s.table)) {
-			all = appendBulk(all, name)
-		}
-		return staticReply(all)
-	}},
+	&command{name: "getkeysandflags", arity: -4, run: (*clientConn).getKeys,
+		scratch: func(_ *Server, args [][]byte) int { return keyFlagsCost * len(args) }},
+	&command{name: "list", arity: -2, run: (*clientConn).listCommands},
 	&command{name: "info", arity: -2, run: func(n *clientConn, args [][]byte) staticReply {
 		if len(args) == 2 {
 			return n.command(nil)
@@ -47,8 +44,41 @@ var commandSubcommands = newSubcommands("command",
 		return n.describe(names)
 	}})
 
-// getKeys executes COMMAND GETKEYS, which returns the key arguments of a given command line.
+// listCommands executes COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern].
+func (cc *clientConn) listCommands(args [][]byte) staticReply {
+	keep := func(*command) bool { return true }
+	switch {
+	case len(args) == 2:
+	case len(args) != 5 || !is(args[2], "FILTERBY"):
+		return syntaxError
+	case is(args[3], "MODULE"):
+		return emptyArray
+	case len(args[4]) > 1024:
+		return codedError(codeLimit, "a filter has up to 1024 bytes here")
+	case is(args[3], "ACLCAT"):
+		category := strings.ToLower(string(args[4]))
+		keep = func(c *command) bool { return c.inCategory(category) }
+	case is(args[3], "PATTERN"):
+		pattern := newMatcher(strings.ToLower(string(args[4])))
+		keep = func(c *command) bool { return pattern.matches(c.name) }
+	default:
+		return syntaxError
+	}
+	var names []string
+	for _, c := range cc.s.table {
+		for _, c := range slices.AppendSeq([]*command{c}, maps.Values(c.subcommands)) {
+			if keep(c) {
+				names = append(names, c.name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return arrayReply(names)
+}
+
+// getKeys executes COMMAND GETKEYS and GETKEYSANDFLAGS, which return the key arguments of a given command line.
 func (cc *clientConn) getKeys(args [][]byte) staticReply {
+	withFlags := is(args[1], "GETKEYSANDFLAGS")
 	args = args[2:]
 	c, refused := cc.s.find(args)
 	switch {
@@ -61,11 +91,75 @@ func (cc *clientConn) getKeys(args [][]byte) staticReply {
 	if len(indexes) == 0 {
 		return "-ERR The command has no key arguments\r\n"
 	}
-	all := appendHeader(nil, '*', len(indexes))
-	for _, i := range indexes {
-		all = appendBulk(all, args[i])
+	all, flags, set := appendHeader(nil, '*', len(indexes)), keyFlags(c, args), byte('*')
+	if cc.resp3 {
+		set = '~'
+	}
+	for n, i := range indexes {
+		if !withFlags {
+			all = appendBulk(all, args[i])
+			continue
+		}
+		words := strings.Fields(flags[min(n, len(flags)-1)])
+		all = appendHeader(appendBulk(appendHeader(all, '*', 2), args[i]), set, len(words))
+		for _, word := range words {
+			all = append(append(append(all, '+'), word...), "\r\n"...)
+		}
 	}
 	return staticReply(all)
+}
+
+// keyFlagsCost is the temporary memory, in bytes, that COMMAND GETKEYSANDFLAGS needs for the flags of one key.
+const keyFlagsCost = 160
+
+// commandsByKeyFlags lists the commands whose keys do not have the default flags; see keyFlags. A comma separates the
+// flags of the first key from those of the other keys.
+var commandsByKeyFlags = map[string]string{
+	"RO": "exists hexists hlen hstrlen llen memory|usage object|encoding object|freq object|idletime object|refcount " +
+		"scard sismember strlen touch type watch xlen zcard",
+	"RO access":           "xreadgroup",
+	"RO access,OW update": "copy sort",
+	"RM delete":           "del unlink",
+	"OW insert":           "msetnx setnx",
+	"OW update":           "mset psetex restore restore-asking set setex",
+	"OW update,RO access": "bitop sdiffstore sunionstore zdiffstore zinterstore zrangestore zunionstore",
+	"RW access":           "pfcount",
+	"RW insert": "append hsetnx linsert lpush lpushx pfadd rpush rpushx sadd xgroup|create " +
+		"xgroup|createconsumer",
+	"RW update": "expire expireat hmset hset lset persist pexpire pexpireat setrange xack xadd xclaim xgroup|setid " +
+		"xsetid zadd",
+	"RW delete": "hdel lrem ltrim srem xautoclaim xdel xgroup|delconsumer xgroup|destroy xtrim zrem zremrangebylex " +
+		"zremrangebyrank zremrangebyscore",
+	"RW access delete": "blmpop blpop brpop bzmpop bzpopmax bzpopmin getdel lmpop lpop rpop " +
+		"spop zmpop zpopmax zpopmin",
+	"RW update,RO access":        "sinterstore",
+	"RW access insert,RO access": "pfmerge",
+	"RW access delete,OW update": "rename",
+	"RW access delete,OW insert": "renamenx",
+	"RW access delete,RW insert": "blmove brpoplpush lmove rpoplpush smove",
+}
+
+// keyFlags returns the flags of Redis's key specifications for the keys of the command c with the arguments args. The
+// last element applies to all remaining keys.
+func keyFlags(c *command, args [][]byte) []string {
+	has := func(from int, word string) bool {
+		return slices.ContainsFunc(args[from:], func(arg []byte) bool { return is(arg, word) })
+	}
+	switch {
+	case c.name == "set" && has(3, "GET"):
+		return []string{"RW access update"}
+	case c.name == "bitfield" && !has(2, "SET") && !has(2, "INCRBY"):
+		return []string{"RO access"}
+	}
+	for flags, names := range commandsByKeyFlags {
+		if strings.Contains(" "+names+" ", " "+c.name+" ") {
+			return strings.Split(flags, ",")
+		}
+	}
+	if c.writes {
+		return []string{"RW access update"}
+	}
+	return []string{"RO access"}
 }
 
 // appendCommand appends the first six fields of c's COMMAND INFO entry: name, arity, flags, first key, last key and key

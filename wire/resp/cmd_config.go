@@ -14,13 +14,49 @@ import (
 // configSubcommands holds the subcommands of CONFIG. They cover only the few settings that client programs commonly
 // query.
 var configSubcommands = newSubcommands("config",
-	&command{name: "get", arity: -3, acl: "admin dangerous", run: (*clientConn).configGet},
-	&command{name: "set", arity: -4, acl: "admin dangerous", run: (*clientConn).configSet},
+	configCommand("get", -3, (*clientConn).configGet),
+	configCommand("set", -4, (*clientConn).configSet),
 	&command{name: "resetstat", arity: 2, acl: "admin dangerous", run: func(n *clientConn, _ [][]byte) staticReply {
 		now := n.s.Stats()
 		n.s.statsBaseline.Store(&now)
 		return ok
 	}})
+
+// configCommand returns the CONFIG subcommand that has the handler run. The subcommand first asks the store for its
+// eviction policy if an argument matches the name of that setting.
+func configCommand(name string, arity int, run func(*clientConn, [][]byte) staticReply) *command {
+	needsStore := func(args [][]byte) bool {
+		return slices.ContainsFunc(args[2:], func(pattern []byte) bool { return matchesSetting(pattern, policySetting) })
+	}
+	return &command{name: name, arity: arity, acl: "admin dangerous",
+		run: func(cc *clientConn, args [][]byte) staticReply {
+			if needsStore(args) {
+				return ""
+			}
+			return run(cc, args)
+		},
+		do: func(c *call) error {
+			err := c.reserve(c.command.runCost(c.s, c.args))
+			if err == nil && needsStore(c.args) {
+				err = c.refreshEvictionPolicy()
+			}
+			if err == nil {
+				// Use a separate clientConn, because the real one may already be parsing the client's next command.
+				cc := &clientConn{s: c.s, conn: c.client.conn}
+				cc.dialect = c.dialect
+				c.out = append(c.out, run(cc, c.args)...)
+			}
+			return err
+		}}
+}
+
+const policySetting = "maxmemory-policy"
+
+// matchesSetting reports whether the glob pattern matches the name of a setting, ignoring case.
+func matchesSetting(pattern []byte, name string) bool {
+	ok, _ := path.Match(strings.ToLower(string(pattern)), name)
+	return ok
+}
 
 // settings returns the current value of every setting that CONFIG GET reports, by name.
 func (s *Server) settings() map[string]string {
@@ -33,7 +69,7 @@ func (s *Server) settings() map[string]string {
 		"databases":          strconv.Itoa(wire.Databases),
 		"maxclients":         strconv.Itoa(s.Server.Stats().MaxConns),
 		"maxmemory":          strconv.FormatUint(limit, 10),
-		"maxmemory-policy":   evictionPolicy,
+		policySetting:        s.evictionPolicy(),
 		"proto-max-bulk-len": strconv.Itoa(s.cfg.MaxValue),
 		"save":               "",
 	}
@@ -58,10 +94,7 @@ func (cc *clientConn) configGet(args [][]byte) staticReply {
 	var all []byte
 	found := 0
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		i := slices.IndexFunc(args[2:], func(pattern []byte) bool {
-			ok, _ := path.Match(strings.ToLower(string(pattern)), name)
-			return ok
-		})
+		i := slices.IndexFunc(args[2:], func(pattern []byte) bool { return matchesSetting(pattern, name) })
 		if i < 0 {
 			continue
 		}
@@ -92,7 +125,8 @@ func (cc *clientConn) configSet(args [][]byte) staticReply {
 		case (name == "maxmemory" || name == minReplicas && known) && cc.s.cfg.AllowFlush && isNumber && number >= 0:
 			changes[name] = number
 		case !known:
-			return errorReply("Unknown option or number of arguments for CONFIG SET - '" + string(args[i]) + "'")
+			return errorReply("Unknown option or number of arguments for CONFIG SET - '" +
+				string(args[i][:min(len(args[i]), 1024)]) + "'")
 		case cc.s.encodings[name] == nil && value != now:
 			return codedError(codeForbidden, failed+"clients can't set this here")
 		case cc.s.encodings[name] != nil && !isNumber:

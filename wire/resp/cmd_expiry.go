@@ -78,6 +78,14 @@ func (t *expiry) apply(r *wire.Record, left time.Duration) {
 	}
 }
 
+// withSameExpiry returns a copy of r that keeps r's expiry time when it is stored under another key. The TTL alone
+// would delay the expiry by the duration of the write.
+func withSameExpiry(r *wire.Record) *wire.Record {
+	next := *r
+	next.ExactExpiry = r.ExpiresAt != 0
+	return &next
+}
+
 func badExpiry(command string) staticReply {
 	return staticReply("-ERR invalid expire time in '" + command + "' command\r\n")
 }
@@ -148,17 +156,25 @@ func (c *call) expire() error {
 		c.boolean(false)
 		return err
 	}
-	// The old and new TTLs were measured at slightly different moments, so GT and LT treat expiry times less than 2 ms
-	// apart as equal.
-	const same = 2 * time.Millisecond
-	has, later := old.Timeout > 0, left-time.Since(c.arrival)-old.Timeout
-	if on&ifNoTTL != 0 && has || on&ifHasTTL != 0 && !has || on&ifLater != 0 && (!has || later < same) ||
-		on&ifEarlier != 0 && has && later > -same {
+	has, order := old.Timeout > 0, c.compareExpiry(t, left, old)
+	if on&ifNoTTL != 0 && has || on&ifHasTTL != 0 && !has || on&ifLater != 0 && (!has || order <= 0) ||
+		on&ifEarlier != 0 && has && order >= 0 {
 		c.boolean(false)
 		return nil
 	}
 	c.boolean(true)
 	return c.setTTL(old, t, left)
+}
+
+// compareExpiry returns a positive number if t is later than the expiry time of old, a negative number if t is earlier,
+// and otherwise 0. left is the TTL that was computed from t.
+func (c *call) compareExpiry(t expiry, left time.Duration, old *wire.Record) int64 {
+	var next wire.Record
+	if t.apply(&next, left); next.ExactExpiry && old.ExpiresAt != 0 {
+		return next.ExpiresAt - old.ExpiresAt
+	}
+	// The two TTLs were measured at slightly different moments, so a difference of less than 2 ms counts as none.
+	return int64((left - time.Since(c.arrival) - old.Timeout) / (2 * time.Millisecond))
 }
 
 // setTTL changes the TTL of the existing record old. The parameter left is the new TTL, computed from t: 0 means no

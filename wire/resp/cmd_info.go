@@ -18,9 +18,6 @@ import (
 // redisVersion is the Redis version whose replies this server reproduces, and which it reports to clients.
 const redisVersion = "7.0.15"
 
-// evictionPolicy is the Redis maxmemory-policy that is closest to how the store evicts entries at its size limit.
-const evictionPolicy = "volatile-ttl"
-
 // An infoSection is one section of the INFO reply, such as "Server" or "Memory".
 type infoSection struct {
 	name  string
@@ -51,7 +48,7 @@ var sections = []infoSection{
 		}
 		scripts, _ := s.scripts.Scripts()
 		used = append(used, fmt.Sprint("number_of_cached_scripts:", scripts))
-		return append(used, fmt.Sprint("maxmemory:", limit), "maxmemory_policy:"+evictionPolicy)
+		return append(used, fmt.Sprint("maxmemory:", limit), "maxmemory_policy:"+s.evictionPolicy())
 	}},
 	{"Persistence", func(s *Server, _ *Stats, _ dbCounts) []string {
 		loading := 0
@@ -137,6 +134,9 @@ func (c *call) info() error {
 		if counted, err = c.count(); err != nil && !errors.Is(err, keyspace.ErrNeedsUpgrade) {
 			return err
 		}
+	}
+	if err := c.refreshEvictionPolicy(); err != nil {
+		return err
 	}
 	stats := c.s.Stats()
 	if before := c.s.statsBaseline.Load(); before != nil {

@@ -119,7 +119,7 @@ func (c *call) rename() error {
 			return err
 		}
 		c.tx.MarkMoved(store.Name{DB: c.db, Key: string(from)})
-		if err := c.putAnySize(to, r); err != nil {
+		if err := c.putAnySize(to, withSameExpiry(r)); err != nil {
 			return err
 		}
 	}
@@ -170,7 +170,7 @@ func (c *call) copy() error {
 	}
 	c.db = to
 	c.boolean(true)
-	return c.putCopy(c.args[2], r, 0)
+	return c.putCopy(c.args[2], withSameExpiry(r), 0)
 }
 
 // move executes MOVE key db.
@@ -200,7 +200,7 @@ func (c *call) move() error {
 	}
 	c.db = to
 	c.boolean(true)
-	if err := c.putCopy(c.args[1], r, len(r.Value)); err != nil {
+	if err := c.putCopy(c.args[1], withSameExpiry(r), len(r.Value)); err != nil {
 		return err
 	}
 	c.db = from

@@ -40,6 +40,10 @@ func (c *call) object(answer func(*wire.Record)) error {
 
 // memorySubcommands holds the subcommands of MEMORY.
 var memorySubcommands = newSubcommands("memory",
+	&command{name: "stats", arity: 2, do: (*call).memoryStats},
+	&command{name: "purge", arity: 2, run: constant(ok)}, // Redis also does nothing unless it uses jemalloc.
+	&command{name: "malloc-stats", arity: 2, run: constantText("Stats not supported for the current allocator")},
+	&command{name: "doctor", arity: 2, run: constantText("Run dc_admin status to see the size of the data.\n")},
 	&command{name: "usage", arity: -3, acl: "read", keys: subcommandKey, do: func(c *call) error {
 		if len(c.args) != 3 && (len(c.args) != 5 || !is(c.args[3], "SAMPLES")) {
 			return syntaxError

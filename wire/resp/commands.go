@@ -219,7 +219,9 @@ func connectionCommands() []*command {
 		{name: "reset", arity: 1, allowedBeforeAuth: true, immediate: true, run: (*clientConn).reset},
 		{name: "quit", arity: -1, allowedBeforeAuth: true, immediate: true, run: (*clientConn).quit},
 		{name: "client", arity: -2, noScript: true, subcommands: clientSubcommands},
-		{name: "wait", arity: 3, noScript: true, run: waitForReplicas},
+		{name: "wait", arity: 3, noScript: true, do: (*call).waitForReplicas},
+		{name: "waitaof", arity: 4, noScript: true, do: (*call).waitForReplicas},
+		{name: "asking", arity: 1, run: noCluster},
 		{name: "readonly", arity: 1, run: noCluster},
 		{name: "readwrite", arity: 1, run: noCluster},
 		{name: "command", arity: -1, run: (*clientConn).command, subcommands: commandSubcommands},
@@ -237,6 +239,11 @@ func serverCommands() []*command {
 		{name: "info", arity: -1, acl: "dangerous", do: (*call).info},
 		{name: "acl", arity: -2, noScript: true, subcommands: aclSubcommands},
 		{name: "memory", arity: -2, subcommands: memorySubcommands},
+		{name: "slowlog", arity: -2, subcommands: slowLogSubcommands},
+		{name: "latency", arity: -2, subcommands: latencySubcommands},
+		{name: "module", arity: -2, subcommands: moduleSubcommands},
+		{name: "lastsave", arity: 1, acl: "admin dangerous", run: (*clientConn).lastSave},
+		{name: "lolwut", arity: -1, acl: "read", run: constantText("Redis ver. " + redisVersion + "\n")},
 		{name: "sort", arity: -2, keys: oneKey, moreKeys: sortStoreKey, undeclaredKeys: true, writes: true,
 			acl: "write set sortedset list dangerous", do: (*call).sort},
 		{name: "sort_ro", arity: -2, keys: oneKey, undeclaredKeys: true, acl: "read set sortedset list dangerous",
@@ -310,21 +317,6 @@ func noCluster(*clientConn, [][]byte) staticReply {
 	return "-ERR This instance has cluster support disabled\r\n"
 }
 
-// waitForReplicas executes WAIT numreplicas timeout. It never waits, because a write is acknowledged only after a
-// quorum has it. It reports 0 replicas, as INFO and ROLE do, because the server presents itself as a standalone Redis.
-func waitForReplicas(_ *clientConn, args [][]byte) staticReply {
-	if _, isNumber := integer(args[1]); !isNumber {
-		return notInteger
-	}
-	switch timeout, isNumber := integer(args[2]); {
-	case !isNumber:
-		return "-ERR timeout is not an integer or out of range\r\n"
-	case timeout < 0:
-		return "-ERR timeout is negative\r\n"
-	}
-	return zero
-}
-
 func wrongArity(name string) staticReply {
 	return staticReply("-ERR wrong number of arguments for '" + name + "' command\r\n")
 }
@@ -357,11 +349,18 @@ func codedError(code, text string) staticReply {
 	return staticReply("-" + code + " " + strings.NewReplacer("\r", " ", "\n", " ").Replace(text) + "\r\n")
 }
 
-// newSubcommands indexes the subcommands of the command name, and renames each to "name|subcommand". Scripts may call
-// HELP, and all subcommands of OBJECT, XGROUP, XINFO, MEMORY and COMMAND.
+// newSubcommands indexes the subcommands of the command name, and renames each to "name|subcommand". If parts has no
+// HELP, it adds one that lists the subcommands. Scripts may call HELP, and every subcommand of some commands.
 func newSubcommands(name string, parts ...*command) map[string]*command {
 	all := make(map[string]*command, len(parts))
-	forScripts := slices.Contains([]string{"object", "xgroup", "xinfo", "memory", "command"}, name)
+	var names []string
+	for _, p := range parts {
+		names = append(names, strings.ToUpper(p.name))
+	}
+	if !slices.Contains(names, "HELP") {
+		parts = append(parts, helpSubcommand(strings.ToUpper(name), slices.Sorted(slices.Values(names))...))
+	}
+	forScripts := slices.Contains([]string{"object", "xgroup", "xinfo", "memory", "command", "slowlog"}, name)
 	for _, p := range parts {
 		all[p.name] = p
 		p.noScript = !forScripts && p.name != "help"

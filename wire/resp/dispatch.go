@@ -289,11 +289,15 @@ func (c *call) Free() {
 	c.replyCharged, c.out, c.tx = 0, nil, nil
 }
 
-// AppendFailure implements [serve.Request]. It appends the error reply for a command that did not finish in time.
-func (c *call) AppendFailure(dst []byte) []byte {
+// AppendTimeout implements [keyspace.Command]. It appends the error reply for a command that did not finish in time.
+func (c *call) AppendTimeout(dst []byte, started bool) []byte {
 	c.client.conn.Budget().Requests.Give(c.requestBytes)
 	from := len(dst)
-	dst = appendError(dst, c.command, wire.Disconnected)
+	if started || !c.command.writes {
+		dst = appendError(dst, c.command, wire.Disconnected)
+	} else {
+		dst = append(dst, notExecuted...)
+	}
 	c.s.countError(c.command, codeOf(dst[from:]))
 	// Record only this command in the statistics, even if it is an EXEC or a script that contains other commands. It
 	// may still be running, so their results cannot be read safely.

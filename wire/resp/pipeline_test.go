@@ -92,9 +92,36 @@ func TestNothingOvertakesAWriteInDoubt(t *testing.T) {
 			c.Send(write.send)
 			synctest.Wait()
 			c.Send("SET done 1\r\nINCR done\r\n")
-			c.Want(write.want + strings.Repeat(outcomeUnknown, 3))
+			c.Want(write.want + outcomeUnknown + notExecuted + notExecuted)
 			c.Send("GET done\r\n")
 			c.Want("$-1\r\n")
+		})
+	}
+}
+
+// TestCommandAfterTimeoutIsExecuted checks that a write that has timed out, and is still running, fails only the
+// commands that the client sent before it got the timeout reply.
+func TestCommandAfterTimeoutIsExecuted(t *testing.T) {
+	for _, pipelined := range []int{0, 2} {
+		testutil.RunBubble(t, fmt.Sprint(pipelined, " pipelined"), func(t *testing.T) {
+			s, release := fronttest.NewRemote(t), make(chan struct{})
+			defer close(release)
+			s.Before = func(bool) error {
+				if s.Requests.Load() > 1 {
+					return nil
+				}
+				<-release
+				return wire.Disconnected
+			}
+			c := serveInBubble(t, s)()
+			c.Send("INCR slow\r\n")
+			synctest.Wait()
+			c.Send(strings.Repeat("INCR n\r\n", pipelined) + "PING\r\n")
+			c.Want(outcomeUnknown + strings.Repeat(notExecuted, pipelined) + "+PONG\r\n")
+			c.Send("INCR n\r\n")
+			synctest.Wait()
+			release <- struct{}{}
+			c.Want(":1\r\n")
 		})
 	}
 }

@@ -92,7 +92,7 @@ func TestInfoForMonitors(t *testing.T) {
 		p.Want("+OK\r\n")
 		p.Send(command("INFO") + command("CLIENT", "INFO") + command("QUIT"))
 		got := p.Rest()
-		for _, want := range append(c.want, "blocked_clients:0", "maxmemory:0", "maxmemory_policy:volatile-ttl",
+		for _, want := range append(c.want, "blocked_clients:0", "maxmemory:0", "maxmemory_policy:",
 			" addr=127.", " laddr="+addr+" ", " age=0 ", " qbuf=") {
 			if !strings.Contains(got, want) {
 				t.Errorf("%s is missing from:\n%s", want, got)

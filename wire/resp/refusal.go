@@ -35,7 +35,7 @@ var refusalReasons = map[string]string{
 	codeLimit:       "the command exceeds a limit on size, memory or time",
 	codeOverloaded:  "other clients are using the memory or the slots that the command needs",
 	codeForbidden:   "the server's settings forbid the command; flushing needs -allow-flush",
-	codeUnavailable: "the store did not respond to a read",
+	codeUnavailable: "the store did not respond, and the command had no effect",
 	codeInDoubt:     "the store did not respond to a write, which may still take effect",
 	codeUnsupported: "this Redis feature is not implemented",
 	codeDamaged:     "the stored value cannot be decoded",
@@ -83,11 +83,12 @@ func scriptError(err error, suffix string) staticReply {
 var unsupportedCommands = strings.Fields(`
 	geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
 	psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe
-	asking bgrewriteaof bgsave debug failover lastsave latency lolwut migrate module monitor pfdebug pfselftest psync
-	replconf replicaof save shutdown slaveof slowlog swapdb sync
-	acl|dryrun acl|genpass acl|load acl|log acl|save command|getkeysandflags config|rewrite script|debug
+	bgrewriteaof bgsave debug failover migrate monitor pfdebug pfselftest psync
+	replconf replicaof save shutdown slaveof swapdb sync
+	latency|doctor latency|graph latency|histogram latency|history latency|reset module|load module|loadex module|unload
+	acl|dryrun acl|genpass acl|load acl|log acl|save config|rewrite script|debug
 	client|caching client|getredir client|kill client|pause client|reply client|tracking client|trackinginfo
-	client|unpause memory|doctor memory|malloc-stats memory|purge memory|stats`)
+	client|unpause`)
 
 // unknownCode returns the error code for a command that is not in the command table: UNSUPPORTED if Redis has the
 // command, and ERR otherwise. prefix is empty for a command, and has the form "client|" for a subcommand.

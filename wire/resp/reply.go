@@ -36,6 +36,7 @@ const (
 	noFlush     = staticReply("-FORBIDDEN this server does not let clients delete everything\r\n")
 
 	storeFailed    = "-UNAVAILABLE no answer from the store\r\n"
+	notExecuted    = "-UNAVAILABLE no answer from the store: the command was not executed\r\n"
 	outcomeUnknown = "-INDOUBT no answer from the store: the change may still take effect\r\n"
 	replyTooLarge  = staticReply("-LIMIT the answer would be too large: ask for fewer keys at a time\r\n")
 	txTooLarge     = staticReply("-LIMIT the transaction is too large\r\n")

@@ -85,6 +85,7 @@ type serverState struct {
 	clients       clientRegistry
 	users         *users
 	minReplicas   atomic.Int64 // value set with CONFIG SET min-replicas-to-write
+	noEviction    atomic.Bool  // whether the store last reported that it never evicts records
 	encodings     encodings
 	waiters       waiters // clients blocked in commands such as BLPOP
 }

@@ -35,9 +35,11 @@ func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record
 			*r = m.readPage(n)
 		} else if n.Key == virtualkey.KeySet {
 			*r = m.keySet(n.DB)
+		} else if n.Key == virtualkey.NoEviction && m.limit <= 0 {
+			r.Version = 1
 		} else if x, err := m.lookup(itemKey{n.DB + 1, n.Key}); err == nil {
 			*r = x.toRecord(true, now)
-			r.ExpiresAt = x.expiresAt
+			r.ExpiresAt = m.expiryTime(x)
 		}
 		switch {
 		case how&Values == 0:
@@ -48,6 +50,18 @@ func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record
 		size += len(r.Value)
 	}
 	return all, nil
+}
+
+// expiryTime returns when x expires, in Unix milliseconds, or 0 if x never expires. The result does not vary between
+// calls, unless the system clock is set.
+func (m *Memory) expiryTime(x *item) int64 {
+	if x.expiresAt != 0 || x.expiry == never {
+		return x.expiresAt
+	}
+	// x.expiry uses the monotonic clock. clockStep is how far the system clock has been set since the store started.
+	now := time.Now()
+	clockStep := (now.Round(0).Sub(m.start) - now.Sub(m.start)).Round(100 * time.Millisecond)
+	return m.start.Add(x.expiry + clockStep).UnixMilli()
 }
 
 // keySet returns a synthetic record that represents the set of keys in database db; see [virtualkey.KeySet]. The

@@ -15,7 +15,7 @@ import (
 )
 
 // A Command is a parsed client command that [Dispatch] can execute on the store. Its methods are not called
-// concurrently, except for AppendFailure, which may be called at any time.
+// concurrently, except for AppendTimeout, which may be called at any time.
 type Command interface {
 	// Request returns the command as a single store request, which is the fastest way to execute it. The boolean is
 	// false if the command needs a transaction instead.
@@ -50,7 +50,8 @@ type Command interface {
 	Free()
 
 	serve.Answer
-	AppendFailure(dst []byte) []byte
+	// AppendTimeout implements AppendFailure of [serve.Request]. If started is false, the command has had no effect.
+	AppendTimeout(dst []byte, started bool) []byte
 }
 
 // Dispatch executes cmd after all earlier commands of the connection c. If cmd cannot block, it runs immediately.
@@ -220,7 +221,9 @@ func (j *job[T, O]) finish() {
 func (j *job[T, O]) AppendAnswer(dst []byte) []byte { return O(&j.cmd).AppendAnswer(dst) }
 
 // AppendFailure implements [serve.Request].
-func (j *job[T, O]) AppendFailure(dst []byte) []byte { return O(&j.cmd).AppendFailure(dst) }
+func (j *job[T, O]) AppendFailure(dst []byte) []byte {
+	return O(&j.cmd).AppendTimeout(dst, j.Started())
+}
 
 // Status converts err into the error to report to the client.
 //

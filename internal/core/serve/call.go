@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ilist"
@@ -73,8 +74,11 @@ type Call struct {
 	kept    *[]byte // kept holds the request's bytes, which Call.Keep copied out of the read buffer.
 	key     uint64  // key is the ordering key. Requests with the same key execute one after another.
 	ctx     Context
+	burst   uint64      // the value of Conn.burst when the request arrived
+	started atomic.Bool // see Started
 
 	responded      bool
+	timedOutIn     uint64  // the value of Conn.burst when the request got its timeout response
 	queuedResponse *[]byte // the encoded response, while it waits for an earlier request's response
 	follower       *Call   // the next request with the same key, which waits for this request
 	// deadlinePaused is true while the request cannot time out. That is the case while it waits for an earlier request
@@ -156,7 +160,7 @@ func (c *Conn) Begin(r Request, key uint64) {
 
 	c.mu.Lock()
 	k.ctx.deadline = c.deadline().Add(k.ExtraTimeout)
-	if c.broken != nil || c.failing.Load() {
+	if k.burst = c.burst.Load(); c.broken != nil || k.burst < c.failBelow.Load() {
 		k.ctx.Cancel()
 	}
 	calls := &c.calls
@@ -230,7 +234,7 @@ func (call *Call) run() { call.execute(true) }
 // requests queued behind it may execute together with it. Elsewhere they may not, because that could block.
 func (call *Call) execute(onWorker bool) {
 	switch {
-	case call.ctx.Err() != nil:
+	case !call.ctx.start(&call.started):
 		call.finish(failure{call.request})
 	case onWorker:
 		call.request.Do(&call.joinFollowers().ctx)
@@ -238,6 +242,10 @@ func (call *Call) execute(onWorker bool) {
 		call.request.Do(&call.ctx)
 	}
 }
+
+// Started reports whether the request may have been executed, even partly. If Started returns false within
+// [Request.AppendFailure], the request will never be executed. The result is meaningless if the field Batch is set.
+func (call *Call) Started() bool { return call.started.Load() }
 
 // joinFollowers groups the request with the requests queued behind it, so that they execute together. It offers them in
 // order to [Joiner.Join], and stops at the first refusal. It returns the final request of the group, which has the
@@ -249,8 +257,12 @@ func (call *Call) joinFollowers() (last *Call) {
 	}
 	call.c.mu.Lock()
 	defer call.c.mu.Unlock()
-	for last = call; last.follower != nil && j.Join(last.follower.request); last = last.follower {
+	for last = call; last.follower != nil; last = last.follower {
+		if next := last.follower; next.responded || !j.Join(next.request) {
+			break
+		}
 		last.joined = true
+		last.follower.started.Store(true)
 		last.follower.resumeDeadline(last.ctx.deadline)
 	}
 	return last
@@ -275,11 +287,18 @@ func (call *Call) split() {
 // FailFollowers fails the requests that the client has pipelined after call, including requests that are not parsed
 // yet. They are not executed. Call it before Finish if call is a write with an unknown outcome: the write may still
 // take effect, and later requests must not overtake it.
+//
+// If call has already timed out, the requests that arrived after its timeout response are spared. The client sent them
+// knowing that the outcome is unknown.
 func (call *Call) FailFollowers() {
 	call.c.mu.Lock()
 	defer call.c.mu.Unlock()
-	call.c.failing.Store(true)
-	for next := call.follower; next != nil; next = next.follower {
+	last := call.c.burst.Load()
+	if call.responded {
+		last = call.timedOutIn
+	}
+	call.c.failBelow.Store(max(call.c.failBelow.Load(), last+1))
+	for next := call.follower; next != nil && next.burst <= last; next = next.follower {
 		next.ctx.Cancel()
 	}
 }
@@ -486,6 +505,7 @@ func (c *Conn) expire() {
 	}
 	for _, k := range due {
 		k.ctx.end(context.DeadlineExceeded)
+		k.timedOutIn = c.burst.Load()
 		c.respond(k, failure{k.request}, 0)
 	}
 	c.retryDeferred()

@@ -87,9 +87,11 @@ type Conn struct {
 	leader   *Call
 	closed   chan struct{} // closed when the connection has been closed
 	readDone atomic.Bool   // set when no more requests will be read
-	// failing is set when a write times out or otherwise has an unknown outcome. That write may still be applied, and
-	// later requests must not overtake it. So they fail without executing, until the input buffer is empty.
-	failing      atomic.Bool
+	// burst numbers the client's bursts of input. A new burst begins when input arrives at an empty input buffer.
+	burst atomic.Uint64
+	// failBelow is raised when a write has an unknown outcome. That write may still be applied, and later requests must
+	// not overtake it. So the requests of the bursts below this number fail without executing.
+	failBelow    atomic.Uint64
 	requestCount atomic.Uint64 // the number of requests parsed so far
 	caller       string        // the client's name, cached by Server.Callers; guarded by Server.mu
 
@@ -248,7 +250,7 @@ func (c *Conn) read() error {
 	}
 	if len(c.in.bytes()) == 0 {
 		err := c.awaitMessage()
-		c.failing.Store(false)
+		c.burst.Add(1)
 		return err
 	}
 	if !c.in.unfinished {

@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -54,10 +55,25 @@ func (c *Context) Done() <-chan struct{} {
 func (c *Context) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.errLocked()
+}
+
+func (c *Context) errLocked() error {
 	if c.err == nil && !time.Now().Before(c.deadline) {
 		c.endLocked(context.DeadlineExceeded)
 	}
 	return c.err
+}
+
+// start sets started and returns true, unless the context is done. The check and the change are atomic.
+func (c *Context) start(started *atomic.Bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.errLocked() != nil {
+		return false
+	}
+	started.Store(true)
+	return true
 }
 
 // Cancel cancels the context. Call it when the request has finished.

@@ -22,6 +22,18 @@ import (
 // The key starts with store.OwnPrefix, so Redis and memcached clients cannot access it.
 const KeySet = internalkey.Prefix + "key-set"
 
+// These virtual records describe the store. Each must be read by itself, and cannot be checked by a commit.
+const (
+	// Copies exists if the store keeps its data on disk. Its flags hold the number of nodes that are known to have
+	// every acknowledged write on disk.
+	Copies = internalkey.Prefix + "copies"
+	// NoEviction exists if the store has no capacity limit, and therefore never evicts a record.
+	NoEviction = internalkey.Prefix + "no-eviction"
+)
+
+// Is reports whether key names a virtual record.
+func Is(key string) bool { return key == KeySet || key == Copies || key == NoEviction }
+
 // ChangesKeySet reports whether an operation of the given kind creates or deletes a key. The parameter exists is true
 // if the operation's key currently exists. Only such operations must wait while another transaction has reserved
 // [KeySet].

@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/fronttest"
@@ -42,6 +43,8 @@ func TestEveryRedisCommandHasACase(t *testing.T) {
 	if !slices.Contains(commands, "xinfo|stream") {
 		t.Fatalf("the command list is incomplete: %v", commands)
 	}
+	// HELP takes no arguments, and has a constant reply.
+	commands = slices.DeleteFunc(commands, func(name string) bool { return strings.HasSuffix(name, "|help") })
 	wantCases(t, redisLoads(), commands)
 }
 

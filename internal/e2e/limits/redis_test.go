@@ -48,6 +48,11 @@ pfcount 65000*k%
 pfmerge OWN 1000*k%
 ! pfcount STRING
 wait 1 0
+waitaof 1 1 0
+memory|stats,memory|purge,memory|doctor,memory|malloc-stats,lastsave,lolwut
+slowlog|get,slowlog|len,slowlog|reset,latency|latest,module|list
+! command|list FILTERBY PATTERN BIG
+! asking,slowlog,latency,module
 del,unlink 65000*k%
 rename,renamenx,copy STRING OWN
 move STRING 1
@@ -166,7 +171,7 @@ multi ; get STRING ; get STRING ; get STRING ; command ; exec
 watch 30000*k%
 ping,echo,config|get,acl|getuser BIG
 command|info,command|docs 65000*zrevrangebyscore
-command|getkeys mget 65000*k%
+command|getkeys,command|getkeysandflags mget 65000*k%
 ! client|setname,client|unblock,client|no-evict,acl|cat,acl|setuser BIG
 ! client|setinfo,config|set lib-name BIG
 client|getname,client|id,client|info,client|list,acl|whoami,acl|users,acl|list

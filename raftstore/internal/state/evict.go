@@ -25,6 +25,13 @@ func (m *Machine) surplus(h entry.Header, maxItems, maxBytes int) surplus {
 	return surplus{excess(uint64(items), h.Capacity), excess(bytes, h.Bytes), maxItems, maxBytes}
 }
 
+// Limited reports whether the last log entry applied since Open had a capacity limit.
+func (m *Machine) Limited() bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.limited
+}
+
 // excess returns n minus limit. A limit of 0 means no limit, and gives a negative result.
 func excess(n, limit uint64) int {
 	if limit == 0 || limit > math.MaxInt {

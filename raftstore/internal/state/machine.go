@@ -86,6 +86,7 @@ type Machine struct {
 	progress *sync.Cond
 	plainOps uint64 // plainOps counts the operations applied since Open that contained unencrypted data.
 	flushed  uint64 // flushed is the index of the last log entry whose changes are in the state file.
+	limited  bool   // see Limited
 	// full is the error from the current flush if the disk is full or read-only, and nil otherwise.
 	full error
 	// sweepCursor is the key at which the search for deleted items in the state file continues.
@@ -264,6 +265,7 @@ func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {
 		return nil, err
 	}
 	m.c.level = max(m.c.level, int(h.Version))
+	m.limited = h.Capacity != 0 || h.Bytes != 0
 	last := m.c.stamp
 	m.c.stamp = max(last, min(h.Stamp, max(last+entry.LeapStep, entry.LastLeap)))
 	m.c.clientSessions.advanceClock(m.c.stamp - last)

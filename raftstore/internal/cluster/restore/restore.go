@@ -104,13 +104,15 @@ type Options struct {
 	ProtectsInternal bool // ProtectsInternal is set if internal records do not count towards the limits.
 }
 
-// Run replaces all data with the items of a backup. It returns the number of items read from the backup and the number
-// that the cluster now stores. Unless discard is true, it refuses to overwrite a cluster that has data.
-func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (read uint64, live int, err error) {
+// Run replaces all data with the items of a backup. It returns the number of items read from the backup, the number
+// that the cluster now stores, and how many of the stored items are records. Unless discard is true, it refuses to
+// overwrite a cluster that has data.
+func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (read uint64, live, records int,
+	err error) {
 	id := make([]byte, 8)
 	rand.Read(id)
 	if err := o.Log.stage(ctx, id, nil); err != nil { // an empty stage operation begins the restore
-		return 0, 0, err
+		return 0, 0, 0, err
 	}
 	replace := func(ctx context.Context, count uint64) (int, error) {
 		return o.Log.Replace(ctx, entry.Op{Kind: entry.Replace, ID: id, Data: entry.AppendReplace(nil, count, discard)})
@@ -127,12 +129,13 @@ func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (r
 		const givenUp = math.MaxUint64
 		_, _ = replace(context.WithoutCancel(ctx), givenUp)
 	}
-	return t.items, live, err
+	return t.items, live, min(t.records, live), err
 }
 
 // A tally counts what has been read from a backup.
 type tally struct {
 	items, pages uint64 // items counts sessions and records
+	records      int    // the number of unexpired records
 	live, bytes  uint64 // number and total size of the items that count towards the limits; bytes includes their pages
 	// expired holds the trees whose roots have expired. A backup is sorted by expiry time, so these roots precede all
 	// pages.
@@ -220,6 +223,9 @@ func (o *Options) split(from *backup.Reader, seals bool, t *tally, send func([]b
 		one.Expiry = backup.Shift(one.Expiry, o.Ahead)
 		if err := o.prepare(&one, seals); err != nil {
 			return err
+		}
+		if one.State && !one.IsPage() && one.Expiry > now {
+			t.records++
 		}
 		t.add(&one, one.Expiry > now && !(o.ProtectsInternal && one.State && internalkey.Is(one.ID)))
 		if err := o.checkLimits(t.live, t.bytes); err != nil {

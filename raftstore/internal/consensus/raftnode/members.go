@@ -86,6 +86,16 @@ func (n *Node) Voter(id serverid.ID) bool {
 // return false even though this node is the only voter.
 func (n *Node) SoleVoter() bool { return n.logs.SoleVoter() }
 
+// CommittedQuorum returns a lower bound for the number of nodes that have every entry that this node has applied. It is
+// the size of a quorum, except during a membership change.
+func (n *Node) CommittedQuorum() int {
+	voters, _ := Count(n.Members())
+	if n.logs.ConfigurationIndex() > n.fsm.last.Load().index {
+		voters-- // The newest configuration may be uncommitted, and may have added one voter.
+	}
+	return max(voters, 0)/2 + 1
+}
+
 // Count returns the number of voters in members, and how many of those voters are listed in ids.
 func Count(members []Member, ids ...serverid.ID) (voters, these int) {
 	for _, m := range members {

@@ -1,0 +1,34 @@
+package raftstore
+
+import (
+	"context"
+
+	"github.com/distcache/distcache/wire"
+)
+
+// This file computes the virtual records that describe the cluster; see package virtualkey.
+
+// readCopies returns the record virtualkey.Copies.
+func (s *Store) readCopies(ctx context.Context) ([]wire.Record, error) {
+	n, _, err := s.catchUp(ctx)
+	if err != nil {
+		return nil, wire.Disconnected
+	}
+	return []wire.Record{{Version: 1, Flags: uint32(n.Raft.CommittedQuorum())}}, nil
+}
+
+// readNoEviction returns the record virtualkey.NoEviction. The leader's limits apply, and a follower learns them from
+// the Raft log. A follower's own limits count too, because it may become the leader.
+func (s *Store) readNoEviction(ctx context.Context) ([]wire.Record, error) {
+	records := make([]wire.Record, 1)
+	if s.cfg.Sessions != 0 || s.cfg.MaxBytes != 0 {
+		return records, nil
+	}
+	err := s.view(ctx, func(n *node, _ uint64) error {
+		if n.Leads() || !n.State.Limited() {
+			records[0].Version = 1
+		}
+		return nil
+	})
+	return records, err
+}

@@ -1,0 +1,119 @@
+package resp
+
+import (
+	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file implements the small commands that describe the server and its store.
+
+// readVirtual reads a virtual record that describes the store; see package virtualkey. The record does not become part
+// of the command's transaction. Its version is 0 if it does not exist, or if the store is too old to have it.
+func (c *call) readVirtual(key string) (wire.Record, error) {
+	r, err := c.s.engine.Load(c.tx.Context(), store.Name{Key: key})
+	if err == wire.IDRange { // An older server rejects the keys of internal records that it does not know.
+		return wire.Record{}, nil
+	}
+	return r, err
+}
+
+// waitForReplicas executes WAIT numreplicas timeout and WAITAOF numlocal numreplicas timeout. It does not wait for more
+// replicas, because a write is acknowledged only after a quorum has it on disk. One node of the quorum counts as the
+// primary, and the others as its replicas.
+func (c *call) waitForReplicas() error {
+	last := len(c.args) - 1
+	for _, arg := range c.args[1:last] {
+		if _, isNumber := integer(arg); !isNumber {
+			return notInteger
+		}
+	}
+	switch timeout, isNumber := integer(c.args[last]); {
+	case !isNumber:
+		return errorReply("timeout is not an integer or out of range")
+	case timeout < 0:
+		return errorReply("timeout is negative")
+	}
+	r, err := c.readVirtual(virtualkey.Copies)
+	copies := int64(r.Flags)
+	if c.is("waitaof") {
+		c.array(2)
+		c.number(min(copies, 1))
+	}
+	c.number(max(copies-1, 0))
+	return err
+}
+
+// refreshEvictionPolicy asks the store whether it evicts records. It does nothing while the store is unavailable.
+func (c *call) refreshEvictionPolicy() error {
+	if store.Ready(c.s.cfg.Store) != nil {
+		return nil
+	}
+	r, err := c.readVirtual(virtualkey.NoEviction)
+	if err == nil {
+		c.s.noEviction.Store(r.Version != 0)
+	}
+	return err
+}
+
+// evictionPolicy returns the Redis maxmemory-policy that is closest to what the store does at its capacity limit, as of
+// the last call of refreshEvictionPolicy.
+func (s *Server) evictionPolicy() string {
+	if s.noEviction.Load() {
+		return "noeviction"
+	}
+	return "volatile-ttl"
+}
+
+// memoryStats executes MEMORY STATS. It returns only the fields that apply to distcache. Like INFO, it omits the size
+// of the data if the store is on another server.
+func (c *call) memoryStats() error {
+	counts, err := c.count()
+	keys := uint64(0)
+	for _, db := range counts {
+		keys += db.Records
+	}
+	field := func(name string, n uint64) {
+		c.text(name)
+		c.number(int64(n))
+	}
+	if counter, ok := c.s.cfg.Store.(store.Counter); ok {
+		bytes, _ := counter.Size()
+		c.mapHeader(3)
+		field("dataset.bytes", bytes)
+		field("keys.bytes-per-key", bytes/max(keys, 1))
+	} else {
+		c.mapHeader(1)
+	}
+	field("keys.count", keys)
+	return err
+}
+
+// lastSave executes LASTSAVE. Like a Redis server that has never written an RDB file, it returns the start time.
+func (cc *clientConn) lastSave([][]byte) staticReply {
+	return staticReply(appendHeader(nil, ':', cc.s.started.Unix()))
+}
+
+const emptyArray = staticReply("*0\r\n")
+
+// The server replies like a Redis server without modules, whose slow log and latency monitor are turned off.
+var (
+	slowLogSubcommands = newSubcommands("slowlog",
+		&command{name: "get", arity: -2, acl: "admin dangerous", run: constant(emptyArray)},
+		&command{name: "len", arity: 2, acl: "admin dangerous", run: constant(zero)},
+		&command{name: "reset", arity: 2, acl: "admin dangerous", run: constant(ok)})
+	latencySubcommands = newSubcommands("latency",
+		&command{name: "latest", arity: 2, acl: "admin dangerous", run: constant(emptyArray)})
+	moduleSubcommands = newSubcommands("module",
+		&command{name: "list", arity: 2, acl: "admin dangerous", run: constant(emptyArray)})
+)
+
+// constant returns a handler that always gives the same reply.
+func constant(reply staticReply) func(*clientConn, [][]byte) staticReply {
+	return func(*clientConn, [][]byte) staticReply { return reply }
+}
+
+// constantText returns a handler that always replies with the same text for people to read.
+func constantText(text string) func(*clientConn, [][]byte) staticReply {
+	return func(cc *clientConn, _ [][]byte) staticReply { return staticReply(cc.appendVerbatim(nil, text)) }
+}

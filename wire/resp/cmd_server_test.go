@@ -1,0 +1,50 @@
+package resp_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire/store"
+)
+
+func TestServerCommandsInScripts(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := serveInBubble(t, fronttest.NewRemote(t).Keyspace)()
+		c.Send("SET k value\r\n")
+		c.Want("+OK\r\n")
+		tests := map[string]string{
+			"MEMORY STATS":                          `["dataset.bytes",6,"keys.bytes-per-key",6,"keys.count",1]`,
+			"MEMORY PURGE":                          `{"ok":"OK"}`,
+			"SLOWLOG LEN":                           "0",
+			"COMMAND LIST FILTERBY PATTERN *|IDLE*": `["object|idletime"]`,
+			"COMMAND GETKEYSANDFLAGS COPY a b": `[["a",[{"ok":"RO"},{"ok":"access"}]],` +
+				`["b",[{"ok":"OW"},{"ok":"update"}]]]`,
+			"COMMAND GETKEYSANDFLAGS SET a b GET": `[["a",[{"ok":"RW"},{"ok":"access"},{"ok":"update"}]]]`,
+		}
+		for _, name := range strings.Fields("CLIENT COMMAND CONFIG LATENCY MEMORY MODULE OBJECT SCRIPT SLOWLOG") {
+			tests[name+" HELP"] = `[{"ok":"` + name + " <subcommand>"
+		}
+		for line, want := range tests {
+			c.Send(command(strings.Fields("EVAL return(cjson.encode(redis.pcall(unpack(ARGV)))) 0 " + line)...))
+			c.Line()
+			if got := c.Line(); !strings.HasPrefix(got, want) {
+				t.Errorf("%s: got %s, want %s", line, got, want)
+			}
+		}
+	})
+}
+
+// TestStoreWithoutReplicas checks what WAIT, WAITAOF and CONFIG GET report about an in-memory store.
+func TestStoreWithoutReplicas(t *testing.T) {
+	for limit, policy := range map[int]string{0: "noeviction", 10: "volatile-ttl"} {
+		testutil.RunBubble(t, policy, func(t *testing.T) {
+			m := store.NewMemory(limit)
+			defer m.Close()
+			c := serveInBubble(t, m)()
+			c.Send("WAIT 1 0\r\nWAITAOF 1 1 0\r\nCONFIG GET maxmemory-policy\r\n")
+			c.Want(":0\r\n*2\r\n:0\r\n:0\r\n" + command("maxmemory-policy", policy))
+		})
+	}
+}
