@@ -31,6 +31,9 @@ func (c *commit) add(p wire.Part, e *entry) {
 
 func (b *batch) changes() commit {
 	c := commit{unconditional: true}
+	if n := len(b.entries); n > wire.MaxParts { // Growing such large slices step by step would be slow.
+		c.parts, c.entries = make([]wire.Part, 0, n), make([]*entry, 0, n)
+	}
 	for db, emptied := range b.emptied {
 		if emptied {
 			c.add(wire.Part{Do: wire.DoEmpty, DB: uint8(db)}, nil)

@@ -3,6 +3,7 @@ package keyspace
 import (
 	"bytes"
 	"context"
+	"slices"
 
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
@@ -119,6 +120,9 @@ func (t *Tx) Empty(db uint8) { t.b.empty(db, t) }
 func (t *Tx) save(e *entry) {
 	if e.changedBy != t.txn {
 		e.saved = 0 // e.saved still points into another transaction's undo log.
+	}
+	if n := len(t.undo); n == cap(t.undo) {
+		t.undo = slices.Grow(t.undo, n) // append would grow a long log by only a quarter, and copy it many times.
 	}
 	t.undo = append(t.undo, *e)
 	t.b.overhead += undoCost
