@@ -126,6 +126,11 @@ type reader struct {
 }
 
 func (r *reader) number() uint64 {
+	if len(r.b) > 0 && r.b[0] < 0x80 {
+		u := r.b[0]
+		r.b = r.b[1:]
+		return uint64(u)
+	}
 	u, n := binary.Uvarint(r.b)
 	if n <= 0 {
 		r.b, r.corrupt = nil, true

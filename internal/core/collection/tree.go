@@ -24,10 +24,14 @@ import (
 )
 
 const (
-	pageSize     = 2048 // the maximum size in bytes of a node with several items
+	// pageSize is the maximum size in bytes of a node with several items. It leaves room for the keys, headers and
+	// encryption that the store adds, so that two full nodes fit into one 4 KiB page of the state file.
+	pageSize     = 1888
 	maxHeight    = 16
 	maxKeyPrefix = 96      // the maximum number of bytes of an order key in a reference
 	maxTreeSize  = 1 << 29 // the decoder's limit for the total size of a tree's elements; more than MaxSize
+	// minReferenceSize is the size in bytes of a reference with small totals and an empty key prefix.
+	minReferenceSize = len(Secret{}) + 3
 	// maxReadAhead is the maximum total size in bytes of the leaves that an iterator reads in one request.
 	maxReadAhead = 512 << 10
 )
@@ -53,6 +57,19 @@ type tree struct {
 	pages  Pages
 	height int // the height of top
 	top    []item
+	// recent holds the pages that were parsed last, oldest first. A change visits the same path several times: to read
+	// an element, to find its position, and to splice.
+	recent []parsedPage
+}
+
+// maxRecentPages is the maximum length of tree.recent. It covers two paths through a large tree.
+const maxRecentPages = 6
+
+// A parsedPage is a page that has been checked against its reference. Nobody may modify its items.
+type parsedPage struct {
+	ref    []byte // the encoded reference
+	height int    // the height of the node that holds the reference
+	items  []item
 }
 
 // An item is one element or one reference of a node.
@@ -97,7 +114,7 @@ func (r *reader) tree(l *layout, p Pages) *tree {
 	t := newTree(l, p)
 	height, node := r.number(), r.text()
 	if height <= maxHeight && len(node) <= pageSize && (height == 0 || len(node) > 0) {
-		if top, ok := t.parse(node, int(height)); ok {
+		if top, ok := t.parse(node, int(height), 0); ok {
 			t.height, t.top = int(height), top
 			return t
 		}
@@ -129,9 +146,13 @@ func (t *tree) size() int {
 	return size
 }
 
-// parse splits a node of the given height into items, and reports whether the node is well-formed.
-func (t *tree) parse(node []byte, height int) (items []item, ok bool) {
-	items = make([]item, 0, 4+min(len(node), pageSize)/20)
+// parse splits a node of the given height into items, and reports whether the node is well-formed. elements is
+// the expected number of elements of a leaf, or 0 if that number is unknown.
+func (t *tree) parse(node []byte, height, elements int) (items []item, ok bool) {
+	if height > 0 {
+		elements = len(node) / (minReferenceSize + t.minKey)
+	}
+	items = make([]item, 0, min(elements, len(node), pageSize))
 	for total := 0; len(node) > 0; {
 		var length int
 		var n, size uint64
@@ -169,9 +190,19 @@ func (t *tree) fetch(refs []item) [][]byte {
 
 // open parses the page that ref points to, and checks the page against ref. height is the height of ref's own node.
 func (t *tree) open(ref *item, height int, page []byte) []item {
+	for i := range t.recent {
+		if p := &t.recent[i]; p.height == height && bytes.Equal(p.ref, ref.raw) {
+			return p.items
+		}
+	}
 	if height == 1 || len(page) <= pageSize {
-		items, ok := t.parse(page, height-1)
+		items, ok := t.parse(page, height-1, int(ref.n))
 		if n, size := totals(items); ok && n == int(ref.n) && size == int(ref.bytes) {
+			if len(t.recent) == maxRecentPages {
+				t.recent = slices.Delete(t.recent, 0, 1)
+			}
+			items = slices.Clip(items) // A caller that appends must get a copy.
+			t.recent = append(t.recent, parsedPage{ref.raw, height, items})
 			return items
 		}
 	}

@@ -14,6 +14,28 @@ type treeEdit struct {
 	with     [][]byte
 }
 
+// A growth says where a splice adds elements. A tree that grows at one end, such as a queue, would stay half empty if
+// its pages were split evenly. So the pages are filled completely, and only the page at that end may be small.
+// PostgreSQL and SQLite treat the rightmost page of a B-tree in the same way.
+type growth uint8
+
+const (
+	anywhere growth = iota // the splice deletes elements, or inserts elements between others
+	atFront                // the splice only inserts elements before the first element
+	atBack                 // the splice only inserts elements after the last element
+)
+
+// growthOf returns the growth that the sorted edits cause in a tree of n elements.
+func growthOf(edits []treeEdit, n int) growth {
+	switch {
+	case edits[0].from == n:
+		return atBack
+	case edits[len(edits)-1].to == 0:
+		return atFront
+	}
+	return anywhere
+}
+
 // splice applies edits, whose positions all refer to the tree before the call. The edits must be sorted and must not
 // overlap. splice puts the new pages and drops the pages that they replace. The tree retains the new elements.
 func (t *tree) splice(edits ...treeEdit) {
@@ -36,9 +58,10 @@ func (t *tree) splice(edits ...treeEdit) {
 	if len(effective) == 0 {
 		return
 	}
-	top, height := t.spliceNode(t.top, t.height, effective), t.height
+	grows := growthOf(effective, n)
+	top, height := t.spliceNode(t.top, t.height, effective, grows), t.height
 	for ; nodeSize(top) > pageSize; height++ {
-		top = t.write(nil, top, height)
+		top = t.write(nil, top, height, grows)
 	}
 	for ; len(top) == 1 && (height > 1 || height == 1 && top[0].bytes <= pageSize); height-- {
 		only := &top[0]
@@ -63,20 +86,26 @@ func appendElements(items []item, elements [][]byte) []item {
 	return items
 }
 
+// spliceLeaf appends to dst the items of a leaf after edits, whose positions are relative to the leaf.
+func spliceLeaf(dst, items []item, edits []treeEdit) []item {
+	at := 0
+	dst = slices.Grow(dst, len(items)+len(edits))
+	for _, ed := range edits {
+		dst, at = appendElements(append(dst, items[at:ed.from]...), ed.with), ed.to
+	}
+	return append(dst, items[at:]...)
+}
+
 // spliceNode returns the items of a node after edits, whose positions are relative to the node. The result may be too
 // large or too small for one page.
-func (t *tree) spliceNode(items []item, height int, edits []treeEdit) []item {
-	out := make([]item, 0, len(items)+2)
+func (t *tree) spliceNode(items []item, height int, edits []treeEdit, grows growth) []item {
 	if height == 0 {
-		at := 0
-		for _, ed := range edits {
-			out, at = appendElements(append(out, items[at:ed.from]...), ed.with), ed.to
-		}
-		return append(out, items[at:]...)
+		return spliceLeaf(nil, items, edits)
 	}
+	out := make([]item, 0, len(items)+2)
 	var run []item // the contents of consecutive changed children, not yet written
 	mergeable := func(ref *item) bool {
-		return len(run) > 0 && nodeSize(run) < minPageSize && (height > 1 || !isLargeElement(ref))
+		return grows == anywhere && len(run) > 0 && nodeSize(run) < minPageSize && (height > 1 || !isLargeElement(ref))
 	}
 	take := func(ref *item) []item {
 		below := t.child(ref, height)
@@ -88,11 +117,15 @@ func (t *tree) spliceNode(items []item, height int, edits []treeEdit) []item {
 		if last := len(out) - 1; last >= 0 && mergeable(&out[last]) {
 			run, out = append(take(&out[last]), run...), out[:last]
 		}
-		out, run = t.write(out, run, height-1), nil
+		out, run = t.write(out, run, height-1, grows), run[:0]
 	}
 	first := 0
 	for i := range items {
 		ref, n := &items[i], int(items[i].n)
+		if len(run) == 0 && i < len(items)-1 && (len(edits) == 0 || edits[0].from >= first+n) {
+			out, first = append(out, *ref), first+n // a shortcut for the many children that are not affected
+			continue
+		}
 		var own []treeEdit
 		own, edits = editsWithin(edits, first, first+n, i == len(items)-1)
 		first += n
@@ -115,7 +148,9 @@ func (t *tree) spliceNode(items []item, height int, edits []treeEdit) []item {
 				run = appendElements(run, ed.with)
 			}
 		case len(own) > 0 || mergeable(ref):
-			if below := t.spliceNode(take(ref), height-1, own); len(run) == 0 {
+			if height == 1 {
+				run = spliceLeaf(run, take(ref), own)
+			} else if below := t.spliceNode(take(ref), height-1, own, grows); len(run) == 0 {
 				run = below
 			} else {
 				run = append(run, below...)
@@ -147,23 +182,46 @@ func editsWithin(edits []treeEdit, first, end int, last bool) (own, rest []treeE
 	return own, edits
 }
 
-// write stores items in pages of the given height and of similar size, and appends the pages' references to refs.
-func (t *tree) write(refs, items []item, height int) []item {
+// split divides items into nodes that fit into a page each. The nodes have similar sizes if grows is anywhere.
+// Otherwise all nodes are full, except for the node at the end where the tree grows.
+func split(items []item, grows growth) (nodes [][]item) {
+	if grows == atFront {
+		for len(items) > 0 {
+			k := len(items) - 1
+			for size := len(items[k].raw); k > 0 && size+len(items[k-1].raw) <= pageSize; k-- {
+				size += len(items[k-1].raw)
+			}
+			nodes, items = append(nodes, items[k:]), items[:k]
+		}
+		slices.Reverse(nodes)
+		return nodes
+	}
 	for left := nodeSize(items); len(items) > 0; {
-		goal := left / ((left + pageSize - 1) / pageSize)
+		goal := pageSize
+		if grows == anywhere {
+			goal = left / ((left + pageSize - 1) / pageSize)
+		}
 		k, size := 1, len(items[0].raw)
 		for ; k < len(items) && size < goal && size+len(items[k].raw) <= pageSize; k++ {
 			size += len(items[k].raw)
 		}
-		page := make([]byte, 0, size)
-		for i := range items[:k] {
-			page = append(page, items[i].raw...)
+		nodes, items, left = append(nodes, items[:k]), items[k:], left-size
+	}
+	return nodes
+}
+
+// write stores items in pages of the given height, and appends the pages' references to refs.
+func (t *tree) write(refs, items []item, height int, grows growth) []item {
+	for _, node := range split(items, grows) {
+		page := make([]byte, 0, nodeSize(node))
+		for i := range node {
+			page = append(page, node[i].raw...)
 		}
-		n, total := totals(items[:k])
-		secret, prefix := t.pages.Put(page), t.firstKeyPrefix(items[:k], height)
+		n, total := totals(node)
+		secret, prefix := t.pages.Put(page), t.firstKeyPrefix(node, height)
 		raw := append(make([]byte, 0, len(secret)+10+len(prefix)), secret[:]...)
 		raw = appendText(binary.AppendUvarint(binary.AppendUvarint(raw, uint64(n)), uint64(total)), prefix)
-		refs, items, left = append(refs, item{raw, int32(n), int32(total)}), items[k:], left-size
+		refs = append(refs, item{raw, int32(n), int32(total)})
 	}
 	return refs
 }

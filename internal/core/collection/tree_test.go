@@ -309,3 +309,58 @@ func FuzzPaged(f *testing.F) {
 		}
 	})
 }
+
+// TestGrowthAtOneEndFillsPages checks that a tree that only grows at one end has full pages, and that an insertion
+// rewrites only one path.
+func TestGrowthAtOneEndFillsPages(t *testing.T) {
+	const n = 3000
+	for _, front := range []bool{false, true} {
+		m := newMemoryPages()
+		tr := newForest(wire.TypeList, nil, m).main
+		for i := range n {
+			at, before := i, m.puts
+			if front {
+				at = 0
+			}
+			tr.splice(treeEdit{at, at, [][]byte{appendText(nil, fmt.Appendf(nil, "%099d", i))}})
+			if m.puts-before > 2*tr.height {
+				t.Fatalf("front %t: insertion %d wrote %d pages", front, i, m.puts-before)
+			}
+		}
+		m.check(t, tr)
+		if fill := 100 * tr.size() / (len(m.pages) * pageSize); fill < 90 || tr.height < 2 {
+			t.Errorf("front %t: the pages are %d%% full, at height %d", front, fill, tr.height)
+		}
+		for i, element := range tr.from(0) {
+			if front {
+				i = n - 1 - i
+			}
+			if string(element[1:]) != fmt.Sprintf("%099d", i) {
+				t.Fatalf("front %t: element %d is misplaced", front, i)
+			}
+		}
+	}
+}
+
+// BenchmarkOneChange measures the CPU time of one change to a collection of a million elements, without a store.
+func BenchmarkOneChange(b *testing.B) {
+	const n = 1_000_000
+	for _, kind := range pagedKinds {
+		m := newMemoryPages()
+		root := Spread(kind, numbered(kind, n), m)
+		b.Run(fmt.Sprint(kind), func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				c, key := mustOpen(kind, root, m), fmt.Appendf(nil, "a-long-common-prefix-%08d", rand.IntN(n))
+				if kind == wire.TypeList {
+					root = c.Replace(c.n, c.n, Element{Key: key})
+					continue
+				}
+				s := c.Slots([][]byte{key})
+				s.Each[0].Has, s.Each[0].Score = kind != wire.TypeSet || !s.Each[0].Has, rand.Float64()
+				s.Each[0].Value = fmt.Append(nil, m.puts)
+				root = s.Value()
+			}
+		})
+	}
+}
