@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 
@@ -120,11 +121,14 @@ func (s *Service) ServePackets(c net.PacketConn, serve func() error) {
 // Watch runs f in a new goroutine. CloseAll cancels the context of f and waits for f to return.
 func (s *Service) Watch(f func(ctx context.Context)) { s.wg.Go(func() { f(s.watch) }) }
 
-// LogWhenReady polls ready in the background and logs "ready" the first time the check passes.
+// LogWhenReady polls ready in the background and logs "ready" the first time the check passes. It then
+// returns the garbage from startup to the operating system: reading the Raft log leaves megabytes of it, which an idle
+// process would otherwise keep.
 func (s *Service) LogWhenReady(ready func(context.Context) error) {
 	s.Watch(func(ctx context.Context) {
 		if healthz.Await(ctx, ready) == nil {
 			s.process.Log.Info("ready")
+			debug.FreeOSMemory()
 		}
 	})
 }
