@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -26,14 +27,18 @@ import (
 
 const (
 	clients    = 16     // concurrent clients, each with its own connection
-	operations = 5000   // commands per measurement
+	rounds     = 3      // measurements per command and size
+	operations = 3000   // commands per measurement
 	fillBatch  = 30_000 // elements per command while a collection is filled
 	// minMemorySize is the smallest collection whose memory use stands out from the noise.
 	minMemorySize = 500_000
+	// idleTime is how long a server must use no CPU time to count as idle.
+	idleTime = 300 * time.Millisecond
 )
 
 // A collectionType describes the benchmark of one type of collection. In its commands, KEY stands for the key, OLD for
-// a random existing element, NEW for a new element and NUMBER for a random number.
+// a random existing element, NEW for a new element, NEXTSCORE for a score above all others, such as a timestamp, and
+// SCORE for a random score among the existing scores.
 type collectionType struct {
 	name     string
 	add      string // add is the command that fills the collection.
@@ -44,7 +49,7 @@ type collectionType struct {
 var collectionTypes = []collectionType{
 	{"hash", "HSET KEY", "NEW NEW", []string{"HSET KEY OLD NEW", "HGET KEY OLD"}},
 	{"set", "SADD KEY", "NEW", []string{"SADD KEY NEW", "SISMEMBER KEY OLD"}},
-	{"zset", "ZADD KEY", "NUMBER NEW", []string{"ZADD KEY NUMBER OLD", "ZRANK KEY OLD"}},
+	{"zset", "ZADD KEY", "NEXTSCORE NEW", []string{"ZADD KEY SCORE OLD", "ZRANK KEY OLD"}},
 	{"list", "RPUSH KEY", "NEW", []string{"LPUSH KEY NEW", "LPOP KEY"}},
 	{"stream", "EVAL STREAMSCRIPT 1 KEY", "NEW",
 		[]string{"XADD KEY * f NEW", "XREADGROUP GROUP g c COUNT 1 STREAMS KEY >"}},
@@ -66,8 +71,10 @@ func expand(template string, key, size, next int) []string {
 			words[i] = fmt.Sprintf("e%015d", rand.IntN(size))
 		case "NEW":
 			words[i] = fmt.Sprintf("e%015d", next)
-		case "NUMBER":
-			words[i] = strconv.Itoa(rand.IntN(1 << 30))
+		case "NEXTSCORE":
+			words[i] = strconv.Itoa(1000 * next)
+		case "SCORE":
+			words[i] = strconv.Itoa(rand.IntN(1000 * size))
 		case "STREAMSCRIPT":
 			words[i] = streamScript
 		}
@@ -75,8 +82,9 @@ func expand(template string, key, size, next int) []string {
 	return words
 }
 
-// TestCosts prints the throughput and the server's CPU time for each command and collection size. For large sizes it
-// also prints the memory per element.
+// TestCosts prints the throughput and the server's CPU time for each command and collection size, as the median and the
+// range of several rounds. For large sizes it also prints the growth of the server's anonymous resident memory per
+// element. That excludes the kernel's cache of the server's files.
 func TestCosts(t *testing.T) {
 	sizes := os.Getenv("DISTCACHE_COLLECTIONS")
 	if sizes == "" {
@@ -125,12 +133,15 @@ func newServer(t *testing.T, name, bin string) *server {
 	return s
 }
 
-// start starts the server, and waits until it accepts writes to collections.
+// start starts the server, and waits until it accepts writes to collections and has finished its startup work.
 func (s *server) start() {
 	testutil.OK(s.t, s.Start())
 	testutil.Until(s.t, func() error {
 		return s.send(1, 1, func(int) []string { return []string{"HSET", "ready", "a", "1"} })
 	})
+	for last := time.Duration(-1); s.usage().CPU != last; time.Sleep(idleTime) {
+		last = s.usage().CPU
+	}
 }
 
 func (s *server) usage() procs.Usage {
@@ -142,8 +153,8 @@ func (s *server) usage() procs.Usage {
 // benchmark fills collections of type c with size elements each, and measures the type's commands. The clients move on
 // to the next collection after size/4 commands, so that no collection grows by more than a quarter.
 func (s *server) benchmark(c collectionType, size int) {
-	perKey, empty := size/4, s.usage()
-	keys, batches := (operations+perKey-1)/perKey, (size+fillBatch-1)/fillBatch
+	perKey, empty, began := size/4, s.usage(), time.Now()
+	keys, batches := (rounds*operations+perKey-1)/perKey, (size+fillBatch-1)/fillBatch
 	testutil.OK(s.t, s.send(1, keys*batches, func(i int) []string {
 		words, from := expand(c.add, i/batches, 0, 0), i%batches*fillBatch
 		for next := from; next < min(size, from+fillBatch); next++ {
@@ -151,21 +162,41 @@ func (s *server) benchmark(c collectionType, size int) {
 		}
 		return words
 	}))
+	report := func(name, format string, args ...any) {
+		fmt.Printf("%-10s %8d %-9s %s\n", name, size, s.Name, fmt.Sprintf(format, args...))
+	}
 	if size >= minMemorySize {
+		report(c.name, "filled in %.1f s with %.1f s of CPU time", time.Since(began).Seconds(),
+			(s.usage().CPU - empty.CPU).Seconds())
 		// Restart the server, so that the garbage and the caches from filling the collection do not count.
 		testutil.OK(s.t, s.Stop())
 		s.start()
-		fmt.Printf("%-10s %8d %-9s %7.1f bytes of memory per element\n", c.name, size, s.Name,
+		report(c.name, "%.1f bytes of memory per element after a restart",
 			float64(s.usage().Anon-empty.Anon)/float64(keys*size))
 	}
 	for _, template := range c.measured {
-		before, began := s.usage(), time.Now()
-		testutil.OK(s.t, s.send(clients, operations, func(i int) []string {
-			return expand(template, i/perKey, size, size+i)
-		}))
-		fmt.Printf("%-10s %8d %-9s %7.0f per second %6d µs of CPU time each\n", strings.Fields(template)[0], size,
-			s.Name, operations/time.Since(began).Seconds(), (s.usage().CPU-before.CPU).Microseconds()/operations)
+		var rates, costs []float64
+		for round := range rounds {
+			before, began := s.usage(), time.Now()
+			testutil.OK(s.t, s.send(clients, operations, func(i int) []string {
+				i += round * operations
+				return expand(template, i/perKey, size, size+i)
+			}))
+			rates = append(rates, operations/time.Since(began).Seconds())
+			costs = append(costs, float64((s.usage().CPU-before.CPU).Microseconds())/operations)
+		}
+		report(strings.Fields(template)[0], "%-24s per second, %-18s µs of CPU time each", medianAndRange(rates),
+			medianAndRange(costs))
 	}
+	if size >= minMemorySize {
+		report(c.name, "%d MiB of memory in all after the commands, with caches and garbage", s.usage().Anon>>20)
+	}
+}
+
+// medianAndRange formats samples as "median (minimum-maximum)".
+func medianAndRange(samples []float64) string {
+	slices.Sort(samples)
+	return fmt.Sprintf("%.0f (%.0f-%.0f)", samples[len(samples)/2], samples[0], samples[len(samples)-1])
 }
 
 // send sends the commands command(0) to command(n-1) over the given number of concurrent connections.
