@@ -89,7 +89,7 @@ func (c *call) Do(ctx context.Context) {
 		err = c.executeNonAtomic(ctx)
 	case errors.Is(err, keyspace.ErrTooLarge) && c.transaction == nil && c.command.splittable:
 		err = c.executeInChunks(ctx, wire.MaxParts/2)
-	case errors.Is(err, keyspace.ErrTooLarge) && c.splitsElements:
+	case mayFitInPieces(err) && c.splitsElements:
 		err = c.executeInPieces(ctx)
 	}
 	c.err = c.s.engine.Status(c.command.name, err)

@@ -273,6 +273,28 @@ func TestStagedTree(t *testing.T) {
 	s.pages()
 }
 
+// TestNoSpaceToStageTree checks a store at its capacity limit. Such a store evicts keys for a change to a collection,
+// but not for a staged tree, whose owner expires sooner than those keys.
+func TestNoSpaceToStageTree(t *testing.T) {
+	testutil.Large(t)
+	s := newSpyStore(t)
+	p := s.dial()
+	p.expect(":100", bulk("ZADD", "z", 0, 100, 1000)...)
+	refuse := func(parts []wire.Part) error {
+		if last := &parts[len(parts)-1]; last.Do == wire.DoStore && store.IsOwn(last.Key) {
+			return wire.Full
+		}
+		return nil
+	}
+	s.beforeCommit.Store(&refuse)
+	p.expect("+OK", "MULTI")
+	p.expect("+QUEUED", bulk("ZADD", "z", 100, 3100, 1000)...)
+	p.expect("-OOM", "EXEC")
+	p.expect(":3000", bulk("ZADD", "z", 100, 3100, 1000)...)
+	s.dial().expect(":3100", "ZCOUNT", "z", "-inf", "+inf")
+	s.pages()
+}
+
 func TestChangesInPieces(t *testing.T) {
 	testutil.Large(t)
 	s := newSpyStore(t)

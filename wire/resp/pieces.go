@@ -43,6 +43,11 @@ func (c *call) checkAtomic(h *openCollection, n int) error {
 	return nil
 }
 
+// mayFitInPieces reports whether a command that failed with err had no effect, and may succeed in smaller pieces.
+func mayFitInPieces(err error) bool {
+	return errors.Is(err, keyspace.ErrTooLarge) || errors.Is(err, keyspace.ErrNoStagingSpace)
+}
+
 // executeInPieces executes a command for which c.splitsElements is set, after it has turned out to be too large.
 func (c *call) executeInPieces(ctx context.Context) error {
 	r, err := c.s.engine.Load(ctx, store.Name{DB: c.db, Key: string(c.args[1])})
@@ -69,7 +74,7 @@ func (c *call) executeInPieces(ctx context.Context) error {
 		reply := bytes.Clone(sub.out)
 		sub.Free()
 		switch refused := err != nil || reply[0] == '-'; {
-		case errors.Is(err, keyspace.ErrTooLarge) && size > 1:
+		case mayFitInPieces(err) && size > 1:
 			size /= 2
 			continue
 		case refused && done > 0:

@@ -2,6 +2,7 @@ package keyspace
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -34,6 +35,10 @@ const (
 	// part that stores a page, excluding the page.
 	pagePartSize = 36 + collection.PageOverhead
 )
+
+// ErrNoStagingSpace means that a change exceeds one commit, and that the store has no space for a second copy of the
+// collection. It wraps [store.ErrFull]. The transaction had no effect, and smaller changes may succeed.
+var ErrNoStagingSpace = fmt.Errorf("cannot stage a large collection: %w", store.ErrFull)
 
 // A changedTree lists the changed pages of a tree whose root a commit stores.
 type changedTree struct {
@@ -107,9 +112,12 @@ func (b *batch) commitWithPages(c *commit, trees []*changedTree) (err error) {
 			return err
 		}
 		owners, root.Tree = append(owners, erase), id.number
-		if erase.If, err = b.stage(erase.Key, root, secrets, pages); err == store.ErrFull && root.Drains {
+		switch erase.If, err = b.stage(erase.Key, root, secrets, pages); {
+		case err == store.ErrFull && root.Drains:
 			return ErrTooLarge // There is no space for a second tree, but smaller removals will succeed.
-		} else if err != nil {
+		case err == store.ErrFull:
+			return ErrNoStagingSpace
+		case err != nil:
 			return err
 		}
 		c.add(erase, nil)
