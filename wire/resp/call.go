@@ -50,10 +50,9 @@ type call struct {
 	found       wire.Record
 	transaction *transaction // the queued commands if this call is an EXEC, otherwise nil
 	watched     map[store.Name]uint64
-	blocking    bool          // whether the command may block until data arrives, as BLPOP does
+	blocked     *blockedCall  // the command's waiting state if it may block, as BLPOP does; otherwise nil
 	waited      bool          // whether this attempt is a retry after the command has blocked
 	blockedFor  time.Duration // total time that the command has spent blocked
-	changed     []waitKey     // changed lists the modified keys on which other clients may be blocked.
 	afterReply  func()        // afterReply, if not nil, updates the connection's state once the command has succeeded.
 	// requestBytes is the memory in bytes reserved for this command's arguments until the command finishes.
 	requestBytes int
@@ -164,9 +163,6 @@ func (c *call) putAnySize(key []byte, r *wire.Record) error {
 		return err
 	}
 	c.outcome = wire.OK
-	if r != nil && (r.Type == wire.TypeList || r.Type == wire.TypeSortedSet || r.Type == wire.TypeStream) {
-		c.changed = append(c.changed, waitKey{n, r.Type})
-	}
 	return c.tx.Put(n, r)
 }
 
@@ -187,7 +183,7 @@ func (c *call) execNested(cmd *command, args [][]byte, d dialect) (answer []byte
 	}
 	c.scriptConn.dialect, sub.client, sub.scriptConn = d, c.scriptConn, c.scriptConn
 	err = sub.execute()
-	c.db, c.replyCharged, c.changed = sub.db, sub.replyCharged, sub.changed
+	c.db, c.replyCharged = sub.db, sub.replyCharged
 	c.noteResult(nestedResult{command: cmd, outcome: sub.outcome}, sub.out)
 	return sub.out, err
 }

@@ -44,7 +44,8 @@ func TestWait(t *testing.T) {
 		{"BLMOVE l m LEFT RIGHT 0.01", "", "*-1\r\n"},
 		{"BLPOP l -1", "", "-ERR timeout is negative\r\n"},
 		{"BLMOVE a b UP DOWN 0", "", "-ERR syntax error\r\n"},
-		{"BLPOP l " + strings.Repeat("k ", 5000) + "0", "", "-LIMIT a command that waits has up to 4 KiB here\r\n"},
+		{"BLPOP " + strings.Repeat("k", 4096) + " " + strings.Repeat("k ", 5000) + "l 0", "RPUSH l a b",
+			"*2\r\n$1\r\nl\r\n$1\r\na\r\n"},
 		{"BLPOP l x", "", "-ERR timeout is not a float or out of range\r\n"},
 	} {
 		for _, addr := range []string{here, there} {

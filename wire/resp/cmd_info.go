@@ -36,7 +36,7 @@ var sections = []infoSection{
 	}},
 	{"Clients", func(s *Server, stats *Stats, _ dbCounts) []string {
 		return []string{fmt.Sprint("connected_clients:", stats.Connections), fmt.Sprint("maxclients:", stats.MaxConns),
-			fmt.Sprint("blocked_clients:", s.waiters.n.Load())}
+			fmt.Sprint("blocked_clients:", s.hub.Parked())}
 	}},
 	{"Memory", func(s *Server, _ *Stats, _ dbCounts) []string {
 		var used []string

@@ -236,31 +236,12 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 		if err := c.prefetch(cmd, args); err != nil && err != keyspace.ErrMemoryLimit {
 			return nil, err
 		}
-		known := len(c.changed)
-		reply, err := c.execNested(cmd, args, d)
-		if err == nil {
-			err = c.reserveChanged(known)
-		}
-		return reply, err
+		return c.execNested(cmd, args, d)
 	}
 	if cmd != nil {
 		c.noteResult(nestedResult{command: cmd, refused: true}, []byte(refused))
 	}
 	return []byte(refused), nil
-}
-
-// reserveChanged reserves memory for the keys that a script's latest command has added to c.changed, which start at the
-// index from. It drops the keys that were added recently, so that a loop over a few keys needs no further memory.
-func (c *call) reserveChanged(from int) error {
-	const recent, entryCost = 16, 128
-	added, size := c.changed[from:], 0
-	c.changed = c.changed[:from]
-	for _, k := range added {
-		if !slices.Contains(c.changed[max(0, len(c.changed)-recent):], k) {
-			c.changed, size = append(c.changed, k), size+entryCost+len(k.Key)
-		}
-	}
-	return c.reserve(size)
 }
 
 // maxScriptKeys is the maximum number of keys that are prefetched when a script is retried.

@@ -101,9 +101,8 @@ func (c *call) stream(key []byte) (*openStream, error) {
 	return h, nil
 }
 
-// save writes the modified stream h to the store. If wakes is true, clients blocked on the stream are woken after the
-// commit.
-func (c *call) save(h *openStream, wakes bool) error {
+// save writes the modified stream h to the store.
+func (c *call) save(h *openStream) error {
 	next := wire.Record{Type: wire.TypeStream}
 	if h.old != nil {
 		next = *h.old
@@ -126,12 +125,7 @@ func (c *call) save(h *openStream, wakes bool) error {
 	case paged && !c.fitsCollection(wire.TypeStream, h.old, len(next.Value)):
 		return collectionFull // The root is full of groups and consumers.
 	}
-	changed := len(c.changed)
-	err := c.putCollection(h.key, &next, allowed)
-	if !wakes {
-		c.changed = c.changed[:changed]
-	}
-	return err
+	return c.putCollection(h.key, &next, allowed)
 }
 
 // now returns the command's time in Unix milliseconds: its arrival time, or the current time if the command has been
@@ -450,7 +444,7 @@ func (c *call) xadd() error {
 	s.Add(id, args[1:])
 	c.trim(s, t)
 	c.id(id)
-	return c.save(s, true)
+	return c.save(s)
 }
 
 func (c *call) xtrim() error {
@@ -472,7 +466,7 @@ func (c *call) xtrim() error {
 	if c.number(n); n == 0 {
 		return nil
 	}
-	return c.save(s, false)
+	return c.save(s)
 }
 
 // xdel executes XDEL key id [id ...].
@@ -496,7 +490,7 @@ func (c *call) xdel() error {
 	if c.number(int64(n)); n == 0 {
 		return nil
 	}
-	return c.save(s, false)
+	return c.save(s)
 }
 
 // xsetid executes XSETID key last-id [ENTRIESADDED count] [MAXDELETEDID id].
@@ -544,5 +538,5 @@ func (c *call) xsetid() error {
 		s.Deleted = deleted
 	}
 	c.ok()
-	return c.save(s, false)
+	return c.save(s)
 }

@@ -111,7 +111,7 @@ func (c *call) xclaim() error {
 	if c.claimed(all, cl.justIDs); !changed {
 		return nil
 	}
-	return c.save(s, false)
+	return c.save(s)
 }
 
 // options parses the options of XCLAIM into cl, and returns the value of LASTID.
@@ -239,5 +239,5 @@ func (c *call) claimFrom(s *openStream, g *collection.Group, cl *claim, from col
 	if len(all)+len(gone) == 0 {
 		return nil
 	}
-	return c.save(s, false)
+	return c.save(s)
 }

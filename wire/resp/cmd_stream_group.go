@@ -124,7 +124,7 @@ func (c *call) createGroup() error {
 	}
 	s.AddGroup(g)
 	c.ok()
-	return c.save(s, false)
+	return c.save(s)
 }
 
 // setGroupID executes XGROUP SETID key group id|$ [ENTRIESREAD count].
@@ -148,7 +148,7 @@ func (c *call) setGroupID() error {
 	}
 	g.Last, g.Read = last, read
 	c.ok()
-	return c.save(s, false)
+	return c.save(s)
 }
 
 func (c *call) destroyGroup() error {
@@ -161,7 +161,7 @@ func (c *call) destroyGroup() error {
 		return nil
 	}
 	s.DeleteGroup(g)
-	return c.save(s, true)
+	return c.save(s)
 }
 
 func (c *call) createConsumer() error {
@@ -174,7 +174,7 @@ func (c *call) createConsumer() error {
 		return nil
 	}
 	consumer.Seen = c.now()
-	return c.save(s, false)
+	return c.save(s)
 }
 
 func (c *call) deleteConsumer() error {
@@ -194,7 +194,7 @@ func (c *call) deleteConsumer() error {
 		}
 	}
 	c.number(int64(g.DeleteConsumer(consumer)))
-	return c.save(s, false)
+	return c.save(s)
 }
 
 // xack executes XACK key group id [id ...].
@@ -226,7 +226,7 @@ func (c *call) xack() error {
 	if c.number(n); n == 0 {
 		return nil
 	}
-	return c.save(s, false)
+	return c.save(s)
 }
 
 // groupToClaim returns the stream and the consumer group named by the first two arguments of XPENDING, XCLAIM or

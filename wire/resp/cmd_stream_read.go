@@ -9,7 +9,6 @@ import (
 
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/store"
 )
 
 // xreadOptions holds the parsed arguments of XREAD or XREADGROUP.
@@ -161,7 +160,7 @@ func (c *call) xread() error {
 	for _, p := range parts {
 		if p.delivered {
 			p.delivered = false // Save each stream only once, even if the command names it twice.
-			if err := c.save(p.openStream, false); err != nil {
+			if err := c.save(p.openStream); err != nil {
 				return err
 			}
 		}
@@ -176,10 +175,6 @@ func (c *call) streamToRead(key []byte) (*openStream, error) {
 	s, err := c.stream(key)
 	if err == errType && c.waited {
 		s, err = &openStream{Stream: new(collection.Stream), key: key}, nil
-	}
-	if err == nil && c.blocking {
-		name := waitKey{store.Name{DB: c.db, Key: string(key)}, wire.TypeStream}
-		c.s.waiters.observe(name, streamPosition{exists: s.old != nil, last: s.Last, groups: len(s.Groups)})
 	}
 	return s, err
 }
@@ -207,7 +202,7 @@ func (c *call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCurso
 			"return an empty result set.")
 	case id == "$":
 		// Replace "$" with the current last ID, so that retries after blocking read from the same position.
-		if p.after = s.Last; c.blocking {
+		if p.after = s.Last; c.blocked != nil {
 			r.ids[i] = []byte(s.Last.String())
 		}
 	case id == ">" && r.group == nil:
@@ -282,7 +277,7 @@ func (c *call) startDelivery(r *xreadOptions, p *streamCursor) *collection.Consu
 // them. It returns fewer entries than the client asked for if they would not fit into one commit or one reply.
 func (c *call) entriesToDeliver(r *xreadOptions, p *streamCursor) ([]collection.Entry, error) {
 	i, j := p.Span(p.after.Next(), collection.MaxID, r.count, false)
-	if i == j {
+	if i == j || !c.mayTake(p.key, j-i) {
 		return nil, nil
 	}
 	n, cost := j-i, p.entryCost()

@@ -180,7 +180,7 @@ func (c *call) exec() error {
 		}
 		sub.noteResult(nestedResult{command: st.command, outcome: sub.outcome}, sub.out[from:])
 	}
-	c.out, c.db, c.changed, c.afterReply, c.results = sub.out, sub.db, sub.changed, sub.afterReply, sub.results
+	c.out, c.db, c.afterReply, c.results = sub.out, sub.db, sub.afterReply, sub.results
 	return nil
 }
 

@@ -128,7 +128,7 @@ func (c *call) tryRead(ctx context.Context) (err error) {
 			root, txn := c.found, c.newTxn([]store.Name{name})
 			c.found, txn.Loaded = wire.Record{}, &root
 			err = c.s.engine.Do(ctx, txn)
-			c.endTxn(err)
+			c.tx = nil
 			return err
 		}
 		if !c.command.amplifies && len(c.found.Value) <= maxDirectValue && c.requestBytes == 0 {
@@ -151,7 +151,7 @@ func (c *call) tryRead(ctx context.Context) (err error) {
 // runTxn executes the command in a transaction of its own, which prefetches the records in names.
 func (c *call) runTxn(ctx context.Context, names []store.Name) error {
 	err := c.s.engine.Do(ctx, c.newTxn(names))
-	c.endTxn(err)
+	c.tx = nil
 	return err
 }
 
@@ -166,14 +166,17 @@ func (c *call) newTxn(names []store.Name) *keyspace.Txn {
 	if c.command.functions {
 		w.Reads = []store.Name{functionsName}
 	}
-	if c.blocking && !mutant.GoneWaiterPops {
+	if c.blocked != nil {
+		w.Speculative = c.waited || c.blocked.waiter.HasCompany()
+	}
+	if c.blocked != nil && !mutant.GoneWaiterPops {
 		// A blocked client must not take an element after it has disconnected or lost the permission to do so.
 		w.Abandoned = func() bool { return c.client.conn.Over() || c.user.check(c.command, c.args) != "" }
 	}
 	w.Run = func(tx *keyspace.Tx) error {
 		c.releaseReply(0)
 		c.tx, c.db, c.out, c.direct, c.starved = tx, db, nil, false, false
-		c.changed, c.afterReply, c.results = nil, nil, nil
+		c.afterReply, c.results = nil, nil
 		err := c.execute()
 		if err != nil {
 			c.releaseReply(0)
@@ -182,14 +185,6 @@ func (c *call) newTxn(names []store.Name) *keyspace.Txn {
 		return err
 	}
 	return w
-}
-
-// endTxn detaches the call from its finished transaction. If err is nil, it wakes the clients that are blocked on keys
-// that the command changed.
-func (c *call) endTxn(err error) {
-	if c.tx = nil; err == nil {
-		c.s.waiters.changed(c.changed)
-	}
 }
 
 // maxGroupedArgs is the maximum number of arguments of a command that shares a commit with adjacent commands in a
@@ -221,7 +216,7 @@ func (c *call) Txn() *keyspace.Txn {
 // OnTxnDone implements [keyspace.Command]. It receives the outcome of the commit that the command shared with other
 // commands.
 func (c *call) OnTxnDone(err error) {
-	c.endTxn(err)
+	c.tx = nil
 	c.err = c.s.engine.Status(c.command.name, err)
 }
 

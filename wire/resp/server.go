@@ -87,7 +87,7 @@ type serverState struct {
 	minReplicas   atomic.Int64 // value set with CONFIG SET min-replicas-to-write
 	noEviction    atomic.Bool  // whether the store last reported that it never evicts records
 	encodings     encodings
-	waiters       waiters // clients blocked in commands such as BLPOP
+	blockedCalls  blockedCalls
 }
 
 // New returns a Server for cfg, or an error if cfg is invalid. The server accepts no connections until [Server.Serve]

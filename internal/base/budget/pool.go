@@ -64,7 +64,14 @@ func (p *Pool) Take(ctx context.Context, n int) error {
 	return p.wait(ctx, n, ticket)
 }
 
-// Give returns to the pool n bytes that were obtained from [Pool.Take] or [Lease.Detach].
+// TryTake takes n bytes from the pool if they are free now, and reports whether it did. It never blocks, so the caller
+// may already hold memory of this pool. The caller must return the bytes with [Pool.Give].
+func (p *Pool) TryTake(n int) bool {
+	var ticket uint64
+	return p.try(n, n, &ticket)
+}
+
+// Give returns to the pool n bytes that were obtained from [Pool.Take], [Pool.TryTake] or [Lease.Detach].
 func (p *Pool) Give(n int) {
 	if n == 0 {
 		return

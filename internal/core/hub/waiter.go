@@ -16,8 +16,8 @@ import (
 //  2. An event for a key, or a gap, wakes the key's first consumer and all of its observers.
 //  3. When the first consumer leaves a queue, for whatever reason, the next consumer is woken.
 //  4. A consumer takes nothing from a key while a parked consumer is ahead of it in that key's queue, unless the same
-//     commit serves that consumer first. The first consumer may always take, so by invariants 1 to 3 data never stays
-//     in a key for which a consumer waits.
+//     commit serves that consumer first, or its own wait has timed out and there is enough for both. The first
+//     consumer may always take, so by invariants 1 to 3 data never stays in a key for which a consumer waits.
 //  5. Only the goroutine that owns a waiter executes its command. That is the waiter's own goroutine, except while the
 //     waiter sleeps. Then a consumer ahead of it may claim it, to serve both in one commit.
 //
@@ -173,8 +173,9 @@ func (q *queue) wake() {
 	}
 }
 
-// MayTake reports whether the consumer w may take the data that it has found in the record n (invariant 4).
-func (w *Waiter) MayTake(n store.Name) bool {
+// MayTake reports whether the consumer w may take the data that it has found in the record n (invariant 4). It may
+// overtake up to spare parked consumers, if it leaves enough data for them.
+func (w *Waiter) MayTake(n store.Name, spare int) bool {
 	w.h.mu.Lock()
 	defer w.h.mu.Unlock()
 	q := w.h.queues[queueName{n, w.demand}]
@@ -187,7 +188,9 @@ func (w *Waiter) MayTake(n store.Name) bool {
 			w.source = p
 			return true
 		case other.parked && (other.leader != w.leader || other.rank > w.rank):
-			return false
+			if spare--; spare < 0 {
+				return false
+			}
 		}
 	}
 	return true

@@ -208,13 +208,15 @@ func (j *job[T, O]) prepay() {
 	j.Prepaid += cmd.Lease().Detach(2 * cmd.Size())
 }
 
-// finish completes the job. If the job is a write with an unknown outcome, finish also fails the commands queued behind
-// it. The write may still be applied later, and those commands must not overtake it.
-func (j *job[T, O]) finish() {
-	if cmd := O(&j.cmd); cmd.Writes() && cmd.InDoubt() {
-		j.FailFollowers()
+func (j *job[T, O]) finish() { Finish(&j.Call, O(&j.cmd)) }
+
+// Finish completes call, which has executed cmd. If cmd is a write with an unknown outcome, Finish also fails the
+// commands queued behind it. The write may still be applied later, and those commands must not overtake it.
+func Finish(call *serve.Call, cmd Command) {
+	if cmd.Writes() && cmd.InDoubt() {
+		call.FailFollowers()
 	}
-	j.Finish()
+	call.Finish()
 }
 
 // AppendAnswer implements [serve.Answer].

@@ -406,6 +406,7 @@ func (c *Conn) readError(err error) error {
 func (c *Conn) finish(why error) {
 	c.readDone.Store(true)
 	n, s := &c.s.counters, c.s
+	c.watch.interrupt()
 	var broken protocolError
 	linger := errors.As(why, &broken)
 	switch {

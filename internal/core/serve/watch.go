@@ -19,14 +19,29 @@ type watch struct {
 	// reading is true while the suspended connection is being read to detect a disconnect. It is guarded by Conn.mu.
 	reading    bool
 	backlogged atomic.Bool // whether the read buffer filled up while the connection was suspended
+	// interrupted is the channel that Conn.Suspend last returned, or nil once it is closed. Only the goroutine that
+	// reads the connection accesses this field.
+	interrupted chan struct{}
 }
 
 // Suspend stops the parsing of further requests until all requests in flight have their responses. The protocol handler
-// (Session.Next) calls it after starting a request that may block for a long time, such as BLPOP.
+// (Session.Next) calls it when it starts a request that may block for a long time, such as BLPOP.
 //
 // Unlike [Conn.Drain], Suspend returns immediately, and the server still notices if the client disconnects. In that
-// case the unparsed requests are dropped.
-func (c *Conn) Suspend() { c.watch.wanted = true }
+// case the unparsed requests are dropped. The returned channel is closed when the request must stop waiting, because
+// [Conn.Over] or [Conn.Backlogged] has become true.
+func (c *Conn) Suspend() (interrupted <-chan struct{}) {
+	c.watch.wanted, c.watch.interrupted = true, make(chan struct{})
+	return c.watch.interrupted
+}
+
+// interrupt tells the blocking request, if there is one, to stop waiting.
+func (w *watch) interrupt() {
+	if w.interrupted != nil {
+		close(w.interrupted)
+		w.interrupted = nil
+	}
+}
 
 // Over reports whether the client has closed its side of the connection, or the server has stopped reading from it.
 func (c *Conn) Over() bool {
@@ -64,6 +79,9 @@ func (c *Conn) watchClient() error {
 		defer c.watch.backlogged.Store(false)
 	case err != nil:
 		return err
+	}
+	if err != nil {
+		c.watch.interrupt()
 	}
 	c.Drain()
 	c.in.arrival = time.Now() // The timeouts of the buffered requests start now.

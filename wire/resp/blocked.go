@@ -1,0 +1,325 @@
+package resp
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/core/hub"
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file makes commands block. Blocking is a retry loop around the command's non-blocking handler:
+//
+//  1. The command joins the hub's queue for each of its keys, and tries again whenever the hub wakes it. Package hub
+//     explains why no wake-up is lost and why the clients of one server are served in the order of their arrival.
+//  2. A command that finds more data than it needs also executes the commands behind it, in the same commit.
+//  3. A blocked client holds no execution memory, and pops nothing once it is known to have disconnected.
+
+// A command such as BLPOP may stay blocked forever. These limits stop blocked commands from using up the request
+// capacity and memory that other commands need.
+const (
+	blockedDivisor = 16 // at most MaxRequests/blockedDivisor commands may be blocked at once
+	// blockedMemoryDivisor limits blocked commands to this fraction of the memory budget's pool for requests.
+	blockedMemoryDivisor = 2
+	// unchargedBlocked is the size in bytes up to which a blocked command is not charged to the memory budget.
+	unchargedBlocked = 16 << 10
+)
+
+const (
+	tooManyBlocked = staticReply("-OVERLOADED too many clients wait already\r\n")
+	// unblockedByStop is the reply to a client that is blocked when the server stops. The text is Redis's message for a
+	// similar situation.
+	unblockedByStop = staticReply("-UNBLOCKED force unblock from blocking operation, " +
+		"instance state changed (master -> replica?)\r\n")
+	// unblockedByBacklog is the error reply that ends a blocking command when the client keeps sending commands and
+	// overflows the server's input buffer.
+	unblockedByBacklog = staticReply("-UNBLOCKED too much input is queued behind the blocking command\r\n")
+)
+
+// A blockedCall is a blocking command in progress. It is retried until data is available or its timeout expires.
+type blockedCall struct {
+	serve.Call
+	call
+	keys   []store.Name // the records that the command waits for
+	waiter *hub.Waiter
+	// interrupted is closed when the connection no longer allows the command to wait; see serve.Conn.Suspend.
+	interrupted <-chan struct{}
+	// unblock receives the reply to send when CLIENT UNBLOCK ends the wait. An empty reply means that the command
+	// behaves as if it had timed out. The channel has capacity 1.
+	unblock chan staticReply
+	refused staticReply // error reply that ended the wait, or "" for a timeout
+	// yielded is true if the latest attempt found data, but left it to clients that have waited longer.
+	yielded bool
+	overdue bool // overdue is true during a final attempt after the timeout.
+}
+
+// beginBlocking starts a command that may block, and suspends the connection's later commands until it finishes.
+func (cc *clientConn) beginBlocking(c *call) {
+	if refused := cc.chargeBlocked(c); refused != "" {
+		cc.conn.Answer(refused)
+		c.recordResult(wire.DataRange, []byte(refused))
+		return
+	}
+	w := &blockedCall{call: *c, keys: c.names(nil), unblock: make(chan staticReply, 1)}
+	w.ExtraTimeout, _ = c.command.blockTimeout(c.args) // Ignore an invalid timeout here; the first attempt reports it.
+	if len(w.keys) == 2 && c.command.keys == twoKeys {
+		w.keys = w.keys[:1] // Wait only on the source key; the second key is the destination.
+	}
+	w.Overhead = w.call.Own(w.Keep)
+	w.blocked, w.Waits = w, true
+	if cc.drainFirst = mutant.GoneWaiterPops; !cc.drainFirst {
+		w.interrupted = cc.conn.Suspend()
+	}
+	cc.conn.Begin(w, keyspace.Queue)
+}
+
+// chargeBlocked adds the memory that c needs while it is blocked to c.requestBytes. It returns an error reply if that
+// memory is not available.
+func (cc *clientConn) chargeBlocked(c *call) (refused staticReply) {
+	pool, size := cc.conn.Budget().Requests, 3*sizeOf(c.args)+(argumentCost+hub.WaitCost)*len(c.args)
+	switch {
+	case size <= max(unchargedBlocked, c.requestBytes):
+	case size > pool.Limit()/blockedMemoryDivisor:
+		return overMemoryLimit
+	case !pool.TryTake(size - c.requestBytes):
+		return memoryBusy
+	default:
+		c.requestBytes = size
+	}
+	return ""
+}
+
+// demand returns what the command wants from its keys.
+func (w *blockedCall) demand() hub.Demand {
+	// A restore replaces a whole database, and is reported only as store.Emptied.
+	d := hub.Demand{Kinds: store.Stored | store.Emptied, Consumes: true, Class: "list"}
+	if strings.HasPrefix(w.command.name, "bz") {
+		d.Class = "zset"
+	} else if w.command.blocks == blockOption {
+		r, _ := parseXRead(w.args)
+		if d.Consumes, d.Class = r.group != nil, "group "+string(r.group); d.Consumes {
+			d.Kinds = store.RecordKinds // XREADGROUP fails when its stream disappears.
+		}
+	}
+	return d
+}
+
+// Do implements [serve.Request]. It retries the command until the command finds data, fails, times out or is unblocked.
+func (w *blockedCall) Do(ctx context.Context) {
+	if w.s.blockedCalls.add(w) {
+		w.waiter = w.s.hub.Wait(w.keys, w.demand(), w)
+		w.retry(ctx)
+		w.waiter.Leave()
+		w.s.blockedCalls.remove(w)
+	} else {
+		w.outcome, w.out = wire.DataRange, []byte(tooManyBlocked)
+	}
+	if w.err == keyspace.ErrAbandoned {
+		w.err, w.outcome, w.refused = nil, wire.NotOK, cmp.Or(w.user.check(w.command, w.args), unblockedByStop)
+	}
+	if w.foundNothing() {
+		w.out = append(w.out[:0], w.refused...)
+		if w.refused == "" {
+			w.out = w.appendNullArray(w.out)
+		}
+	}
+	w.Prepaid = w.lease.Detach(replyCopies * len(w.out))
+	keyspace.Finish(&w.Call, &w.call)
+	w.Free()
+}
+
+// foundNothing reports whether the command has neither data nor an error.
+func (w *blockedCall) foundNothing() bool { return w.err == nil && w.outcome == wire.NotOK }
+
+// retry executes the command until it has a result or must stop waiting.
+func (w *blockedCall) retry(ctx context.Context) {
+	timeout := time.NewTimer(w.ExtraTimeout)
+	defer timeout.Stop()
+	for again := true; again; {
+		if w.attempt(ctx); !w.foundNothing() || w.overdue {
+			return
+		}
+		w.Free() // Release the command's memory before waiting, so that other commands can use it.
+		w.waited = true
+		tried := time.Now()
+		again = w.await(ctx, timeout.C)
+		w.blockedFor += time.Since(tried)
+	}
+}
+
+// await blocks until it is time to retry the command, and then returns true. It returns false if the command must not
+// be retried:
+//   - Another client's goroutine has executed the command.
+//   - The command has timed out.
+//   - The client has been unblocked, or has lost its permissions.
+//   - The client has disconnected, so an element popped for it would be lost.
+func (w *blockedCall) await(ctx context.Context, timeout <-chan time.Time) bool {
+	timedOut, unblocked := false, false
+	select {
+	case <-w.waiter.Sleep():
+	case <-timeout:
+		timedOut = true
+	case w.refused = <-w.unblock:
+		unblocked = true
+	case <-w.interrupted:
+		w.refused = unblockedByStop
+	case <-ctx.Done():
+		w.refused = unblockedByStop
+	}
+	switch w.waiter.Resume(); {
+	case !w.foundNothing(), unblocked:
+		return false
+	case timedOut:
+		// The clients ahead may be slow to take their share. Do not report a key as empty that has enough for all.
+		w.overdue = w.yielded
+		return w.overdue
+	case w.client.conn.Backlogged():
+		w.refused = unblockedByBacklog
+	case w.refused == "":
+		w.refused = w.user.check(w.command, w.args)
+	}
+	return w.refused == ""
+}
+
+// attempt executes the command once.
+func (w *blockedCall) attempt(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, w.s.Limits().RequestTimeout)
+	defer cancel()
+	w.yielded = false
+	if !w.command.writes || !w.waiter.HasCompany() || !w.serveQueue(ctx) {
+		w.call.Do(ctx)
+	}
+}
+
+// serveQueue executes the command, and in the same commit the commands that wait behind it, for as long as there is
+// data. It returns false if it has executed nothing. The caller must then execute the command by itself.
+func (w *blockedCall) serveQueue(ctx context.Context) bool {
+	first := w.Txn()
+	if first == nil {
+		return false
+	}
+	chain := []*blockedCall{w}
+	var results []error
+	defer func() {
+		for i, member := range chain {
+			if i < len(results) {
+				member.OnTxnDone(results[i])
+			}
+			if i >= len(results) || member.foundNothing() {
+				member.Free()
+				member.err, member.outcome = nil, wire.NotOK
+			}
+			if member != w {
+				member.waiter.Release(!member.foundNothing())
+			}
+		}
+	}()
+	results = w.s.engine.DoChain(ctx, first, func(tx *keyspace.Tx, i int) *keyspace.Txn {
+		source, took := chain[i].waiter.Source()
+		if !took || chain[i].outcome != wire.OK {
+			return nil
+		}
+		if rest, _ := tx.Look(source); rest == nil {
+			return nil
+		}
+		if i+1 == len(chain) {
+			next := chain[i].waiter.ClaimNext()
+			if next == nil {
+				return nil
+			}
+			chain = append(chain, next.Tag.(*blockedCall))
+		}
+		return chain[i+1].Txn()
+	})
+	return len(results) > 0
+}
+
+// mayTake reports whether the command may remove data from key, which holds n elements. A blocking command must leave
+// them to the clients that have waited longer.
+func (c *call) mayTake(key []byte, n int) bool {
+	w := c.blocked
+	if w == nil {
+		return true
+	}
+	spare := 0
+	if w.overdue {
+		spare = n - 1
+	}
+	if w.waiter.MayTake(store.Name{DB: c.db, Key: string(key)}, spare) {
+		return true
+	}
+	w.yielded = true
+	return false
+}
+
+// AppendAnswer appends the reply of the embedded call to dst, for package serve.
+func (w *blockedCall) AppendAnswer(dst []byte) []byte { return w.call.AppendAnswer(dst) }
+
+// AppendFailure implements [serve.Request] by forwarding to the embedded call.
+func (w *blockedCall) AppendFailure(dst []byte) []byte { return w.call.AppendTimeout(dst, w.Started()) }
+
+// blockedCalls holds the blocking commands that are in progress on a server.
+type blockedCalls struct {
+	mu       sync.Mutex
+	byClient map[int64]*blockedCall
+	bytes    int // the total memory that the commands hold of the budget's pool for requests
+}
+
+// add registers w. It returns false if that would exceed the limits for blocked commands.
+func (b *blockedCalls) add(w *blockedCall) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.byClient) >= w.s.Limits().MaxRequests/blockedDivisor ||
+		b.bytes+w.requestBytes > w.client.conn.Budget().Requests.Limit()/blockedMemoryDivisor {
+		return false
+	}
+	if b.byClient == nil {
+		b.byClient = make(map[int64]*blockedCall)
+	}
+	b.byClient[w.client.id] = w
+	b.bytes += w.requestBytes
+	return true
+}
+
+func (b *blockedCalls) remove(w *blockedCall) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	// After w has timed out in the store, its client may already have sent another blocking command.
+	if b.byClient[w.client.id] == w {
+		delete(b.byClient, w.client.id)
+	}
+	b.bytes -= w.requestBytes
+}
+
+// unblock executes CLIENT UNBLOCK client-id [TIMEOUT | ERROR], which ends another client's blocking command.
+func (cc *clientConn) unblock(args [][]byte) staticReply {
+	client, isNumber := integer(args[2])
+	answer := staticReply("")
+	switch {
+	case len(args) > 4, len(args) == 4 && !is(args[3], "TIMEOUT") && !is(args[3], "ERROR"):
+		return "-ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR\r\n"
+	case !isNumber:
+		return notInteger
+	case len(args) == 4 && is(args[3], "ERROR"):
+		answer = "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"
+	}
+	all := &cc.s.blockedCalls
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	w := all.byClient[client]
+	if w == nil {
+		return zero
+	}
+	select {
+	case w.unblock <- answer:
+	default:
+	}
+	return one
+}
