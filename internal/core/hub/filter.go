@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -26,9 +25,6 @@ func (f *filter) list() []store.Filter { return slices.Clone(f.filters) }
 
 // add makes f cover t, and reports whether that has changed f.
 func (f *filter) add(t Topic) (widened bool) {
-	if t.Kinds == store.Published && t.DB == keyspace.ShardDB {
-		t.DB, t.Key = 0, keyspace.ShardPrefix+t.Key
-	}
 	widened = f.insert(store.Filter{Kinds: t.Kinds, DB: t.DB, Prefix: t.Key, Exact: !t.Prefix})
 	for len(f.filters) > wire.MaxFilters {
 		f.shorten()

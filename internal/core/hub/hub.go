@@ -3,7 +3,6 @@ package hub
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -249,12 +248,8 @@ func (h *Hub) start(ctx context.Context) error {
 // deliver passes e to the subscriptions that match it. The lock is released between events, so that a large response
 // does not delay new subscriptions.
 func (h *Hub) deliver(e *store.Event) {
-	if e.Kind != store.Published {
-		if internalkey.IsReserved(e.Key) {
-			return
-		}
-	} else if channel, sharded := strings.CutPrefix(e.Key, keyspace.ShardPrefix); sharded {
-		e.DB, e.Key = keyspace.ShardDB, channel
+	if e.Kind != store.Published && internalkey.IsReserved(e.Key) {
+		return
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -314,15 +309,15 @@ func (h *Hub) losePosition(report bool) {
 	}
 }
 
-// fail tells all clients that events are late, polls the keys of blocked clients, and pauses.
+// fail tells all clients that events are late, pauses, and polls the keys of blocked clients.
 func (h *Hub) fail() {
 	h.mu.Lock()
 	for c := range h.clients {
 		c.listener.OnFailure()
 	}
 	h.mu.Unlock()
-	h.pollQueues()
 	sleep(h.ctx, retryInterval)
+	h.pollQueues()
 }
 
 // awaitUpgrade serves the clients without events until it is time to ask the store again: after probeInterval, or as

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -16,18 +15,15 @@ import (
 // ErrNoMessages means that the store, or some node of the cluster, is too old to publish messages.
 var ErrNoMessages = errors.New("a node or server of an older version cannot publish messages")
 
-// The store has one namespace for channels, and Redis has a second namespace for sharded channels. ShardDB selects the
-// second namespace in [Tx.Publish]. In the store, the names of its channels begin with ShardPrefix.
-const (
-	ShardDB     = 1
-	ShardPrefix = "\x00shard\x00"
-)
+// ShardDB is the database number of the messages on Redis's sharded channels. Other messages have the number 0.
+const ShardDB = 1
 
 // publishLock is the key hash of the lock that transactions take if they publish but name no records.
 const publishLock = 0
 
 // A message is an uncommitted message of a batch.
 type message struct {
+	db            uint8
 	channel, data []byte
 	order         int // the message's place among the batch's writes; see batch.writes
 }
@@ -38,25 +34,19 @@ func (m *message) size() int { return len(m.channel) + len(m.data) }
 // ShardDB for a sharded channel. Publish copies its arguments. It fails, without effect, with an error of
 // [wire.Part.CheckWide], ErrNoMessages, ErrTooLarge or [budget.ErrBusy].
 func (t *Tx) Publish(db uint8, channel, data []byte) error {
-	b, name := t.b, string(channel)
-	if db == ShardDB {
-		name = ShardPrefix + name
-	} else if strings.HasPrefix(name, ShardPrefix) {
-		return wire.IDRange
-	}
-	p := wire.Part{Do: wire.DoPublish, Key: []byte(name), Record: wire.Record{Value: data}}
+	b, p := t.b, wire.Part{Do: wire.DoPublish, DB: db, Key: channel, Record: wire.Record{Value: data}}
 	if err := p.CheckWide(); err != nil {
 		return err
 	}
 	if !b.isWide() {
 		return cmp.Or(b.failed, ErrNoMessages)
 	}
-	if err := t.reserveWrite(len(name) + len(data)); err != nil {
+	if err := t.reserveWrite(len(channel) + len(data)); err != nil {
 		return err
 	}
 	b.writes++
-	b.messages = append(b.messages, message{channel: p.Key, data: bytes.Clone(data), order: b.writes})
-	b.producedBytes += len(name) + len(data)
+	b.messages = append(b.messages, message{db, bytes.Clone(channel), bytes.Clone(data), b.writes})
+	b.producedBytes += len(channel) + len(data)
 	b.overhead += entryCost + undoCost
 	t.undo = append(t.undo, entry{published: true})
 	return nil
@@ -91,7 +81,7 @@ func (b *batch) inWriteOrder() []*entry {
 func (c *commit) addMessages(messages []message, before int) (rest []message) {
 	for ; len(messages) > 0 && messages[0].order < before; messages = messages[1:] {
 		m := &messages[0]
-		c.add(wire.Part{Do: wire.DoPublish, Key: m.channel, Record: wire.Record{Value: m.data}}, nil)
+		c.add(wire.Part{Do: wire.DoPublish, DB: m.db, Key: m.channel, Record: wire.Record{Value: m.data}}, nil)
 	}
 	return messages
 }
