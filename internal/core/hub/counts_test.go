@@ -43,7 +43,8 @@ func TestCounts(t *testing.T) {
 				wantReceivers(h, hub.Channel, 4)
 				wantReceivers(h, hub.ShardChannel, 7)
 				wantSum(t, h, hub.Pattern, map[string]int{"n*": 1, "x*": 1})
-				if got, err := h.Counts.Of(t.Context(), hub.Channel, []string{"news", "x"}); !slices.Equal(got, []int{3, 0}) {
+				got, err := h.Counts.Of(t.Context(), hub.Channel, []string{"news", "x"})
+				if !slices.Equal(got, []int{3, 0}) {
 					t.Errorf("got the counts %v, %v", got, err)
 				}
 			}
