@@ -48,10 +48,10 @@ type Counts struct {
 	// patterns is an immutable copy of the counts in own[Pattern], or nil if they have changed since it was made.
 	patterns map[string]int
 	// stopped is closed when the goroutine that writes this server's counts exits. It is nil if there is none.
-	stopped chan struct{}
-	reads   uint64    // the number of reads of the other servers' counts that have begun
-	others  *view     // the result of the latest successful read
-	asked   time.Time // when the latest read began
+	stopped   chan struct{}
+	reads     uint64    // the number of reads of the other servers' counts that have begun
+	others    *view     // the result of the latest successful read
+	readEnded time.Time // when the latest read succeeded or failed
 }
 
 // A count is the number of this server's subscribers to one name.
@@ -111,9 +111,9 @@ func (c *Counts) Add(class Class, name string, delta int) {
 // that fails, it uses the previous counts until they expire.
 func (c *Counts) Receivers(ctx context.Context, class Class, channel string) int {
 	c.mu.Lock()
-	if time.Since(c.asked) >= maxCopyAge {
+	if time.Since(c.readEnded) >= maxCopyAge {
 		c.mu.Unlock()
-		_, _ = c.read(ctx)
+		_, _ = c.read(ctx, maxCopyAge)
 		c.mu.Lock()
 	}
 	n, others := c.ownCount(class, channel), c.others
@@ -159,7 +159,7 @@ func (c *Counts) matching(patterns map[string]int, channel string) (sum int) {
 
 // Of returns the number of subscribers to each of names, on all servers.
 func (c *Counts) Of(ctx context.Context, class Class, names []string) ([]int, error) {
-	others, err := c.read(ctx)
+	others, err := c.read(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +181,7 @@ func (c *Counts) Of(ctx context.Context, class Class, names []string) ([]int, er
 // the result, it passes the size in bytes to reserve, and returns any error of that call.
 func (c *Counts) Sum(ctx context.Context, class Class, reserve func(bytes int) error) (map[string]int, error) {
 	const elementCost = 64
-	others, err := c.read(ctx)
+	others, err := c.read(ctx, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -64,8 +64,9 @@ type serverCounts struct {
 	counts  [classes]map[string]int
 }
 
-// read returns the other servers' counts as of some time during the call. Concurrent calls share store requests.
-func (c *Counts) read(ctx context.Context) (*view, error) {
+// read returns the other servers' counts as of some time during the call. Concurrent calls share store requests. If
+// another read has ended less than maxAge ago, read returns the latest counts without a request.
+func (c *Counts) read(ctx context.Context, maxAge time.Duration) (*view, error) {
 	c.mu.Lock()
 	before := c.reads
 	c.mu.Unlock()
@@ -76,20 +77,20 @@ func (c *Counts) read(ctx context.Context) (*view, error) {
 		return nil, ctx.Err()
 	}
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	old := c.others
-	if old.number > before {
-		c.mu.Unlock()
+	if old.number > before || time.Since(c.readEnded) < maxAge {
 		return old, nil
 	}
-	c.reads, c.asked = c.reads+1, time.Now()
-	v := &view{number: c.reads, read: c.asked, servers: make(map[string]*serverCounts)}
+	c.reads++
+	v := &view{number: c.reads, read: time.Now(), servers: make(map[string]*serverCounts)}
 	c.mu.Unlock()
+	err := c.fill(ctx, v, old)
+	c.mu.Lock()
 	// A server that hides internal records rejects their keys with IDRange. Subscribers are then counted only locally.
-	if err := c.fill(ctx, v, old); err != nil && !errors.Is(err, wire.IDRange) {
+	if c.readEnded = time.Now(); err != nil && !errors.Is(err, wire.IDRange) {
 		return nil, err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.others = v
 	return v, nil
 }
@@ -292,16 +293,21 @@ func (c *Counts) enlist(tx *keyspace.Tx, ids []string) error {
 		names[i] = countsName(id)
 	}
 	// Read the versions outside the transaction, or else it would conflict with every write of another server's counts.
-	// A server that is removed just as it writes its counts again adds itself back with its next write.
 	versions, err := c.cfg.Engine.Versions(tx.Context(), names)
 	if err != nil {
 		return err
 	}
 	var live []string
 	for i, id := range ids {
-		if versions[i] != 0 {
-			live = append(live, id)
+		if versions[i] == 0 {
+			// The server may be writing its counts just now, so make the removal conditional on their absence.
+			if counts, err := tx.Look(names[i]); err != nil {
+				return err
+			} else if counts == nil {
+				continue
+			}
 		}
+		live = append(live, id)
 	}
 	if len(live) == maxServers {
 		return store.ErrFull
