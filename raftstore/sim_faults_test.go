@@ -35,6 +35,7 @@ var simFaults = map[string]fault{
 	"hang":     func(s *sim) { s.hangOne(false) },
 	"suspend":  func(s *sim) { s.hangOne(true) },
 	"hangall":  (*sim).hangAll,
+	"lag":      (*sim).lag,
 	"fail":     (*sim).failOne,
 	"full":     (*sim).fillSome,
 	"resend":   (*sim).resend,

@@ -86,6 +86,7 @@ type simNode struct {
 	gone       atomic.Bool  // whether the node has left or been removed, and so need not respond
 	unused     bool         // whether the node has never been a member
 	skew       atomic.Int64 // offset of the node's wall clock, in nanoseconds
+	applyDelay atomic.Int64 // how long the state machine waits before each entry, in nanoseconds
 	moved      bool         // whether the node must start with Config.Join, because its Config.Cluster is outdated
 	rolledBack bool         // whether the node's files were restored from an old copy, so the cluster may reject it
 	// removalRequested is set when the simulation asks the cluster to remove this node. It is cleared when the node's
@@ -168,11 +169,13 @@ func (n *simNode) start() error {
 			defer p.mu.Unlock()
 			p.machines = append(p.machines, m)
 			replicas++
-			w := &nodeWatch{w: n.s.watch, who: fmt.Sprintf("%s/%d", p.who, replicas), Machine: m, m: m}
+			w := &nodeWatch{w: n.s.watch, who: fmt.Sprintf("%s/%d", p.who, replicas), Machine: m, m: m,
+				delay: &n.applyDelay}
 			watches[m] = w
 			if n.outsider != "" {
 				return m, func(uint64) {}
 			}
+			n.s.watch.feed.noteFloor(m)
 			return w, w.leads
 		},
 		Started: func(m *state.Machine, r *raftnode.Node) {
@@ -188,7 +191,7 @@ func (n *simNode) start() error {
 	}
 	p.Store, p.engine = st, keyspace.New(st, 1<<20, ratelog.New(slog.New(slog.DiscardHandler)))
 	p.stopServing = func() {}
-	if len(n.s.workloads) > 0 && n.outsider == "" {
+	if !n.s.noClients && n.outsider == "" {
 		p.stopServing = n.s.serveClients(p.port, st)
 	}
 	n.mu.Lock()

@@ -70,7 +70,8 @@ type frontEnd interface {
 func (s *sim) serveClients(at *port, st store.Records) (stop func()) {
 	limits, log := wireserver.Limits{RequestTimeout: s.slowdown * simRequestTimeout}, s.logger(at.machine)
 	redis := orPanic(resp.New(resp.Config{Store: st, Logger: log, Limits: limits, AllowFlush: true}))
-	own := orPanic(wireserver.New(wireserver.Config{Store: st, Logger: log, Limits: limits, AllowClear: true}))
+	own := orPanic(wireserver.New(wireserver.Config{Store: st, Logger: log, Limits: limits, AllowClear: true,
+		WatchSessions: true}))
 	for port, f := range map[string]frontEnd{simRedisPort: redis, simOwnPort: own} {
 		l := orPanic(at.Listen(at.machine + port))
 		s.background.Go(func() { _ = f.Serve(l) })
@@ -100,8 +101,8 @@ func (p *port) dialer(address string) func(context.Context) (net.Conn, error) {
 	}
 }
 
-// startProxy starts the proxy on machine simProxies[i].
-func (s *sim) startProxy(i int) (stop func()) {
+// newProxy returns a proxy that runs on machine simProxies[i].
+func (s *sim) newProxy(i int) *proxy.Proxy {
 	at, timeout := s.fabric.port(simProxies[i]), s.slowdown*simRequestTimeout
 	cfg := proxy.Config{KeepOrder: i > 0, Timeout: timeout, Retry: timeout / 20, Logger: s.logger(at.machine)}
 	for _, n := range s.nodes {
@@ -111,8 +112,13 @@ func (s *sim) startProxy(i int) (stop func()) {
 			s.fabric.change(n.name, at.machine, func(l *link) { l.rule.Store(slow) })
 		}
 	}
-	p := orPanic(proxy.New(cfg))
-	stopServing := s.serveClients(at, p)
+	return orPanic(proxy.New(cfg))
+}
+
+// startProxy starts a proxy that serves clients on machine simProxies[i].
+func (s *sim) startProxy(i int) (stop func()) {
+	p := s.newProxy(i)
+	stopServing := s.serveClients(s.fabric.port(simProxies[i]), p)
 	return func() {
 		stopServing()
 		p.Close()

@@ -30,6 +30,8 @@ type sim struct {
 	watch      *watch
 	history    *clientHistory
 	results    *workload.Results // statistics of the Redis workloads, shared by concurrent simulations
+	feedCounts *feedCounts       // statistics of the change feed, shared by concurrent simulations
+	checkFeed  func()            // checks the watchers' results after all nodes have stopped; nil without watchers
 	accounts   lincheck.Accounts
 	counter    simCounter
 	nodes      []*simNode
@@ -175,7 +177,7 @@ func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *s
 	defer os.RemoveAll(dir)
 	s := &sim{seed: seed, dir: dir, verbose: opts.verbose, pulse: opts.pulse, began: time.Now(),
 		rng:    rand.New(rand.NewPCG(seed, 0)),
-		fabric: newFabric(seed), faults: map[string]int{}, results: &total.results}
+		fabric: newFabric(seed), faults: map[string]int{}, results: &total.results, feedCounts: &total.feed}
 	s.slowdown = s.pulse.slowdown()
 	s.recoveryTimeout, s.early, s.late = s.slowdown*simRecoveryTimeout, s.slowdown*simEarly, s.slowdown*simLate
 	defer time.AfterFunc(simStuck+3*s.recoveryTimeout, func() {
@@ -202,6 +204,9 @@ func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *s
 		}
 	}
 	s.fabric.close()
+	if s.checkFeed != nil {
+		s.checkFeed()
+	}
 
 	total.mu.Lock()
 	defer total.mu.Unlock()
@@ -265,7 +270,7 @@ func (s *sim) run() {
 			}
 		}
 	}
-	finishRedis := s.startRedis()
+	finishRedis, finishFeed := s.startRedis(), s.startFeed()
 	ctx, cancel := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
 	for i := range simClients {
@@ -290,6 +295,7 @@ func (s *sim) run() {
 		return
 	}
 	recovered := s.settle("after the faults")
+	finishFeed(recovered)
 	finishRedis(recovered)
 	if recovered {
 		s.history.readAll(s.rng, s.members())
@@ -314,6 +320,7 @@ func (s *sim) healAll() {
 			})
 		}
 		s.fabric.pause(a.name, false)
+		a.applyDelay.Store(0)
 		a.disk.hang(false)
 		a.disk.fail(false)
 		a.disk.fill(false)

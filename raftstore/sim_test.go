@@ -55,6 +55,7 @@ import (
 //	sim_accounts_test.go                 clients that update several records atomically
 //	sim_counter_test.go                  clients that increment one contended record, like Redis INCR
 //	sim_redis_test.go                    Redis clients of every node and of two proxies
+//	sim_feed_test.go                     a publisher, and watchers of the change feed; with rules of its own
 //	sim_global_test.go                   operations on all keys: clear, flush, backup and restore
 //	sim_seal_test.go                     encryption at rest, and key rotation
 //	sim_watch_test.go                    Raft safety: one leader per term; equal entries and states at each index
@@ -104,6 +105,7 @@ type simCount struct {
 	calls, answered int64
 	moves           int // number of acknowledged transfers between simulated bank accounts
 	results         workload.Results
+	feed            feedCounts
 }
 
 // TestSimShort runs a few fault simulations on the fake clock, where no result depends on the speed or load of the
@@ -136,7 +138,11 @@ func TestSimShort(t *testing.T) {
 			if c.workloads != "" && len(s.workloads) == 0 {
 				t.Error("the schedule has no Redis clients: choose another seed")
 			}
+			if s.checkFeed != nil && total.feed.events.Load() == 0 {
+				t.Error("the watchers have received no events")
+			}
 			t.Log(&total.results)
+			t.Log(&total.feed)
 			testutil.OK(t, total.results.Verdicts.Err())
 		})
 	}
@@ -194,6 +200,7 @@ func TestSim(t *testing.T) {
 		total.schedules, took.Round(time.Second), total.failed, total.starved, float64(total.schedules)/took.Seconds(),
 		(cpuTime()-cpu).Seconds()/float64(n), total.calls, total.answered, total.moves, total.list())
 	t.Log(&total.results)
+	t.Log(&total.feed)
 	testutil.OK(t, total.results.Verdicts.Err())
 }
 

@@ -3,12 +3,16 @@ package raftstore
 import (
 	"fmt"
 	"hash/fnv"
+	"math"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/wire"
 )
 
 // A watch checks Raft's safety properties across all nodes of a simulation:
@@ -26,6 +30,8 @@ type watch struct {
 
 	mu      sync.Mutex
 	cluster clusterWatch
+
+	feed feedLog
 }
 
 // A clusterWatch holds the leaders, entries and states observed so far in one cluster.
@@ -44,7 +50,7 @@ type observation struct {
 
 func newWatch(fail func(what, format string, args ...any)) *watch {
 	return &watch{fail: fail, cluster: clusterWatch{leaders: map[uint64]string{}, entries: map[uint64]observation{},
-		states: map[uint64]observation{}}}
+		states: map[uint64]observation{}}, feed: feedLog{entries: map[uint64][]wire.Event{}}}
 }
 
 // A nodeWatch wraps the state machine of one replica, and reports everything that Raft applies to the cluster-wide
@@ -54,6 +60,7 @@ type nodeWatch struct {
 	who string
 	m   *state.Machine
 	raftnode.Machine
+	delay *atomic.Int64 // how long each entry waits before it is applied, in nanoseconds
 
 	mu      sync.Mutex
 	raft    *raftnode.Node        // the replica's Raft node; nil until Raft has started
@@ -98,7 +105,12 @@ func (n *nodeWatch) leads(term uint64) {
 func (n *nodeWatch) Apply(index, term uint64, data []byte) ([]entry.Result, error) {
 	n.applies(index, term, data)
 	defer n.digest()
+	if delay := n.delay.Load(); delay > 0 {
+		time.Sleep(time.Duration(delay))
+	}
+	before, _ := n.m.Feed().Position(math.MaxUint64)
 	results, err := n.Machine.Apply(index, term, data)
+	n.noteEvents(before, index)
 	if has := n.m.Bytes(); n.w.maxBytes > 0 && has > n.w.maxBytes {
 		n.w.fail("over the limit", "%s stores %d bytes at index %d", n.who, has, index)
 	}
@@ -145,6 +157,7 @@ func (n *nodeWatch) compare(all map[uint64]observation, what string, index uint6
 // Install installs a snapshot, and compares the resulting state with that of the other replicas.
 func (n *nodeWatch) Install(file string) error {
 	err := n.Machine.Install(file)
+	n.w.feed.noteFloor(n.m)
 	if err == nil {
 		n.digest()
 	}
