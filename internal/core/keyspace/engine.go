@@ -45,7 +45,8 @@ type Txn struct {
 	// may be set only if Writes is true.
 	Publishes bool
 	// Speculative is true if Run may well find nothing to do, like a blocked command that competes with other servers
-	// for one element. Its first attempts ask for no lease on their keys, because an unused lease delays other writers.
+	// for one element. Its first lost conflict does not make it ask for a lease on its keys, because the lease would
+	// probably go unused and delay other writers.
 	Speculative bool
 
 	// Loaded, if not nil, is the record Names[0] as Engine.Load returned it after the command arrived. The first

@@ -24,7 +24,7 @@ const (
 // transactions, followed by any that have arrived since.
 func (e *Engine) execute(waiting func() []*Txn) int {
 	txns := waiting()
-	b := &batch{e: e, retry: retrier{takeTurn: txns[0].Writes && e.isContested(txns) && !allSpeculative(txns)}}
+	b := &batch{e: e, retry: retrier{takeTurn: txns[0].Writes && e.isContested(txns)}}
 	defer b.free()
 	defer b.releaseReservation(txns[0].ctx)
 	for alone := false; ; b.free() {
