@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestServerWithoutKeyspace checks that READ and CHANGE fail immediately with UnknownRequest if the server is too old
-// to support them. The proxy must not send them, because the old server would close the connection.
+// TestServerWithoutKeyspace checks that READ, CHANGE and WATCH fail immediately with UnknownRequest if the server is
+// too old to support them. The proxy must not send them, because the old server would close the connection.
 func TestServerWithoutKeyspace(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -36,6 +36,9 @@ func TestServerWithoutKeyspace(t *testing.T) {
 		}
 		if _, err := s.Commit(t.Context(), []wire.Part{{Key: []byte("k")}}); err != wire.UnknownRequest {
 			t.Errorf("Commit: %v", err)
+		}
+		if _, err := store.Now(t.Context(), s.(store.Feed)); err != wire.UnknownRequest {
+			t.Errorf("Now: %v", err)
 		}
 		if _, err := s.Put(t.Context(), []byte("k"), wire.Record{}, wire.Condition{}); err != nil {
 			t.Errorf("Put: %v", err)

@@ -45,6 +45,7 @@ func NextEvents(t testing.TB, s store.Store, after store.Position, n int, of ...
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	for e, err := range store.Watch(ctx, s.(store.Feed), after, of...) {
+		t.Helper()
 		if err != nil {
 			t.Fatalf("after %d of %d events: %v", len(events), n, err)
 		}

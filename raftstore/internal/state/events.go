@@ -3,7 +3,6 @@ package state
 import (
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
-	"github.com/distcache/distcache/raftstore/internal/format/recovery"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
 	"github.com/distcache/distcache/wire"
 )
@@ -21,15 +20,15 @@ import (
 // Feed returns the ring that holds the machine's recent events. Callers may only read from it.
 func (m *Machine) Feed() *feed.Ring { return m.feed }
 
-// feedStamp returns the stamp for the positions of the last applied entry. It covers the running hash, and the number
-// of recoveries before the given Raft term. So all earlier positions become invalid with a recovery. That is necessary
-// because a watcher may have read data that the recovery has discarded.
-func (m *Machine) feedStamp(term uint64) uint64 {
+// feedStamp returns the stamp for the positions of the last applied entry. It covers the running hash and the version
+// counter. A recovery from quorum loss makes that counter jump, and so invalidates all earlier positions. That is
+// necessary because a watcher may have read data that the recovery has discarded.
+func (m *Machine) feedStamp() uint64 {
 	history := m.c.hash
 	if history == 0 {
 		history = mix(m.c.applied) ^ m.c.stamp
 	}
-	return mix(history) ^ recovery.Count(term)
+	return mix(history) ^ m.c.seq
 }
 
 // emit adds an event about the session or record with the given ID. kind is the kind for a record.

@@ -157,7 +157,7 @@ func Open(path string, opts Options) (*Machine, error) {
 	}
 	m.cache = newCache(m.opts.CacheBytes)
 	m.resetCheckpoints()
-	m.feed = feed.NewRing(feed.DefaultBytes(), c.applied, m.feedStamp(c.appliedTerm))
+	m.feed = feed.NewRing(feed.DefaultBytes(), c.applied, m.feedStamp())
 	m.messageRings = make(map[seal.RingID]uint64)
 	m.progress = sync.NewCond(&m.mu)
 	go m.flusher()
@@ -242,7 +242,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	}
 	m.advance(index, term)
 	m.extendHash(index, term, data, before)
-	m.feed.Commit(index, m.feedStamp(term))
+	m.feed.Commit(index, m.feedStamp())
 	m.startAudit()
 	if m.dirty.bytes > m.opts.FlushBytes {
 		notify(m.thresholdReached)

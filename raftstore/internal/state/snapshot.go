@@ -136,7 +136,7 @@ func (m *Machine) Install(received string) error {
 	m.c, m.dirty, m.unflushedBytes, m.flushed = c, changes{}, 0, c.applied
 	m.sweepCursor = nil
 	m.resetCheckpoints()
-	m.feed.Reset(c.applied, m.feedStamp(c.appliedTerm))
+	m.feed.Reset(c.applied, m.feedStamp())
 	m.abortAudit(errAuditOvertaken)
 	m.cache.clear()
 	return nil

@@ -236,7 +236,7 @@ func (m *Machine) skipVersions() { m.c.seq = max(m.c.seq, min(m.c.seq+recoveryVe
 func (m *Machine) enterTerm(floor, term uint64) {
 	if m.c.level >= level.KeyspaceFirst && recovery.Between(m.c.appliedTerm, term) {
 		m.skipVersions()
-		m.feed.Reset(floor, m.feedStamp(term))
+		m.feed.Reset(floor, m.feedStamp())
 	}
 }
 

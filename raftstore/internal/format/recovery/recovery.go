@@ -44,9 +44,6 @@ func FirstTerm(last uint64) uint64 { return (last/termsPerRecovery + 1) * termsP
 // makes the term jump to a multiple of termsPerRecovery, which elections alone never reach.
 func Between(a, b uint64) bool { return a/termsPerRecovery < b/termsPerRecovery }
 
-// Count returns the number of recoveries from quorum loss that happened before the given Raft term.
-func Count(term uint64) uint64 { return term / termsPerRecovery }
-
 // A Recovery records how to rewrite the membership in a server's old Raft log and snapshots after recovery from quorum
 // loss. The methods of a nil *Recovery change nothing.
 type Recovery struct {

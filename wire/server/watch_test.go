@@ -1,0 +1,103 @@
+package server_test
+
+import (
+	"context"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/storetest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+	wireclient "github.com/distcache/distcache/wire/client"
+	"github.com/distcache/distcache/wire/server"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// startPiped starts a server for cfg, and returns it with a client that is connected through an in-memory pipe.
+func startPiped(t *testing.T, cfg server.Config) (*server.Server, *wireclient.Client) {
+	s, err := server.New(cfg)
+	testutil.OK(t, err)
+	t.Cleanup(func() { s.Close() })
+	c, err := wireclient.Dial("", wireclient.WithDialer(func(context.Context) (net.Conn, error) {
+		a, b := net.Pipe()
+		go s.ServeConn(b)
+		return a, nil
+	}))
+	testutil.OK(t, err)
+	t.Cleanup(func() { c.Close() })
+	return s, c
+}
+
+// TestWatchKeepsSecrets checks that WATCH reveals neither session IDs nor private keys unless the server allows that.
+func TestWatchKeepsSecrets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const secret = store.OwnPrefix + "tickets\x00web"
+		m := newMemory(t)
+		_, c := startPiped(t, server.Config{Store: m, PrivateRecords: true})
+		start := storetest.Now(t, c)
+		for _, kinds := range []store.Kinds{store.SessionAdded, store.SessionsEmptied, store.AllKinds} {
+			_, _, err := c.Events(t.Context(), start, []store.Filter{storetest.AllEvents, {Kinds: kinds}})
+			if err != wire.Denied {
+				t.Errorf("watching %v: %v", kinds, err)
+			}
+		}
+		if err := store.Publish(t.Context(), c, secret, nil); err == nil {
+			t.Error("a client has published on a private channel")
+		}
+		testutil.OK(t, m.Add(t.Context(), []byte("id"), []byte("data"), time.Hour))
+		_, err := m.Commit(t.Context(), []wire.Part{{Do: wire.DoStore, Key: []byte(secret)},
+			storetest.Message(secret, "data"), {Do: wire.DoStore, Key: []byte("public")}})
+		testutil.OK(t, err)
+		storetest.WantEvents(t, c, start, []store.Filter{storetest.AllEvents}, "stored 0 public")
+	})
+}
+
+// TestWaitingWatches checks that waiting WATCH requests leave room for other requests, are not reported to
+// Config.Observe, and end when the server shuts down. The fake clock stands still throughout.
+func TestWaitingWatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const maxInFlight = 8
+		m := newMemory(t)
+		s, c := startPiped(t, server.Config{Store: m, Limits: server.Limits{MaxInFlight: maxInFlight, MaxRequests: 64},
+			Observe: func(op wire.Op, _ wire.Status, _ time.Duration) {
+				if op == wire.OpWatch {
+					t.Error("Observe was called for WATCH")
+				}
+			}})
+		start, results := storetest.Now(t, c), make(chan error, 2*maxInFlight)
+		for range cap(results) {
+			go func() {
+				_, _, err := c.Events(t.Context(), start, []store.Filter{storetest.AllEvents})
+				results <- err
+			}()
+		}
+		synctest.Wait()
+		waiting := m.FeedStats().Waiting
+		if waiting != maxInFlight/2 || len(results) != cap(results)-waiting {
+			t.Fatalf("%d requests wait, and %d have returned", waiting, len(results))
+		}
+		for len(results) > 0 {
+			testutil.OK(t, <-results)
+		}
+		go s.Shutdown(t.Context())
+		synctest.Wait()
+		if len(results) != waiting {
+			t.Errorf("%d of %d waiting requests have returned at shutdown", len(results), waiting)
+		}
+	})
+}
+
+// TestWatchRefusals checks the statuses for malformed requests and for a store without a feed.
+func TestWatchRefusals(t *testing.T) {
+	for want, s := range map[wire.Status]store.Store{
+		wire.Corrupt:        newMemory(t),
+		wire.UnknownRequest: struct{ store.Keyspace }{newMemory(t)},
+	} {
+		c := start(t, "unix", server.Config{Store: s}).dial(t)
+		c.r = wire.NewReader(c, wire.Responses.WithState())
+		c.want(want, wire.OpWatch, nil)
+		c.want(want, wire.OpWatch, append(wire.AppendWatch(nil, &wire.Watch{}), 0, 1, 0, 0, 9))
+	}
+}

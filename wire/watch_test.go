@@ -1,0 +1,79 @@
+package wire_test
+
+import (
+	"bytes"
+	"encoding/hex"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/wire"
+)
+
+var (
+	somePosition = wire.Position{Index: 1, Stamp: 2, Number: 3}
+	someWatch    = wire.Watch{After: somePosition, Wait: 250 * time.Millisecond,
+		Filters: []wire.Filter{{Kinds: wire.Stored | wire.Expired, DB: wire.AnyDB, Prefix: "k", Exact: true}}}
+	someEvents = []wire.Event{{Position: somePosition, Kind: wire.Published, DB: 1, Key: "c", Data: []byte("m")}}
+)
+
+// TestWatchLayout checks the bytes of a WATCH request, of its response, and of the parts that came with it.
+func TestWatchLayout(t *testing.T) {
+	const position = "0000000000000001 0000000000000002 00000003"
+	message := wire.Part{Do: wire.DoPublish, DB: 1, Key: []byte("c"), Record: wire.Record{Value: []byte("m")}}
+	for want, got := range map[string][]byte{
+		position + "00fa 0009 01 ff 01 6b":                wire.AppendWatch(nil, &someWatch),
+		position + position + "0040 01 01 63 00000001 6d": wire.AppendEvents(nil, someEvents, somePosition),
+		"04 01 00 01 63 00000001 6d":                      wire.AppendPart(nil, &message),
+		"22 00 00 00":                                     wire.AppendPart(nil, &wire.Part{Do: wire.DoErase, Moved: true}),
+	} {
+		if hex.EncodeToString(got) != strings.ReplaceAll(want, " ", "") {
+			t.Errorf("got %x, want %s", got, want)
+		}
+	}
+}
+
+func TestKindsAndPositionsAsText(t *testing.T) {
+	if k, err := wire.ParseKinds(wire.AllKinds.String()); k != wire.AllKinds || err != nil {
+		t.Errorf("ParseKinds = %v, %v", k, err)
+	}
+	if p, err := wire.ParsePosition(somePosition.String()); p != somePosition || err != nil {
+		t.Errorf("ParsePosition = %v, %v", p, err)
+	}
+	for _, s := range []string{"", "stored,", "1.2", "1.2.3 ", "1.4294967296.3"} {
+		_, kindsErr := wire.ParseKinds(s)
+		if _, err := wire.ParsePosition(s); err == nil || kindsErr == nil {
+			t.Errorf("%q was accepted", s)
+		}
+	}
+}
+
+// FuzzWatch checks that the decoders of WATCH requests, responses and messages keep within their limits, and that
+// encoding their results gives the same values again.
+func FuzzWatch(f *testing.F) {
+	long := strings.Repeat("k", 300)
+	f.Add(wire.AppendWatch(nil, &someWatch))
+	f.Add(wire.AppendWatch(nil, &wire.Watch{Filters: []wire.Filter{{Prefix: long}, {}}}))
+	f.Add(wire.AppendWatch(nil, &wire.Watch{Filters: make([]wire.Filter, wire.MaxFilters+1)}))
+	f.Add(wire.AppendEvents(nil, append([]wire.Event{{Kind: wire.Moved, Key: long}}, someEvents...), somePosition))
+	f.Add(wire.AppendPart(nil, &wire.Part{Do: wire.DoPublish, Key: []byte(long)}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if w, err := wire.ParseWatch(b); err == nil {
+			again, err := wire.ParseWatch(wire.AppendWatch(nil, &w))
+			if err != nil || !reflect.DeepEqual(w, again) || w.Wait > wire.MaxWatchWait || len(w.Filters) > wire.MaxFilters {
+				t.Errorf("request %+v became %+v, %v", w, again, err)
+			}
+		}
+		if events, next, err := wire.ParseEvents(b); err == nil {
+			if !bytes.Equal(wire.AppendEvents(nil, events, next), b) || wire.EventsSize(events) != len(b) {
+				t.Errorf("the events %v have another encoding", events)
+			}
+		}
+		if p, rest, err := wire.ParsePart(b, 0); err == nil && p.Do == wire.DoPublish && p.CheckWide() == nil {
+			if !bytes.Equal(append(wire.AppendPart(nil, &p), rest...), b) || p.Size() != len(b)-len(rest) {
+				t.Error("the message has another encoding")
+			}
+		}
+	})
+}
