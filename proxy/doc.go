@@ -51,4 +51,9 @@
 // unless the old connection is still open and the response arrives in time. A retried write that the next server
 // rejects, for example because its disk is full, also fails with Disconnected, because the first attempt may have been
 // applied.
+//
+// # Watching
+//
+// A request for events ([Proxy.Events]) is a read, and is retried like one. It waits for only half the time after which
+// the proxy would ping a silent server. If a server no longer has the events, the proxy asks the other ready servers.
 package proxy

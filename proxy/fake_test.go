@@ -173,7 +173,7 @@ func (f *fakeServer) answer(c *fakeConn) {
 		case curt && string(m.Payload) == wire.Farewell:
 			return
 		case f.dedup != nil && string(m.Payload) == wire.Farewell:
-			c.reply(m, []byte{byte(wire.NotOK), wire.StateOpsNow})
+			c.reply(m, []byte{byte(wire.NotOK), wire.StateOpsWatch})
 		case m.Op == wire.OpRegister:
 			c.reply(m, f.dedup.register())
 		case string(id) == wire.WhomToAsk && f.guide.Load() != nil:

@@ -8,7 +8,7 @@ import (
 )
 
 // operations is the number of kinds of request that a client can send, for both sessions and records.
-const operations = wire.UserOps + wire.StateOpsNow
+const operations = wire.UserOps + wire.StateOpsWatch
 
 // indexOf returns the position of op in an array that has one element per operation.
 func indexOf(op wire.Op) int { return int(op.Class())*wire.UserOps + int(op&0xff) }

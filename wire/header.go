@@ -58,7 +58,7 @@ func (r *Rules) bounds(op Op) (ops, payload int, known bool) {
 	case c == r.Class:
 		ops, payload, known = r.Ops, r.MaxPayload, true
 	case c == ClassState && r.State:
-		ops, payload, known = StateOpsNow, MaxStatePayload, true
+		ops, payload, known = StateOpsWatch, MaxStatePayload, true
 		if op >= OpRead {
 			payload = MaxLaterPayload
 		}

@@ -29,8 +29,10 @@ const (
 
 	// StateOps is the number of record operations (ClassState) that the first release of this module supported.
 	StateOps = 4
-	// StateOpsNow is the number of record operations (ClassState) that this release supports.
-	StateOpsNow = 11
+	// StateOpsNow is the number of record operations (ClassState) that the second release supported.
+	StateOpsNow = 10
+	// StateOpsWatch is the number of record operations (ClassState) up to [OpWatch]. This release supports them all.
+	StateOpsWatch = 11
 )
 
 // Size limits of records, in bytes.

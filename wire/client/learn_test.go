@@ -40,9 +40,9 @@ func TestLearnOnBusyConnection(t *testing.T) {
 			t.Fatalf("Learn returned %v without asking", <-learned)
 		}
 		p.respond(first, "\x01")
-		p.respond(p.request(), string([]byte{byte(wire.NotOK), wire.StateOpsNow}))
+		p.respond(p.request(), string([]byte{byte(wire.NotOK), wire.StateOpsWatch}))
 		testutil.OK(t, <-learned)
-		if n, said := c.StateOps(); !said || n != wire.StateOpsNow {
+		if n, said := c.StateOps(); !said || n != wire.StateOpsWatch {
 			t.Errorf("StateOps: %d, %v", n, said)
 		}
 	})

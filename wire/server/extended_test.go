@@ -52,7 +52,7 @@ func (c *client) askFarewell(ops byte) {
 // its connection by sending an unsupported one.
 func TestServerReportsOperations(t *testing.T) {
 	sessions := store.Func(func(context.Context, *store.Request) store.Result { return store.Result{Err: wire.NotOK} })
-	for want, keeps := range map[int]store.Store{0: struct{ store.Store }{sessions}, wire.StateOpsNow: sessions} {
+	for want, keeps := range map[int]store.Store{0: struct{ store.Store }{sessions}, wire.StateOpsWatch: sessions} {
 		s := start(t, "tcp", server.Config{Store: keeps})
 		nc, err := net.Dial("tcp", s.addr.String())
 		testutil.OK(t, err)

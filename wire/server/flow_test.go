@@ -47,7 +47,7 @@ func TestProxyConnectionKeepsReading(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, _ *fronttest.Slow, as store.Records) {
 		limits := server.Limits{RequestTimeout: testTimeout}
 		c := start(t, "unix", server.Config{Store: as, Limits: limits}).dial(t)
-		c.askFarewell(wire.StateOpsNow)
+		c.askFarewell(wire.StateOpsWatch)
 		put := func(uid uint32, size int) {
 			payload := wire.AppendStore(nil, fmt.Append(nil, uid), new(wire.Record), wire.Condition{})
 			c.send(uid, wire.OpStore, append(payload, make([]byte, size)...))
@@ -102,7 +102,7 @@ func manyValues(t *testing.T, kind string, proxies, size int) {
 		defer ours.Close()
 		go s.ServeConn(theirs)
 		c := &client{t, ours, wire.NewReader(ours, wire.Responses.WithState())}
-		c.askFarewell(wire.StateOpsNow)
+		c.askFarewell(wire.StateOpsWatch)
 		conns = append(conns, c)
 	}
 	many := uint32(all / proxies)
@@ -157,7 +157,7 @@ func TestLargeValuesInOrder(t *testing.T) {
 			defer ours.Close()
 			go s.ServeConn(theirs)
 			c := &client{t, ours, wire.NewReader(ours, wire.Responses.WithState())}
-			c.askFarewell(wire.StateOpsNow)
+			c.askFarewell(wire.StateOpsWatch)
 			const many, size = 300, 64 << 10
 			go func() {
 				for uid := range uint32(many) {
@@ -200,7 +200,7 @@ func TestLargeValuesTimeOut(t *testing.T) {
 			ours, theirs := net.Pipe()
 			go s.ServeConn(theirs)
 			c := &client{t, ours, wire.NewReader(ours, wire.Responses.WithState())}
-			c.askFarewell(wire.StateOpsNow)
+			c.askFarewell(wire.StateOpsWatch)
 			const many = 20
 			for uid := range uint32(many) {
 				c.send(uid, wire.OpLoad, wire.AppendLoad(nil, []byte("a"), true))

@@ -55,7 +55,7 @@ func (a capabilities) AppendAnswer(dst []byte) []byte {
 	a.s.count(wire.OpHave, wire.NotOK, a.arrival)
 	ops := byte(0)
 	if a.s.rules.State {
-		ops = wire.StateOpsNow
+		ops = wire.StateOpsWatch
 	}
 	m := wire.Message{Response: true, UID: a.uid, Op: wire.OpHave, Payload: []byte{byte(wire.NotOK), ops}}
 	return wire.AppendMessage(dst, &m)

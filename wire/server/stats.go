@@ -29,11 +29,11 @@ type Stats struct {
 	extended [extendedOps][10]uint64
 }
 
-const extendedOps = wire.StateOpsNow - wire.StateOps + 1
+const extendedOps = wire.StateOpsWatch - wire.StateOps + 1
 
 // extendedIndex returns the row of the array Stats.extended that counts the responses to the operation op.
 func extendedIndex(op wire.Op) int {
-	if op < wire.OpRead || op >= wire.ClassState.Op(wire.StateOpsNow) {
+	if op < wire.OpRead || op >= wire.ClassState.Op(wire.StateOpsWatch) {
 		return extendedOps - 1
 	}
 	return int(op - wire.OpRead)
