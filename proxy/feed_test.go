@@ -57,7 +57,8 @@ func TestMissedOnlyIfNoServerHasTheEvents(t *testing.T) {
 			r.forgetful.Store(true)
 		}
 		before := replicas[0].watches.Load()
-		if _, _, err := p.Events(t.Context(), start, all); err != store.ErrMissed || replicas[0].watches.Load() != before+1 {
+		_, _, err := p.Events(t.Context(), start, all)
+		if err != store.ErrMissed || replicas[0].watches.Load() != before+1 {
 			t.Errorf("got %v after %d requests to the first server", err, replicas[0].watches.Load()-before)
 		}
 		p.Close()

@@ -131,7 +131,9 @@ func testFollowerRevealsNothingBeforeTheLeader(t *testing.T) {
 		defer gates[leader.Config.Name].Unlock()
 		before := follower.FeedStats().Events
 		go store.Publish(t.Context(), leader.Store, "second", nil)
-		testutil.Eventually(t, "the follower has the event", func() bool { return follower.FeedStats().Events > before })
+		testutil.Eventually(t, "the follower has the event", func() bool {
+			return follower.FeedStats().Events > before
+		})
 		wantNoEvents(t, follower, start, nil)
 	}()
 	storetest.WantEvents(t, follower.Store, start, allEvents, "published 0 second")
@@ -184,7 +186,8 @@ func testSealedMessages(t *testing.T) {
 	c.Newest()
 	n := c.Leader()
 	start := storetest.Now(t, n.Store)
-	_, err := n.Commit(t.Context(), []wire.Part{storePart(0, "k", "value", wire.Condition{}), storetest.Message("c", secret)})
+	_, err := n.Commit(t.Context(), []wire.Part{storePart(0, "k", "value", wire.Condition{}),
+		storetest.Message("c", secret)})
 	testutil.OK(t, err)
 	_, err = raftstore.AddSealRing(k.path, time.Minute)
 	testutil.OK(t, err)

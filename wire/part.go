@@ -79,8 +79,8 @@ type Part struct {
 	DB  uint8
 	Key []byte
 	If  Condition
-	// Moved declares that a DoErase part deletes its record because the CHANGE stores the record under another name. The
-	// event then has the kind [Moved] instead of [Deleted]. Stores omit this hint for servers that do not know it.
+	// Moved declares that a DoErase part deletes its record because the CHANGE stores the record under another name.
+	// The event then has the kind [Moved] instead of [Deleted]. Stores omit this hint for servers that do not know it.
 	Moved bool
 	Record
 }

@@ -22,11 +22,12 @@ var (
 func TestWatchLayout(t *testing.T) {
 	const position = "0000000000000001 0000000000000002 00000003"
 	message := wire.Part{Do: wire.DoPublish, DB: 1, Key: []byte("c"), Record: wire.Record{Value: []byte("m")}}
+	moved := wire.Part{Do: wire.DoErase, Moved: true}
 	for want, got := range map[string][]byte{
 		position + "00fa 0009 01 ff 01 6b":                wire.AppendWatch(nil, &someWatch),
 		position + position + "0040 01 01 63 00000001 6d": wire.AppendEvents(nil, someEvents, somePosition),
 		"04 01 00 01 63 00000001 6d":                      wire.AppendPart(nil, &message),
-		"22 00 00 00":                                     wire.AppendPart(nil, &wire.Part{Do: wire.DoErase, Moved: true}),
+		"22 00 00 00":                                     wire.AppendPart(nil, &moved),
 	} {
 		if hex.EncodeToString(got) != strings.ReplaceAll(want, " ", "") {
 			t.Errorf("got %x, want %s", got, want)
@@ -61,7 +62,8 @@ func FuzzWatch(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if w, err := wire.ParseWatch(b); err == nil {
 			again, err := wire.ParseWatch(wire.AppendWatch(nil, &w))
-			if err != nil || !reflect.DeepEqual(w, again) || w.Wait > wire.MaxWatchWait || len(w.Filters) > wire.MaxFilters {
+			if err != nil || !reflect.DeepEqual(w, again) || w.Wait > wire.MaxWatchWait ||
+				len(w.Filters) > wire.MaxFilters {
 				t.Errorf("request %+v became %+v, %v", w, again, err)
 			}
 		}

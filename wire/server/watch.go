@@ -64,7 +64,7 @@ func (r *watchRequest) Do(ctx context.Context) {
 // events asks the store for the requested events, and omits those that the client may not see.
 func (r *watchRequest) events(ctx context.Context) ([]wire.Event, wire.Position, error) {
 	s, wait := r.s, r.Wait
-	// Waiting requests may use only half of the connection's requests in flight, so that they never block other requests.
+	// Only half of the connection's requests in flight may wait, so that they never block other requests.
 	if int(r.sess.watches.Add(1)) > s.Limits().MaxInFlight/2 {
 		wait = 0
 	}

@@ -45,7 +45,8 @@ func TestAgainstModel(t *testing.T) {
 	for index := uint64(2); index < 600; index += 1 + rng.Uint64N(2) {
 		for i := range uint32(rng.IntN(12)) {
 			e := wire.Event{Position: wire.Position{Index: index, Stamp: stampOf(index), Number: i + 1},
-				Kind: wire.Stored, DB: uint8(rng.IntN(2)), Key: strings.Repeat("k", rng.IntN(1+rng.IntN(wire.MaxWideKey)))}
+				Kind: wire.Stored, DB: uint8(rng.IntN(2)),
+				Key: strings.Repeat("k", rng.IntN(1+rng.IntN(wire.MaxWideKey)))}
 			r.Add(e.Kind, e.DB, []byte(e.Key))
 			all = append(all, e)
 		}
@@ -63,7 +64,9 @@ func TestAgainstModel(t *testing.T) {
 			continue
 		}
 		served++
-		want := slices.DeleteFunc(slices.Clone(all[first+1:]), func(e wire.Event) bool { return e.DB != 1 || e.Index > upTo })
+		want := slices.DeleteFunc(slices.Clone(all[first+1:]), func(e wire.Event) bool {
+			return e.DB != 1 || e.Index > upTo
+		})
 		same := func(a, b wire.Event) bool { return a.Position == b.Position && a.Key == b.Key }
 		if end, _ := r.Position(upTo); !slices.EqualFunc(got, want, same) || next != end {
 			t.Fatalf("Read from %v to %d = %v, %v; want %v, %v", after, upTo, got, next, want, end)
@@ -71,7 +74,8 @@ func TestAgainstModel(t *testing.T) {
 	}
 	stats, floor := r.Stats(), r.Floor()
 	kept := len(slices.DeleteFunc(all, func(e wire.Event) bool { return e.Compare(floor) <= 0 }))
-	if served < 50 || missed < 50 || stats.Missed != uint64(missed) || stats.Bytes > 4*chunkBytes || stats.Events != kept {
+	if served < 50 || missed < 50 || stats.Missed != uint64(missed) || stats.Bytes > 4*chunkBytes ||
+		stats.Events != kept {
 		t.Errorf("%d reads served, %d refused, %d events kept; the statistics are %+v", served, missed, kept, stats)
 	}
 }

@@ -101,7 +101,8 @@ func feedKinds(t *testing.T, clients []store.Keyspace) {
 	commitParts(t, s, write(wire.DoStore, 3, ""), Message("c", "one"), write(wire.DoStore, 3, long), Message("c", ""))
 	moved := write(wire.DoErase, 3, "")
 	moved.Moved = true
-	commitParts(t, s, moved, write(wire.DoStore, 3, "c"), write(wire.DoCheck, 3, long), write(wire.DoErase, 3, "absent"))
+	commitParts(t, s, moved, write(wire.DoStore, 3, "c"), write(wire.DoCheck, 3, long),
+		write(wire.DoErase, 3, "absent"))
 
 	failing := wire.Part{Key: []byte("absent"), If: wire.Condition{If: wire.IfPresent}}
 	if _, err := s.Commit(ctx, []wire.Part{Message("c", "lost"), failing}); err != wire.OtherVersion {
@@ -159,7 +160,8 @@ func feedFilters(t *testing.T, clients []store.Keyspace) {
 		{store.Filter{Kinds: store.Published, DB: 1}, nil},
 		{store.Filter{DB: 1}, nil},
 	} {
-		WantEvents(t, clients[i%len(clients)], start, []store.Filter{c.filter, end}, append(c.want, "published 0 end")...)
+		WantEvents(t, clients[i%len(clients)], start, []store.Filter{c.filter, end},
+			append(c.want, "published 0 end")...)
 	}
 }
 

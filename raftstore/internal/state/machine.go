@@ -101,7 +101,7 @@ type Machine struct {
 	audit *Audit
 
 	feed *feed.Ring // feed holds the recent events; see events.go.
-	// messageRings holds, for each key ring, about the index of the latest log entry with a message sealed by that ring.
+	// messageRings holds, for each key ring, about the index of the last log entry with a message under that ring.
 	messageRings map[seal.RingID]uint64
 	idBuffer     []byte // idBuffer is reused for the ID of an item that is being removed.
 
