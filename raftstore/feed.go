@@ -42,8 +42,9 @@ func (s *Store) Events(ctx context.Context, after store.Position, filters []stor
 	}
 	if n := s.node.Load(); !after.IsZero() && n.State.Feed().Wait(ctx, after, filters) {
 		if applied, _ := n.State.Applied(); n.Leads() || mutant.EventsWithoutReadIndex {
-			if events, next, _ = n.State.Feed().Read(after, applied, filters, s.sealing.OpenMessage); len(events) > 0 {
-				return events, next, nil
+			events, next, err = n.State.Feed().Read(ctx, after, applied, filters, s.sealing.OpenMessage)
+			if len(events) > 0 || err == wire.DataRange {
+				return events, next, err
 			}
 		}
 	}
@@ -55,7 +56,7 @@ func (s *Store) Events(ctx context.Context, after store.Position, filters []stor
 		next, err = n.State.Feed().Position(at.Index)
 		return nil, next, err
 	}
-	return n.State.Feed().Read(after, at.Index, filters, s.sealing.OpenMessage)
+	return n.State.Feed().Read(ctx, after, at.Index, filters, s.sealing.OpenMessage)
 }
 
 // FeedStats returns statistics about the events that this node keeps in memory; see [store.FeedCounter].

@@ -60,11 +60,11 @@ func (n *nodeWatch) noteEvents(before store.Position, index uint64) {
 	if floor := n.m.Feed().Floor(); floor.Compare(before) >= 0 {
 		before = floor // the entry is the first after a recovery
 	}
+	// Skip decryption, because a message's channel holds its number too.
+	ignoreData := func(uint8, []byte, []byte) ([]byte, error) { return nil, nil }
 	var events []store.Event
 	for more := before.Index < index; more; {
-		page, next, err := n.m.Feed().Read(before, index, simAllEvents, func(uint8, []byte, []byte) ([]byte, error) {
-			return nil, nil // the sealed data is of no interest, because the key holds the message's number
-		})
+		page, next, err := n.m.Feed().Read(context.Background(), before, index, simAllEvents, ignoreData)
 		if err != nil { // the node was killed
 			return
 		}

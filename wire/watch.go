@@ -10,7 +10,8 @@ import (
 // subscription. The client sends the position from the response in its next request, to any server of the cluster.
 //
 //	position  u64 index, u64 stamp, u32 number
-//	request   position (all zero: ask for the present position), u16 maximum wait in ms;
+//	request   position (all zero: ask for the present position), u16 maximum wait in ms
+//	          (plus 0x8000 for Watch.SmallOnly);
 //	          per filter: u16 kinds, u8 1 if the prefix is the whole key and otherwise 0, u8 database, u8 length, prefix
 //	response  status; if OK: the position to continue from;
 //	          per event: position, u16 kind, u8 database, u8 length, key, u32 length, data
@@ -26,7 +27,12 @@ const (
 	MaxEvents    = 4096                   // maximum number of events in a response
 	// MaxEventBytes is the maximum total size of the events in a response. A single larger message is sent alone.
 	MaxEventBytes = 1 << 20
+	// MaxSmallEventBytes is the maximum total size of the events in the response to a request with Watch.SmallOnly.
+	MaxSmallEventBytes = 32 << 10
 )
+
+// smallOnlyBit encodes Watch.SmallOnly in the wait field of a WATCH request.
+const smallOnlyBit = 0x8000
 
 const positionSize = 8 + 8 + 4
 
@@ -46,13 +52,20 @@ type Watch struct {
 	After   Position      // the position after which the client wants events; zero asks for the present position
 	Wait    time.Duration // how long the server may wait for a matching event; limited to MaxWatchWait
 	Filters []Filter
+	// SmallOnly asks for the status DataRange instead of events that exceed MaxSmallEventBytes. A proxy sets it until
+	// it has reserved the memory for a large response.
+	SmallOnly bool
 }
 
 // AppendWatch appends the payload of a WATCH request to dst. The caller must have validated the filters with
 // [CheckFilters].
 func AppendWatch(dst []byte, w *Watch) []byte {
 	dst = appendPosition(dst, w.After)
-	dst = binary.BigEndian.AppendUint16(dst, uint16(min(max(w.Wait, 0), MaxWatchWait).Milliseconds()))
+	wait := uint16(min(max(w.Wait, 0), MaxWatchWait).Milliseconds())
+	if w.SmallOnly {
+		wait |= smallOnlyBit
+	}
+	dst = binary.BigEndian.AppendUint16(dst, wait)
 	for _, f := range w.Filters {
 		dst = append(binary.BigEndian.AppendUint16(dst, uint16(f.Kinds)), boolByte(f.Exact))
 		dst = AppendName(dst, f.DB, f.Prefix)
@@ -67,7 +80,8 @@ func ParseWatch(b []byte) (w Watch, err error) {
 		return w, ErrState
 	}
 	w.After = decodePosition(b)
-	w.Wait = min(time.Duration(binary.BigEndian.Uint16(b[positionSize:]))*time.Millisecond, MaxWatchWait)
+	wait := binary.BigEndian.Uint16(b[positionSize:])
+	w.Wait, w.SmallOnly = min(time.Duration(wait&^smallOnlyBit)*time.Millisecond, MaxWatchWait), wait&smallOnlyBit != 0
 	for b = b[positionSize+2:]; len(b) > 0 && len(w.Filters) <= MaxFilters; {
 		if len(b) < 3 || b[2] > 1 {
 			return Watch{}, ErrState

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/feed"
@@ -15,12 +16,20 @@ import (
 // filterOverhead estimates the memory, in bytes, that a decoded filter occupies besides its prefix.
 const filterOverhead = 64
 
+// largeWatchMemory is the memory, in bytes, that a large response needs: for the events, and for their encoding.
+const largeWatchMemory = 2 * wire.MaxLaterPayload
+
 // A watchRequest is a WATCH request, which waits for events.
+//
+// One large message can end thousands of waits at once. So a request waits without reserved memory, and accepts only a
+// small result. If the result is larger, the request first takes memory from the budget and reserves output buffer
+// space, and then asks the store again without waiting.
 type watchRequest struct {
 	serve.Call
 	reply
 	wire.Watch
-	sess *session
+	sess  *session
+	large bool // whether the store has reported that the result is large
 }
 
 // beginWatch validates the WATCH request with the given payload, and starts executing it.
@@ -47,10 +56,32 @@ func (sess *session) beginWatch(payload []byte) error {
 
 // Do implements [serve.Request].
 func (r *watchRequest) Do(ctx context.Context) {
-	events, next, err := r.events(ctx)
+	if !r.large {
+		events, next, err := r.events(feed.SmallOnly(ctx), r.Wait)
+		if err != wire.DataRange || r.SmallOnly {
+			r.respond(events, next, err)
+			return
+		}
+		r.large = true
+	}
+	if b := r.sess.conn.Budget(); b != nil {
+		n := min(largeWatchMemory, b.Work.Limit())
+		if b.Work.Take(ctx, n) != nil {
+			r.respond(nil, wire.Position{}, wire.Disconnected)
+			return
+		}
+		defer b.Work.Give(n)
+	}
+	if r.HasRoom(min(wire.MaxLaterPayload, r.s.Limits().MaxUntaken/2)) {
+		r.respond(r.events(ctx, 0))
+	}
+}
+
+// respond finishes the request with the given result. If the connection's output buffer has no space for the response,
+// respond does nothing, and the server executes the request again later.
+func (r *watchRequest) respond(events []wire.Event, next wire.Position, err error) {
 	result := store.Result{Err: err}
 	if err == nil {
-		// Reserve the output buffer before encoding. If there is no space, the server executes the request again later.
 		size := wire.EventsSize(events)
 		if !r.HasRoom(size) {
 			return
@@ -61,9 +92,9 @@ func (r *watchRequest) Do(ctx context.Context) {
 	r.Finish()
 }
 
-// events asks the store for the requested events, and omits those that the client may not see.
-func (r *watchRequest) events(ctx context.Context) ([]wire.Event, wire.Position, error) {
-	s, wait := r.s, r.Wait
+// events asks the store for the requested events, which it may wait for, and omits those that the client may not see.
+func (r *watchRequest) events(ctx context.Context, wait time.Duration) ([]wire.Event, wire.Position, error) {
+	s := r.s
 	// Only half of the connection's requests in flight may wait, so that they never block other requests.
 	if int(r.sess.watches.Add(1)) > s.Limits().MaxInFlight/2 {
 		wait = 0

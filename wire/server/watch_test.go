@@ -3,10 +3,14 @@ package server_test
 import (
 	"context"
 	"net"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/internal/testkit/storetest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
@@ -85,6 +89,32 @@ func TestWaitingWatches(t *testing.T) {
 		synctest.Wait()
 		if len(results) != waiting {
 			t.Errorf("%d of %d waiting requests have returned at shutdown", len(results), waiting)
+		}
+	})
+}
+
+// TestLargeWatchResponseNeedsBudget checks that only a large response waits for the memory budget, and returns it.
+func TestLargeWatchResponseNeedsBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, b, all := newMemory(t), budget.New(32<<20), []store.Filter{storetest.AllEvents}
+		s, c := startPiped(t, server.Config{Store: m})
+		synctest.Wait()
+		serve.SetBudget(s.Server, b)
+		testutil.OK(t, b.Work.Take(t.Context(), b.Work.Limit()))
+		start, large := storetest.Now(t, c), strings.Repeat("x", wire.MaxSmallEventBytes)
+		testutil.OK(t, store.Publish(t.Context(), m, "small", nil))
+		start = storetest.WantEvents(t, c, start, all, "published 0 small")[0].Position
+		testutil.OK(t, store.Publish(t.Context(), m, "large", []byte(large)))
+		if _, _, err := c.Events(t.Context(), start, all); err != wire.Disconnected {
+			t.Errorf("without free memory: %v", err)
+		}
+		b.Work.Give(b.Work.Limit())
+		if _, _, err := c.Events(feed.SmallOnly(t.Context()), start, all); err != wire.DataRange {
+			t.Errorf("with SmallOnly: %v", err)
+		}
+		storetest.WantEvents(t, c, start, all, "published 0 large="+large)
+		if synctest.Wait(); b.Used() != 0 {
+			t.Errorf("%d bytes of the budget are still taken", b.Used())
 		}
 	})
 }

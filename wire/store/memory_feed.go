@@ -41,7 +41,7 @@ func (m *Memory) Events(ctx context.Context, after Position, filters []Filter) (
 		next, err := ring.Position(now)
 		return nil, next, err
 	}
-	return ring.Read(after, now, filters, nil)
+	return ring.Read(ctx, after, now, filters, nil)
 }
 
 // startFeed returns the ring of events, and creates it if necessary. It returns nil if the store is closed.

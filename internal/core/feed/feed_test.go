@@ -56,7 +56,7 @@ func TestAgainstModel(t *testing.T) {
 		}
 		first := max(0, len(all)-1-rng.IntN(80))
 		after, upTo := all[first].Position, max(all[first].Index, index-rng.Uint64N(3))
-		got, next, err := r.Read(after, upTo, []wire.Filter{{Kinds: wire.Stored, DB: 1}}, nil)
+		got, next, err := r.Read(t.Context(), after, upTo, []wire.Filter{{Kinds: wire.Stored, DB: 1}}, nil)
 		if tooOld := after.Compare(r.Floor()) < 0; tooOld != (err == wire.Missed) {
 			t.Fatalf("Read after %v with the floor at %v: %v", after, r.Floor(), err)
 		} else if tooOld {
@@ -101,7 +101,7 @@ func TestPositions(t *testing.T) {
 		{endOf(8), 0},
 		{wire.Position{Index: 9, Stamp: stampOf(8), Number: endOfEntry}, -1},
 	} {
-		events, _, err := r.Read(c.after, 8, everything, nil)
+		events, _, err := r.Read(t.Context(), c.after, 8, everything, nil)
 		if (err == wire.Missed) != (c.want < 0) || len(events) != max(c.want, 0) {
 			t.Errorf("Read after %v = %v, %v; want %d events", c.after, events, err, c.want)
 		}
@@ -116,11 +116,11 @@ func TestWorkLimit(t *testing.T) {
 	r := newRing(t, minRingBytes)
 	filters := slices.Repeat([]wire.Filter{{Kinds: wire.Stored, Prefix: "wanted"}}, wire.MaxFilters)
 	commit(r, 2, append(make([]string, maxComparisons/len(filters)), "wanted")...)
-	events, next, err := r.Read(endOf(1), 2, filters, nil)
+	events, next, err := r.Read(t.Context(), endOf(1), 2, filters, nil)
 	if len(events) != 0 || err != nil {
 		t.Fatalf("first read = %v, %v", events, err)
 	}
-	if events, _, err = r.Read(next, 2, filters, nil); len(events) != 1 {
+	if events, _, err = r.Read(t.Context(), next, 2, filters, nil); len(events) != 1 {
 		t.Errorf("second read = %v, %v", events, err)
 	}
 }
@@ -132,11 +132,11 @@ func TestUnreadableMessage(t *testing.T) {
 	r.AddMessage(0, nil, []byte("plain"), false)
 	r.AddMessage(0, nil, []byte("sealed"), true)
 	commit(r, 2, "later")
-	events, next, err := r.Read(endOf(1), 2, everything, open)
+	events, next, err := r.Read(t.Context(), endOf(1), 2, everything, open)
 	if len(events) != 1 || err != nil {
 		t.Fatalf("first read = %v, %v", events, err)
 	}
-	if events, _, err = r.Read(next, 2, everything, open); err != broken {
+	if events, _, err = r.Read(t.Context(), next, 2, everything, open); err != broken {
 		t.Errorf("second read = %v, %v", events, err)
 	}
 }
@@ -148,12 +148,13 @@ func TestAge(t *testing.T) {
 		for index := uint64(2); index <= 3; index++ {
 			commit(r, index, "key")
 			time.Sleep(MaxAge - ageInterval)
-			if events, _, err := r.Read(endOf(index-1), index, everything, nil); len(events) != 1 {
+			if events, _, err := r.Read(t.Context(), endOf(index-1), index, everything, nil); len(events) != 1 {
 				t.Fatalf("a recent event is gone: %v", err)
 			}
 			time.Sleep(ageInterval)
 			synctest.Wait()
-			if _, _, err := r.Read(endOf(index-1), index, everything, nil); err != wire.Missed || r.Stats().Bytes > 0 {
+			_, _, err := r.Read(t.Context(), endOf(index-1), index, everything, nil)
+			if err != wire.Missed || r.Stats().Bytes > 0 {
 				t.Fatalf("an old event was kept: %v, %+v", err, r.Stats())
 			}
 		}

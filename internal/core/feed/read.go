@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"context"
 	"encoding/binary"
 	"sort"
 
@@ -88,11 +89,23 @@ func (r *Ring) Position(upTo uint64) (wire.Position, error) {
 	return c.at, nil
 }
 
+type smallOnlyKey struct{}
+
+// SmallOnly returns a context with which a request for events fails with wire.DataRange instead of returning more than
+// wire.MaxSmallEventBytes. Use it until the memory for a large result is reserved.
+func SmallOnly(ctx context.Context) context.Context {
+	return context.WithValue(ctx, smallOnlyKey{}, true)
+}
+
+// IsSmallOnly reports whether ctx was derived from a result of [SmallOnly].
+func IsSmallOnly(ctx context.Context) bool { return ctx.Value(smallOnlyKey{}) != nil }
+
 // An Opener decrypts the sealed data of a message. It must not modify data.
 type Opener func(db uint8, channel, data []byte) ([]byte, error)
 
 // Read returns the events after the position after that match any of the filters, and the position to continue from. It
-// ignores entries whose index exceeds upTo, and keeps within the limits of a WATCH response. It does not wait.
+// ignores entries whose index exceeds upTo, and keeps within the limits of a WATCH response. It does not wait,
+// and uses ctx only for [SmallOnly].
 //
 // upTo must be the index of the store's latest change at some time during the request, and the ring must have been
 // given all entries up to that index. Read returns wire.Missed if after is beyond upTo, is before the floor, or comes
@@ -100,9 +113,9 @@ type Opener func(db uint8, channel, data []byte) ([]byte, error)
 //
 // open is called for sealed messages, and may be nil if there are none. If it fails, Read returns the events before
 // that message, or open's error if there are none.
-func (r *Ring) Read(after wire.Position, upTo uint64, filters []wire.Filter, open Opener) (events []wire.Event,
-	next wire.Position, err error) {
-	events, next, _, err = r.scan(after, upTo, filters, wire.MaxEvents, open)
+func (r *Ring) Read(ctx context.Context, after wire.Position, upTo uint64, filters []wire.Filter, open Opener) (
+	events []wire.Event, next wire.Position, err error) {
+	events, next, _, err = r.scan(ctx, after, upTo, filters, wire.MaxEvents, open)
 	if err == wire.Missed {
 		r.mu.Lock()
 		r.stats.Missed++
@@ -112,8 +125,8 @@ func (r *Ring) Read(after wire.Position, upTo uint64, filters []wire.Filter, ope
 }
 
 // scan is like Read, but returns at most maxEvents events. more reports that it stopped before the last entry.
-func (r *Ring) scan(after wire.Position, upTo uint64, filters []wire.Filter, maxEvents int, open Opener) (
-	events []wire.Event, next wire.Position, more bool, err error) {
+func (r *Ring) scan(ctx context.Context, after wire.Position, upTo uint64, filters []wire.Filter, maxEvents int,
+	open Opener) (events []wire.Event, next wire.Position, more bool, err error) {
 	c, err := r.seek(after, upTo)
 	if err != nil {
 		return nil, after, false, err
@@ -121,7 +134,7 @@ func (r *Ring) scan(after wire.Position, upTo uint64, filters []wire.Filter, max
 	if after.Index > upTo || !c.skipTo(after) {
 		return nil, after, false, wire.Missed
 	}
-	kinds, size, comparisons := wire.KindsOf(filters), 0, 0
+	kinds, smallOnly, size, comparisons := wire.KindsOf(filters), IsSmallOnly(ctx), 0, 0
 	for next = after; c.advance(); next = c.at {
 		if c.at.Number == 0 || c.kind&kinds == 0 {
 			continue
@@ -135,6 +148,9 @@ func (r *Ring) scan(after wire.Position, upTo uint64, filters []wire.Filter, max
 		size += wire.EventSize(len(c.key), len(c.data))
 		if len(events) == maxEvents || len(events) > 0 && size > wire.MaxEventBytes {
 			return events, next, true, nil
+		}
+		if size > wire.MaxSmallEventBytes && smallOnly {
+			return nil, after, false, wire.DataRange
 		}
 		if c.sealed {
 			if c.data, err = open(c.db, c.key, c.data); err != nil && len(events) == 0 {

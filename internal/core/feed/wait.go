@@ -64,7 +64,7 @@ func (r *Ring) Wait(ctx context.Context, after wire.Position, filters []wire.Fil
 	defer r.unregister(w)
 	// A position that is ahead of the ring may be valid, because another node can have applied more entries.
 	if after.Index <= newest {
-		if _, _, more, err := r.scan(after, newest, filters, 0, nil); more || err != nil {
+		if _, _, more, err := r.scan(ctx, after, newest, filters, 0, nil); more || err != nil {
 			return more
 		}
 	}

@@ -158,7 +158,7 @@ func (k Keyspace) Events(ctx context.Context, after store.Position, filters []st
 	if err := wire.CheckFilters(filters); err != nil {
 		return nil, after, err
 	}
-	request := wire.Watch{After: after, Wait: feed.WaitTime(ctx), Filters: filters}
+	request := wire.Watch{After: after, Wait: feed.WaitTime(ctx), Filters: filters, SmallOnly: feed.IsSmallOnly(ctx)}
 	b, err := k(ctx, wire.OpWatch, wire.AppendWatch(newMessage(64), &request))
 	if err != nil {
 		return nil, after, err
