@@ -2,6 +2,8 @@ package proxy
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/wire"
@@ -29,5 +31,19 @@ func (c *call) handleMissed(l *link) {
 			return
 		}
 	}
-	c.fail(wire.Missed)
+	if c.p.mayBecomeReady(c.missedBy) {
+		c.fail(wire.Disconnected) // the watcher retries from the same position
+	} else {
+		c.fail(wire.Missed)
+	}
+}
+
+// mayBecomeReady reports whether a server that is not in except has been waiting for less than Config.Timeout, as all
+// servers are during an election.
+func (p *Proxy) mayBecomeReady(except []*upstream) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.upstreams, func(u *upstream) bool {
+		return u.state == Waiting && time.Since(u.since) < p.cfg.Timeout && !slices.Contains(except, u)
+	})
 }

@@ -20,6 +20,7 @@ import (
 type replica struct {
 	*store.Memory
 	forgetful atomic.Bool
+	unready   atomic.Bool  // whether health checks fail
 	watches   atomic.Int32 // number of calls of Events
 }
 
@@ -29,6 +30,13 @@ func (r *replica) Events(ctx context.Context, after store.Position, of []store.F
 		return nil, after, store.ErrMissed
 	}
 	return r.Memory.Events(ctx, after, of)
+}
+
+func (r *replica) Have(ctx context.Context, id []byte) error {
+	if r.unready.Load() {
+		return wire.Disconnected
+	}
+	return r.Memory.Have(ctx, id)
 }
 
 // startReplicas returns a proxy with the given timeout, and its three servers. It must run in a synctest bubble.
@@ -64,6 +72,24 @@ func TestMissedOnlyIfNoServerHasTheEvents(t *testing.T) {
 		p.Close()
 		if _, _, err := p.Events(t.Context(), start, all); !errors.Is(err, store.ErrFeedClosed) {
 			t.Errorf("after Close: %v", err)
+		}
+	})
+}
+
+// TestNoGapDuringBriefOutage checks that the proxy postpones a gap while a server that may have the events has only
+// just stopped serving, as in an election, but not for longer.
+func TestNoGapDuringBriefOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, replicas := startReplicas(t, proxy.DefaultTimeout)
+		start := storetest.Now(t, p)
+		replicas[0].forgetful.Store(true)
+		replicas[1].forgetful.Store(true)
+		replicas[2].unready.Store(true)
+		for _, want := range []error{wire.Disconnected, store.ErrMissed} {
+			time.Sleep(proxy.DefaultTimeout)
+			if _, _, err := p.Events(t.Context(), start, nil); err != want {
+				t.Errorf("got %v, want %v", err, want)
+			}
 		}
 	})
 }
