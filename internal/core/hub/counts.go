@@ -106,6 +106,13 @@ func (c *Counts) Add(class Class, name string, delta int) {
 	}
 }
 
+// Local returns the number of distinct names of a class that have subscribers on this server.
+func (c *Counts) Local(class Class) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.own[class])
+}
+
 // Receivers returns the number of subscriptions that receive a message on channel. For the class Channel, that includes
 // the subscriptions to matching patterns. Receivers reads the other servers' counts at most once per maxCopyAge. If
 // that fails, it uses the previous counts until they expire.
