@@ -73,13 +73,16 @@ func (l *messageLine) readExtendedRequest(m *message) (id []byte) {
 		l.db &^= wire.ScanWide
 	case wire.OpChange:
 		id = l.readPart(m)
+	case wire.OpWatch:
+		return l.readWatchRequest(m)
 	}
 	l.id = newSessionID(id, len(id))
 	return id
 }
 
 // parts maps each action that a CHANGE request can perform on a record to the action's name in the output.
-var parts = [...]string{wire.DoCheck: "check", wire.DoStore: "store", wire.DoErase: "erase", wire.DoEmpty: "empty"}
+var parts = [...]string{wire.DoCheck: "check", wire.DoStore: "store", wire.DoErase: "erase", wire.DoEmpty: "empty",
+	wire.DoPublish: "publish"}
 
 // readPart decodes the first action (such as "store") of the CHANGE request m, and fills in the output line l from it.
 // It returns the key that the action applies to. The payload of m may be truncated in the middle of a value.
@@ -91,18 +94,25 @@ func (l *messageLine) readPart(m *message) (key []byte) {
 	l.db, l.part, l.record, l.cond = p.DB, parts[p.Do], p.Record, p.If
 	l.record.Value = nil // drop the value: it is secret, and it aliases the decoder's buffer
 	l.others = len(rest) > 0
-	if p.Do != wire.DoStore {
+	l.moved = p.Moved
+	if p.Do != wire.DoStore && p.Do != wire.DoPublish {
 		return p.Key
 	}
 	if err != nil && p.Key == nil { // the key is truncated, so the position of the value is unknown
 		return nil
 	}
-	at := 2 + wire.NameSize(len(p.Key)) + 4 + 8 // offset of the value's length field
+	at := 2 + wire.NameSize(len(p.Key)) // offset of the value's length field
+	if p.Do == wire.DoStore {
+		at += 4 + 8
+	}
 	if p.If.If == wire.IfVersion {
 		at += 8
 	}
 	if err == nil || len(m.payload) >= at+4 {
 		l.data = int(binary.BigEndian.Uint32(m.payload[at:]))
+		if p.ExactExpiry { // the expiry time lies between the length and the value
+			at += 8
+		}
 		l.others = m.size > at+4+l.data
 	}
 	return p.Key
@@ -118,6 +128,8 @@ func (l *messageLine) readExtendedResponse(m *message) {
 	case l.status != wire.OK:
 	case l.op == wire.OpChange:
 		l.record.Version, _ = wire.ParseStored(m.payload)
+	case l.op == wire.OpWatch:
+		l.readWatchResponse(m)
 	case l.op == wire.OpRead, l.op == wire.OpScan:
 		l.data = m.size - 1
 	}

@@ -99,6 +99,8 @@ func TestGolden(t *testing.T) {
 		{"state-json", "state", Config{Format: JSON}},
 		{"state-data", "state", Config{Format: Text, Data: true, Ops: []wire.Op{wire.OpLoad, wire.OpErase}}},
 		{"proxy", "proxy", Config{Format: Text}},
+		{"watch", "watch", Config{Format: Text, Stats: true}},
+		{"watch-json", "watch", Config{Format: JSON}},
 		{"malformed", "malformed", Config{Format: Text, Stats: true}},
 		{"malformed-data", "malformed", Config{Format: Text, Data: true, Quiet: true}},
 		{"malformed-json", "malformed", Config{Format: JSON}},
@@ -115,7 +117,7 @@ func TestNoSecrets(t *testing.T) {
 	secrets := []string{"68656c", "hello", "b5b5", "\xb5\xb5", "30313233343536", "0123456", "636f756e746572",
 		"112233"}
 	for _, format := range []string{Text, JSON} {
-		for _, rec := range []string{"conversation.rec", "malformed.rec", "state.rec"} {
+		for _, rec := range []string{"conversation.rec", "malformed.rec", "state.rec", "watch.rec"} {
 			got := replay(t, rec, Config{Format: format, Stats: true})
 			for _, secret := range secrets {
 				if strings.Contains(got, secret) {

@@ -61,12 +61,14 @@ type jsonMessage struct {
 	Database uint8  `json:"database,omitempty"`
 	// Part is the first action of a CHANGE request, such as "store" or "erase".
 	Part    string   `json:"part,omitempty"`
-	Others  bool     `json:"others,omitempty"` // Others is set if a READ or CHANGE covers several records.
+	Moved   bool     `json:"moved,omitempty"`  // Moved is set if Part is an erasure that belongs to a renaming.
+	Others  bool     `json:"others,omitempty"` // Others is set if there are several records, filters or events.
 	Number  uint64   `json:"number,omitempty"` // Number is the sequence number of a retryable (ONCE) write.
 	Status  string   `json:"status,omitempty"` // Status is the status of a response.
 	Asked   *bool    `json:"asked,omitempty"`  // Asked reports, for a response, whether the matching request was seen.
 	Latency *micros  `json:"latency_us,omitempty"`
 	Data    hexBytes `json:"payload,omitempty"` // Data is the payload, included only if Config.Data is set.
+	watchFields
 }
 
 // MarshalJSON implements json.Marshaler.
@@ -74,7 +76,7 @@ func (l *messageLine) MarshalJSON() ([]byte, error) {
 	m := jsonMessage{
 		place: l.place, Direction: l.dir, Op: l.op.String(), UID: l.uid,
 		DataBytes: l.data, Payload: l.size, Wire: l.wire, Data: l.payload,
-		Database: l.db, Part: l.part, Others: l.others, Number: l.number,
+		Database: l.db, Part: l.part, Others: l.others, Number: l.number, Moved: l.moved, watchFields: l.watch,
 		Kept: l.record.KeepExpiry, Flags: l.record.Flags, Brief: l.brief,
 		Condition: conditions[l.cond.If], Version: max(l.record.Version, l.cond.Version),
 	}

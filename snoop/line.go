@@ -77,8 +77,10 @@ type (
 		number  uint64 // number is the sequence number of a ONCE (retryable write) request.
 		db      uint8  // db is the database number.
 		part    string // part is the action, such as "store", on the first record of a CHANGE request.
-		others  bool   // others is true if the request names several records.
-		known   bool   // known is false for a response whose session ID or key is unknown.
+		moved   bool   // moved is true if part is an erasure that belongs to a renaming.
+		watch   watchFields
+		others  bool // others is true if the message has several records, filters or events.
+		known   bool // known is false for a response whose session ID or key is unknown.
 		id      sessionID
 		size    int            // size is the payload length in bytes.
 		data    int            // data is the length of the session data or record value, or 0.
@@ -144,7 +146,7 @@ func (l *messageLine) readRequest(m *message) (id []byte, err error) {
 	case wire.OpErase:
 		id, l.cond, err = wire.ParseErase(m.payload)
 	case wire.OpClear:
-	case wire.OpRead, wire.OpChange, wire.OpScan, wire.OpCount, wire.OpRegister, wire.OpOnce:
+	case wire.OpRead, wire.OpChange, wire.OpScan, wire.OpCount, wire.OpRegister, wire.OpOnce, wire.OpWatch:
 		return l.readExtendedRequest(m), nil
 	default:
 		l.id = newSessionID(m.payload, m.size)

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/distcache/distcache/wire"
 )
 
 // These constants set the range of the latency histograms, in microseconds, and their precision in significant digits.
@@ -156,11 +158,15 @@ func (c *opCounts) add(more *opCounts) {
 	}
 }
 
-// all returns the statistics summed over all operations.
+// all returns the statistics summed over all operations. It leaves out the latencies of WATCH, which waits on purpose.
 func (c *counts) all() *opCounts {
 	sum := new(opCounts)
 	for op := range c.ops {
-		sum.add(&c.ops[op])
+		one := c.ops[op]
+		if opAt(op) == wire.OpWatch {
+			one.latencies, one.slowest = nil, 0
+		}
+		sum.add(&one)
 	}
 	return sum
 }

@@ -115,7 +115,7 @@ func (l *messageLine) text(p style, dst []byte) []byte {
 // terms returns the message's attributes, such as its TTL, flags, version and condition, as a comma-separated list. It
 // never includes the value.
 func (l *messageLine) terms() string {
-	var terms []string
+	terms := l.watch.terms(l.dir)
 	say := func(is bool, format string, args ...any) {
 		if is {
 			terms = append(terms, fmt.Sprintf(format, args...))
@@ -123,6 +123,7 @@ func (l *messageLine) terms() string {
 	}
 	r := &l.record
 	say(l.part != "", "%s", l.part)
+	say(l.moved, "moved")
 	say(l.db > 0, "database %d", l.db)
 	expires := r.Timeout > 0 || l.op == wire.OpAdd && l.dir == toServer
 	lasts := (l.op == wire.OpStore || l.part == "store") && l.dir == toServer || l.op == wire.OpLoad && r.Version > 0

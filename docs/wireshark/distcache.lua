@@ -16,17 +16,22 @@ local longest = 100 * 365 * 86400000 -- maximum TTL of a record, in ms
 local classes = { [0] = "sessions", [1] = "records", [0x70] = "between nodes" }
 local operations = {
 	[0] = { [0] = "ADD", "GET", "REMOVE", "HAVE" },
-	[1] = { [0] = "LOAD", "STORE", "ERASE", "CLEAR", "READ", "CHANGE", "SCAN", "COUNT", "REGISTER", "ONCE" },
+	[1] = { [0] = "LOAD", "STORE", "ERASE", "CLEAR", "READ", "CHANGE", "SCAN", "COUNT", "REGISTER", "ONCE",
+		"WATCH" },
 	[0x70] = { [0] = "WRITE", "READ", "TERM", "INDEX", "HELLO", "JOIN", "MOVE", "DROP", "TRANSFER", "MEMBER", "FOUND",
 		"CLOCK", "GRANTED" },
 }
 local statuses = {
 	[0] = "OK", [1] = "NOTOK", [2] = "DISCONNECTED", [100] = "CORRUPT", [101] = "MATCHING_SESSION",
 	[102] = "TIMEOUT_RANGE", [103] = "ID_RANGE", [104] = "DATA_RANGE", [105] = "VERSION", [106] = "UNKNOWN_REQUEST",
-	[107] = "OTHER_TYPE", [108] = "FULL", [109] = "UNKNOWN_CLIENT",
+	[107] = "OTHER_TYPE", [108] = "FULL", [109] = "UNKNOWN_CLIENT", [110] = "MISSED", [111] = "DENIED",
 }
 local once = 9 -- ONCE wraps a retryable write, which is shown instead
 local writes = { [0] = { [0] = true, [2] = true }, [1] = { true, true, true, [5] = true } }
+local change, watch = 5, 10
+local actions = { [0] = "check", "store", "erase", "empty", "publish" }
+local kinds = { "stored", "deleted", "moved", "expired", "evicted", "emptied", "published", "session-added",
+	"session-removed", "session-expired", "session-evicted", "sessions-emptied" }
 local conditions = { "if absent", "if present" }
 
 local field = {
@@ -131,10 +136,112 @@ local function condition(m, tvb)
 	return kind <= 3
 end
 
+-- say adds text to the terms of m if the condition holds.
+local function say(m, holds, text)
+	if holds then table.insert(m.terms, text) end
+end
+
+-- readKey parses the length and the key at an offset into m.id. It returns the offset after the key, or nil if the
+-- payload ends too early.
+local function readKey(m, tvb, at)
+	if tvb:len() < at + 1 then return nil end
+	local size, from = tvb(at, 1):uint(), at + 1
+	if size == 255 then
+		if tvb:len() < at + 3 then return nil end
+		size, from = tvb(at + 1, 2):uint(), at + 3
+	end
+	if tvb:len() < from + size then return nil end
+	m.id = id(tvb, from, size)
+	return from + size
+end
+
+-- readData parses the length and the data at an offset into m. It returns the offset after the data, or nil if the
+-- payload ends too early.
+local function readData(m, tvb, at)
+	if not at or tvb:len() < at + 4 or tvb:len() < at + 4 + tvb(at, 4):uint() then return nil end
+	m.from, m.data = at + 4, tvb(at, 4):uint()
+	return m.from + m.data
+end
+
+local function position(tvb, at)
+	local index, count = number(tvb, at), tvb(at + 16, 4):uint()
+	local stamp = tvb(at + 8, 8):bytes():tohex(true):match("^0*(.+)")
+	if index == 0 and count == 0 and stamp == "0" then return "now" end
+	return whole(index) .. "." .. whole(count) .. "." .. stamp
+end
+
+local function kindNames(set)
+	local names = {}
+	for bit = 0, 15 do
+		if math.floor(set / 2 ^ bit) % 2 == 1 then table.insert(names, kinds[bit + 1] or "kind-" .. bit) end
+	end
+	return table.concat(names, ",")
+end
+
+-- readStore parses the flags, the TTL and the value of a CHANGE request's part, which begin at the given offset. It
+-- returns the offset after the part, or nil if the payload ends too early.
+local function readStore(m, tvb, at, keepsExpiry)
+	if tvb:len() < at + 16 then return nil end
+	local exact = tvb(at + 4, 1):uint() >= 0x80 -- an exact expiry time of 8 bytes precedes the value
+	local flags, timeout = tvb(at, 4):uint(), tvb(at + 4, 4):uint() % 2 ^ 31 * 2 ^ 32 + tvb(at + 8, 4):uint()
+	say(m, true, keepsExpiry and "expiry kept" or timeout == 0 and "no expiry" or "timeout " .. duration(timeout))
+	say(m, flags > 0, "flags " .. flags)
+	local from, size = at + (exact and 24 or 16), tvb(at + 12, 4):uint()
+	if tvb:len() < from + size then return nil end
+	m.from, m.data = from, size
+	return from + size
+end
+
+-- readChange describes the first part of a CHANGE request.
+local function readChange(m, tvb)
+	m.id, m.terms = "-", {}
+	if tvb:len() < 4 then return end
+	local first, database, kind = tvb(0, 1):uint(), tvb(1, 1):uint() % 16, tvb(2, 1):uint()
+	local action, at = actions[first % 16], readKey(m, tvb, kind == 3 and 11 or 3)
+	if not action or not at then return end
+	say(m, true, action)
+	say(m, first == 0x22, "moved")
+	say(m, database > 0, "database " .. database)
+	if action == "publish" then at = readData(m, tvb, at) end
+	if action == "store" then at = readStore(m, tvb, at, first >= 0x80) end
+	m.condition = kind == 3 and "if version " .. whole(number(tvb, 3)) or conditions[kind]
+	m.others = at and at < tvb:len()
+end
+
+-- readWatchRequest describes the position and the first filter of a WATCH request.
+local function readWatchRequest(m, tvb)
+	m.id, m.terms = "-", {}
+	if tvb:len() < 22 then return end
+	say(m, true, "after " .. position(tvb, 0))
+	say(m, tvb(20, 2):uint() > 0, "wait " .. duration(tvb(20, 2):uint()))
+	if tvb:len() < 26 then return end
+	local database, at = tvb(25, 1):uint(), readKey(m, tvb, 26)
+	say(m, tvb(22, 2):uint() > 0, kindNames(tvb(22, 2):uint()))
+	say(m, tvb(24, 1):uint() == 1, "whole key")
+	say(m, database > 0, database == 255 and "any database" or "database " .. database)
+	m.others = at and at < tvb:len()
+end
+
+-- readWatchAnswer describes the next position and the first event of a WATCH response with the status OK.
+local function readWatchAnswer(m, tvb)
+	m.terms = {}
+	if tvb:len() < 21 then return end
+	say(m, true, "next " .. position(tvb, 1))
+	if tvb:len() < 44 then return end
+	local database, at = tvb(43, 1):uint(), readData(m, tvb, readKey(m, tvb, 44))
+	say(m, true, kindNames(tvb(41, 2):uint()))
+	say(m, database > 0, "database " .. database)
+	say(m, at and at < tvb:len(), "and others")
+end
+
 local function readRecordRequest(m, tvb)
 	local size = tvb:len()
-	if m.operation > 3 then
-		m.id = m.operation == 7 and "-" or "?" -- newer operations show only their name and size
+	if m.operation == change then
+		readChange(m, tvb)
+	elseif m.operation == watch then
+		readWatchRequest(m, tvb)
+	elseif m.operation > 3 then
+		m.id = m.operation == 7 and "-" or "?" -- the remaining operations show only their name and size
 	elseif m.operation == 0 then -- LOAD
 		if size < 1 or tvb(0, 1):uint() > 1 then return false end
 		m.id = id(tvb, 1, size - 1)
@@ -160,6 +267,7 @@ local function readRecordRequest(m, tvb)
 	end
 	m.terms = m.terms or {}
 	if m.condition then table.insert(m.terms, m.condition) end
+	say(m, m.others, "and others")
 	return true
 end
 
@@ -167,6 +275,10 @@ local function readRecordAnswer(m, tvb)
 	local size = tvb:len()
 	m.status = size == 0 and 2 or tvb(0, 1):uint()
 	if m.status ~= 0 then return size <= 1 end
+	if m.operation == watch then readWatchAnswer(m, tvb) end
+	if m.operation == change and size == 9 and number(tvb, 1) > 0 then
+		m.terms = { "version " .. whole(number(tvb, 1)) }
+	end
 	if m.operation > 3 then return true end
 	if m.operation == 0 then -- LOAD
 		if size < 21 then return false end

@@ -18,7 +18,8 @@ import (
 func TestWireshark(t *testing.T) {
 	needs(t, "tshark")
 	t.Parallel()
-	for name, golden := range map[string]string{"conversation": "text", "state": "state", "proxy": "proxy"} {
+	for name, golden := range map[string]string{"conversation": "text", "state": "state", "proxy": "proxy",
+		"watch": "watch"} {
 		t.Run(name, func(t *testing.T) {
 			dir := testutil.SourcePath("snoop/testdata")
 			record, err := os.ReadFile(filepath.Join(dir, name+".rec"))
@@ -37,7 +38,7 @@ func TestWireshark(t *testing.T) {
 	}
 }
 
-var message = regexp.MustCompile(`(ADD|GET|REMOVE|HAVE|LOAD|STORE|ERASE|CLEAR) +uid=[^;\n]*`)
+var message = regexp.MustCompile(`(ADD|GET|REMOVE|HAVE|LOAD|STORE|ERASE|CLEAR|CHANGE|WATCH) +uid=[^;\n]*`)
 
 // messages extracts the protocol message summaries from text, one per line, with runs of spaces collapsed.
 func messages(text string) string {
