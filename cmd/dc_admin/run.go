@@ -70,9 +70,9 @@ func commands() []*command {
 	return []*command{statusCommand(), membersCommand(), topCommand(), checkCommand(), joinCommand(), grantCommand(),
 		leaveCommand(), removeCommand(),
 		transferCommand(), compactCommand(), verifyCommand(), backupCommand(), restoreCommand(), flushCommand(),
-		listCommand(), getCommand(), haveCommand(), removeSessionCommand(), recordsCommand(), convertCommand(),
-		recoverCommand(), rejoinCommand(), certsCommand(), sealKeyCommand(), ticketsCommand(), completionCommand(),
-		versionCommand()}
+		listCommand(), getCommand(), haveCommand(), removeSessionCommand(), recordsCommand(), watchCommand(),
+		convertCommand(), recoverCommand(), rejoinCommand(), certsCommand(), sealKeyCommand(), ticketsCommand(),
+		completionCommand(), versionCommand()}
 }
 
 // A call holds the state of one dc_admin invocation: its flags, arguments, output streams and admin client.
@@ -98,6 +98,7 @@ type options struct {
 	tls     *config.TLS
 	json    bool
 	timeout time.Duration
+	given   func(flag string) bool // given reports whether the named flag was set explicitly.
 	certOptions
 	ringOptions
 	sessionOptions
@@ -133,6 +134,7 @@ type sessionOptions struct {
 	prefix   string
 	limit    uint64
 	db       uint64
+	kinds    string
 }
 
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
@@ -267,6 +269,7 @@ func newOptions() (*options, *config.Set) {
 		ringOptions: ringOptions{epoch: time.Hour}, sessionOptions: sessionOptions{limit: 100},
 		ticketOptions: ticketOptions{every: 8 * time.Hour, life: 24 * time.Hour}}
 	set := config.New(program, intro())
+	opts.given = set.Given
 	set.Help = func(w io.Writer, operands []string) { help(set, w, operands) }
 	set.Completer = completionOffer()
 	set.Group("Flags, before or after the command")
@@ -290,12 +293,16 @@ func newOptions() (*options, *config.Set) {
 	set.Bool(&opts.verify, "verify", "check an existing backup file and summarize it, without contacting a node")
 	set.Group("Flags for leave, flush and recover")
 	set.Bool(&opts.yes, "yes", "proceed without asking for confirmation")
-	set.Group("Flags for list, get, have, remove-session and records")
+	set.Group("Flags for list, get, have, remove-session, records and watch")
 	set.Bool(&opts.raw, "raw", "read the ID or prefix as literal text instead of hex")
 	set.Bool(&opts.withData, "with-data", "also show session data or record values, which may be secret")
 	set.String(&opts.prefix, "prefix", "P", "a prefix of an ID or key", "list only IDs or keys with this prefix")
-	set.Count(&opts.limit, admin.MaxList, "limit", "maximum number of sessions or records to list")
+	set.Count(&opts.limit, admin.MaxList, "limit", "maximum number of sessions or records to list; watch has no "+
+		"limit unless this flag is set")
 	set.Uint64(&opts.db, wire.Databases-1, "db", "the number of the database that holds the records")
+	set.Group("Flags for watch")
+	set.String(&opts.kinds, "kinds", "KIND,…", "a comma-separated list of kinds of event",
+		"print only these kinds of event")
 	set.Group("Flags for remove and certs")
 	set.Bool(&opts.force, "force", "remove the node even if it is running; overwrite an existing certificate")
 	set.Group("Flags for certs")

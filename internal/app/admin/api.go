@@ -23,6 +23,7 @@
 //	POST /v1/records         {"db", "prefix", "limit"}  RecordList
 //	POST /v1/records/get     {"db", "key", "data"}  Record
 //	POST /v1/records/delete  {"db", "key"}       {}
+//	POST /v1/watch           WatchRequest        a stream of EventBatch, one per line
 //	POST /v1/tickets         {"name"}            list of TicketSet; all sets if name is empty
 //	POST /v1/tickets/create  {"name", "every_seconds", "life_seconds"}  {}
 //	POST /v1/tickets/rotate  {"name", "drop_old"}  {}

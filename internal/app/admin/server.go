@@ -63,6 +63,7 @@ func NewServer(node Node, log *slog.Logger) *Server {
 	s.handleSessions()
 	s.handleTickets()
 	s.handleRecords()
+	s.handleWatch()
 	return s
 }
 
