@@ -23,11 +23,12 @@ type Options struct {
 	// sessiond holds the UDP addresses of -sessiond. They use the IP: prefix, because wire.Address has no UDP form.
 	sessiond []wire.Address
 
-	allowFlush   bool
-	allowRemove  bool
-	maxValue     int
-	passwordFile string
-	password     string // read from passwordFile by LoadCredentials
+	allowFlush    bool
+	allowRemove   bool
+	watchSessions bool
+	maxValue      int
+	passwordFile  string
+	password      string // read from passwordFile by LoadCredentials
 
 	set *config.Set
 }
@@ -42,6 +43,8 @@ func Flags(set *config.Set) *Options {
 		"address to listen on for stunnel's session cache requests; may be repeated", o.addSessiond)
 	set.Bool(&o.allowFlush, "allow-flush", "let clients delete all Redis and memcached keys with FLUSHALL, FLUSHDB "+
 		"or flush_all; TLS sessions are kept")
+	set.Bool(&o.watchSessions, "watch-sessions", "let clients of distcache's own protocol watch sessions; they then "+
+		"learn every session ID, and so can read every session")
 	set.String(&o.passwordFile, "redis-password-file", "FILE", "the path of a file",
 		"require Redis clients to authenticate with the password on the first line of this file")
 	set.Bool(&o.allowRemove, "sessiond-remove",

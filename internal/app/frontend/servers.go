@@ -86,6 +86,7 @@ func (s *Servers) Open(cfg Config) (err error) {
 	s.Distcache, err = server.New(server.Config{
 		Store: cfg.Store, Logger: cfg.Logger, Observe: metrics.NewLatency(cfg.Registry).Observe,
 		MinTimeout: cfg.MinTimeout, AllowClear: o.allowFlush, PrivateRecords: cfg.PrivateRecords, Limits: limits,
+		WatchSessions: o.watchSessions,
 	})
 	if err != nil {
 		return err
