@@ -33,7 +33,8 @@ func (l *messageLine) readWatchRequest(m *message) (prefix []byte) {
 	if len(b) < firstFilter {
 		return nil
 	}
-	l.watch.Position, l.watch.WaitMS = positionText(b), int64(binary.BigEndian.Uint16(b[positionBytes:]))
+	l.watch.Position = positionText(b)
+	l.watch.WaitMS = int64(binary.BigEndian.Uint16(b[positionBytes:]) &^ 0x8000) // The top bit is a flag.
 	if len(b) < firstFilter+3 {
 		return nil
 	}

@@ -213,7 +213,8 @@ local function readWatchRequest(m, tvb)
 	m.id, m.terms = "-", {}
 	if tvb:len() < 22 then return end
 	say(m, true, "after " .. position(tvb, 0))
-	say(m, tvb(20, 2):uint() > 0, "wait " .. duration(tvb(20, 2):uint()))
+	local wait = tvb(20, 2):uint() % 0x8000 -- the top bit is a flag
+	say(m, wait > 0, "wait " .. duration(wait))
 	if tvb:len() < 26 then return end
 	local database, at = tvb(25, 1):uint(), readKey(m, tvb, 26)
 	say(m, tvb(22, 2):uint() > 0, kindNames(tvb(22, 2):uint()))
