@@ -58,10 +58,13 @@ func openMemory(opts *options) *backend {
 		node: admin.Memory{Name: opts.Name, Limit: opts.Sessions, Sessions: store.Len,
 			Version: config.Release(), Started: time.Now(), Recent: recent.Load,
 			Records: store},
-		ready:     func(context.Context) error { return nil },
-		stepdown:  func(context.Context) error { return nil },
-		close:     store.Close,
-		register:  func(reg prometheus.Registerer) { metrics.AddSessions(reg, store, opts.Sessions) },
+		ready:    func(context.Context) error { return nil },
+		stepdown: func(context.Context) error { return nil },
+		close:    store.Close,
+		register: func(reg prometheus.Registerer) {
+			metrics.AddSessions(reg, store, opts.Sessions)
+			metrics.AddFeed(reg, store)
+		},
 		setRecent: recent.Store,
 		dropped:   store.Dropped,
 	}
@@ -128,6 +131,7 @@ func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 		reload:   store.ReloadSeal,
 		register: func(reg prometheus.Registerer) {
 			metrics.AddSessions(reg, store, opts.Sessions)
+			metrics.AddFeed(reg, store)
 			node.Add(reg, store)
 		},
 		setRecent: store.SetRecent,

@@ -19,6 +19,7 @@ import (
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // These constants limit the number of concurrent scrapes and the duration of each.
@@ -103,6 +104,19 @@ func AddSessions(reg prometheus.Registerer, store Sessions, limit uint64) {
 		out.Counter("sessions_evicted_total",
 			"Sessions evicted before their expiry to stay within the limits.",
 			float64(evicted))
+	}))
+}
+
+// AddFeed registers the metrics of a store's change feed.
+func AddFeed(reg prometheus.Registerer, feed store.FeedCounter) {
+	reg.MustRegister(Collector(func(out Out) {
+		s := feed.FeedStats()
+		out.Gauge("feed_events", "Recent events that this process keeps for watchers.", float64(s.Events))
+		out.Gauge("feed_bytes", "Memory used by the recent events that this process keeps.", float64(s.Bytes))
+		out.Gauge("feed_watchers", "Requests that are waiting for an event.", float64(s.Waiting))
+		out.Counter("feed_missed_total",
+			"Requests for events that this process no longer had. The watcher may have got them from another node.",
+			float64(s.Missed))
 	}))
 }
 

@@ -50,6 +50,7 @@ func serverRegistry(t *testing.T) *prometheus.Registry {
 	t.Cleanup(func() { store.Close() })
 	reg := metrics.New()
 	metrics.AddSessions(reg, store, 1000)
+	metrics.AddFeed(reg, store)
 	node.Add(reg, store)
 	at := serve(t, reg, store)
 	c, err := client.Dial(at.String(), client.WithTimeout(2*testutil.Timeout))
@@ -134,6 +135,8 @@ func TestServerMetricsCount(t *testing.T) {
 		`distcache_sessions_limit 1000`,
 		`distcache_sessions_expired_total 0`,
 		`distcache_sessions_evicted_total 0`,
+		`distcache_feed_missed_total 0`,
+		`distcache_feed_watchers 0`,
 		`distcache_connections_limit `,
 		`distcache_raft_has_leader 1`,
 		`distcache_raft_role{role="leader"} 1`,

@@ -181,7 +181,9 @@ func (s *sample) add(name string, m *dto.Metric) {
 	}
 	switch name {
 	case "requests_total", "frontend_requests_total":
-		protocol().add(label("operation")+label("command"), label("status"), m.GetCounter().GetValue())
+		if label("operation") != "watch" { // An idle subscriber's long polls are not load.
+			protocol().add(label("operation")+label("command"), label("status"), m.GetCounter().GetValue())
+		}
 	case "request_duration_seconds", "frontend_request_duration_seconds":
 		protocol().took.add(m.GetHistogram())
 	case "connections", "frontend_connections":
