@@ -370,7 +370,7 @@ func (c *Conn) reserve(k *Call) bool {
 // line, and no other response is buffered or being written. The caller holds c.mu.
 func (c *Conn) isDue(k *Call) bool {
 	switch {
-	case c.out.buf != nil || c.out.writing != nil:
+	case c.out.queued() || c.out.writing != nil:
 		return false
 	case c.s.cfg.Ordered:
 		return c.calls.list.First() == k
@@ -509,7 +509,7 @@ func (c *Conn) expire() {
 		c.respond(k, failure{k.request}, 0)
 	}
 	c.retryDeferred()
-	if c.out.buf != nil && c.writer.Claim() {
+	if c.out.queued() && c.writer.Claim() {
 		// Write on a worker, because Server.Close waits for workers but not for timer goroutines.
 		c.s.workers.run(flushTask{c})
 	}

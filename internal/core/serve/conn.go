@@ -35,6 +35,7 @@ var (
 	errSlow              = errors.New("slow client: write timed out")
 	errOutputBufferLimit = errors.New("slow client: output buffer limit exceeded")
 	errAborted           = errors.New("connection closed by the server")
+	errEnded             = errors.New("connection ended by the protocol handler")
 	errHandshakeEvicted  = errors.New("too many TLS handshakes in progress")
 )
 
@@ -94,6 +95,10 @@ type Conn struct {
 	failBelow    atomic.Uint64
 	requestCount atomic.Uint64 // the number of requests parsed so far
 	caller       string        // the client's name, cached by Server.Callers; guarded by Server.mu
+	// farewell is nil until End is called. It then points to the last bytes to send.
+	farewell atomic.Pointer[string]
+	keptOpen atomic.Int32 // while positive, the connection is exempt from Limits.IdleTimeout
+	pushes   pushQueue
 
 	mu       sync.Mutex
 	progress sync.Cond // wakes the reading goroutine when a request finishes or output is written
@@ -111,6 +116,23 @@ type Conn struct {
 // block the other clients. This stays well below the MaxRequests/4 requests that a Raft follower can forward to the
 // leader at once.
 func (c *Conn) ForMany() { c.multiplexed = true }
+
+// KeepOpen adds delta to the number of reasons for which the connection is exempt from Limits.IdleTimeout, such as a
+// subscription. Any goroutine may call it.
+func (c *Conn) KeepOpen(delta int) { c.keptOpen.Add(int32(delta)) }
+
+// End closes the connection gracefully. The connection accepts no more requests or pushes. It writes its pending
+// responses and pushes, then farewell, and closes. Only the first call has an effect. Like [Conn.Push], End never blocks
+// and may be called from anywhere.
+func (c *Conn) End(farewell string) {
+	c.pushes.close()
+	if c.farewell.CompareAndSwap(nil, &farewell) {
+		c.nc.SetReadDeadline(longAgo)
+	}
+}
+
+// longAgo is a deadline that has passed. Setting it interrupts a blocked read.
+var longAgo = time.Unix(1, 0)
 
 // Addrs returns the connection's remote (client) and local addresses.
 func (c *Conn) Addrs() (client, own net.Addr) { return c.nc.RemoteAddr(), c.nc.LocalAddr() }
@@ -190,6 +212,9 @@ func (c *Conn) serve() error {
 			if err := c.awaitCapacity(); err != nil {
 				return err
 			}
+		}
+		if c.farewell.Load() != nil {
+			return errEnded
 		}
 		took, err := c.parseNext()
 		if err != nil {
@@ -287,7 +312,7 @@ func (c *Conn) awaitMessage() error {
 		busy, answered := c.hasPendingResponses(), c.out.lastResponse
 		c.mu.Unlock()
 		switch now := time.Now(); {
-		case busy:
+		case busy || c.keptOpen.Load() > 0:
 			until = now.Add(idle)
 		case answered.Add(idle).After(now):
 			until = answered.Add(idle)
@@ -361,7 +386,7 @@ func (c *Conn) awaitUntil(ok func() bool) error {
 	defer c.mu.Unlock()
 	for c.broken == nil && !ok() {
 		c.startPending()
-		if c.out.buf != nil && !c.writer.Busy() {
+		if c.out.queued() && !c.writer.Busy() {
 			c.flushLocked()
 			continue
 		}
@@ -385,17 +410,26 @@ func (c *Conn) maxHeldBytes() int {
 	return maxBytes
 }
 
-// setReadDeadline sets the connection's read deadline to t. During shutdown it keeps the shutdown deadline instead.
+// setReadDeadline sets the connection's read deadline to t. During shutdown it keeps the shutdown deadline instead,
+// and after End it keeps reads from blocking.
 func (c *Conn) setReadDeadline(t time.Time) {
 	c.nc.SetReadDeadline(t)
 	if c.s.stopping.Load() {
 		c.nc.SetReadDeadline(c.s.stopAt)
 	}
+	if c.farewell.Load() != nil {
+		c.nc.SetReadDeadline(longAgo)
+	}
 }
 
-// readError returns errStopping if err is a read timeout caused by shutdown. Otherwise it returns err.
+// readError returns errEnded or errStopping if err is a read timeout caused by End or by shutdown. Otherwise it returns
+// err.
 func (c *Conn) readError(err error) error {
-	if err != nil && c.s.stopping.Load() && errors.Is(err, os.ErrDeadlineExceeded) {
+	switch {
+	case err == nil || !errors.Is(err, os.ErrDeadlineExceeded):
+	case c.farewell.Load() != nil:
+		return errEnded
+	case c.s.stopping.Load():
 		return errStopping
 	}
 	return err
@@ -405,6 +439,7 @@ func (c *Conn) readError(err error) error {
 // statistics, and then waits until all pending responses have been written.
 func (c *Conn) finish(why error) {
 	c.readDone.Store(true)
+	c.pushes.close()
 	n, s := &c.s.counters, c.s
 	c.watch.interrupt()
 	var broken protocolError
@@ -421,11 +456,15 @@ func (c *Conn) finish(why error) {
 		c.logClosed(why)
 	case why == errIdle:
 		n.idled.Add(1)
+	case why == errEnded:
+		linger = true
+		c.Answer(rawAnswer(*c.farewell.Load()))
 	case why != io.EOF && why != errStopping:
 		s.cfg.Logger.Debug("connection lost", "remote", remoteName(c.nc), "error", why)
 	}
 
 	c.mu.Lock()
+	c.collectPushes(false)
 	linger = linger || why == errStopping && c.hasPendingResponses()
 	c.mu.Unlock()
 	_ = c.awaitUntil(func() bool { return !c.hasPendingResponses() })
@@ -437,12 +476,18 @@ func (c *Conn) finish(why error) {
 	if c.broken == nil {
 		c.broken = errAborted
 	}
+	c.discardPushes()
 	c.retryDeferred()
 	c.mu.Unlock()
 	if linger {
 		c.linger()
 	}
 }
+
+// A rawAnswer is a response that is already encoded.
+type rawAnswer string
+
+func (a rawAnswer) AppendAnswer(dst []byte) []byte { return append(dst, a...) }
 
 // logClosed logs a rate-limited warning that the server is closing the connection because of the given error.
 func (c *Conn) logClosed(why error, more ...any) {
@@ -452,7 +497,7 @@ func (c *Conn) logClosed(why error, more ...any) {
 // hasPendingResponses reports whether requests are still in flight or responses are still unwritten. It returns false
 // if the connection has failed. The caller holds c.mu.
 func (c *Conn) hasPendingResponses() bool {
-	return c.broken == nil && (c.calls.open > 0 || c.out.buf != nil || c.writer.Busy())
+	return c.broken == nil && (c.calls.open > 0 || c.out.queued() || c.writer.Busy())
 }
 
 // linger half-closes the connection and discards input for up to lingerTime, so that the client can read its last

@@ -26,6 +26,8 @@
 // If a large response does not fit the output buffer limit, its request is deferred until clients have read earlier
 // responses ([Call.HasRoom]). The response is not kept in the meantime: the request is executed again.
 //
+// A server may also send pushes: messages that no request asked for, such as those of a subscription ([Conn.Push]).
+//
 // # Goroutines
 //
 // One pooled goroutine, a worker, reads a connection and calls Session.Next. Another worker executes a request, or

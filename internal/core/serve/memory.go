@@ -129,6 +129,7 @@ func (c *Conn) AnswerPrepaid(a Answer, prepaid int) {
 		c.calls.open++
 		c.respond(k, a, prepaid)
 	default:
+		c.collectPushes(true)
 		c.encode(c.out.bufferFor(0), a, 0, prepaid)
 	}
 	if c.out.size >= flushSize {

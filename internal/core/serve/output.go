@@ -28,9 +28,11 @@ const (
 // An outbox buffers a connection's responses until they are written to the socket. It is guarded by the connection's
 // mu.
 type outbox struct {
-	buf     *[]byte   // the buffer to which new responses are appended; nil if nothing is queued
-	full    []*[]byte // the filled buffers that precede buf, oldest first
+	buf     *[]byte   // the buffer to which new responses are appended, or nil
+	full    []segment // the output that precedes buf, oldest first
 	writing *[]byte   // the buffer that is currently being written
+	// pushOffset is how many bytes of the first push in full have already been handed to the writer.
+	pushOffset int
 	// size is the total bytes of queued responses. It includes responses that wait for an earlier response, but not the
 	// buffer that is being written.
 	size int
@@ -41,12 +43,36 @@ type outbox struct {
 	blockedSince time.Time
 }
 
+// A segment is a part of a connection's output: either a buffer of responses, or a sequence of pushes.
+type segment struct {
+	responses *[]byte
+	pushes    []push
+}
+
+// queued reports whether any output waits to be handed to the writer.
+func (o *outbox) queued() bool { return o.buf != nil || len(o.full) > 0 }
+
+// seal closes the current buffer, so that later output is queued behind it.
+func (o *outbox) seal() {
+	if o.buf != nil {
+		o.full = append(o.full, segment{responses: o.buf})
+		o.buf = nil
+	}
+}
+
+// dropFirst removes the oldest segment.
+func (o *outbox) dropFirst() {
+	o.full[0] = segment{} // Clear the slot, so that its contents can be garbage collected.
+	if o.full = o.full[1:]; len(o.full) == 0 {
+		o.full = nil
+	}
+}
+
 // bufferFor returns the buffer to which the next response should be appended. size is the response's expected size in
 // bytes, or 0 if it is small.
 func (o *outbox) bufferFor(size int) *[]byte {
 	if o.buf != nil && (len(*o.buf) >= flushSize || size >= largeResponse) {
-		o.full = append(o.full, o.buf)
-		o.buf = nil
+		o.seal()
 	}
 	if o.buf == nil {
 		o.buf = getResponseBuffer(size)
@@ -62,9 +88,7 @@ func (o *outbox) add(answers *[]byte) {
 		putResponseBuffer(answers)
 		return
 	}
-	if o.buf != nil {
-		o.full = append(o.full, o.buf)
-	}
+	o.seal()
 	o.buf = answers
 }
 
@@ -94,6 +118,7 @@ func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 	default:
 		list.Remove(k)
 		c.calls.open--
+		c.collectPushes(true)
 		c.encode(c.out.bufferFor(k.reserved), a, c.unreserve(k), prepaid)
 		for next := list.First(); next != nil && next.responded; next = list.First() {
 			list.Remove(next)
@@ -178,6 +203,8 @@ func (c *Conn) flushLocked() {
 	switch {
 	case !c.s.cfg.Ordered && (!c.multiplexed || c.out.size < flushSize):
 		c.writer.Flush()
+	case c.writer.Busy(): // Another goroutine writes, possibly pushes, and will include the responses.
+		c.shared = true
 	case !c.writer.FlushNow():
 		c.shared = true
 		c.s.workers.run(flushTask{c})
@@ -191,7 +218,7 @@ func (c *Conn) flushSoon(mayWait bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.out.buf == nil: // another goroutine has already taken the responses
+	case !c.out.queued(): // another goroutine has already taken the responses
 	case c.calls.open > 0:
 		if c.writer.Claim() {
 			c.s.workers.run(flushTask{c})
@@ -218,16 +245,23 @@ func (t flushTask) run() {
 type outputSource struct{ *Conn }
 
 func (c outputSource) Take() []byte {
-	if c.out.buf == nil || c.broken != nil {
+	o := &c.out
+	if c.collectPushes(false); !o.queued() || c.broken != nil {
 		return nil
 	}
-	if len(c.out.full) > 0 {
-		c.out.writing, c.out.full[0] = c.out.full[0], nil // clear the slot, so that the buffer can be garbage collected
-		c.out.full = c.out.full[1:]
-	} else {
-		c.out.writing, c.out.buf, c.out.full = c.out.buf, nil, nil
+	switch {
+	case len(o.full) == 0:
+		o.writing, o.buf = o.buf, nil
+	case o.full[0].responses != nil:
+		o.writing = o.full[0].responses
+		o.dropFirst()
+	default:
+		o.writing = getResponseBuffer(0)
 	}
-	c.out.size -= len(*c.out.writing)
+	o.size -= len(*o.writing)
+	if len(o.full) > 0 && o.full[0].responses == nil {
+		c.copyPushes()
+	}
 	c.retryDeferred()
 	return *c.out.writing
 }
@@ -239,6 +273,7 @@ func (c outputSource) Wrote(n int, err error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) && c.broken == nil {
 		c.s.counters.stalled.Add(1)
 		c.logClosed(errSlow, "after", c.s.cfg.WriteTimeout)
+		c.countSlowReceiver()
 	}
 	if err != nil {
 		c.fail(err)
@@ -254,12 +289,13 @@ func (c *Conn) fail(err error) {
 		return
 	}
 	c.broken = err
-	if c.out.buf != nil {
-		for _, buf := range append(c.out.full, c.out.buf) {
-			c.releaseOutput(buf)
-		}
+	c.out.pushOffset = 0
+	c.discardPushes()
+	c.out.seal()
+	for _, seg := range c.out.full {
+		c.releaseOutput(seg.responses)
 	}
-	c.out.buf, c.out.full, c.out.size = nil, nil, 0
+	c.out.full, c.out.size = nil, 0
 	for k := c.calls.list.First(); k != nil; {
 		next := c.calls.list.Next(k)
 		if k.responded {

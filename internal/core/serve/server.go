@@ -44,6 +44,9 @@ type Config struct {
 	// Inline makes Conn.Begin call Request.Do on the calling goroutine instead of on a worker. Request.Do must not
 	// block then.
 	Inline bool
+	// SlowFarewell is sent as the last bytes to a client that is disconnected because it does not keep up with its
+	// pushes; see [Conn.Push].
+	SlowFarewell string
 	// Logger receives warnings about misbehaving connections and rejected requests. If it is nil, nothing is logged.
 	Logger *slog.Logger
 	Limits
@@ -55,6 +58,7 @@ type Server struct {
 	cfg      Config
 	workers  workers
 	counters counters
+	pusher   pusher
 	budget   *budget.Budget // the shared memory budget; nil if only the Limits apply
 
 	badPeerLog, overloadLog *ratelog.Logger
@@ -86,6 +90,7 @@ func New(cfg Config) (*Server, error) {
 		listeners: make(map[net.Listener]struct{}),
 		conns:     make(map[*Conn]struct{}),
 	}
+	s.pusher.s = s
 	s.badPeerLog = s.RateLimited("connections closed")
 	s.overloadLog = s.RateLimited("connections or requests refused")
 	return s, nil

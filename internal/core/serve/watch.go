@@ -102,6 +102,6 @@ func (c *Conn) keepWatching() bool {
 // caller holds c.mu.
 func (c *Conn) wakeWatcher() {
 	if c.watch.reading && c.calls.open == 0 {
-		c.nc.SetReadDeadline(time.Unix(1, 0))
+		c.nc.SetReadDeadline(longAgo)
 	}
 }
