@@ -63,6 +63,7 @@ type call struct {
 	scriptConn *clientConn
 	allowOOM   bool // whether the running script may write although maxmemory is exceeded
 	results    map[nestedResult]int
+	tracked    *trackedCall // records the keys for CLIENT TRACKING; nil if no connection needs them
 	// splitsElements is set if the command runs by itself and may be executed in pieces (pieces.go).
 	splitsElements bool
 	// maxRemoved, unless it is 0, limits the number of members that a piece of a ZREMRANGEBY command removes.
@@ -163,7 +164,10 @@ func (c *call) putAnySize(key []byte, r *wire.Record) error {
 		return err
 	}
 	c.outcome = wire.OK
-	return c.tx.Put(n, r)
+	if err = c.tx.Put(n, r); err == nil && c.s.tracking.clock.Load() != nil {
+		c.noteWrite(n.Key, r)
+	}
+	return err
 }
 
 // execNested executes cmd for a Lua script, inside c's transaction. It returns the command's reply, encoded as RESP2 or
@@ -197,7 +201,10 @@ func (c *call) execute() error {
 		mark = c.tx.Mark()
 	}
 	c.replyFull, c.outcome, c.copied = false, wire.OK, 0
-	scratch := c.scratch
+	if c.tracked != nil {
+		c.noteReads()
+	}
+	scratch, written := c.scratch, c.tracked.savepoint()
 	err := c.handle()
 	c.releaseScratch(scratch)
 	if c.starved {
@@ -218,6 +225,7 @@ func (c *call) execute() error {
 	}
 	if c.outcome = wire.DataRange; c.tx != nil {
 		c.tx.Undo(mark)
+		c.tracked.rollBack(written)
 	}
 	if c.replyCharged > taken {
 		c.releaseReply(taken)
@@ -263,6 +271,8 @@ func replyForError(err error) (refused staticReply, is bool) {
 		return keyNotYet, true
 	case err == collection.ErrCorrupt, err == collection.ErrMissingPage:
 		return corruptValue, true
+	case err == keyspace.ErrNoMessages:
+		return noFeed, true
 	case err == collection.ErrTooLarge:
 		return collectionFull, true
 	case err == wire.DataRange:

@@ -107,6 +107,7 @@ func (cc *clientConn) setUser(args [][]byte) staticReply {
 		}
 		return codedError(code, "Error in ACL SETUSER modifier '"+rule+"': "+err.Error())
 	}
+	cc.s.revokeSubscriptions()
 	return ok
 }
 
@@ -124,6 +125,7 @@ func (cc *clientConn) delUser(args [][]byte) staticReply {
 			gone++
 		}
 	}
+	cc.s.revokeSubscriptions()
 	return staticReply(appendHeader(nil, ':', gone))
 }
 

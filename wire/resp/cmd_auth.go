@@ -9,6 +9,7 @@ func (cc *clientConn) login(name, password []byte) bool {
 		return false
 	}
 	cc.s.clients.withLock(func() { cc.user = u })
+	cc.updateReceiver()
 	cc.in.needsAuth = false
 	return true
 }
@@ -69,6 +70,7 @@ func (cc *clientConn) hello(args [][]byte) staticReply {
 		}
 	}
 	cc.s.clients.withLock(func() { cc.resp3 = resp3 })
+	cc.updateReceiver()
 	all := cc.appendMap(nil, 7)
 	text := func(name, value string) { all = appendBulk(appendBulk(all, name), value) }
 	number := func(name string, value int64) { all = appendHeader(appendBulk(all, name), ':', value) }

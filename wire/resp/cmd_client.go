@@ -1,9 +1,11 @@
 package resp
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,6 +46,13 @@ func (r *clientRegistry) add(n *clientConn) {
 
 func (r *clientRegistry) remove(n *clientConn) { r.withLock(func() { delete(r.byID, n.id) }) }
 
+// all returns the open connections in the order of their IDs.
+func (r *clientRegistry) all() []*clientConn {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.SortedFunc(maps.Values(r.byID), func(a, b *clientConn) int { return cmp.Compare(a.id, b.id) })
+}
+
 func (r *clientRegistry) withLock(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -57,6 +66,13 @@ var clientSubcommands = newSubcommands("client",
 	}},
 	&command{name: "setinfo", arity: 4, run: (*clientConn).setInfo},
 	&command{name: "unblock", arity: -3, acl: "admin dangerous", run: (*clientConn).unblock},
+	&command{name: "kill", arity: -3, acl: "admin dangerous", run: (*clientConn).clientKill},
+	&command{name: "tracking", arity: -3, run: (*clientConn).clientTracking},
+	&command{name: "caching", arity: 3, run: (*clientConn).clientCaching},
+	&command{name: "trackinginfo", arity: 2, run: (*clientConn).trackingInfo},
+	&command{name: "getredir", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
+		return staticReply(appendHeader(nil, ':', n.redirectID()))
+	}},
 	&command{name: "getname", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
 		if n.name == "" {
 			return staticReply(n.appendNull(nil))
@@ -110,18 +126,16 @@ func (cc *clientConn) setInfo(args [][]byte) staticReply {
 	return cc.setAttribute(to, args[3])
 }
 
-// clientList executes CLIENT LIST [TYPE type | ID id ...]. Every client has the type "normal".
+// clientList executes CLIENT LIST [TYPE type | ID id ...].
 func (cc *clientConn) clientList(args [][]byte) staticReply {
 	known := &cc.s.clients
 	switch {
 	case len(args) == 4 && is(args[2], "TYPE"):
-		switch {
-		case is(args[3], "normal"):
-		case is(args[3], "master"), is(args[3], "replica"), is(args[3], "slave"), is(args[3], "pubsub"):
-			return cc.describeClients()
-		default:
-			return errorReply("Unknown client type '" + string(args[3]) + "'")
+		wanted, refused := typeFilter(args[3])
+		if refused != "" {
+			return refused
 		}
+		return cc.describeClients(slices.DeleteFunc(known.all(), func(c *clientConn) bool { return !wanted(c) })...)
 	case len(args) > 3 && is(args[2], "ID"):
 		var some []*clientConn
 		// List each client only once, even if its ID is repeated. The reply is built under a global lock, so listing
@@ -142,33 +156,54 @@ func (cc *clientConn) clientList(args [][]byte) staticReply {
 	case len(args) > 2:
 		return syntaxError
 	}
-	var all []*clientConn
-	known.withLock(func() {
-		for _, id := range slices.Sorted(maps.Keys(known.byID)) {
-			all = append(all, known.byID[id])
-		}
-	})
-	return cc.describeClients(all...)
+	return cc.describeClients(known.all()...)
+}
+
+// A pushState holds the fields of a CLIENT LIST line that describe subscriptions and tracking.
+type pushState struct {
+	flags         string
+	subscriptions [classes]int
+	redirect      int64
+}
+
+// pushState returns the connection's pushState. Any connection may call it.
+func (cc *clientConn) pushState() (p pushState) {
+	cc.s.tracking.mu.Lock()
+	defer cc.s.tracking.mu.Unlock()
+	cc.receiver.mu.Lock()
+	defer cc.receiver.mu.Unlock()
+	for cl, byName := range cc.receiver.subscriptions {
+		p.subscriptions[cl] = len(byName)
+	}
+	tr := cc.tracker.Load()
+	flags := chosen(choice{cc.receiver.count() > 0, "P"}, choice{tr != nil, "t"}, choice{tr != nil && tr.broken, "R"},
+		choice{tr != nil && tr.broadcast, "B"})
+	if p.flags, p.redirect = cmp.Or(strings.Join(flags, ""), "N"), -1; tr != nil {
+		p.redirect = tr.redirect
+	}
+	return p
 }
 
 // describeClients returns the CLIENT LIST reply for the given connections, one line each. Client libraries expect all
 // of Redis's fields, so the memory fields are present but always 0.
 func (cc *clientConn) describeClients(all ...*clientConn) staticReply {
 	var lines []byte
-	cc.s.clients.withLock(func() {
-		for _, c := range all {
+	for _, c := range all {
+		p := c.pushState()
+		cc.s.clients.withLock(func() {
 			client, own := c.conn.Addrs()
 			last := "NULL"
 			if l := c.lastCommand.Load(); l != nil {
 				last = l.name
 			}
 			idle := max(0, time.Now().UnixMilli()-c.lastActive.Load()) / second
-			lines = fmt.Appendf(lines, "id=%d addr=%s laddr=%s fd=-1 name=%s age=%d idle=%d flags=N db=%d sub=0 "+
-				"psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 "+
-				"tot-mem=0 events=r cmd=%s user=%s redir=-1 resp=%d lib-name=%s lib-ver=%s\n",
-				c.id, client, own, c.name, time.Since(c.opened)/time.Second, idle, c.db, last, c.user.name,
-				c.protocol(), c.library, c.version)
-		}
-	})
+			lines = fmt.Appendf(lines, "id=%d addr=%s laddr=%s fd=-1 name=%s age=%d idle=%d flags=%s db=%d sub=%d "+
+				"psub=%d ssub=%d multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 "+
+				"tot-mem=0 events=r cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s\n",
+				c.id, client, own, c.name, time.Since(c.opened)/time.Second, idle, p.flags, c.db,
+				p.subscriptions[channelClass], p.subscriptions[patternClass], p.subscriptions[shardClass],
+				last, c.user.name, p.redirect, c.protocol(), c.library, c.version)
+		})
+	}
 	return staticReply(cc.appendVerbatim(nil, string(lines)))
 }

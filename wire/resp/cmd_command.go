@@ -169,7 +169,9 @@ func (d dialect) appendCommand(dst []byte, c *command) []byte {
 		return d.appendNull(dst)
 	}
 	dst = appendHeader(appendBulk(appendHeader(dst, '*', 6), c.name), ':', c.arity)
-	if c.writes {
+	if c.inCategory("pubsub") {
+		dst = append(dst, "*1\r\n+pubsub\r\n"...)
+	} else if c.writes {
 		dst = append(dst, "*1\r\n+write\r\n"...)
 	} else {
 		dst = append(dst, "*1\r\n+readonly\r\n"...)

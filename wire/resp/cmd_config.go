@@ -26,7 +26,7 @@ var configSubcommands = newSubcommands("config",
 // eviction policy if an argument matches the name of that setting.
 func configCommand(name string, arity int, run func(*clientConn, [][]byte) staticReply) *command {
 	needsStore := func(args [][]byte) bool {
-		return slices.ContainsFunc(args[2:], func(pattern []byte) bool { return matchesSetting(pattern, policySetting) })
+		return slices.ContainsFunc(args[2:], func(arg []byte) bool { return matchesSetting(arg, policySetting) })
 	}
 	return &command{name: name, arity: arity, acl: "admin dangerous",
 		run: func(cc *clientConn, args [][]byte) staticReply {
@@ -50,7 +50,10 @@ func configCommand(name string, arity int, run func(*clientConn, [][]byte) stati
 		}}
 }
 
-const policySetting = "maxmemory-policy"
+const (
+	policySetting      = "maxmemory-policy"
+	trackedKeysSetting = "tracking-table-max-keys"
+)
 
 // matchesSetting reports whether the glob pattern matches the name of a setting, ignoring case.
 func matchesSetting(pattern []byte, name string) bool {
@@ -72,6 +75,10 @@ func (s *Server) settings() map[string]string {
 		policySetting:        s.evictionPolicy(),
 		"proto-max-bulk-len": strconv.Itoa(s.cfg.MaxValue),
 		"save":               "",
+	}
+	all[trackedKeysSetting] = strconv.FormatInt(s.tracking.maxKeys.Load(), 10)
+	if all[notifySetting] = defaultNotifyFlags; s.notifyFlags.Load() != nil {
+		all[notifySetting] = *s.notifyFlags.Load()
 	}
 	if own := uint64(s.maxMemory.Load()); own > 0 {
 		all["maxmemory"] = strconv.FormatUint(own, 10)
@@ -109,21 +116,29 @@ func (cc *clientConn) configGet(args [][]byte) staticReply {
 }
 
 // configSet executes CONFIG SET name value [name value ...]. Clients can always change the settings in
-// Server.encodings. If Config.AllowFlush is set, they can also change maxmemory and min-replicas-to-write. Any other
-// setting can only be set to its current value.
+// Server.encodings, and notify-keyspace-events. If Config.AllowFlush is set, they can also change maxmemory,
+// min-replicas-to-write and tracking-table-max-keys. Any other setting can only be set to its current value.
 func (cc *clientConn) configSet(args [][]byte) staticReply {
 	if len(args)%2 != 0 {
 		return wrongArity("config|set")
 	}
 	settings, changes := cc.s.settings(), make(map[string]int64)
+	var notifyFlags *string
 	for i := 2; i < len(args); i += 2 {
 		name, value := strings.ToLower(string(args[i])), string(args[i+1])
 		now, known := settings[name]
 		name = strings.Replace(name, "ziplist", "listpack", 1)
 		number, isNumber := integer(args[i+1])
 		switch failed := "CONFIG SET failed (possibly related to argument '" + string(args[i]) + "') - "; {
-		case (name == "maxmemory" || name == minReplicas && known) && cc.s.cfg.AllowFlush && isNumber && number >= 0:
+		case (name == "maxmemory" || name == trackedKeysSetting || name == minReplicas && known) &&
+			cc.s.cfg.AllowFlush && isNumber && number >= 0:
 			changes[name] = number
+		case name == notifySetting:
+			flags, valid := normalizeNotifyFlags(value)
+			if !valid {
+				return errorReply(failed + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+			}
+			notifyFlags = &flags
 		case !known:
 			return errorReply("Unknown option or number of arguments for CONFIG SET - '" +
 				string(args[i][:min(len(args[i]), 1024)]) + "'")
@@ -135,10 +150,15 @@ func (cc *clientConn) configSet(args [][]byte) staticReply {
 			changes[name] = number
 		}
 	}
+	if notifyFlags != nil {
+		cc.s.notifyFlags.Store(notifyFlags)
+	}
 	for name, value := range changes {
 		switch name {
 		case "maxmemory":
 			cc.s.maxMemory.Store(value)
+		case trackedKeysSetting:
+			cc.s.tracking.setMaxKeys(value)
 		case minReplicas:
 			cc.s.minReplicas.Store(value)
 		default:
@@ -178,7 +198,7 @@ const noReplicas = staticReply("-NOREPLICAS Not enough good replicas to write.\r
 // Otherwise it returns "".
 func (s *Server) checkWritable(c *command) staticReply {
 	switch {
-	case !c.writes || c.noScript || c.immediate:
+	case !c.writes || c.publishes || c.noScript || c.immediate:
 	case s.maxMemory.Load() > 0 && !c.frees && s.isFull():
 		return outOfMemory
 	case s.minReplicas.Load() > 0:

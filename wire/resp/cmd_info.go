@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/hub"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -36,6 +37,7 @@ var sections = []infoSection{
 	}},
 	{"Clients", func(s *Server, stats *Stats, _ dbCounts) []string {
 		return []string{fmt.Sprint("connected_clients:", stats.Connections), fmt.Sprint("maxclients:", stats.MaxConns),
+			fmt.Sprint("pubsub_clients:", stats.Subscribers), fmt.Sprint("tracking_clients:", stats.TrackingClients),
 			fmt.Sprint("blocked_clients:", s.hub.Parked())}
 	}},
 	{"Memory", func(s *Server, _ *Stats, _ dbCounts) []string {
@@ -72,6 +74,7 @@ var sections = []infoSection{
 				misses += n
 			}
 		})
+		_, trackedKeys, trackedItems, prefixes := s.tracking.size()
 		var dropped []string
 		if c, ok := s.cfg.Store.(store.Counter); ok {
 			expired, _ := c.Dropped()
@@ -81,6 +84,11 @@ var sections = []infoSection{
 			fmt.Sprint("total_commands_processed:", all), fmt.Sprint("total_net_input_bytes:", stats.BytesIn),
 			fmt.Sprint("total_net_output_bytes:", stats.BytesOut), fmt.Sprint("rejected_connections:", stats.Refused),
 			fmt.Sprint("keyspace_hits:", hits), fmt.Sprint("keyspace_misses:", misses),
+			fmt.Sprint("pubsub_channels:", s.hub.Counts.Local(hub.Channel)),
+			fmt.Sprint("pubsub_patterns:", s.hub.Counts.Local(hub.Pattern)),
+			fmt.Sprint("pubsubshard_channels:", s.hub.Counts.Local(hub.ShardChannel)),
+			fmt.Sprint("tracking_total_keys:", trackedKeys), fmt.Sprint("tracking_total_items:", trackedItems),
+			fmt.Sprint("tracking_total_prefixes:", prefixes),
 			fmt.Sprint("total_error_replies:", failed))
 	}},
 	{"Replication", func(s *Server, _ *Stats, _ dbCounts) []string {

@@ -230,6 +230,8 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 	case !r.mayUse(cmd, args):
 		refused = "-ERR The user executing the script can't access at least one of the keys mentioned in the " +
 			"command arguments\r\n"
+	case !r.mayUseChannels(cmd, args):
+		refused = "-ERR The user executing the script can't publish to the channel mentioned in the command\r\n"
 	default:
 		// Prefetch the command's keys. Ignore a memory limit error here, because executing the command produces the
 		// proper error reply.

@@ -99,6 +99,16 @@ const aborted = staticReply("-EXECABORT Transaction discarded")
 type transaction struct {
 	steps  []step
 	writes bool
+	// subscribes is true if a step has changed the connection's subscriptions, which happens before the commit.
+	subscribes bool
+}
+
+// endIfSubscribed closes the connection if c, which has failed, is an EXEC that has changed subscriptions. The client
+// would not know of the change.
+func (c *call) endIfSubscribed() {
+	if c.transaction != nil && c.transaction.subscribes {
+		c.client.conn.End("")
+	}
 }
 
 // A step is one command of a MULTI transaction. A command that does not use the store is executed in advance, and its
@@ -133,6 +143,7 @@ func (cc *clientConn) prepareExec([][]byte) staticReply {
 			continue
 		}
 		t.steps[i].staticReply = cc.runQueued(c)
+		t.subscribes = t.subscribes || c.inCategory("pubsub")
 	}
 	// From here on, the EXEC command owns the memory that was reserved for the queued commands. It releases the memory
 	// after replying.

@@ -61,6 +61,12 @@ type command struct {
 	immediate bool
 
 	noScript bool // whether scripts are forbidden to call the command
+	// allowedWhileSubscribed marks the few commands that a RESP2 connection may send while it has subscriptions.
+	allowedWhileSubscribed bool
+	publishes              bool // whether the command publishes a message
+	// channels says which arguments are channels, for a user's channel rules: firstChannel, allChannels or allPatterns.
+	// It is 0 if none is.
+	channels int
 
 	// acl lists extra ACL categories of the command, separated by spaces. Categories that follow from the command's
 	// data type or other fields, such as "hash" and "blocking", are added automatically.
@@ -118,6 +124,13 @@ var (
 	subcommandKey = [3]int{2, 2, 1} // one key after a subcommand name, as in XGROUP CREATE
 )
 
+// These are the values of command.channels.
+const (
+	firstChannel = 1 + iota
+	allChannels
+	allPatterns
+)
+
 // keysOf returns the indexes of the arguments that are keys.
 func (c *command) keysOf(args [][]byte) (indexes []int) {
 	last := c.keys[1]
@@ -155,7 +168,7 @@ func commandGroups() map[string][]*command {
 		"string": stringCommands(), "bitmap": bitCommands(), "keyspace": keyCommands(), "hash": hashCommands(),
 		"set": setCommands(), "sortedset": sortedSetCommands(), "list": listCommands(), "stream": streamCommands(),
 		"hyperloglog": hyperLogLogCommands(), "scripting": scriptCommands(), "transaction": transactionCommands(),
-		"connection": connectionCommands(), "": serverCommands(),
+		"pubsub": pubsubCommands(), "connection": connectionCommands(), "": serverCommands(),
 	}
 }
 
@@ -190,7 +203,8 @@ func (c *command) finish(category string) {
 	if c.blocks != 0 {
 		c.categories = append(c.categories, "blocking")
 	}
-	about := category != "transaction" && category != "" && (category != "scripting" || strings.Contains(c.name, "|"))
+	about := category != "transaction" && category != "pubsub" && category != "" &&
+		(category != "scripting" || strings.Contains(c.name, "|"))
 	if about && c.writes {
 		c.categories = append(c.categories, "write")
 	} else if about && c.do != nil && category != "scripting" && category != "connection" {
@@ -211,13 +225,15 @@ func transactionCommands() []*command {
 
 func connectionCommands() []*command {
 	return []*command{
-		{name: "ping", arity: -1, run: (*clientConn).ping},
+		{name: "ping", arity: -1, allowedWhileSubscribed: true, run: (*clientConn).ping},
 		{name: "echo", arity: 2, run: (*clientConn).echo},
 		{name: "select", arity: 2, run: (*clientConn).selectDB, do: (*call).selectNested},
 		{name: "auth", arity: -2, noScript: true, allowedBeforeAuth: true, run: (*clientConn).auth},
 		{name: "hello", arity: -1, noScript: true, allowedBeforeAuth: true, run: (*clientConn).hello},
-		{name: "reset", arity: 1, allowedBeforeAuth: true, immediate: true, run: (*clientConn).reset},
-		{name: "quit", arity: -1, allowedBeforeAuth: true, immediate: true, run: (*clientConn).quit},
+		{name: "reset", arity: 1, allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
+			run: (*clientConn).reset},
+		{name: "quit", arity: -1, allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
+			run: (*clientConn).quit},
 		{name: "client", arity: -2, noScript: true, subcommands: clientSubcommands},
 		{name: "wait", arity: 3, noScript: true, do: (*call).waitForReplicas},
 		{name: "waitaof", arity: 4, noScript: true, do: (*call).waitForReplicas},
@@ -360,7 +376,7 @@ func newSubcommands(name string, parts ...*command) map[string]*command {
 	if !slices.Contains(names, "HELP") {
 		parts = append(parts, helpSubcommand(strings.ToUpper(name), slices.Sorted(slices.Values(names))...))
 	}
-	forScripts := slices.Contains([]string{"object", "xgroup", "xinfo", "memory", "command", "slowlog"}, name)
+	forScripts := slices.Contains(strings.Fields("object xgroup xinfo memory command slowlog pubsub"), name)
 	for _, p := range parts {
 		all[p.name] = p
 		p.noScript = !forScripts && p.name != "help"

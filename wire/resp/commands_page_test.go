@@ -22,6 +22,7 @@ var groupTitles = []struct{ group, title string }{
 	{"string", "Strings"}, {"bitmap", "Bitmaps"}, {"hash", "Hashes"}, {"list", "Lists"}, {"set", "Sets"},
 	{"sortedset", "Sorted sets"}, {"hyperloglog", "HyperLogLog"}, {"stream", "Streams"},
 	{"keyspace", "Keys and expiry"},
+	{"pubsub", "Publish and subscribe"},
 	{"transaction", "Transactions"}, {"scripting", "Scripts and functions"}, {"connection", "Connections"},
 	{"", "Server and sorting"},
 }
@@ -70,7 +71,7 @@ distcache supports the %d Redis commands and subcommands below, over RESP2 and R
 See [the Redis section of the front ends guide](frontends.md#redis) for the limits and the differences from Redis.
 
 Any command or subcommand that is not on this page gets an "unknown command" or "unknown subcommand" error. If Redis 7.0
-has the command, the error code is UNSUPPORTED. This includes publish/subscribe and the geospatial commands.
+has the command, the error code is UNSUPPORTED. This includes the geospatial commands.
 
 %s## Recognized but refused
 

@@ -1,14 +1,17 @@
 package resp
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"io"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/hub"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -33,11 +36,22 @@ type clientConn struct {
 	watchPending bool
 	txMemory     budget.Lease // memory reserved for queued commands and watched keys
 	closeErr     error        // if not nil, the reason for closing the connection
+
+	receiver  receiver
+	hubClient *hub.Client // owns the connection's subscriptions at the hub; nil before the first
+	// checkedWith holds the permissions against which the current command has been checked.
+	checkedWith *permissions
+	// usedStore is true if a command has been dispatched to the store since the time settled; see clientConn.settle.
+	usedStore bool
+	settled   time.Time
+	tracker   atomic.Pointer[tracker] // nil unless CLIENT TRACKING is on
+	caching   bool                    // whether CLIENT CACHING applies to the next command or transaction
 }
 
 func (s *Server) newSession(c *serve.Conn) *clientConn {
 	n := &clientConn{s: s, conn: c, in: parser{maxValue: s.cfg.MaxValue, needsAuth: s.cfg.Password != ""}}
 	n.opened, n.user = time.Now(), s.users.defaultUser
+	n.receiver.user = n.user
 	n.txMemory = c.Budget().Requests.Lease()
 	n.lastActive.Store(n.opened.UnixMilli())
 	s.clients.add(n)
@@ -80,9 +94,12 @@ func (cc *clientConn) Next(b []byte) (taken int, err error) {
 	return taken, nil
 }
 
-// Ended releases the connection's transaction state and unregisters the client. Package serve calls it when the
-// connection has closed.
+// Ended releases the connection's transaction, subscriptions and tracked keys, and unregisters the client. Package
+// serve calls it when the connection has closed.
 func (cc *clientConn) Ended() {
+	cc.receiver.withLock(func() { cc.receiver.ended = true })
+	cc.removeSubscriptions()
+	cc.stopTracking()
 	cc.endTransaction()
 	cc.s.clients.remove(cc)
 }
@@ -121,7 +138,7 @@ func (cc *clientConn) handleCommand(args [][]byte) {
 		return
 	}
 	c, refused := cc.s.find(args)
-	cc.handling = c
+	cc.handling, cc.checkedWith = c, rights
 	cc.lastCommand.Store(c)
 	cc.lastActive.Store(cc.conn.Arrival().UnixMilli())
 	if refused == "" && cc.in.needsAuth && !c.allowedBeforeAuth {
@@ -135,6 +152,9 @@ func (cc *clientConn) handleCommand(args [][]byte) {
 	}
 	if refused == "" {
 		refused = cc.checkWritable(c)
+	}
+	if refused == "" && cc.hubClient != nil && cc.inSubscriberMode() && !c.allowedWhileSubscribed {
+		refused = notWhileSubscribed(c)
 	}
 	if refused != "" && c != nil {
 		c.stats.refused.Add(1)
@@ -154,7 +174,13 @@ func (cc *clientConn) handleCommand(args [][]byte) {
 	default:
 		cc.execute(c, args)
 	}
+	if cc.caching && cc.queue == nil && (c == nil || !strings.HasPrefix(c.name, "client|")) {
+		cc.caching = false
+	}
 }
+
+// inExec reports whether the connection is executing the commands that it has queued after MULTI.
+func (cc *clientConn) inExec() bool { return cc.handling != nil && cc.handling.name == "exec" }
 
 // checkWritable returns an error reply if the server's settings forbid command c, and "" otherwise. For EXEC it checks
 // every queued command, and also that the user still has permission to run them.
@@ -169,9 +195,9 @@ func (cc *clientConn) checkWritable(c *command) (refused staticReply) {
 }
 
 func (cc *clientConn) execute(c *command, args [][]byte) {
-	if c.run != nil && strings.Contains(c.name, "|") {
+	if c.run != nil && strings.Contains(c.name, "|") && c.name != "client|caching" {
 		// Wait for earlier commands to finish, so that subcommands such as SCRIPT FLUSH and CONFIG SET cannot affect
-		// them.
+		// them. CLIENT CACHING affects only later commands, and precedes every read of some clients.
 		cc.conn.Drain()
 	}
 	memory := cc.conn.Budget()
@@ -203,23 +229,34 @@ func (cc *clientConn) quit([][]byte) staticReply {
 
 // reset executes RESET, which returns the connection to its initial state.
 func (cc *clientConn) reset([][]byte) staticReply {
+	cc.conn.Drain()
 	cc.endTransaction()
+	cc.removeSubscriptions()
+	cc.stopTracking()
 	cc.s.clients.withLock(func() { cc.dialect, cc.name, cc.db, cc.user = dialect{}, "", 0, cc.s.users.defaultUser })
+	cc.updateReceiver()
 	cc.in.needsAuth = cc.s.cfg.Password != ""
 	return "+RESET\r\n"
 }
 
 // ping executes PING. Load balancers and connection pools use it as a health check, so it returns an error while the
-// store is not ready.
+// store is not ready. A subscriber gets no such error, because it would reconnect and lose messages.
 func (cc *clientConn) ping(args [][]byte) staticReply {
+	if tr := cc.tracker.Load(); tr != nil {
+		cc.confirmCache(tr)
+	}
 	switch err := store.Ready(cc.s.cfg.Store); {
 	case len(args) > 2:
 		return wrongArity("ping")
+	case cc.inSubscriberMode():
+		return arrayReply([]string{"pong", string(bytes.Join(args[1:], nil))})
+	case cc.receiver.count() > 0:
 	case errors.Is(err, store.ErrBehind):
 		return codedError("LOADING", err.Error())
 	case err != nil:
 		return codedError("MASTERDOWN", err.Error())
-	case len(args) == 2:
+	}
+	if len(args) == 2 {
 		return staticReply(appendBulk(nil, args[1]))
 	}
 	return "+PONG\r\n"

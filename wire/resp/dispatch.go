@@ -26,15 +26,30 @@ func (cc *clientConn) dispatch(c *command, args [][]byte) {
 	if c.writes {
 		cc.s.hub.AwaitSubscriptions(o.arrival)
 	}
+	if clock := cc.s.tracking.clock.Load(); clock != nil {
+		o.tracked = cc.track(clock, c, args)
+	}
 	if c.mayBlock(args) {
 		cc.conn.Drain() // A blocking command's timeout starts only when the earlier commands have finished.
 		cc.beginBlocking(o)
 	} else {
 		// WATCH and EXEC change the connection's state, so they must finish before the next command is parsed.
 		cc.drainFirst = c.immediate
-		keyspace.Dispatch(cc.s.engine, cc.conn, o)
+		if t := o.tracked; t != nil && t.tracker != nil && t.tracker.noLoop && o.mayWrite() {
+			cc.withoutLoop(t, func() { keyspace.Dispatch(cc.s.engine, cc.conn, o) })
+		} else {
+			keyspace.Dispatch(cc.s.engine, cc.conn, o)
+		}
 	}
-	cc.current = call{}
+	cc.current, cc.usedStore = call{}, true
+}
+
+// mayWrite reports whether the command, or one of the commands of its transaction, may modify the store.
+func (c *call) mayWrite() bool {
+	if c.transaction != nil {
+		return c.transaction.writes
+	}
+	return c.command.writes
 }
 
 // Request implements [keyspace.Command]. It returns a single store request, and true, if the command only reads, writes
@@ -83,6 +98,9 @@ func (c *call) Do(ctx context.Context) {
 	default:
 		c.splitsElements = len(c.args) > 3 && elementArguments[c.command.name] > 0 || c.removesRange()
 		err = c.runTxn(ctx, c.names(nil))
+	}
+	if t := c.tracked; t != nil && err != nil { // The fallbacks below do not record their keys.
+		t.writes, t.incomplete = nil, t.caches && (c.transaction != nil || c.command.readsKeys())
 	}
 	switch {
 	case errors.Is(err, keyspace.ErrNeedsUpgrade):
@@ -157,12 +175,9 @@ func (c *call) runTxn(ctx context.Context, names []store.Name) error {
 
 // newTxn returns a transaction that prefetches the records in names and then executes the command.
 func (c *call) newTxn(names []store.Name) *keyspace.Txn {
-	db, w := c.db, &keyspace.Txn{Names: names, Writes: c.command.writes, Brief: c.command.metaOnly,
-		Watched: c.watched, Memory: &c.lease}
+	db, w := c.db, &keyspace.Txn{Names: names, Writes: c.mayWrite(), Brief: c.command.metaOnly,
+		Publishes: c.command.publishes, Watched: c.watched, Memory: &c.lease}
 	c.memory = &c.lease
-	if c.transaction != nil {
-		w.Writes = c.transaction.writes
-	}
 	if c.command.functions {
 		w.Reads = []store.Name{functionsName}
 	}
@@ -177,6 +192,7 @@ func (c *call) newTxn(names []store.Name) *keyspace.Txn {
 		c.releaseReply(0)
 		c.tx, c.db, c.out, c.direct, c.starved = tx, db, nil, false, false
 		c.afterReply, c.results = nil, nil
+		c.tracked.restart()
 		err := c.execute()
 		if err != nil {
 			c.releaseReply(0)
@@ -195,8 +211,8 @@ const maxGroupedArgs = 1024
 // nil if the command must be committed alone, for example because its arguments do not name all of its keys. It
 // implements [keyspace.Command].
 func (c *call) Txn() *keyspace.Txn {
-	if cmd := c.command; cmd.keys == noKeys && cmd.moreKeys == nil || cmd.undeclaredKeys || cmd.immediate ||
-		len(c.args) > maxGroupedArgs {
+	if cmd := c.command; cmd.keys == noKeys && cmd.moreKeys == nil && !cmd.publishes || cmd.undeclaredKeys ||
+		cmd.immediate || len(c.args) > maxGroupedArgs {
 		return nil
 	}
 	w := c.newTxn(c.names(nil))
@@ -274,6 +290,11 @@ func (c *call) AppendAnswer(dst []byte) []byte {
 	if c.afterReply != nil && c.err == nil {
 		c.afterReply()
 	}
+	if c.err != nil {
+		c.endIfSubscribed()
+	} else if c.tracked != nil {
+		c.finishTracking()
+	}
 	c.recordResult(c.outcome, dst[from:])
 	return dst
 }
@@ -287,6 +308,7 @@ func (c *call) Free() {
 // AppendTimeout implements [keyspace.Command]. It appends the error reply for a command that did not finish in time.
 func (c *call) AppendTimeout(dst []byte, started bool) []byte {
 	c.client.conn.Budget().Requests.Give(c.requestBytes)
+	c.endIfSubscribed()
 	from := len(dst)
 	if started || !c.command.writes {
 		dst = appendError(dst, c.command, wire.Disconnected)

@@ -4,9 +4,10 @@
 // Create a [Server] with [New], call [Server.Serve] for each listener, and stop the server with [Server.Shutdown] or
 // [Server.Close]. The caller owns the store and closes it after the server has stopped.
 //
-// The server supports strings, bitmaps, hashes, lists, sets, sorted sets, streams, transactions, Lua scripts and
-// functions. In the repository, docs/redis-commands.md lists the commands, and docs/frontends.md explains the
-// differences from Redis. This documentation calls a Redis key with its value and TTL a record.
+// The server supports strings, bitmaps, hashes, lists, sets, sorted sets, streams, transactions, Lua scripts,
+// functions, publish/subscribe, keyspace notifications and client-side caching. In the repository,
+// docs/redis-commands.md lists the commands, and docs/frontends.md explains the differences from Redis.
+// This documentation calls a Redis key with its value and TTL a record.
 //
 // # Ordering
 //
@@ -24,5 +25,6 @@
 //     script atomically. Simple reads and writes of a string in database 0 take a fast path of one store request.
 //   - The cmd_*.go files hold the handlers, which use the methods in call.go to access records and build replies.
 //
-// Package internal/core/serve manages the listeners and connections.
+// subscriber.go and tracking.go push messages and invalidations to clients, as package internal/core/hub reports
+// events. Package internal/core/serve manages the listeners and connections.
 package resp

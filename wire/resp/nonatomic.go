@@ -85,7 +85,7 @@ func (c *call) inheritWatch(watched map[store.Name]uint64, key []byte) {
 // subcall returns a call that runs cmd on behalf of c, with its own memory lease.
 func (c *call) subcall(cmd *command, args [][]byte) *call {
 	return &call{dialect: c.dialect, s: c.s, client: c.client, command: cmd, args: args, db: c.db, arrival: c.arrival,
-		lease: c.client.conn.Budget().Work.Lease()}
+		user: c.user, lease: c.client.conn.Budget().Work.Lease()}
 }
 
 // execStepwise executes a transaction command by command, on a store without atomic multi-key commits. The first write

@@ -82,13 +82,11 @@ func scriptError(err error, suffix string) staticReply {
 // the HELP subcommands.
 var unsupportedCommands = strings.Fields(`
 	geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
-	psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe
 	bgrewriteaof bgsave debug failover migrate monitor pfdebug pfselftest psync
 	replconf replicaof save shutdown slaveof swapdb sync
 	latency|doctor latency|graph latency|histogram latency|history latency|reset module|load module|loadex module|unload
 	acl|dryrun acl|genpass acl|load acl|log acl|save config|rewrite script|debug
-	client|caching client|getredir client|kill client|pause client|reply client|tracking client|trackinginfo
-	client|unpause`)
+	client|pause client|reply client|unpause`)
 
 // unknownCode returns the error code for a command that is not in the command table: UNSUPPORTED if Redis has the
 // command, and ERR otherwise. prefix is empty for a command, and has the form "client|" for a subcommand.

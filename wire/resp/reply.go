@@ -47,6 +47,8 @@ func appendError(dst []byte, c *command, err error) []byte {
 	switch {
 	case err == keyspace.ErrNeedsUpgrade:
 		return append(dst, codedError(codeNotYet, err.Error())...)
+	case err == keyspace.ErrNoMessages, err == wire.UnknownRequest && c.inCategory("pubsub"):
+		return append(dst, noFeed...)
 	case err == keyspace.ErrTooLarge:
 		return append(dst, codedError(codeLimit, err.Error())...)
 	case err == keyspace.ErrMemoryLimit:

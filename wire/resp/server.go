@@ -87,6 +87,9 @@ type serverState struct {
 	minReplicas   atomic.Int64 // value set with CONFIG SET min-replicas-to-write
 	noEviction    atomic.Bool  // whether the store last reported that it never evicts records
 	encodings     encodings
+	notifyFlags   atomic.Pointer[string] // value set with CONFIG SET notify-keyspace-events, or nil
+	pubsub        pubsubState
+	tracking      *trackingTable
 	blockedCalls  blockedCalls
 }
 
@@ -105,12 +108,13 @@ func New(cfg Config) (*Server, error) {
 	_, async := cfg.Store.(store.AsyncStore)
 	var err error
 	s.Server, err = serve.New(serve.Config{
-		Open:       func(c *serve.Conn) serve.Session { return s.newSession(c) },
-		MaxMessage: maxCommand + maxInline,
-		Ordered:    true,
-		Inline:     async,
-		Logger:     cfg.Logger,
-		Limits:     cfg.Limits,
+		Open:         func(c *serve.Conn) serve.Session { return s.newSession(c) },
+		MaxMessage:   maxCommand + maxInline,
+		Ordered:      true,
+		Inline:       async,
+		SlowFarewell: slowFarewell,
+		Logger:       cfg.Logger,
+		Limits:       cfg.Limits,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("resp: %w", err)
@@ -120,7 +124,11 @@ func New(cfg Config) (*Server, error) {
 	s.scripts = newScripts(2 * maxScriptMemory)
 	s.engine = keyspace.New(cfg.Store, s.Limits().MaxUntaken, s.RateLimited("store errors"))
 	s.hub = hub.New(hub.Config{Store: cfg.Store, Engine: s.engine, Timeout: s.Limits().RequestTimeout,
-		Log: s.RateLimited("store event errors"), Match: matches})
+		Log: s.RateLimited("store event errors"), Match: func(pattern, channel string) bool {
+			matched, _ := matchChannel(pattern, channel)
+			return matched
+		}})
+	s.tracking = newTrackingTable(s.hub)
 	return s, nil
 }
 

@@ -17,6 +17,17 @@ import (
 type Stats struct {
 	serve.Stats // connection and byte counters
 
+	BlockedClients  int64 // connections that wait in a command such as BLPOP now
+	Subscribers     int64 // connections that have subscriptions now
+	Subscriptions   int64 // subscriptions to channels and patterns now
+	TrackingClients int64 // connections that have CLIENT TRACKING on now
+	TrackedKeys     int64 // keys that tracking clients may have cached now, without those of the BCAST mode
+	// SlowSubscribers counts the connections that were closed because the client did not keep up with its messages.
+	SlowSubscribers uint64
+	// FeedGaps counts the subscribers that were closed, and the caches that were invalidated, because the store no
+	// longer had the events that this server had missed.
+	FeedGaps uint64
+
 	commands map[string]commandStats
 	errors   map[string]uint64 // number of error replies by error code, such as "ERR"
 }
@@ -172,6 +183,11 @@ func (s *Server) countOne(c *command, outcome wire.Status, took time.Duration) {
 // Stats returns a snapshot of the server's statistics. It is safe for concurrent use.
 func (s *Server) Stats() Stats {
 	stats := Stats{Stats: s.Server.Stats(), commands: make(map[string]commandStats)}
+	stats.BlockedClients = int64(s.hub.Parked())
+	trackers, keys, _, _ := s.tracking.size()
+	stats.Subscribers, stats.Subscriptions = s.pubsub.subscribers.Load(), s.pubsub.subscriptions.Load()
+	stats.TrackingClients, stats.TrackedKeys = int64(trackers), int64(keys)
+	stats.SlowSubscribers, stats.FeedGaps = serve.SlowReceivers(s.Server), s.pubsub.gaps.Load()+s.tracking.gaps.Load()
 	add := func(c *command) {
 		now := commandStats{c.stats.Load(), c.stats.refused.Load(), time.Duration(c.stats.took.Load())}
 		if now != (commandStats{}) {

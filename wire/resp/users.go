@@ -178,13 +178,59 @@ func (perm *permissions) mayUse(c *command, args [][]byte) bool {
 	return !c.undeclaredKeys
 }
 
-// check returns a NOPERM error reply if the permissions forbid command c or one of its keys, and "" otherwise.
+// mayUseChannels reports whether the permissions allow all channels of command c with the given arguments.
+func (perm *permissions) mayUseChannels(c *command, args [][]byte) bool {
+	switch c.channels {
+	case 0:
+		return true
+	case firstChannel:
+		args = args[:2]
+	}
+	return !slices.ContainsFunc(args[1:], func(name []byte) bool {
+		return !perm.mayUseChannel(string(name), c.channels == allPatterns)
+	})
+}
+
+// mayUseChannel reports whether the permissions allow a channel, or a pattern if isPattern is true. As in Redis, a
+// pattern is allowed only if it equals a rule.
+func (perm *permissions) mayUseChannel(name string, isPattern bool) bool {
+	return slices.ContainsFunc(perm.channels, func(rule string) bool {
+		if isPattern || rule == "*" {
+			return rule == "*" || rule == name
+		}
+		return matches(rule, name)
+	})
+}
+
+// mayReadAll reports whether the user's key rules allow all keys.
+func (u *user) mayReadAll() bool {
+	perm := u.perms.Load()
+	return perm != nil && slices.Contains(perm.keys, "*")
+}
+
+// mayRead reports whether the user may learn that key has changed. A rule that takes too long to match does not count,
+// because mayRead is called while the events of other clients wait.
+func (u *user) mayRead(key string) bool {
+	perm := u.perms.Load()
+	return perm != nil && slices.ContainsFunc(perm.keys, func(rule string) bool {
+		if rule == "*" {
+			return true
+		}
+		matched, _ := matchChannel(rule, key)
+		return matched
+	})
+}
+
+// check returns a NOPERM error reply if the permissions forbid command c or one of its keys or channels, and ""
+// otherwise.
 func (perm *permissions) check(c *command, args [][]byte) staticReply {
 	switch {
 	case !perm.mayRun(c):
 		return codedError("NOPERM", "this user has no permissions to run the '"+c.name+"' command")
 	case !perm.mayUse(c, args):
 		return codedError("NOPERM", "this user has no permissions to access one of the keys used as arguments")
+	case c.channels != 0 && !perm.mayUseChannels(c, args):
+		return codedError("NOPERM", "this user has no permissions to access one of the channels used as arguments")
 	}
 	return ""
 }
@@ -204,6 +250,8 @@ const (
 	errRule          = staticReply("Syntax error")
 	errAfterWildcard = staticReply("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid " +
 		"and does not have any effect. Try 'resetkeys' to start with an empty list of patterns")
+	errAfterAllChannels = staticReply("Adding a pattern after the * pattern (or the 'allchannels' flag) is not " +
+		"valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels")
 	errCommand      = staticReply("Unknown command or category name in ACL")
 	errPasswordHash = staticReply("The password hash must be exactly 64 characters and contain only lowercase " +
 		"hexadecimal characters")
@@ -226,7 +274,9 @@ func (perm permissions) applyRule(rule string, table map[string]*command) (permi
 		err = addPattern(&perm.keys, rest)
 		return perm, err
 	case '&':
-		err = addPattern(&perm.channels, rest)
+		if addPattern(&perm.channels, rest) != nil {
+			err = errAfterAllChannels
+		}
 		return perm, err
 	case '>', '<', '#', '!':
 		err = perm.changePassword(rule[0], rest)

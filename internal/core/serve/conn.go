@@ -122,8 +122,8 @@ func (c *Conn) ForMany() { c.multiplexed = true }
 func (c *Conn) KeepOpen(delta int) { c.keptOpen.Add(int32(delta)) }
 
 // End closes the connection gracefully. The connection accepts no more requests or pushes. It writes its pending
-// responses and pushes, then farewell, and closes. Only the first call has an effect. Like [Conn.Push], End never blocks
-// and may be called from anywhere.
+// responses and pushes, then farewell, and closes. Only the first call has an effect. Like [Conn.Push], End never
+// blocks and may be called from anywhere.
 func (c *Conn) End(farewell string) {
 	c.pushes.close()
 	if c.farewell.CompareAndSwap(nil, &farewell) {

@@ -72,7 +72,8 @@ func (q *pushQueue) close() {
 	q.closed = true
 }
 
-// Push queues head followed by body as one message to the client. It never blocks, and may be called from any goroutine.
+// Push queues head followed by body as one message to the client. It never blocks, and may be called from any
+// goroutine.
 //
 // If more than MaxPushBacklog bytes would wait, the queued pushes are discarded and the connection ends with
 // Config.SlowFarewell. The same happens to the connections with the largest backlogs if the server lacks memory.
@@ -104,8 +105,8 @@ func (c *Conn) Push(head string, body *Payload) {
 	}
 }
 
-// HoldPushes makes all later pushes wait behind the next response. Call it before a request starts a flow of pushes that
-// must follow the request's response, while no earlier request is in flight. It never blocks.
+// HoldPushes makes all later pushes wait behind the next response. Call it before a request starts a flow of pushes
+// that must follow the request's response, while no earlier request is in flight. It never blocks.
 func (c *Conn) HoldPushes() {
 	q := &c.pushes
 	q.mu.Lock()

@@ -16,9 +16,9 @@ const (
 	pushShare = 4
 )
 
-// A pusher writes the pushes of all connections of a server, and charges their memory to the budget. It runs on a worker
-// only while there is work, so idle connections cost nothing. Pushes that arrive while it serves other connections
-// share one system call per connection.
+// A pusher writes the pushes of all connections of a server, and charges their memory to the budget. It runs on a
+// worker only while there is work, so idle connections cost nothing. Pushes that arrive while it serves other
+// connections share one system call per connection.
 type pusher struct {
 	s *Server
 	// memory is the size in bytes of all queued pushes. A shared Payload counts once.

@@ -177,6 +177,10 @@ command|getkeys,command|getkeysandflags mget 65000*k%
 client|getname,client|id,client|info,client|list,acl|whoami,acl|users,acl|list
 acl|deluser 65000*%
 acl|help,function|help,xgroup|help,xinfo|help
+publish,spublish OWN BIG
+! subscribe,psubscribe,ssubscribe,client|tracking,client|caching,client|kill,pubsub BIG
+unsubscribe,punsubscribe,sunsubscribe,pubsub|channels,pubsub|shardchannels,pubsub|numsub,pubsub|shardnumsub BIG
+pubsub|numpat,client|getredir,client|trackinginfo
 ! acl,client,config,function,memory,object,script,xgroup,xinfo BIG
 flushdb,flushall
 `

@@ -1,0 +1,98 @@
+package resp
+
+import "strings"
+
+// clientType returns the type of the connection for CLIENT LIST and CLIENT KILL. Any connection may call it.
+func (cc *clientConn) clientType() string {
+	cc.receiver.mu.Lock()
+	defer cc.receiver.mu.Unlock()
+	if cc.receiver.count() > 0 {
+		return "pubsub"
+	}
+	return "normal"
+}
+
+// typeFilter returns a function that selects the clients of the named type, or an error reply if the type is unknown.
+func typeFilter(name []byte) (func(*clientConn) bool, staticReply) {
+	switch wanted := strings.ToLower(string(name)); wanted {
+	case "normal", "pubsub", "master", "replica", "slave":
+		return func(c *clientConn) bool { return c.clientType() == wanted }, ""
+	}
+	return nil, errorReply("Unknown client type '" + string(name) + "'")
+}
+
+// killFilter returns a function that selects clients by one option of CLIENT KILL, or an error reply. The function
+// needs the lock of the client registry.
+func (s *Server) killFilter(option, value []byte) (func(*clientConn) bool, staticReply) {
+	switch {
+	case is(option, "ID"):
+		id, isNumber := integer(value)
+		if !isNumber || id < 1 {
+			return nil, "-ERR client-id should be greater than 0\r\n"
+		}
+		return func(c *clientConn) bool { return c.id == id }, ""
+	case is(option, "TYPE"):
+		return typeFilter(value)
+	case is(option, "USER"):
+		if s.users.permissionsOf(string(value)) == nil {
+			return nil, errorReply("No such user '" + string(value) + "'")
+		}
+		return func(c *clientConn) bool { return c.user.name == string(value) }, ""
+	case is(option, "ADDR"), is(option, "LADDR"):
+		return func(c *clientConn) bool {
+			addr, local := c.conn.Addrs()
+			if is(option, "LADDR") {
+				addr = local
+			}
+			return addr != nil && addr.String() == string(value)
+		}, ""
+	}
+	return nil, syntaxError
+}
+
+// clientKill executes CLIENT KILL addr and CLIENT KILL option value [option value ...]. It affects only the clients of
+// this server, which still get the replies to their commands in flight.
+func (cc *clientConn) clientKill(args [][]byte) staticReply {
+	options, skipSelf, byAddr := args[2:], true, len(args) == 3
+	if byAddr {
+		options, skipSelf = [][]byte{[]byte("ADDR"), args[2]}, false
+	}
+	filters := make(map[string]func(*clientConn) bool) // If an option is repeated, its last value applies.
+	for ; len(options) > 0; options = options[2:] {
+		switch {
+		case len(options) == 1:
+			return syntaxError
+		case is(options[0], "SKIPME") && (is(options[1], "YES") || is(options[1], "NO")):
+			skipSelf = is(options[1], "YES")
+		default:
+			filter, refused := cc.s.killFilter(options[0], options[1])
+			if refused != "" {
+				return refused
+			}
+			filters[strings.ToLower(string(options[0]))] = filter
+		}
+	}
+	if !cc.s.cfg.AllowFlush {
+		return "-FORBIDDEN this server does not let clients disconnect other clients\r\n"
+	}
+	killed := 0
+	cc.s.clients.withLock(func() {
+		for _, c := range cc.s.clients.byID {
+			selected := c != cc || !skipSelf
+			for _, filter := range filters {
+				selected = selected && filter(c)
+			}
+			if selected {
+				c.conn.End("")
+				killed++
+			}
+		}
+	})
+	switch {
+	case !byAddr:
+		return staticReply(appendHeader(nil, ':', killed))
+	case killed == 0:
+		return "-ERR No such client\r\n"
+	}
+	return ok
+}

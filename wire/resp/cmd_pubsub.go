@@ -1,0 +1,262 @@
+package resp
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/distcache/distcache/internal/core/hub"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// pubsubCommands returns the command table rows for publish/subscribe. A message is a part of a commit, so PUBLISH is a
+// write. subscriber.go delivers the messages.
+func pubsubCommands() []*command {
+	all := []*command{
+		{name: "publish", arity: 3, writes: true, publishes: true, channels: firstChannel,
+			do: (*call).publish},
+		{name: "spublish", arity: 3, writes: true, publishes: true, channels: firstChannel,
+			do: (*call).publish},
+		{name: "pubsub", arity: -2, subcommands: pubsubSubcommands},
+	}
+	for cl := range classes {
+		channels := allChannels
+		if cl == patternClass {
+			channels = allPatterns
+		}
+		all = append(all,
+			&command{name: classInfo[cl].subscribe, arity: -2, noScript: true, allowedWhileSubscribed: true,
+				channels: channels, run: func(cc *clientConn, args [][]byte) staticReply {
+					return cc.subscribe(cl, args[1:])
+				}},
+			&command{name: classInfo[cl].unsubscribe, arity: -1, noScript: true, allowedWhileSubscribed: true,
+				run: func(cc *clientConn, args [][]byte) staticReply { return cc.unsubscribe(cl, args[1:]) }})
+	}
+	return all
+}
+
+var pubsubSubcommands = newSubcommands("pubsub",
+	&command{name: "channels", arity: -2, do: func(c *call) error { return c.listChannels(hub.Channel) }},
+	&command{name: "shardchannels", arity: -2, do: func(c *call) error { return c.listChannels(hub.ShardChannel) }},
+	&command{name: "numsub", arity: -2, do: func(c *call) error { return c.countSubscribers(hub.Channel) }},
+	&command{name: "shardnumsub", arity: -2, do: func(c *call) error { return c.countSubscribers(hub.ShardChannel) }},
+	&command{name: "numpat", arity: 2, do: (*call).countPatterns})
+
+// maxChannel is the maximum size in bytes of a channel or pattern.
+const maxChannel = 4096
+
+const badChannel = staticReply("-LIMIT a channel or pattern has up to 4096 bytes here\r\n")
+
+// checkChannel returns an error reply if the channel or pattern is too long, or reserved for distcache's internal use.
+// Otherwise it returns "".
+func checkChannel(name []byte) staticReply {
+	switch {
+	case len(name) > maxChannel:
+		return badChannel
+	case store.IsOwn(name):
+		return "-FORBIDDEN this channel is reserved for distcache\r\n"
+	}
+	return ""
+}
+
+// publish executes PUBLISH or SPUBLISH channel message. The reply is an estimate of the number of receivers.
+func (c *call) publish() error {
+	info, channel, data := &classInfo[channelClass], c.args[1], c.args[2]
+	if c.is("spublish") {
+		info = &classInfo[shardClass]
+	}
+	if refused := checkChannel(channel); refused != "" {
+		return refused
+	}
+	if len(data) > c.s.cfg.MaxValue {
+		return tooLarge
+	}
+	if err := c.tx.Publish(info.namespace, channel, data); err != nil {
+		return err
+	}
+	c.number(int64(c.s.hub.Counts.Receivers(c.tx.Context(), info.counted, string(channel))))
+	return nil
+}
+
+// inSubscriberMode reports whether the connection accepts only the commands that RESP2 allows while subscribed.
+func (cc *clientConn) inSubscriberMode() bool { return !cc.resp3 && cc.receiver.count() > 0 }
+
+func notWhileSubscribed(c *command) staticReply {
+	return errorReply("Can't execute '" + c.name +
+		"': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+}
+
+// appendConfirmation appends the confirmation that the named command has changed a subscription of class cl. name is
+// nil if there was no subscription to end.
+func (cc *clientConn) appendConfirmation(dst []byte, command string, cl class, name []byte) []byte {
+	kind, count := byte('*'), len(cc.receiver.subscriptions[shardClass])
+	if cc.resp3 {
+		kind = '>'
+	}
+	if cl != shardClass {
+		count = cc.receiver.count() - count
+	}
+	if dst = appendBulk(appendHeader(dst, kind, 3), command); name == nil {
+		dst = cc.appendNull(dst)
+	} else {
+		dst = appendBulk(dst, name)
+	}
+	return appendHeader(dst, ':', count)
+}
+
+// subscribe executes SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE, depending on cl. It subscribes to all of names or to none.
+func (cc *clientConn) subscribe(cl class, names [][]byte) staticReply {
+	if cl == shardClass && cc.inExec() {
+		return "-ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client\r\n"
+	}
+	var fresh [][]byte
+	added := make(map[string]*subscription)
+	for _, name := range names {
+		if refused := checkChannel(name); refused != "" {
+			return refused
+		}
+		if _, repeated := added[string(name)]; !repeated && cc.receiver.subscriptions[cl][string(name)] == nil {
+			fresh, added[string(name)] = append(fresh, name), nil
+		}
+	}
+	if refused := cc.reserveSubscriptions(cl, fresh); refused != "" {
+		return refused
+	}
+	var topics []*hub.Subscription
+	for name := range added {
+		added[name] = newSubscription(cl, name)
+		topics = append(topics, added[name].topics...)
+	}
+	var reply []byte
+	confirm := func() {
+		cc.conn.HoldPushes()
+		for _, name := range names {
+			if sub := added[string(name)]; sub != nil {
+				cc.register(sub, 1)
+				delete(added, sub.name)
+			}
+			reply = cc.appendConfirmation(reply, classInfo[cl].subscribe, cl, name)
+		}
+	}
+	if err := cc.follow(topics, confirm); err != nil {
+		for _, sub := range added {
+			cc.releaseSubscription(sub)
+		}
+		refused := feedRefusal(err)
+		if refused != noFeed {
+			// Many clients do not look at the reply to SUBSCRIBE, but all of them subscribe again after a disconnect.
+			cc.conn.End("")
+		}
+		return refused
+	}
+	if cc.user.perms.Load() != cc.checkedWith { // The user's rules have changed since the command was checked.
+		cc.revokeSubscriptions()
+	}
+	return staticReply(reply)
+}
+
+// follow waits for the connection's earlier commands, and then subscribes to topics at the hub. It calls confirm at the
+// instant at which the subscriptions start, unless it returns an error.
+func (cc *clientConn) follow(topics []*hub.Subscription, confirm func()) error {
+	since := cc.settle()
+	if len(topics) == 0 {
+		confirm()
+		return nil
+	}
+	if cc.hubClient == nil {
+		cc.hubClient = cc.s.hub.NewClient(subscriber{cc})
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), cc.s.Limits().RequestTimeout)
+	defer cancel()
+	return cc.hubClient.Subscribe(ctx, since, topics, confirm)
+}
+
+// unsubscribe executes UNSUBSCRIBE, PUNSUBSCRIBE or SUNSUBSCRIBE, depending on cl. Without names it ends all
+// subscriptions of that class.
+func (cc *clientConn) unsubscribe(cl class, names [][]byte) staticReply {
+	r, command := &cc.receiver, classInfo[cl].unsubscribe
+	if len(r.subscriptions[cl]) > 0 {
+		// Deliver the messages that were published before this command. If the store does not respond, unsubscribe
+		// anyway: the client no longer waits for them.
+		_ = cc.awaitFeed(cc.s.Limits().RequestTimeout)
+	}
+	if len(names) == 0 {
+		for _, name := range slices.Sorted(maps.Keys(r.subscriptions[cl])) {
+			names = append(names, []byte(name))
+		}
+	}
+	if len(names) == 0 {
+		return staticReply(cc.appendConfirmation(nil, command, cl, nil))
+	}
+	var reply []byte
+	for _, name := range names {
+		if sub := r.subscriptions[cl][string(name)]; sub != nil {
+			cc.removeSubscription(sub)
+		}
+		reply = cc.appendConfirmation(reply, command, cl, name)
+	}
+	if !cc.resp3 && r.count() == 0 {
+		// A transaction has subscribed and unsubscribed again. The client would take a message for its next reply.
+		cc.conn.CancelHeldPushes()
+	}
+	return staticReply(reply)
+}
+
+// listChannels executes PUBSUB CHANNELS or PUBSUB SHARDCHANNELS [pattern], for the whole cluster. It omits the channels
+// whose names contain a key that the user may not read.
+func (c *call) listChannels(counted hub.Class) error {
+	if len(c.args) > 3 {
+		return badSubcommand(c.args)
+	}
+	counts, err := c.s.hub.Counts.Sum(c.tx.Context(), counted, c.reserve)
+	if err != nil {
+		return err
+	}
+	m := newMatcher("*")
+	if len(c.args) == 3 {
+		m.pattern = string(c.args[2])
+	}
+	maps.DeleteFunc(counts, func(channel string, _ int) bool {
+		key, hasKey := keyOfChannel(channel)
+		return !m.matches(channel) || hasKey && !c.user.mayRead(key)
+	})
+	if m.stepsLeft < 0 {
+		return slowPattern
+	}
+	if err := c.reserve(2 * sliceCost * len(counts)); err != nil {
+		return err
+	}
+	c.array(len(counts))
+	for _, channel := range slices.SortedFunc(maps.Keys(counts), strings.Compare) {
+		c.text(channel)
+	}
+	return nil
+}
+
+// countSubscribers executes PUBSUB NUMSUB or PUBSUB SHARDNUMSUB [channel ...], for the whole cluster.
+func (c *call) countSubscribers(counted hub.Class) error {
+	channels := make([]string, len(c.args)-2)
+	for i, arg := range c.args[2:] {
+		channels[i] = string(arg)
+	}
+	counts, err := c.s.hub.Counts.Of(c.tx.Context(), counted, channels)
+	if err != nil {
+		return err
+	}
+	c.array(2 * len(channels))
+	for i, channel := range channels {
+		c.text(channel)
+		c.number(int64(counts[i]))
+	}
+	return nil
+}
+
+// countPatterns executes PUBSUB NUMPAT, which returns the number of distinct patterns in the whole cluster.
+func (c *call) countPatterns() error {
+	counts, err := c.s.hub.Counts.Sum(c.tx.Context(), hub.Pattern, c.reserve)
+	if err == nil {
+		c.number(int64(len(counts)))
+	}
+	return err
+}

@@ -1,0 +1,159 @@
+package resp_test
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire/resp"
+)
+
+// A pushClient is a test connection that can receive pushes.
+type pushClient struct{ fronttest.Client }
+
+// dialPush connects to addr and sends the setup commands, whose replies it ignores.
+func dialPush(t *testing.T, addr string, setup ...string) pushClient {
+	c := pushClient{fronttest.Dial(t, addr)}
+	for _, line := range setup {
+		c.Send(command(strings.Fields(line)...))
+		c.next()
+	}
+	return c
+}
+
+// next reads one reply or push, and returns its elements separated by spaces.
+func (c pushClient) next() string {
+	line := c.Line()
+	if line == "" {
+		c.FailNow()
+	}
+	n, _ := strconv.Atoi(line[1:])
+	switch {
+	case line[0] == '$' && n >= 0:
+		return c.Line()
+	case line[0] == '%':
+		n *= 2
+	case line[0] != '*' && line[0] != '>':
+		return line
+	}
+	var all []string
+	for range n {
+		all = append(all, c.next())
+	}
+	return strings.Join(all, " ")
+}
+
+// do sends the command in line, unless line is empty, and expects the given replies and pushes.
+func (c pushClient) do(line string, want ...string) {
+	c.Helper()
+	if line != "" {
+		c.Send(command(strings.Fields(line)...))
+	}
+	for _, w := range want {
+		if got := c.next(); got != w {
+			c.Fatalf("%s: got %q, want %q", line, got, w)
+		}
+	}
+}
+
+func TestPublishSubscribe(t *testing.T) {
+	s, addr := start(t, resp.Config{})
+	pub, sub := dialPush(t, addr, "SELECT 3", "PUBLISH news early"), dialPush(t, addr)
+	sub.do("SUBSCRIBE news news", "subscribe news :1", "subscribe news :1")
+	sub.do("PSUBSCRIBE n*s", "psubscribe n*s :2")
+	sub.do("SSUBSCRIBE news", "ssubscribe news :1")
+	pub.do("PUBLISH news a", ":2")
+	pub.do("SPUBLISH news b", ":1")
+	pub.do("EVAL return(redis.call('publish','nets','c')) 0", ":1")
+	pub.do("PUBSUB NUMSUB news", "news :1")
+	sub.do("UNSUBSCRIBE", "message news a", "pmessage n*s news a", "smessage news b", "pmessage n*s nets c",
+		"unsubscribe news :1")
+	sub.do("PING x", "pong x")
+	sub.do("RESET", "+RESET")
+	if n := s.Stats().Subscriptions; n != 0 {
+		t.Errorf("%d subscriptions are left", n)
+	}
+}
+
+func TestNotificationsAndUserRules(t *testing.T) {
+	_, addr := start(t, resp.Config{AllowFlush: true})
+	admin := dialPush(t, addr, "ACL SETUSER u on nopass +@all ~a* &__key*")
+	sub := dialPush(t, addr, "AUTH u x")
+	sub.do("SUBSCRIBE other", "-NOPERM this user has no permissions to access one of the channels used as arguments")
+	sub.do("PSUBSCRIBE __key*", "psubscribe __key* :1")
+	admin.do("SET hidden 1", "+OK")
+	admin.do("SET a 1", "+OK")
+	sub.do("", "pmessage __key* __keyspace@0__:a set", "pmessage __key* __keyevent@0__:set a")
+	admin.do("ACL SETUSER u resetchannels", "+OK")
+	if rest := sub.Rest(); rest != "" {
+		t.Errorf("got %q after the rule was revoked", rest)
+	}
+}
+
+func TestSlowSubscriber(t *testing.T) {
+	s, addr := start(t, resp.Config{Limits: resp.Limits{MaxUntaken: 1 << 20, WriteTimeout: testutil.Timeout}})
+	pub, slow, fast := dialPush(t, addr), dialPush(t, addr, "SUBSCRIBE c"), dialPush(t, addr, "SUBSCRIBE c")
+	data := strings.Repeat("x", 48<<10)
+	for i := 0; s.Stats().SlowSubscribers == 0; i++ {
+		if i == 2000 {
+			t.Fatal("the slow subscriber is still connected")
+		}
+		pub.Send(command("PUBLISH", "c", data))
+		pub.next()
+		fast.Want(command("message", "c", data))
+	}
+	rest, _ := io.ReadAll(slow)
+	if last := strings.ReplaceAll(string(rest), command("message", "c", data), ""); !strings.HasPrefix(last, "-OVERL") {
+		t.Errorf("the slow subscriber's last bytes are %.80q", last)
+	}
+}
+
+func TestTrackingModes(t *testing.T) {
+	_, addr := start(t, resp.Config{AllowFlush: true})
+	other := dialPush(t, addr)
+	c := dialPush(t, addr, "HELLO 3", "CLIENT TRACKING ON OPTIN", "GET a", "CLIENT CACHING YES", "GET b")
+	other.do("MSET a 1 b 1", "+OK")
+	c.do("PING", "invalidate b", "+PONG")
+	other.do("FLUSHALL", "+OK")
+	c.do("PING", "invalidate _", "+PONG")
+
+	c = dialPush(t, addr, "HELLO 3", "CLIENT TRACKING ON", "EVAL redis.call('get','s') 0")
+	other.do("SET s 1", "+OK")
+	c.do("PING", "invalidate s", "+PONG")
+
+	c = dialPush(t, addr, "HELLO 3", "CLIENT TRACKING ON BCAST PREFIX p NOLOOP", "SET p1 1")
+	other.do("MSET p2 1 q 1", "+OK")
+	c.do("PING", "invalidate p2", "+PONG")
+
+	target := dialPush(t, addr)
+	target.Send(command("CLIENT", "ID"))
+	id := target.next()[1:]
+	target.do("SUBSCRIBE __redis__:invalidate", "subscribe __redis__:invalidate :1")
+	dialPush(t, addr, "CLIENT TRACKING ON REDIRECT "+id, "GET r", "SET r 1")
+	target.do("", "message __redis__:invalidate r")
+}
+
+// TestTrackingRace reads a key while another client writes it. An outdated value must be followed by an invalidation.
+func TestTrackingRace(t *testing.T) {
+	for _, mode := range []string{"", "BCAST"} {
+		_, addr := start(t, resp.Config{})
+		writer, c := dialPush(t, addr), dialPush(t, addr, "HELLO 3", "CLIENT TRACKING ON "+mode)
+		for i := range 50 {
+			value := fmt.Sprint("v", i)
+			c.Send(command("GET", "k"))
+			writer.do("SET k "+value, "+OK")
+			c.Send(command("PING"))
+			cached := ""
+			for got := c.next(); got != "+PONG"; got = c.next() {
+				cached = got
+			}
+			if cached != value && cached != "invalidate k" {
+				t.Fatalf("mode %q: the client keeps %q, but the value is %q", mode, cached, value)
+			}
+		}
+	}
+}

@@ -1,0 +1,144 @@
+package resp
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/wire"
+)
+
+// This file holds what publish/subscribe and client-side caching have in common: sending pushes to a connection from
+// other goroutines, and waiting for the change feed.
+//
+// Locks are taken in this order: the hub's lock or a serve.Conn's lock, trackingTable.mu, clientRegistry.mu,
+// receiver.mu.
+
+// These errors are the last bytes that a client receives when the server closes its connection.
+const (
+	slowFarewell        = "-OVERLOADED closing the connection: the client does not read its messages fast enough\r\n"
+	gapFarewell         = "-UNAVAILABLE closing the connection: messages may have been lost; subscribe again\r\n"
+	slowPatternFarewell = "-LIMIT closing the connection: matching one of its patterns takes too long\r\n"
+)
+
+// noFeed is the reply to a command that needs the change feed or messages, if the store does not support them.
+const noFeed = staticReply("-NOTYET publish/subscribe and client tracking need cluster level 11: " +
+	"upgrade all nodes and proxies\r\n")
+
+// A receiver is the part of a connection's state that other goroutines need in order to push messages to it. The
+// connection itself may read the fields without locking.
+type receiver struct {
+	mu      sync.Mutex
+	dialect dialect // the protocol version of the next push
+	user    *user   // the user whose key rules apply to the next push
+	// subscriptions holds the connection's subscriptions by class and name.
+	subscriptions [classes]map[string]*subscription
+	ended         bool // whether the connection has closed
+}
+
+func (r *receiver) withLock(f func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f()
+}
+
+// count returns the number of subscriptions of all classes.
+func (r *receiver) count() (n int) {
+	for _, byName := range r.subscriptions {
+		n += len(byName)
+	}
+	return n
+}
+
+// pushHeads holds the first part of a push in RESP2 and in RESP3.
+type pushHeads struct{ resp2, resp3 string }
+
+// newPushHeads returns the heads of a push that has n elements and starts with the given strings.
+func newPushHeads(n int, first ...string) pushHeads {
+	b := appendHeader(nil, '*', n)
+	for _, s := range first {
+		b = appendBulk(b, s)
+	}
+	return pushHeads{string(b), ">" + string(b[1:])}
+}
+
+func (h *pushHeads) in(d dialect) string {
+	if d.resp3 {
+		return h.resp3
+	}
+	return h.resp2
+}
+
+// updateReceiver applies a change of the connection's protocol version or user to its later pushes. Call it before
+// replying to the command that made the change.
+func (cc *clientConn) updateReceiver() {
+	r := &cc.receiver
+	if r.dialect != cc.dialect {
+		cc.conn.Drain()
+	}
+	r.withLock(func() {
+		if r.dialect != cc.dialect {
+			cc.conn.HoldPushes() // The client must see the reply before the first push in the new protocol version.
+		}
+		r.dialect, r.user = cc.dialect, cc.user
+	})
+}
+
+// settle waits for the connection's earlier commands. It returns a time at which they had all taken effect, and the
+// current command had arrived. Pipelined commands get the same time, so that they can share a round trip to the store.
+func (cc *clientConn) settle() time.Time {
+	if cc.conn.Drain(); cc.usedStore {
+		cc.usedStore, cc.settled = false, time.Now()
+	}
+	if arrival := cc.conn.Arrival(); arrival.After(cc.settled) {
+		return arrival
+	}
+	return cc.settled
+}
+
+// awaitFeed waits for the connection's earlier commands, and then until the hub has delivered the events of all writes
+// that were acknowledged before the current command. It waits for the hub for at most timeout.
+func (cc *clientConn) awaitFeed(timeout time.Duration) error {
+	since := cc.settle()
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return cc.s.hub.Sync(ctx, since)
+}
+
+// feedRefusal returns the error reply for a failure to start following the change feed.
+func feedRefusal(err error) staticReply {
+	if errors.Is(err, wire.UnknownRequest) {
+		return noFeed
+	}
+	return storeFailed
+}
+
+// A quota limits long-lived state, such as subscriptions, to a quarter of the memory budget's Requests pool. The rest
+// remains for commands.
+type quota struct{ used atomic.Int64 }
+
+// take charges n bytes to the budget b, without waiting. It reports whether the memory was available.
+func (q *quota) take(b *budget.Budget, n int) bool {
+	if q.used.Add(int64(n)) <= int64(b.Requests.Limit()/4) && b.Requests.TryTake(n) {
+		return true
+	}
+	q.used.Add(-int64(n))
+	return false
+}
+
+// give returns n bytes to the budget b.
+func (q *quota) give(b *budget.Budget, n int) {
+	q.used.Add(-int64(n))
+	b.Requests.Give(n)
+}
+
+// bulkPayload returns a payload that consists of the bulk strings first and second.
+func bulkPayload[T string | []byte](first string, second T) *serve.Payload {
+	const headers = 32
+	b := make([]byte, 0, len(first)+len(second)+headers)
+	return serve.NewPayload(appendBulk(appendBulk(b, first), second))
+}

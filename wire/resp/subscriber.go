@@ -1,0 +1,275 @@
+package resp
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/distcache/distcache/internal/core/hub"
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file delivers messages to subscribed connections. The hub passes on the store's events in the order of the Raft
+// log, and a connection's subscriber turns them into pushes.
+//
+//  1. A subscription receives every message that is committed after its confirmation, once. The confirmation precedes
+//     the first message, and the confirmation of its end follows the last.
+//  2. A message is never skipped silently. If it cannot be delivered, the connection is closed with an error.
+//  3. A message is encoded once, however many connections receive it.
+
+const (
+	maxSubscriptions = 1 << 16 // maximum subscriptions per connection
+	// maxPatterns limits the pattern subscriptions of a server, because each may have to be matched against every
+	// message.
+	maxPatterns = 1 << 13
+	// subscriptionCost is the memory in bytes charged per subscription, in addition to copies of its name.
+	subscriptionCost = 256 + 2*hub.SubscriptionCost
+)
+
+// A class is a kind of subscription. It is an index into classInfo.
+type class uint8
+
+const (
+	channelClass class = iota
+	patternClass
+	shardClass
+	classes // the number of classes
+)
+
+// classInfo describes each class of subscription.
+var classInfo = [classes]struct {
+	subscribe, unsubscribe string    // the names of the commands
+	counted                hub.Class // the class in the cluster-wide counts
+	// namespace is the database number that the class's messages carry in the store. It is unrelated to SELECT.
+	namespace uint8
+	heads     pushHeads // the start of the class's messages; each pattern has its own
+}{
+	channelClass: {"subscribe", "unsubscribe", hub.Channel, 0, newPushHeads(3, "message")},
+	patternClass: {"psubscribe", "punsubscribe", hub.Pattern, 0, pushHeads{}},
+	shardClass:   {"ssubscribe", "sunsubscribe", hub.ShardChannel, keyspace.ShardDB, newPushHeads(3, "smessage")},
+}
+
+// A subscription is one connection's subscription to a channel or pattern.
+type subscription struct {
+	class class
+	name  string
+	heads pushHeads
+	// topics holds the hub's subscriptions: one for messages, and possibly one for keyspace notifications.
+	topics []*hub.Subscription
+}
+
+func newSubscription(cl class, name string) *subscription {
+	s := &subscription{class: cl, name: name, heads: classInfo[cl].heads}
+	topic := hub.Topic{Kinds: store.Published, DB: classInfo[cl].namespace, Key: name}
+	if cl == patternClass {
+		s.heads = newPushHeads(4, "pmessage", name)
+		topic.Key, topic.Prefix = prefixOf(name), true
+	}
+	s.topics = []*hub.Subscription{{Topic: topic, Tag: s}}
+	if topic, wanted := s.notificationTopic(); wanted {
+		s.topics = append(s.topics, &hub.Subscription{Topic: topic, Tag: s})
+	}
+	return s
+}
+
+// subscriptionSize returns the bytes of memory charged for a subscription whose name has the given length.
+func subscriptionSize(length int) int { return subscriptionCost + 4*length }
+
+// matches reports whether the subscription covers channel. The second result is false if matching a pattern was given
+// up, because it took much longer than one pass over the channel.
+func (s *subscription) matches(channel string) (matched, decided bool) {
+	if s.class != patternClass {
+		return s.name == channel, true
+	}
+	return matchChannel(s.name, channel)
+}
+
+// matchChannel reports whether channel matches a subscribed pattern. See [subscription.matches] for the second result.
+func matchChannel(pattern, channel string) (matched, decided bool) {
+	const baseSteps, stepsPerByte = 4096, 16
+	m := matcher{pattern, baseSteps + stepsPerByte*(len(pattern)+len(channel))}
+	matched = m.matches(channel)
+	return matched, matched || m.stepsLeft >= 0
+}
+
+// pubsubState is a server's state for publish/subscribe.
+type pubsubState struct {
+	memory                               quota
+	subscribers, subscriptions, patterns atomic.Int64
+	gaps                                 atomic.Uint64 // the number of subscribers closed because events were lost
+
+	// current caches the messages of the event that the hub is delivering. It is guarded by the hub's lock.
+	current eventMessages
+}
+
+// eventMessages holds the messages for one event: a published message, or the notifications for a change to a key.
+type eventMessages struct {
+	position store.Position
+	messages []message
+}
+
+// A message is a channel's name together with the encoded channel and content.
+type message struct {
+	channel string
+	payload *serve.Payload
+}
+
+// of returns the messages for e, and keeps them for the next call.
+func (m *eventMessages) of(e *store.Event) []message {
+	if m.messages == nil || m.position != e.Position {
+		if m.position = e.Position; e.Kind == store.Published {
+			m.messages = []message{{e.Key, bulkPayload(e.Key, e.Data)}}
+		} else {
+			m.messages = notifications(e)
+		}
+	}
+	return m.messages
+}
+
+// A subscriber receives the hub's events for one connection. It implements [hub.Listener].
+type subscriber struct{ *clientConn }
+
+func (s subscriber) OnEvent(topic *hub.Subscription, e *store.Event) {
+	sub, r := topic.Tag.(*subscription), &s.receiver
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e.Kind != store.Published && !r.user.mayRead(e.Key) {
+		return
+	}
+	for _, m := range s.s.pubsub.current.of(e) {
+		if matched, decided := sub.matches(m.channel); matched {
+			s.conn.Push(sub.heads.in(r.dialect), m.payload)
+		} else if !decided {
+			s.s.countError(s.s.table["psubscribe"], codeLimit)
+			s.conn.End(slowPatternFarewell)
+		}
+	}
+}
+
+func (s subscriber) OnDelivered() { s.s.pubsub.current = eventMessages{} }
+
+func (s subscriber) OnGap() {
+	s.receiver.mu.Lock()
+	defer s.receiver.mu.Unlock()
+	if s.receiver.count() > 0 {
+		s.s.pubsub.gaps.Add(1)
+		s.s.refusalLog.WarnOf("gap", "subscriber disconnected: the store no longer has the events that it missed")
+		s.conn.End(gapFarewell)
+	}
+}
+
+// OnFailure does nothing, because messages are only late.
+func (subscriber) OnFailure() {}
+
+const noSubscriptionMemory = staticReply("-OVERLOADED there is no memory for more subscriptions; " +
+	"see the server's -memory-limit\r\n")
+
+// reserveSubscriptions charges the limits and the memory budget for new subscriptions of class cl to names. It returns
+// an error reply on failure, and "" on success.
+func (cc *clientConn) reserveSubscriptions(cl class, names [][]byte) staticReply {
+	p, patterns := &cc.s.pubsub, 0
+	if cl == patternClass {
+		patterns = len(names)
+	}
+	if cc.receiver.count()+len(names) > maxSubscriptions {
+		return "-LIMIT a connection has up to 65536 subscriptions here\r\n"
+	}
+	refused := staticReply("-LIMIT a server has up to 8192 pattern subscriptions here\r\n")
+	if total := p.patterns.Add(int64(patterns)); patterns == 0 || total <= maxPatterns {
+		size := 0
+		for _, name := range names {
+			size += subscriptionSize(len(name))
+		}
+		if p.memory.take(cc.conn.Budget(), size) {
+			return ""
+		}
+		refused = noSubscriptionMemory
+	}
+	p.patterns.Add(-int64(patterns))
+	return refused
+}
+
+// releaseSubscription returns what reserveSubscriptions has charged for sub.
+func (cc *clientConn) releaseSubscription(sub *subscription) {
+	if sub.class == patternClass {
+		cc.s.pubsub.patterns.Add(-1)
+	}
+	cc.s.pubsub.memory.give(cc.conn.Budget(), subscriptionSize(len(sub.name)))
+}
+
+// register adds sub to the connection's subscriptions if delta is 1, and removes it if delta is -1. It does not change
+// the hub's subscriptions.
+func (cc *clientConn) register(sub *subscription, delta int) {
+	r, p := &cc.receiver, &cc.s.pubsub
+	before := r.count()
+	r.withLock(func() {
+		switch byName := &r.subscriptions[sub.class]; {
+		case delta > 0 && *byName == nil:
+			*byName = map[string]*subscription{sub.name: sub}
+		case delta > 0:
+			(*byName)[sub.name] = sub
+		case len(*byName) == 1:
+			*byName = nil // Deleting from a map does not free its memory.
+		default:
+			delete(*byName, sub.name)
+		}
+	})
+	if before == 0 || r.count() == 0 {
+		p.subscribers.Add(int64(delta))
+		cc.conn.KeepOpen(delta)
+	}
+	p.subscriptions.Add(int64(delta))
+	cc.s.hub.Counts.Add(classInfo[sub.class].counted, sub.name, delta)
+}
+
+// removeSubscription ends sub. No message for it is pushed afterwards.
+func (cc *clientConn) removeSubscription(sub *subscription) {
+	cc.hubClient.Unsubscribe(sub.topics...)
+	cc.register(sub, -1)
+	cc.releaseSubscription(sub)
+}
+
+// removeSubscriptions ends all subscriptions of the connection.
+func (cc *clientConn) removeSubscriptions() {
+	if cc.hubClient == nil {
+		return
+	}
+	for _, byName := range cc.receiver.subscriptions {
+		for _, sub := range byName {
+			cc.removeSubscription(sub)
+		}
+	}
+	cc.hubClient.Close()
+	cc.hubClient = nil
+}
+
+// revokeSubscriptions closes the connections whose user has been deleted or may no longer use one of their
+// subscriptions, and the tracking connections of deleted users. Call it after a change to users.
+func (s *Server) revokeSubscriptions() {
+	for _, cc := range s.clients.all() {
+		cc.revokeSubscriptions()
+	}
+}
+
+// revokeSubscriptions is like [Server.revokeSubscriptions], for one connection.
+func (cc *clientConn) revokeSubscriptions() {
+	r := &cc.receiver
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	perm := r.user.perms.Load()
+	if perm == nil && cc.tracker.Load() != nil {
+		cc.conn.End("")
+	}
+	if perm != nil && slices.Contains(perm.channels, "*") {
+		return
+	}
+	for _, byName := range r.subscriptions {
+		for _, sub := range byName {
+			if perm == nil || !perm.mayUseChannel(sub.name, sub.class == patternClass) {
+				cc.conn.End("")
+				return
+			}
+		}
+	}
+}
