@@ -84,7 +84,7 @@ func (o *trackingOptions) check(current *tracker, hasPrefixes bool) staticReply 
 	case o.broadcast && (o.optIn || o.optOut):
 		return errorReply("OPTIN and OPTOUT are not compatible with BCAST")
 	case o.optIn && o.optOut:
-		return errorReply("You can't use both OPTIN and OPTOUT")
+		return errorReply("You can't specify both OPTIN mode and OPTOUT mode")
 	case current != nil && (o.optIn && current.optOut || o.optOut && current.optIn):
 		return errorReply("You can't switch OPTIN/OPTOUT mode" + needsOff)
 	}

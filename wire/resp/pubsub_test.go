@@ -157,3 +157,12 @@ func TestTrackingRace(t *testing.T) {
 		}
 	}
 }
+
+// TestPubSubLikeRedis checks that the server gives the replies recorded from redis-server.
+func TestPubSubLikeRedis(t *testing.T) {
+	fronttest.Recorded(t, func(t *testing.T) {
+		_, addr := startAt(t, resp.Config{AllowFlush: true}, "unix")
+		fronttest.Compare(t, "testdata/pubsub.txt", "", fronttest.RealRedis(t, ""),
+			fronttest.Redis(addr, "", false), fronttest.Redis(addr, "", true))
+	})
+}
