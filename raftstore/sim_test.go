@@ -124,6 +124,7 @@ func TestSimShort(t *testing.T) {
 		{8, 1, "resend", "append,queue,drain"},
 		{7, 3, "transfer,delay", "seat,dbsize,rename,pipeline"},
 		{5, 2, "kill,transfer", "backlog"},
+		{7, 2, "kill,transfer", "messages,tracking"},
 	} {
 		t.Run(fmt.Sprint("seed ", c.seed), func(t *testing.T) {
 			t.Parallel()

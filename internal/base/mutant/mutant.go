@@ -25,6 +25,7 @@ const (
 	OwnLevel = false
 	// If true, the proxy reports a write as rejected although an earlier attempt may have applied it.
 	ForgetUnknown  = false
+	NarrowFilter   = false // If true, a new subscription does not restart the request for events that is in flight.
 	GoneWaiterPops = false // If true, a blocking command pops an item although its client has disconnected.
 	// If true, a transaction that listed or counted keys commits although the set of keys has changed.
 	NoPhantomCheck  = false

@@ -15,6 +15,7 @@ var (
 	TrustOldReads   bool
 	OwnLevel        bool
 	ForgetUnknown   bool
+	NarrowFilter    bool
 	GoneWaiterPops  bool
 	NoPhantomCheck  bool
 	RefuseShrinking bool

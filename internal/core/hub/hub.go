@@ -9,6 +9,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/ilist"
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/keyspace"
@@ -120,7 +121,7 @@ func (h *Hub) Close() {
 
 // widen makes the filter cover t, and ensures that events are being requested. The caller holds h.mu.
 func (h *Hub) widen(t Topic) {
-	if h.filter.add(t) {
+	if h.filter.add(t) && !mutant.NarrowFilter {
 		h.abandonRequest()
 	}
 	if !h.running && h.ctx.Err() == nil {

@@ -31,6 +31,9 @@ const (
 	CannotDrain     = "cannot drain"     // a command that shrinks a value was refused for lack of space
 	OutOfOrder      = "out of order"     // pipelined commands took effect in another order
 	Starved         = "starved"          // a script never finished while other clients wrote its key
+	LostMessage     = "lost message"     // a connected subscriber missed a message, or got messages in another order
+	EarlyMessage    = "early message"    // a message arrived before its writes, or was older than the subscription
+	StaleCache      = "stale cache"      // a client that tracks a key was not told that the key had changed
 	UnexpectedError = "unexpected error" // an error response that no fault explains
 )
 
@@ -53,6 +56,8 @@ var rounds = map[string]func(*client) bool{
 	"dbsize":   dbsizeRound,
 	"rename":   renameRound,
 	"pipeline": pipelineRound,
+	"messages": messagesRound,
+	"tracking": trackingRound,
 	Starvation: starvationRound,
 }
 

@@ -75,6 +75,7 @@ func TestSplitBrainFails(t *testing.T) {
 	for name, rule := range map[string]string{
 		"noop": StaleResponse, "flush": OldLevel, "append": NotSerializable, "queue": NotOnce,
 		"seat": Phantom, "dbsize": Phantom, "rename": Phantom, "pipeline": OutOfOrder, "backlog": NotOnce,
+		"messages": LostMessage, "tracking": StaleCache,
 	} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			failures := runOn(t, name, 10*time.Second, rule, store.NewMemory(0), store.NewMemory(0))
@@ -149,6 +150,26 @@ func TestCheckBacklog(t *testing.T) {
 	} {
 		if _, err := checkBacklog(c.queue, c.archived); (err == nil) != c.ok {
 			t.Errorf("%s: got the error %v", c.name, err)
+		}
+	}
+}
+
+func TestCheckMessages(t *testing.T) {
+	published := map[string]error{"a": nil, "b": nil, "d": errTimeout, "r": errFull}
+	for _, c := range []struct{ name, first, second, want string }{
+		{"all received", "a b end", "a b end", ""},
+		{"in doubt and received", "a d b end", "a d b", ""},
+		{"disconnected", "a", "", ""},
+		{"lost by all", "a end", "a end", LostMessage},
+		{"in doubt and lost by one", "a d b", "a b", LostMessage},
+		{"another order", "a b", "b a", LostMessage},
+		{"twice", "a a", "a a", WrongOutcome},
+		{"refused", "r", "", WrongOutcome},
+		{"older than the subscription", "early", "", EarlyMessage},
+	} {
+		received := [][]string{strings.Fields(c.first), strings.Fields(c.second)}
+		if got, err := checkMessages(published, received); got != c.want {
+			t.Errorf("%s: rule %q (%v), want %q", c.name, got, err, c.want)
 		}
 	}
 }
