@@ -4,6 +4,7 @@ import (
 	"github.com/distcache/distcache/internal/app/metrics"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/memcache"
+	"github.com/distcache/distcache/wire/resp"
 )
 
 // collect emits the metrics of the memcached, Redis and stunnel servers.
@@ -32,6 +33,7 @@ func (s *Servers) collect(out metrics.Out) {
 				"Error replies that Redis itself would not give, such as for an exceeded limit, by error code.",
 				float64(n), "protocol", "redis", "code", code)
 		})
+		collectSubscribers(out, &stats)
 	}
 	if s.sessiond != nil {
 		stats := s.sessiond.Stats()
@@ -44,6 +46,19 @@ func (s *Servers) collect(out metrics.Out) {
 				float64(n), "protocol", "sessiond", "reason", reason)
 		}
 	}
+}
+
+// collectSubscribers emits the metrics of the Redis server's pub/sub and client-side caching.
+func collectSubscribers(out metrics.Out, s *resp.Stats) {
+	out.Gauge("frontend_subscribers", "Redis connections that have subscriptions.", float64(s.Subscribers))
+	out.Gauge("frontend_subscriptions", "Subscriptions to channels and patterns.", float64(s.Subscriptions))
+	out.Gauge("frontend_tracking_clients", "Redis connections with CLIENT TRACKING on.", float64(s.TrackingClients))
+	out.Gauge("frontend_tracked_keys", "Keys that Redis clients may have cached.", float64(s.TrackedKeys))
+	out.Counter("frontend_slow_subscribers_total",
+		"Redis connections closed because the client did not keep up with its messages.", float64(s.SlowSubscribers))
+	out.Counter("frontend_feed_gaps_total",
+		"Subscribers disconnected and client caches invalidated because this process missed events.",
+		float64(s.FeedGaps))
 }
 
 // Callers calls add with the number of requests that each client has sent. It may call add several times for the same
