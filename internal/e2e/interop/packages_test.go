@@ -45,6 +45,8 @@ var packages = map[string]string{
 	"/usr/share/php/Illuminate/Redis":        "php-laravel-framework",
 	"/usr/share/php/Symfony/Component/Cache": "php-symfony-cache",
 	"/usr/share/php/Symfony/Component/Lock":  "php-symfony-lock",
+	"/usr/share/doc/python3-celery":          "python3-celery",
+	"/usr/share/doc/ruby-actioncable":        "ruby-actioncable",
 	"/usr/share/doc/python3-django-redis":    "python3-django-redis",
 	"/usr/share/doc/python3-flask-limiter":   "python3-flask-limiter",
 	"/usr/share/doc/ruby-activesupport":      "ruby-activesupport",
@@ -80,7 +82,8 @@ func build() {
 	var all sync.WaitGroup
 	for dir, args := range map[string][]string{
 		testutil.SourcePath("loadtest/peers/clients"): {"build", "-o", goClients(), "."},
-		"testdata/server": {"build", "-o", goServer(), "."},
+		"testdata/rueidis":                            {"build", "-o", rueidisProgram(), "."},
+		"testdata/server":                             {"build", "-o", goServer(), "."},
 	} {
 		all.Go(func() {
 			cmd := exec.CommandContext(ctx, "go", args...)

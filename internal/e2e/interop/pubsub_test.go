@@ -1,0 +1,113 @@
+package interop
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// The script of a pub/sub application takes the Redis ports of two proxies, and keeps its connections open until its
+// standard input ends. For each line of input it runs one round of checks, and then prints "ok". It exits with an error
+// if a check fails or a connection is lost. The scripts have no deadlines of their own.
+
+// A round runs one round of an application's checks, on the connections that the application already has.
+type round func() error
+
+func rueidisProgram() string { return filepath.Join(scratch, "rueidis") }
+
+// TestPubSub checks applications that depend on pub/sub, keyspace notifications or client-side caching. Each
+// application uses two proxies, and keeps its subscriptions while the leader is killed.
+func TestPubSub(t *testing.T) {
+	needs(t)
+	t.Parallel()
+	f := newTestCluster(t, 3, 2, "-timeout", "60s") // an election can take long on a busy machine
+	socketIO := script("socketio.js", "node", "npm")
+	socketIO.modules = []string{"socket.io@4.8.4", "socket.io-client@4.8.4", "@socket.io/redis-adapter@8.3.0",
+		"ioredis@6.2.0"}
+	rounds := make(map[string]round)
+	for _, w := range []framework{
+		socketIO,
+		script("celery_tasks.py", "/usr/bin/python3", "/usr/share/doc/python3-celery", "/usr/share/doc/python3-redis"),
+		script("actioncable.rb", "/usr/bin/ruby", "/usr/share/doc/ruby-actioncable", "/usr/share/doc/ruby-redis"),
+		{name: "rueidis", command: []string{rueidisProgram()}, needs: []string{rueidisProgram()}},
+	} {
+		t.Run(w.name, func(t2 *testing.T) {
+			needs(t2, w.needs...)
+			w.installModules(t, t2)
+			next := w.startRounds(t, f)
+			testutil.OK(t2, next())
+			rounds[w.name] = next
+		})
+	}
+	t.Run("Spring Session", func(t2 *testing.T) {
+		next, err := startSpringSession(t, f)
+		testutil.OK(t2, err)
+		testutil.OK(t2, next())
+		rounds["Spring Session"] = next
+	})
+	t.Run("with the leader killed", func(t *testing.T) {
+		leader := f.waitForLeader(t)
+		var recovered atomic.Bool // once this is set, each application runs one last round
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer recovered.Store(true)
+		for name, next := range rounds {
+			running.Go(func() {
+				for last := false; !last; {
+					last = recovered.Load()
+					if err := next(); err != nil {
+						t.Errorf("%s: %v", name, err)
+						return
+					}
+				}
+			})
+		}
+		leader.Kill()
+		f.waitForLeader(t)
+	})
+}
+
+// roundTimeout guards against an application that waits forever for a lost message.
+const roundTimeout = 2 * testutil.Timeout
+
+// startRounds starts the script of a pub/sub application against the cluster f, and returns a function that runs one
+// round of the script. The script and its child processes are killed when the test ends.
+func (w *framework) startRounds(t *testing.T, f *testCluster) round {
+	ctx, kill := context.WithCancel(t.Context())
+	cmd := w.cmd(ctx, port(f.places[0].redis), port(f.places[1].redis))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	stdin, errIn := cmd.StdinPipe()
+	stdout, errOut := cmd.StdoutPipe()
+	started := errors.Join(errIn, errOut, cmd.Start())
+	stop := sync.OnceValue(func() error {
+		kill()
+		return cmd.Wait()
+	})
+	t.Cleanup(func() { _ = stop() }) // The exit status only says that the script was killed.
+	lines := bufio.NewScanner(stdout)
+	return func() error {
+		if started != nil {
+			return started
+		}
+		defer time.AfterFunc(roundTimeout, kill).Stop()
+		if _, err := io.WriteString(stdin, "\n"); err == nil && lines.Scan() && lines.Text() == "ok" {
+			return nil
+		}
+		status := stop()
+		return fmt.Errorf("the round failed or timed out (%v): %s\n%s", status, lines.Text(), stderr.String())
+	}
+}
