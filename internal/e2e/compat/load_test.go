@@ -32,6 +32,7 @@ type load struct {
 	ledger   *loadtest.Ledger
 	counters []*counterClient
 	large    *largeCollections // large is nil unless the older version has collections but no pages.
+	waiting  *waitingClients   // waiting is nil unless the older version has Redis transactions.
 	stop     context.CancelFunc
 	ended    chan error // ended receives one result from each group of clients when it stops.
 	stalled  bool       // stalled is true if the clients ever went without a response for silenceLimit.
@@ -68,6 +69,7 @@ func (f *upgradeCluster) startLoad(after string, proxyFlags []string) *load {
 	if f.hasKeyspace(f.servers[0]) {
 		_, laterRedis := f.startProxy("newer proxy", after, proxyFlags)
 		l.counters = []*counterClient{{name: "older", address: redis}, {name: "newer", address: laterRedis}}
+		l.waiting = newWaitingClients(f.t, redis, laterRedis)
 		if f.newestLevel(f.servers[0]) < pagesLevel {
 			l.large = newLargeCollections(f.t, redis, laterRedis)
 		}
@@ -112,6 +114,9 @@ func (l *load) step(what string, do func()) {
 	l.ledger.ResetGap()
 	do()
 	l.waitForProgress()
+	if l.waiting != nil {
+		l.waiting.checkPops()
+	}
 	gap := l.ledger.LongestGap()
 	l.stalled = l.stalled || gap >= silenceLimit
 	l.t.Logf("%s: the longest time without a response was %v", what, gap.Round(time.Millisecond))
@@ -129,6 +134,9 @@ func (l *load) finish() {
 			failures = append(failures, fmt.Sprintf("%d transactions through the %s proxy, the last with %q", n, c.name,
 				c.lastError.Load()))
 		}
+	}
+	if w := l.waiting; w != nil && w.failures > 0 {
+		failures = append(failures, fmt.Sprintf("%d blocking pops, the last with %q", w.failures, w.lastError))
 	}
 	// If the test machine stalled, a proxy may rightly have given up on a node, so tolerate failed requests. The checks
 	// for lost data below still apply.

@@ -211,6 +211,9 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	if l.large != nil {
 		l.large.exchange()
 	}
+	if l.waiting != nil && f.newestLevel(n3) < messagesLevel {
+		l.waiting.checkPublishRefused()
+	}
 	l.step("wipe n3 and rejoin it with the older version", func() {
 		testutil.OK(t, n3.Stop())
 		testutil.OK(t, os.RemoveAll(n3.Dir))
@@ -218,7 +221,13 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	})
 	l.step("upgrade n3", func() { f.restartWith(after, n3) })
 	l.step("wait for the cluster format level to rise", f.waitForNewestLevel)
+	checkMessage := func() {}
+	if l.waiting != nil {
+		checkMessage = l.waiting.subscribe()
+	}
+	checkMessage()
 	l.step("rotate leadership", l.rotateLeadership)
+	checkMessage()
 	l.finish()
 	if l.large != nil {
 		l.large.checkPaged()
