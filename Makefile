@@ -50,7 +50,8 @@ UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 .DEFAULT_GOAL := help
 .PHONY: help build demo cluster test lint check run demo-secure install uninstall dist caddy clean record \
 	race sim sim-mutants soak upgrade interop docs-check limits attack fuzz cross dist-check \
-	bench bench-peers bench-short bench-scale bench-collections bench-failover test-raced test-others test-unraced
+	bench bench-peers bench-short bench-scale bench-collections bench-messages bench-failover \
+	test-raced test-others test-unraced
 
 # A line that starts with "##@" is a heading, and the text after "##" describes a target.
 help:
@@ -206,6 +207,9 @@ bench-scale: ## measure with SESSIONS (1000000); PARTS=get,add,restart,join,back
 
 bench-collections: ## compare collections of SIZES (100,10000,1000000) elements with Redis
 	DISTCACHE_COLLECTIONS=$(SIZES) $(GO) test -v -count 1 -timeout 1h ./internal/e2e/collections
+
+bench-messages: ## compare pub/sub and blocking commands with Redis in ROUNDS (5) alternating rounds
+	DISTCACHE_MESSAGES=$(ROUNDS) $(GO) test -v -count 1 -timeout 1h ./internal/e2e/messages
 
 bench-failover: ## kill the leader FAILOVERS (100) times; OTHER=path compares another dc_server
 	DISTCACHE_FAILOVERS=$(FAILOVERS) DISTCACHE_FAILOVER_OTHER=$(OTHER) DISTCACHE_FAILOVER_LOGS=$(LOGS) \
