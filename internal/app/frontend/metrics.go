@@ -48,10 +48,12 @@ func (s *Servers) collect(out metrics.Out) {
 	}
 }
 
-// collectSubscribers emits the metrics of the Redis server's pub/sub and client-side caching.
+// collectSubscribers emits the metrics of the Redis server's pub/sub, blocking commands and client-side caching.
 func collectSubscribers(out metrics.Out, s *resp.Stats) {
 	out.Gauge("frontend_subscribers", "Redis connections that have subscriptions.", float64(s.Subscribers))
 	out.Gauge("frontend_subscriptions", "Subscriptions to channels and patterns.", float64(s.Subscriptions))
+	out.Gauge("frontend_blocked_clients", "Redis connections that wait in a command such as BLPOP.",
+		float64(s.BlockedClients))
 	out.Gauge("frontend_tracking_clients", "Redis connections with CLIENT TRACKING on.", float64(s.TrackingClients))
 	out.Gauge("frontend_tracked_keys", "Keys that Redis clients may have cached.", float64(s.TrackedKeys))
 	out.Counter("frontend_slow_subscribers_total",

@@ -1,6 +1,7 @@
 // Rueidis checks the client-side cache of the rueidis library, which is on by default: rueidis PORT PORT
 //
-// pubsub_test.go describes the input and output. This is a separate module, so that distcache does not depend on rueidis.
+// pubsub_test.go describes the input and output. This is a separate module, so that distcache does not depend on
+// rueidis.
 package main
 
 import (
