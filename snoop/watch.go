@@ -16,11 +16,11 @@ const positionBytes = 8 + 8 + 4
 
 // watchFields holds the fields of an output line that only WATCH has.
 type watchFields struct {
-	// Position is the position after which a request asks for events, or from which a response lets the client continue.
-	// It is "now" in a request for the present position.
+	// Position is the position after which a request asks for events, or from which a response lets the client
+	// continue. It is "now" in a request for the present position.
 	Position string `json:"position,omitempty"`
 	WaitMS   int64  `json:"wait_ms,omitempty"`
-	Kinds    string `json:"kinds,omitempty"` // Kinds names the kinds of the first filter, or the kind of the first event.
+	Kinds    string `json:"kinds,omitempty"` // Kinds names the kinds of the first filter or event.
 	Exact    bool   `json:"exact,omitempty"` // Exact is set if the first filter selects one key instead of a prefix.
 	AnyDB    bool   `json:"any_database,omitempty"`
 }

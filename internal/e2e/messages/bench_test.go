@@ -66,7 +66,8 @@ func TestMessages(t *testing.T) {
 func startDistcache(t *testing.T) *system {
 	bin, err := testutil.Programs(t.TempDir(), "dc_server", "dc_client")
 	testutil.OK(t, err)
-	nodes, err := procs.NewCluster(procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}, 3)
+	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
+	nodes, err := procs.NewCluster(cfg, 3)
 	testutil.OK(t, err)
 	nodes.KillOnCleanup(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
