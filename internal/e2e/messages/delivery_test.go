@@ -71,7 +71,7 @@ func (s *system) measureFanOut(subscribers int) {
 
 	latencies, err := f.publish(writers[0], 0)
 	testutil.OK(s.t, err)
-	s.record(fmt.Sprintf("%d subscribers: ms until the last has a message", subscribers), median(latencies))
+	s.record(fmt.Sprintf("fan-out to %d: ms until the last has a message", subscribers), median(latencies))
 
 	var writing sync.WaitGroup
 	var sent atomic.Int64
@@ -85,7 +85,7 @@ func (s *system) measureFanOut(subscribers int) {
 	}
 	writing.Wait()
 	testutil.OK(s.t, errors.Join(errs...))
-	s.record(fmt.Sprintf("%d subscribers: messages per second", subscribers),
+	s.record(fmt.Sprintf("fan-out to %d: messages per second", subscribers),
 		float64(sent.Load())/time.Since(began).Seconds())
 }
 
