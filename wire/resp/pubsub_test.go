@@ -1,15 +1,19 @@
 package resp_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // A pushClient is a test connection that can receive pushes.
@@ -165,4 +169,37 @@ func TestPubSubLikeRedis(t *testing.T) {
 		fronttest.Compare(t, "testdata/pubsub.txt", "", fronttest.RealRedis(t, ""),
 			fronttest.Redis(addr, "", false), fronttest.Redis(addr, "", true))
 	})
+}
+
+// A hookedStore calls afterRead after each Read, before it returns the result.
+type hookedStore struct {
+	*store.Memory
+	afterRead func()
+}
+
+func (s hookedStore) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
+	defer s.afterRead()
+	return s.Memory.Read(ctx, names, how)
+}
+
+// TestTrackingEventBeforeReply delivers a key's event after the key has been read, but before the read's reply.
+func TestTrackingEventBeforeReply(t *testing.T) {
+	m := store.NewMemory(0)
+	t.Cleanup(func() { m.Close() })
+	var armed atomic.Bool
+	read, resume := make(chan struct{}), make(chan struct{})
+	_, addr := start(t, resp.Config{Store: hookedStore{m, func() {
+		if armed.CompareAndSwap(true, false) {
+			close(read)
+			<-resume
+		}
+	}}})
+	c, writer := dialPush(t, addr, "HELLO 3", "CLIENT TRACKING ON"), dialPush(t, addr, "HELLO 3", "CLIENT TRACKING ON")
+	armed.Store(true)
+	c.Send(command("MGET", "k", "other"))
+	<-read
+	writer.do("SET k new", "+OK")
+	writer.do("PING", "+PONG") // The reply to a tracking client's PING waits for the event.
+	close(resume)
+	c.do("PING", "_ _", "invalidate k", "+PONG")
 }
