@@ -54,8 +54,9 @@ func (d *simDisk) fail(on bool) {
 	d.failNext = on
 }
 
-// simReserve is the Config.DiskReserve of simulated nodes, in bytes.
-const simReserve = 64 << 10
+// simReserve is the Config.DiskReserve of simulated nodes, in bytes. A full disk has a quarter of it
+// left, which must hold the changes that a node has not flushed yet. Otherwise the leader rightly refuses all writes.
+const simReserve = 2 << 20
 
 // fill sets whether the disk reports that it is nearly full.
 func (d *simDisk) fill(on bool) {
