@@ -4,6 +4,7 @@ The worker uses the first port and the client the second. pubsub_test.go describ
 """
 import os
 import sys
+import time
 
 from celery import Celery, chord
 
@@ -17,8 +18,12 @@ def square(n):
     return n * n
 
 
-@app.task(name="total")
-def total(numbers):
+@app.task(name="total", bind=True)
+def total(task, numbers):
+    # Celery does not wait for the reply to its SUBSCRIBE, so on a busy machine a result can precede the subscription.
+    channel = app.backend.get_key_for_task(task.request.id)
+    while app.backend.client.pubsub_numsub(channel)[0][1] == 0:
+        time.sleep(0.02)
     return sum(numbers)
 
 
@@ -31,7 +36,7 @@ if is_worker:
 while not app.control.ping(limit=1):
     pass
 for n, _ in enumerate(sys.stdin):
-    assert square.delay(n).get() == n * n
+    assert total.delay([1, n]).get() == 1 + n
     assert chord(square.s(i) for i in (1, 2, n))(total.s()).get() == 5 + n * n
     assert app.control.ping(limit=1, timeout=3600)
     print("ok", flush=True)
