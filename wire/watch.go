@@ -12,7 +12,8 @@ import (
 //	position  u64 index, u64 stamp, u32 number
 //	request   position (all zero: ask for the present position), u16 maximum wait in ms
 //	          (plus 0x8000 for Watch.SmallOnly);
-//	          per filter: u16 kinds, u8 1 if the prefix is the whole key and otherwise 0, u8 database, u8 length, prefix
+//	          per filter: u16 kinds, u8 1 if the prefix is the whole key and otherwise 0, u8 database,
+//	          u8 length, prefix
 //	response  status; if OK: the position to continue from;
 //	          per event: position, u16 kind, u8 database, u8 length, key, u32 length, data
 //

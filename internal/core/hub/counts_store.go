@@ -111,7 +111,8 @@ func (c *Counts) fill(ctx context.Context, v, old *view) error {
 		if err != nil {
 			return err
 		}
-		v.directory, v.ids = r.Version, slices.DeleteFunc(parseDirectory(&r), func(id string) bool { return id == c.id })
+		v.directory = r.Version
+		v.ids = slices.DeleteFunc(parseDirectory(&r), func(id string) bool { return id == c.id })
 	}
 	current := make(map[string]uint64, len(old.ids))
 	for i, id := range old.ids {
