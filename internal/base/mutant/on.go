@@ -11,6 +11,7 @@ var (
 	ExpireByLogTimeOnly    bool
 	NoComparison           bool
 	EventsWithoutReadIndex bool
+	IgnoreTombstones       bool
 
 	TrustOldReads   bool
 	OwnLevel        bool

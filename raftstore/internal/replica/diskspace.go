@@ -97,6 +97,10 @@ func (w diskWatch) checkLatency(was bool) (slow bool) {
 	return slow
 }
 
+// garbageDivisor limits the dead items that the state file keeps for a while. They may take the free disk space above
+// the reserve, divided by garbageDivisor.
+const garbageDivisor = 8
+
 // checkFreeSpace measures the free disk space, and reports whether the disk is nearly full. It also preallocates some
 // space in the node's files. The argument is the result of the previous call. If the result has changed, checkFreeSpace
 // logs that.
@@ -128,6 +132,7 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	}
 	w.measureDrainSpace(min(usable, defaultReserve), free, log, state)
 	w.Health.RecordSpace(free, reserve, log, state, time.Now())
+	w.State.LimitGarbage((free - reserve) / garbageDivisor)
 	low = w.Health.SpaceWarning(false, time.Now()) != ""
 	switch {
 	case low && !was:

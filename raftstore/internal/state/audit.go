@@ -22,8 +22,8 @@ import (
 //     entry only gives all members a common index.
 //  2. At the end of that entry the machine opens a read transaction on its file and notes the changes that may not be
 //     in the file yet. This takes time in proportion to the unflushed changes, not to the size of the state.
-//  3. The digest covers the unflushed values, and the keys and values in the file that no such change affects. It is a
-//     sum, so it depends neither on the order of the items nor on which of them were flushed.
+//  3. The digest covers the unflushed values, and the live items in the file that no such change affects. It is a sum,
+//     so it depends neither on the order of the items, nor on which of them were flushed, nor on the file's garbage.
 type Audit struct {
 	marker []byte
 	// marked is true if the log entry being applied is the entry that starts this audit. It is guarded by Machine.mu.
@@ -160,6 +160,9 @@ func (m *Machine) newAuditView(salt []byte) *auditView {
 		}
 	}
 	v.stale = append(v.stale, m.dirty.deletes...)
+	for _, x := range m.dirty.died {
+		v.stale = append(v.stale, x.key)
+	}
 	for _, a := range m.dirty.adds {
 		note(a)
 	}
@@ -168,6 +171,9 @@ func (m *Machine) newAuditView(salt []byte) *auditView {
 		set.order.Lock()
 		defer set.order.Unlock()
 		v.stale = append(v.stale, set.deletes...)
+		for _, x := range set.tombstones.died {
+			v.stale = append(v.stale, x.key)
+		}
 		for _, w := range set.writes {
 			v.stale = append(v.stale, w.key)
 			note(w.added)
@@ -205,8 +211,12 @@ func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
 	for _, key := range v.stale {
 		skip[key] = true
 	}
-	err := tx.Bucket(sessionsBucket).ForEach(func(key, record []byte) error {
-		if len(key) == keySize &&
+	dead, err := tombstonesIn(tx.Bucket(metaBucket))
+	if err != nil {
+		return err
+	}
+	err = tx.Bucket(sessionsBucket).ForEach(func(key, record []byte) error {
+		if dead.has(key) || len(key) == keySize &&
 			(skip[[keySize]byte(key)] || !v.generations[generationOf(binary.BigEndian.Uint64(key[8:]))]) {
 			return nil
 		}

@@ -124,6 +124,9 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err := errors.Join(ctx.Err(), fsutil.Remove(c.path)); err != nil {
 		return err
 	}
+	if err := c.m.purge(ctx); err != nil {
+		return err
+	}
 	if c.to, err = openFile(c.path, true); err != nil {
 		return err
 	}

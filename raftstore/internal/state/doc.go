@@ -23,8 +23,10 @@
 // time in milliseconds and the sequence number, 8 big-endian bytes each; value.go describes its values. The "meta"
 // bucket holds the format, the applied index and term, the log time, the last sequence number, the client sessions and
 // their clock (clientsession.go), the generations in use (space.go), the version of each database's key set
-// (keyset.go), the running hash (hash.go) and the starts of recent terms (terms.go). Every value except the format has
-// a checksum.
+// (keyset.go), the running hash (hash.go), the starts of recent terms (terms.go) and the tombstones (tombstones.go).
+// Every value except the format has a checksum.
+//
+// An overwritten or deleted item stays in the file for up to a minute, marked by a tombstone (garbage.go).
 //
 // # Generations
 //

@@ -76,6 +76,11 @@ func sessionKey(expiry, seq uint64) (k [keySize]byte) {
 	return k
 }
 
+// splitKey is the inverse of sessionKey.
+func splitKey(k []byte) (expiry, seq uint64) {
+	return binary.BigEndian.Uint64(k), binary.BigEndian.Uint64(k[8:])
+}
+
 // openFile opens a state file that has already been validated. If empty is true, it creates the buckets and writes the
 // format.
 func openFile(path string, empty bool) (*bbolt.DB, error) {

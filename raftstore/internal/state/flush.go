@@ -22,7 +22,7 @@ import (
 //     therefore always consistent as of its applied index.
 //  2. Only one flush runs at a time, under flushMu. Apply and reads continue while it writes.
 //  3. A value stays in memory until the flush that writes it has committed.
-//  4. If an item is removed or changed while a flush is writing it, the next flush deletes the outdated copy.
+//  4. If an item is removed or changed while a flush is writing it, the next flush discards the outdated copy.
 //  5. A flush is retried while the disk is full or read-only. Any other error stops the machine permanently.
 
 // fillPercent is how full bbolt leaves a page when it splits it. Keys arrive nearly in order, so a page rarely receives
@@ -35,6 +35,7 @@ type changes struct {
 	terms   bool            // terms is true if a new Raft term has started since the last flush.
 	adds    []added         // items stored since the last flush; some may have been removed again
 	deletes [][keySize]byte // keys to delete from the file
+	died    []deadItem      // died holds the items in the file whose deletion may be deferred; see garbage.go.
 	bytes   int             // bytes is the total data size of the items stored since the last flush.
 }
 
@@ -52,6 +53,7 @@ type flushSet struct {
 	order          sync.Mutex
 	writes         []write
 	deletes        [][keySize]byte
+	tombstones     tombstoneChanges
 	clientSessions map[uint64][]byte
 	dead           []uint64
 	applied        [16]byte
@@ -135,7 +137,7 @@ func (m *Machine) flushLocked() error {
 		defer m.mu.Unlock()
 		return m.err
 	}
-	if !m.dirty.any {
+	if !m.dirty.any && !m.mustClean() {
 		m.mu.Unlock()
 		return nil
 	}
@@ -161,6 +163,9 @@ func (m *Machine) flushLocked() error {
 		return m.err
 	}
 	m.finishFlush(set)
+	if m.mustClean() {
+		notify(m.thresholdReached)
+	}
 	return nil
 }
 
@@ -173,6 +178,7 @@ func (m *Machine) takeFlushSet() *flushSet {
 		index:          m.c.applied,
 		hash:           m.c.hash,
 	}
+	m.planCleaning(set)
 	format := max(m.c.format, formatOf(m.c.level))
 	for _, a := range m.dirty.adds {
 		in, s := m.find(a)
@@ -242,7 +248,11 @@ func (m *Machine) finishFlush(set *flushSet) {
 		// If the item was removed or re-encrypted during the flush, the copy just written is outdated and must be
 		// deleted.
 		if s == nil || s.place != flushing {
-			m.dirty.deletes = append(m.dirty.deletes, w.key)
+			if s == nil && m.c.find(generationOf(w.seq)) != nil {
+				m.discard(w.key, uint64(len(w.value)))
+			} else {
+				m.dirty.deletes = append(m.dirty.deletes, w.key)
+			}
 			m.dirty.any = true
 			continue
 		}
@@ -341,6 +351,9 @@ func (set *flushSet) commit(db *bbolt.DB, path string) error {
 }
 
 func (set *flushSet) commitMeta(meta *bbolt.Bucket) error {
+	if err := set.tombstones.commit(meta); err != nil {
+		return err
+	}
 	for _, id := range set.dead {
 		if err := meta.Delete(clientSessionKey(id)); err != nil {
 			return err

@@ -81,6 +81,10 @@ func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadClose
 		if v, ok := checksum.Cut(meta.Get(appliedKey), appliedKey); ok {
 			h.Index = binary.BigEndian.Uint64(v)
 		}
+		dead, err := tombstonesIn(meta)
+		if err != nil {
+			return err
+		}
 		b, err := backup.NewWriter(w, h)
 		if err != nil {
 			return err
@@ -88,7 +92,7 @@ func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadClose
 		cur := tx.Bucket(sessionsBucket).Cursor()
 		for k, v := cur.Seek(binary.BigEndian.AppendUint64(nil, now+1)); k != nil; k, v = cur.Next() {
 			at, there := g.at(generationOf(binary.BigEndian.Uint64(k[8:])))
-			if !there {
+			if !there || dead.has(k) {
 				continue
 			}
 			x, ok := readRecord(k, v)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/raftstore/internal/format/checksum"
@@ -27,6 +28,7 @@ type contents struct {
 	level          int
 	rings          ringNumbers
 	keySets        keySetChanges
+	garbage        garbage // garbage describes this node's file, and is not replicated.
 	generations
 }
 
@@ -36,6 +38,7 @@ func read(path string) (c contents, empty bool, err error) {
 	l := loader{contents: contents{generations: newGenerations(), clientSessions: newClientSessions(),
 		level: level.First}, builders: make(map[*space]*builder)}
 	err = boltfile.Check(path, l.visit)
+	l.garbage.nextList = l.tombstones.next
 	duplicate := false
 	for _, b := range l.builders {
 		duplicate = b.finish() || duplicate
@@ -67,8 +70,9 @@ type loader struct {
 	sessions bool // true if the file has a sessions bucket
 	// damage is the first corruption found in the file's metadata. Reporting it waits until the file's format is known,
 	// because a file in another format would also look corrupt.
-	damage   error
-	builders map[*space]*builder
+	damage     error
+	builders   map[*space]*builder
+	tombstones tombstoneSet
 }
 
 func (l *loader) visit(bucket, key, value []byte) error {
@@ -123,6 +127,8 @@ func (l *loader) meta(key, value []byte) error {
 		return l.generations.decode(value)
 	case bytes.Equal(key, databasesKey):
 		return l.generations.decodeDatabases(value)
+	case bytes.HasPrefix(key, listPrefix):
+		return l.tombstones.addList(key, value)
 	case bytes.Equal(key, hashKey):
 		return parseIntegers(key, value, &l.hash)
 	case bytes.Equal(key, termsKey):
@@ -163,6 +169,11 @@ var errRecord = fmt.Errorf("%w: a stored item is corrupt", boltfile.ErrDamaged)
 // session adds one item (a session or a record) from the state file to the in-memory index. The file is sorted by
 // expiry time, so the expiry heap needs no reordering.
 func (l *loader) session(key, value []byte) error {
+	if l.tombstones.has(key) {
+		// The time of the item's death is not stored, so the item is due for deletion at once.
+		l.garbage.add(deadItem{[keySize]byte(key), uint32(len(value))}, time.Time{}, 0)
+		return nil
+	}
 	x, ok := readRecord(key, value)
 	if len(key) != keySize || !ok {
 		return errRecord

@@ -88,7 +88,8 @@ type Machine struct {
 	flushed  uint64 // flushed is the index of the last log entry whose changes are in the state file.
 	limited  bool   // see Limited
 	// full is the error from the current flush if the disk is full or read-only, and nil otherwise.
-	full error
+	full         error
+	garbageLimit uint64 // garbageLimit is the number of bytes that LimitGarbage has set.
 	// sweepCursor is the key at which the search for deleted items in the state file continues.
 	sweepCursor []byte
 	// retiredGenerations counts how many times a namespace's contents have been discarded since Open.
@@ -120,7 +121,8 @@ type Machine struct {
 	// is guarded by flushMu.
 	journal *compaction
 	wake    chan struct{} // wake asks the flusher goroutine to flush immediately.
-	// thresholdReached tells the flusher goroutine that more than FlushBytes of data are unflushed.
+	// thresholdReached tells the flusher goroutine that more than FlushBytes of data are unflushed, or that garbage
+	// is waiting to be deleted.
 	thresholdReached chan struct{}
 	stop             chan struct{}
 	done             chan struct{}
@@ -148,6 +150,7 @@ func Open(path string, opts Options) (*Machine, error) {
 		c:                c,
 		db:               db,
 		flushed:          c.applied,
+		garbageLimit:     maxGarbageBytes,
 		wake:             make(chan struct{}, 1),
 		thresholdReached: make(chan struct{}, 1),
 		stop:             make(chan struct{}),
@@ -552,7 +555,7 @@ func (m *Machine) releaseValue(s *space, r ref) {
 		m.dirty.bytes -= n
 	case onDisk:
 		m.cache.invalidate(x.seq)
-		m.dirty.deletes = append(m.dirty.deletes, sessionKey(x.expiry, x.seq))
+		m.discard(sessionKey(x.expiry, x.seq), x.bytes())
 	}
 }
 

@@ -40,6 +40,8 @@ const (
 	// Feed is the format level from which all members derive the same events from the log, and serve WATCH requests. It
 	// adds published messages and the hint wire.Part.Moved to the Change operation.
 	Feed = 11
+	// Tombstones is the format level from which the state file may hold dead items, which its tombstones list.
+	Tombstones = 11
 
 	// First is the level of the first release, and the minimum level of any cluster. A member that reports no level is
 	// assumed to support only First.
