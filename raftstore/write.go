@@ -127,7 +127,7 @@ func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64,
 	data, sealed := make([]byte, 0, size), 0
 	for i := range parts {
 		data = entry.AppendPart(data, &parts[i])
-		if (parts[i].Do == wire.DoStore || parts[i].Do == wire.DoPublish) && s.sealing.HasKey() {
+		if (parts[i].Do.SetsExpiry() || parts[i].Do == wire.DoPublish) && s.sealing.HasKey() {
 			sealed += seal.Overhead
 		}
 	}

@@ -50,7 +50,14 @@ const (
 	// condition. Each database has its own channels. Only a wide CHANGE can carry DoPublish, and several parts may name
 	// the same channel.
 	DoPublish
+	// DoTouch gives an existing record the part's expiry and a new version, and keeps its value, type and flags. It
+	// takes the condition IfPresent or IfVersion, and no value. Only a wide CHANGE can carry DoTouch. The store may
+	// refuse the CHANGE with OtherType, for example if the value must be encrypted again; use DoStore then.
+	DoTouch
 )
+
+// SetsExpiry reports whether the action gives its record a new expiry and a new version.
+func (d Do) SetsExpiry() bool { return d == DoStore || d == DoTouch }
 
 // Limits of a CHANGE request.
 const (
@@ -69,7 +76,7 @@ const (
 //	u8 database + type*16; see PackDB and Record.EncodeType
 //	u8 condition; IfVersion is followed by the u64 version
 //	u8 key length, key; the length 255 is followed by the real length as a u16
-//	for DoStore only: u32 flags, u64 timeout in ms (0: no expiry), u32 length, value
+//	for DoStore and DoTouch: u32 flags, u64 timeout in ms (0: no expiry), u32 length, value
 //	(if the timeout has its highest bit set, the u64 Record.ExpiresAt comes before the value)
 //	for DoPublish only: u32 length, value
 //
@@ -136,7 +143,7 @@ func AppendPart(dst []byte, p *Part) []byte {
 	if p.Do == DoPublish {
 		return append(binary.BigEndian.AppendUint32(dst, uint32(len(p.Value))), p.Value...)
 	}
-	if p.Do == DoStore {
+	if p.Do.SetsExpiry() {
 		dst = binary.BigEndian.AppendUint32(dst, flags)
 		timeout := uint64((p.Timeout + time.Millisecond - 1) / time.Millisecond)
 		if p.HasExactExpiry() {
@@ -180,7 +187,7 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	if p.Key, b, err = parseKey(b); err == nil && p.Do == DoPublish {
 		p.Value, b, err = parseData(b)
 	}
-	if err != nil || p.Do != DoStore {
+	if err != nil || !p.Do.SetsExpiry() {
 		return p, b, err
 	}
 	if len(b) < storeFields {

@@ -7,9 +7,9 @@ import (
 )
 
 // A READ or CHANGE request is wide if it uses something that the second release did not have: a page or a root of a
-// paged collection, an empty key, a key longer than [MaxKey], more than [MaxParts] records, an exact expiry time, or a
-// message. An older server refuses a wide request and changes nothing. A server whose cluster still has older nodes
-// responds UnknownRequest.
+// paged collection, an empty key, a key longer than [MaxKey], more than [MaxParts] records, an exact expiry time, a
+// message, or [DoTouch]. An older server refuses a wide request and changes nothing. A server whose cluster still has
+// older nodes responds UnknownRequest.
 
 // Limits of a wide READ or CHANGE request. The limit on its size is still [MaxChange].
 const (
@@ -135,7 +135,7 @@ func parseKey(b []byte) (key, rest []byte, err error) {
 
 // IsWide reports whether only a wide CHANGE can carry p.
 func (p *Part) IsWide() bool {
-	return p.Do == DoPublish || p.Do != DoEmpty && IsWideName(p.DB, p.Key) ||
+	return p.Do == DoPublish || p.Do == DoTouch || p.Do != DoEmpty && IsWideName(p.DB, p.Key) ||
 		p.Do == DoStore && (p.Tree != 0 || p.HasExactExpiry())
 }
 
@@ -145,13 +145,15 @@ func (p *Part) CheckWide() error {
 	case !p.IsWide():
 		return p.Check()
 	case p.Do == DoPublish && (p.DB >= Databases || p.Type != TypeString || p.If.If != Always || p.KeepExpiry),
-		p.Do > DoPublish || p.DB >= 2*Databases || p.Type >= numTypes || p.If.If > IfVersion,
+		p.Do == DoTouch && (p.DB >= Databases || p.If.If < IfPresent || len(p.Value) > 0 || p.Type != TypeString ||
+			internalkey.IsReserved(p.Key)),
+		p.Do > DoTouch || p.DB >= 2*Databases || p.Type >= numTypes || p.If.If > IfVersion,
 		p.Do == DoStore && p.Tree != 0 && (p.Type == TypeString || internalkey.Is(p.Key)),
 		IsPageDB(p.DB) && (p.Do == DoCheck || p.Type != TypeString || p.If.If != Always || p.Timeout != 0):
 		return Corrupt
 	case CheckName(p.DB, p.Key) != nil:
 		return IDRange
-	case p.Do == DoStore, p.Do == DoPublish:
+	case p.Do.SetsExpiry(), p.Do == DoPublish:
 		return p.Record.checkValue()
 	}
 	return nil
@@ -166,7 +168,7 @@ func (p *Part) Size() int {
 	if p.Do == DoPublish {
 		n += 4 + len(p.Value)
 	}
-	if p.Do == DoStore {
+	if p.Do.SetsExpiry() {
 		n += storeFields + len(p.Value)
 		if p.HasExactExpiry() {
 			n += 8

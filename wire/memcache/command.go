@@ -146,7 +146,7 @@ func (sc *storeCommand) needsValue() bool {
 	switch sc.command {
 	case Get:
 		return !sc.omitValue
-	case Set, Add, Replace, CompareAndSet, Delete:
+	case Set, Add, Replace, CompareAndSet, Delete, Touch:
 		return false
 	}
 	return true
@@ -182,8 +182,13 @@ func (sc *storeCommand) run(tx *keyspace.Tx, name store.Name) (out outcome, reco
 	if out.Timeout == alreadyExpired {
 		return out, nil, tx.Put(name, nil)
 	}
-	if err = tx.Put(name, &out.Record); err == nil {
-		record, err = tx.Get(name)
+	if sc.command == Touch || sc.command == GetAndTouch {
+		err = tx.SetExpiry(name, &out.Record)
+	} else {
+		err = tx.Put(name, &out.Record)
+	}
+	if err == nil {
+		record, err = tx.Look(name)
 	}
 	return out, record, err
 }

@@ -151,7 +151,7 @@ func (c *call) expire() error {
 	case !inRange:
 		return badExpiry(name)
 	}
-	old, err := c.get(c.args[1])
+	old, err := c.getMeta(c.args[1])
 	if old == nil || err != nil {
 		c.boolean(false)
 		return err
@@ -163,7 +163,7 @@ func (c *call) expire() error {
 		return nil
 	}
 	c.boolean(true)
-	return c.setTTL(old, t, left)
+	return c.setTTL(t, left)
 }
 
 // compareExpiry returns a positive number if t is later than the expiry time of old, a negative number if t is earlier,
@@ -177,25 +177,29 @@ func (c *call) compareExpiry(t expiry, left time.Duration, old *wire.Record) int
 	return int64((left - time.Since(c.arrival) - old.Timeout) / (2 * time.Millisecond))
 }
 
-// setTTL changes the TTL of the existing record old. The parameter left is the new TTL, computed from t: 0 means no
-// expiry, and alreadyExpired deletes the key.
-func (c *call) setTTL(old *wire.Record, t expiry, left time.Duration) error {
+// setTTL changes the TTL of the command's key, which exists. The parameter left is the new TTL, computed from t: 0
+// means no expiry, and alreadyExpired deletes the key.
+func (c *call) setTTL(t expiry, left time.Duration) error {
 	if left == alreadyExpired {
 		return c.put(c.args[1], nil)
 	}
-	next := *old
+	n, err := c.name(c.args[1])
+	if err != nil {
+		return err
+	}
+	var next wire.Record
 	t.apply(&next, left)
-	return c.putAnySize(c.args[1], &next)
+	return c.tx.SetExpiry(n, &next)
 }
 
 func (c *call) persist() error {
-	old, err := c.get(c.args[1])
+	old, err := c.getMeta(c.args[1])
 	if old == nil || old.Timeout == 0 || err != nil {
 		c.boolean(false)
 		return err
 	}
 	c.boolean(true)
-	return c.setTTL(old, expiry{}, 0)
+	return c.setTTL(expiry{}, 0)
 }
 
 // getEX executes GETEX key [EX seconds | PX ms | EXAT time | PXAT time | PERSIST].
@@ -223,7 +227,7 @@ func (c *call) getEX() error {
 	if c.value(r); r == nil || len(c.args) == 2 || persist && r.Timeout == 0 {
 		return nil
 	}
-	return c.setTTL(r, t, left)
+	return c.setTTL(t, left)
 }
 
 // ttl executes TTL, PTTL, EXPIRETIME and PEXPIRETIME.

@@ -25,7 +25,7 @@ type Keyspace interface {
 	// returns OtherVersion; the caller should read the records again and retry. If Commit returns Disconnected, the
 	// writes may or may not take effect.
 	//
-	// The stored records get consecutive versions in the order of parts, and Commit returns the highest version.
+	// The stored and touched records get consecutive versions in the order of parts. Commit returns the highest.
 	//
 	// The caller must validate each part with [wire.Part.Check], and pass at most one part per record, [wire.MaxParts]
 	// parts and [wire.MaxChange] bytes. Parts that empty a database must come first, so that records stored by the

@@ -92,6 +92,10 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 	if m.closed {
 		return 0, wire.Disconnected
 	}
+	parts, ok := m.expandTouches(parts)
+	if !ok {
+		return 0, wire.OtherVersion
+	}
 	now, stores := m.now(), 0
 	var internal internalkey.Usage // growth in the number and size of distcache's own (internal) records
 	for i := range parts {

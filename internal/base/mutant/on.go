@@ -12,6 +12,7 @@ var (
 	NoComparison           bool
 	EventsWithoutReadIndex bool
 	IgnoreTombstones       bool
+	TouchAcrossEpochs      bool
 
 	TrustOldReads   bool
 	OwnLevel        bool

@@ -77,8 +77,10 @@ type entry struct {
 	// saved is 1 plus the index of this entry's newest copy in an undo log. The log belongs to the transaction in the
 	// field changedBy.
 	saved int
-	order int  // the value of batch.writes at the record's first write, or 0 if there was none
-	moved bool // whether the record was deleted because it was renamed
+	order int // the value of batch.writes at the record's first write, or 0 if there was none
+	// touched is true if only the expiry of the stored record has changed; see touch.go.
+	touched bool
+	moved   bool // whether the record was deleted because it was renamed
 
 	published bool // published marks an element of an undo log that stands for a message.
 	flush     bool // flush marks an element of an undo log that stands for the deletion of all records in a database.
@@ -181,6 +183,11 @@ func (b *batch) get(n store.Name, value bool) (*wire.Record, error) {
 			}
 		}
 		e.inReadSet, b.conditional = true, true
+	}
+	if e.touched && value && !e.hasValue {
+		if err := b.loadTouched(e); err != nil {
+			return nil, err
+		}
 	}
 	return e.current, b.failed
 }
@@ -296,7 +303,7 @@ func (b *batch) empty(db uint8, t *Tx) {
 	for _, e := range b.entries {
 		if e.name.DB == db && !(wasEmptied && e.changed && e.current == nil) {
 			t.save(e)
-			e.current, e.changed, e.changedBy = nil, true, t.txn
+			e.current, e.changed, e.touched, e.changedBy = nil, true, false, t.txn
 		}
 	}
 }

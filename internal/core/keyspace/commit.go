@@ -53,6 +53,9 @@ func (b *batch) changes() commit {
 		case !e.changed:
 		case e.current != nil:
 			p.Do, p.Record = wire.DoStore, *e.current
+			if e.touched {
+				p.Do, p.Record = wire.DoTouch, touchPart(e.current)
+			}
 			p.ExactExpiry = p.ExactExpiry && b.isWide()
 			p.KeepExpiry = e.inReadSet && e.version != 0 && p.Timeout == e.ttl && !p.ExactExpiry
 		// No delete is needed: the commit already empties the database, or checks that the record is absent.
@@ -166,7 +169,7 @@ func (b *batch) commitInPieces(c *commit) error {
 // the records of a commit consecutively, and the argument is the highest of those numbers.
 func (c *commit) setVersions(version uint64) {
 	for i := len(c.parts) - 1; i >= 0; i-- {
-		if c.parts[i].Do != wire.DoStore {
+		if !c.parts[i].Do.SetsExpiry() {
 			continue
 		}
 		if e := c.entries[i]; e != nil {

@@ -44,6 +44,8 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		case err == errConflict:
 		case err == errNotWide && !b.retry.narrow:
 			b.retry.narrow = true
+		case err == errNeedsValue && !b.retry.storeValues:
+			b.retry.storeValues = true
 		case len(txns) > 1 && mayFitAlone(err):
 			alone, txns = true, txns[:1]
 		case b.pages.newTree && !txns[0].group && mayFitAlone(err):

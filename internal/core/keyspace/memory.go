@@ -70,7 +70,7 @@ func (b *batch) free() {
 
 // writtenSize returns the size in bytes of the uncommitted value in e, or 0 if there is none.
 func (e *entry) writtenSize() int {
-	if !e.changed || e.current == nil {
+	if !e.changed || e.touched || e.current == nil {
 		return 0
 	}
 	return len(e.current.Value)

@@ -60,7 +60,7 @@ func (e *Engine) Load(ctx context.Context, n store.Name) (wire.Record, error) {
 func (b *batch) send(c *commit) error {
 	e, ctx := b.e, b.ctx
 	for _, changed := range c.entries {
-		if changed != nil && changed.changed {
+		if changed != nil && changed.changed && !changed.touched {
 			e.noteSize(changed.name, changed.writtenSize())
 		}
 	}
@@ -103,6 +103,8 @@ func commitError(err error) error {
 		return errConflict
 	case errors.Is(err, wire.Full):
 		return store.ErrFull
+	case errors.Is(err, wire.OtherType):
+		return errNeedsValue
 	}
 	return err
 }

@@ -34,10 +34,11 @@ const (
 
 // A retrier holds the state that a batch keeps across retries after conflicts.
 type retrier struct {
-	takeTurn  bool // whether reads request a turn (a short lease on their keys)
-	conflicts int
-	narrow    bool // narrow is true if the store has turned out not to support wide requests.
-	flat      bool // flat is true if the batch must not convert flat values to pages.
+	takeTurn    bool // whether reads request a turn (a short lease on their keys)
+	conflicts   int
+	narrow      bool // narrow is true if the store has turned out not to support wide requests.
+	storeValues bool // storeValues is true if the store has refused to change an expiry without the value.
+	flat        bool // flat is true if the batch must not convert flat values to pages.
 
 	reserved  bool
 	marker    reservation.Marker

@@ -91,7 +91,7 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 	if t.b.writes++; e.order == 0 {
 		e.order = t.b.writes
 	}
-	e.moved = false
+	e.moved, e.touched = false, false
 	e.current, e.changed, e.hasValue, e.changedBy = r, true, true, t.txn
 	return nil
 }

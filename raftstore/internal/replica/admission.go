@@ -92,7 +92,7 @@ func (a *admission) Admit(op *entry.Op) bool {
 	if g.addTrees(); !g.drains() {
 		return false
 	}
-	need := writeAmplification * int64(len(op.Data))
+	need := writeAmplification * int64(len(op.Data)+g.touched)
 	// Require extra free disk space for a write that grows the data or publishes, so that such writes cannot use up the
 	// space that deletions need.
 	if g.bytes > 0 || g.publishes {
@@ -114,6 +114,7 @@ type growth struct {
 
 	bytes   int  // bytes is the net change in the total size of keys and values that the operation causes.
 	pending int  // pending is how many of those bytes are exempt, such as the pending entries of consumer groups.
+	touched int  // touched is the total size of the values that the state file must copy to change their expiry.
 	shrinks bool // shrinks is set if the operation makes a record smaller or deletes it.
 	// conflict is set if the operation expects a version of a record that is not the record's current version.
 	conflict bool
@@ -138,6 +139,8 @@ func (g *growth) add(p *entry.Part) {
 	g.conflict = g.conflict || versioned && (!exists || old.Version != p.If.Version)
 	g.reseals = g.reseals || p.Reseal
 	switch {
+	case p.Do == wire.DoTouch:
+		g.touched += old.Size
 	case g.addToTree(p, &old, exists):
 	case p.Do == wire.DoErase && exists:
 		g.bytes -= len(p.Key) + old.Size

@@ -156,7 +156,7 @@ func (m *Machine) newAuditView(salt []byte) *auditView {
 	}
 	note := func(a added) {
 		if in, s := m.find(a); s != nil {
-			v.unflushed = append(v.unflushed, write{a, sessionKey(s.expiry, s.seq), in.unflushed[a.r]})
+			v.unflushed = append(v.unflushed, in.writeOf(a))
 		}
 	}
 	v.stale = append(v.stale, m.dirty.deletes...)
@@ -182,6 +182,15 @@ func (m *Machine) newAuditView(salt []byte) *auditView {
 	return v
 }
 
+// auditedValue returns the bytes to hash for the record that the file holds under key. If the checksum is wrong, these
+// are the raw bytes, so that the corruption changes the digest.
+func auditedValue(key, record []byte) []byte {
+	if value, ok := checksum.Cut(record, key); ok {
+		return value
+	}
+	return record
+}
+
 // digest hashes all items. After every auditBatchBytes of data, it writes a progress report (auditTotals) to w.
 func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
 	totals, batch := auditTotals{Digest: v.meta}, 0
@@ -199,11 +208,12 @@ func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
 		batch = 0
 		return binary.Write(w, binary.BigEndian, totals)
 	}
+	items := tx.Bucket(sessionsBucket)
 	skip := make(map[[keySize]byte]bool, len(v.stale)+len(v.unflushed))
 	for i := range v.unflushed {
 		if x := &v.unflushed[i]; !skip[x.key] {
 			skip[x.key] = true
-			if err := add(x.key[:], x.value); err != nil {
+			if err := add(x.key[:], x.valueIn(items)); err != nil {
 				return err
 			}
 		}
@@ -215,15 +225,12 @@ func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	err = tx.Bucket(sessionsBucket).ForEach(func(key, record []byte) error {
+	err = items.ForEach(func(key, record []byte) error {
 		if dead.has(key) || len(key) == keySize &&
 			(skip[[keySize]byte(key)] || !v.generations[generationOf(binary.BigEndian.Uint64(key[8:]))]) {
 			return nil
 		}
-		if value, ok := checksum.Cut(record, key); ok {
-			return add(key, value)
-		}
-		return add(key, record) // The checksum is wrong. Hash the raw bytes, so that the corruption changes the digest.
+		return add(key, auditedValue(key, record))
 	})
 	if err != nil {
 		return err

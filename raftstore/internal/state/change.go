@@ -38,6 +38,11 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 		switch at := Database(p.DB); p.Do {
 		case wire.DoStore:
 			version = m.storePart(m.c.space(&m.c.spaces, at), &p)
+		case wire.DoTouch:
+			// The record is missing only if the operation names it twice, which nodes do not propose.
+			if s, r := m.recordOf(&p); r != 0 {
+				version = m.touch(&p, s, r)
+			}
 		case wire.DoEmpty:
 			m.emit(wire.Emptied, at, nil)
 		case wire.DoPublish:
@@ -89,6 +94,11 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 		case !conditionHolds(p.If, s, r):
 			return wire.OtherVersion
 		case p.Do == wire.DoCheck:
+			continue
+		case p.Do == wire.DoTouch:
+			if status := m.validateTouch(&p, s, r, n); status != wire.OK {
+				return status
+			}
 			continue
 		case r != 0 && n.empties(s) && !(m.c.protected(s, r) && internalkey.SurvivesFlush(p.Key)):
 			r = 0

@@ -88,8 +88,9 @@ type demand struct {
 	flushes      []Space   // databases that the operation empties
 	emptied      []*space  // contents of those databases, and of their namespaces of pages
 
-	trees map[treeID]*treeChange // the trees whose roots or pages the operation writes
-	freed int                    // bytes of the pages that the operation removes, other than by a flush
+	trees   map[treeID]*treeChange // the trees whose roots or pages the operation writes
+	touched int                    // total size in bytes of the values of the records that the operation touches
+	freed   int                    // bytes of the pages that the operation removes, other than by a flush
 
 	// internal is the number and size of the records to be stored that are for distcache's own use. Such records have
 	// separate limits, so the other fields exclude them.

@@ -74,10 +74,18 @@ type flushSet struct {
 	format []byte // format is the state file's new format string, or nil if the format is unchanged.
 }
 
+// A write is an item that a flush stores in the state file.
 type write struct {
 	added
-	key   [keySize]byte
-	value []byte
+	key [keySize]byte
+	// value is the encoded item. It is nil for a touched record until it has been loaded from the file's key origin.
+	value  []byte
+	origin [keySize]byte
+}
+
+// writeOf returns the write that stores the unflushed item a of s.
+func (s *space) writeOf(a added) write {
+	return write{a, sessionKey(s.index.at(a.r).expiry, a.seq), s.unflushed[a.r], s.origins[a.r]}
 }
 
 // flushPauseFactor spaces out the flushes that Options.FlushBytes triggers. The pause before such a flush is at least
@@ -146,7 +154,10 @@ func (m *Machine) flushLocked() error {
 	m.mu.Unlock()
 
 	began := time.Now()
-	err := m.commit(set)
+	err := m.loadTouched(set)
+	if err == nil {
+		err = m.commit(set)
+	}
 	if err == nil && m.journal != nil {
 		m.journal.flushed(set)
 	}
@@ -192,7 +203,7 @@ func (m *Machine) takeFlushSet() *flushSet {
 		if in != m.c.spaces[Sessions] {
 			format = max(format, spacesFormat)
 		}
-		set.writes = append(set.writes, write{a, sessionKey(s.expiry, s.seq), in.unflushed[a.r]})
+		set.writes = append(set.writes, in.writeOf(a))
 	}
 	if set.generations = m.c.generations.encode(); set.generations != nil {
 		format = max(format, spacesFormat)

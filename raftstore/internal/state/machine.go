@@ -86,7 +86,9 @@ type Machine struct {
 	progress *sync.Cond
 	plainOps uint64 // plainOps counts the operations applied since Open that contained unencrypted data.
 	flushed  uint64 // flushed is the index of the last log entry whose changes are in the state file.
-	limited  bool   // see Limited
+	// touchedBytes is the total size of the values that the log entry being applied has touched.
+	touchedBytes int
+	limited      bool // see Limited
 	// full is the error from the current flush if the disk is full or read-only, and nil otherwise.
 	full         error
 	garbageLimit uint64 // garbageLimit is the number of bytes that LimitGarbage has set.
@@ -269,6 +271,7 @@ func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {
 	}
 	m.c.level = max(m.c.level, int(h.Version))
 	m.limited = h.Capacity != 0 || h.Bytes != 0
+	m.touchedBytes = 0
 	last := m.c.stamp
 	m.c.stamp = max(last, min(h.Stamp, max(last+entry.LeapStep, entry.LastLeap)))
 	m.c.clientSessions.advanceClock(m.c.stamp - last)
@@ -478,16 +481,23 @@ func (m *Machine) storeAs(s *space, r ref, x item, expiry, seq uint64) {
 	}
 	s.attach(r)
 	s.setValue(r, x)
-	s.sealedBy[ring]++
-	m.unflushedBytes += len(x.data)
-	m.dirty.adds = append(m.dirty.adds, added{r, seq})
-	m.dirty.bytes += len(x.data)
+	m.queueWrite(s, r)
+}
+
+// queueWrite counts the new version of item r, and queues it for the next flush.
+func (m *Machine) queueWrite(s *space, r ref) {
+	x := s.index.at(r)
+	s.sealedBy[x.ring]++
+	m.unflushedBytes += int(x.size)
+	m.dirty.adds = append(m.dirty.adds, added{r, x.seq})
+	m.dirty.bytes += int(x.size)
 }
 
 // setValue keeps the new value of the item r in memory.
 func (s *space) setValue(r ref, x item) {
 	value := makeValue(x)
 	s.unflushed[r] = value
+	delete(s.origins, r)
 	if s.index.at(r).internal {
 		s.internal[string(x.id)] = value
 	}
@@ -537,6 +547,7 @@ func (m *Machine) drop(s *space, r ref, kind wire.Kinds) {
 func (m *Machine) remove(s *space, r ref) {
 	m.releaseValue(s, r)
 	delete(s.unflushed, r)
+	delete(s.origins, r)
 	if s.index.at(r).internal {
 		delete(s.internal, string(s.index.appendID(nil, r)))
 	}
@@ -550,7 +561,7 @@ func (m *Machine) releaseValue(s *space, r ref) {
 	s.sealedBy[x.ring]--
 	switch x.place {
 	case inMemory:
-		n := len(dataOf(s.unflushed[r]))
+		n := int(x.size)
 		m.unflushedBytes -= n
 		m.dirty.bytes -= n
 	case onDisk:

@@ -34,7 +34,7 @@ func (d *Data) Forever() bool { return d.Expiry == never }
 // expired by now or by the last applied entry's timestamp. On a failed or closed machine Get returns an error, because
 // an entry may have been partly applied.
 func (m *Machine) Get(in Space, id []byte, now uint64) (Data, bool, error) {
-	var missing uint64
+	var missing [keySize]byte
 	for {
 		f := m.locate(in, id, now)
 		d := f.data()
@@ -43,14 +43,14 @@ func (m *Machine) Get(in Space, id []byte, now uint64) (Data, bool, error) {
 			return Data{}, false, f.err
 		case f.seq == 0:
 			return Data{}, false, nil
-		case f.seq == missing:
+		case f.value == nil && f.key == missing:
 			return Data{}, false, m.errMissing()
 		}
 		there, err := m.fetch(&f, &d)
 		if there || err != nil {
 			return d, there, err
 		}
-		missing = f.seq
+		missing = f.key
 	}
 }
 
@@ -61,18 +61,20 @@ func (m *Machine) fetch(f *lookup, d *Data) (there bool, err error) {
 		d.Bytes = dataOf(f.value)
 		return true, nil
 	}
-	x, value, err := readItem(f.db, sessionKey(f.expiry, f.seq))
+	x, value, err := readItem(f.db, f.key)
 	if value != nil {
-		m.cache.putIfUnchanged(f.seq, value, f.invalidations)
+		if f.place == onDisk {
+			m.cache.putIfUnchanged(f.seq, value, f.invalidations)
+		}
 		// Use the file's own flag for whether the data is encrypted. The record may have been re-encrypted since it was
 		// looked up in memory.
 		d.Bytes, d.Sealed = x.data, x.sealed
 		return true, nil
 	}
 	if errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
-		// The state file was replaced during the read, so the caller must look the item up again. Reset f.seq, or the
+		// The state file was replaced during the read, so the caller must look the item up again. Reset f.key, or the
 		// caller would conclude that the item is missing from the file.
-		f.seq = 0
+		f.key = [keySize]byte{}
 		return false, nil
 	}
 	if err != nil {
@@ -93,6 +95,7 @@ type lookup struct {
 	size uint32 // length of the data in bytes
 	// value is the item's encoded value if it is in memory, or nil if it must be read from the state file.
 	value []byte
+	key   [keySize]byte // key is where the state file holds the value, if the field value is nil.
 	// invalidations is the read cache's counter of invalidations when the item was looked up; see cache.putIfUnchanged.
 	invalidations uint64
 	db            *bbolt.DB
@@ -117,9 +120,10 @@ func (m *Machine) locateLocked(in Space, id []byte, now uint64) lookup {
 	if r := m.live(s, id, now); r != 0 {
 		x := s.index.at(r)
 		if f.metadata, f.size = x.metadata, x.size; f.place == onDisk {
+			f.key = sessionKey(f.expiry, f.seq)
 			f.value, f.invalidations = m.cache.get(f.seq)
-		} else {
-			f.value = s.unflushed[r]
+		} else if f.value = s.unflushed[r]; f.value == nil {
+			f.key = s.origins[r]
 		}
 	}
 	return f

@@ -14,7 +14,7 @@ type Name struct {
 // missing. See Replica.Read in package replica for how a linearizable read handles this.
 func (m *Machine) GetAll(names []Name, withData bool, maxBytes int, now uint64) (all []Data,
 	expiryPending bool, err error) {
-	found, missing := make([]lookup, len(names)), uint64(0)
+	found, missing := make([]lookup, len(names)), [keySize]byte{}
 	for {
 		if expiryPending, err = m.locateAll(found, names, now); err != nil {
 			return nil, false, err
@@ -25,10 +25,10 @@ func (m *Machine) GetAll(names []Name, withData bool, maxBytes int, now uint64) 
 			return nil, false, err
 		case gone == nil:
 			return all, expiryPending, nil
-		case gone.seq != 0 && gone.seq == missing:
+		case gone.key != [keySize]byte{} && gone.key == missing:
 			return nil, false, m.errMissing()
 		}
-		missing = gone.seq
+		missing = gone.key
 	}
 }
 

@@ -149,7 +149,7 @@ func (m *Machine) retireSpace(s *space) {
 		if generationOf(a.seq) != s.generation {
 			adds = append(adds, a)
 		} else if s.index.at(a.r).seq == a.seq {
-			n := len(dataOf(s.unflushed[a.r]))
+			n := int(s.index.at(a.r).size)
 			m.unflushedBytes -= n
 			m.dirty.bytes -= n
 		}

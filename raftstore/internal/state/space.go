@@ -34,7 +34,9 @@ type space struct {
 	generation uint64
 	index      *index
 	unflushed  map[ref][]byte // encoded values of the items that are not in the state file yet
-	sealedBy   [256]int       // number of items per encryption key ring; see ringNumbers
+	// origins holds, for each touched record whose value is not in memory, the file's key of that value; see touch.go.
+	origins  map[ref][keySize]byte
+	sealedBy [256]int // number of items per encryption key ring; see ringNumbers
 
 	internal map[string][]byte // the values of all internal records, by key; see internal.go
 	forest   *forest           // the trees of the database; see trees.go
@@ -42,7 +44,8 @@ type space struct {
 
 func newSpace(at Space, generation uint64) *space {
 	s := &space{at: at, generation: generation, index: newIndex(), unflushed: make(map[ref][]byte),
-		internal: make(map[string][]byte), forest: &forest{trees: make(map[uint32]*tree)}}
+		origins: make(map[ref][keySize]byte), internal: make(map[string][]byte),
+		forest: &forest{trees: make(map[uint32]*tree)}}
 	if at != Sessions && !at.HoldsPages() {
 		s.index.scans = newScanOrder()
 	}

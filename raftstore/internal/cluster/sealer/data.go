@@ -62,6 +62,13 @@ func (s *Sealer) Seal(op *entry.Op) error {
 				}
 				p.Sealed = true
 			}
+			if p.Do == wire.DoTouch {
+				ring, epoch, err := s.keys.Schedule()
+				if err != nil {
+					return err
+				}
+				p.Value, p.Sealed = entry.EncodeSchedule(ring, epoch), true
+			}
 			data = entry.AppendPart(data, &p)
 		}
 		op.Data = data

@@ -1,8 +1,10 @@
 package entry
 
 import (
+	"encoding/binary"
 	"fmt"
 	"iter"
+	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
@@ -12,7 +14,9 @@ import (
 // A Part is one element of a multi-record Change operation: a condition on a record and, optionally, a write to it.
 type Part struct {
 	wire.Part
-	Sealed bool // true if the value is encrypted
+	// Sealed is true if the value is encrypted. In a wire.DoTouch part, it means that the cluster encrypts values, and
+	// Value then holds the result of EncodeSchedule.
+	Sealed bool
 	// Reseal is true if the write only re-encrypts the record's existing value, so the record keeps its version. It is
 	// ignored unless the part stores a value (wire.DoStore) and has the field KeepExpiry set.
 	Reseal bool
@@ -23,6 +27,29 @@ const (
 	partSealed = 0x10
 	partReseal = 0x40
 )
+
+// scheduleSize is the size of the result of EncodeSchedule: a key ring's ID, and the length of its epochs in ms.
+const scheduleSize = len(seal.RingID{}) + 8
+
+// EncodeSchedule returns the Value of a sealed wire.DoTouch part. It names the key ring that encrypts new values, and
+// the length of that ring's epochs.
+func EncodeSchedule(ring seal.RingID, epoch time.Duration) []byte {
+	return binary.BigEndian.AppendUint64(ring[:], uint64(epoch/time.Millisecond))
+}
+
+// Schedule returns the key ring of a sealed wire.DoTouch part, and the length of the ring's epochs in milliseconds.
+func (p *Part) Schedule() (ring seal.RingID, epoch uint64) {
+	return seal.RingID(p.Value), binary.BigEndian.Uint64(p.Value[len(ring):])
+}
+
+// isValidTouch reports whether p, a wire.DoTouch part, has the Value that its field Sealed calls for.
+func (p *Part) isValidTouch() bool {
+	if !p.Sealed || len(p.Value) != scheduleSize {
+		return !p.Sealed && len(p.Value) == 0
+	}
+	_, epoch := p.Schedule()
+	return epoch > 0 && epoch <= uint64(seal.MaxEpoch/time.Millisecond)
+}
 
 // MaxChange is the maximum length of a Change operation's Data, in bytes.
 const MaxChange = wire.MaxChange + wire.MaxWideParts*seal.Overhead
@@ -63,7 +90,7 @@ func NextPart(b []byte) (p Part, rest []byte, err error) {
 	if wire.IsPageDB(p.DB) && p.If.If <= wire.IfVersion {
 		other.If.If = wire.Always // clients cannot put a condition on a page, but re-encryption does
 	}
-	if err := other.CheckWide(); err != nil || len(p.Value) > maxSize {
+	if err := other.CheckWide(); err != nil || len(p.Value) > maxSize || p.Do == wire.DoTouch && !p.isValidTouch() {
 		return p, nil, fmt.Errorf("%w: a part of a CHANGE operation has an invalid field or size", ErrFormat)
 	}
 	return p, rest, nil

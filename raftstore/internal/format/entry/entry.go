@@ -190,7 +190,7 @@ func Lasts(timeout uint64) bool {
 	return timeout == 0 || timeout > uint64(wire.MaxTimeout/time.Millisecond)
 }
 
-// Stores reports whether op would store at least one item, or publish a message, if it succeeded.
+// Stores reports whether op would store or touch at least one item, or publish a message, if it succeeded.
 func (op *Op) Stores() bool {
 	switch op.Kind {
 	case Add, Store:
@@ -199,7 +199,7 @@ func (op *Op) Stores() bool {
 		return len(op.Data) > 0
 	case Change:
 		for p := range Parts(op.Data) {
-			if p.Do == wire.DoStore || p.Do == wire.DoPublish {
+			if p.Do.SetsExpiry() || p.Do == wire.DoPublish {
 				return true
 			}
 		}

@@ -34,8 +34,8 @@ const (
 	// RunningHash is the format level that adds a running hash of the applied log entries to the state file. Members
 	// compare their hashes to detect diverged states. See package divergence.
 	RunningHash = 11
-	// Wide is the format level that adds the pages and roots of paged collections, empty and long keys, and reads and
-	// changes of more than wire.MaxParts records. See store.Wide.
+	// Wide is the format level that adds the pages and roots of paged collections, empty and long keys, reads and
+	// changes of more than wire.MaxParts records, and wire.DoTouch. See store.Wide.
 	Wide = 11
 	// Feed is the format level from which all members derive the same events from the log, and serve WATCH requests. It
 	// adds published messages and the hint wire.Part.Moved to the Change operation.

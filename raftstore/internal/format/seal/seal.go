@@ -210,6 +210,17 @@ func (k *Keys) Sealing() RingID {
 	return k.active
 }
 
+// Schedule returns the ID of the key ring that Seal uses, and the length of that ring's epochs.
+func (k *Keys) Schedule() (id RingID, epoch time.Duration, err error) {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	r := k.ring(k.active)
+	if r == nil {
+		return id, 0, ErrClosed
+	}
+	return r.id, time.Duration(r.length) * time.Millisecond, nil
+}
+
 // forget advances the ring to epoch and discards the keys of earlier epochs. The caller must hold Keys.mu for writing.
 func (r *ringKeys) forget(epoch uint64) {
 	if epoch <= r.epoch {

@@ -1,0 +1,127 @@
+package state
+
+import (
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/wire"
+)
+
+// This file implements wire.DoTouch, which gives a record a new expiry time and version without sending its value
+// through the Raft log. Both are part of the record's key in the state file, so the value must move. The invariants
+// are:
+//
+//  1. A touch has the same effect as storing the record's current value again, and causes the same event.
+//  2. Apply never reads the file. If the value is not in memory, the record remembers its origin: the key under which
+//     the file holds the value. Reads and audits use the origin.
+//  3. The flush that writes the record first loads the value from the origin into memory. Only then does it commit, so
+//     no record refers to an origin that has been deleted.
+//  4. Whether a touch is refused depends only on the replicated state, never on where the value is.
+//  5. An encrypted value keeps its encryption key. So a touch is refused unless the old and the new expiry time call
+//     for the same key.
+
+// needsValue is the status of a Change that was refused because of a touch. The client must store the value instead.
+const needsValue = wire.OtherType
+
+// maxTouchedBytes limits the total size of the values that one log entry touches, because a flush loads all of them.
+const maxTouchedBytes = 2 * wire.MaxChange
+
+// validateTouch returns wire.OK if the part p may touch record r of s, and adds the record to n as if it were
+// overwritten.
+func (m *Machine) validateTouch(p *entry.Part, s *space, r ref, n *demand) wire.Status {
+	if n.empties(s) {
+		return wire.OtherVersion
+	}
+	x, expiry := s.index.at(r), m.partExpiry(p, s, r)
+	if n.touched += int(x.size); m.touchedBytes+n.touched > maxTouchedBytes || !m.keepsSealKey(p, x, expiry) {
+		return needsValue
+	}
+	n.replaced = append(n.replaced, itemRef{s, r})
+	n.items++
+	n.bytes += int(x.bytes())
+	n.first = min(n.first, expiry)
+	return wire.OK
+}
+
+// keepsSealKey reports whether the value of x is encrypted as a new value with the given expiry time would be. p is the
+// part that touches x.
+func (m *Machine) keepsSealKey(p *entry.Part, x *session, expiry uint64) bool {
+	if !p.Sealed {
+		return x.ring == 0
+	}
+	ring, epoch := p.Schedule()
+	if x.ring == 0 || x.ring != m.c.rings.find(ring) {
+		return false
+	}
+	// No epoch's key lasts beyond horizon, so a record that expires later has a key that is never destroyed. The hour
+	// allows for the error in a node's estimate of the log time.
+	horizon := m.c.stamp + epoch + uint64((wire.MaxTimeout+time.Hour)/time.Millisecond)
+	return x.expiry/epoch == expiry/epoch || x.expiry > horizon && entry.Lasts(timeoutOf(p)) ||
+		mutant.TouchAcrossEpochs
+}
+
+// touch applies the part p to record r of s, and returns the record's new version.
+func (m *Machine) touch(p *entry.Part, s *space, r ref) (version uint64) {
+	x := s.index.at(r)
+	if x.place == onDisk {
+		if value, _ := m.cache.get(x.seq); value != nil {
+			s.unflushed[r] = value
+		} else {
+			s.origins[r] = sessionKey(x.expiry, x.seq)
+		}
+	}
+	next := x.metadata
+	next.expiry, next.seq, next.place = m.partExpiry(p, s, r), m.nextSeq(s.generation), inMemory
+	m.releaseValue(s, r)
+	s.index.replace(r, next, int(x.size))
+	m.queueWrite(s, r)
+	m.touchedBytes += int(x.size)
+	m.emit(wire.Stored, s.at, p.Key)
+	return versionOf(next.seq)
+}
+
+// loadTouched reads the values that the writes of set lack from their origins, and keeps them in memory. The caller
+// must hold flushMu, but not m.mu.
+func (m *Machine) loadTouched(set *flushSet) error {
+	var values [][]byte
+	for i := range set.writes {
+		if w := &set.writes[i]; w.value == nil {
+			_, value, err := readItem(m.db, w.origin)
+			if err != nil {
+				return err
+			}
+			if value == nil {
+				return m.errMissing()
+			}
+			values = append(values, value)
+		}
+	}
+	if len(values) == 0 {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i := range set.writes {
+		if w := &set.writes[i]; w.value == nil {
+			w.value, values = values[0], values[1:]
+			// The record may have been touched again since the flush began. It then still has the same origin.
+			if s := m.c.find(generationOf(w.seq)); s != nil && s.origins[w.r] == w.origin {
+				s.unflushed[w.r] = w.value
+				delete(s.origins, w.r)
+			}
+		}
+	}
+	return nil
+}
+
+// valueIn returns the value that w writes. If that value is not in memory, valueIn reads it from w's origin in items,
+// and the result is valid only during that bucket's transaction.
+func (w *write) valueIn(items *bbolt.Bucket) []byte {
+	if w.value != nil {
+		return w.value
+	}
+	return auditedValue(w.origin[:], items.Get(w.origin[:]))
+}
