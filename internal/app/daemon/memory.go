@@ -56,19 +56,35 @@ const (
 	memoryTick = 10 * time.Second
 	// maxIdleMemory is how many bytes of unused heap the process may keep before returning them to the OS.
 	maxIdleMemory = 64 << 20
+	// garbageBytes is how many bytes of garbage may accumulate between two collections once the live heap exceeds that
+	// size. A large heap is mostly the index of the keys. The index has no pointers, so it adds little to the cost of
+	// a collection.
+	garbageBytes = 48 << 20
+	// minGCPercent is the lowest value for debug.SetGCPercent, which keeps collections of very large heaps infrequent.
+	minGCPercent = 25
 )
 
+// gcPercent returns the value for debug.SetGCPercent that suits a live heap of the given size in bytes.
+func gcPercent(live uint64) int {
+	return int(max(minGCPercent, min(100, 100*garbageBytes/max(1, live))))
+}
+
 // ReleaseIdleMemory periodically returns unused heap to the operating system, until ctx is canceled. Without it, the Go
-// runtime keeps the memory for minutes after a burst of requests.
+// runtime keeps the memory for minutes after a burst of requests. Unless GOGC is set, ReleaseIdleMemory also limits the
+// garbage that a large heap accumulates.
 func ReleaseIdleMemory(ctx context.Context) {
 	t := time.NewTicker(memoryTick)
 	defer t.Stop()
 	free := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/unused:bytes"}}
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-t.C:
+		}
+		if metrics.Read(live); os.Getenv("GOGC") == "" {
+			debug.SetGCPercent(gcPercent(live[0].Value.Uint64()))
 		}
 		if metrics.Read(free); free[0].Value.Uint64()+free[1].Value.Uint64() > maxIdleMemory {
 			debug.FreeOSMemory()

@@ -22,6 +22,10 @@ const (
 // shortID is the number of ID bytes stored inline in an index entry. Every TLS session ID fits.
 const shortID = 32
 
+// tailID is the number of further ID bytes that the index can keep in arrays beside its entries. That takes much less
+// memory than a map of strings, and suffices for the keys of most web sessions.
+const tailID = 32
+
 // A session is the index entry of one item. Despite the name, the item may be a TLS session or a record (a Redis or
 // memcached key). The struct contains no pointers, so the garbage collector does not have to scan millions of entries.
 type session struct {
@@ -67,10 +71,13 @@ const (
 
 // An index is an in-memory hash table of items by ID, combined with a min-heap by expiry time.
 type index struct {
-	chunks    []*[chunkSize]session
-	used      ref            // number of slots ever allocated
-	free      ref            // head of the list of free slots
-	long      map[ref]string // remainder of each ID that is longer than shortID
+	chunks []*[chunkSize]session
+	used   ref // number of slots ever allocated
+	free   ref // head of the list of free slots
+	// tails holds the remainder of each ID that exceeds shortID by at most tailID bytes. It has one element for each
+	// chunk, which is nil until that chunk holds such an ID.
+	tails     []*[chunkSize][tailID]byte
+	long      map[ref]string // remainder of each ID that is longer than shortID+tailID
 	seed      maphash.Seed
 	table     [shards]shard
 	order     []ref      // order is a min-heap of all items, ordered by expiry time and then by version.
@@ -136,17 +143,41 @@ func (x *index) hasID(r ref, id []byte) bool {
 	if int(e.idLen) != len(id) {
 		return false
 	}
-	if len(id) <= shortID {
+	switch {
+	case len(id) <= shortID:
 		return bytes.Equal(e.id[:len(id)], id)
+	case len(id) <= shortID+tailID:
+		return bytes.Equal(e.id[:], id[:shortID]) && bytes.Equal(x.tail(r)[:len(id)-shortID], id[shortID:])
 	}
 	return bytes.Equal(e.id[:], id[:shortID]) && x.long[r] == string(id[shortID:])
+}
+
+// tail returns the array for the remainder of the ID in slot r. The slot's chunk must have such arrays.
+func (x *index) tail(r ref) *[tailID]byte { return &x.tails[(r-1)/chunkSize][(r-1)%chunkSize] }
+
+// setTail stores rest, the bytes that the ID in slot r has beyond shortID.
+func (x *index) setTail(r ref, rest []byte) {
+	if len(rest) > tailID {
+		x.long[r] = string(rest)
+		return
+	}
+	if chunk := (r - 1) / chunkSize; x.tails[chunk] == nil {
+		x.tails[chunk] = new([chunkSize][tailID]byte)
+	}
+	copy(x.tail(r)[:], rest)
 }
 
 // appendID appends the ID of the item in slot r to dst.
 func (x *index) appendID(dst []byte, r ref) []byte {
 	e := x.at(r)
 	dst = append(dst, e.id[:min(int(e.idLen), shortID)]...)
-	return append(dst, x.long[r]...)
+	switch rest := int(e.idLen) - shortID; {
+	case rest > tailID:
+		return append(dst, x.long[r]...)
+	case rest > 0:
+		return append(dst, x.tail(r)[:rest]...)
+	}
+	return dst
 }
 
 // insert adds an item whose data is size bytes long, and returns its slot. id must not be in the index.
@@ -175,7 +206,7 @@ func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) re
 	e.staging = x.scans != nil && internalkey.IsStaging(id)
 	x.count(e, 1)
 	if n := copy(e.id[:], id); n < len(id) {
-		x.long[r] = string(id[n:])
+		x.setTail(r, id[n:])
 	}
 	if s.n >= len(s.buckets) {
 		x.grow(s)
@@ -238,7 +269,7 @@ func (x *index) allocate() ref {
 		return r
 	}
 	if int(x.used) == len(x.chunks)*chunkSize {
-		x.chunks = append(x.chunks, new([chunkSize]session))
+		x.chunks, x.tails = append(x.chunks, new([chunkSize]session)), append(x.tails, nil)
 	}
 	x.used++
 	return x.used
@@ -277,7 +308,7 @@ func (x *index) remove(r ref) {
 	*p = e.next
 	s.n--
 	x.count(e, -1)
-	if int(e.idLen) > shortID {
+	if int(e.idLen) > shortID+tailID {
 		delete(x.long, r)
 	}
 	i, last := int(e.pos), len(x.order)-1
