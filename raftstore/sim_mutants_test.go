@@ -34,6 +34,7 @@ var mutants = []struct {
 	{"expiry by log time only", &mutant.ExpireByLogTimeOnly, "hangall", "", "expired returned"},
 	{"no comparison of states", &mutant.NoComparison, "rollback2,rollbackall", "", "diverged silently"},
 	{"events without a read index", &mutant.EventsWithoutReadIndex, "lag", "", "read behind event"},
+	{"tombstones are ignored", &mutant.IgnoreTombstones, "kill", "", "start"},
 
 	{"old reads are trusted", &mutant.TrustOldReads, "delay", "noop", workload.StaleResponse},
 	{"a joining node trusts its own level", &mutant.OwnLevel, "wipe,join", "append,flush", workload.OldLevel},

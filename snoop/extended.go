@@ -82,7 +82,7 @@ func (l *messageLine) readExtendedRequest(m *message) (id []byte) {
 
 // parts maps each action that a CHANGE request can perform on a record to the action's name in the output.
 var parts = [...]string{wire.DoCheck: "check", wire.DoStore: "store", wire.DoErase: "erase", wire.DoEmpty: "empty",
-	wire.DoPublish: "publish"}
+	wire.DoPublish: "publish", wire.DoTouch: "touch"}
 
 // readPart decodes the first action (such as "store") of the CHANGE request m, and fills in the output line l from it.
 // It returns the key that the action applies to. The payload of m may be truncated in the middle of a value.

@@ -126,7 +126,8 @@ func (l *messageLine) terms() string {
 	say(l.moved, "moved")
 	say(l.db > 0, "database %d", l.db)
 	expires := r.Timeout > 0 || l.op == wire.OpAdd && l.dir == toServer
-	lasts := (l.op == wire.OpStore || l.part == "store") && l.dir == toServer || l.op == wire.OpLoad && r.Version > 0
+	lasts := (l.op == wire.OpStore || l.part == "store" || l.part == "touch") && l.dir == toServer ||
+		l.op == wire.OpLoad && r.Version > 0
 	say(expires, "timeout %s", duration(r.Timeout))
 	say(!expires && lasts && !r.KeepExpiry, "no expiry")
 	say(r.KeepExpiry, "expiry kept")

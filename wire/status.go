@@ -35,6 +35,7 @@ const (
 	// UnknownRequest means that the server does not support the operation. A newer version may.
 	UnknownRequest Status = 106
 	// OtherType means that the key of a LOAD request holds a Redis collection, such as a list, instead of a string.
+	// For a CHANGE request, it means that a [DoTouch] part was refused.
 	OtherType Status = 107
 	// Full means that a CHANGE request was rejected because the store is full. Nothing was changed.
 	Full Status = 108

@@ -29,7 +29,7 @@ local statuses = {
 local once = 9 -- ONCE wraps a retryable write, which is shown instead
 local writes = { [0] = { [0] = true, [2] = true }, [1] = { true, true, true, [5] = true } }
 local change, watch = 5, 10
-local actions = { [0] = "check", "store", "erase", "empty", "publish" }
+local actions = { [0] = "check", "store", "erase", "empty", "publish", "touch" }
 local kinds = { "stored", "deleted", "moved", "expired", "evicted", "emptied", "published", "session-added",
 	"session-removed", "session-expired", "session-evicted", "sessions-emptied" }
 local conditions = { "if absent", "if present" }
@@ -203,7 +203,8 @@ local function readChange(m, tvb)
 	say(m, first == 0x22, "moved")
 	say(m, database > 0, "database " .. database)
 	if action == "publish" then at = readData(m, tvb, at) end
-	if action == "store" then at = readStore(m, tvb, at, first >= 0x80) end
+	if action == "store" or action == "touch" then at = readStore(m, tvb, at, first >= 0x80) end
+	if action == "touch" then m.from, m.data = nil, nil end
 	m.condition = kind == 3 and "if version " .. whole(number(tvb, 3)) or conditions[kind]
 	m.others = at and at < tvb:len()
 end

@@ -20,8 +20,6 @@ const (
 	EventsWithoutReadIndex = false
 	// If true, a node that reads its state file takes the dead items in it for live items.
 	IgnoreTombstones = false
-	// If true, a record's expiry time may move beyond the life of the key that encrypts its value.
-	TouchAcrossEpochs = false
 
 	// If true, a read-only command is served from data that was read before the command arrived.
 	TrustOldReads = false

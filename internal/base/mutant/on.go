@@ -12,7 +12,6 @@ var (
 	NoComparison           bool
 	EventsWithoutReadIndex bool
 	IgnoreTombstones       bool
-	TouchAcrossEpochs      bool
 
 	TrustOldReads   bool
 	OwnLevel        bool

@@ -27,6 +27,7 @@ func Wide(t *testing.T, clients ...store.Keyspace) {
 	t.Run("Flat", func(t *testing.T) { flat(t, writer, reader) })
 	t.Run("Keys", func(t *testing.T) { wideKeys(t, writer, reader) })
 	t.Run("ExactExpiry", func(t *testing.T) { exactExpiry(t, writer, reader) })
+	t.Run("Touch", func(t *testing.T) { touch(t, writer, reader) })
 	t.Run("ManyParts", func(t *testing.T) { manyParts(t, writer, reader) })
 }
 

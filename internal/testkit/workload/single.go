@@ -31,6 +31,7 @@ func noopRound(c *client) bool {
 		{command{"LPUSH", k, "v"}, command{"RPOP", k}, command{"LREM", k, 0, "other"}, "v"},
 		{command{"INCR", k}, command{"EXPIRE", k, 1 << 30}, command{"EVAL", releaseScript, 1, k, "other"}, "1"},
 		{command{"SET", k, "v"}, command{"EVAL", readScript, 1, k}, command{"EVAL", readScript, 1, k}, "v"},
+		{command{"SET", k, "v"}, command{"GETEX", k, "EX", 1 << 30}, command{"EXPIRE", k, 1 << 29}, "v"},
 		{command{"SET", k, "mine", "NX"}, command{"EVAL", releaseScript, 1, k, "mine"},
 			command{"EVAL", releaseScript, 1, k, "other"}, "1"},
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -153,4 +154,40 @@ func benchmarkRead(b *testing.B, read func(*Machine, []byte) ([]byte, bool, erro
 			b.Fatal(there, err)
 		}
 	}
+}
+
+// BenchmarkRewrite measures applying and flushing the writes of 1 KiB records: of new keys, and of random keys among
+// 200,000 after the file's garbage has reached its limit. It reports the pages of the file that each write costs.
+func BenchmarkRewrite(b *testing.B) {
+	const keys, perFlush = 200_000, 1000
+	m := newMachine(b, manualFlush)
+	h, value := entry.Header{Stamp: 1_000_000, Version: level.Newest}, make([]byte, 1024)
+	write := func(flushes int, key func() int) {
+		for range flushes {
+			ops := make([]entry.Op, perFlush)
+			for i := range ops {
+				ops[i] = entry.Op{Kind: entry.Store, Identity: identity(), Timeout: 3_600_000,
+					ID: fmt.Append(nil, "key", key()), Data: value}
+			}
+			h.Stamp += 140
+			applyNext(b, m, h, ops...)
+			flush(b, m)
+		}
+	}
+	added, random := 0, rand.New(rand.NewPCG(1, 1))
+	newKey, oldKey := func() int { added++; return added }, func() int { return random.IntN(keys) }
+	measure := func(key func() int) func(*testing.B) {
+		return func(b *testing.B) {
+			before := m.db.Stats().TxStats
+			for b.Loop() {
+				write(1, key)
+			}
+			after := m.db.Stats().TxStats
+			b.ReportMetric(float64(after.GetWrite()-before.GetWrite())/float64(b.N*perFlush), "pages/write")
+		}
+	}
+	write(keys/perFlush, newKey)
+	write(3*keys/perFlush, oldKey)
+	b.Run("rewrite", measure(oldKey))
+	b.Run("add", measure(newKey))
 }

@@ -36,7 +36,7 @@ func TestIndexAgainstMap(t *testing.T) {
 	const n = 10_000
 	for seq := uint64(1); seq <= n; seq++ {
 		// Use IDs of many lengths, many of which differ only at the end.
-		id := strings.Repeat("x", r.IntN(60)) + fmt.Sprint(r.IntN(n/10))
+		id := strings.Repeat("x", r.IntN(shortID+2*tailID)) + fmt.Sprint(r.IntN(n/10))
 		if found := x.find([]byte(id)); found != 0 {
 			x.remove(found)
 			delete(want, id)

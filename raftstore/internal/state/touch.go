@@ -5,7 +5,6 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/wire"
 )
@@ -59,8 +58,7 @@ func (m *Machine) keepsSealKey(p *entry.Part, x *session, expiry uint64) bool {
 	// No epoch's key lasts beyond horizon, so a record that expires later has a key that is never destroyed. The hour
 	// allows for the error in a node's estimate of the log time.
 	horizon := m.c.stamp + epoch + uint64((wire.MaxTimeout+time.Hour)/time.Millisecond)
-	return x.expiry/epoch == expiry/epoch || x.expiry > horizon && entry.Lasts(timeoutOf(p)) ||
-		mutant.TouchAcrossEpochs
+	return x.expiry/epoch == expiry/epoch || x.expiry > horizon && entry.Lasts(timeoutOf(p))
 }
 
 // touch applies the part p to record r of s, and returns the record's new version.
