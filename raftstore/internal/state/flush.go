@@ -338,15 +338,34 @@ const (
 	retryPauseFactor = 10
 )
 
+// minPrefetchKeys is the number of keys from which it pays to request their pages from the disk in advance.
+const minPrefetchKeys = 16
+
+// prefetch starts reading the pages that hold the sorted keys, in the bucket items of the state file at path. Old items
+// may have left the page cache.
+func prefetch(items *bbolt.Bucket, path string, keys [][keySize]byte) {
+	if len(keys) < minPrefetchKeys {
+		return
+	}
+	all := make([][]byte, len(keys))
+	for i := range keys {
+		all[i] = keys[i][:]
+	}
+	boltfile.Prefetch(items, path, all)
+}
+
+func compareKeys(a, b [keySize]byte) int { return bytes.Compare(a[:], b[:]) }
+
 // commit writes the set to db in one transaction, in key order.
 func (set *flushSet) commit(db *bbolt.DB, path string) error {
 	set.order.Lock()
 	slices.SortFunc(set.writes, func(a, b write) int { return bytes.Compare(a.key[:], b.key[:]) })
-	slices.SortFunc(set.deletes, func(a, b [keySize]byte) int { return bytes.Compare(a[:], b[:]) })
+	slices.SortFunc(set.deletes, compareKeys)
 	set.order.Unlock()
 	return boltfile.Update(db, path, func(tx *bbolt.Tx) error {
 		sessions := tx.Bucket(sessionsBucket)
 		sessions.FillPercent = fillPercent
+		prefetch(sessions, path, set.deletes)
 		for _, k := range set.deletes {
 			if err := sessions.Delete(k[:]); err != nil {
 				return err

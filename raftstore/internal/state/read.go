@@ -143,23 +143,29 @@ func (m *Machine) live(s *space, id []byte, now uint64) ref {
 // readItem reads the item stored under key in db, and returns it both decoded and encoded. value is nil if the key does
 // not exist.
 func readItem(db *bbolt.DB, key [keySize]byte) (x item, value []byte, err error) {
-	err = boltfile.View(db, func(tx *bbolt.Tx) error {
-		record := tx.Bucket(sessionsBucket).Get(key[:])
-		if record == nil {
-			return nil
-		}
-		v, ok := checksum.Cut(record, key[:])
-		if ok {
-			v = bytes.Clone(v)
-			x, ok = itemOf(v)
-		}
-		if !ok {
-			return errRecord
-		}
-		value = v
-		return nil
+	err = boltfile.View(db, func(tx *bbolt.Tx) (err error) {
+		x, value, err = itemIn(tx.Bucket(sessionsBucket), key)
+		return err
 	})
 	return x, value, err
+}
+
+// itemIn is like readItem, but reads from the bucket of an open transaction. Its results outlive that transaction.
+func itemIn(items *bbolt.Bucket, key [keySize]byte) (x item, value []byte, err error) {
+	record := items.Get(key[:])
+	if record == nil {
+		return x, nil, nil
+	}
+	record = bytes.Clone(record)
+	value, ok := checksum.Cut(record, key[:])
+	if ok {
+		value = record[:len(value)] // Keep the capacity of the checksum, which recordOf needs if the item moves.
+		x, ok = itemOf(value)
+	}
+	if !ok {
+		return item{}, nil, errRecord
+	}
+	return x, value, nil
 }
 
 // Have is like Get, but does not read the item's data.

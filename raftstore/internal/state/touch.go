@@ -1,11 +1,13 @@
 package state
 
 import (
+	"slices"
 	"time"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -84,21 +86,28 @@ func (m *Machine) touch(p *entry.Part, s *space, r ref) (version uint64) {
 // loadTouched reads the values that the writes of set lack from their origins, and keeps them in memory. The caller
 // must hold flushMu, but not m.mu.
 func (m *Machine) loadTouched(set *flushSet) error {
-	var values [][]byte
+	var origins [][keySize]byte
 	for i := range set.writes {
 		if w := &set.writes[i]; w.value == nil {
-			_, value, err := readItem(m.db, w.origin)
-			if err != nil {
-				return err
-			}
-			if value == nil {
-				return m.errMissing()
-			}
-			values = append(values, value)
+			origins = append(origins, w.origin)
 		}
 	}
-	if len(values) == 0 {
+	if len(origins) == 0 {
 		return nil
+	}
+	values := make([][]byte, len(origins))
+	err := boltfile.View(m.db, func(tx *bbolt.Tx) (err error) {
+		items := tx.Bucket(sessionsBucket)
+		prefetch(items, m.path, slices.SortedFunc(slices.Values(origins), compareKeys))
+		for i := 0; i < len(origins) && err == nil; i++ {
+			if _, values[i], err = itemIn(items, origins[i]); err == nil && values[i] == nil {
+				err = m.errMissing()
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

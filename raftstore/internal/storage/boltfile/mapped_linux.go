@@ -21,6 +21,11 @@ func unmap(db *bbolt.DB, size int64) {
 	}
 }
 
+// willNeed asks the kernel to start reading size bytes of a mapped file, beginning at address.
+func willNeed(address, size uintptr) {
+	_, _, _ = unix.Syscall(unix.SYS_MADVISE, address, size, unix.MADV_WILLNEED)
+}
+
 // fileOffset returns the file offset that corresponds to an address in a memory-mapped file, or -1 if it cannot be
 // determined.
 func fileOffset(address uintptr) int64 {

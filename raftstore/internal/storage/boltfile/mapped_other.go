@@ -8,4 +8,6 @@ func populate([]byte) {}
 
 func unmap(*bbolt.DB, int64) {}
 
+func willNeed(_, _ uintptr) {}
+
 func fileOffset(uintptr) int64 { return -1 }

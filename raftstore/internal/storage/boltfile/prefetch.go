@@ -1,0 +1,103 @@
+package boltfile
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io"
+	"os"
+	"slices"
+	"sort"
+
+	"go.etcd.io/bbolt"
+)
+
+// maxPrefetchGap is the number of unneeded pages that Prefetch reads to join two requests into one. Such pages often
+// continue a needed leaf, or are the neighbors that bbolt merges with it.
+const maxPrefetchGap = 4
+
+// Prefetch asks the kernel to read the leaf pages that hold the given keys of the bucket b, whose file is at path. The
+// keys must be sorted. The disk then gets all requests at once, whereas bbolt would wait for one page at a time.
+// Prefetch is only an optimization, and ignores errors. b must not have been modified in its transaction.
+func Prefetch(b *bbolt.Bucket, path string, keys [][]byte) {
+	f, err := os.Open(path)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	info := b.Tx().DB().Info()
+	leaves := leavesOf(f, info.PageSize, uint64(b.Root()), keys)
+	slices.Sort(leaves)
+	for size := uint64(info.PageSize); len(leaves) > 0; {
+		n := 1
+		for n < len(leaves) && leaves[n]-leaves[n-1] <= maxPrefetchGap+1 {
+			n++
+		}
+		if from, to := leaves[0]*size, (leaves[n-1]+1)*size; from < to && to <= uint64(b.Tx().Size()) {
+			willNeed(info.Data+uintptr(from), uintptr(to-from))
+		}
+		leaves = leaves[n:]
+	}
+}
+
+// A subtree is a page of a B+tree, with the sorted keys that are to be found below it.
+type subtree struct {
+	page uint64
+	keys [][]byte
+}
+
+// leavesOf returns the numbers of the leaf pages that hold the sorted keys, in the tree with the given root page. It
+// reads only branch pages and one leaf. It returns nil if a page is unreadable or malformed, or has overflow pages.
+func leavesOf(f io.ReaderAt, pageSize int, root uint64, keys [][]byte) (leaves []uint64) {
+	if root == 0 || len(keys) == 0 {
+		return nil
+	}
+	p, level := make([]byte, pageSize), []subtree{{root, keys}}
+	for range maxDepth {
+		var below []subtree
+		for _, s := range level {
+			if _, err := f.ReadAt(p, int64(s.page)*int64(pageSize)); err != nil {
+				return nil
+			}
+			if flags(p) != branchFlag { // All leaves have the same depth.
+				for _, s := range level {
+					leaves = append(leaves, s.page)
+				}
+				return leaves
+			}
+			if below = appendChildren(below, p, s.keys); below == nil {
+				return nil
+			}
+		}
+		level = below
+	}
+	return nil
+}
+
+// appendChildren divides the sorted keys among the children of the branch page p, and appends the children that get a
+// key to dst. It returns nil if the elements or keys of p do not fit into p.
+func appendChildren(dst []subtree, p []byte, keys [][]byte) []subtree {
+	n := int(binary.NativeEndian.Uint16(p[10:]))
+	if n == 0 || pageHeader+n*elementSize > len(p) {
+		return nil
+	}
+	intact := true
+	firstKey := func(child int) []byte {
+		e := p[pageHeader+child*elementSize:]
+		key, ok := part(e, uint64(binary.NativeEndian.Uint32(e)), binary.NativeEndian.Uint32(e[4:]))
+		intact = intact && ok
+		return key
+	}
+	for len(keys) > 0 {
+		child := sort.Search(n-1, func(i int) bool { return bytes.Compare(firstKey(i+1), keys[0]) > 0 })
+		count := 1
+		for count < len(keys) && (child == n-1 || bytes.Compare(keys[count], firstKey(child+1)) < 0) {
+			count++
+		}
+		dst = append(dst, subtree{binary.NativeEndian.Uint64(p[pageHeader+child*elementSize+8:]), keys[:count]})
+		keys = keys[count:]
+	}
+	if !intact {
+		return nil
+	}
+	return dst
+}

@@ -1,0 +1,54 @@
+package boltfile
+
+import (
+	"bytes"
+	"encoding/binary"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// TestLeavesOf checks that Prefetch finds exactly the pages that hold its keys, and survives a damaged branch page.
+func TestLeavesOf(t *testing.T) {
+	path, name := filepath.Join(t.TempDir(), "file"), []byte("bucket")
+	db, err := Open(path)
+	testutil.OK(t, err)
+	defer db.Close()
+	const items = 2000 // enough for two levels of branch pages
+	key := func(i int) []byte { return binary.BigEndian.AppendUint32([]byte("key"), uint32(i)) }
+	value := func(i int) []byte { return append(append([]byte("value of "), key(i)...), make([]byte, 900)...) }
+	testutil.OK(t, Update(db, path, func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucket(name)
+		for i := 0; i < items && err == nil; i++ {
+			err = b.Put(key(i), value(i))
+		}
+		return err
+	}))
+	file, err := os.ReadFile(path)
+	testutil.OK(t, err)
+	size := db.Info().PageSize
+	var keys [][]byte
+	var want []uint64
+	for _, i := range []int{0, 1, 2, 3, 500, 501, 1234, items - 1} {
+		keys, want = append(keys, key(i)), append(want, uint64(bytes.Index(file, value(i))/size))
+	}
+	testutil.OK(t, View(db, func(tx *bbolt.Tx) error {
+		root := uint64(tx.Bucket(name).Root())
+		if got := leavesOf(bytes.NewReader(file), size, root, keys); !slices.Equal(got, slices.Compact(want)) {
+			t.Errorf("got the pages %v, want %v", got, want)
+		}
+		Prefetch(tx.Bucket(name), path, keys)
+		for at := range 100 {
+			damaged := &file[int(root)*size+at]
+			*damaged ^= 0xff
+			leavesOf(bytes.NewReader(file), size, root, keys)
+			*damaged ^= 0xff
+		}
+		return nil
+	}))
+}
