@@ -63,7 +63,7 @@ type blockedCall struct {
 // beginBlocking starts a command that may block, and suspends the connection's later commands until it finishes.
 func (cc *clientConn) beginBlocking(c *call) {
 	if refused := cc.chargeBlocked(c); refused != "" {
-		cc.conn.Answer(refused)
+		cc.send(refused, 0)
 		c.recordResult(wire.DataRange, []byte(refused))
 		return
 	}

@@ -31,6 +31,7 @@ type call struct {
 	out          []byte // the RESP-encoded reply built so far
 	replyCharged int    // bytes of the reply that are charged to the memory budget
 	replyFull    bool   // whether the reply exceeded its size limit or the memory budget
+	silent       bool   // whether CLIENT REPLY suppresses the reply
 	outcome      wire.Status
 	err          error // error that prevented a normal reply, or nil
 

@@ -125,7 +125,7 @@ func (cc *clientConn) subscribe(cl class, names [][]byte) staticReply {
 	}
 	var topics []*hub.Subscription
 	for name := range added {
-		added[name] = newSubscription(cl, name)
+		added[name] = cc.s.newSubscription(cl, name)
 		topics = append(topics, added[name].topics...)
 	}
 	var reply []byte
@@ -153,7 +153,7 @@ func (cc *clientConn) subscribe(cl class, names [][]byte) staticReply {
 	if cc.user.perms.Load() != cc.checkedWith { // The user's rules have changed since the command was checked.
 		cc.revokeSubscriptions()
 	}
-	return staticReply(reply)
+	return cc.confirmed(reply)
 }
 
 // follow waits for the connection's earlier commands, and then subscribes to topics at the hub. It calls confirm at the
@@ -177,6 +177,8 @@ func (cc *clientConn) follow(topics []*hub.Subscription, confirm func()) error {
 func (cc *clientConn) unsubscribe(cl class, names [][]byte) staticReply {
 	r, command := &cc.receiver, classInfo[cl].unsubscribe
 	if len(r.subscriptions[cl]) > 0 {
+		cc.conn.Drain()
+		cc.holdWrites()
 		// Deliver the messages that were published before this command. If the store does not respond, unsubscribe
 		// anyway: the client no longer waits for them.
 		_ = cc.awaitFeed(cc.s.Limits().RequestTimeout)
@@ -187,7 +189,7 @@ func (cc *clientConn) unsubscribe(cl class, names [][]byte) staticReply {
 		}
 	}
 	if len(names) == 0 {
-		return staticReply(cc.appendConfirmation(nil, command, cl, nil))
+		return cc.confirmed(cc.appendConfirmation(nil, command, cl, nil))
 	}
 	var reply []byte
 	for _, name := range names {
@@ -200,7 +202,7 @@ func (cc *clientConn) unsubscribe(cl class, names [][]byte) staticReply {
 		// A transaction has subscribed and unsubscribed again. The client would take a message for its next reply.
 		cc.conn.CancelHeldPushes()
 	}
-	return staticReply(reply)
+	return cc.confirmed(reply)
 }
 
 // listChannels executes PUBSUB CHANNELS or PUBSUB SHARDCHANNELS [pattern], for the whole cluster. It omits the channels

@@ -41,7 +41,7 @@ func (cc *clientConn) multi([][]byte) staticReply {
 func (cc *clientConn) enqueue(c *command, args [][]byte) {
 	q, size := cc.queue, sizeOf(args)
 	if q.refused { // EXEC will discard the transaction, so there is no need to keep the command.
-		cc.conn.Answer(staticReply("+QUEUED\r\n"))
+		cc.send("+QUEUED\r\n", 0)
 		return
 	}
 	if refused := cc.reserveTxMemory(queuedCost + size + sliceCost*len(args) + c.multiKeyCost(args)); refused != "" {
@@ -54,7 +54,7 @@ func (cc *clientConn) enqueue(c *command, args [][]byte) {
 		kept[i] = all[len(all)-len(arg) : len(all) : len(all)]
 	}
 	q.commands = append(q.commands, queued{c, kept})
-	cc.conn.Answer(staticReply("+QUEUED\r\n"))
+	cc.send("+QUEUED\r\n", 0)
 }
 
 // reserveTxMemory reserves size bytes until the connection's transaction ends. It returns an error reply on failure,

@@ -36,9 +36,12 @@ type clientConn struct {
 	watchPending bool
 	txMemory     budget.Lease // memory reserved for queued commands and watched keys
 	closeErr     error        // if not nil, the reason for closing the connection
+	replyMode    replyMode    // set by CLIENT REPLY
+	silent       bool         // whether CLIENT REPLY suppresses the reply to the current command
 
 	receiver  receiver
 	hubClient *hub.Client // owns the connection's subscriptions at the hub; nil before the first
+	hold      *writeHold  // nil unless the connection makes writes wait
 	// checkedWith holds the permissions against which the current command has been checked.
 	checkedWith *permissions
 	// usedStore is true if a command has been dispatched to the store since the time settled; see clientConn.settle.
@@ -70,6 +73,9 @@ func (cc *clientConn) Next(b []byte) (taken int, err error) {
 	}
 	cc.handling = nil
 	taken, args, err := cc.in.next(b)
+	if err != nil || len(args) > 0 {
+		cc.applyReplyMode()
+	}
 	if broken, is := err.(protocolError); is {
 		cc.reply(errorReply("Protocol error: " + broken.text + broken.detail))
 	}
@@ -85,11 +91,18 @@ func (cc *clientConn) Next(b []byte) (taken int, err error) {
 	case taken == 0 && cc.conn.Starved():
 		var skipped bool
 		if taken, skipped = cc.in.skip(); skipped {
+			cc.applyReplyMode()
 			cc.refuse(memoryBusy)
 		}
 	}
 	if cc.closeErr != nil {
+		cc.endHold()
 		return 0, cc.closeErr
+	}
+	if cc.hold != nil && len(args) > 0 {
+		cc.passHold(taken < len(b))
+	} else {
+		cc.endHold()
 	}
 	return taken, nil
 }
@@ -98,6 +111,7 @@ func (cc *clientConn) Next(b []byte) (taken int, err error) {
 // serve calls it when the connection has closed.
 func (cc *clientConn) Ended() {
 	cc.receiver.withLock(func() { cc.receiver.ended = true })
+	cc.endHold()
 	cc.removeSubscriptions()
 	cc.stopTracking()
 	cc.endTransaction()
@@ -124,6 +138,14 @@ func (cc *clientConn) replyPrepaid(w staticReply, prepaid int) {
 	if w[0] == '-' {
 		cc.s.countError(cc.handling, codeOf([]byte(w)))
 	}
+	cc.send(w, prepaid)
+}
+
+// send is like replyPrepaid, but does not count an error reply in the statistics.
+func (cc *clientConn) send(w staticReply, prepaid int) {
+	if cc.silent {
+		w = "" // An empty response still releases the memory, and the pushes that wait for the reply.
+	}
 	cc.conn.AnswerPrepaid(w, prepaid)
 }
 
@@ -139,6 +161,9 @@ func (cc *clientConn) handleCommand(args [][]byte) {
 	}
 	c, refused := cc.s.find(args)
 	cc.handling, cc.checkedWith = c, rights
+	if cc.hold != nil && (c == nil || !c.changesSubscriptions()) {
+		cc.endHold()
+	}
 	cc.lastCommand.Store(c)
 	cc.lastActive.Store(cc.conn.Arrival().UnixMilli())
 	if refused == "" && cc.in.needsAuth && !c.allowedBeforeAuth {
@@ -236,6 +261,9 @@ func (cc *clientConn) reset([][]byte) staticReply {
 	cc.s.clients.withLock(func() { cc.dialect, cc.name, cc.db, cc.user = dialect{}, "", 0, cc.s.users.defaultUser })
 	cc.updateReceiver()
 	cc.in.needsAuth = cc.s.cfg.Password != ""
+	if cc.replyMode == replyOff {
+		cc.replyMode, cc.silent = replyOn, false
+	}
 	return "+RESET\r\n"
 }
 

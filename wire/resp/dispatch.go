@@ -21,7 +21,7 @@ import (
 func (cc *clientConn) dispatch(c *command, args [][]byte) {
 	o := &cc.current
 	o.dialect, o.s, o.client, o.command, o.args = cc.dialect, cc.s, cc, c, args
-	o.db, o.arrival = cc.db, cc.conn.Arrival()
+	o.db, o.arrival, o.silent = cc.db, cc.conn.Arrival(), cc.silent
 	o.user, o.lease = cc.user, cc.conn.Budget().Work.Lease()
 	if c.writes {
 		cc.s.hub.AwaitSubscriptions(o.arrival)
@@ -35,8 +35,8 @@ func (cc *clientConn) dispatch(c *command, args [][]byte) {
 	} else {
 		// WATCH and EXEC change the connection's state, so they must finish before the next command is parsed.
 		cc.drainFirst = c.immediate
-		if t := o.tracked; t != nil && t.tracker != nil && t.tracker.noLoop && o.mayWrite() {
-			cc.withoutLoop(t, func() { keyspace.Dispatch(cc.s.engine, cc.conn, o) })
+		if t := o.tracked; t != nil && t.tracker != nil && o.mayWrite() {
+			cc.trackWrite(t, func() { keyspace.Dispatch(cc.s.engine, cc.conn, o) })
 		} else {
 			keyspace.Dispatch(cc.s.engine, cc.conn, o)
 		}
@@ -296,6 +296,9 @@ func (c *call) AppendAnswer(dst []byte) []byte {
 		c.finishTracking()
 	}
 	c.recordResult(c.outcome, dst[from:])
+	if c.silent {
+		return c.transaction.appendConfirmations(dst[:from])
+	}
 	return dst
 }
 
@@ -319,6 +322,9 @@ func (c *call) AppendTimeout(dst []byte, started bool) []byte {
 	// Record only this command in the statistics, even if it is an EXEC or a script that contains other commands. It
 	// may still be running, so their results cannot be read safely.
 	c.s.countOne(c.command, wire.Disconnected, time.Since(c.arrival))
+	if c.silent {
+		return dst[:from]
+	}
 	return dst
 }
 

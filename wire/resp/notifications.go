@@ -10,10 +10,48 @@ import (
 )
 
 // This file implements keyspace notifications. They are not published through the store: the subscriber's server
-// derives them from the change feed. So they need no configuration, and cost nothing while nobody subscribes. A
-// subscription gets them only if its name starts with notificationPrefix.
+// derives them from the change feed. So they need no configuration, and cost nothing while nobody subscribes.
 
+// notificationPrefix is the common start of the channels of all notifications.
 const notificationPrefix = "__key"
+
+// A notifySelection is a set of notifications. The zero value is empty.
+type notifySelection struct {
+	kinds              store.Kinds
+	keyspace, keyevent bool // whether the set includes the __keyspace@ channels and the __keyevent@ channels
+}
+
+// includesChannel reports whether the selection includes channel, which is the channel of a notification.
+func (n notifySelection) includesChannel(channel string) bool {
+	if strings.HasPrefix(channel, "__keyspace@") {
+		return n.keyspace
+	}
+	return n.keyevent
+}
+
+// notificationsFor returns the notifications for a new subscription to name. A name that starts with notificationPrefix
+// gets all of them. Another pattern, such as "*", gets those that a client has selected with CONFIG SET.
+func (s *Server) notificationsFor(cl class, name string) (n notifySelection) {
+	flags := "AKE"
+	switch set := s.notifyFlags.Load(); {
+	case cl == shardClass:
+		return n
+	case strings.HasPrefix(name, notificationPrefix):
+	case set == nil:
+		return n
+	default:
+		flags = *set
+	}
+	// The store does not report the type of a written key, so the flag of any type selects all writes.
+	for letters, kinds := range map[string]store.Kinds{"A$lshztdn": store.Stored, "Ag": store.Deleted | store.Moved,
+		"Ax": store.Expired, "Ae": store.Evicted} {
+		if strings.ContainsAny(flags, letters) {
+			n.kinds |= kinds
+		}
+	}
+	n.keyspace, n.keyevent = strings.Contains(flags, "K"), strings.Contains(flags, "E")
+	return n
+}
 
 // eventNames maps each kind of event that has a notification to its name in Redis.
 var eventNames = map[store.Kinds]string{store.Stored: "set", store.Deleted: "del", store.Moved: "rename_from",
@@ -37,7 +75,7 @@ func notifications(e *store.Event) []message {
 // notificationTopic returns a topic that covers every event with a notification that s matches. The topic may cover
 // other events too. The boolean is false if s matches no notification.
 func (s *subscription) notificationTopic() (topic hub.Topic, wanted bool) {
-	if s.class == shardClass || !strings.HasPrefix(s.name, notificationPrefix) {
+	if !s.notified.keyspace && !s.notified.keyevent {
 		return topic, false
 	}
 	// add widens the topic to events of the given kind in database db. Only a name that spells out a database can
@@ -52,10 +90,14 @@ func (s *subscription) notificationTopic() (topic hub.Topic, wanted bool) {
 	if isPattern {
 		literal = prefixOf(s.name)
 	}
+	if !strings.HasPrefix(literal, notificationPrefix) && !strings.HasPrefix(notificationPrefix, literal) {
+		return topic, false
+	}
 	for db := range uint8(wire.Databases) {
 		key, selectsKeys := strings.CutPrefix(literal, keyspacePrefix(db))
 		for kind, event := range eventNames {
 			switch matched, decided := s.matches(keyeventChannel(db, event)); {
+			case kind&s.notified.kinds == 0:
 			case selectsKeys:
 				add(kind, db, key, isPattern)
 			case matched, !decided, isPattern && strings.HasPrefix(keyspacePrefix(db), literal):
@@ -76,11 +118,12 @@ func keyOfChannel(channel string) (key string, found bool) {
 	return key, found
 }
 
-// notifySetting names the Redis setting that selects notifications. The server only remembers its value for CONFIG GET.
-// If notifications depended on the setting, they would stop whenever a client moved to another or a restarted server.
+// notifySetting names the Redis setting that selects notifications. It does not apply to names that start with
+// notificationPrefix, whose notifications would otherwise stop if a client moved to another or a restarted server.
 const notifySetting = "notify-keyspace-events"
 
-// defaultNotifyFlags is the initial value of notifySetting, which describes the notifications that the server sends.
+// defaultNotifyFlags is the value that CONFIG GET reports for notifySetting until a client sets it. It describes the
+// notifications for names that start with notificationPrefix.
 const defaultNotifyFlags = "g$xeKE"
 
 // normalizeNotifyFlags returns a value of notifySetting in the form in which Redis reports it. The boolean is false if

@@ -21,7 +21,11 @@ type pushClient struct{ fronttest.Client }
 
 // dialPush connects to addr and sends the setup commands, whose replies it ignores.
 func dialPush(t *testing.T, addr string, setup ...string) pushClient {
-	c := pushClient{fronttest.Dial(t, addr)}
+	return pushClient{fronttest.Dial(t, addr)}.prepare(setup...)
+}
+
+// prepare sends the setup commands, ignores their replies, and returns c.
+func (c pushClient) prepare(setup ...string) pushClient {
 	for _, line := range setup {
 		c.Send(command(strings.Fields(line)...))
 		c.next()
@@ -38,7 +42,10 @@ func (c pushClient) next() string {
 	n, _ := strconv.Atoi(line[1:])
 	switch {
 	case line[0] == '$' && n >= 0:
-		return c.Line()
+		bulk := make([]byte, n+len("\r\n"))
+		_, err := io.ReadFull(c, bulk)
+		testutil.OK(c, err)
+		return string(bulk[:n])
 	case line[0] == '%':
 		n *= 2
 	case line[0] != '*' && line[0] != '>':
@@ -59,7 +66,7 @@ func (c pushClient) do(line string, want ...string) {
 	}
 	for _, w := range want {
 		if got := c.next(); got != w {
-			c.Fatalf("%s: got %q, want %q", line, got, w)
+			c.Fatalf("%.80s: got %.200q, want %.200q", line, got, w)
 		}
 	}
 }

@@ -86,7 +86,7 @@ var unsupportedCommands = strings.Fields(`
 	replconf replicaof save shutdown slaveof swapdb sync
 	latency|doctor latency|graph latency|histogram latency|history latency|reset module|load module|loadex module|unload
 	acl|dryrun acl|genpass acl|load acl|log acl|save config|rewrite script|debug
-	client|pause client|reply client|unpause`)
+	client|pause client|unpause`)
 
 // unknownCode returns the error code for a command that is not in the command table: UNSUPPORTED if Redis has the
 // command, and ERR otherwise. prefix is empty for a command, and has the form "client|" for a subcommand.

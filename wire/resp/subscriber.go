@@ -56,21 +56,22 @@ type subscription struct {
 	name  string
 	heads pushHeads
 	// topics holds the hub's subscriptions: one for messages, and possibly one for keyspace notifications.
-	topics []*hub.Subscription
+	topics   []*hub.Subscription
+	notified notifySelection // the keyspace notifications that the subscription gets if they match its name
 }
 
-func newSubscription(cl class, name string) *subscription {
-	s := &subscription{class: cl, name: name, heads: classInfo[cl].heads}
+func (s *Server) newSubscription(cl class, name string) *subscription {
+	sub := &subscription{class: cl, name: name, heads: classInfo[cl].heads, notified: s.notificationsFor(cl, name)}
 	topic := hub.Topic{Kinds: store.Published, DB: classInfo[cl].namespace, Key: name}
 	if cl == patternClass {
-		s.heads = newPushHeads(4, "pmessage", name)
+		sub.heads = newPushHeads(4, "pmessage", name)
 		topic.Key, topic.Prefix = prefixOf(name), true
 	}
-	s.topics = []*hub.Subscription{{Topic: topic, Tag: s}}
-	if topic, wanted := s.notificationTopic(); wanted {
-		s.topics = append(s.topics, &hub.Subscription{Topic: topic, Tag: s})
+	sub.topics = []*hub.Subscription{{Topic: topic, Tag: sub}}
+	if topic, wanted := sub.notificationTopic(); wanted {
+		sub.topics = append(sub.topics, &hub.Subscription{Topic: topic, Tag: sub})
 	}
-	return s
+	return sub
 }
 
 // subscriptionSize returns the bytes of memory charged for a subscription whose name has the given length.
@@ -138,6 +139,9 @@ func (s subscriber) OnEvent(topic *hub.Subscription, e *store.Event) {
 		return
 	}
 	for _, m := range s.s.pubsub.current.of(e) {
+		if e.Kind != store.Published && !sub.notified.includesChannel(m.channel) {
+			continue
+		}
 		if matched, decided := sub.matches(m.channel); matched {
 			s.conn.Push(sub.heads.in(r.dialect), m.payload)
 		} else if !decided {

@@ -241,6 +241,19 @@ func (t *trackingTable) noteSharedWrite(writer *trackedCall, key string) {
 	}
 }
 
+// trackWrite calls dispatch, which starts the write that call describes, for a connection that tracks.
+func (cc *clientConn) trackWrite(call *trackedCall, dispatch func()) {
+	if call.tracker.noLoop {
+		cc.withoutLoop(call, dispatch)
+		return
+	}
+	if cc.resp3 {
+		// The write's event may arrive before its result. As in Redis, the invalidation must follow the reply.
+		cc.conn.HoldPushes()
+	}
+	dispatch()
+}
+
 // withoutLoop calls dispatch, which starts the write that call describes, and waits until the feed has reported the
 // write. It sends the invalidations of that time, except those that the write itself has caused.
 func (cc *clientConn) withoutLoop(call *trackedCall, dispatch func()) {

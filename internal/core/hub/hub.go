@@ -29,6 +29,9 @@ const (
 	// unsupportedTimeout is how long the hub keeps its position while the store rejects requests for events as unknown.
 	// A proxy may reach a server of an older release for a short time during a failover.
 	unsupportedTimeout = 5 * time.Second
+	// outageTimeout is how long requests for events may keep failing before the hub reports a gap. A node that is cut
+	// off for good would otherwise leave its subscribers waiting forever. The store keeps events for no longer anyway.
+	outageTimeout = feed.MaxAge
 	// maxAbandoned is how many requests in a row the hub abandons before it makes its filter coarser. Otherwise a
 	// steady stream of new subscriptions could keep every request from finishing.
 	maxAbandoned = 8
@@ -143,7 +146,7 @@ var errAbandoned = errors.New("the request was abandoned")
 
 // run requests and distributes events until the hub is closed or has no subscriptions.
 func (h *Hub) run() {
-	abandoned, supported := 0, time.Now()
+	abandoned, supported, succeeded := 0, time.Now(), time.Now()
 	for h.ctx.Err() == nil && h.sweep() {
 		err := h.advance(abandoned >= maxAbandoned)
 		if err == errAbandoned {
@@ -157,6 +160,7 @@ func (h *Hub) run() {
 		}
 		switch {
 		case err == nil, h.ctx.Err() != nil:
+			succeeded = time.Now()
 		case errors.Is(err, store.ErrMissed):
 			h.losePosition(false)
 		case unsupported:
@@ -166,6 +170,9 @@ func (h *Hub) run() {
 			h.awaitUpgrade()
 		default:
 			h.cfg.Log.Warn("cannot get events from the store", "error", err)
+			if time.Since(succeeded) >= outageTimeout {
+				h.losePosition(true)
+			}
 			h.fail()
 		}
 	}

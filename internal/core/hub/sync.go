@@ -2,6 +2,7 @@ package hub
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ilist"
@@ -89,14 +90,14 @@ func (h *Hub) setDelivered(p store.Position) {
 	}
 }
 
-// A pendingSubscription is a call of Client.Subscribe that has not returned yet.
+// A pendingSubscription is a call of Client.Subscribe that has not returned yet, or a hold from Hub.HoldWrites.
 type pendingSubscription struct {
 	began time.Time
 	done  chan struct{}
 	ilist.Links[pendingSubscription]
 }
 
-// beginSubscribing registers a call of Client.Subscribe, and returns the function that ends the registration. The
+// beginSubscribing registers a pendingSubscription, and returns the function that ends the registration. The
 // caller holds h.mu during both calls.
 func (h *Hub) beginSubscribing() (end func()) {
 	p := &pendingSubscription{began: time.Now(), done: make(chan struct{})}
@@ -107,6 +108,19 @@ func (h *Hub) beginSubscribing() (end func()) {
 		h.pendingCount.Add(-1)
 		close(p.done)
 	}
+}
+
+// HoldWrites makes [Hub.AwaitSubscriptions] wait as if a call of [Client.Subscribe] had begun, until release is called.
+// release may be called more than once, from any goroutine.
+func (h *Hub) HoldWrites() (release func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	end := h.beginSubscribing()
+	return sync.OnceFunc(func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		end()
+	})
 }
 
 // AwaitSubscriptions blocks until the calls of [Client.Subscribe] that began no later than arrival have returned.

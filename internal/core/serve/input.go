@@ -83,6 +83,28 @@ func (in *inbox) readRest(c *Conn) bool {
 	return n > 0
 }
 
+// ReadAhead appends the input that has already arrived to the read buffer, as far as it fits, and reports whether there
+// was any. It does not move the bytes that Session.Next is parsing. Call it only from Session.Next.
+func (c *Conn) ReadAhead() bool {
+	const briefWait = 200 * time.Microsecond // for connections without non-blocking reads, such as TLS connections
+	in, n := &c.in, 0
+	// Any error is reported again by the next blocking read.
+	switch now, ok := c.nc.(nonBlockingReader); {
+	case in.to == len(in.buf):
+	case ok:
+		n, _ = now.ReadNow(in.buf[in.to:])
+	default:
+		c.setReadDeadline(time.Now().Add(briefWait))
+		n, _ = c.nc.Read(in.buf[in.to:])
+		c.setReadDeadline(time.Time{})
+	}
+	if n > 0 {
+		in.to, in.arrival = in.to+n, time.Now()
+		c.s.counters.bytesIn.Add(uint64(n))
+	}
+	return n > 0
+}
+
 type nonBlockingReader interface{ ReadNow([]byte) (int, error) }
 
 // ensureSpace makes space at the end of the read buffer by allocating, compacting or growing the buffer.

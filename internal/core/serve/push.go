@@ -106,7 +106,8 @@ func (c *Conn) Push(head string, body *Payload) {
 }
 
 // HoldPushes makes all later pushes wait behind the next response. Call it before a request starts a flow of pushes
-// that must follow the request's response, while no earlier request is in flight. It never blocks.
+// that must follow the request's response. If an earlier request is in flight, the pushes wait only for that request's
+// response. HoldPushes never blocks.
 func (c *Conn) HoldPushes() {
 	q := &c.pushes
 	q.mu.Lock()

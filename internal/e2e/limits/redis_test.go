@@ -172,7 +172,7 @@ watch 30000*k%
 ping,echo,config|get,acl|getuser BIG
 command|info,command|docs 65000*zrevrangebyscore
 command|getkeys,command|getkeysandflags mget 65000*k%
-! client|setname,client|unblock,client|no-evict,acl|cat,acl|setuser BIG
+! client|setname,client|reply,client|unblock,client|no-evict,acl|cat,acl|setuser BIG
 ! client|setinfo,config|set lib-name BIG
 client|getname,client|id,client|info,client|list,acl|whoami,acl|users,acl|list
 acl|deluser 65000*%
