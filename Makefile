@@ -34,7 +34,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 VERSION  ?= $(shell test -e .git && git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS   = $(if $(VERSION),-X github.com/distcache/distcache/internal/app/config.release=$(VERSION))
 
-# Additional flags for "make bench-peers". "bin/peers -h" lists them.
+# Flags for "make bench-peers". "bin/peers -h" lists them. Without flags, it runs with -web and then with the defaults.
 PEERFLAGS ?=
 
 # The files that "make install" installs, and their directories below DESTDIR. It rewrites /usr/local/bin in the systemd
@@ -194,8 +194,9 @@ fuzz: ## run each fuzz target for FUZZTIME (10s)
 bench: ## run all Go benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-bench-peers: build ## compare with etcd and Redis in ROUNDS (5) alternating rounds of DURATION (2s)
+bench-peers: build ## compare with Valkey, etcd and Redis in ROUNDS (5) alternating rounds of DURATION (2s)
 	@cd loadtest/peers && $(GO) build -o ../../bin/peers .
+	@$(if $(PEERFLAGS),,./bin/peers -rounds $(ROUNDS) -duration $(DURATION) -web && echo)
 	@exec ./bin/peers -rounds $(ROUNDS) -duration $(DURATION) $(PEERFLAGS)
 
 bench-short: build ## measure one connection per request through dc_client, for CALLERS (1 16 64)

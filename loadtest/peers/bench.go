@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
@@ -46,8 +45,8 @@ func newBench(o *options, entrants []entrant, dir string, logf func(string, ...a
 // run executes all rounds of the benchmark, and then counts fsync calls. If one server configuration fails in a round,
 // run logs the failure and continues. It then returns an error at the end.
 func (b *bench) run(ctx context.Context) error {
-	if b.o.fronts {
-		b.noSyncs = "not counted with -fronts"
+	if b.o.interleave {
+		b.noSyncs = "not counted: the servers run interleaved"
 		err := b.runInterleaved(ctx)
 		if ctx.Err() != nil {
 			return config.ErrInterrupted
@@ -97,8 +96,15 @@ func (b *bench) runEntrant(ctx context.Context, round int, e entrant, workloads 
 		return nil, err
 	}
 	defer f.stop()
-	t := &participant{f, make(map[int]*loadtest.Bench)}
+	t, err := newParticipant(ctx, e, f, make(map[dataset]*loadtest.Bench))
+	if err != nil {
+		return nil, err
+	}
+	defer t.stopProxy()
 	for _, w := range workloads {
+		if !e.runs(w) {
+			continue
+		}
 		m, err := b.runWorkload(ctx, t, w)
 		if err != nil {
 			return done, err
@@ -118,18 +124,32 @@ func (b *bench) runEntrant(ctx context.Context, round int, e entrant, workloads 
 	return done, nil
 }
 
-// runWorkload measures workload w against the running servers of t. The first time that t is used with a given session
-// size, it creates a load generator and preloads any sessions that reads need.
+// runWorkload measures workload w against the running servers of t, after preloading the sessions that w needs.
 func (b *bench) runWorkload(ctx context.Context, t *participant, w workload) (*measurement, error) {
-	if t.loads[w.size] == nil {
-		reads := func(other workload) bool { return other.size == w.size && other.reads() }
-		lb, err := b.load(ctx, t.serverGroup, cmp.Or(w.size, int(b.o.size)), slices.ContainsFunc(b.o.workloads, reads))
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", t.name, err)
-		}
-		t.loads[w.size] = lb
+	if err := b.prepare(ctx, t, w); err != nil {
+		return nil, err
 	}
-	return b.measure(ctx, t.serverGroup, w, t.loads[w.size])
+	return b.measure(ctx, t.serverGroup, w, t.loads[w.dataset()])
+}
+
+// prepare creates the load generator for the dataset of w, unless t already has one. It preloads sessions if any
+// workload reads or rewrites that dataset.
+func (b *bench) prepare(ctx context.Context, t *participant, w workload) error {
+	if t.loads[w.dataset()] != nil {
+		return nil
+	}
+	sessions := 0
+	for _, other := range b.o.workloads {
+		if other.dataset() == w.dataset() && other.op != opAdd {
+			sessions = cmp.Or(t.entrant.sessions, int(b.o.sessions))
+		}
+	}
+	lb, err := b.load(ctx, t.serverGroup, w, sessions)
+	if err != nil {
+		return fmt.Errorf("%s: %w", t.name, err)
+	}
+	t.loads[w.dataset()] = lb
+	return nil
 }
 
 func errorNote(t errorCounts) string {
@@ -139,19 +159,24 @@ func errorNote(t errorCounts) string {
 	return fmt.Sprintf(", %d ERRORS", t.total())
 }
 
-// load creates a load generator for cached sessions of the given size in bytes. The boolean argument is true if a
-// workload will read sessions; load then first stores some in the servers of f.
-func (b *bench) load(ctx context.Context, f *serverGroup, size int, reads bool) (*loadtest.Bench, error) {
-	clients, err := f.connect(preloaders)
+// load creates a load generator for the dataset of w, and stores the given number of sessions in the servers of f.
+func (b *bench) load(ctx context.Context, f *serverGroup, w workload, sessions int) (*loadtest.Bench, error) {
+	connect := f.connect
+	if f.preload != nil {
+		connect = f.preload
+	}
+	clients, err := connect(preloaders)
 	if err != nil {
 		return nil, err
 	}
 	defer closeAll(clients)
-	cfg := loadtest.BenchConfig{Open: workersOf(clients, preloaders), Workers: 1, Pipeline: 1, Duration: b.o.duration,
+	w.workers = preloaders
+	size := cmp.Or(w.size, int(b.o.size))
+	cfg := loadtest.BenchConfig{Open: workersOf(clients, w, nil), Workers: 1, Pipeline: 1, Duration: b.o.duration,
 		Mix: addMix, DataMin: size, DataMax: size, RequestTimeout: requestTimeout,
 		Timeout: sessionTimeout, PreloadTimeout: sessionTimeout}
-	if reads {
-		cfg.Sessions, cfg.Mix = int(b.o.sessions), getMix
+	if sessions > 0 {
+		cfg.Sessions, cfg.Mix = sessions, getMix
 	}
 	return loadtest.NewBench(ctx, cfg)
 }
@@ -173,7 +198,7 @@ func (b *bench) measure(ctx context.Context, f *serverGroup, w workload, lb *loa
 		return nil, err
 	}
 	defer closeAll(clients)
-	lb.Open, lb.Workers = workersOf(clients, w.workers), w.workers
+	lb.Open, lb.Workers = workersOf(clients, w, lb), w.workers
 	lb.Mix, lb.Duration = w.mix(), b.o.duration/warmUpDivisor
 	warm, err := lb.Run(ctx)
 	if err != nil {

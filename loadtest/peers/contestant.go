@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
-	"github.com/distcache/distcache/loadtest"
 )
 
 // nodes is the number of servers in each benchmarked cluster.
@@ -29,61 +28,98 @@ type kind struct {
 	name    string // the contestant's name in flags and in the report's tables
 	about   string // the description in the report
 	program string // the name of the server binary
-	debian  string // the Debian package that provides the binary; "" for dc_server
+	source  string // the package that provides the binary; "" for dc_server
 	version string // the flag that prints the program's version
 	new     func(program, dir string) (contestant, error)
 	// comparedWith names the other server configurations that the report compares with this configuration.
 	comparedWith []string
-	fronts       bool // whether the flag -fronts (compare the Redis and memcached protocols) selects this configuration
+	suites       suite // the suites that include this configuration by default
 	// Configurations with the same nonempty group share one set of server processes.
 	group  string
-	speaks protocol // the protocol that workers use to talk to dc_server
+	speaks protocol // the protocol of the plain client; the zero value if workers use a client library
+	// connect, if not nil, replaces the contestant's own connect function. It receives the servers' addresses.
+	connect func(servers []string) func(workers int) ([]client, error)
+	proxied bool // whether workers reach the servers through one dc_client
 }
+
+// A suite is a set of server configurations that are benchmarked together. Suites can be combined as bit flags.
+type suite int
+
+const (
+	clusterSuite suite = 1 << iota // the default suite
+	frontSuite                     // the suite of the flag -fronts
+	webSuite                       // the suite of the flag -web
+)
+
+// These are the packages that provide the other servers.
+const (
+	redisPackage  = "the Debian package redis-server"
+	etcdPackage   = "the Debian package etcd-server"
+	valkeyPackage = "the conda-forge or Debian package valkey-server"
+)
 
 // kinds lists all server configurations, in the order of the report.
 var kinds = []kind{
-	{name: "bolt", about: "three dc_server, default settings", program: "dc_server", version: "-version",
-		new: newDistcache("bolt"), comparedWith: []string{"etcd", "redis"}},
-	{name: "wal", about: "three dc_server -raft-log wal", program: "dc_server", version: "-version",
-		new: newDistcache("wal"), comparedWith: []string{"etcd", "redis"}},
+	{name: "bolt", about: "three dc_server, default settings, shared connections", program: "dc_server",
+		version: "-version", new: newDistcache("bolt"), suites: clusterSuite, comparedWith: []string{"etcd", "redis"}},
+	{name: "wal", about: "three dc_server -raft-log wal, shared connections", program: "dc_server",
+		version: "-version", new: newDistcache("wal"), suites: clusterSuite, comparedWith: []string{"etcd", "redis"}},
 	{name: "own1", about: "one dc_server, distcache protocol", program: "dc_server", version: "-version",
-		new: newNodes(1), fronts: true, group: "one", speaks: nativeProtocol},
-	{name: "mc1", about: "the same, memcached text protocol", program: "dc_server", version: "-version",
-		new: newNodes(1), fronts: true, group: "one", speaks: memcachedText,
+		new: newNodes(1), suites: frontSuite, group: "one", speaks: nativeProtocol},
+	{name: "mc1", about: "one dc_server, memcached text protocol", program: "dc_server", version: "-version",
+		new: newNodes(1), suites: frontSuite, group: "one", speaks: memcachedText,
 		comparedWith: []string{"own1", "memcached"}},
-	{name: "resp1", about: "the same, Redis protocol", program: "dc_server", version: "-version",
-		new: newNodes(1), fronts: true, group: "one", speaks: redisProtocol,
+	{name: "resp1", about: "one dc_server, Redis protocol", program: "dc_server", version: "-version",
+		new: newNodes(1), suites: frontSuite, group: "one", speaks: redisProtocol,
 		comparedWith: []string{"own1", "redis-mem", "redis-sync"}},
-	{name: "own3", about: "three dc_server, distcache protocol", program: "dc_server", version: "-version",
-		new: newNodes(nodes), fronts: true, group: "three", speaks: nativeProtocol},
-	{name: "mc3", about: "the same, memcached text protocol", program: "dc_server", version: "-version",
-		new: newNodes(nodes), fronts: true, group: "three", speaks: memcachedText,
+	{name: "own3", about: "three dc_server, distcache protocol, a connection per worker", program: "dc_server",
+		version: "-version", new: newNodes(nodes), suites: clusterSuite | frontSuite, group: "three",
+		speaks: nativeProtocol, comparedWith: []string{"etcd", "etcd-each"}},
+	{name: "mc3", about: "three dc_server, memcached text protocol", program: "dc_server", version: "-version",
+		new: newNodes(nodes), suites: frontSuite, group: "three", speaks: memcachedText,
 		comparedWith: []string{"own3", "redis-sync", "etcd"}},
-	{name: "resp3", about: "the same, Redis protocol", program: "dc_server", version: "-version",
-		new: newNodes(nodes), fronts: true, group: "three", speaks: redisProtocol,
-		comparedWith: []string{"own3", "redis-sync", "etcd"}},
+	{name: "resp3", about: "three dc_server, Redis protocol", program: "dc_server", version: "-version",
+		new: newNodes(nodes), suites: frontSuite | webSuite, group: "three", speaks: redisProtocol,
+		comparedWith: []string{"own3", "redis-mem", "redis-sync", "valkey", "etcd"}},
+	{name: "proxy3", about: "three dc_server behind one dc_client, Redis protocol", program: "dc_server",
+		version: "-version", new: newNodes(nodes), suites: webSuite, group: "three", speaks: redisProtocol,
+		proxied: true, comparedWith: []string{"redis-mem", "valkey"}},
 	{name: "resp3-wal", about: "three dc_server -raft-log wal, Redis protocol", program: "dc_server",
-		version: "-version", new: newNodes(nodes, "-raft-log", "wal"), fronts: true, speaks: redisProtocol,
-		comparedWith: []string{"redis-sync"}},
-	{name: "memcached", about: "one memcached", program: "memcached", debian: "memcached", version: "-V",
-		new: newStandalone(memcachedText, memcachedFlags), fronts: true},
-	{name: "redis-mem", about: "one redis-server without persistence", program: "redis-server",
-		debian: "redis-server", version: "--version", new: newStandalone(redisProtocol, redisFlags()), fronts: true},
+		version: "-version", new: newNodes(nodes, "-raft-log", "wal"), suites: frontSuite, speaks: redisProtocol,
+		comparedWith: []string{"redis-sync", "valkey"}},
+	{name: "memcached", about: "one memcached", program: "memcached", source: "the Debian package memcached",
+		version: "-V", new: newStandalone(memcachedText, memcachedFlags), suites: frontSuite, speaks: memcachedText},
+	{name: "redis-mem", about: "one redis-server without persistence", program: "redis-server", source: redisPackage,
+		version: "--version", new: newStandalone(redisProtocol, redisFlags()), suites: frontSuite,
+		speaks: redisProtocol},
 	{name: "redis-sync", about: "one redis-server with appendfsync always", program: "redis-server",
-		debian: "redis-server", version: "--version", fronts: true,
+		source: redisPackage, version: "--version", suites: frontSuite, speaks: redisProtocol,
 		new: newStandalone(redisProtocol, redisFlags("--appendonly", "yes", "--appendfsync", "always"))},
-	{name: "etcd", about: "three etcd, default settings; keys without leases",
-		program: "etcd", debian: "etcd-server", version: "--version", new: newEtcd, fronts: true},
+	{name: "valkey", about: "valkey-server with appendfsync always and two replicas; WAITAOF 1 1 after each write",
+		program: "valkey-server", source: valkeyPackage, version: "--version", new: newValkey, suites: webSuite,
+		speaks: durableRedis},
+	{name: "etcd", about: "three etcd, default settings, shared connections; keys without leases", program: "etcd",
+		source: etcdPackage, version: "--version", new: newEtcd, suites: clusterSuite | frontSuite, group: "etcd"},
+	{name: "etcd-each", about: "three etcd, a connection per worker", program: "etcd", source: etcdPackage,
+		version: "--version", new: newEtcd, suites: clusterSuite, group: "etcd", connect: etcdConnector(maxWorkers)},
 	{name: "redis", about: "redis-server with appendfsync always and two asynchronous replicas; " +
-		"reads from the master", program: "redis-server", debian: "redis-server", version: "--version", new: newRedis},
+		"reads from the master", program: "redis-server", source: redisPackage, version: "--version", new: newRedis,
+		suites: clusterSuite},
 }
 
-// competes reports whether the server configuration k takes part in the benchmark. The argument is the value of the
-// flag -fronts, which selects one of two sets of configurations. etcd is in both sets.
-func (k kind) competes(fronts bool) bool { return k.fronts == fronts || k.name == "etcd" }
-
 // ours reports whether k is a configuration of distcache.
-func (k kind) ours() bool { return k.debian == "" }
+func (k kind) ours() bool { return k.source == "" }
+
+// runs reports whether the protocol and the client of k support workload w.
+func (k kind) runs(w workload) bool {
+	switch w.op {
+	case opAdd, opGet:
+		return true
+	case opSet:
+		return k.speaks.flag != ""
+	}
+	return k.speaks.flag == redisProtocol.flag
+}
 
 // A contestant is a set of servers to benchmark, not yet started, with the functions to connect to them.
 type contestant struct {
@@ -94,6 +130,8 @@ type contestant struct {
 	ready func(ctx context.Context) error
 	// connect opens the connections for the given number of workers, in node order.
 	connect func(workers int) ([]client, error)
+	// preload, if not nil, replaces connect for preloading sessions.
+	preload func(workers int) ([]client, error)
 	// addresses lists the servers' addresses by protocol. The key is the dc_server flag that enables the protocol. The
 	// map is nil if only the connect function can reach the servers.
 	addresses map[string][]string
@@ -150,49 +188,9 @@ func (c *contestant) askAll(ctx context.Context) error {
 	return nil
 }
 
-// A worker implements loadtest.Store for one load-generating goroutine. It either sticks to one client or uses all
-// clients round-robin.
-type worker struct {
-	clients []client
-	at      int // index of the next client to use, modulo len(clients)
-	step    int // 1 to rotate through the clients on each request, or 0 to always use the same client
-}
-
-// workersOf returns a function that creates the benchmark's workers and assigns a client connection to each. If there
-// are fewer workers than nodes, each worker rotates through all the clients, so that every node gets requests.
-func workersOf(clients []client, workers int) func(int) (loadtest.Store, error) {
-	step := 0
-	if workers < nodes {
-		step = 1
-	}
-	return func(i int) (loadtest.Store, error) { return &worker{clients, i, step}, nil }
-}
-
-// next returns the client to use for the next request.
-func (c *worker) next() client {
-	now := c.clients[c.at%len(c.clients)]
-	c.at += c.step
-	return now
-}
-
-// Add implements loadtest.Store.
-func (c *worker) Add(ctx context.Context, id, data []byte, _ time.Duration) error {
-	return c.next().add(ctx, id, data)
-}
-
-// Get implements loadtest.Store.
-func (c *worker) Get(ctx context.Context, id []byte) ([]byte, error) {
-	return c.next().get(ctx, id)
-}
-
-// Remove implements loadtest.Store. It always fails, because the benchmark does not measure removals.
-func (c *worker) Remove(context.Context, []byte) error { return errors.ErrUnsupported }
-
-// Have implements loadtest.Store. It always fails, because the benchmark does not measure existence checks.
-func (c *worker) Have(context.Context, []byte) error { return errors.ErrUnsupported }
-
 // These errors indicate an incorrect response from a server.
 var (
-	errMissing = errors.New("the server cannot find a session that it stored")
-	errExists  = errors.New("the server reports that a new session already exists")
+	errMissing   = errors.New("the server cannot find a session that it stored")
+	errWrongData = errors.New("the server returns different data than it stored")
+	errExists    = errors.New("the server reports that a new session already exists")
 )

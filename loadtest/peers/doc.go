@@ -1,16 +1,25 @@
-// Peers benchmarks distcache, etcd and Redis side by side on one machine. Run it with "make bench-peers". It is a
-// separate module, so that distcache does not depend on the etcd and Redis clients.
+// Peers benchmarks distcache, etcd, Redis and Valkey side by side on one machine. Run it with "make bench-peers". It is
+// a separate module, so that distcache does not depend on the etcd and Redis clients.
 //
 // # Contestants
 //
-// Each of the four default contestants (contestant.go) has three nodes on the loopback interface, with fresh
-// directories on the same disk:
+// Each of the default contestants (contestant.go) has three nodes on the loopback interface, with fresh directories on
+// the same disk:
 //
 //   - bolt: three dc_server nodes with default settings, which keep the Raft log in bbolt
 //   - wal: the same with -raft-log wal
+//   - own3: the same as bolt, but each worker has its own connection, as with libdistcache
 //   - etcd: three nodes with default settings
+//   - etcd-each: the same, but each worker has its own connection
 //   - redis: a master that fsyncs every write (appendfsync always), and two asynchronous replicas with the same
 //     settings
+//
+// With -web, the benchmark measures the requests of a web site among 200,000 sessions, in the Redis protocol:
+//
+//   - resp3: three dc_server nodes
+//   - proxy3: the same nodes behind one dc_client
+//   - valkey: a master and two replicas that fsync every write. Each write is followed by WAITAOF 1 1, so it is on two
+//     disks when it completes, like a write to distcache (valkey.go).
 //
 // With -fronts, the benchmark measures the memcached and Redis front ends instead. The contestants are then:
 //
@@ -19,8 +28,11 @@
 //   - memcached, redis-server without persistence (redis-mem), redis-server that fsyncs every write (redis-sync), and
 //     three etcd nodes
 //
-// etcd, redis-server and memcached must be installed on the system (Debian packages etcd-server, redis-server and
-// memcached). A missing contestant is skipped with a message.
+// The flag -only selects any of these contestants. etcd, redis-server, valkey-server and memcached must be in $PATH. A
+// missing contestant is skipped with a message.
+//
+// Two flags add a variant of each distcache contestant, and compare the original with it. -baseline runs another build
+// of distcache, and -few preloads fewer sessions.
 //
 // # Workloads
 //
@@ -34,20 +46,25 @@
 //   - get reads a random preloaded session. distcache uses GET, and etcd uses a range request for one key; both are
 //     linearizable. Redis uses GET, which is not linearizable across a failover. A response that differs from the
 //     stored data is an error.
+//   - set rewrites a random preloaded session with changed data and a TTL of one hour. It needs the Redis or the
+//     memcached protocol.
+//   - page sends the five commands of a PHP page with session locking: lock, read, check the lock, rewrite, and unlock
+//     with a script. The five commands count as one operation. It needs the Redis protocol.
+//   - hset and hget rewrite and read a random preloaded hash of ten fields. They need the Redis protocol.
 //
 // Workers are spread evenly over the three nodes, and each worker stays with its node. If there are fewer workers than
 // nodes, they use the nodes round-robin, so that it does not matter which node is the leader. With Redis, all requests
 // go to the master.
 //
-// Each contestant is driven by its own Go client, in the configuration that was fastest with many workers on two cores:
+// The contestants with shared connections use their own Go clients, configured as was fastest on two cores:
 //
 //   - distcache: wire/client, with one shared connection per node
 //   - etcd: clientv3, with two shared connections per node
 //   - redis: go-redis, with one pooled connection per worker for writes, and AutoPipeline for concurrent reads
 //
-// With -fronts, each worker has its own connection, like a web server process, and uses a minimal synchronous client
-// (plain.go). All servers of a protocol get the same client, so the client's cost is equal. There, add is a SET with a
-// TTL of one hour, and get is a GET. Only etcd keeps its own client.
+// With all other contestants, each worker has its own connection, like a web server process, and uses a minimal
+// synchronous client (plain.go). All servers of a protocol get the same client, so the client's cost is equal. There,
+// add is a SET with a TTL of one hour, and get is a GET. Only etcd-each keeps etcd's own client.
 //
 // # Method
 //
@@ -56,8 +73,9 @@
 // their files. Ratios compare results from the same round, taken about a minute apart. The report shows the median,
 // minimum and maximum ratio over the rounds.
 //
-// With -fronts, all servers stay up throughout. The contestants take short turns at each workload (-duration 150ms is
-// enough), so ratios compare results taken seconds apart. Every second round reverses the order.
+// With -interleave, -web or -fronts, all servers stay up throughout. The contestants take short turns at each workload,
+// so ratios compare results taken seconds apart. Every second round reverses the order. After a turn that writes, the
+// benchmark waits until the servers are idle.
 //
 // Each workload first warms up for a quarter of its duration. The benchmark then measures throughput, latency, the CPU
 // time of servers and workers (usage.go), and the bytes that all processes write to the disk, which should be otherwise

@@ -37,11 +37,20 @@ func newEtcd(program, dir string) (c contestant, err error) {
 			"--initial-cluster", strings.Join(members, ","), "--initial-cluster-state", "new",
 			"--quota-backend-bytes", fmt.Sprint(etcdQuota), "--logger", "zap"}})
 	}
-	c.connect = connector(etcdConns, func(node, _ int) (client, error) {
-		c, err := clientv3.New(clientv3.Config{Endpoints: []string{"http://" + free[node]}, Logger: zap.NewNop()})
-		return etcdClient{c}, err
-	})
+	c.addresses = map[string][]string{"": free[:nodes]}
+	c.connect = etcdConnector(etcdConns)(free[:nodes])
 	return c, nil
+}
+
+// etcdConnector returns a value for the field kind.connect that opens at most perNode connections to each etcd node.
+func etcdConnector(perNode int) func(servers []string) func(workers int) ([]client, error) {
+	return func(servers []string) func(int) ([]client, error) {
+		return connector(perNode, func(node, _ int) (client, error) {
+			c, err := clientv3.New(clientv3.Config{Endpoints: []string{"http://" + servers[node]},
+				Logger: zap.NewNop()})
+			return etcdClient{c}, err
+		})
+	}
 }
 
 type etcdClient struct{ *clientv3.Client }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,21 +14,25 @@ const program = "peers"
 
 const intro = `usage: peers [flags]
 
-Runs the same workloads against distcache, etcd and Redis in turn, each with three nodes on this machine, and
-prints a comparison. Progress goes to standard error. dc_server is taken from this program's directory or
-from $PATH. etcd, redis-server and memcached are skipped if they are not installed.`
+Runs the same workloads against distcache and other servers in turn, all on this machine, and prints a
+comparison. Progress goes to standard error. dc_server is taken from this program's directory or from $PATH.
+etcd, redis-server, valkey-server and memcached are skipped if they are not installed.`
 
 // options holds the values of the command-line flags.
 type options struct {
-	rounds    uint64
-	duration  time.Duration
-	size      uint64
-	sessions  uint64
-	workloads []workload
-	only      []string
-	fronts    bool
-	dir       string
-	syncs     bool
+	rounds     uint64
+	duration   time.Duration
+	size       uint64
+	sessions   uint64
+	workloads  []workload
+	only       []string
+	fronts     bool
+	web        bool
+	interleave bool
+	baseline   string
+	few        uint64
+	dir        string
+	syncs      bool
 }
 
 // These are the upper bounds of the flag values.
@@ -38,22 +43,40 @@ const (
 	maxSize = 30_000
 )
 
+// These are the default numbers of preloaded sessions, without and with -web.
+const (
+	defaultSessions = 10_000
+	webSessions     = 200_000
+)
+
 func newOptions() (*options, *config.Set) {
-	o := &options{rounds: 5, duration: 2 * time.Second, size: 1024, sessions: 10_000, syncs: true}
+	o := &options{rounds: 5, duration: 2 * time.Second, size: 1024, syncs: true}
 	set := config.New(program, intro)
 	set.Group("Workloads")
 	set.Bool(&o.fronts, "fronts", "compare dc_server's memcached and Redis front ends, on "+
 		"one node and on three, with memcached, redis-server and etcd")
+	set.Bool(&o.web, "web", "compare what web sites do, rewriting sessions and serving PHP pages, with Valkey at "+
+		"equal durability")
 	set.List("works", "WORK,…",
-		"add or get followed by a number of workers and an optional size, such as add64 or add64:200, or a "+
-			"comma-separated list of these",
-		"workloads to run, in order; the default is "+defaultWorkloads+", or with -fronts "+frontWorkloads,
+		"add, get, set, page, hset or hget followed by a number of workers and an optional size, such as add64 or "+
+			"add64:200, or a comma-separated list of these",
+		"workloads to run, in order; the default is "+defaultWorkloads+", or with -web "+webWorkloads+
+			", or with -fronts "+frontWorkloads,
 		o.addWorkload)
 	set.List("only", "NAME,…", kindNames()+", or a comma-separated list of these",
-		"servers to measure; the default is "+competitors(false)+", or with -fronts "+competitors(true), o.addKind)
+		"servers to measure; the default is "+members(clusterSuite)+", or with -web "+members(webSuite)+
+			", or with -fronts "+members(frontSuite), o.addKind)
 	set.Uint64(&o.size, maxSize, "size", "bytes of data per session, for workloads without a size")
-	set.Uint64(&o.sessions, maxSessions, "sessions", "number of sessions to preload for the read workloads")
+	set.Uint64(&o.sessions, maxSessions, "sessions", fmt.Sprintf("number of sessions to preload for reads and "+
+		"rewrites; 0 means %d, or with -web %d", defaultSessions, webSessions))
+	set.Group("Variants of distcache")
+	set.String(&o.baseline, "baseline", "DIR", "the path of a directory",
+		"also measure the dc_server and dc_client in DIR, and compare the two builds")
+	set.Uint64(&o.few, maxSessions, "few", "also measure distcache with only this number of preloaded sessions, and "+
+		"compare the two sizes")
 	set.Group("Measurement")
+	set.Bool(&o.interleave, "interleave", "keep all servers running and let them take turns at each workload, "+
+		"instead of starting them anew in each round; -web and -fronts imply it")
 	set.Uint64(&o.rounds, maxRounds, "rounds", "number of rounds")
 	set.Duration(&o.duration, "duration", "measurement time per workload and round")
 	set.Bool(&o.syncs, "syncs", "count the servers' fsync calls in a separate pass under strace; "+
@@ -66,7 +89,7 @@ func newOptions() (*options, *config.Set) {
 
 func kindNames() string { return namesOf(func(kind) bool { return true }) }
 
-func competitors(fronts bool) string { return namesOf(func(k kind) bool { return k.competes(fronts) }) }
+func members(s suite) string { return namesOf(func(k kind) bool { return k.suites&s != 0 }) }
 
 func namesOf(which func(kind) bool) string {
 	var names []string
@@ -101,33 +124,48 @@ func (o *options) finish() error {
 		return config.Usagef("-rounds takes a number above 0")
 	case o.size == 0:
 		return config.Usagef("-size takes a number above 0: a session is never empty")
-	case o.sessions == 0:
-		return config.Usagef("-sessions takes a number above 0")
+	case o.web && o.fronts:
+		return config.Usagef("-web cannot be used with -fronts")
 	}
-	for _, k := range kinds {
-		if slices.Contains(o.only, k.name) && !k.competes(o.fronts) {
-			return config.Usagef("-only %s cannot be used with -fronts=%t", k.name, o.fronts)
-		}
+	workloads, sessions := defaultWorkloads, uint64(defaultSessions)
+	switch o.suite() {
+	case frontSuite:
+		workloads, o.interleave = frontWorkloads, true
+	case webSuite:
+		workloads, sessions, o.interleave = webWorkloads, webSessions, true
 	}
+	o.sessions = cmp.Or(o.sessions, sessions)
 	if len(o.workloads) == 0 {
-		workloads := defaultWorkloads
-		if o.fronts {
-			workloads = frontWorkloads
-		}
 		for _, name := range config.Words(workloads) {
 			if err := o.addWorkload(name); err != nil {
 				return err
 			}
 		}
 	}
+	for _, w := range o.adds() {
+		if w.op != opAdd && uint64(w.workers) > min(o.sessions, cmp.Or(o.few, o.sessions)) {
+			return config.Usagef("%s needs at least one preloaded session per worker", w)
+		}
+	}
 	return nil
+}
+
+// suite returns the suite that the flags select.
+func (o *options) suite() suite {
+	switch {
+	case o.fronts:
+		return frontSuite
+	case o.web:
+		return webSuite
+	}
+	return clusterSuite
 }
 
 // wanted returns the server configurations that the flags select, in the order of the report.
 func (o *options) wanted() []kind {
 	var list []kind
 	for _, k := range kinds {
-		if k.competes(o.fronts) && (len(o.only) == 0 || slices.Contains(o.only, k.name)) {
+		if slices.Contains(o.only, k.name) || len(o.only) == 0 && k.suites&o.suite() != 0 {
 			list = append(list, k)
 		}
 	}

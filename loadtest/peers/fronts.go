@@ -1,14 +1,11 @@
 package main
 
 import (
-	"cmp"
-	"context"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
-	"github.com/distcache/distcache/loadtest"
 )
 
 // newNodes returns a constructor for a cluster of count dc_server nodes that serve the distcache, memcached and Redis
@@ -65,58 +62,4 @@ func redisFlags(more ...string) func(port, dir string) []string {
 	return func(port, dir string) []string {
 		return append([]string{"--bind", "127.0.0.1", "--port", port, "--dir", dir, "--save", ""}, more...)
 	}
-}
-
-// runInterleaved runs the benchmark that the flag -fronts selects. It keeps all servers running and measures them in
-// short alternating periods, so that background load on the machine affects them equally.
-func (b *bench) runInterleaved(ctx context.Context) error {
-	farms := make(map[string]*serverGroup)
-	defer func() {
-		for _, f := range farms {
-			f.stop()
-		}
-	}()
-	participants := make([]*participant, len(b.entrants))
-	for i, e := range b.entrants {
-		name := cmp.Or(e.group, e.name)
-		f := farms[name]
-		if f == nil {
-			dir := filepath.Join(b.dir, name)
-			err := os.Mkdir(dir, 0o700)
-			if err == nil {
-				f, err = startServers(ctx, e, dir, "")
-			}
-			if err != nil {
-				return err
-			}
-			farms[name] = f
-		}
-		mine := *f
-		if mine.name = e.name; f.addresses != nil {
-			mine.connect = plainConnector(e.speaks, f.addresses[e.speaks.flag])
-		}
-		participants[i] = &participant{&mine, make(map[int]*loadtest.Bench)}
-	}
-	for round := range int(b.o.rounds) {
-		b.logf("round %d of %d", round+1, b.o.rounds)
-		for _, w := range b.o.workloads {
-			for i := range participants {
-				if round%2 == 1 { // reverse the order, so that no contestant always follows the same one
-					i = len(participants) - 1 - i
-				}
-				m, err := b.runWorkload(ctx, participants[i], w)
-				if err != nil {
-					return err
-				}
-				b.samples = append(b.samples, sample{round, participants[i].name, w, newMetrics(m)})
-			}
-		}
-	}
-	return nil
-}
-
-// A participant is a group of running servers under benchmark, with one load generator for each session size.
-type participant struct {
-	*serverGroup
-	loads map[int]*loadtest.Bench
 }

@@ -59,7 +59,7 @@ func TestWork(t *testing.T) {
 	o, _ := newOptions()
 	o.sessions, o.size, o.duration = 10, 100, 40*time.Millisecond
 	b, on := newBench(o, nil, "", t.Logf), &serverGroup{contestant: contestant{connect: f.connect}}
-	lb, err := b.load(t.Context(), on, 1024, true)
+	lb, err := b.load(t.Context(), on, workload{op: opGet}, 10)
 	if err != nil || len(f.sessions) != 10 {
 		t.Fatalf("%d sessions: %v", len(f.sessions), err)
 	}
@@ -92,7 +92,7 @@ func TestWorkersOf(t *testing.T) {
 	for workers, want := range map[int]int{1: nodes, nodes - 1: nodes, nodes: 1, 2 * nodes: 1} {
 		clear(f.asked)
 		clients, _ := f.connect(workers)
-		c, _ := workersOf(clients, workers)(0)
+		c, _ := workersOf(clients, workload{workers: workers}, nil)(0)
 		for range 2 * nodes {
 			_, _ = c.Get(t.Context(), []byte("id"))
 		}

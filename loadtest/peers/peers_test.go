@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -14,11 +15,11 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// buildServer builds dc_server and adds its directory to $PATH.
+// buildServer builds dc_server and dc_client, and adds their directory to $PATH.
 func buildServer(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()
-	build := exec.Command("go", "build", "-o", dir, "./cmd/dc_server")
+	build := exec.Command("go", "build", "-o", dir, "./cmd/dc_server", "./cmd/dc_client")
 	build.Dir = "../.."
 	out, err := build.CombinedOutput()
 	if err != nil {
@@ -38,11 +39,11 @@ func TestEndToEnd(t *testing.T) {
 			}
 			dir := testutil.ShortDir(t)
 			var out, errs bytes.Buffer
-			args := "-rounds 1 -duration 300ms -sessions 100 -works get1,get5,add1,add5" +
+			args := "-rounds 1 -duration 300ms -sessions 100 -works set5,page5,hset5,hget5,get1,get5,add1,add5" +
 				" -only " + k.name + " -dir " + dir
 			began := "round 1 of 1: " + k.name
-			if !k.competes(false) {
-				args, began = args+" -fronts", "round 1 of 1"
+			if k.suites&clusterSuite == 0 {
+				args, began = args+" -interleave", "round 1 of 1"
 			}
 			err := run(t.Context(), strings.Fields(args), &out, &errs)
 			if err != nil {
@@ -70,9 +71,27 @@ func TestEndToEnd(t *testing.T) {
 	}
 }
 
+// TestVariants checks that -baseline and -few each add a contestant, and that the report compares it with the original.
+func TestVariants(t *testing.T) {
+	buildServer(t)
+	server, err := exec.LookPath("dc_server")
+	testutil.OK(t, err)
+	var out, errs bytes.Buffer
+	args := "-interleave -only resp1 -rounds 1 -duration 100ms -sessions 100 -few 10 -works set2,add2 -baseline " +
+		filepath.Dir(server) + " -dir " + testutil.ShortDir(t)
+	testutil.OK(t, run(t.Context(), strings.Fields(args), &out, &errs))
+	report := strings.Join(strings.Fields(out.String()), " ")
+	for _, want := range []string{"set2 resp1 resp1-base", "set2 resp1 resp1-few", "set2/add2 resp1", "none: every"} {
+		if !strings.Contains(report, want) {
+			t.Errorf("%q is missing from the report:\n%s", want, out.String())
+		}
+	}
+}
+
 // figureRows returns the rows of the benchmark report that begin with the given server name, each split into columns.
 // It accepts a row without the column for disk writes, which cannot be measured in some containers.
 func figureRows(report, name string) (rows [][]string) {
+	report, _, _ = strings.Cut(report, "Fsync calls per request")
 	for line := range strings.Lines(report) {
 		if fields := strings.Fields(line); len(fields) >= 8 && fields[0] == name {
 			rows = append(rows, fields)

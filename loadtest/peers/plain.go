@@ -23,6 +23,8 @@ type protocol struct {
 	readAdded  func(*bufio.Reader) error
 	appendGet  func(dst, id []byte) []byte
 	readResult func(*bufio.Reader) ([]byte, error) // returns errMissing if the key is absent
+	// waitsForDisks makes the client follow each write with WAITAOF. It applies only to the Redis protocol.
+	waitsForDisks bool
 }
 
 // A plain is a minimal synchronous client with one connection. Its own overhead is the same for every server, which
@@ -66,10 +68,18 @@ func (c *plain) add(_ context.Context, id, data []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.out = c.appendAdd(c.out[:0], id, data)
+	return c.write(c.readAdded)
+}
+
+// write sends the request in c.out, which changes data, and calls read to check the response.
+func (c *plain) write(read func(*bufio.Reader) error) error {
 	if err := c.send(); err != nil {
 		return err
 	}
-	return c.readAdded(c.in)
+	if err := read(c.in); err != nil || !c.waitsForDisks {
+		return err
+	}
+	return c.awaitDisks()
 }
 
 func (c *plain) get(_ context.Context, id []byte) ([]byte, error) {
@@ -172,16 +182,19 @@ var redisProtocol = protocol{
 	appendGet: func(dst, id []byte) []byte {
 		return append(hex.AppendEncode(append(dst, "*2\r\n$3\r\nGET\r\n$64\r\n"...), id), "\r\n"...)
 	},
-	readResult: func(r *bufio.Reader) ([]byte, error) {
-		line, err := readLine(r)
-		if err != nil {
-			return nil, err
-		}
-		if string(line) == "$-1" {
-			return nil, errMissing
-		}
-		return readValue(r, line[1:])
-	},
+	readResult: readBulk,
+}
+
+// readBulk reads a bulk string of the Redis protocol. It returns errMissing for the null bulk string.
+func readBulk(r *bufio.Reader) ([]byte, error) {
+	line, err := readLine(r)
+	if err != nil {
+		return nil, err
+	}
+	if string(line) == "$-1" {
+		return nil, errMissing
+	}
+	return readValue(r, line[1:])
 }
 
 // readLine reads a nonempty line and strips the CRLF. The result is valid only until the next read from r.

@@ -13,26 +13,33 @@ import (
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
-// newRedis configures a Redis master, which is the first server, and its replicas. The master starts the initial
-// replication immediately; by default it would wait 5 seconds for more replicas.
-func newRedis(program, dir string) (c contestant, err error) {
+// newRedis configures a Redis master with two replicas, for workers that use go-redis.
+func newRedis(program, dir string) (contestant, error) {
+	c, master, err := newReplicated(program, dir)
+	c.connect = func(workers int) ([]client, error) { return connectRedis(master, workers) }
+	return c, err
+}
+
+// newReplicated configures a Redis or Valkey master, which is the first server, and its replicas. The master starts the
+// initial replication immediately; by default it would wait 5 seconds for more replicas.
+func newReplicated(program, dir string, flags ...string) (c contestant, masterAddress string, err error) {
 	free, err := procs.FreeAddresses(nodes)
 	if err != nil {
-		return c, err
+		return c, "", err
 	}
 	_, master, _ := strings.Cut(free[0], ":")
 	for i, address := range free {
 		_, port, _ := strings.Cut(address, ":")
 		command := []string{program, "--bind", "127.0.0.1", "--port", port, "--dir", filepath.Join(dir, nodeName(i)),
 			"--save", "", "--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"}
+		command = append(command, flags...)
 		if i > 0 {
 			command = append(command, "--replicaof", "127.0.0.1", master)
 		}
 		c.servers = append(c.servers, &procs.Process{Name: nodeName(i), Command: command})
 	}
 	c.ready = func(ctx context.Context) error { return replicated(ctx, free[0]) }
-	c.connect = func(workers int) ([]client, error) { return connectRedis(free[0], workers) }
-	return c, nil
+	return c, free[0], nil
 }
 
 // replicated returns an error unless the Redis master reports that all its replicas are online.

@@ -25,6 +25,9 @@ func (r *report) blocks() []block {
 	if b := r.compared(); b.table != nil {
 		list = append(list, b)
 	}
+	if b := r.rewriting(); b.table != nil {
+		list = append(list, b)
+	}
 	return append(list, r.synced(), r.errors())
 }
 
@@ -32,14 +35,12 @@ func (r *report) head() block {
 	o := r.options
 	lines := append(slices.Clone(r.machine),
 		fmt.Sprintf("rounds: %d; each workload measured for %v after a warm-up of %v; "+
-			"sessions of %d bytes, %d preloaded for reads",
+			"sessions of %d bytes, %d preloaded",
 			o.rounds, o.duration, o.duration/warmUpDivisor, o.size, o.sessions),
 		"values are the median (minimum–maximum) of the rounds; "+
 			"disk bytes include all writes to that disk by any process")
-	b := block{lines: lines, title: "distcache compared: same workloads, three nodes each, one machine, in turns"}
-	if o.fronts {
-		b.title = "distcache's front ends compared: same workloads, one machine, in turns"
-	}
+	b := block{lines: lines, title: "distcache compared: same workloads, one machine, in turns"}
+
 	return b
 }
 
@@ -48,6 +49,9 @@ func (r *report) workload(w workload) block {
 	t := [][]string{{"", "ops/s", "p50 ms", "p99 ms", "servers' CPU µs/op", "load's CPU µs/op",
 		"disk bytes/op/node", "errors"}}
 	for _, e := range r.entrants {
+		if !e.runs(w) {
+			continue
+		}
 		list := r.samples.of(e.name, w)
 		errors := uint64(0)
 		for _, s := range list {
@@ -58,8 +62,8 @@ func (r *report) workload(w workload) block {
 		}
 		t = append(t, []string{e.name,
 			formatSpread(0, list.spread(rate)), formatSpread(3, list.spread(p50)), formatSpread(3, list.spread(p99)),
-			figure(func(f metrics) float64 { return f.servers }, 0),
-			figure(func(f metrics) float64 { return f.load }, 0),
+			figure(cpu, 1),
+			figure(func(f metrics) float64 { return f.load }, 1),
 			figure(func(f metrics) float64 { return f.disk }, 0),
 			fmt.Sprint(errors)})
 	}
@@ -69,22 +73,23 @@ func (r *report) workload(w workload) block {
 func rate(f metrics) float64 { return f.rate }
 func p50(f metrics) float64  { return f.p50 }
 func p99(f metrics) float64  { return f.p99 }
+func cpu(f metrics) float64  { return f.servers }
 
 // compared returns the report section that shows distcache's throughput and latency relative to the other servers. The
 // section is empty if there is nothing to compare.
 func (r *report) compared() block {
-	t := [][]string{{"", "ours", "theirs", "rate", "p50", "p99"}}
+	t := [][]string{{"", "ours", "theirs", "rate", "p50", "p99", "servers' CPU per op"}}
 	for _, w := range r.options.workloads {
 		for _, theirs := range r.entrants {
 			for _, ours := range r.entrants {
-				if !slices.Contains(ours.comparedWith, theirs.name) {
+				if !slices.Contains(ours.comparedWith, theirs.name) || !ours.runs(w) || !theirs.runs(w) {
 					continue
 				}
 				ratio := func(f func(metrics) float64) string {
 					return formatSpread(3, r.samples.ratio(ours.name, theirs.name, w, f))
 				}
 				t = append(t, []string{w.String(), ours.name, theirs.name,
-					ratio(rate), ratio(p50), ratio(p99)})
+					ratio(rate), ratio(p50), ratio(p99), ratio(cpu)})
 			}
 		}
 	}
@@ -93,6 +98,28 @@ func (r *report) compared() block {
 	}
 	return block{title: "Ours divided by theirs", table: t,
 		lines: []string{"ratios are computed per round: a rate of 2 is twice theirs, a latency of 0.5 half of theirs"}}
+}
+
+// rewriting returns the report section that compares each server's throughput of rewrites with its throughput of new
+// sessions. The section is empty unless both workloads ran with the same number of workers and the same size.
+func (r *report) rewriting() block {
+	t := [][]string{{"", "", "rate", "servers' CPU per op"}}
+	for _, set := range r.options.workloads {
+		add := workload{opAdd, set.workers, set.size}
+		if set.op != opSet || !slices.Contains(r.options.workloads, add) {
+			continue
+		}
+		for _, e := range r.entrants {
+			if sets, adds := r.samples.of(e.name, set), r.samples.of(e.name, add); e.runs(set) {
+				t = append(t, []string{fmt.Sprintf("%s/%s", set, add), e.name,
+					formatSpread(3, sets.dividedBy(adds, rate)), formatSpread(3, sets.dividedBy(adds, cpu))})
+			}
+		}
+	}
+	if len(t) == 1 {
+		return block{}
+	}
+	return block{title: "Rewriting divided by adding", table: t}
 }
 
 // synced returns the report section with the number of fsync calls per request.

@@ -12,11 +12,11 @@ import (
 func fakeReport(t *testing.T) *report {
 	t.Helper()
 	o, _ := newOptions()
-	o.rounds = 3
+	o.rounds, o.sessions = 3, defaultSessions
 	o.workloads = []workload{{op: opGet, workers: 1}, {op: opAdd, workers: 64}}
 	r := &report{options: o, machine: []string{"2 processors, linux", "bolt: three of them (v1 | v2)"}}
 	for _, k := range kinds {
-		if k.competes(false) && k.name != "wal" {
+		if k.name == "bolt" || k.name == "etcd" || k.name == "redis" {
 			r.entrants = append(r.entrants, entrant{kind: k})
 		}
 	}

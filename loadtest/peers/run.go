@@ -27,7 +27,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	if entrants == nil {
-		_, err := fmt.Fprintln(stdout, "skipped: none of the servers to compare with is installed")
+		_, err := fmt.Fprintln(stdout, "skipped: none of the selected servers is installed")
+		return err
+	}
+	if entrants, err = opts.withVariants(entrants); err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp(opts.dir, "distcache-peers-")
@@ -53,34 +56,25 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 // An entrant is a server configuration that was selected for this run and whose binary is installed.
 type entrant struct {
 	kind
-	path string // path of the server binary
+	path     string // path of the server binary
+	sessions int    // the number of sessions to preload; 0 means the value of -sessions
 }
 
 // findPrograms locates the server binary for each configuration in list. It logs and skips third-party servers that are
-// not installed. If all of the requested third-party servers are missing, there is nothing to compare and it returns
-// nil. A missing dc_server is an error.
+// not installed. A missing dc_server is an error.
 func findPrograms(list []kind, find func(string) (string, error), logf func(string, ...any)) ([]entrant, error) {
 	var entrants []entrant
 	var missing error // set if dc_server is not found
-	asked, found := 0, 0
 	for _, k := range list {
 		path, err := find(k.program)
 		switch {
 		case k.ours() && err != nil:
 			missing = config.Hint(err, "\"make bench-peers\" builds dc_server and runs this program.")
 		case err != nil:
-			logf("skipping %s: %s is not in $PATH (install the Debian package %s)",
-				k.name, k.program, k.debian)
-			asked++
+			logf("skipping %s: %s is not in $PATH (install %s)", k.name, k.program, k.source)
 			continue
-		case !k.ours():
-			asked++
-			found++
 		}
-		entrants = append(entrants, entrant{k, path})
-	}
-	if asked > 0 && found == 0 {
-		return nil, nil
+		entrants = append(entrants, entrant{kind: k, path: path})
 	}
 	return entrants, missing
 }

@@ -15,21 +15,21 @@ import (
 
 func TestFlags(t *testing.T) {
 	for args, want := range map[string]string{
-		"-works add0":       "-works takes add or get",
-		"-works put3":       `not "put3"`,
-		"-works add+1":      `not "add+1"`,
-		"-works add99999":   `not "add99999"`,
-		"-only mc1":         "-only mc1 cannot be used with -fronts=false",
-		"-works add1:":      `not "add1:"`,
-		"-works add1:0":     `not "add1:0"`,
-		"-works add1:40000": `not "add1:40000"`,
-		"-only bolt,zookee": `not "zookee"`,
-		"-rounds 0":         "-rounds takes a number above 0",
-		"-size 0":           "-size takes a number above 0",
-		"-size 40000":       "from 0 to 30000",
-		"-sessions 0":       "-sessions takes a number above 0",
-		"-duration 0s":      "-duration takes a duration above 0",
-		"more":              `unexpected argument "more"`,
+		"-works add0":        "-works takes add or get",
+		"-works put3":        `not "put3"`,
+		"-works add+1":       `not "add+1"`,
+		"-works add99999":    `not "add99999"`,
+		"-web -fronts":       "-web cannot be used with -fronts",
+		"-works add1:":       `not "add1:"`,
+		"-works add1:0":      `not "add1:0"`,
+		"-works add1:40000":  `not "add1:40000"`,
+		"-only bolt,zookee":  `not "zookee"`,
+		"-rounds 0":          "-rounds takes a number above 0",
+		"-size 0":            "-size takes a number above 0",
+		"-size 40000":        "from 0 to 30000",
+		"-works set9 -few 8": "set9 needs at least one preloaded session per worker",
+		"-duration 0s":       "-duration takes a duration above 0",
+		"more":               `unexpected argument "more"`,
 	} {
 		var out, errs bytes.Buffer
 		err := run(t.Context(), strings.Fields(args), &out, &errs)
@@ -49,24 +49,22 @@ func TestDefaults(t *testing.T) {
 	if got := strings.Trim(strings.ReplaceAll(fmt.Sprint(o.workloads), " ", ","), "[]"); got != defaultWorkloads {
 		t.Errorf("got workloads %s, want the defaults", got)
 	}
-	// The defaults are distcache with the bolt log, distcache with the wal log, etcd, and Redis.
-	if n := len(o.wanted()); n != 4 {
-		t.Errorf("got %d contestants, want 4", n)
+	if got, want := members(o.suite()), "bolt, wal, own3, etcd, etcd-each, redis"; got != want {
+		t.Errorf("got contestants %s, want %s", got, want)
 	}
 	if len(o.adds()) != 3 {
 		t.Errorf("got write workloads %v, want 3", o.adds())
 	}
 }
 
-// TestFindPrograms checks that servers that are not installed are skipped with a message. If all the requested
-// third-party servers are missing, findPrograms must return an empty list.
+// TestFindPrograms checks that servers that are not installed are skipped with a message.
 func TestFindPrograms(t *testing.T) {
 	for _, c := range []struct{ only, installed, want, said string }{
-		{"", "etcd redis-server", "bolt wal etcd redis", ""},
-		{"", "etcd", "bolt wal etcd", "redis-server"},
-		{"", "redis-server", "bolt wal redis", "etcd-server"},
-		{"", "", "", "etcd-server redis-server"},
-		{"bolt,etcd", "redis-server", "", "etcd-server"},
+		{"", "etcd redis-server", "bolt wal own3 etcd etcd-each redis", ""},
+		{"", "etcd", "bolt wal own3 etcd etcd-each", "redis-server"},
+		{"", "", "bolt wal own3", "etcd-server etcd-server redis-server"},
+		{"resp3,valkey", "redis-server", "resp3", "valkey-server"},
+		{"etcd", "redis-server", "", "etcd-server"},
 		{"bolt,wal", "", "bolt wal", ""},
 		{"redis,bolt", "etcd redis-server", "bolt redis", ""},
 	} {
@@ -98,11 +96,11 @@ func TestFindPrograms(t *testing.T) {
 	}
 }
 
-// TestSkipped checks that the benchmark exits successfully if none of the other servers is installed.
+// TestSkipped checks that the benchmark exits successfully if none of the selected servers is installed.
 func TestSkipped(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	var out, errs bytes.Buffer
-	err := run(t.Context(), nil, &out, &errs)
+	err := run(t.Context(), []string{"-only", "etcd"}, &out, &errs)
 	if config.Exit(program, err, &errs) != 0 || !strings.HasPrefix(out.String(), "skipped: ") ||
 		!strings.Contains(errs.String(), "package etcd-server") {
 		t.Errorf("%v\n%s%s", err, out.String(), errs.String())

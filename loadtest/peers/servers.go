@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
 // A serverGroup is the set of running server processes of one contestant.
@@ -13,7 +15,8 @@ type serverGroup struct {
 	contestant
 	name   string
 	dir    string
-	strace string // path of strace if the servers run under it, otherwise ""
+	strace string         // path of strace if the servers run under it, otherwise ""
+	proxy  *procs.Process // the dc_client in front of the servers, or nil
 	usage  func(*serverGroup) (usage, error)
 }
 

@@ -92,9 +92,15 @@ func (list samples) spread(figure func(metrics) float64) spread {
 // benchmark round, it divides the first server's value by the second server's. It returns the median, minimum and
 // maximum of these ratios.
 func (list samples) ratio(over, under string, w workload, figure func(metrics) float64) spread {
+	return list.of(over, w).dividedBy(list.of(under, w), figure)
+}
+
+// dividedBy divides one metric of each sample in list by the same metric of the divisor from the same round. It returns
+// the median, minimum and maximum of these ratios.
+func (list samples) dividedBy(divisors samples, figure func(metrics) float64) spread {
 	var values []float64
-	for _, a := range list.of(over, w) {
-		for _, b := range list.of(under, w) {
+	for _, a := range list {
+		for _, b := range divisors {
 			if d := figure(b.metrics); a.round == b.round && d != 0 {
 				values = append(values, figure(a.metrics)/d)
 			}

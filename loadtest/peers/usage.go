@@ -11,7 +11,7 @@ import (
 // Disk writes are counted per device, because the per-process counter (write_bytes in /proc/PID/io) is too high. For
 // each dirty page, that counter charges the page's whole folio, a group of up to hundreds of pages.
 type usage struct {
-	servers time.Duration // total CPU time of the servers
+	servers time.Duration // total CPU time of the servers, including dc_client
 	load    time.Duration // CPU time of this process
 	nodes   int           // the number of servers
 	disk    *uint64       // bytes that all processes wrote to the servers' disk; nil if unknown
@@ -22,6 +22,13 @@ type usage struct {
 // on systems that do not report usage.
 func readUsage(f *serverGroup) (usage, error) {
 	u := usage{nodes: len(f.servers)}
+	if f.proxy != nil {
+		used, err := f.proxy.Usage()
+		if err != nil {
+			return usage{}, err
+		}
+		u.servers += used.CPU
+	}
 	for _, p := range f.servers {
 		used, err := p.Usage()
 		if err != nil {

@@ -22,9 +22,23 @@ type workload struct {
 type operation string
 
 const (
-	opAdd operation = "add"
-	opGet operation = "get"
+	opAdd  operation = "add"
+	opGet  operation = "get"
+	opSet  operation = "set"
+	opPage operation = "page"
+	opHSet operation = "hset"
+	opHGet operation = "hget"
 )
+
+// operations maps each operation to its description in the report.
+var operations = map[operation]string{
+	opAdd:  "add a session",
+	opGet:  "read a session",
+	opSet:  "rewrite a session",
+	opPage: "lock, read, rewrite and unlock a session",
+	opHSet: "rewrite a hash of ten fields",
+	opHGet: "read a hash of ten fields",
+}
 
 // defaultWorkloads is the default value of -works. The read workloads come first, so that they see only the preloaded
 // sessions.
@@ -34,9 +48,12 @@ const defaultWorkloads = "get1,get64,get256,add1,add64,add256"
 const frontWorkloads = "get1:200,get64:200,get256:200,get1:1024,get64:1024,get256:1024," +
 	"add1:200,add64:200,add256:200,add1:1024,add64:1024,add256:1024"
 
+// webWorkloads is the default value of -works when -web is set.
+const webWorkloads = "set64,set256,add64,page64"
+
 // parseWorkload parses a workload name, such as add64 or add64:200.
 func parseWorkload(name string) (workload, error) {
-	for _, op := range []operation{opAdd, opGet} {
+	for op := range operations {
 		rest, found := strings.CutPrefix(name, string(op))
 		if !found {
 			continue
@@ -68,7 +85,15 @@ var (
 	getMix = loadtest.Mix{wire.OpGet: 1}
 )
 
-func (w workload) reads() bool { return w.op == opGet }
+func (w workload) reads() bool { return w.op == opGet || w.op == opHGet }
+
+// A dataset identifies the preloaded data of a workload. Workloads with the same dataset share the data.
+type dataset struct {
+	size   int  // bytes of data per session; 0 means the value of -size
+	hashes bool // whether each session is a Redis hash instead of a string
+}
+
+func (w workload) dataset() dataset { return dataset{w.size, w.op == opHSet || w.op == opHGet} }
 
 func (w workload) mix() loadtest.Mix {
 	if w.reads() {
@@ -87,7 +112,7 @@ func (w workload) String() string {
 
 // about returns a description of the workload for the report.
 func (w workload) about() string {
-	verb := map[operation]string{opAdd: "add a session", opGet: "read a session"}[w.op]
+	verb := operations[w.op]
 	if w.size > 0 {
 		verb += fmt.Sprintf(" of %d bytes", w.size)
 	}

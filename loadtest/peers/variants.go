@@ -1,0 +1,45 @@
+package main
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+)
+
+// withVariants returns entrants with the variants of distcache that the flags -baseline and -few ask for. A variant has
+// its own server processes, and the report compares the original with it.
+func (o *options) withVariants(entrants []entrant) ([]entrant, error) {
+	var list []entrant
+	for _, e := range entrants {
+		var variants []entrant
+		if e.ours() && o.baseline != "" {
+			path, err := exec.LookPath(filepath.Join(o.baseline, e.program))
+			if err != nil {
+				return nil, fmt.Errorf("-baseline: %w", err)
+			}
+			v := e.variant("base", "the build in "+o.baseline)
+			v.path = path
+			variants = append(variants, v)
+		}
+		if e.ours() && o.few > 0 {
+			v := e.variant("few", fmt.Sprintf("%d sessions preloaded", o.few))
+			v.sessions = int(o.few)
+			variants = append(variants, v)
+		}
+		for _, v := range variants {
+			e.comparedWith = append(slices.Clone(e.comparedWith), v.name)
+		}
+		list = append(append(list, e), variants...)
+	}
+	return list, nil
+}
+
+// variant returns a copy of e whose name and group end in suffix. The text about is added to its description.
+func (e entrant) variant(suffix, about string) entrant {
+	e.name, e.about = e.name+"-"+suffix, e.about+"; "+about
+	if e.group != "" {
+		e.group += "-" + suffix
+	}
+	return e
+}
