@@ -56,13 +56,16 @@ func (s *Store) changeBatch(ctx context.Context, rs []*store.Request, results []
 const maxReadBatchBytes = 256 << 10
 
 // readBatch executes the reads in rs that this node can serve from its own state, and sets their results.
+//
+// It makes only one attempt, and leaves retries to the individual reads. A server may hold back new reads until a batch
+// returns, so a batch that paused between attempts would delay them after a failover.
 func (s *Store) readBatch(ctx context.Context, rs []*store.Request, results []store.Result) {
 	type finding struct {
 		d   state.Data
 		err error
 	}
 	found, now := make([]finding, 0, len(rs)), uint64(0)
-	err := s.serveRead(ctx, readRequest{
+	q := readRequest{
 		readLocal: func(n *node, at uint64) error {
 			found, now = found[:0], at
 			for bytes := 0; len(found) < len(rs) && bytes < maxReadBatchBytes; {
@@ -75,13 +78,13 @@ func (s *Store) readBatch(ctx context.Context, rs []*store.Request, results []st
 			}
 			return nil
 		},
-		readStale:       func(*node, uint64, bool) error { return store.ErrAlone },
 		forwardToLeader: func(context.Context, *node, peernet.Peer) error { return store.ErrAlone },
-	})
+	}
+	if ctx.Err() != nil || s.cfg.Reads == ReadLocal || s.tryRead(ctx, s.node.Load(), q) != nil {
+		return
+	}
 	for i := range rs {
 		switch {
-		case err != nil:
-			results[i].Err = err
 		case i >= len(found):
 		case found[i].err == nil:
 			results[i] = s.readResult(rs[i], &found[i].d, now)

@@ -79,7 +79,7 @@ func TestBatch(t *testing.T) {
 }
 
 // TestBatchWithoutMajority checks that a node that is isolated from the majority does not serve batched reads from its
-// local state.
+// local state. It must leave them to be retried individually.
 func TestBatchWithoutMajority(t *testing.T) { testutil.Bubble(t, testBatchWithoutMajority) }
 
 func testBatchWithoutMajority(t *testing.T) {
@@ -91,8 +91,8 @@ func testBatchWithoutMajority(t *testing.T) {
 	}
 	for _, n := range c.Nodes {
 		rs := []*store.Request{{Op: store.Get, ID: id(0)}, {Op: store.Have, ID: id(1)}}
-		for _, r := range n.Batch(ctxFor(t, 50*time.Millisecond), rs) {
-			if r.Err != wire.Disconnected && r.Err != store.ErrAlone {
+		for _, r := range n.Batch(ctxFor(t, requestTimeout), rs) {
+			if r.Err != store.ErrAlone {
 				t.Errorf("%s: %v", n.Config.Name, r.Err)
 			}
 		}

@@ -143,39 +143,43 @@ func (s *Store) serveRead(ctx context.Context, q readRequest) error {
 	if s.cfg.Reads == ReadLocal {
 		return s.serveStaleRead(ctx, q)
 	}
-	return s.retry(ctx, func(n *node) (err error) {
-		if q.turnKeys != nil && n.Leads() {
-			n.Turns.Take(ctx, n.ID, q.turnKeys)
-		}
-		if n.Leads() { // Check again: leadership may have changed during the wait.
-			if s.cfg.Reads != ReadLeader {
-				if err := n.ConfirmLeadership(ctx); err != nil {
-					return err
-				}
-			}
-			return q.readLocal(n, n.Clock.Read())
-		}
-		if q.turnKeys == nil && !n.hasUnappliedEntries() {
-			at, err := n.LeaderReadIndex(ctx)
-			if err != nil {
+	return s.retry(ctx, func(n *node) error { return s.tryRead(ctx, n, q) })
+}
+
+// tryRead makes one attempt to serve q on n or through the leader. It is not for ReadLocal mode. If the error
+// matches errRetry, another attempt may succeed.
+func (s *Store) tryRead(ctx context.Context, n *node, q readRequest) error {
+	if q.turnKeys != nil && n.Leads() {
+		n.Turns.Take(ctx, n.ID, q.turnKeys)
+	}
+	if n.Leads() { // Check again: leadership may have changed during the wait.
+		if s.cfg.Reads != ReadLeader {
+			if err := n.ConfirmLeadership(ctx); err != nil {
 				return err
 			}
-			if n.appliedExactly(at.Index) {
-				err := q.readLocal(n, at.Time)
-				// Return the local result only if no entry was applied during the read and the state file is intact.
-				// Otherwise forward the read to the leader.
-				if n.appliedExactly(at.Index) && !errors.Is(err, boltfile.ErrDamaged) {
-					return err
-				}
+		}
+		return q.readLocal(n, n.Clock.Read())
+	}
+	if q.turnKeys == nil && !n.hasUnappliedEntries() {
+		at, err := n.LeaderReadIndex(ctx)
+		if err != nil {
+			return err
+		}
+		if n.appliedExactly(at.Index) {
+			err := q.readLocal(n, at.Time)
+			// Return the local result only if no entry was applied during the read and the state file is intact.
+			// Otherwise forward the read to the leader.
+			if n.appliedExactly(at.Index) && !errors.Is(err, boltfile.ErrDamaged) {
+				return err
 			}
 		}
-		// This node cannot serve the read, so forward it to the leader. That is faster than waiting to catch up.
-		leader, ok := n.Raft.Leader()
-		if !ok {
-			return errRetry
-		}
-		return q.forwardToLeader(ctx, n, leader)
-	})
+	}
+	// This node cannot serve the read, so forward it to the leader. That is faster than waiting to catch up.
+	leader, ok := n.Raft.Leader()
+	if !ok {
+		return errRetry
+	}
+	return q.forwardToLeader(ctx, n, leader)
 }
 
 // serveStaleRead serves the read q in ReadLocal mode, which normally uses only this node's state. A node that is

@@ -35,7 +35,7 @@
 // If the store can serve a request from memory ([store.NonBlocking]), the goroutine that reads the connection executes
 // the request. If the store is a [store.AsyncStore], the goroutine that completes the request also produces the
 // response. All other requests go to worker goroutines. Requests that arrive together share a worker if the store is a
-// [store.Batcher].
+// [store.Batcher]. Reads also share a worker with the reads of other connections.
 //
 // Responses are sent as soon as they are ready, in any order. Requests on one connection for the same session ID are
 // executed sequentially, in the order of their arrival.

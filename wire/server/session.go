@@ -181,7 +181,9 @@ func (sess *session) begin(r store.Request, key uint64) {
 	w := &request{reply: sess.current, Request: r}
 	kept := w.Keep(r.ID, r.Data)
 	w.ID, w.Data = kept[:len(r.ID)], kept[len(r.ID):]
-	w.Batch = w.batchKind()
+	if w.Batch = w.batchKind(); w.Batch == readBatch {
+		w.ShareKey = key
+	}
 	sess.conn.Begin(w, key)
 }
 

@@ -179,7 +179,7 @@ type Sequencer interface {
 }
 
 // A Batcher is a [Store] that can execute several requests for different IDs at about the cost of one. The server uses
-// it for requests that arrive together.
+// it for requests that arrive together. A batch of reads may come from several connections, and may hold only one read.
 type Batcher interface {
 	Store
 	// Batches reports whether the request r may be executed as part of a batch. It must be fast, and may return true

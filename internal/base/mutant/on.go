@@ -14,6 +14,7 @@ var (
 	IgnoreTombstones       bool
 
 	TrustOldReads   bool
+	ReuseSharedRead bool
 	OwnLevel        bool
 	ForgetUnknown   bool
 	NarrowFilter    bool

@@ -70,6 +70,9 @@ func Dispatch[T any, O interface {
 		return
 	}
 	j := &job[T, O]{e: e, cmd: *cmd}
+	if single {
+		j.ShareKey = e.shareKey(&r)
+	}
 	j.Overhead = O(&j.cmd).Own(j.Keep)
 	j.Waits, j.Leads = !single, e.keyspace != nil && !e.inMemory
 	c.Begin(j, queue)

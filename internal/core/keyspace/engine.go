@@ -84,7 +84,8 @@ type Engine struct {
 	keyspace    store.Keyspace // keyspace is the store if it supports multi-key operations, and nil otherwise.
 	nonBlocking store.NonBlocking
 	async       store.AsyncStore
-	inMemory    bool // whether the store serves all requests from memory, without blocking
+	batcher     store.Batcher // batcher is the store if it executes batches and is not asynchronous, and nil otherwise.
+	inMemory    bool          // whether the store serves all requests from memory, without blocking
 	log         *ratelog.Logger
 	pool        *budget.Pool
 	combiner    *combiner.Combiner[*Txn]
@@ -107,7 +108,9 @@ func New(s store.Records, memory int, log *ratelog.Logger) *Engine {
 		seed: maphash.MakeSeed(), helpers: make(chan struct{}, maxHelpers), pageCache: newPageCache()}
 	e.keyspace, _ = s.(store.Keyspace)
 	e.nonBlocking, _ = s.(store.NonBlocking)
-	e.async, _ = s.(store.AsyncStore)
+	if e.async, _ = s.(store.AsyncStore); e.async == nil {
+		e.batcher, _ = s.(store.Batcher)
+	}
 	e.inMemory = e.nonBlocking != nil && e.nonBlocking.NonBlocking(store.Load) &&
 		e.nonBlocking.NonBlocking(store.Put) && e.nonBlocking.NonBlocking(store.Erase)
 	return e

@@ -6,13 +6,14 @@ import (
 	"github.com/distcache/distcache/internal/base/fair"
 )
 
-// A Batched is a [Request] that can execute in one batch with other requests that arrived at the same time. All
-// requests of a batch have different keys, and the same value in the field Call.Batch.
+// A Batched is a [Request] that can execute in one batch with other requests that arrived at the same time. The
+// requests of one connection's batch have different ordering keys, and the same value in the field Call.Batch. The
+// requests of a batch that connections share have different values in the field Call.ShareKey.
 type Batched interface {
 	Request
-	// DoBatch executes a batch of two or more requests together. A worker goroutine calls DoBatch on the first request
-	// of the batch, instead of Do. DoBatch returns the requests that it did not execute, which are then executed
-	// individually. ctx may be canceled when the last request of the batch finishes.
+	// DoBatch executes a batch of requests together. A worker goroutine calls DoBatch on the first request of the
+	// batch, instead of Do. DoBatch returns the requests that it did not execute, which are then executed individually.
+	// It must not retain all. ctx may be canceled when the last request of the batch finishes.
 	DoBatch(ctx context.Context, all []Request) (left []Request)
 }
 
@@ -61,7 +62,9 @@ func (c *Conn) startPending() {
 func (c *Conn) startLeader() {
 	if k := c.leader; k != nil {
 		c.leader = nil
-		k.begin()
+		if k.ShareKey == 0 || k.hasFollower() || !k.share() {
+			k.begin()
+		}
 	}
 }
 
@@ -73,7 +76,9 @@ func (b *batch) begin() {
 		k := b.requests[0].call()
 		b.requests[0] = nil
 		*b = batch{requests: b.requests[:0]}
-		k.c.s.workers.run(k)
+		if !k.share() {
+			k.c.s.workers.run(k)
+		}
 	default:
 		full := *b
 		*b = batch{requests: make([]Request, 0, len(full.requests))}

@@ -58,6 +58,9 @@ type Call struct {
 	// Batch selects which of the connection's batches a [Batched] request joins, from 1 to BatchKinds. Zero disables
 	// batching. Set Batch before calling Conn.Begin.
 	Batch uint8
+	// ShareKey, unless it is 0, lets a [Batched] read that would otherwise execute alone join a batch with the reads of
+	// other connections (shared.go). It is a hash of the key that the request reads. Set it before Begin.
+	ShareKey uint64
 	// Leads makes the server delay this request until the other requests that arrived at the same time have been
 	// parsed, so that all of them can execute together; see [Joiner]. Set Leads before calling Conn.Begin.
 	Leads bool
@@ -76,6 +79,9 @@ type Call struct {
 	ctx     Context
 	burst   uint64      // the value of Conn.burst when the request arrived
 	started atomic.Bool // see Started
+	// inSharedBatch is true if the request has joined a batch with the reads of other connections. The goroutine that
+	// finishes the request must then not wait for its client.
+	inSharedBatch bool
 
 	responded      bool
 	timedOutIn     uint64  // the value of Conn.burst when the request got its timeout response
@@ -460,7 +466,7 @@ func (call *Call) finish(a Answer) {
 	if after != nil {
 		after.begin()
 	}
-	c.flushSoon(!s.cfg.Inline)
+	c.flushSoon(!s.cfg.Inline && !call.inSharedBatch)
 }
 
 // armTimer ensures that the connection's timer fires no later than due. The caller holds c.mu.

@@ -34,7 +34,8 @@
 // several requests that arrived together ([Batched]). With [Config.Inline], for asynchronous stores, the goroutine that
 // begins a request starts its execution, and the store's callback finishes it. There is no dedicated writer goroutine.
 // The goroutine that finishes a connection's last open request writes the response. While other requests are still
-// open, a worker writes instead, and includes all responses that are ready by then.
+// open, a worker writes instead, and includes all responses that are ready by then. Single reads of different
+// connections also execute together ([Call].ShareKey).
 //
 // # Memory
 //

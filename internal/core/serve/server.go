@@ -57,6 +57,7 @@ type Config struct {
 type Server struct {
 	cfg      Config
 	workers  workers
+	shared   sharedReads
 	counters counters
 	pusher   pusher
 	budget   *budget.Budget // the shared memory budget; nil if only the Limits apply
@@ -91,6 +92,7 @@ func New(cfg Config) (*Server, error) {
 		conns:     make(map[*Conn]struct{}),
 	}
 	s.pusher.s = s
+	s.shared.init(&s.workers)
 	s.badPeerLog = s.RateLimited("connections closed")
 	s.overloadLog = s.RateLimited("connections or requests refused")
 	return s, nil
@@ -275,6 +277,7 @@ func (s *Server) abort() {
 	for c := range s.conns {
 		c.abort()
 	}
+	s.shared.cancel()
 }
 
 // wait blocks until all connections are closed and all workers have exited. It then closes the rate-limited loggers.

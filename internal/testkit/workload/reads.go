@@ -1,0 +1,41 @@
+package workload
+
+import (
+	"strconv"
+	"sync/atomic"
+)
+
+// readsRound checks that GET sees every acknowledged SET, although one node serves the GET commands of several
+// connections in shared batches. One client stores increasing numbers. Around each SET, other clients send GET commands
+// to one node at the same instant, so that they arrive before, during and after each other's batches.
+func readsRound(c *client) bool {
+	const writes, readers = 5, 4
+	var checked atomic.Bool
+	// startReads starts concurrent reads, which must return at least the number acknowledged.
+	startReads := func(acknowledged int) (wait func()) {
+		return c.spawn(readers, func(c *client, _ int) {
+			got, err := c.do(c.home, command{"GET", c.key})
+			if err != nil {
+				return
+			}
+			checked.Store(true)
+			if n, _ := strconv.Atoi(got.text); n < acknowledged { // A missing key counts as 0.
+				c.Fail(StaleResponse, "after SET %s %d, GET at %s returned %q", c.key, acknowledged, c.home.Name,
+					got.text)
+			}
+		})
+	}
+	for n := 1; n <= writes; n++ {
+		c.pause()
+		waitEarly := startReads(n - 1)
+		_, err := c.do(c.anywhere(), command{"SET", c.key, n})
+		if err == nil {
+			startReads(n)()
+		}
+		waitEarly()
+		if err != nil { // The SET may still be applied, and would then overwrite a later number.
+			break
+		}
+	}
+	return checked.Load()
+}
