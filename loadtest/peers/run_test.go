@@ -15,7 +15,7 @@ import (
 
 func TestFlags(t *testing.T) {
 	for args, want := range map[string]string{
-		"-works add0":        "-works takes add or get",
+		"-works add0":        "-works takes add, get, set",
 		"-works put3":        `not "put3"`,
 		"-works add+1":       `not "add+1"`,
 		"-works add99999":    `not "add99999"`,
