@@ -3,6 +3,7 @@ package state
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/format/level"
@@ -72,8 +73,8 @@ func regionOf(key [keySize]byte) regionID {
 
 // garbage tracks the dead items that have a tombstone in the state file.
 type garbage struct {
-	queue    []*region // queue holds the regions in the order of their first deaths.
-	regions  map[regionID]*region
+	queue    []*region            // queue holds the regions in the order of their first deaths.
+	regions  map[regionID]*region // regions holds the regions of the queue whose deletion has not begun.
 	items    int
 	bytes    uint64
 	nextList uint64 // nextList is the number of the next tombstone list to be written.
@@ -98,6 +99,14 @@ func (g *garbage) add(x deadItem, since time.Time, firstList uint64) {
 // takeOldest removes up to limit items from the oldest region, and appends their keys to dst.
 func (g *garbage) takeOldest(dst [][keySize]byte, limit int) [][keySize]byte {
 	r := g.queue[0]
+	if g.regions[r.id] == r {
+		// Close the region, so that later deaths in its range wait for their own turn. If the region takes several
+		// flushes, each must get a contiguous range of keys, or every flush would rewrite all of the region's pages.
+		delete(g.regions, r.id)
+		if len(r.dead) > limit {
+			slices.SortFunc(r.dead, func(a, b deadItem) int { return compareKeys(a.key, b.key) })
+		}
+	}
 	n := min(limit, len(r.dead))
 	for _, x := range r.dead[:n] {
 		dst = append(dst, x.key)
@@ -105,7 +114,6 @@ func (g *garbage) takeOldest(dst [][keySize]byte, limit int) [][keySize]byte {
 	}
 	g.items -= n
 	if r.dead = r.dead[n:]; len(r.dead) == 0 {
-		delete(g.regions, r.id)
 		g.queue[0], g.queue = nil, g.queue[1:]
 	}
 	return dst

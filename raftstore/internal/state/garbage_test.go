@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -198,6 +199,24 @@ func testGarbageAgainstModel(t *testing.T) {
 		if withGarbage < 40 {
 			t.Errorf("seed %d: only %d flushes left garbage", seed, withGarbage)
 		}
+	}
+}
+
+// TestLargeRegionsAreDeletedInKeyOrder checks that a flush that deletes only part of a region gets adjacent keys.
+func TestLargeRegionsAreDeletedInKeyOrder(t *testing.T) {
+	var g garbage
+	die := func(seq int) { g.add(deadItem{sessionKey(1, uint64(seq)), 1}, time.Time{}, 0) }
+	for _, n := range rand.New(rand.NewPCG(1, 1)).Perm(100) {
+		die(1000 + n)
+	}
+	var keys [][keySize]byte
+	for seq := range 10 {
+		keys = g.takeOldest(keys, 10)
+		die(seq)
+	}
+	if !slices.IsSortedFunc(keys, compareKeys) || len(keys) != 100 || g.items != 10 || len(g.queue) != 1 {
+		t.Errorf("took %d keys, sorted: %t; %d items are left in %d regions", len(keys),
+			slices.IsSortedFunc(keys, compareKeys), g.items, len(g.queue))
 	}
 }
 
