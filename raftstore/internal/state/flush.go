@@ -139,7 +139,20 @@ func (m *Machine) Flush() error {
 	return m.flushLocked()
 }
 
+// adviseReads calls boltfile.AdviseReads if the state file has grown or been replaced since the previous call. The
+// caller must hold flushMu.
+func (m *Machine) adviseReads() {
+	_ = boltfile.View(m.db, func(tx *bbolt.Tx) error { // The advice is only an optimization, so errors do not matter.
+		if m.advisedDB != m.db || m.advisedSize != tx.Size() {
+			m.advisedDB, m.advisedSize = m.db, tx.Size()
+			boltfile.AdviseReads(tx)
+		}
+		return nil
+	})
+}
+
 func (m *Machine) flushLocked() error {
+	m.adviseReads()
 	m.mu.Lock()
 	if m.err != nil {
 		defer m.mu.Unlock()

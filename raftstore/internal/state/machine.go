@@ -122,7 +122,12 @@ type Machine struct {
 	// journal is the compaction in progress, or nil. Each flush reports the keys that it changes to this compaction. It
 	// is guarded by flushMu.
 	journal *compaction
-	wake    chan struct{} // wake asks the flusher goroutine to flush immediately.
+	// advisedDB and advisedSize are the state file and its size at the last call of adviseReads. They are guarded by
+	// flushMu.
+	advisedDB   *bbolt.DB
+	advisedSize int64
+
+	wake chan struct{} // wake asks the flusher goroutine to flush immediately.
 	// thresholdReached tells the flusher goroutine that more than FlushBytes of data are unflushed, or that garbage
 	// is waiting to be deleted.
 	thresholdReached chan struct{}
