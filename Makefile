@@ -202,8 +202,9 @@ bench-peers: build ## compare with Valkey, etcd and Redis in ROUNDS (5) alternat
 bench-short: build ## measure one connection per request through dc_client, for CALLERS (1 16 64)
 	@exec loadtest/short/run.sh bin $(CALLERS)
 
-bench-scale: ## measure with SESSIONS (1000000); PARTS=get,add,restart,join,backup,compact
-	DISTCACHE_SCALE=$(SESSIONS) DISTCACHE_SCALE_PARTS=$(PARTS) \
+bench-scale: ## measure with SESSIONS (1000000); PARTS=idle,get,add,restart,join,backup,compact; NODES, REPEATS, OTHER
+	DISTCACHE_SCALE=$(SESSIONS) DISTCACHE_SCALE_PARTS=$(PARTS) DISTCACHE_SCALE_NODES=$(NODES) \
+		DISTCACHE_SCALE_REPEATS=$(REPEATS) DISTCACHE_SCALE_OTHER=$(OTHER) \
 		$(GO) test -v -count 1 -run '^TestScale$$' -timeout 4h ./cmd/dc_server
 
 bench-collections: ## compare collections of SIZES (100,10000,1000000) elements with Redis

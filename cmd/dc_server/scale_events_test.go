@@ -2,14 +2,10 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"io"
 	"os"
-	"path/filepath"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
@@ -123,7 +119,7 @@ func (s *scaleBench) measureJoins() {
 		get[i] = append(get[i], o.p99(wire.OpGet))
 		add[i] = append(add[i], o.p99(wire.OpAdd))
 	}
-	for i := range scaleRepeats {
+	for i := range s.repeats {
 		note(0, s.run(f, k, scaleLonger))
 		server, err := procs.NewServer(s.cfg, fmt.Sprintf("joiner%d", i))
 		s.check(err)
@@ -171,66 +167,11 @@ func (s *scaleBench) waitJoined(f *benchCluster, name string) {
 	}
 }
 
-// measureBackups measures a backup and a restore through a follower while the cluster is under load.
-func (s *scaleBench) measureBackups() {
-	f, k := s.many, s.thirdOfCapacity(s.many, 50)
-	path := filepath.Join(s.cfg.Dir, "backup")
-	s.measureUnderLoad(f, k, "backup", func(a *admin.Client) error {
-		from, err := a.Backup(s.ctx)
-		if err != nil {
-			return err
-		}
-		defer from.Close()
-		to, err := os.Create(path)
-		if err != nil {
-			return err
-		}
-		_, err = raftstore.ReadBackup(io.TeeReader(from, to), nil)
-		return errors.Join(err, to.Sync(), to.Close())
-	})
-	s.measureUnderLoad(f, k, "restore", func(a *admin.Client) error {
-		from, err := os.Open(path)
-		if err != nil {
-			return err
-		}
-		defer from.Close()
-		_, err = a.Restore(s.ctx, from, true)
-		return err
-	})
-}
-
-// measureUnderLoad measures how an admin operation affects clients. While the cluster f serves the workload k, it runs
-// the operation on a follower several times, and records its duration and the clients' p99 latency. The last two
-// parameters are a label for the results and the operation itself.
-func (s *scaleBench) measureUnderLoad(f *benchCluster, k loadSpec, what string, do func(*admin.Client) error) {
-	var seconds series
-	var get, add [2]series
-	for range scaleRepeats {
-		before := s.run(f, k, scaleLonger)
-		a := s.follower(f).Admin()
-		during := s.runDuring(f, k, func() {
-			began := time.Now()
-			s.check(do(a))
-			seconds = append(seconds, time.Since(began).Seconds())
-		})
-		a.Close()
-		for i, o := range []*loadResult{before, during} {
-			get[i], add[i] = append(get[i], o.p99(wire.OpGet)), append(add[i], o.p99(wire.OpAdd))
-		}
-		s.check(f.settle(s.ctx))
-	}
-	s.during.add(what+", s", nil, seconds).atMost(60, seconds)
-	r := s.during.add("GET, p99, ms", get[0], get[1])
-	r.atMost(2, r.ratio())
-	r = s.during.add("ADD, p99, ms", add[0], add[1])
-	r.atMost(2, r.ratio())
-}
-
 // measureCompactions measures compaction of the leader's files under load: several times with all sessions present, and
 // once after 90% of them have been removed.
 func (s *scaleBench) measureCompactions() {
 	f, k := s.many, s.thirdOfCapacity(s.many, 100)
-	s.compact(f, k, "full", scaleRepeats)
+	s.compact(f, k, "full", s.repeats)
 	s.check(f.load.Keep(s.ctx, f.load.Sessions/10))
 	s.check(f.settle(s.ctx))
 	s.compact(f, k, "a tenth left", 1)

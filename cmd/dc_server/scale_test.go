@@ -17,19 +17,23 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// These environment variables configure TestScale, and "make bench-scale" sets them. scaleSessions is the number of
-// sessions in the large cluster. scaleParts is a comma-separated list of the parts to run
-// (get,add,restart,join,backup,compact); an empty list runs all parts.
+// These environment variables configure TestScale, and "make bench-scale" sets them.
 const (
-	scaleSessions = "DISTCACHE_SCALE"
-	scaleParts    = "DISTCACHE_SCALE_PARTS"
+	scaleSessions = "DISTCACHE_SCALE" // scaleSessions is the number of sessions in the large cluster.
+	// scaleParts is a comma-separated list of the parts to run (idle,get,add,restart,join,backup,compact). An empty list
+	// runs all parts.
+	scaleParts = "DISTCACHE_SCALE_PARTS"
+	scaleNodes = "DISTCACHE_SCALE_NODES" // scaleNodes is the cluster size, 1 or 3. By default both sizes are measured.
+	// scaleRepeats is the number of repetitions of slow operations, such as a backup. The default is 3.
+	scaleRepeats = "DISTCACHE_SCALE_REPEATS"
+	// scaleOther is the path of a dc_server to measure instead of this build, with a dc_client in the same directory.
+	scaleOther = "DISTCACHE_SCALE_OTHER"
 )
 
 const (
-	fewSessions  = 10_000
-	scaleRounds  = 5
-	scaleRepeats = 3 // scaleRepeats is the number of repetitions of slow operations, such as a backup.
-	scaleTime    = 4 * time.Second
+	fewSessions = 10_000
+	scaleRounds = 5
+	scaleTime   = 4 * time.Second
 	// scaleLonger is the duration of the benchmark runs that measure latency percentiles.
 	scaleLonger = 10 * time.Second
 	ramp        = 500 * time.Millisecond
@@ -49,7 +53,9 @@ func TestScale(t *testing.T) {
 	defer stop()
 	t.Logf("%d processors, load average %s", runtime.NumCPU(), loadAverage())
 	for _, nodes := range []int{1, 3} {
-		t.Run(fmt.Sprintf("nodes=%d", nodes), func(t *testing.T) { runScaleBench(ctx, t, nodes, many) })
+		if wanted := os.Getenv(scaleNodes); wanted == "" || wanted == strconv.Itoa(nodes) {
+			t.Run(fmt.Sprintf("nodes=%d", nodes), func(t *testing.T) { runScaleBench(ctx, t, nodes, many) })
+		}
 	}
 }
 
@@ -59,6 +65,7 @@ type scaleBench struct {
 	*testing.T
 	ctx       context.Context
 	cfg       procs.Config
+	repeats   int // repeats is the number of repetitions of slow operations.
 	few, many *benchCluster
 	bySize    table // bySize compares the results with few and with many sessions.
 	// The table named during compares performance before and during an operation such as a backup.
@@ -66,7 +73,13 @@ type scaleBench struct {
 }
 
 func runScaleBench(ctx context.Context, t *testing.T, nodes, many int) {
-	s := &scaleBench{T: t, ctx: ctx, cfg: processConfig(t)}
+	s := &scaleBench{T: t, ctx: ctx, cfg: processConfig(t), repeats: 3}
+	if n, err := strconv.Atoi(os.Getenv(scaleRepeats)); err == nil {
+		s.repeats = n
+	}
+	if other := os.Getenv(scaleOther); other != "" {
+		s.cfg.Program, s.cfg.Env = []string{other}, nil
+	}
 	s.bySize = table{title: fmt.Sprintf("nodes: %d", nodes), one: fmt.Sprintf("%d sessions", fewSessions),
 		two: fmt.Sprintf("%d sessions", many)}
 	s.during = table{title: fmt.Sprintf("nodes: %d, sessions: %d", nodes, many), one: "before", two: "during"}
@@ -75,9 +88,12 @@ func runScaleBench(ctx context.Context, t *testing.T, nodes, many int) {
 		t.Skip("no benchmark part is selected for this cluster size")
 	}
 	defer func() { t.Logf("\n%v\n%v", &s.bySize, &s.during) }()
-	s.few, s.many = s.startBenchCluster("few", nodes), s.startBenchCluster("many", nodes)
-	s.fill([]int{fewSessions, many})
+	s.few = s.startBenchCluster("few", nodes)
 	for _, p := range parts {
+		if s.many == nil && p.name != "idle" {
+			s.many = s.startBenchCluster("many", nodes)
+			s.fill([]int{fewSessions, many})
+		}
 		began, load := time.Now(), loadAverage()
 		p.do()
 		t.Logf("%s: %.0f s, load average before and after it %s and %s", p.name, time.Since(began).Seconds(), load,
@@ -95,6 +111,7 @@ type scalePart struct {
 // skips the join part.
 func (s *scaleBench) parts(nodes int) []scalePart {
 	all := []scalePart{
+		{"idle", s.measureIdle},
 		{"get", func() { s.measureThroughput("GET", loadSpec{}) }},
 		{"add", func() { s.measureThroughput("ADD", loadSpec{adds: 100}) }},
 		{"restart", s.measureRestarts},

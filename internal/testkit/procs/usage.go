@@ -40,6 +40,30 @@ func (p *Process) Usage() (Usage, error) {
 	return parseUsage(texts[0], texts[1], texts[2])
 }
 
+// WakeUps returns how often the threads of the running process have been scheduled onto a CPU, which is the number of
+// their context switches. It works only on Linux.
+func (p *Process) WakeUps() (sum int64, err error) {
+	dir := fmt.Sprintf("/proc/%d/task", p.Pid())
+	threads, err := os.ReadDir(dir)
+	if err != nil {
+		return 0, err
+	}
+	for _, thread := range threads {
+		status, err := os.ReadFile(dir + "/" + thread.Name() + "/status")
+		if err != nil {
+			return 0, err
+		}
+		for _, name := range []string{"voluntary_ctxt_switches", "nonvoluntary_ctxt_switches"} {
+			n, err := parseField(string(status), name)
+			if err != nil {
+				return 0, err
+			}
+			sum += n
+		}
+	}
+	return sum, nil
+}
+
 func parseUsage(stat, status, io string) (u Usage, err error) {
 	// Skip past the second field, the program name in parentheses, which may contain spaces and parentheses.
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
