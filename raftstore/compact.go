@@ -21,8 +21,8 @@ type Compacted struct {
 // Compact reclaims the disk space of deleted and expired data. It rewrites the state file, and trims the Raft log to
 // the entries that are kept for other nodes. The node keeps serving.
 //
-// The new state file is written next to the old file, so the disk needs free space for the live data. Compaction takes
-// a minute or more per million sessions. A [LogBolt] file keeps its size until the node next starts.
+// The new state file is written next to the old file, so the disk needs free space for the live data. On a slow disk,
+// compaction pauses so that other writes get through. A [LogBolt] file keeps its size until the node next starts.
 //
 // Compact returns ErrRefused while another Compact, a Join or a Leave is running. It can also return ErrBusy, ErrClosed
 // if the store has stopped, the error of ctx, or a file error. The files are intact after any error.

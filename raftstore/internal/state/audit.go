@@ -225,7 +225,7 @@ func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	err = items.ForEach(func(key, record []byte) error {
+	err = new(boltfile.ReadAhead).Cursor(items).ForEach(func(key, record []byte) error {
 		if dead.has(key) || len(key) == keySize &&
 			(skip[[keySize]byte(key)] || !v.generations[generationOf(binary.BigEndian.Uint64(key[8:]))]) {
 			return nil

@@ -75,6 +75,8 @@ type compaction struct {
 	cancel context.CancelFunc
 	done   chan struct{} // done is closed when the compaction has closed the old state file, or has given up.
 
+	ahead boltfile.ReadAhead // ahead prefetches the old state file.
+
 	total  int          // number of items when the compaction began
 	copied atomic.Int64 // number of items copied so far
 

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
@@ -16,8 +18,8 @@ import (
 const (
 	// copyBytes is the number of bytes that a compaction copies per transaction. It is small so that other writers can
 	// use the disk in between.
-	copyBytes = 256 << 10
-	// copyPauseFactor is the pause after each copy transaction, as a multiple of the transaction's duration.
+	copyBytes = 2 << 20
+	// copyPauseFactor is the pause after each copy transaction, as a multiple of its boltfile.Overtime.
 	copyPauseFactor = 1
 	// smallBatchKeys is the usual number of keys per transaction when a compaction recopies items that have changed.
 	smallBatchKeys = 256
@@ -29,24 +31,39 @@ const (
 // copySessions copies all items from the state file to the new file in many short transactions. Items that change
 // meanwhile are recorded and recopied later. This avoids one long read transaction, which would prevent bbolt from
 // reusing the state file's free pages.
-func (c *compaction) copySessions(ctx context.Context) error {
+//
+// The transactions are not fsynced individually, because a crash discards the new file anyway. Instead, the file is
+// fsynced in the background while the next transaction is built, so at most two transactions wait for the disk. The
+// transactions after copySessions are fsynced as usual, which makes the whole file durable before it is renamed.
+func (c *compaction) copySessions(ctx context.Context) (err error) {
 	c.m.flushMu.Lock()
 	c.m.journal = c
 	c.m.flushMu.Unlock()
-	var next []byte
-	for {
+	var syncing errgroup.Group
+	c.to.NoSync = true
+	defer func() {
+		err = cmp.Or(err, syncing.Wait())
+		c.to.NoSync = false
+	}()
+	for next := []byte(nil); ; {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		began := time.Now()
-		var err error
 		if next, err = c.copyFrom(next); err != nil || next == nil {
 			return err
 		}
-		boltfile.Pause(ctx, copyPauseFactor*time.Since(began))
 		if err := c.recopy(ctx, c.takeIfLarge(next), true); err != nil {
 			return err
 		}
+		if err := syncing.Wait(); err != nil {
+			return err
+		}
+		syncing.Go(func() error {
+			began := time.Now()
+			err := c.to.Sync()
+			boltfile.Pause(ctx, copyPauseFactor*boltfile.Overtime(began))
+			return err
+		})
 	}
 }
 
@@ -54,7 +71,7 @@ func (c *compaction) copySessions(ctx context.Context) error {
 // from, or nil after the last item.
 func (c *compaction) copyFrom(start []byte) (next []byte, err error) {
 	err = boltfile.View(c.from, func(tx *bbolt.Tx) error {
-		cur := tx.Bucket(sessionsBucket).Cursor()
+		cur := c.ahead.Cursor(tx.Bucket(sessionsBucket))
 		k, v := cur.Seek(start)
 		err := c.put(func(b *bbolt.Bucket) (err error) {
 			for n := 0; k != nil && n < copyBytes && err == nil; k, v = cur.Next() {
@@ -128,7 +145,7 @@ func (c *compaction) recopy(ctx context.Context, changed [][keySize]byte, hurry 
 		if err := c.recopyBatch(some); err != nil {
 			return err
 		}
-		boltfile.Pause(ctx, rest*time.Since(began))
+		boltfile.Pause(ctx, rest*boltfile.Overtime(began))
 	}
 	return nil
 }

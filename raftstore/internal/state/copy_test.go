@@ -41,7 +41,7 @@ func TestCopyTracksChanges(t *testing.T) {
 		applyNext(t, m, entry.Header{Stamp: 1}, ops...)
 		flush(t, m)
 	}
-	data := strings.Repeat("x", 100)
+	data := strings.Repeat("x", 800)
 	add := func(i int) entry.Op { return addOp(fmt.Sprint(i), timeout+uint64(i), data) }
 	remove := func(i int) entry.Op { return removeOp(fmt.Sprint(i)) }
 	const n = largeBatchKeys / 2

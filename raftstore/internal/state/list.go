@@ -9,6 +9,7 @@ import (
 
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/format/checksum"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // List returns up to limit IDs from the given namespace, in no particular order. It includes only items whose IDs start
@@ -89,7 +90,7 @@ func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadClose
 		if err != nil {
 			return err
 		}
-		cur := tx.Bucket(sessionsBucket).Cursor()
+		cur := new(boltfile.ReadAhead).Cursor(tx.Bucket(sessionsBucket))
 		for k, v := cur.Seek(binary.BigEndian.AppendUint64(nil, now+1)); k != nil; k, v = cur.Next() {
 			at, there := g.at(generationOf(binary.BigEndian.Uint64(k[8:])))
 			if !there || dead.has(k) {

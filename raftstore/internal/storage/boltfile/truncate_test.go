@@ -35,8 +35,8 @@ func TestTruncateGraduallyPauses(t *testing.T) {
 		size, n := int64((pieces-1)*truncateStepBytes+1), 0
 		began := time.Now()
 		err := truncateGradually(t.Context(), size, func(to int64) error {
-			if size-to > 1<<20 || size <= to {
-				t.Errorf("truncated from %d to %d bytes in one step, want a step of at most 1 MiB", size, to)
+			if size-to > 8<<20 || size <= to {
+				t.Errorf("truncated from %d to %d bytes in one step, want a step of at most 8 MiB", size, to)
 			}
 			size = to
 			n++

@@ -240,6 +240,10 @@ func (l *Log) IndexKeepingBytes(last uint64, bytes int64) uint64 {
 	if l.WaitDurable(last) != nil {
 		return 0
 	}
+	// Do not read the whole log only to find that it is too small. Custom files need not be on the disk.
+	if size, free := l.Size(); size-free < bytes && !l.disk.opts.custom {
+		return 0
+	}
 	for i := last; i > 0; i-- {
 		var e raft.Log
 		if l.disk.read(i, &e) != nil {

@@ -1,0 +1,72 @@
+package boltfile
+
+import (
+	"unsafe"
+
+	"go.etcd.io/bbolt"
+)
+
+// readAheadBytes is the size of the aligned regions of a file that a ReadAhead requests from the disk.
+const readAheadBytes = 1 << 20
+
+// A ReadAhead speeds up one scan of a bbolt file that is not in the page cache. bbolt turns the kernel's read-ahead off,
+// which is right for single keys, but makes a scan wait for the disk at every page.
+//
+// When the scan first reaches a region of the file, the ReadAhead asks the kernel to read that region and the next.
+// Each region is requested only once, so a scan of a fragmented file reads the file at most twice. Other readers of the
+// file are not affected.
+//
+// The zero value is ready to use. A scan may span several transactions on the same file.
+type ReadAhead struct {
+	requested []bool // requested is indexed by region number.
+}
+
+// A Cursor is a bbolt cursor that reads ahead. It is valid only in a read transaction.
+type Cursor struct {
+	cursor *bbolt.Cursor
+	ahead  *ReadAhead
+	// base and size are the address and the length of the file's memory mapping, which cannot move during the
+	// transaction.
+	base, size uintptr
+}
+
+// Cursor returns a cursor over the bucket b.
+func (r *ReadAhead) Cursor(b *bbolt.Bucket) *Cursor {
+	c := &Cursor{cursor: b.Cursor(), ahead: r, base: b.Tx().DB().Info().Data, size: uintptr(b.Tx().Size())}
+	if missing := int(c.size/readAheadBytes) + 1 - len(r.requested); missing > 0 {
+		r.requested = append(r.requested, make([]bool, missing)...)
+	}
+	return c
+}
+
+// Seek moves to the first key that is not less than from, like [bbolt.Cursor.Seek].
+func (c *Cursor) Seek(from []byte) (key, value []byte) { return c.visit(c.cursor.Seek(from)) }
+
+// Next moves to the next key, like [bbolt.Cursor.Next].
+func (c *Cursor) Next() (key, value []byte) { return c.visit(c.cursor.Next()) }
+
+// ForEach calls f for every key of the bucket in order, until f returns an error.
+func (c *Cursor) ForEach(f func(key, value []byte) error) error {
+	for key, value := c.Seek(nil); key != nil; key, value = c.Next() {
+		if err := f(key, value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// visit requests the regions that hold key and value, and the region after them. It returns its arguments.
+func (c *Cursor) visit(key, value []byte) ([]byte, []byte) {
+	at := uintptr(unsafe.Pointer(unsafe.SliceData(key))) - c.base
+	if at >= c.size { // The scan has ended, or bbolt has copied a small bucket out of the mapping.
+		return key, value
+	}
+	end := min(at+uintptr(len(key)+len(value))+readAheadBytes, c.size)
+	for from := at - at%readAheadBytes; from < end; from += readAheadBytes {
+		if requested := &c.ahead.requested[from/readAheadBytes]; !*requested {
+			*requested = true
+			willNeed(c.base+from, min(readAheadBytes, c.size-from))
+		}
+	}
+	return key, value
+}
