@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/wire/store"
@@ -196,6 +197,6 @@ func (s *Store) watchReadiness(n *node) {
 			s.log.Info("this node is ready again")
 			lost = false
 		}
-		again = wait.For(n.Context, next)
+		again = wait.For(n.Context, tick.Delay(next))
 	}
 }

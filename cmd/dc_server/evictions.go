@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/tick"
 )
 
 const (
@@ -14,15 +16,13 @@ const (
 // watchEvictions logs a warning when the store starts to evict entries, and repeats the warning once per hour while
 // evictions continue. It returns when ctx is done.
 func watchEvictions(ctx context.Context, dropped func() (expired, evicted uint64), limit uint64, log *slog.Logger) {
-	t := time.NewTicker(evictionPollInterval)
-	defer t.Stop()
 	var warned time.Time
 	var reported, seen uint64
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.C:
+		case <-tick.After(evictionPollInterval):
 		}
 		_, evicted := dropped()
 		evicting := evicted > seen

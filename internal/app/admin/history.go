@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -59,13 +60,11 @@ type recorder struct {
 
 // RecordHistory periodically samples the statistics of all members for GET /v1/history. It runs until ctx is done.
 func (s *Server) RecordHistory(ctx context.Context) {
-	t := time.NewTicker(historyStep)
-	defer t.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.C:
+		case <-tick.After(historyStep):
 			s.recorder.add(s.sample(ctx))
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/distcache/distcache/internal/app/httpd"
 	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/base/tick"
 )
 
 const (
@@ -60,14 +61,12 @@ func NewSampler(reg *prometheus.Registry, onSample func(*loadstats.Recent),
 
 // Run takes a sample every second until ctx is done.
 func (s *Sampler) Run(ctx context.Context) {
-	t := time.NewTicker(sampleInterval)
-	defer t.Stop()
 	for n := 0; ; n++ {
 		s.add(s.takeSample(), n > 0 && n%samplesPerStep == 0)
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.C:
+		case <-tick.After(sampleInterval):
 		}
 	}
 }

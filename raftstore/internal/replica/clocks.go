@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
@@ -41,14 +42,14 @@ type clockWatch struct{ *Replica }
 
 // run polls the members periodically, and immediately after requestPoll, until the replica stops.
 func (w clockWatch) run() {
-	t := time.NewTicker(w.settings.Timing.Clock)
-	defer t.Stop()
+	due := tick.After(w.settings.Timing.Clock)
 	for {
 		w.pollMembers()
 		select {
 		case <-w.Context.Done():
 			return
-		case <-t.C:
+		case <-due:
+			due = tick.After(w.settings.Timing.Clock)
 			w.warnAboutSkew()
 		case <-w.clocks.pollNow:
 		}

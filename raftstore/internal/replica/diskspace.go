@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
@@ -68,7 +69,7 @@ func (w diskWatch) run() {
 				w.logger.Info("enough disk space is free: accepting new data again")
 			}
 		}
-		t.Reset(w.settings.Timing.Clock)
+		t.Reset(tick.Delay(w.settings.Timing.Clock))
 		if free, reserve := w.Health.Space(); free < ampleSpaceFactor*reserve {
 			t.Reset(w.settings.Timing.Clock / lowSpaceSpeedup)
 		}

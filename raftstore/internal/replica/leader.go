@@ -3,6 +3,7 @@ package replica
 import (
 	"time"
 
+	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
@@ -23,7 +24,7 @@ func (l leaderLoop) run() {
 			l.takeOver()
 		}
 	}
-	t := time.NewTicker(expiryTick)
+	t := tick.NewBackoff(expiryTick, l.settings.Timing.Clock, l.applied)
 	defer t.Stop()
 	for {
 		select {
@@ -33,6 +34,7 @@ func (l leaderLoop) run() {
 			l.Serving.Store(0)
 			due = nil
 			behind = catchUpThrottle{}
+			t.Resume()
 			if leader {
 				since = time.Now()
 				takeOver()
@@ -41,14 +43,19 @@ func (l leaderLoop) run() {
 		case <-l.clocks.agreed:
 			if leader && !l.Leads() {
 				takeOver()
+			} else if leader && !l.hasNothingDue() { // The voters' clocks may have jumped forward.
+				t.Resume()
 			}
 		case <-due:
 			due = nil
 			l.proposeIfDue()
-		case <-t.C:
+		case <-t.Activity():
+			t.Resume()
+		case <-t.C():
 			if !leader {
 				stamp, _ := l.State.Clock()
 				l.Clock.Follow(stamp)
+				t.Next(true)
 				continue
 			}
 			l.Batcher.SetRateLimit(behind.observe(l.sampleReplication()))
@@ -60,11 +67,20 @@ func (l leaderLoop) run() {
 				// yet.
 				takeOver()
 			}
+			t.Next(l.Leads() && len(behind.lagging) == 0 && l.hasNothingDue())
 		}
 	}
 }
 
-// expiryTick is how often the leader checks for data to expire or evict.
+// hasNothingDue reports whether the leader may check for expired data only once per Timing.Clock, until it applies
+// another entry. That requires that no entry is due now, and that no item expires within two such periods.
+func (l leaderLoop) hasNothingDue() bool {
+	due, _ := l.due()
+	_, next := l.State.Clock()
+	return !due && (next == 0 || next > l.Clock.Read()+uint64(2*l.settings.Timing.Clock/time.Millisecond))
+}
+
+// expiryTick is how often the leader checks for data to expire or evict, unless the cluster is idle.
 const expiryTick = 50 * time.Millisecond
 
 // maxTimestampInterval is how long an idle leader may go without writing a log entry, while the cluster's clock is

@@ -14,7 +14,9 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
@@ -52,6 +54,7 @@ type Replica struct {
 	peers     PeerCalls
 	recovered *recovery.Recovery
 	clocks    *clockSignals
+	applied   tick.Signal // applied is signaled whenever log entries have been applied.
 	admission admission
 	logSpace  atomic.Int64 // bytes that can still be written to the Raft log, including its free pages
 	reads     *readBatch   // batches the leader's quorum checks
@@ -80,7 +83,8 @@ type Replica struct {
 func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet.Layer, peers PeerCalls,
 	fail func(error)) (_ *Replica, err error) {
 	r := &Replica{ID: id.ID(), Health: memberhealth.New(), Layer: layer,
-		settings: cfg, logger: cfg.Logger, peers: peers, recovered: id.Recovered, clocks: newClockSignals()}
+		settings: cfg, logger: cfg.Logger, peers: peers, recovered: id.Recovered, clocks: newClockSignals(),
+		applied: tick.NewSignal()}
 	r.Context, r.cancel = context.WithCancel(ctx)
 	undo := []func(){r.cancel}
 	defer func() {
@@ -182,7 +186,7 @@ func (r *Replica) raftOptions(snapshots *snapstore.Store, fail func(error)) raft
 		Drop:                  r.peers.Drop,
 		CheckSnapshotReadable: r.peers.CheckSnapshotSupport,
 		OnRollback:            r.peers.OnLogRollback,
-		Applied:               r.settings.Observer.ObserveApply,
+		Applied:               r.onApplied,
 		Fail:                  fail,
 		OnCandidate:           r.settings.Observer.ObserveCampaign,
 		OnLeader:              r.settings.Observer.ObserveLeaderChange,
@@ -191,6 +195,12 @@ func (r *Replica) raftOptions(snapshots *snapstore.Store, fail func(error)) raft
 		opts.Machine, opts.OnElected = r.settings.Hooks.Machine(r.State)
 	}
 	return opts
+}
+
+// onApplied is called after a batch of log entries has been applied, with the time that this took.
+func (r *Replica) onApplied(took time.Duration) {
+	r.settings.Observer.ObserveApply(took)
+	r.applied.Notify()
 }
 
 // maxSnapshot returns the size of the largest snapshot that this node accepts: 95% of the free space in dir. The old

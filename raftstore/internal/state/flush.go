@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
@@ -97,18 +98,23 @@ const flushPauseFactor = 2
 // a flush, so flushes are kept small and spaced out.
 func (m *Machine) flusher() {
 	defer close(m.done)
-	t := time.NewTicker(m.opts.FlushInterval)
+	t := tick.NewBackoff(m.opts.FlushInterval, idleFlushInterval, m.advanced)
 	defer t.Stop()
 	gathered, rested := m.thresholdReached, (<-chan time.Time)(nil)
 	for {
+		ticked := false
 		select {
 		case <-m.stop:
 			return
 		case <-rested:
 			gathered, rested = m.thresholdReached, nil
 			continue
+		case <-t.Activity():
+			t.Resume()
+			continue
 		case <-gathered:
-		case <-t.C:
+		case <-t.C():
+			ticked = true
 		case <-m.wake:
 		}
 		began := time.Now()
@@ -118,9 +124,18 @@ func (m *Machine) flusher() {
 			<-m.stop
 			return
 		}
+		m.mu.RLock()
+		idle := !m.dirty.any && !m.c.hasGarbage
+		m.mu.RUnlock()
+		if ticked {
+			t.Next(idle)
+		}
 		gathered, rested = nil, time.After(flushPauseFactor*time.Since(began))
 	}
 }
+
+// idleFlushInterval is how often the flusher looks for work while no entries are being applied.
+const idleFlushInterval = time.Second
 
 func (m *Machine) requestFlush() { notify(m.wake) }
 

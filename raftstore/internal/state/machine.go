@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
@@ -131,6 +132,7 @@ type Machine struct {
 	// thresholdReached tells the flusher goroutine that more than FlushBytes of data are unflushed, or that garbage
 	// is waiting to be deleted.
 	thresholdReached chan struct{}
+	advanced         tick.Signal // advanced tells an idle flusher goroutine that an entry has been applied.
 	stop             chan struct{}
 	done             chan struct{}
 	closing          chan struct{} // closed by BeginShutdown
@@ -160,6 +162,7 @@ func Open(path string, opts Options) (*Machine, error) {
 		garbageLimit:     maxGarbageBytes,
 		wake:             make(chan struct{}, 1),
 		thresholdReached: make(chan struct{}, 1),
+		advanced:         tick.NewSignal(),
 		stop:             make(chan struct{}),
 		closing:          make(chan struct{}),
 		streams:          make(map[*stream]struct{}),
@@ -314,6 +317,7 @@ func (m *Machine) Advance(index, term uint64) {
 func (m *Machine) advance(index, term uint64) {
 	m.c.applied, m.c.appliedTerm = index, term
 	m.dirty.any = true
+	m.advanced.Notify()
 }
 
 // apply executes one operation. If the operation is a retry, apply returns the recorded result instead. If its client

@@ -6,19 +6,19 @@ import (
 	"context"
 	"iter"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/tick"
 )
 
-// Ticks returns an iterator that yields the current time once per pause, until ctx is done. The first value comes after
-// one pause.
+// Ticks returns an iterator that yields the current time once per pause, until ctx is done. The ticks are aligned (see
+// package tick), so the first value may come sooner than after one pause.
 func Ticks(ctx context.Context, pause time.Duration) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
-		t := time.NewTicker(pause)
-		defer t.Stop()
 		for {
 			select {
 			case <-ctx.Done():
 				return
-			case <-t.C:
+			case <-tick.After(pause):
 				if !yield(time.Now()) {
 					return
 				}

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
@@ -94,7 +95,7 @@ func (m *Monitor) Run(ctx context.Context) (diverged *replica.Replica, reason st
 			return nil, ""
 		case <-news:
 		case <-m.wake:
-		case <-time.After(pause):
+		case <-tick.After(pause):
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 )
@@ -23,13 +24,14 @@ func (p *Prober) Watch(n *replica.Replica, pause time.Duration, watchers []Watch
 	last := make([]time.Time, len(watchers))
 	looking := make([]atomic.Bool, len(watchers))
 	for again := true; again; {
-		news, next, now := n.Raft.LeaderChanged(), pause, time.Now()
+		news, next, now := n.Raft.LeaderChanged(), tick.Delay(pause), time.Now()
 		var due []int
 		for i, w := range watchers {
 			if looking[i].Load() {
 				continue
 			}
-			if every := w.Interval(); every > 0 && now.Sub(last[i]) >= every {
+			// Tolerate a slightly early tick, which would otherwise cause a second wake-up right afterwards.
+			if every := w.Interval(); every > 0 && now.Sub(last[i]) >= every-min(every, pause)/16 {
 				due = append(due, i)
 			} else if every > 0 {
 				next = min(next, every-now.Sub(last[i]))
@@ -46,6 +48,6 @@ func (p *Prober) Watch(n *replica.Replica, pause time.Duration, watchers []Watch
 				})
 			}
 		}
-		again = wait.Until(n.Context, news, next)
+		again = wait.Until(n.Context, news, time.Until(now.Add(next)))
 	}
 }

@@ -43,7 +43,9 @@ func (t *Transport) respondToHeartbeat(rpc raft.RPC) bool {
 		return false
 	}
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.id), Addr: []byte(t.id)}
-	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: header, Term: req.Term, LastLog: last, Success: true}, nil)
+	// NoRetryBackoff asks an idle leader to resume replication; see idle.go.
+	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: header, Term: req.Term, LastLog: last, Success: true,
+		NoRetryBackoff: t.hooks.NeedsAppend != nil && t.hooks.NeedsAppend()}, nil)
 	select {
 	case t.heartbeats <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:
 	default: // Drop this heartbeat, because an earlier heartbeat is still queued for Raft.

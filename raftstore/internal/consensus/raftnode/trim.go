@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/tick"
 )
 
 const (
@@ -20,19 +22,17 @@ const (
 // costs only a flush and a small file, and limits how much of the log a restart must read. newest is the index of the
 // latest existing snapshot.
 func (n *Node) trim(newest uint64) {
-	t := time.NewTicker(n.opts.Timing.Trim)
-	defer t.Stop()
 	log := newTail(newest)
 	// The variable spared is the total number of bytes written to the log as of the most recent trim on a nearly full
 	// disk. It is -1 before the first such trim.
 	spared := int64(-1)
-	tight := false
+	period := n.opts.Timing.Trim
 	for {
 		var asked trimRequest
 		select {
 		case <-n.ctx.Done():
 			return
-		case <-t.C:
+		case <-tick.After(period):
 		case asked = <-n.trimAsked:
 		}
 		last, grown := n.raft.LastIndex(), n.logs.Grown()
@@ -40,12 +40,8 @@ func (n *Node) trim(newest uint64) {
 		if n.opts.KeepLess != nil {
 			less = n.opts.KeepLess()
 		}
-		if (less > 0) != tight {
-			if tight = less > 0; tight {
-				t.Reset(n.opts.Timing.Trim / tightTrimFactor)
-			} else {
-				t.Reset(n.opts.Timing.Trim)
-			}
+		if period = n.opts.Timing.Trim; less > 0 {
+			period /= tightTrimFactor
 		}
 		spare := less > 0 && last > log.newest() && (spared < 0 || grown-spared >= less)
 		if asked.done == nil && !spare && !log.due(last, grown, n.opts.LogBytes) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
@@ -94,13 +95,11 @@ const watchTicks = 10
 
 func (d *disk) watch() {
 	defer close(d.done)
-	t := time.NewTicker(d.timeout / watchTicks)
-	defer t.Stop()
 	for h := (hangDetector{}); ; {
 		select {
 		case <-d.stop:
 			return
-		case <-t.C:
+		case <-tick.After(d.timeout / watchTicks):
 		}
 		if began := d.began.Load(); h.observe(began) {
 			d.fail(fmt.Errorf("%w: raft log write timed out after %s", ErrDisk,
