@@ -153,7 +153,7 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 		Raft: r.Raft, Timestamp: leaderLoop{r}.nextTimestamp, Level: r.Level, Observe: cfg.Observer.ObserveBatch,
 		Capacity: cfg.Sessions, MaxBytes: uint64(cfg.MaxBytes),
 		Limit: cfg.BatchBytes, InFlight: cfg.InFlight, Waiting: cfg.Waiting, LogBytes: cfg.LogBytes,
-		Admission: &r.admission,
+		Admission: &r.admission, Pace: func() { r.State.AwaitFlusher(r.Context) },
 	})
 	r.Turns.Settle = r.Batcher.Settle
 	r.Turns.Exists = func(in state.Space, key []byte) bool {

@@ -125,12 +125,14 @@ func (m *Machine) flusher() {
 			return
 		}
 		m.mu.RLock()
-		idle := !m.dirty.any && !m.c.hasGarbage
+		idle, restoring := !m.dirty.any && !m.c.hasGarbage, m.c.staged != nil
 		m.mu.RUnlock()
 		if ticked {
 			t.Next(idle)
 		}
-		gathered, rested = nil, time.After(flushPauseFactor*time.Since(began))
+		if !restoring { // A restore waits for the flusher, so a pause would only prolong the restore.
+			gathered, rested = nil, time.After(flushPauseFactor*time.Since(began))
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"context"
 	"encoding/binary"
 	"time"
 
@@ -76,6 +77,23 @@ func (m *Machine) applyStage(op *entry.Op) wire.Status {
 			expiry)
 	}
 	return wire.OK
+}
+
+// AwaitFlusher blocks while the unflushed data exceed an eighth of Options.HoldBytes. A restore must wait for it
+// between its log entries. Otherwise the restore would outrun the flusher until Apply blocks, which stalls all clients.
+// AwaitFlusher returns early if ctx is done, the disk is full, or the machine has stopped.
+func (m *Machine) AwaitFlusher(ctx context.Context) {
+	defer context.AfterFunc(ctx, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.progress.Broadcast()
+	})()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for m.unflushedBytes > m.opts.HoldBytes/8 && m.err == nil && m.full == nil && ctx.Err() == nil {
+		m.requestFlush()
+		m.progress.Wait()
+	}
 }
 
 // applyReplace completes a restore by replacing all namespaces with the staged ones. It aborts the restore if the

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -247,5 +248,25 @@ func TestBackupOfDamaged(t *testing.T) {
 	defer r.Close()
 	if _, err := io.Copy(io.Discard, r); !errors.Is(err, boltfile.ErrDamaged) {
 		t.Errorf("the backup ended with %v", err)
+	}
+}
+
+// TestAwaitFlusher checks that AwaitFlusher has a backlog flushed, and that it gives up on a hung disk when its context
+// is canceled.
+func TestAwaitFlusher(t *testing.T) {
+	opts := manualFlush
+	opts.HoldBytes = 8000
+	m := newMachine(t, opts)
+	applyNext(t, m, at(1), addOp("small", 1000, "data"))
+	m.flushMu.Lock()
+	m.AwaitFlusher(t.Context())
+	applyNext(t, m, at(1), addOp("large", 1000, string(make([]byte, 2000))))
+	ctx, cancel := context.WithCancel(t.Context())
+	go cancel()
+	m.AwaitFlusher(ctx)
+	m.flushMu.Unlock()
+	m.AwaitFlusher(t.Context())
+	if n := inFile(t, m); n != 2 {
+		t.Errorf("%d of 2 items are in the file", n)
 	}
 }

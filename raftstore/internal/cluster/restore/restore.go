@@ -41,7 +41,9 @@ var (
 const (
 	// pieceSize is the maximum number of backup bytes per log operation, unless a single item is larger.
 	pieceSize = 32 << 10
-	writers   = 64 // writers is the number of log operations that a restore keeps in flight.
+	// writers is the number of log operations that a restore keeps in flight. It bounds the size of the log entry that
+	// a client's write may have to wait for.
+	writers = 16
 )
 
 // StepTimeout limits how long a restore, or a deletion of all data, waits for each of its Raft log entries to commit.

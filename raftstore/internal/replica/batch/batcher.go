@@ -19,6 +19,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -94,6 +95,9 @@ type Options struct {
 
 	// Admission decides which operations may store data while disks are nearly full. If it is nil, none may.
 	Admission Admission
+	// Pace is called before the results of a restore's operations are delivered. It may block to slow the restore down,
+	// which delays no other operation. It must return once Raft has begun to stop, and may be nil.
+	Pace func()
 }
 
 // A Batcher combines operations into Raft log entries on the leader (group commit). Create it with [New]. It is safe
@@ -172,7 +176,7 @@ func (b *Batcher) Close() {
 func (b *Batcher) Submit(ops []entry.Op, w Waiter) *Proposal {
 	p := &Proposal{ops: ops, count: len(ops), size: sizeOf(ops), waiter: w}
 	l := &b.small
-	if p.size > fair.Large || ops[0].Kind == entry.Stage { // Operations that upload a backup always count as large.
+	if p.stages = ops[0].Kind == entry.Stage; p.stages || p.size > fair.Large {
 		l = &b.large
 	}
 	err := ErrFull
@@ -412,12 +416,26 @@ func (b *Batcher) await(wait func() ([]entry.Result, error), x *batch) {
 	case err != nil || len(results) != x.count:
 		err = ErrOutcomeUnknown
 	}
-	for _, p := range x.waiting {
-		if err == nil {
-			p.waiter(results[:p.count], nil)
-			results = results[p.count:]
-		} else {
-			p.waiter(nil, err)
+	if err != nil {
+		reject(x.waiting, err)
+		return
+	}
+	b.deliver(x, results, false)
+	if slices.ContainsFunc(x.waiting, func(p *Proposal) bool { return p.stages }) {
+		if b.opts.Pace != nil {
+			b.opts.Pace()
 		}
+		b.deliver(x, results, true)
+	}
+}
+
+// deliver passes the results of the log entry x to the proposals that belong to a restore, or to all the other
+// proposals, as the parameter stages says.
+func (b *Batcher) deliver(x *batch, results []entry.Result, stages bool) {
+	for _, p := range x.waiting {
+		if p.stages == stages {
+			p.waiter(results[:p.count], nil)
+		}
+		results = results[p.count:]
 	}
 }

@@ -28,6 +28,7 @@ type Proposal struct {
 	ops      []entry.Op // ops holds the queued operations. It is nil after the proposal has left the queue.
 	count    int        // count is the number of operations. It is 0 if the caller only needs any log entry to commit.
 	size     int        // an upper bound on the encoded size of ops
+	stages   bool       // stages is set if ops upload a backup. Such operations always count as large.
 	waiter   Waiter
 	queuedAt time.Time
 	lane     *lane // the queue that holds the proposal, or nil after it has left
