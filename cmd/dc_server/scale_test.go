@@ -20,8 +20,8 @@ import (
 // These environment variables configure TestScale, and "make bench-scale" sets them.
 const (
 	scaleSessions = "DISTCACHE_SCALE" // scaleSessions is the number of sessions in the large cluster.
-	// scaleParts is a comma-separated list of the parts to run (idle,get,add,restart,join,backup,compact). An empty list
-	// runs all parts.
+	// scaleParts is a comma-separated list of the parts to run (idle,get,add,restart,join,backup,compact). An empty
+	// list runs all parts.
 	scaleParts = "DISTCACHE_SCALE_PARTS"
 	scaleNodes = "DISTCACHE_SCALE_NODES" // scaleNodes is the cluster size, 1 or 3. By default both sizes are measured.
 	// scaleRepeats is the number of repetitions of slow operations, such as a backup. The default is 3.

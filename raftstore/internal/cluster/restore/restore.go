@@ -43,7 +43,7 @@ const (
 	pieceSize = 32 << 10
 	// writers is the number of log operations that a restore keeps in flight. It bounds the size of the log entry that
 	// a client's write may have to wait for.
-	writers = 16
+	writers = 12
 )
 
 // StepTimeout limits how long a restore, or a deletion of all data, waits for each of its Raft log entries to commit.

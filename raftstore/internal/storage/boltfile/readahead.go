@@ -9,8 +9,8 @@ import (
 // readAheadBytes is the size of the aligned regions of a file that a ReadAhead requests from the disk.
 const readAheadBytes = 1 << 20
 
-// A ReadAhead speeds up one scan of a bbolt file that is not in the page cache. bbolt turns the kernel's read-ahead off,
-// which is right for single keys, but makes a scan wait for the disk at every page.
+// A ReadAhead speeds up one scan of a bbolt file that is not in the page cache. bbolt turns the kernel's read-ahead
+// off, which is right for single keys, but makes a scan wait for the disk at every page.
 //
 // When the scan first reaches a region of the file, the ReadAhead asks the kernel to read that region and the next.
 // Each region is requested only once, so a scan of a fragmented file reads the file at most twice. Other readers of the
