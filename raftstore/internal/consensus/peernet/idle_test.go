@@ -16,6 +16,7 @@ import (
 func TestPauseIfIdle(t *testing.T) {
 	const last = 7
 	idle := raft.AppendEntriesRequest{PrevLogEntry: last, LeaderCommitIndex: last}
+	deposed := func(uint64) bool { return false }
 	withEntry := idle
 	withEntry.Entries = make([]*raft.Log, 1)
 	for name, c := range map[string]struct {
@@ -26,7 +27,7 @@ func TestPauseIfIdle(t *testing.T) {
 		"entries":       {sent: withEntry},
 		"not committed": {sent: raft.AppendEntriesRequest{PrevLogEntry: last, LeaderCommitIndex: last - 1}},
 		"being stored":  {sent: idle, before: func(t *Transport) { t.Appending(last + 1) }},
-		"deposed":       {sent: idle, before: func(t *Transport) { t.hooks.Leads = func(uint64) bool { return false } }},
+		"deposed":       {sent: idle, before: func(t *Transport) { t.hooks.Leads = deposed }},
 		"short lease":   {sent: idle, before: func(t *Transport) { t.hooks.Lease /= 2 }},
 		"new entry":     {sent: idle, end: func(t *Transport, _ chan struct{}) { t.Appending(last + 1) }},
 		"resumed":       {sent: idle, end: func(t *Transport, _ chan struct{}) { t.Resume() }},

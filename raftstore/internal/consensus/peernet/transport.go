@@ -83,8 +83,8 @@ type Hooks struct {
 	// the same term. It must not block.
 	OnRollback func(id serverid.ID, acked, last uint64)
 
-	// Heartbeat and Lease are Raft's heartbeat and leader lease timeouts. They limit how much traffic an idle leader may
-	// omit. If Lease is 0 or Leads is nil, it omits none.
+	// Heartbeat and Lease are Raft's heartbeat and leader lease timeouts. They limit how much traffic an idle leader
+	// may omit. If Lease is 0 or Leads is nil, it omits none.
 	Heartbeat, Lease time.Duration
 }
 
