@@ -265,6 +265,9 @@ func (h *clientHistory) check() {
 // readAll reads every key that the clients have used. Each key is read once, through a node chosen at random from
 // nodes.
 func (h *clientHistory) readAll(rng *rand.Rand, nodes []*simNode) {
+	if len(nodes) == 0 { // No node could start, which the simulation has already reported.
+		return
+	}
 	for id := range h.next {
 		if p := nodes[rng.IntN(len(nodes))].running(); p != nil && h.begun[id] > 0 {
 			o := lincheck.Op{Kind: wire.OpGet, By: "end " + p.who}

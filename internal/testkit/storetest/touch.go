@@ -41,12 +41,13 @@ func touch(t *testing.T, writer, reader store.Keyspace) {
 			}
 		}
 	}
+	outdated := wire.Condition{If: wire.IfVersion, Version: 1}
 	for name, c := range map[string]struct {
 		parts []wire.Part
 		want  error
 	}{
 		"missing record": {[]wire.Part{part("missing", present, month)}, wire.OtherVersion},
-		"old version":    {[]wire.Part{part("flat", wire.Condition{If: wire.IfVersion, Version: 1}, 0)}, wire.OtherVersion},
+		"old version":    {[]wire.Part{part("flat", outdated, 0)}, wire.OtherVersion},
 		"after a flush":  {[]wire.Part{{Do: wire.DoEmpty, DB: db}, part("flat", present, 0)}, wire.OtherVersion},
 	} {
 		if _, err := writer.Commit(t.Context(), c.parts); !errors.Is(err, c.want) {
@@ -55,7 +56,8 @@ func touch(t *testing.T, writer, reader store.Keyspace) {
 	}
 	withValue := part("flat", present, 0)
 	withValue.Value = []byte("v")
-	for _, p := range []wire.Part{withValue, part("flat", wire.Condition{}, 0), part(internalkey.Functions, present, 0)} {
+	unconditional, internal := part("flat", wire.Condition{}, 0), part(internalkey.Functions, present, 0)
+	for _, p := range []wire.Part{withValue, unconditional, internal} {
 		if err := p.CheckWide(); err != wire.Corrupt {
 			t.Errorf("CheckWide of an invalid touch of %q = %v, want CORRUPT", p.Key, err)
 		}

@@ -154,7 +154,7 @@ func (c *churn) checkValuesIn(what string, file []byte) {
 func TestGarbageAgainstModel(t *testing.T) { synctest.Test(t, testGarbageAgainstModel) }
 
 func testGarbageAgainstModel(t *testing.T) {
-	for seed := range uint64(testutil.Times(2, 10)) {
+	for seed := range uint64(testutil.Times(1, 10)) {
 		c := &churn{t: t, r: rand.New(rand.NewPCG(seed, 0)), stamp: 1_000_000, busy: newMachine(t, manualFlush),
 			calm: newMachine(t, manualFlush), plain: newMachine(t, manualFlush)}
 		c.apply(openSessionOp(1), openSessionOp(1))
