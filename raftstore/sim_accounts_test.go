@@ -18,7 +18,7 @@ const simAccountClients = 4
 func (s *sim) accountClient(ctx context.Context, number int) {
 	rng := rand.New(rand.NewPCG(s.seed, uint64(1000+number)))
 	for ctx.Err() == nil {
-		time.Sleep(time.Duration(rng.IntN(8)) * time.Millisecond)
+		s.think(time.Duration(rng.IntN(8)) * time.Millisecond)
 		p := s.nodes[rng.IntN(len(s.nodes))].running()
 		if p == nil {
 			continue

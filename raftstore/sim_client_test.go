@@ -76,7 +76,7 @@ func (h *clientHistory) client(ctx context.Context, number int) {
 			timeout = time.Duration(30+rng.IntN(200)) * time.Millisecond
 		}
 		size, cond := 8+rng.IntN(120), rng.IntN(8)
-		time.Sleep(time.Duration(pause) * time.Millisecond)
+		h.s.think(time.Duration(pause) * time.Millisecond)
 		p := h.s.nodes[where%len(h.s.nodes)].running()
 		for i := range h.s.nodes {
 			if p == nil {

@@ -36,6 +36,7 @@ var simFaults = map[string]fault{
 	"suspend":  func(s *sim) { s.hangOne(true) },
 	"hangall":  (*sim).hangAll,
 	"lag":      (*sim).lag,
+	"idle":     (*sim).idle,
 	"fail":     (*sim).failOne,
 	"full":     (*sim).fillSome,
 	"resend":   (*sim).resend,
@@ -404,4 +405,17 @@ func (s *sim) transferOne() {
 		s.logf("request a leadership transfer through %s", n.name)
 		s.goAdmin(n, func(ctx context.Context, p *process) error { return p.Transfer(ctx, "") }, nil)
 	}
+}
+
+// idle stops the clients for long enough that the leader pauses replication. The following faults then hit an idle
+// cluster, whose followers must still learn of every commit and of a new leader.
+func (s *sim) idle() {
+	d := s.slowdown*simHeartbeat + s.randomDuration()
+	s.logf("the clients pause for %v", d)
+	s.idleUntil.Store(int64(s.now() + d))
+}
+
+// think is a client's pause between two calls. It lasts for d, or until the fault "idle" ends if that is later.
+func (s *sim) think(d time.Duration) {
+	time.Sleep(max(d, time.Duration(s.idleUntil.Load())-s.now()))
 }

@@ -177,7 +177,7 @@ func (s *sim) startFeed() (finish func(recovered bool)) {
 func (s *sim) publish(ctx context.Context, p *proxy.Proxy) (acknowledged []string) {
 	rng := rand.New(rand.NewPCG(s.seed, 'P'))
 	for i := 0; ctx.Err() == nil; i++ {
-		time.Sleep(time.Duration(1+rng.IntN(12)) * time.Millisecond)
+		s.think(time.Duration(1+rng.IntN(12)) * time.Millisecond)
 		var to store.Keyspace = p
 		if node := s.nodes[rng.IntN(len(s.nodes))].running(); node != nil && i%2 == 0 {
 			to = node

@@ -36,10 +36,11 @@ var simProxies = []string{"proxy1", "proxy2"}
 // deletingFaults are the kinds of faults that delete or replace records, which the workloads would report as lost.
 var deletingFaults = []string{"clear", "backup", "weeks"}
 
-// planWorkloads chooses this run's Redis workloads from names. It chooses none if the run deletes or evicts records.
+// planWorkloads chooses this run's Redis workloads from names. It chooses none if the run deletes or evicts records,
+// or lets the cluster become idle.
 func (s *sim) planWorkloads(names []string) {
 	deletes := slices.ContainsFunc(strings.Fields(s.kinds), func(k string) bool {
-		return slices.Contains(deletingFaults, k)
+		return slices.Contains(deletingFaults, k) || k == "idle"
 	})
 	if s.noClients || s.maxBytes > 0 || deletes || isRollback(s.kinds) {
 		return

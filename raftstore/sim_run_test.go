@@ -61,6 +61,7 @@ type sim struct {
 	workloads []string // names of the Redis workloads
 
 	calls, answered atomic.Int64
+	idleUntil       atomic.Int64 // the value of sim.now until which the clients start no calls
 
 	mu    sync.Mutex
 	fails []string
