@@ -80,7 +80,9 @@ func (n *simNode) startRemoved() {
 		return
 	}
 	if n.running() == nil {
-		if err := n.start(); err != nil && !errors.Is(err, ErrRemoved) && !errors.Is(err, ErrLeft) {
+		// The fault "fail" may have broken the node's disk.
+		err := n.start()
+		if err != nil && !errors.Is(err, ErrRemoved) && !errors.Is(err, ErrLeft) && !errors.Is(err, ErrDisk) {
 			n.s.fail("start", "%v", err)
 		}
 	}
