@@ -168,9 +168,12 @@ func (s *server) benchmark(c collectionType, size int) {
 	if size >= minMemorySize {
 		report(c.name, "filled in %.1f s with %.1f s of CPU time", time.Since(began).Seconds(),
 			(s.usage().CPU - empty.CPU).Seconds())
-		// Restart the server, so that the garbage and the caches from filling the collection do not count.
-		testutil.OK(s.t, s.Stop())
-		s.start()
+		// Restart the server, so that the garbage and the caches from filling the collection do not count. The
+		// first restart creates more garbage, because it deletes the pages that were replaced during the last minute.
+		for range 2 {
+			testutil.OK(s.t, s.Stop())
+			s.start()
+		}
 		report(c.name, "%.1f bytes of memory per element after a restart",
 			float64(s.usage().Anon-empty.Anon)/float64(keys*size))
 	}
