@@ -110,10 +110,6 @@ func (c *call) sessionCount(ctx context.Context) uint64 {
 	return uint64(s.Sessions)
 }
 
-// syncBytes is how many bytes of a backup file are written between two fsyncs. A single fsync of a large file would
-// stall the fsyncs of a server on the same disk for seconds.
-const syncBytes = 4 << 20
-
 // writeSecret atomically replaces the file at path with the output of write. Only the file's owner can read it.
 func writeSecret(path string, write func(io.Writer) error) error {
 	f, err := atomicfile.Create(path, 0o600)
@@ -121,25 +117,10 @@ func writeSecret(path string, write func(io.Writer) error) error {
 		return err
 	}
 	defer f.Close()
-	if err := write(&syncingWriter{f: f}); err != nil {
+	if err := write(f); err != nil {
 		return err
 	}
 	return f.Commit()
-}
-
-// A syncingWriter writes to a file and fsyncs it after every syncBytes bytes.
-type syncingWriter struct {
-	f     *atomicfile.File
-	dirty int
-}
-
-func (s *syncingWriter) Write(b []byte) (int, error) {
-	n, err := s.f.Write(b)
-	if s.dirty += n; err == nil && s.dirty >= syncBytes {
-		s.dirty = 0
-		err = s.f.Sync()
-	}
-	return n, err
 }
 
 // progressPrinter returns a callback that prints text(n) as a progress line on stderr, at most once per

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/base/atomicfile"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
@@ -71,12 +72,12 @@ func (s *scaleBench) backup(a *admin.Client, path string) error {
 		return err
 	}
 	defer from.Close()
-	to, err := os.Create(path)
+	to, err := atomicfile.Create(path, 0o600)
 	if err != nil {
 		return err
 	}
 	_, err = raftstore.ReadBackup(io.TeeReader(from, to), nil)
-	return errors.Join(err, to.Sync(), to.Close())
+	return errors.Join(err, to.Commit(), to.Close())
 }
 
 // restore replaces the cluster's data with the backup at path.

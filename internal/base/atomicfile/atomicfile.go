@@ -14,8 +14,13 @@ import (
 // never see a partly written file.
 type File struct {
 	*os.File
-	path string
+	path     string
+	unsynced int // unsynced is the number of bytes that Write has written since its last fsync.
 }
+
+// maxUnsyncedBytes limits how much data one fsync has to write. An fsync of a whole large file, such as a backup, would
+// stall a Raft log on the same disk for seconds.
+const maxUnsyncedBytes = 4 << 20
 
 // Create opens a temporary file that replaces path when it is committed. If path is a symbolic link, the link is kept
 // and its target is replaced. Create fails if path exists and is not a regular file, such as a device.
@@ -32,7 +37,7 @@ func Create(path string, mode fs.FileMode) (*File, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	return &File{f, path}, nil
+	return &File{File: f, path: path}, nil
 }
 
 // resolveTarget returns the path of the file to replace, following symbolic links. It rejects dangling links and files
@@ -50,6 +55,15 @@ func resolveTarget(path string) (string, error) {
 		return "", fmt.Errorf("%s is a symbolic link to a file that does not exist", path)
 	}
 	return path, nil
+}
+
+// Write writes p to the temporary file. It fsyncs the file after every maxUnsyncedBytes.
+func (f *File) Write(p []byte) (int, error) {
+	n, err := f.File.Write(p)
+	if f.unsynced += n; err == nil && f.unsynced >= maxUnsyncedBytes {
+		f.unsynced, err = 0, f.Sync()
+	}
+	return n, err
 }
 
 // Commit fsyncs the temporary file, renames it to the destination path, and fsyncs the directory.
