@@ -35,7 +35,7 @@ const (
 	// maxAbandoned is how many requests in a row the hub abandons before it makes its filter coarser. Otherwise a
 	// steady stream of new subscriptions could keep every request from finishing.
 	maxAbandoned = 8
-	// minEmptyInterval is the shortest time between the starts of two requests if the first has waited in vain. A store
+	// minEmptyInterval is the shortest time between the starts of two requests if the first returned no events. A store
 	// with too many watchers responds without waiting.
 	minEmptyInterval = 10 * time.Millisecond
 )
