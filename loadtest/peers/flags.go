@@ -76,7 +76,7 @@ func newOptions() (*options, *config.Set) {
 		"compare the two sizes")
 	set.Group("Measurement")
 	set.Bool(&o.interleave, "interleave", "keep all servers running and let them take turns at each workload, "+
-		"instead of starting them anew in each round; -web and -fronts imply it")
+		"instead of restarting them in each round; -web and -fronts imply it")
 	set.Uint64(&o.rounds, maxRounds, "rounds", "number of rounds")
 	set.Duration(&o.duration, "duration", "measurement time per workload and round")
 	set.Bool(&o.syncs, "syncs", "count the servers' fsync calls in a separate pass under strace; "+

@@ -12,7 +12,7 @@
 //  2. The hub's position is always a position that the store has already reached. So every event that is committed
 //     after a subscription has become active lies after the hub's position at that moment.
 //  3. The position advances only with the response to a request whose filter covers every subscription that was active
-//     when the response arrived. If a new subscription widens the filter, the hub abandons the request and asks again
+//     when the response arrived. If a new subscription widens the filter, the hub abandons the request and retries
 //     from the same position.
 //  4. A subscription receives its events once each, in the order of the feed. By invariants 2 and 3 it misses no event
 //     that is committed while it is active, unless its client is told of a gap.

@@ -30,7 +30,7 @@ const (
 	// A proxy may reach a server of an older release for a short time during a failover.
 	unsupportedTimeout = 5 * time.Second
 	// outageTimeout is how long requests for events may keep failing before the hub reports a gap. A node that is cut
-	// off for good would otherwise leave its subscribers waiting forever. The store keeps events for no longer anyway.
+	// off permanently would otherwise leave its subscribers waiting forever. The store keeps no older events.
 	outageTimeout = feed.MaxAge
 	// maxAbandoned is how many requests in a row the hub abandons before it makes its filter coarser. Otherwise a
 	// steady stream of new subscriptions could keep every request from finishing.

@@ -39,7 +39,7 @@ func Prefetch(b *bbolt.Bucket, path string, keys [][]byte) {
 	}
 }
 
-// A subtree is a page of a B+tree, with the sorted keys that are to be found below it.
+// A subtree is a page of a B+tree, with the sorted keys to look up below it.
 type subtree struct {
 	page uint64
 	keys [][]byte
