@@ -36,8 +36,19 @@ func dump(t testing.TB, m *state.Machine) (lines []string) {
 	err = db.View(func(tx *bbolt.Tx) error {
 		// Read the state machine's clock, which decides when the deduplication state of an idle client expires.
 		clock := binary.BigEndian.Uint64(tx.Bucket([]byte("meta")).Get([]byte("clock"))[16:])
+		// Skip the tombstone lists and the items that they name, because nodes delete both at different times.
+		dead, lists := make(map[string]bool), tx.Bucket([]byte("meta")).Cursor()
+		for k, v := lists.Seek([]byte("dead")); strings.HasPrefix(string(k), "dead"); k, v = lists.Next() {
+			const keySize = 16
+			for dead[string(k)] = true; len(v) >= keySize; v = v[keySize:] {
+				dead[string(v[:keySize])] = true
+			}
+		}
 		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
 			return b.ForEach(func(k, v []byte) error {
+				if dead[string(k)] {
+					return nil
+				}
 				// Skip client sessions that have been idle for ten minutes. They have expired, whether or not they have
 				// been deleted from the file yet.
 				if k[0] == 'o' && len(k) == 9 && binary.BigEndian.Uint64(v)+10*minute < clock {
