@@ -61,6 +61,13 @@ groups:
         annotations:
           summary: "Members of {{ $labels.job }} have different data"
           description: "Run dc_admin check to identify them. A member that differs from the majority has stopped, and its log shows the command to rejoin the cluster."
+      - alert: DistcacheCannotDecrypt
+        expr: distcache_undecryptable_items > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot decrypt {{ $value | humanize }} stored items"
+          description: "The node has a wrong -seal key file, or none. It reports those sessions as missing, and reading those records fails. Run dc_admin check to see the missing key ring and the remedy."
       - alert: DistcacheNodeNotServing
         expr: distcache_raft_role{role=~"joining|removed|stopped"} == 1
         for: 5m

@@ -110,6 +110,10 @@ func AddSealRing(path string, epoch time.Duration) (SealRing, error) {
 	return seal.Add(path, epoch, time.Now())
 }
 
+// MergeSealKey copies the key rings of the key file at from into the key file at path, so that the data that were
+// encrypted with either file can be read. The newest ring of path remains its newest ring.
+func MergeSealKey(path, from string) error { return seal.Merge(path, from) }
+
 // DropSealRing removes a key ring from the key file at path. Data that is encrypted with the ring can no longer be
 // read.
 func DropSealRing(path, ring string) error {

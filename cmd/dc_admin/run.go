@@ -124,6 +124,7 @@ type certOptions struct {
 type ringOptions struct {
 	epoch time.Duration
 	add   bool
+	merge string
 	drop  string
 	show  bool
 }
@@ -316,6 +317,7 @@ func newOptions() (*options, *config.Set) {
 	set.Group("Flags for seal-key")
 	set.Duration(&opts.epoch, "epoch", "the length of a key epoch, 1m to 24h")
 	set.Bool(&opts.add, "add", "add a new key ring to the file")
+	set.String(&opts.merge, "merge", "OTHER", "the path of a key file", "copy the key rings of OTHER into the file")
 	set.String(&opts.drop, "drop", "RING", "the ID of a ring", "remove a key ring from the file")
 	set.Bool(&opts.show, "show", "list the key rings in the file without changing it")
 	set.Group("Flags for tickets")

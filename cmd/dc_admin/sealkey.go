@@ -15,7 +15,7 @@ import (
 func sealKeyCommand() *command {
 	return &command{
 		name:     "seal-key",
-		operands: "FILE [-add | -drop RING | -show]",
+		operands: "FILE [-add | -merge OTHER | -drop RING | -show]",
 		summary:  "create or change the key file for encryption at rest (offline)",
 		about: `Creates a key file for dc_server's -seal flag. Copy the file to all nodes over a secure channel. The
 nodes then seal (encrypt) session data wherever they store or send it.
@@ -29,10 +29,14 @@ all nodes have the new ring, they use it for new sessions and re-encrypt the rec
 removes a ring, which makes the data sealed with it unreadable. Before you drop a ring, wait until
 "dc_admin status" shows that older rings are not needed.
 
+-merge OTHER copies the rings of the key file OTHER into FILE. Use it if stored data or a backup
+needs a ring that FILE lacks.
+
 -show lists the rings and their fingerprints, which must match on all nodes.
 
-If all copies of the file are lost, the sealed data is lost too. Other data is not affected.`,
-		flags: []string{"epoch", "add", "drop", "show"},
+Keep a copy of the file away from the nodes' disks. If all copies are lost, the sealed data is lost
+too, because a new key cannot decrypt it. Other data is not affected.`,
+		flags: []string{"epoch", "add", "merge", "drop", "show"},
 		run:   sealKey,
 	}
 }
@@ -42,19 +46,21 @@ func sealKey(_ context.Context, c *call) error {
 		return config.Usagef(`"seal-key" takes one file`)
 	}
 	path, asked := c.operands[0], 0
-	for _, is := range []bool{c.add, c.show, c.drop != ""} {
+	for _, is := range []bool{c.add, c.show, c.merge != "", c.drop != ""} {
 		if is {
 			asked++
 		}
 	}
 	if asked > 1 {
-		return config.Usagef(`"seal-key" takes one of -add, -drop and -show`)
+		return config.Usagef(`"seal-key" takes one of -add, -merge, -drop and -show`)
 	}
 	var err error
 	switch {
 	case c.show:
 	case c.drop != "":
 		err = raftstore.DropSealRing(path, c.drop)
+	case c.merge != "":
+		err = raftstore.MergeSealKey(path, c.merge)
 	case c.add:
 		_, err = raftstore.AddSealRing(path, c.epoch)
 	default:

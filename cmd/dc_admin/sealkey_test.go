@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -36,13 +37,38 @@ func TestSealKey(t *testing.T) {
 	}
 }
 
+func TestSealKeyMerge(t *testing.T) {
+	path, other := filepath.Join(t.TempDir(), "seal.key"), filepath.Join(t.TempDir(), "other.key")
+	rings := func(args ...string) (list []sealRing) {
+		t.Helper()
+		testutil.OK(t, json.Unmarshal([]byte(mustRun(t, append([]string{"-json", "seal-key"}, args...)...)), &list))
+		return list
+	}
+	own, foreign := rings(path)[0], rings(other)[0]
+	foreign.Seals = false
+	for _, from := range []string{other, other, path} {
+		if got := rings(path, "-merge", from); !slices.Equal(got, []sealRing{foreign, own}) {
+			t.Fatalf("after merging %s: %+v", from, got)
+		}
+	}
+	for range 7 {
+		rings(other, "-add")
+	}
+	for from, want := range map[string]string{other: "would have 9 key rings", other + "2": "no such file"} {
+		err := run(t.Context(), []string{"seal-key", path, "-merge", from}, nil, nil)
+		if got := errorOutput(t, err); !strings.Contains(got, want) || len(rings(path, "-show")) != 2 {
+			t.Errorf("merging %s: %s, want %s", from, got, want)
+		}
+	}
+}
+
 func TestSealKeyUsageErrors(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "seal.key")
 	checkUsageErrors(t, map[string]string{
 		"seal-key":                   `"seal-key" takes one file`,
 		"seal-key a b":               `"seal-key" takes one file`,
-		"seal-key a -add -show":      `"seal-key" takes one of -add, -drop and -show`,
-		"seal-key a -show -drop 1":   `"seal-key" takes one of -add, -drop and -show`,
+		"seal-key a -add -show":      `"seal-key" takes one of -add, -merge, -drop and -show`,
+		"seal-key a -show -drop 1":   `"seal-key" takes one of -add, -merge, -drop and -show`,
 		"seal-key a -epoch tomorrow": `-epoch takes a duration above 0 such as 2s or 500ms, not "tomorrow"`,
 	})
 	mustRun(t, "seal-key", path)

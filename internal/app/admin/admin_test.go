@@ -15,6 +15,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/wire"
 )
 
 // A fakeNode is a Node with preset responses. It describes each requested change on the channel named calls.
@@ -244,6 +245,18 @@ func TestErrorsOfTheNode(t *testing.T) {
 		} else if want := (Error{Code: test.code, Message: test.message, Hint: test.hint}); *e != want {
 			t.Errorf("got %+v, want %+v", *e, want)
 		}
+	}
+}
+
+func TestUndecryptableIsNotBlamedOnTheLeader(t *testing.T) {
+	node := newFake()
+	node.err = wire.Disconnected
+	node.status.Leader, node.status.Undecryptable, node.status.SealTrouble = "n1", 1, "a key ring is missing"
+	_, client := serve(t, node, "unix")
+	var e *Error
+	if err := client.Leave(t.Context()); !errors.As(err, &e) || strings.Contains(e.Message, "leader") ||
+		e.Hint != "a key ring is missing." {
+		t.Errorf("got %+v", e)
 	}
 }
 

@@ -40,9 +40,9 @@ const (
 
 // kindsByUrgency defines the order of problems in an Overview: first outages, then causes of slowness, then problems
 // that are not urgent.
-var kindsByUrgency = []string{kindDiverged, NoLeader, kindUnreachable, NotReady, kindNotServing, kindFailures, kindDisk,
-	kindSlowDisk, kindNetwork,
-	kindDominantClient, kindCPU, kindLag, kindSeal, kindClock, kindCertificate, kindLevel, kindVersion, kindInsecure}
+var kindsByUrgency = []string{kindDiverged, NoLeader, kindUnreachable, NotReady, kindNotServing, kindSeal, kindFailures,
+	kindDisk, kindSlowDisk, kindNetwork, kindDominantClient, kindCPU, kindLag, kindClock, kindCertificate, kindLevel,
+	kindVersion, kindInsecure}
 
 // These are the thresholds at which a member's statistics count as a performance problem.
 const (

@@ -21,7 +21,7 @@ func (o Overview) ServiceState() string {
 	if o.Members[0].Role == RoleMemory {
 		return o.Node + " is serving."
 	}
-	var down, notReady []string
+	var down, notReady, lackKey []string
 	voters, votersUp, hasLeader := 0, 0, false
 	for _, m := range o.Members {
 		up := m.Role != raftstore.RoleUnreachable
@@ -32,13 +32,16 @@ func (o Overview) ServiceState() string {
 		if m.Voter && up {
 			votersUp++
 		}
+		if m.Undecryptable > 0 {
+			lackKey = append(lackKey, m.Name)
+		}
 		if !up {
 			down = append(down, m.Name)
 		} else if m.Reason != "" || m.Role != raftstore.RoleLeader && m.Role != raftstore.RoleFollower {
 			notReady = append(notReady, m.Name)
 		}
 	}
-	text := namesAre(down, "nodes", "down")
+	text := namesAre(down, "nodes", "down") + namesAre(lackKey, "nodes", "unable to decrypt stored data")
 	switch quorum := voters/2 + 1; {
 	case votersUp < quorum:
 		return text + fmt.Sprintf("The cluster is not serving: it needs %d of its %d voters.", quorum, voters)

@@ -13,6 +13,7 @@ func TestServiceState(t *testing.T) {
 		'F': {Voter: true, Role: raftstore.RoleFollower},
 		'C': {Voter: true, Role: raftstore.RoleCandidate},
 		'B': {Voter: true, Role: raftstore.RoleFollower, Reason: "catching up"},
+		'K': {Voter: true, Role: raftstore.RoleFollower, Process: raftstore.Process{Undecryptable: 1}},
 		'X': {Voter: true, Role: raftstore.RoleUnreachable},
 		'x': {Role: raftstore.RoleUnreachable},
 	}
@@ -22,6 +23,7 @@ func TestServiceState(t *testing.T) {
 		"LFF":       "The cluster is serving with 3 of 3 nodes.",
 		"LXF":       "n2 is down. The cluster is serving with 2 of 3 nodes.",
 		"LXB":       "n2 is down. n3 is not ready. The cluster is serving with 1 of 3 nodes.",
+		"LFK":       "n3 is unable to decrypt stored data. The cluster is serving with 3 of 3 nodes.",
 		"Lxx":       "n2 and n3 are down. The cluster is serving with 1 of 3 nodes.",
 		"LXX":       "n2 and n3 are down. The cluster is not serving: it needs 2 of its 3 voters.",
 		"CXF":       "n2 is down. The cluster is not serving: it has no leader.",

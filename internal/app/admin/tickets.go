@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/distcache/distcache/internal/tls/tickets"
+	"github.com/distcache/distcache/wire"
 )
 
 // A TicketSet describes a set of TLS session ticket keys for display. It contains no secret key material.
@@ -106,6 +108,8 @@ func ticketSets(ctx context.Context, lister tickets.Lister, name string) (sets [
 		set, _, err := tickets.Load(ctx, lister, one)
 		if errors.Is(err, tickets.ErrNoSet) && name == "" {
 			continue // the set was deleted after it was listed
+		} else if err == wire.Disconnected {
+			return nil, fmt.Errorf("cannot read the key set %s: %w", one, err)
 		} else if err != nil {
 			return nil, err
 		}

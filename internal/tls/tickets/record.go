@@ -126,15 +126,15 @@ const tombstoneTTL = 30 * 24 * time.Hour
 
 // Delete replaces the named key set with a tombstone. Agents then give their servers random local keys.
 func Delete(ctx context.Context, s store.Records, name string) error {
-	_, err := store.Update(ctx, s, setKey(name), func(r *wire.Record) (*wire.Record, error) {
-		if r == nil {
-			return nil, ErrNoSet
-		}
-		if set, err := decode(r.Value); err == nil && set == nil {
-			return nil, ErrNoSet
-		} // Continue even if the record cannot be decoded, so that a corrupt set can be deleted.
-		return &wire.Record{Value: (&Set{}).encode(), Timeout: tombstoneTTL}, nil
-	})
+	// Continue after any other error, so that a set that is corrupt or cannot be decrypted can be deleted.
+	if _, _, err := Load(ctx, s, name); errors.Is(err, ErrNoSet) {
+		return err
+	}
+	tombstone := wire.Record{Value: (&Set{}).encode(), Timeout: tombstoneTTL}
+	_, err := s.Put(ctx, setKey(name), tombstone, wire.Condition{If: wire.IfPresent})
+	if errors.Is(err, wire.NotOK) {
+		return ErrNoSet
+	}
 	return err
 }
 

@@ -53,6 +53,22 @@ func (m *Machine) OtherRings(ring seal.RingID) (sessions, records int) {
 	return sessions + m.otherMessageRings(ring), records
 }
 
+// ItemsByRing returns the number of sessions, records and pages that are encrypted with each key ring. It omits the
+// rings that no item uses.
+func (m *Machine) ItemsByRing() map[seal.RingID]int {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	items := make(map[seal.RingID]int)
+	for _, s := range m.c.spaces.all {
+		for i, ring := range m.c.rings {
+			if n := s.sealedBy[i+1]; n > 0 {
+				items[ring] += n
+			}
+		}
+	}
+	return items
+}
+
 // SealedRecords returns how many bytes the keys and values of all records would take if every record were encrypted.
 func (m *Machine) SealedRecords() uint64 {
 	m.mu.RLock()

@@ -65,6 +65,8 @@ func status(out metrics.Out, s raftstore.Status) {
 	out.Bool("disk_nearly_full", "1 if this node's free disk space is below the reserve, or if it is the leader and "+
 		"rejects new sessions because other voters are low on disk space.", s.DiskTrouble != "")
 	out.Bool("disk_slow", "1 if Raft log writes take longer than -slow-disk.", s.DiskSlow != "")
+	out.Gauge("undecryptable_items", "Stored sessions, records and pages that are encrypted with a key ring that "+
+		"this node lacks.", float64(s.Undecryptable))
 }
 
 func counts(out metrics.Out, m raftstore.Metrics) {

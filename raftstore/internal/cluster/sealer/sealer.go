@@ -3,7 +3,7 @@
 //
 // Data is encrypted where a write enters the store and decrypted where a read leaves it. Everything in between holds
 // only ciphertext: the Raft log, the state file, snapshots, and messages between nodes. Package seal manages the keys.
-// The invariants are described in rings.go, reseal.go and clean.go.
+// The invariants are described in rings.go, missing.go, reseal.go and clean.go.
 package sealer
 
 import (
@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -150,15 +151,18 @@ func (s *Sealer) EpochEnds(before, now uint64) bool { return s.keys != nil && s.
 
 // A Status describes the state of a node's encryption at rest.
 type Status struct {
-	Rings   string     // Rings lists the node's key rings, in the format that Compatible accepts.
-	With    string     // With is the key ring that encrypts new data, or "" while new data stays plaintext.
-	Common  bool       // Common is set if all members are reachable and have the current key ring.
-	Since   *time.Time // Since is when the node's files became free of plaintext session data, or nil.
-	Trouble string     // Trouble describes any key mismatches between members, and how to fix them.
+	Rings  string     // Rings lists the node's key rings, in the format that Compatible accepts.
+	With   string     // With is the key ring that encrypts new data, or "" while new data stays plaintext.
+	Common bool       // Common is set if all members are reachable and have the current key ring.
+	Since  *time.Time // Since is when the node's files became free of plaintext session data, or nil.
+	// Trouble describes any missing key rings and any key mismatches between members, and how to fix them.
+	Trouble string
+	// Undecryptable is the number of stored items that are encrypted with a key ring that the node lacks.
+	Undecryptable int
 }
 
-// Status returns the state of this node's encryption at rest.
-func (s *Sealer) Status() (st Status) {
+// Status returns the state of the encryption at rest of this node, whose data are in m.
+func (s *Sealer) Status(m *state.Machine) (st Status) {
 	if d := s.decided.Load(); d != nil {
 		st.Common, st.Trouble = d.common != nil, d.trouble
 		if d.seals {
@@ -167,6 +171,10 @@ func (s *Sealer) Status() (st Status) {
 	}
 	if s.keys != nil {
 		st.Rings, st.Since = s.Rings(), s.Dir.Identity().SealedSince
+	}
+	if rings, items := s.missingRings(m); items > 0 {
+		st.Undecryptable = items
+		st.Trouble = strings.TrimSuffix(s.describeMissing(rings, items)+"; "+st.Trouble, "; ")
 	}
 	return st
 }

@@ -35,6 +35,7 @@ type watcher struct {
 	*Sealer
 	n       *replica.Replica
 	keyless map[serverid.ID]time.Time // keyless records when each member last reported that it has no key.
+	missing []string                  // missing lists the key rings that were last logged as missing; see missing.go.
 }
 
 // Interval implements [probe.Watcher].
@@ -64,6 +65,7 @@ func (s *Sealer) advanceKeys(n *replica.Replica) {
 func (w *watcher) Observe(all probe.Results) {
 	s, n := w.Sealer, w.n
 	s.advanceKeys(n)
+	w.logMissingRings()
 	v, own := w.collectKeys(n.ID, all, time.Now()), s.rings()
 	v.seals = v.seals || s.Dir.Identity().Sealing
 	if !v.majority() {

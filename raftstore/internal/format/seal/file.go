@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -354,6 +355,33 @@ func Add(path string, epoch time.Duration, now time.Time) (RingInfo, error) {
 			return nil, fmt.Errorf("%s already has the maximum of %d key rings; drop one first", path, maxRings)
 		}
 		return append(rings, r), nil
+	})
+}
+
+// Merge adds the key rings of the key file at from to the key file at path, as its oldest rings. A ring that path
+// already has stays as it is, so that an older copy does not bring back destroyed keys. Merge does not change from.
+func Merge(path, from string) error {
+	others, err := load(from)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		for _, r := range others {
+			r.wipe()
+		}
+	}()
+	return update(path, func(rings []*ring) ([]*ring, error) {
+		var merged []*ring
+		for _, other := range others {
+			if !slices.ContainsFunc(rings, func(r *ring) bool { return r.id == other.id }) {
+				merged = append(merged, other)
+			}
+		}
+		if merged = append(merged, rings...); len(merged) > maxRings {
+			return nil, fmt.Errorf("%s would have %d key rings, and the maximum is %d; drop some first", path,
+				len(merged), maxRings)
+		}
+		return merged, nil
 	})
 }
 
