@@ -11,27 +11,43 @@ import (
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
-// pagesLevel is the first cluster level at which large collections are stored in pages.
-const pagesLevel = 11
-
 // A collectionType describes how to write and read one type of Redis collection.
 type collectionType struct {
 	key     string   // key is the Redis key of the test's collection of this type.
 	add     string   // add is the command that adds elements.
 	element string   // element is the format of an element's arguments. Its operand is the element's number.
 	read    []string // read is the command that returns all elements, without its key.
+	paged   int      // paged is a number of elements that is just enough for the collection to be stored in pages.
 }
 
 var collectionTypes = []collectionType{
-	{"hash", "HSET", "field%06d value%06[1]d", []string{"HGETALL"}},
-	{"set", "SADD", "member%020d", []string{"SMEMBERS"}},
-	{"zset", "ZADD", "%d member%020[1]d", []string{"ZRANGE", "0", "-1", "WITHSCORES"}},
-	{"list", "RPUSH", "item%020d", []string{"LRANGE", "0", "-1"}},
-	{"stream", "XADD", "%d-1 field %0100[1]d", []string{"XRANGE", "-", "+"}},
+	{"hash", "HSET", "field%06d value%06[1]d", []string{"HGETALL"}, 720},
+	{"set", "SADD", "member%020d", []string{"SMEMBERS"}, 640},
+	{"zset", "ZADD", "%d member%020[1]d", []string{"ZRANGE", "0", "-1", "WITHSCORES"}, 600},
+	{"list", "RPUSH", "item%020d", []string{"LRANGE", "0", "-1"}, 700},
+	{"stream", "XADD", "%d-1 field %0100[1]d", []string{"XRANGE", "-", "+"}, 160},
+}
+
+// commands returns the commands that add n elements to the collection, starting with the element number first.
+func (c collectionType) commands(first, n int) (commands [][]string) {
+	for i := range n {
+		if i == 0 || c.add == "XADD" { // XADD takes only one entry.
+			commands = append(commands, []string{c.add, c.key})
+		}
+		last := &commands[len(commands)-1]
+		*last = append(*last, strings.Fields(fmt.Sprintf(c.element, first+i))...)
+	}
+	return commands
+}
+
+// readAll returns the command that reads all elements of a collection of this type.
+func (c collectionType) readAll(key string) []string {
+	return slices.Insert(slices.Clone(c.read), 1, key)
 }
 
 // largeCollections writes and reads one large collection of each type, through a proxy of the older version and a
-// proxy of the newer version. The newer version stores such collections in pages, which a released proxy does not know.
+// proxy of the newer version. The newer version stores such collections in pages, which a proxy of version 0.2.0 does not
+// know.
 type largeCollections struct {
 	t            *testing.T
 	older, newer string         // Redis addresses of the two proxies
@@ -69,16 +85,8 @@ func (l *largeCollections) do(address string, commands ...[]string) []string {
 // grow adds n elements to the collection of type c, through the proxy at address.
 func (l *largeCollections) grow(address string, c collectionType, n int) {
 	l.t.Helper()
-	var commands [][]string
-	for i := range n {
-		if i == 0 || c.add == "XADD" { // XADD takes only one entry.
-			commands = append(commands, []string{c.add, c.key})
-		}
-		l.sizes[c.key]++
-		last := &commands[len(commands)-1]
-		*last = append(*last, strings.Fields(fmt.Sprintf(c.element, l.sizes[c.key]))...)
-	}
-	l.do(address, commands...)
+	l.do(address, c.commands(l.sizes[c.key]+1, n)...)
+	l.sizes[c.key] += n
 }
 
 // check verifies through both proxies that key holds the elements that were added to the collection of type c.
@@ -93,7 +101,7 @@ func (l *largeCollections) check(c collectionType, key string) {
 		want = append(want, words...)
 	}
 	for _, address := range []string{l.older, l.newer} {
-		got := l.do(address, slices.Insert(slices.Clone(c.read), 1, key))
+		got := l.do(address, c.readAll(key))
 		if c.add == "HSET" || c.add == "SADD" {
 			slices.Sort(got)
 			slices.Sort(want)

@@ -79,6 +79,9 @@ func (c *contents) mustBeIn(t *testing.T, s *raftstore.Store, restored bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	testutil.OK(t, c.verify(ctx, s, restored))
+	if c.Keyspace != nil {
+		testutil.OK(t, c.Keyspace.checkPaged(ctx, s))
+	}
 }
 
 func TestDataDirectories(t *testing.T) {

@@ -3,7 +3,7 @@
 //
 // testdata has one directory per recorded release, named after its commit:
 //
-//	*.tar.bz2  data directories and backups, filled by contents_test.go and keyspace_test.go
+//	*.tar.bz2  data directories and backups, filled by contents_test.go, keyspace_test.go and wide_test.go
 //	names      flags, settings, routes, JSON fields, metrics and exit statuses
 //	api        the exported Go API
 //

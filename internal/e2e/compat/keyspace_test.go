@@ -22,12 +22,22 @@ type keyspace struct {
 	Records int     `json:"records"`
 	Queries []query `json:"queries"`
 	Tickets string  `json:"tickets"` // Tickets is a hash of the TLS ticket keys, as computed by ticketsDigest.
+	// Paged lists the keys in wideDB whose collections are stored in pages.
+	Paged []string `json:"paged,omitempty"`
 }
 
 // A query is a Redis command together with the response that the recorded release gave.
 type query struct {
 	Command  []string `json:"command"`
-	Response string   `json:"response"`
+	Response string   `json:"response"` // Response is in the form that abbreviate returns.
+}
+
+// abbreviate replaces a long response by its hash, which keeps the recorded files small.
+func abbreviate(response string) string {
+	if len(response) <= 8<<10 {
+		return response
+	}
+	return fmt.Sprintf("%d bytes with SHA-256 %s", len(response), sumOf([]byte(response)))
 }
 
 // ticketSet is the name of the recorded set of ticket keys.
@@ -81,21 +91,37 @@ func splitCommands(lines ...string) (commands [][]string) {
 // fillKeyspace writes the Redis test data through conn. It then reads the data back and returns the responses, for
 // comparison with later releases. The store s must already contain the test's TLS ticket keys.
 func fillKeyspace(ctx context.Context, conn *workload.Conn, s store.Records) (k *keyspace, err error) {
-	for _, command := range keyspaceWrites() {
-		if _, err := conn.Do(command...); err != nil {
-			return nil, fmt.Errorf("%.40q: %w", command, err)
-		}
+	if err := doAll(conn, keyspaceWrites()); err != nil {
+		return nil, err
 	}
 	k = &keyspace{Records: keyspaceRecords}
-	for _, command := range keyspaceQueries() {
-		response, err := conn.Do(command...)
-		if err != nil {
-			return nil, fmt.Errorf("%q: %w", command, err)
-		}
-		k.Queries = append(k.Queries, query{command, response})
+	if err := k.record(conn, keyspaceQueries()); err != nil {
+		return nil, err
 	}
 	k.Tickets, err = ticketsDigest(ctx, s)
 	return k, err
+}
+
+// doAll sends the commands through conn, and stops at the first error.
+func doAll(conn *workload.Conn, commands [][]string) error {
+	for _, command := range commands {
+		if _, err := conn.Do(command...); err != nil {
+			return fmt.Errorf("%.40q: %w", command[:min(len(command), 5)], err)
+		}
+	}
+	return nil
+}
+
+// record sends the commands through conn, and adds them and their responses to k.Queries.
+func (k *keyspace) record(conn *workload.Conn, commands [][]string) error {
+	for _, command := range commands {
+		response, err := conn.Do(command...)
+		if err != nil {
+			return fmt.Errorf("%.40q: %w", command, err)
+		}
+		k.Queries = append(k.Queries, query{command, abbreviate(response)})
+	}
+	return nil
 }
 
 // ticketsDigest returns a hash of the test's TLS ticket keys in s. The hash covers the rotation period, the ticket
@@ -125,8 +151,9 @@ func (k *keyspace) check(ctx context.Context, s store.Records) (err error) {
 	go server.ServeConn(far)
 	conn := workload.NewConn(near, testutil.Timeout)
 	for _, q := range k.Queries {
-		if got, failed := conn.Do(q.Command...); failed != nil || got != q.Response {
-			err = errors.Join(err, fmt.Errorf("%q: got %.200q, %v, want %.200q", q.Command, got, failed, q.Response))
+		if got, failed := conn.Do(q.Command...); failed != nil || abbreviate(got) != q.Response {
+			err = errors.Join(err, fmt.Errorf("%.40q: got %.200q, %v, want %.200q", q.Command, got, failed,
+				q.Response))
 		}
 	}
 	if digest, failed := ticketsDigest(ctx, s); failed != nil || digest != k.Tickets {

@@ -70,7 +70,7 @@ func (f *upgradeCluster) startLoad(after string, proxyFlags []string) *load {
 		_, laterRedis := f.startProxy("newer proxy", after, proxyFlags)
 		l.counters = []*counterClient{{name: "older", address: redis}, {name: "newer", address: laterRedis}}
 		l.waiting = newWaitingClients(f.t, redis, laterRedis)
-		if f.newestLevel(f.servers[0]) < pagesLevel {
+		if f.newestLevel(f.servers[0]) < wideLevel {
 			l.large = newLargeCollections(f.t, redis, laterRedis)
 		}
 	}

@@ -3,7 +3,6 @@ package compat
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -151,11 +150,49 @@ func (r recorder) fill(held *contents, s *procs.Server, redis string) {
 		return
 	}
 	r.admin(s.Dir, "-connect", "UNIX:admin.sock", "tickets", "create", ticketSet)
-	nc, err := net.Dial("tcp", redis)
+	conn := dialRedis(r.t, redis)
+	var err error
+	held.Keyspace, err = fillKeyspace(ctx, conn, c)
 	testutil.OK(r.t, err)
-	defer nc.Close()
-	held.Keyspace, err = fillKeyspace(ctx, workload.NewConn(nc, testutil.Timeout), c)
-	testutil.OK(r.t, err)
+	if r.newestLevel(s) >= wideLevel {
+		testutil.OK(r.t, addWide(ctx, conn, c))
+	}
+}
+
+// dialRedis returns a connection to a Redis listener, which is closed when the test ends.
+func dialRedis(t *testing.T, address string) *workload.Conn {
+	t.Helper()
+	conn, err := workload.Dial(address, testutil.Timeout)
+	testutil.OK(t, err)
+	t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+// finish leaves dead items in the state files of the running servers, if their release has tombstones. It then verifies
+// the data, and writes *held to dir. The parameter redis is the address of a Redis listener.
+func (r recorder) finish(held *contents, dir string, running procs.Cluster, redis string) {
+	r.t.Helper()
+	ctx, c := r.t.Context(), r.connect(running[0])
+	if r.newestLevel(running[0]) >= wideLevel {
+		r.waitForFlush(running) // An item that dies before it is flushed needs no tombstone.
+		testutil.OK(r.t, held.killWide(ctx, dialRedis(r.t, redis), c))
+		r.waitForFlush(running)
+		// The last write is usually not flushed, so that opening the files includes a replay of the Raft log.
+		testutil.OK(r.t, held.add(ctx, c, "last", 32, 100))
+	}
+	testutil.OK(r.t, held.verify(ctx, c, false))
+	testutil.OK(r.t, held.write(filepath.Join(dir, contentsFile)))
+}
+
+// kill kills the servers, and checks that their state files have tombstones if held includes dead items.
+func (r recorder) kill(held *contents, servers ...*procs.Server) {
+	r.t.Helper()
+	procs.Cluster(servers).Kill()
+	for _, s := range servers {
+		if held.Keyspace != nil && held.Keyspace.Paged != nil {
+			r.mustHaveTombstones(s)
+		}
+	}
 }
 
 // sealFlags returns dc_server flags for the given encryption mode. Unless seal is "plain", it creates a seal key (the
@@ -190,14 +227,14 @@ func (r recorder) recordStandalone(log, seal string) {
 	r.admin(dir, "-connect", socket, "flush", "sessions", "-yes")
 	r.admin(dir, "-connect", socket, "restore", "first.backup")
 	r.fill(&held, s, redis)
-	testutil.OK(r.t, held.verify(ctx, c, false))
-	testutil.OK(r.t, held.write(filepath.Join(dir, contentsFile)))
-	if log == "bolt" {
-		r.admin(dir, "-connect", socket, "backup", "one.backup")
-	} else {
+	if log == "wal" {
 		r.admin(dir, "-connect", socket, "compact")
 	}
-	s.Kill()
+	r.finish(&held, dir, procs.Cluster{s}, redis)
+	if log == "bolt" {
+		r.admin(dir, "-connect", socket, "backup", "one.backup")
+	}
+	r.kill(&held, s)
 	r.pack(dir, "one-"+log+"-"+seal, "first.backup", "one.backup")
 	if log == "bolt" {
 		r.pack(dir, "backup-"+seal, "first.backup", "one")
@@ -223,9 +260,8 @@ func (r recorder) recordCluster(seal string) {
 	testutil.OK(r.t, held.addInitialSessions(ctx, r.connect(servers[0])))
 	servers[2].Kill()
 	r.fill(&held, servers[1], redis)
-	testutil.OK(r.t, held.verify(ctx, r.connect(servers[0]), false))
-	testutil.OK(r.t, held.write(filepath.Join(dir, contentsFile)))
-	servers.Kill()
+	r.finish(&held, dir, servers[:2], redis)
+	r.kill(&held, servers[:2]...)
 	r.pack(dir, "three-"+seal, "key")
 }
 

@@ -29,17 +29,10 @@ type waitingClients struct {
 func newWaitingClients(t *testing.T, older, newer string) *waitingClients {
 	w := &waitingClients{t: t, older: older, newer: newer, poppers: make(map[string]*workload.Conn)}
 	for _, at := range []string{older, newer} {
-		w.poppers[at] = w.dial(at)
+		w.poppers[at] = dialRedis(w.t, at)
 		w.block(at)
 	}
 	return w
-}
-
-func (w *waitingClients) dial(at string) *workload.Conn {
-	conn, err := workload.Dial(at, testutil.Timeout)
-	testutil.OK(w.t, err)
-	w.t.Cleanup(func() { conn.Close() })
-	return conn
 }
 
 // block sends a BRPOP without a timeout to the proxy at the given address.
@@ -53,7 +46,7 @@ func (w *waitingClients) checkPops() {
 	w.t.Helper()
 	for at, other := range map[string]string{w.older: w.newer, w.newer: w.older} {
 		w.items++
-		pusher := w.dial(other)
+		pusher := dialRedis(w.t, other)
 		_, err := pusher.Do("LPUSH", at, fmt.Sprint(w.items))
 		testutil.OK(w.t, err)
 		got, err := w.poppers[at].Receive()
@@ -74,7 +67,7 @@ func (w *waitingClients) checkPops() {
 // below messagesLevel.
 func (w *waitingClients) checkPublishRefused() {
 	w.t.Helper()
-	_, err := w.dial(w.newer).Do("PUBLISH", "news", "early")
+	_, err := dialRedis(w.t, w.newer).Do("PUBLISH", "news", "early")
 	if _, refused := err.(workload.ErrorReply); !refused || !strings.Contains(strings.ToLower(err.Error()), "upgrade") {
 		w.t.Errorf("PUBLISH before the level has risen: got %v, want an error that asks for an upgrade", err)
 	}
@@ -84,7 +77,7 @@ func (w *waitingClients) checkPublishRefused() {
 // returned function checks that the subscriber gets a new message.
 func (w *waitingClients) subscribe() (check func()) {
 	w.t.Helper()
-	publisher, subscriber := w.dial(w.newer), w.dial(w.newer)
+	publisher, subscriber := dialRedis(w.t, w.newer), dialRedis(w.t, w.newer)
 	testutil.Until(w.t, func() error {
 		_, err := publisher.Do("PUBLISH", "probe", "")
 		return err
