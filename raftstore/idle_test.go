@@ -20,33 +20,27 @@ const (
 	followerDelay = 60 * time.Millisecond
 )
 
-// A raftCounter is a Network that counts the writes to its outgoing Raft connections.
-type raftCounter struct {
+// A stallingNetwork is a Network whose outgoing connections send nothing before the time in until.
+type stallingNetwork struct {
 	raftstore.Network
-	writes *atomic.Int64
+	until *atomic.Int64 // until is in Unix nanoseconds.
 }
 
-func (n raftCounter) Dial(ctx context.Context, address string) (net.Conn, error) {
+func (n stallingNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
 	c, err := n.Network.Dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}
-	return &countedConn{Conn: c, writes: n.writes}, nil
+	return stallingConn{c, n.until}, nil
 }
 
-type countedConn struct {
+type stallingConn struct {
 	net.Conn
-	writes *atomic.Int64
-	kind   byte // kind is the first byte that was written.
+	until *atomic.Int64
 }
 
-func (c *countedConn) Write(p []byte) (int, error) {
-	if c.kind == 0 && len(p) > 0 {
-		c.kind = p[0]
-	}
-	if c.kind == linkRaft {
-		c.writes.Add(1)
-	}
+func (c stallingConn) Write(p []byte) (int, error) {
+	<-time.After(time.Until(time.Unix(0, c.until.Load())))
 	return c.Conn.Write(p)
 }
 
@@ -59,22 +53,22 @@ func startQuietCluster(t *testing.T, change func(*raftstore.Config)) (*testclust
 	return leader, others
 }
 
-// TestIdleReplicationPauses checks that an idle leader sends little more than five heartbeats per second to each
-// follower, and stays in office.
-func TestIdleReplicationPauses(t *testing.T) {
+// TestIdleLeaderSurvivesStalls checks that an idle leader stays in office through stalls that are almost as long as the
+// heartbeat timeout, whenever they begin.
+func TestIdleLeaderSurvivesStalls(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		var writes atomic.Int64
-		leader, others := startQuietCluster(t, func(cfg *raftstore.Config) {
-			cfg.Network = raftCounter{cfg.Network, &writes}
+		var until atomic.Int64
+		leader, _ := startQuietCluster(t, func(cfg *raftstore.Config) {
+			cfg.Network = stallingNetwork{cfg.Network, &until}
 		})
-		const seconds = 10
-		term, before := leader.Status().Term, writes.Load()
-		<-time.After(seconds * time.Second)
-		if n := int(writes.Load()-before) / len(others); n < 5*seconds || n > 6*seconds {
-			t.Errorf("%d Raft requests per follower in %d s, want 5 to 6 per second", n, seconds)
-		}
-		if st := leader.Status(); st.Role != raftstore.RoleLeader || st.Term != term {
-			t.Errorf("the leader of term %d is %s in term %d", term, st.Role, st.Term)
+		const stall = idleHeartbeatTimeout - followerDelay
+		term := leader.Status().Term
+		for i := range time.Duration(30) {
+			until.Store(time.Now().Add(stall).UnixNano())
+			<-time.After(stall + 300*time.Millisecond + i*7*time.Millisecond)
+			if st := leader.Status(); st.Role != raftstore.RoleLeader || st.Term != term {
+				t.Fatalf("after stall %d, the leader of term %d is %s in term %d", i+1, term, st.Role, st.Term)
+			}
 		}
 	})
 }

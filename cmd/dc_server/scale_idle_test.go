@@ -53,7 +53,7 @@ func (s *scaleBench) measureIdle() {
 		total, cpu = append(total, sum), append(cpu, (cpuAfter-cpuBefore).Seconds()*perMinute)
 	}
 	s.check(proxy.Died())
-	s.during.add("idle, wake-ups per minute", nil, total).atMost(20_000, total)
+	s.during.add("idle, wake-ups per minute", nil, total)
 	for i := range all {
 		s.during.add("of "+[]string{"dc_client", "the leader", "a follower"}[min(i, 2)], nil, each[i])
 	}

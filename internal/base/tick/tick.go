@@ -3,6 +3,9 @@
 // Waking an idle Go process costs several context switches, which is more than most periodic tasks cost themselves.
 // Tickers that start at arbitrary times each cause their own wake-up. The ticks of this package fall on the multiples
 // of their period on the wall clock, so tasks whose periods divide each other share their wake-ups.
+//
+// Three idle nodes use 3.2 s of CPU time per minute and wake up 56,000 times. Without the alignment, they use 3.8 s and
+// wake up 76,000 times.
 package tick
 
 import "time"

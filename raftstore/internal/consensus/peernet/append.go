@@ -32,12 +32,8 @@ func (t *Transport) handleAppendResponse(id raft.ServerID, req *raft.AppendEntri
 func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
-		t.delayHeartbeat(id)
 		err := t.send(id, address, req, resp)
 		t.health.heartbeat(serverid.ID(id), req.Term, err)
-		if err != nil || !resp.Success || resp.NoRetryBackoff {
-			t.Resume()
-		}
 		return err
 	}
 	if over := t.health.outage(serverid.ID(id), req.Term); over != nil && t.hooks.Sends != nil {
@@ -73,10 +69,9 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, address raft.ServerA
 	if err != nil {
 		return nil, err
 	}
-	wrapped := newPipeline(p, t.fit, func(f raft.AppendFuture) error {
+	return newPipeline(p, t.fit, func(f raft.AppendFuture) error {
 		return t.handleAppendResponse(id, f.Request(), f.Response())
-	})
-	return pausingPipeline{wrapped, t}, nil
+	}), nil
 }
 
 // A pipeline wraps a raft.AppendPipeline with two callbacks. The field fit resizes each request before it is sent. The

@@ -43,9 +43,7 @@ func (t *Transport) respondToHeartbeat(rpc raft.RPC) bool {
 		return false
 	}
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.id), Addr: []byte(t.id)}
-	// NoRetryBackoff asks an idle leader to resume replication; see idle.go.
-	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: header, Term: req.Term, LastLog: last, Success: true,
-		NoRetryBackoff: t.hooks.NeedsAppend != nil && t.hooks.NeedsAppend()}, nil)
+	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: header, Term: req.Term, LastLog: last, Success: true}, nil)
 	select {
 	case t.heartbeats <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:
 	default: // Drop this heartbeat, because an earlier heartbeat is still queued for Raft.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -23,7 +22,6 @@ import (
 //   - Heartbeats get a response even while Raft is blocked on its disk (see respondToHeartbeat).
 //   - Followers' acknowledgements are withheld until this node has fsynced the same entries (see Hooks.Durable).
 //   - Replication to a follower that misses heartbeats blocks until it responds again (see followerHealth).
-//   - Replication to an up-to-date follower pauses while the log does not grow (see idleGate).
 //   - Vote requests are marked as a leadership transfer only if the leader asked for one (see HandedOver).
 //   - A follower whose log has lost acknowledged entries is reported (see Hooks.OnRollback).
 type Transport struct {
@@ -32,7 +30,6 @@ type Transport struct {
 	hooks  Hooks
 	health followerHealth
 	acked  acked
-	idle   idleGate
 	inbox  chan raft.RPC
 	// heartbeats queues the heartbeats that already have a response and must still be passed to Raft.
 	heartbeats chan raft.RPC
@@ -51,10 +48,6 @@ type Hooks struct {
 	// Follows reports whether this node follows leader and term is its current term. It also returns the last index of
 	// this node's log. It must not wait for Raft. If Follows is nil, Raft handles all heartbeats.
 	Follows func(leader serverid.ID, term uint64) (last uint64, ok bool)
-
-	// NeedsAppend reports whether this follower needs an AppendEntries request even if its leader is idle. It must not
-	// block.
-	NeedsAppend func() bool
 
 	// Durable blocks until this node has fsynced the entries up to index. Followers' acknowledgements are withheld from
 	// Raft until then. An error means that the entries may never reach the disk. If Durable is nil, nothing is
@@ -82,10 +75,6 @@ type Hooks struct {
 	// OnRollback is called when a follower's log ends at index last, although the follower acknowledged index acked in
 	// the same term. It must not block.
 	OnRollback func(id serverid.ID, acked, last uint64)
-
-	// Heartbeat and Lease are Raft's heartbeat and leader lease timeouts. They limit how much traffic an idle leader
-	// may omit. If Lease is 0 or Leads is nil, it omits none.
-	Heartbeat, Lease time.Duration
 }
 
 // NewTransport returns a Transport for the server id that wraps network. Closing the Transport also closes network.

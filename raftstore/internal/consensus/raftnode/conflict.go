@@ -57,10 +57,6 @@ func (n *Node) Conflict() *Conflict {
 	return nil
 }
 
-// hasConflict reports whether this node has a conflict with its leader. The leader must then keep sending requests,
-// because only an agreeing request ends a conflict that was caused by a forged request.
-func (n *Node) hasConflict() bool { return n.Conflict() != nil }
-
 // checkApplied returns an errConflict if a leader's request contradicts an entry that this node has committed.
 func (n *Node) checkApplied(from serverid.ID, command any) error {
 	var term uint64

@@ -23,8 +23,6 @@
 //     raftstore.
 //   - Raft backs off for up to ten seconds when retrying a follower that was down: health.go in package peernet;
 //     TestSilentNodeGetsNoEntries.
-//   - An idle leader repeats its commit index dozens of times per second: idle.go in package peernet;
-//     TestIdleReplicationPauses.
 //   - Raft reads the maximum number of entries for each request, regardless of their size: Transport.fit in package
 //     peernet; TestCatchUpWithLargeEntries in raftstore.
 //   - Votes are stored by address, so two nodes that swap addresses can both lead in one term: EncodePeer in package

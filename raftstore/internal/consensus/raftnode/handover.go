@@ -93,7 +93,6 @@ func (n *Node) handOver(ctx context.Context, to Member) error {
 func (n *Node) awaitLog(ctx context.Context, to Member, term uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverTicks*n.opts.Heartbeat)
 	defer cancel()
-	n.resumeReplication()
 	// VerifyLeader serves only as a barrier here. When it returns, every entry that was proposed earlier has its log
 	// index.
 	if err := n.within(ctx, func() error { return n.raft.VerifyLeader().Error() }); err != nil {

@@ -147,7 +147,6 @@ func (n *Node) observe() {
 func (n *Node) observes(o *raft.Observation) bool {
 	switch d := o.Data.(type) {
 	case raft.RaftState:
-		n.resumeReplication()
 		switch {
 		case d == raft.Candidate && n.opts.OnCandidate != nil:
 			n.opts.OnCandidate()

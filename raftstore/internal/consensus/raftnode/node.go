@@ -22,9 +22,12 @@ import (
 
 // These are the Raft settings that users cannot change.
 //
-// commitTimeout is how long after the last entry a leader sends its commit index to the followers. A shorter value
-// costs CPU under light load. A longer value delays the followers, and the end of a burst of more than
-// peernet.MaxEntries entries. Such bursts occur only if Config.InFlight is above one hundred.
+// commitTimeout is how often an idle leader sends its commit index to the followers. A shorter value costs CPU: three
+// idle nodes use a seventh of a core at 5ms, and a sixteenth at 25ms. A longer value delays the followers, and the end
+// of a burst of more than peernet.MaxEntries entries. Such bursts occur only if Config.InFlight is above one hundred.
+//
+// These requests also renew the leader's lease, twice as often as heartbeats do. An idle cluster therefore tolerates a
+// stall as long as the lease minus twice commitTimeout; see TestIdleLeaderSurvivesStalls in raftstore.
 const (
 	commitTimeout    = 25 * time.Millisecond
 	transportPool    = 3
@@ -219,31 +222,13 @@ func (n *Node) startRaft() (err error) {
 		return err
 	}
 	var t raft.Transport = n.transport
-	var logs raft.LogStore = n.logs
 	if n.peers != nil {
-		t, logs = preVoteTransport{n.peers, &n.health}, announcingLog{n.logs, n.peers}
+		t = preVoteTransport{n.peers, &n.health}
 	}
 	n.fsm = &fsm{m: n.opts.Machine, log: n.logs, applied: n.opts.Applied}
 	n.fsm.noteApplied()
-	n.raft, err = raft.NewRaft(c, n.fsm, logs, n.logs, n.opts.Snapshots, t)
+	n.raft, err = raft.NewRaft(c, n.fsm, n.logs, n.logs, n.opts.Snapshots, t)
 	return err
-}
-
-// An announcingLog tells the transport about new entries before it stores them, which ends any pause of replication.
-type announcingLog struct {
-	*raftlog.Log
-	peers *peernet.Transport
-}
-
-// StoreLog implements raft.LogStore.
-func (l announcingLog) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
-
-// StoreLogs implements raft.LogStore.
-func (l announcingLog) StoreLogs(es []*raft.Log) error {
-	if len(es) > 0 {
-		l.peers.Appending(es[len(es)-1].Index)
-	}
-	return l.Log.StoreLogs(es)
 }
 
 func (n *Node) newTransport() transport {
@@ -260,15 +245,12 @@ func (n *Node) newTransport() transport {
 	}), peernet.Hooks{
 		Admit:                 n.admits,
 		Follows:               n.follows,
-		NeedsAppend:           n.hasConflict,
 		Durable:               n.logs.WaitDurable,
 		Entry:                 n.entry,
 		Leads:                 n.leadsIn,
 		Sends:                 n.sends,
 		CheckSnapshotReadable: n.opts.CheckSnapshotReadable,
 		OnRollback:            n.opts.OnRollback,
-		Heartbeat:             n.opts.Heartbeat,
-		Lease:                 n.opts.Lease,
 	})
 	return n.peers
 }
@@ -322,15 +304,7 @@ func (n *Node) Stop() {
 		n.end()
 		n.raft.DeregisterObserver(n.observer)
 		n.shut = n.raft.Shutdown()
-		n.resumeReplication()
 	})
-}
-
-// resumeReplication releases the replication and heartbeat goroutines that the transport has paused.
-func (n *Node) resumeReplication() {
-	if n.peers != nil {
-		n.peers.Resume()
-	}
 }
 
 // Disconnect calls Stop and closes Raft's connections immediately. Raft itself would close them only after it has fully
