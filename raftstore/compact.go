@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/distcache/distcache/raftstore/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
@@ -16,10 +18,17 @@ type Compacted struct {
 	LogAfter    int64 `json:"log_bytes_after"`
 	// LogFree is the number of unused bytes in the Raft log's file. The node reclaims them at its next start.
 	LogFree int64 `json:"log_bytes_free,omitempty"`
+	// Stale is true if the node could not catch up with its cluster first. The new state file may then hold data that
+	// had been deleted or had expired before the compaction.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // Compact reclaims the disk space of deleted and expired data. It rewrites the state file, and trims the Raft log to
 // the entries that are kept for other nodes. The node keeps serving.
+//
+// The new state file holds no data that had been deleted, flushed, replaced or evicted, or had expired, before the
+// call. For that, Compact first catches up with the cluster. If it cannot, it compacts anyway and sets
+// [Compacted.Stale].
 //
 // The new state file is written next to the old file, so the disk needs free space for the live data. On a slow disk,
 // compaction pauses so that other writes get through. A [LogBolt] file keeps its size until the node next starts.
@@ -38,6 +47,7 @@ func (s *Store) Compact(ctx context.Context) (c Compacted, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(n.Context, cancel)()
+	c.Stale = !s.awaitRemovals(ctx)
 	if c.StateBefore, c.StateAfter, err = n.State.Compact(ctx); err != nil {
 		return c, wrapBusy(err)
 	}
@@ -47,6 +57,33 @@ func (s *Store) Compact(ctx context.Context) (c Compacted, err error) {
 	}
 	c.LogAfter, c.LogFree = n.Log.Size()
 	return c, nil
+}
+
+// These constants limit the waits before a compaction, which must also work in a cluster that has no leader.
+const (
+	compactCatchUpTimeout = 5 * time.Second
+	compactExpiryTimeout  = time.Minute
+)
+
+// awaitRemovals waits until this node has applied all acknowledged writes, and has removed the items that have expired
+// so far. It reports whether it succeeded.
+func (s *Store) awaitRemovals(ctx context.Context) bool {
+	catchUp, cancel := context.WithTimeout(ctx, compactCatchUpTimeout)
+	defer cancel()
+	n, now, err := s.upToDateNode(catchUp)
+	if err != nil {
+		return false
+	}
+	ctx, cancel = context.WithTimeout(ctx, compactExpiryTimeout)
+	defer cancel()
+	for {
+		if _, next := n.State.Clock(); next == 0 || next > now {
+			return true
+		}
+		if !wait.Poll(ctx, nil) {
+			return false
+		}
+	}
 }
 
 // wrapBusy wraps the state machine's temporary compaction errors in the public ErrBusy. It returns any other error

@@ -41,6 +41,10 @@ func compact(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
+	if done.Stale {
+		fmt.Fprintln(c.stderr, "warning: the node could not catch up with its cluster, so its state file may "+
+			"still hold deleted or expired data; to remove that data, run compact again when the node is ready")
+	}
 	if c.json {
 		return c.printJSON(done)
 	}

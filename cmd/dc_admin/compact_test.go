@@ -40,6 +40,18 @@ func TestCompact(t *testing.T) {
 	}
 }
 
+func TestCompactWarnsOfStaleData(t *testing.T) {
+	node := new(fakeNode)
+	serve(t, node)
+	for _, node.compacted.Stale = range []bool{false, true} {
+		var out, notes bytes.Buffer
+		testutil.OK(t, run(t.Context(), []string{"compact"}, &out, &notes))
+		if strings.Contains(notes.String(), "may still hold deleted") != node.compacted.Stale {
+			t.Errorf("stale: %t, but stderr is %q", node.compacted.Stale, &notes)
+		}
+	}
+}
+
 // TestCompactShowsProgress checks that compact shows the node's progress on a terminal and clears the line when it
 // finishes.
 func TestCompactShowsProgress(t *testing.T) {

@@ -29,7 +29,8 @@ const (
 )
 
 // Compact rewrites the state file without its free pages, which bbolt reuses but never releases. The machine keeps
-// serving meanwhile. Compact needs as much free disk space as the items occupy.
+// serving meanwhile. Compact needs as much free disk space as the items occupy. The new file holds nothing of
+// the items that were removed before the call, whether one at a time or with their namespace.
 //
 // If Compact fails, or ctx is canceled before the copy has replaced the file, the file is unchanged. If ctx is canceled
 // later, the old file's space is released at once instead of gradually.

@@ -69,15 +69,24 @@ func (c *compaction) copySessions(ctx context.Context) (err error) {
 
 // copyFrom copies about copyBytes of items, beginning at the first key that is >= start. It returns the key to continue
 // from, or nil after the last item.
+//
+// copyFrom skips the items of retired generations. Deleting them from the copy later would leave their data in its free
+// pages. The generations come from the same transaction as the items, so an item is never newer than they are.
 func (c *compaction) copyFrom(start []byte) (next []byte, err error) {
 	err = boltfile.View(c.from, func(tx *bbolt.Tx) error {
+		g, err := generationsIn(tx.Bucket(metaBucket))
+		if err != nil {
+			return err
+		}
 		cur := c.ahead.Cursor(tx.Bucket(sessionsBucket))
 		k, v := cur.Seek(start)
-		err := c.put(func(b *bbolt.Bucket) (err error) {
+		err = c.put(func(b *bbolt.Bucket) (err error) {
 			for n := 0; k != nil && n < copyBytes && err == nil; k, v = cur.Next() {
 				n += len(v)
-				err = b.Put(k, v)
-				c.copied.Add(1)
+				if _, seq := splitKey(k); g.find(generationOf(seq)) != nil {
+					err = b.Put(k, v)
+					c.copied.Add(1)
+				}
 			}
 			return err
 		})
