@@ -91,8 +91,9 @@ func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadClose
 			return err
 		}
 		cur := new(boltfile.ReadAhead).Cursor(tx.Bucket(sessionsBucket))
-		for k, v := cur.Seek(binary.BigEndian.AppendUint64(nil, now+1)); k != nil; k, v = cur.Next() {
-			at, there := g.at(generationOf(binary.BigEndian.Uint64(k[8:])))
+		for k, v := cur.Seek(nil); k != nil; k, v = cur.Next() {
+			expiry, seq := splitKey(k)
+			at, there := g.at(generationOf(seq))
 			if !there || dead.has(k) {
 				continue
 			}
@@ -100,12 +101,14 @@ func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadClose
 			if !ok {
 				return errRecord
 			}
-			r := backup.Record{State: x.record, Expiry: backup.Shift(binary.BigEndian.Uint64(k), -ahead),
+			r := backup.Record{State: x.record, Expiry: backup.Shift(expiry, -ahead),
 				Sealed: x.sealed, Flags: x.flags, Type: x.kind, ID: x.id, Data: x.data}
 			if x.record {
 				r.DB = at.DB()
 			}
-			if err := b.Add(&r); err != nil {
+			if expiry <= now {
+				b.Omit(&r)
+			} else if err := b.Add(&r); err != nil {
 				return err
 			}
 		}
