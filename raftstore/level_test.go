@@ -3,6 +3,8 @@ package raftstore_test
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -194,5 +196,22 @@ func testLocalScanWaitsUntilCaughtUp(t *testing.T) {
 	}()
 	if counts, err := away.Count(ctxFor(t, requestTimeout)); err != nil || counts[2].Records != 1 {
 		t.Errorf("Count: %+v, %v", counts[2], err)
+	}
+}
+
+// TestNewClusterNamesHoldLevel checks that a new cluster whose level is held says why it lacks the newer features.
+func TestNewClusterNamesHoldLevel(t *testing.T) { testutil.Bubble(t, testNewClusterNamesHoldLevel) }
+
+func testNewClusterNamesHoldLevel(t *testing.T) {
+	var log testutil.Buffer
+	n := testcluster.Start(t, 1, func(cfg *raftstore.Config) {
+		cfg.HoldLevel, cfg.Logger = true, slog.New(slog.NewTextHandler(&log, nil))
+	}).Leader()
+	testutil.Eventually(t, "the status and the log name the flag", func() bool {
+		return n.Status().LevelHeld == "n1 runs with -hold-level" &&
+			strings.Contains(log.String(), "remove -hold-level")
+	})
+	if got := n.Status().Level; got != raftstore.FirstLevel {
+		t.Errorf("the level is %d", got)
 	}
 }

@@ -38,7 +38,7 @@ func TestCheckOnly(t *testing.T) {
 		"-data new":                                                           "-listen is required",
 		"-listen IP:127.0.0.1:1 -data " + dir:                                 "a node's directory: it has notes",
 		"-listen IP:127.0.0.1:1 -data " + dir + "/new -seal /nowhere":         "-seal: ",
-		"-listen IP:127.0.0.1:1 -data " + node + " -seal /nowhere":            "Copy the cluster's key file to /nowhere",
+		"-listen IP:127.0.0.1:1 -data " + node + " -seal /nowhere":            "Copy the cluster's key file",
 		"-listen TLS:127.0.0.1:1 -memory -certs /nowhere":                     "/nowhere/ca.pem",
 		"-listen IP:127.0.0.1:1 -memory -user nobody-at-all":                  `there is no user "nobody-at-all"`,
 	} {

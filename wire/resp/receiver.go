@@ -26,8 +26,8 @@ const (
 )
 
 // noFeed is the reply to a command that needs the change feed or messages, if the store does not support them.
-const noFeed = staticReply("-NOTYET publish/subscribe and client tracking need cluster level 11: " +
-	"upgrade all nodes and proxies\r\n")
+const noFeed = staticReply("-NOTYET publish/subscribe and client tracking are unavailable while " + notYetCauses +
+	"\r\n")
 
 // A receiver is the part of a connection's state that other goroutines need in order to push messages to it. The
 // connection itself may read the fields without locking.

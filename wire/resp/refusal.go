@@ -39,8 +39,12 @@ var refusalReasons = map[string]string{
 	codeInDoubt:     "the store did not respond to a write, which may still take effect",
 	codeUnsupported: "this Redis feature is not implemented",
 	codeDamaged:     "the stored value cannot be decoded",
-	codeNotYet:      "the command is unavailable until all nodes have been upgraded",
+	codeNotYet:      notYetCauses,
 }
+
+// notYetCauses lists the possible causes of a NOTYET reply. A store reports all of them with the same status.
+const notYetCauses = "a node or proxy runs an older version, a node runs with -hold-level, or a custom store lacks " +
+	"store.Wide or store.Feed"
 
 // countError records an error reply with the given code to command c, and logs the reply if it is a refusal. c is nil
 // if the command is unknown or was not parsed. countError does nothing if code is empty.

@@ -32,7 +32,8 @@ const (
 	tooLong     = staticReply("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n")
 	noSuchKey   = staticReply("-ERR no such key\r\n")
 	badKey      = staticReply("-LIMIT a key has up to 4096 bytes here\r\n")
-	keyNotYet   = staticReply("-NOTYET a key has from 1 to 250 bytes until all nodes have been upgraded\r\n")
+	keyNotYet   = staticReply("-NOTYET a key has from 1 to 250 bytes while " + notYetCauses + "\r\n")
+	notYet      = staticReply("-NOTYET this command is unavailable while " + notYetCauses + "\r\n")
 	noFlush     = staticReply("-FORBIDDEN this server does not let clients delete everything\r\n")
 
 	storeFailed    = "-UNAVAILABLE no answer from the store\r\n"
@@ -46,7 +47,7 @@ const (
 func appendError(dst []byte, c *command, err error) []byte {
 	switch {
 	case err == keyspace.ErrNeedsUpgrade:
-		return append(dst, codedError(codeNotYet, err.Error())...)
+		return append(dst, notYet...)
 	case err == keyspace.ErrNoMessages, err == wire.UnknownRequest && c.inCategory("pubsub"):
 		return append(dst, noFeed...)
 	case err == keyspace.ErrTooLarge:

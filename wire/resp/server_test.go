@@ -110,13 +110,15 @@ func TestFailures(t *testing.T) {
 				cfg := resp.Config{Store: as, AllowFlush: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}
 				cfg.RequestTimeout = 20 * time.Millisecond
 				_, addr := start(t, cfg)
+				atStart := len(log.String()) // New warns about a store without transactions.
 				p := fronttest.Dial(t, addr)
 				p.Send(c.send) // The store never responds to this command.
 				p.Want(c.want)
 				p.Send("PING\r\n")
 				p.Want("+PONG\r\n")
-				if strings.Count(log.String(), "\n") != strings.Count(log.String(), "Redis command refused") {
-					t.Errorf("unexpected log output: %s", log.String())
+				logged := log.String()[atStart:]
+				if strings.Count(logged, "\n") != strings.Count(logged, "Redis command refused") {
+					t.Errorf("unexpected log output: %s", logged)
 				}
 			})
 			fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {

@@ -8,7 +8,11 @@ import (
 )
 
 // A Func is an adapter that turns a function into a store, like http.HandlerFunc. It implements [Records]: every method
-// builds a [Request] and calls the function. Use it to wrap another store.
+// builds a [Request] and calls the function. Use it to wrap a store for sessions or for memcached clients.
+//
+// A Func is not a [Keyspace], even if the store that it wraps is. A Redis server on a Func therefore has no collections
+// and no atomic transactions. To keep them, wrap the store in a struct that embeds the interfaces [Wide] and [Feed], as
+// the example WrapStore of package resp does.
 type Func func(context.Context, *Request) Result
 
 var _ Records = Func(nil)

@@ -7,7 +7,7 @@
 //
 // [Memory] is a store that lives in one process. Package raftstore provides a durable, replicated store, and package
 // proxy provides a store that forwards requests to remote servers. To write your own, implement the four methods of
-// Store, or wrap another store with [Func].
+// Store. To wrap another store, see [Func].
 //
 // Servers detect these optional interfaces and use them if present:
 //

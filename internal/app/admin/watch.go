@@ -168,7 +168,7 @@ func watchError(err error) error {
 	switch {
 	case errors.Is(err, wire.UnknownRequest):
 		return &Error{Code: http.StatusConflict, Message: "the cluster does not support watching yet",
-			Hint: "Upgrade the nodes that run an older version. \"dc_admin members\" shows the versions."}
+			Hint: levelHint}
 	case errors.Is(err, context.Canceled):
 		return &Error{Code: http.StatusServiceUnavailable, Message: "this node is stopping"}
 	case errors.Is(err, context.DeadlineExceeded), err == wire.Disconnected:
