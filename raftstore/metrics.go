@@ -15,7 +15,7 @@ import (
 // are not read atomically, so a concurrent event may be counted in some fields and not yet in others.
 type Metrics struct {
 	Elections     uint64 // the number of elections that this node has started
-	LeaderChanges uint64 // the number of times this node has seen a new leader, including itself
+	LeaderChanges uint64 // the number of terms in which this node has seen a leader, including itself
 
 	BatchOperations Histogram // operations per log entry that this node proposed as the leader
 	BatchBytes      Histogram // size in bytes of each log entry that this node proposed

@@ -2,6 +2,7 @@ package raftstore_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testcluster"
@@ -50,6 +51,31 @@ func testTransferDoesNotComeBack(t *testing.T) {
 			t.Fatalf("%s leads again", before.Config.Name)
 		}
 	}
+}
+
+// TestTransferThroughOutdatedFollower checks that Transfer without a target moves leadership even if the follower on
+// which it is called has missed the latest leader change.
+func TestTransferThroughOutdatedFollower(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3)
+		c.Agree()
+		first := c.Leader()
+		second, follower := c.Others(first)[0], c.Others(first)[1]
+		follower.Isolate()
+		testutil.OK(t, first.Transfer(ctxFor(t, requestTimeout), second.Config.Name))
+		if got := follower.Status().Leader; got != first.Config.Name {
+			t.Fatalf("the isolated follower follows %q", got)
+		}
+		done := make(chan error, 1)
+		go func() { done <- follower.Transfer(ctxFor(t, requestTimeout), "") }()
+		synctest.Wait()
+		follower.Heal()
+		testutil.OK(t, <-done)
+		if seen, now := follower.Status().Leader, c.Leader(); now == second || seen != now.Config.Name {
+			t.Errorf("after a transfer from %s, %s leads, and the follower names %q", second.Config.Name,
+				now.Config.Name, seen)
+		}
+	})
 }
 
 // TestHandOverUnderLoad checks that leadership transfers under write load succeed at the first attempt. The target node

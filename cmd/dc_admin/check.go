@@ -108,7 +108,7 @@ func (c *call) checkCluster(ctx context.Context) ([]loadstats.Problem, error) {
 		p, err := c.node.Proxy(ctx)
 		return p.Problems, err
 	}
-	if err == nil && admin.Leaderless(s) && c.waitForNewLeader(ctx, "") != "" {
+	if err == nil && admin.Leaderless(s) && c.waitForNewLeader(ctx, s) != "" {
 		s, err = c.node.Status(ctx)
 	}
 	var members []raftstore.Member

@@ -36,15 +36,16 @@ func (c *call) warnIfLeaderless(ctx context.Context) {
 	}
 }
 
-// waitForNewLeader polls the node until it reports a leader other than the given previous leader. It returns the new
-// leader's name, or "" if none appears within newLeaderTimeout.
-func (c *call) waitForNewLeader(ctx context.Context, before string) string {
+// waitForNewLeader polls the node until it reports another leader or a later term than in its earlier status before. It
+// returns the new leader's name, or "" if none appears within newLeaderTimeout.
+func (c *call) waitForNewLeader(ctx context.Context, before raftstore.Status) string {
 	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()
 	t := time.NewTicker(newLeaderPollInterval)
 	defer t.Stop()
 	for {
-		if s, err := c.node.Status(ctx); err == nil && s.Leader != "" && s.Leader != before {
+		s, err := c.node.Status(ctx)
+		if err == nil && s.Leader != "" && (s.Leader != before.Leader || s.Term > before.Term) {
 			return s.Leader
 		}
 		select {

@@ -37,7 +37,7 @@ func transfer(ctx context.Context, c *call) error {
 	}
 	leader := name
 	if name == "" {
-		leader = c.waitForNewLeader(ctx, before.Leader)
+		leader = c.waitForNewLeader(ctx, before)
 	}
 	switch {
 	case c.json:

@@ -260,6 +260,13 @@ func TestUndecryptableIsNotBlamedOnTheLeader(t *testing.T) {
 	}
 }
 
+func TestUnresponsiveLeaderIsNamed(t *testing.T) {
+	node := newFake()
+	node.err, node.status.Leader = wire.Disconnected, "n2"
+	_, client := serve(t, node, "unix")
+	wantError(t, client.Leave(t.Context()), http.StatusServiceUnavailable, "the leader, n2, did not respond")
+}
+
 func TestOneChangeAtATime(t *testing.T) {
 	node := newFake()
 	node.block = make(chan struct{})

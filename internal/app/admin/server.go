@@ -197,6 +197,11 @@ func (s *Server) explainNoLeader(ctx context.Context, err error) error {
 		Hint: "Changes need a leader, and electing one needs a majority of the voters. Start the voters that are " +
 			"down, or check the network between them.",
 	}
+	if st := s.node.Status(); st.Leader != "" && st.Leader != st.Node {
+		e.Message = fmt.Sprintf("the leader, %s, did not respond to this node in time", st.Leader)
+		e.Hint = "Check the network from this node to the leader, or run the command on the leader."
+		return e
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
 	defer cancel()
 	if members, err := s.node.Members(ctx); err == nil && len(members) > 0 {

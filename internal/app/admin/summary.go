@@ -22,10 +22,14 @@ func (o Overview) ServiceState() string {
 		return o.Node + " is serving."
 	}
 	var down, notReady, lackKey []string
+	var follower string // follower is a member that follows a leader.
 	voters, votersUp, hasLeader := 0, 0, false
 	for _, m := range o.Members {
 		up := m.Role != raftstore.RoleUnreachable
 		hasLeader = hasLeader || m.Role == raftstore.RoleLeader
+		if m.Role == raftstore.RoleFollower && (follower == "" || m.Name < follower) {
+			follower = m.Name
+		}
 		if m.Voter {
 			voters++
 		}
@@ -41,7 +45,17 @@ func (o Overview) ServiceState() string {
 			notReady = append(notReady, m.Name)
 		}
 	}
-	text := namesAre(down, "nodes", "down") + namesAre(lackKey, "nodes", "unable to decrypt stored data")
+	text := namesAre(lackKey, "nodes", "unable to decrypt stored data")
+	// A leader that does not respond to o.Node may be working. A member follows it only while its heartbeats arrive.
+	if !hasLeader && (o.Leader != "" || follower != "") {
+		evidence := follower + " follows a leader."
+		if o.Leader != "" {
+			evidence = o.Node + " follows the leader " + o.Leader + "."
+		}
+		return namesAre(down, "nodes", "unreachable from "+o.Node) + text + "The cluster may still be serving: " +
+			evidence
+	}
+	text = namesAre(down, "nodes", "down") + text
 	switch quorum := voters/2 + 1; {
 	case votersUp < quorum:
 		return text + fmt.Sprintf("The cluster is not serving: it needs %d of its %d voters.", quorum, voters)

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/distcache/distcache/raftstore"
@@ -26,7 +27,10 @@ func TestServiceState(t *testing.T) {
 		"LFK":       "n3 is unable to decrypt stored data. The cluster is serving with 3 of 3 nodes.",
 		"Lxx":       "n2 and n3 are down. The cluster is serving with 1 of 3 nodes.",
 		"LXX":       "n2 and n3 are down. The cluster is not serving: it needs 2 of its 3 voters.",
-		"CXF":       "n2 is down. The cluster is not serving: it has no leader.",
+		"CXC":       "n2 is down. The cluster is not serving: it has no leader.",
+		"CXF":       "n2 is unreachable from n1. The cluster may still be serving: n3 follows a leader.",
+		"BXB":       "n2 is unreachable from n1. The cluster may still be serving: n1 follows the leader n2.",
+		"BXX":       "n2 and n3 are unreachable from n1. The cluster may still be serving: n1 follows the leader n2.",
 		"LFFFFXXXX": "4 nodes are down. The cluster is serving with 5 of 9 nodes.",
 	} {
 		var list []raftstore.Member
@@ -35,7 +39,11 @@ func TestServiceState(t *testing.T) {
 			m.Name = fmt.Sprint("n", i+1)
 			list = append(list, m)
 		}
-		if got := Summarize(raftstore.Status{Node: "n1"}, list).Summary; got != want {
+		s := raftstore.Status{Node: "n1"}
+		if strings.HasPrefix(members, "B") {
+			s.Leader = "n2"
+		}
+		if got := Summarize(s, list).Summary; got != want {
 			t.Errorf("%q: got %q, want %q", members, got, want)
 		}
 	}

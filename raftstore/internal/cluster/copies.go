@@ -180,7 +180,8 @@ func (g *copyGuard) checkRequester(ctx context.Context, m raftnode.Member, insta
 // of m's data directory. No other process may respond as m at the old address, and the Raft log at the new address must
 // not be outdated (rules 2 and 3 at the top of this file).
 //
-// checkMove returns the hello response from the new address, or nil if the same process responds at both addresses.
+// checkMove returns the hello response from the new address, or nil if the process at the configured address
+// advertises the new address.
 func (g *copyGuard) checkMove(ctx context.Context, m raftnode.Member, address string) (*probe.Hello, error) {
 	if m.ID == g.ID {
 		if address != g.Address {
@@ -196,15 +197,15 @@ func (g *copyGuard) checkMove(ctx context.Context, m raftnode.Member, address st
 	if oldErr == nil && old.Address == address {
 		return nil, nil
 	}
-	if oldErr == nil && old.KnowsRequester() {
-		return nil, refuseCopy("%s", stillRunningReason(m))
-	}
 	h, err := g.Others.Probe(ctx, peernet.Peer{ID: m.ID, Address: address})
 	switch {
 	case err != nil:
 		return nil, errs.Refuse("node %s can't reach %s at %s: %v", g.Name, m.ID.Name(), address, err)
-	case oldErr == nil && old.Instance != h.Instance:
+	// Older releases have no instance ID, but two of their processes advertise different addresses.
+	case oldErr == nil && (old.Instance != h.Instance || old.Address != h.Address):
 		return nil, refuseCopy("%s", stillRunningReason(m))
+	case oldErr == nil && old.KnowsRequester(): // The member has not moved, and its configured address works.
+		return nil, errs.Refuse("%s is a second name of %s, which is at %s", address, m.ID.Name(), m.Address)
 	case h.KnowsRequester() && h.LastIndex < stored:
 		return nil, refuseCopy("its Raft log ends at entry %d, but %s has already stored entry %d", h.LastIndex,
 			m.ID.Name(), stored)

@@ -171,6 +171,9 @@ func (m *Member) Transfer(ctx context.Context, name string) error {
 	if err := m.checkIsMember(); err != nil {
 		return err
 	}
+	if name == "" {
+		return m.replaceLeader(ctx)
+	}
 	_, err := m.callLeader(ctx, peerrpc.OpTransfer, request{Name: name})
 	return err
 }

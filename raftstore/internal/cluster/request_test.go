@@ -30,7 +30,8 @@ func TestRequestEncoding(t *testing.T) {
 		`{"id":"n1/1","name":"n1","address":"h:1","dry":true,"by":"n2/2","founding":"f","sealed_by":"r",` +
 			`"reads_level":9}`: request{ID: "n1/1", Name: "n1", Address: "h:1", Dry: true, By: "n2/2",
 			ClusterListHash: "f", SealedBy: "r", ReadsLevel: 9},
-		`{"member":true,"address":"h:1","reason":"r"}`: response{true, "h:1", "r"},
+		`{"member":true,"address":"h:1","reason":"r"}`: response{Member: true, Address: "h:1", Reason: "r",
+			leader: "n1/1"},
 		`{"id":"n1/1","phase":"new","founder":"n2/2","founding":"f","leader":{"ID":"n3/3","Address":"h:3"},` +
 			`"stuck":"s","status":{"id":"n1/1"},"replaced":["n4/4"]}`: probe.Hello{ID: "n1/1",
 			Phase: datadir.PhaseNew, Founder: "n2/2", ClusterListHash: "f", Stuck: "s",

@@ -7,8 +7,31 @@ import (
 
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
 	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
+
+// replaceLeader moves leadership from the current leader to any other voter.
+func (m *Member) replaceLeader(ctx context.Context) error {
+	// First find out who leads now, with a request for which the leader confirms its leadership with a quorum. This
+	// node may have missed a leader change, and would mistake the news of that change for the result of the transfer.
+	confirmed, err := m.callLeader(ctx, peerrpc.OpMember, request{ID: m.ID})
+	if err != nil {
+		return err
+	}
+	if _, err := m.callLeader(ctx, peerrpc.OpTransfer, request{replace: confirmed.leader}); err != nil {
+		return err
+	}
+	// Wait briefly until this node knows the new leader, so that the caller finds it in the node's status.
+	ctx, cancel := context.WithTimeout(ctx, m.Timing.Hello)
+	defer cancel()
+	for {
+		news := m.Raft.LeaderChanged()
+		if now := m.Raft.LeaderID(); now != "" && now != confirmed.leader || !wait.Poll(ctx, news) {
+			return nil
+		}
+	}
+}
 
 // transfer chooses the next leader, and returns a function that transfers leadership to it. If name is empty, it picks
 // the most up-to-date reachable voter, preferring voters with fast disks. Before it returns, transfer waits for that

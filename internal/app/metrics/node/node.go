@@ -75,7 +75,7 @@ func counts(out metrics.Out, m raftstore.Metrics) {
 	out.Gauge("raft_members", members, float64(m.Nonvoters), "kind", "nonvoter")
 	out.Counter("raft_elections_total", "Elections started by this node.", float64(m.Elections))
 	out.Counter("raft_leader_changes_total",
-		"Leader changes seen by this node.", float64(m.LeaderChanges))
+		"Leader changes seen by this node, at most one per term.", float64(m.LeaderChanges))
 	for _, c := range m.Clocks {
 		out.Gauge("clock_offset_seconds",
 			"How far a member's wall clock is ahead of the median of the voters' clocks, as measured by this node.",

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -120,6 +121,8 @@ type observations struct {
 
 	mu      sync.Mutex
 	changed chan struct{} // changed is closed and replaced at each leader change (see LeaderChanged).
+
+	leaderTerm atomic.Uint64 // leaderTerm is the term for which Options.OnLeader was last called.
 }
 
 func (n *Node) observe() {
@@ -155,7 +158,8 @@ func (n *Node) observes(o *raft.Observation) bool {
 		}
 		return true
 	case raft.LeaderObservation:
-		if d.LeaderID != "" && n.opts.OnLeader != nil {
+		// Raft also reports a leader that returns after a heartbeat timeout. A new leader has a new term.
+		if term := o.Raft.CurrentTerm(); d.LeaderID != "" && n.opts.OnLeader != nil && n.leaderTerm.Swap(term) != term {
 			n.opts.OnLeader(serverid.ID(d.LeaderID))
 		}
 		return true

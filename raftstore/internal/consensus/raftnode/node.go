@@ -74,7 +74,7 @@ type Options struct {
 
 	Fail        func(error)       // Fail is called after a fatal error.
 	OnCandidate func()            // OnCandidate is called when this node becomes a candidate.
-	OnLeader    func(serverid.ID) // OnLeader is called when any node, including this one, becomes the leader.
+	OnLeader    func(serverid.ID) // OnLeader is called once per term, when this node learns the term's leader.
 	// OnElected is called synchronously when this node becomes the leader, before it does anything as the leader.
 	OnElected func(term uint64)
 }
