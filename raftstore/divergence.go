@@ -9,6 +9,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/cluster/divergence"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/wire"
 )
@@ -88,6 +89,13 @@ func (s *Store) watchDivergence() {
 	for _, m := range others {
 		d.Peers = append(d.Peers, n.Raft.Peer(m).Address)
 	}
+	s.stopDiverged(n, d)
+	s.monitor.Announce(s.ctx, n, others)
+	s.end(d.Err(s.cfg.Dir))
+}
+
+// stopDiverged makes n stop serving, and records d in the data directory. The caller must then stop the store.
+func (s *Store) stopDiverged(n *replica.Replica, d *datadir.Divergence) {
 	n.Abort()
 	if err := s.dir.ChangeIfServer(n.ID, func(id *datadir.Identity) { id.Diverged = d }); err != nil {
 		s.log.Error("could not record that this node has diverged: empty its data directory before you start it again",
@@ -97,6 +105,4 @@ func (s *Store) watchDivergence() {
 	if err := n.Close(); err != nil {
 		s.log.Warn("cannot close the files of the diverged node", "error", err)
 	}
-	s.monitor.Announce(s.ctx, n, others)
-	s.end(d.Err(s.cfg.Dir))
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"testing"
+	"time"
 	"unsafe"
 
 	"github.com/hashicorp/raft"
@@ -187,4 +188,21 @@ func (s *Store) ReadFromLeader(ctx context.Context, key []byte) (values [][]byte
 		values, own = append(values, v), own && unsafe.SliceData(v) == at
 	}
 	return values, own, nil
+}
+
+// IgnoreClaims makes this standalone node ignore a cluster that counts it as a member, as earlier releases do.
+func (s *Store) IgnoreClaims() {
+	if err := s.dir.Change(func(id *datadir.Identity) { id.Alone = false }); err != nil {
+		panic(err)
+	}
+}
+
+// DialRaft opens and closes a Raft connection to the server with the given ID and address.
+func (s *Store) DialRaft(id, address string) error {
+	to := peernet.Peer{ID: serverid.ID(id), Address: address}
+	c, err := s.node.Load().Layer.Dial(raft.ServerAddress(to.String()), time.Second)
+	if err != nil {
+		return err
+	}
+	return c.Close()
 }

@@ -16,7 +16,7 @@ import (
 
 // restartAsStandalone restarts n with an empty data directory and no cluster settings. The node then forms a separate
 // cluster, with the same name and address as before.
-func restartAsStandalone(n *testcluster.Node, change ...func(*raftstore.Config)) {
+func restartAsStandalone(l *links, n *testcluster.Node, change ...func(*raftstore.Config)) {
 	n.Stop()
 	if err := os.RemoveAll(n.Config.Dir); err != nil {
 		panic(err)
@@ -25,7 +25,14 @@ func restartAsStandalone(n *testcluster.Node, change ...func(*raftstore.Config))
 	for _, f := range change {
 		f(&n.Config)
 	}
+	// Block Raft connections to n until it has started, because n would follow its old cluster's claim.
+	before := l.predicate()
+	l.sever(func(from, to string, kind byte) bool {
+		return kind == linkRaft && to == n.Config.Name || before(from, to, kind)
+	})
 	n.Start()
+	n.IgnoreClaims()
+	l.sever(before)
 }
 
 // TestAnotherClusterDoesNotRemoveMembers checks that a node cannot be removed by the leader of another cluster. A
@@ -36,7 +43,8 @@ func TestAnotherClusterDoesNotRemoveMembers(t *testing.T) {
 }
 
 func testAnotherClusterDoesNotRemoveMembers(t *testing.T) {
-	c := testcluster.Start(t, 3)
+	l := newLinks()
+	c := testcluster.Start(t, 3, l.install)
 	nodes := c.Running()
 	lost, other, last := nodes[0], nodes[1], nodes[2]
 	add(t, last.Store, 1)
@@ -44,7 +52,7 @@ func testAnotherClusterDoesNotRemoveMembers(t *testing.T) {
 	was := lost.ID()
 	other.Stop()
 	said := new(testutil.Buffer)
-	restartAsStandalone(lost, func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(said, nil)) })
+	restartAsStandalone(l, lost, func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(said, nil)) })
 	if lost.ID() == was {
 		t.Fatal("the new server has the old one's ID")
 	}
@@ -109,7 +117,7 @@ func testAnotherNodeInAVotersPlace(t *testing.T) {
 	testcluster.Eventually(t, func() error { return checkAnyLeads(next, voter) })
 	makeLeader(t, next)
 	testutil.OK(t, next.Remove(ctxFor(t, requestTimeout), id(1)))
-	restartAsStandalone(voter)
+	restartAsStandalone(l, voter)
 	testcluster.Eventually(t, func() error { return checkAnyLeads(voter) })
 	if was, is := old.Status(), voter.Status(); was.Role != raftstore.RoleLeader || was.Term != is.Term {
 		t.Fatalf("setup failed: n1 is a %s in term %d, the new n3 is in term %d", was.Role, was.Term, is.Term)

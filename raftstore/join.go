@@ -18,6 +18,16 @@ import (
 //
 // Join refuses if other nodes have joined this node or are about to. While Join runs, no other node can join this node.
 func (s *Store) Join(ctx context.Context, addresses []string, discard bool) error {
+	return s.join(ctx, addresses, func(n *node) error {
+		if !discard && n.State.Live(0) {
+			return fmt.Errorf("%w: this node has %s: %w", ErrRefused, n.describeContents(), ErrOwnSessions)
+		}
+		return nil
+	})
+}
+
+// join is like Join. checkData returns an error if the node's data must not be discarded.
+func (s *Store) join(ctx context.Context, addresses []string, checkData func(*node) error) error {
 	if err := s.beginMaintenance(taskJoin); err != nil {
 		return err
 	}
@@ -31,29 +41,7 @@ func (s *Store) Join(ctx context.Context, addresses []string, discard bool) erro
 	if err := n.member.MayJoin(ctx, addresses); err != nil {
 		return err
 	}
-	if err := s.waitApplied(ctx, n); err != nil {
-		return err
-	}
-	veto := func() error {
-		if !discard && n.State.Live(0) {
-			return fmt.Errorf("%w: this node has %s: %w", ErrRefused, n.describeContents(), ErrOwnSessions)
-		}
-		return cmp.Or(n.member.CheckStandalone(), ctx.Err())
-	}
-	// Check first whether joining is allowed, so that a refused Join does not interrupt clients.
-	if err := veto(); err != nil {
-		return err
-	}
-	drain(ctx, n)
-	err := s.reopen(n, addresses, func() error {
-		// Check again whether joining is allowed, because a write or a new member may have arrived in the meantime.
-		err := veto()
-		if err == nil {
-			s.log.Info("giving up this node's own state to join a cluster", "through", addresses)
-		}
-		return err
-	})
-	if err != nil {
+	if err := s.discardAndJoin(ctx, n, addresses, checkData); err != nil {
 		return err
 	}
 	for range wait.Ticks(ctx, retryPause) {
@@ -63,6 +51,29 @@ func (s *Store) Join(ctx context.Context, addresses []string, discard bool) erro
 	}
 	return cmp.Or(s.Err(),
 		fmt.Errorf("this node is not a member yet, still trying to join: %w (%s)", ctx.Err(), s.Status().Reason))
+}
+
+// discardAndJoin discards the state of the standalone node n, and starts a new node that joins through addresses. It
+// keeps the state and returns an error if checkData does, or if n is not standalone. The caller must hold the
+// maintenance lock.
+func (s *Store) discardAndJoin(ctx context.Context, n *node, addresses []string, checkData func(*node) error) error {
+	if err := s.waitApplied(ctx, n); err != nil {
+		return err
+	}
+	veto := func() error { return cmp.Or(checkData(n), n.member.CheckStandalone(), ctx.Err()) }
+	// Check first whether joining is allowed, so that a refused Join does not interrupt clients.
+	if err := veto(); err != nil {
+		return err
+	}
+	drain(ctx, n)
+	return s.reopen(n, addresses, func() error {
+		// Check again whether joining is allowed, because a write or a new member may have arrived in the meantime.
+		err := veto()
+		if err == nil {
+			s.log.Info("giving up this node's own state to join a cluster", "through", addresses)
+		}
+		return err
+	})
 }
 
 // storeContext returns a child of ctx that is also canceled when the store stops.

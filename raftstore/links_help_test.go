@@ -110,6 +110,13 @@ func (c *link) Close() error {
 	return c.Conn.Close()
 }
 
+// predicate returns the argument of the last call of sever.
+func (l *links) predicate() func(from, to string, kind byte) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.cut
+}
+
 // depose makes the other nodes elect a new leader without the named leader noticing. It cuts all Raft connections to
 // and from the leader, and all peer requests to it. The leader's own peer requests still succeed.
 func (l *links) depose(leader string) {

@@ -7,17 +7,25 @@ import (
 )
 
 // This file merges two clusters that were accidentally bootstrapped from the same Config.Cluster list: the nodes of the
-// empty cluster move to the other cluster. Package cluster decides when to merge.
+// unused cluster move to the other cluster. Package cluster decides when to merge.
 
-// joinIfEmpty makes this standalone node join the cluster at addresses. It fails if the node has data.
-func (s *Store) joinIfEmpty(addresses []string) error {
-	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.timing.cluster.Change)
-	defer cancel()
-	return s.Join(ctx, addresses, false)
+// checkUnused returns an error if n's cluster has ever stored anything. Such a cluster never dissolves by itself.
+func (n *node) checkUnused() error {
+	if !n.member.MayDissolve() {
+		return refuse("cannot merge into the other cluster: this node's cluster has stored data")
+	}
+	return nil
 }
 
-// leaveAndJoin makes this node leave its empty cluster and join the cluster at addresses as a new server. It stores the
-// addresses on disk first, so that the merge can be completed if the node crashes or the leader's response is lost.
+// joinIfUnused makes this standalone node join the cluster at addresses. It fails if the node has ever stored anything.
+func (s *Store) joinIfUnused(addresses []string) error {
+	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.timing.cluster.Change)
+	defer cancel()
+	return s.join(ctx, addresses, (*node).checkUnused)
+}
+
+// leaveAndJoin makes this node leave its unused cluster and join the cluster at addresses as a new server. It stores
+// the addresses on disk first, so that the merge can be completed if the node crashes or the leader's response is lost.
 func (s *Store) leaveAndJoin(n *node, addresses []string) error {
 	if err := s.beginMaintenance(taskJoin); err != nil {
 		return err
@@ -32,8 +40,8 @@ func (s *Store) leaveAndJoin(n *node, addresses []string) error {
 	if err != nil {
 		return err
 	}
-	if n.State.Live(0) {
-		return refuse("cannot merge into the other cluster: this node has %s", n.describeContents())
+	if err := n.checkUnused(); err != nil {
+		return err
 	}
 	if err := s.dir.ChangeIfServer(n.ID, func(id *datadir.Identity) { id.Join = addresses }); err != nil {
 		s.end(err)
@@ -59,7 +67,7 @@ func (s *Store) rejoin(n *node) {
 
 func (s *Store) joinAfterLeaving(n *node) error {
 	addresses := s.dir.Identity().Join
-	s.log.Info("the nodes in -cluster formed two clusters; this node left the empty one to join the other",
+	s.log.Info("the nodes in -cluster formed two clusters; this node left the unused one to join the other",
 		"through", addresses)
 	return s.reopen(n, addresses, func() error { return nil })
 }

@@ -56,6 +56,9 @@ func reportsSplit(n *testcluster.Node) error {
 	if err == nil || !strings.Contains(err.Error(), "both have data") || !strings.Contains(err.Error(), "empty their") {
 		return fmt.Errorf("the readiness of %s is: %v", n.Config.Name, err)
 	}
+	if cause := n.Metrics().NotReady; cause != "split" {
+		return fmt.Errorf("the metrics of %s give %q as the cause", n.Config.Name, cause)
+	}
 	return nil
 }
 
@@ -137,4 +140,32 @@ func TestListedAddressGetsItsOldDirectoryBack(t *testing.T) {
 		testutil.Until(t, func() error { return c.Nodes["n2"].Have(ctxFor(t, time.Second), id(1)) })
 		waitForMerge(t, c, 1)
 	})
+}
+
+// TestEmptiedClusterDoesNotDissolve checks that a cluster whose data were deleted does not merge into a stale node that
+// was recovered beside it. The deleted data would come back.
+func TestEmptiedClusterDoesNotDissolve(t *testing.T) {
+	for _, members := range []int{2, 1} {
+		inBubble(t, fmt.Sprint(members, " members"), func(t *testing.T) {
+			c := testcluster.Start(t, members+1)
+			stale := c.Followers()[0]
+			live := c.Others(stale)
+			add(t, stale.Store, 1)
+			c.Agree()
+			stale.Stop()
+			testutil.OK(t, os.CopyFS(stale.Config.Dir+".old", os.DirFS(stale.Config.Dir)))
+			stale.Start()
+			c.Leader()
+			testutil.OK(t, live[0].RemoveNode(ctxFor(t, requestTimeout), stale.Config.Name))
+			stale.Stop()
+			testutil.OK(t, live[0].Remove(ctxFor(t, requestTimeout), id(1)))
+			stale.Config.Dir += ".old"
+			mustRecover(t, stale)
+			stale.Start()
+			for _, n := range live {
+				testutil.Until(t, func() error { return reportsSplit(n) })
+				wantNoSession(t, n.Store, 1)
+			}
+		})
+	}
 }

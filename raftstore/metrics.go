@@ -35,6 +35,11 @@ type Metrics struct {
 	Voters    int // the number of voters in this node's latest Raft configuration
 	Nonvoters int
 
+	// NotReady is empty if [Store.Ready] returns nil. Otherwise it names the cause: "joining", "no-leader",
+	// "catching-up", "level" (the cluster's level is not set yet), "split" (two clusters share the list Config.Cluster)
+	// or "stopped".
+	NotReady string
+
 	// Clocks holds the clock offset of each reachable member, sorted by name. It is empty until a majority of the
 	// voters has reported its time.
 	Clocks []ClockOffset
@@ -71,7 +76,7 @@ func (h *Histogram) add(v float64) {
 func (s *Store) Metrics() Metrics {
 	m := s.cfg.counters.snapshot()
 	if n := s.node.Load(); n != nil {
-		m.Clocks = n.ClockOffsets()
+		m.Clocks, m.NotReady = n.ClockOffsets(), notReadyCause(s.Ready())
 		members := n.Raft.Members()
 		m.Voters, _ = raftnode.Count(members)
 		m.Nonvoters = len(members) - m.Voters

@@ -87,7 +87,12 @@ func (s *Store) clusterOptions(r *replica.Replica) cluster.Options {
 			return Status{}
 		},
 	}
-	o.JoinIfEmpty = s.joinIfEmpty
+	o.JoinIfUnused = s.joinIfUnused
+	o.OnClaimed = func(by *cluster.Claimant) {
+		if n := s.node.Load(); n.Replica == r {
+			s.onClaimed(n, by)
+		}
+	}
 	o.LeaveAndJoin = func(addresses []string) error {
 		if n := s.node.Load(); n.Replica == r {
 			return s.leaveAndJoin(n, addresses)

@@ -103,7 +103,7 @@ func (b bootstrapper) run() {
 		}
 		v, id := b.surveyList(b.Context), b.Dir.Identity()
 		late := time.Since(began) > b.Timing.BootstrapTimeout
-		if !v.clusterExists() {
+		if !v.clusterExists() && b.pendingClaim() == nil {
 			absent = time.Now()
 		} else if time.Since(absent) > b.Timing.BootstrapTimeout || !v.founderActive(id.Founder) {
 			if b.joinExisting(v) {

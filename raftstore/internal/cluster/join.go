@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
@@ -15,9 +16,10 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// join asks the nodes at addresses to admit this empty node to their cluster, and retries until this node is in the
-// Raft configuration.
-func (m *Member) join(addresses []string) {
+// join asks the nodes at the given addresses to admit this empty node to their cluster, and retries until this node is
+// in the Raft configuration.
+func (m *Member) join(given []string) {
+	addresses := given
 	for again := true; again; {
 		if _, in := m.Raft.Member(m.ID); in {
 			return
@@ -25,6 +27,9 @@ func (m *Member) join(addresses []string) {
 		next := m.Timing.Join
 		if err := m.joinOnce(addresses); err != nil {
 			m.setJoinReason(err.Error(), err.Error())
+			if claimed := m.claimedAddresses(addresses); claimed != nil {
+				addresses = slices.Concat(given, claimed)
+			}
 		} else {
 			next = m.Timing.JoinTimeout
 		}

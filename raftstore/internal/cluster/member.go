@@ -3,7 +3,7 @@
 //
 // Each node runs one [Member], which performs the background duties, forwards membership requests to the leader, and
 // executes them when it is the leader. The invariants are described in bootstrap.go, admission.go (membership changes),
-// copies.go (copied data directories) and split.go (two clusters on one list).
+// copies.go (copied data directories), emptied.go (emptied data directories) and split.go (two clusters on one list).
 package cluster
 
 import (
@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/cluster/sealer"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
-	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
@@ -55,9 +55,12 @@ type Options struct {
 	OnRemoved func(reason string) // OnRemoved is called when the cluster has removed this node.
 	// OnCopy is called when this node turns out to run on a copy of a member's data directory.
 	OnCopy func(reason string)
-	// JoinIfEmpty makes this standalone node join the cluster at addresses, unless the node has data.
-	JoinIfEmpty func(addresses []string) error
-	// LeaveAndJoin makes this node leave its cluster and join the cluster at addresses, unless its cluster has data.
+	// OnClaimed is called when this standalone node turns out to be a member of another cluster; see emptied.go.
+	OnClaimed func(by *Claimant)
+	// JoinIfUnused makes this standalone node join the cluster at addresses, unless the node has ever stored anything.
+	JoinIfUnused func(addresses []string) error
+	// LeaveAndJoin makes this node leave its cluster and join the cluster at addresses, unless its cluster has ever
+	// stored anything.
 	LeaveAndJoin func(addresses []string) error
 	// Withdraw takes this node out of a cluster that is being bootstrapped, by giving it a new server ID. It first
 	// stops Raft, and then calls the function harmless. The ID changes only if that call returns true. Withdraw returns
@@ -111,7 +114,7 @@ func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 	id := m.Dir.Identity()
 	switch servers := m.Raft.Members(); {
 	case m.Raft.SoleVoter():
-		m.Raft.StartElection(m.Context) // the only voter need not wait for an election timeout
+		m.leadAlone()
 		return false, nil
 	case m.hasOnlyBootstrapEntry():
 		m.Tasks.Go(bootstrapper{m}.watch)
@@ -132,13 +135,10 @@ func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 		return true, nil
 	case len(join) > 0:
 		m.Tasks.Go(func() { m.join(join) })
-	case len(m.Cluster) > 0:
+	case len(m.Cluster) > 1:
 		m.Tasks.Go(bootstrapper{m}.run)
 	default:
-		if err := m.bootstrap([]raftnode.Member{{ID: m.ID, Address: m.Address}}); err != nil {
-			return false, err
-		}
-		m.Raft.StartElection(m.Context)
+		return false, m.startAlone()
 	}
 	return false, nil
 }
@@ -159,6 +159,14 @@ func (m *Member) recordMembership() {
 		what = "joined a cluster; this node becomes a voter when it has caught up"
 	}
 	m.Logger.Info(what, "node", m.Name, "id", m.ID, "members", m.Names())
+}
+
+// changeIdentityOrRetry applies change to node.json, for a caller that runs periodically. It ignores a full disk,
+// because the caller will try again.
+func (m *Member) changeIdentityOrRetry(change func(*datadir.Identity)) {
+	if err := m.Dir.ChangeIfServer(m.ID, change); err != nil && !fsutil.IsDiskFull(err) {
+		m.Fail(err)
+	}
 }
 
 // Names returns the members' names as a comma-separated list, for use in messages.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
@@ -21,14 +22,16 @@ import (
 // New nodes bootstrap a cluster when they are a majority of their list. A listed node that they could not reach may
 // already have a cluster, typically as a single node. So members keep probing the listed nodes that are not members.
 //
-//  1. Only an empty cluster dissolves. If both are empty, the smaller cluster dissolves (see compareClusters).
+//  1. Only an unused cluster dissolves: one that has never stored anything. A cluster whose data were deleted or have
+//     expired is not unused, because the other cluster may have old copies of those data. If both clusters are unused,
+//     the smaller cluster dissolves (see compareClusters).
 //  2. Its followers leave through ordinary membership changes and join the other cluster. The remaining nodes therefore
 //     have every write that was acknowledged in the meantime.
-//  3. Its last node stops serving, and only then checks that it is still empty. If a write has arrived, the node keeps
-//     its data.
-//  4. A node is not ready while its cluster dissolves, or while both clusters have data.
+//  3. Its last node stops serving, and only then checks that it is still unused. If a write has arrived, the node
+//     keeps its data.
+//  4. A node is not ready while its cluster dissolves, or while both clusters have stored data.
 //
-// Rule 4 has one exception. A cluster with data stays ready if all nodes of the other cluster have the names of its own
+// Rule 4 has one exception. A used cluster stays ready if all nodes of the other cluster have the names of its own
 // members. It reports those members as unreachable, so that one misconfigured node does not stop the service.
 
 // A splitWatch detects that the nodes named in the -cluster flag have formed two separate clusters. If possible, it
@@ -57,20 +60,25 @@ func (o *Options) summary() *probe.Summary {
 	if len(all) == 0 || !o.Leads() && (!o.HasJoined() || !o.hasLeader() || o.Raft.LeaderID() == o.ID) {
 		return nil
 	}
-	s := &probe.Summary{Empty: !o.State.Live(0), Size: len(all), First: all[0].ID}
+	s := &probe.Summary{Unused: o.MayDissolve(), Size: len(all), First: all[0].ID}
 	for _, m := range all {
 		s.First = min(s.First, m.ID)
 	}
 	return s
 }
 
-// compareClusters returns a negative number if cluster a should survive a merge with cluster b. A cluster with data is
-// preferred to an empty cluster. Ties go to the larger cluster, and then to the cluster with the lowest member ID.
+// MayDissolve reports whether this node's cluster is unused, as of the last applied entry (rule 1).
+func (o *Options) MayDissolve() bool {
+	return o.State.Unused() || mutant.DissolveWhenEmpty && !o.State.Live(0)
+}
+
+// compareClusters returns a negative number if cluster a should survive a merge with cluster b. A used cluster is
+// preferred to an unused cluster. Ties go to the larger cluster, and then to the cluster with the lowest member ID.
 func compareClusters(a, b *probe.Summary) int {
 	switch {
-	case a.Empty == b.Empty:
+	case a.Unused == b.Unused:
 		return cmp.Or(cmp.Compare(b.Size, a.Size), cmp.Compare(a.First, b.First))
-	case a.Empty:
+	case a.Unused:
 		return 1
 	}
 	return -1
@@ -97,8 +105,9 @@ func (w *splitWatch) Observe(all probe.Results) {
 		return
 	}
 	slices.SortStableFunc(others, func(a, b listedNode) int { return compareClusters(a.Cluster, b.Cluster) })
-	if len(others) > 0 && own.Empty && compareClusters(others[0].Cluster, own) < 0 {
-		problem := w.describe(others) + "; this node's cluster is empty, and is merging into the other"
+	if len(others) > 0 && own.Unused && compareClusters(others[0].Cluster, own) < 0 {
+		problem := w.describe(others) +
+			"; this node's cluster has never stored anything, and is merging into the other"
 		if failure := w.failure.Load(); failure != nil {
 			problem += ", which has failed so far: " + *failure + "; if that lasts, stop " + w.Names() +
 				", empty their data directories and start them again"
@@ -112,14 +121,15 @@ func (w *splitWatch) Observe(all probe.Results) {
 	w.cancelMerge()
 	others = slices.DeleteFunc(others, func(l listedNode) bool {
 		_, member := w.Raft.Named(l.Name())
-		return l.Cluster.Empty || member
+		return l.Cluster.Unused || member
 	})
 	if len(others) == 0 {
 		w.report("")
 		return
 	}
-	w.report(w.describe(others) + `; both have data, so choose the cluster to keep, save the other with "dc_admin ` +
-		`backup" if you need it, then stop all nodes of the other, empty their data directories and start them again`)
+	w.report(w.describe(others) + `; both have data or have had data, so choose the cluster to keep, save the ` +
+		`other with "dc_admin backup" if you need it, then stop all nodes of the other, empty their data directories ` +
+		"and start them again")
 }
 
 // foreignMembers returns the nodes that have the same -cluster list as this node, but belong to a different cluster
@@ -144,7 +154,7 @@ func (w *splitWatch) foreignMembers(all probe.Results) []listedNode {
 			w.Raft.Knows(l.ID) || w.Raft.Knows(l.Leader.ID) || l.Cluster == nil && l.Instance != ""
 	})
 	for i := range nodes {
-		// Older releases do not report whether their cluster is empty, so assume that it has data.
+		// Older releases do not report whether their cluster is unused, so assume that it has data.
 		if nodes[i].Cluster == nil {
 			nodes[i].Cluster = new(probe.Summary)
 		}
@@ -171,7 +181,7 @@ func (w *splitWatch) report(problem string) {
 	}
 }
 
-// merge is called when this node's cluster is empty and must merge into another cluster, that of others[0]. Each call
+// merge is called when this node's cluster is unused and must merge into another cluster, that of others[0]. Each call
 // takes one step towards moving this node there.
 func (w *splitWatch) merge(others []listedNode) {
 	defer w.merging.Store(false)
@@ -186,7 +196,7 @@ func (w *splitWatch) merge(others []listedNode) {
 	var err error
 	switch {
 	case len(w.Raft.Members()) == 1:
-		err = w.JoinIfEmpty(through)
+		err = w.JoinIfUnused(through)
 	case w.Leads():
 		err = w.removeForeignMembers(ctx, others)
 	default:

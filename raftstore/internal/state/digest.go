@@ -37,6 +37,9 @@ func (c *contents) metaDigest() (digest uint64) {
 	if c.hash != 0 {
 		digest += fnv64(append(appendIntegers([]byte{'h'}, c.hash), c.terms.encode()...))
 	}
+	if ids := c.cluster.encode(); ids != nil {
+		digest += fnv64(append([]byte{'i'}, ids...))
+	}
 	for id, o := range c.clientSessions.byID {
 		if !c.clientSessions.expired(o) { // skip expired client sessions, whether or not they have been removed yet
 			digest += fnv64(append(binary.BigEndian.AppendUint64([]byte{'o'}, id), o.encode()...))

@@ -58,7 +58,7 @@ func TestKeySetVersionIsNotReusedAfterRecovery(t *testing.T) {
 	h := entry.Header{Stamp: 1, Version: level.KeySetVersions}
 	lost, recovered := newMachine(t, manualFlush), newMachine(t, manualFlush)
 	applyNext(t, lost, h, storeOp("a", wire.Condition{}))
-	testutil.OK(t, recovered.SkipVersions(1, 1))
+	testutil.OK(t, recovered.Recover(1, 1))
 	applyNext(t, recovered, h, storeOp("b", wire.Condition{}))
 	if v := keySetOf(t, lost); v == keySetOf(t, recovered) {
 		t.Errorf("two different sets of keys have version %d", v)

@@ -23,6 +23,7 @@ type contents struct {
 	appliedTerm    uint64
 	hash           uint64 // running hash of the applied entries; see hash.go
 	terms          termStarts
+	cluster        clusterIDs
 	stamp, seq     uint64
 	format         int // format of the state file, as an index into formats
 	level          int
@@ -131,6 +132,8 @@ func (l *loader) meta(key, value []byte) error {
 		return l.tombstones.addList(key, value)
 	case bytes.Equal(key, hashKey):
 		return parseIntegers(key, value, &l.hash)
+	case bytes.Equal(key, clusterKey):
+		return parseIntegers(key, value, &l.cluster.id, &l.cluster.predecessor)
 	case bytes.Equal(key, termsKey):
 		return l.terms.decode(value)
 	case bytes.Equal(key, keySetsKey):

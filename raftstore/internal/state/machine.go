@@ -326,6 +326,10 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	if op.Kind == entry.Session {
 		return entry.Result{Status: m.c.clientSessions.open(op.Origin)}
 	}
+	if op.Kind == entry.Identify {
+		m.c.cluster.assign(op.Origin)
+		return entry.Result{}
+	}
 	if op.Kind == entry.Remove {
 		m.noteRemoval(op.ID)
 	}

@@ -116,7 +116,7 @@ func TestVersionsAfterARecovery(t *testing.T) {
 		}
 	}
 	index, term := survivor.Applied()
-	testutil.OK(t, survivor.SkipVersions(index+1, term))
+	testutil.OK(t, survivor.Recover(index+1, term))
 	survivor = reopen(t, survivor)
 	if now, _ := survivor.Applied(); now != index+1 {
 		t.Errorf("got applied index %d, want %d", now, index+1)

@@ -207,7 +207,7 @@ func parseWrite(b []byte, clusterLevel int) (ops []entry.Op, err error) {
 			(op.Kind == entry.Change || op.Kind == entry.Stage && backup.Later(op.Data)) {
 			return nil, wire.Corrupt
 		}
-		if clusterLevel < level.Wide && op.Wide() {
+		if clusterLevel < level.Wide && op.Wide() || op.Kind == entry.Identify {
 			return nil, wire.Corrupt
 		}
 		if op.Kind == entry.Add && op.Timeout > uint64(wire.MaxTimeout/time.Millisecond) {

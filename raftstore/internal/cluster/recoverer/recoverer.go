@@ -67,13 +67,14 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 		if r, refused = s.planRecovery(id, members); refused != nil || !apply {
 			return nil
 		}
+		r.Cluster, _ = m.ClusterID()
 		if len(r.Members) > 1 { // Raise the Raft term if several members survive. Package recovery explains why.
 			return log.RaiseTerm(recovery.FirstTerm(s.term))
 		}
 		// The recovery makes record versions jump ahead, which replaying the Raft log would not reproduce. So leave a
 		// gap after the log, which forces joining nodes to get a snapshot instead.
 		r.Ahead = s.last + 1
-		return m.SkipVersions(r.Ahead, s.term)
+		return m.Recover(r.Ahead, s.term)
 	})
 	if err != nil {
 		return found, err
@@ -92,7 +93,7 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 			id.Incarnation = incarnation
 		}
 	}
-	id.Phase, id.Recovered, id.Founder, id.Join = datadir.PhaseMember, r, "", nil
+	id.Phase, id.Recovered, id.Founder, id.Join, id.Alone = datadir.PhaseMember, r, "", nil, false
 	if !apply {
 		return found, nil
 	}

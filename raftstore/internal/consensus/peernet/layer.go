@@ -20,6 +20,7 @@ type Layer struct {
 	mux      *Mux
 	self     Peer
 	accepted chan net.Conn
+	claims   chan Claim
 	done     chan struct{}
 	once     sync.Once
 
@@ -43,7 +44,8 @@ func (m *Mux) Layer(self Peer) *Layer { return m.newLayer(self, nil) }
 func (m *Mux) HeldLayer(self Peer) *Layer { return m.newLayer(self, make(chan struct{})) }
 
 func (m *Mux) newLayer(self Peer, released chan struct{}) *Layer {
-	l := &Layer{mux: m, self: self, accepted: make(chan net.Conn), done: make(chan struct{}), released: released}
+	l := &Layer{mux: m, self: self, accepted: make(chan net.Conn), done: make(chan struct{}), released: released,
+		claims: make(chan Claim, maxClaims)}
 	m.mu.Lock()
 	m.layer = l
 	m.mu.Unlock()

@@ -180,6 +180,7 @@ func (m *Mux) handshake(c *accepted) bool {
 	if layer != nil && g.to != "" && g.to != layer.self.ID {
 		m.log.Warn("peer port: rejected a connection addressed to another node",
 			"remote", c.RemoteAddr().String(), "from", g.from.ID, "to", g.to)
+		layer.noteClaim(g)
 		return false
 	}
 	m.conns.identified(c, g.from.ID, layer != nil && layer.isMember(g.from.ID))

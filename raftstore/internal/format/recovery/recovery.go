@@ -26,6 +26,7 @@ package recovery
 import (
 	"github.com/hashicorp/raft"
 
+	"github.com/distcache/distcache/internal/base/clusterid"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
@@ -55,6 +56,9 @@ type Recovery struct {
 	Ahead uint64 `json:"ahead,omitempty"`
 	// Replaced lists the members of the old cluster that are not part of the new one.
 	Replaced []serverid.ID `json:"replaced"`
+	// Cluster is the ID of the old cluster, or 0 if it had none. With two survivors, the state keeps that ID until it
+	// has applied the new cluster's first entry.
+	Cluster clusterid.ID `json:"cluster,omitempty,string"`
 }
 
 func (r *Recovery) configuration() raft.Configuration { return raft.Configuration{Servers: r.Members} }

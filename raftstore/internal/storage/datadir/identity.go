@@ -44,6 +44,9 @@ type Identity struct {
 	// Founder is the ID of the only node that may create a new cluster with this node as a voter. It can be this node's
 	// own ID. Package cluster describes the bootstrap protocol.
 	Founder serverid.ID `json:"founder,omitempty"`
+	// Alone is set if the node started a cluster by itself, and that cluster has never had another member. Such a node
+	// may really be a member of another cluster whose directory was emptied.
+	Alone bool `json:"alone,omitempty"`
 	// Sealing is set once this node has begun to seal (encrypt at rest) session data. See package sealer.
 	Sealing bool `json:"sealing,omitempty"`
 	// SealedSince is the time since which the node's files have held no plaintext session data, or nil if they may hold

@@ -1,0 +1,32 @@
+package raftstore
+
+import (
+	"github.com/distcache/distcache/internal/base/clusterid"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+)
+
+var _ clusterid.Source = (*Store)(nil)
+
+// ClusterInfo describes this node's cluster for package wire/server, which passes the description on to proxies. It
+// does not block. Programs find the cluster's ID in [Store.Status].
+func (s *Store) ClusterInfo() clusterid.Info {
+	n := s.node.Load()
+	// Read the level first: the entry that raises it also sets the ID.
+	at := n.State.Level()
+	id, predecessor := s.clusterID(n)
+	// A node that is still catching up may be replaying entries from before its cluster had its present ID.
+	if !n.HasJoined() || !n.member.LevelSettled() || id == 0 && at >= level.ClusterID {
+		return clusterid.Info{Unknown: true}
+	}
+	return clusterid.Info{ID: id, Predecessor: predecessor, Standalone: len(n.Raft.Members()) == 1,
+		Unused: n.State.Unused()}
+}
+
+// clusterID returns the ID of n's cluster, and the ID of the cluster from whose data it was recovered. Either may be 0.
+func (s *Store) clusterID(n *node) (id, predecessor clusterid.ID) {
+	id, predecessor = n.State.ClusterID()
+	if r := s.dir.Identity().Recovered; r != nil && id != 0 && id == r.Cluster {
+		return 0, id // The recovered cluster has not committed its first entry yet.
+	}
+	return id, predecessor
+}

@@ -1,0 +1,153 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
+)
+
+// Members whose data directory was emptied
+//
+// A node with an empty directory cannot tell whether it is new or has lost its disk, and its settings need not name its
+// cluster. But the other members keep dialing its address under its old server ID. Such a connection is a claim
+// (peernet.Claim), which members of every release make. The rules are:
+//
+//  1. A claim counts only if its sender is a member of a cluster. If the sender has a leader, that leader must not deny
+//     that the old server ID is a member.
+//  2. A new node waits for a claim for one heartbeat timeout before it starts a cluster by itself. A leader dials an
+//     unreachable member more often than that. If a claim arrives, the node joins the sender's cluster instead.
+//  3. A node that is trying to bootstrap or join a cluster follows a claim if no address in its settings leads to a
+//     cluster.
+//  4. A node that started a cluster by itself still follows a claim, as long as that cluster has never had another
+//     member. If the node has never stored anything, it joins the sender's cluster. Otherwise it stops and keeps its
+//     data.
+//
+// A recovered node ignores claims, because an operator has separated it from the old members on purpose. A node with
+// data also ignores the claim of a cluster with the same -cluster list until that cluster is known to have stored
+// something, because an unused cluster will dissolve (see split.go).
+
+// A Claimant is a member of another cluster that counts this node as a member too.
+type Claimant struct {
+	Name string
+	// Through lists the addresses through which to join that cluster: the claimant's, and its leader's if it has one.
+	Through []string
+}
+
+// verifyClaim returns the sender of c if the claim counts (rule 1), and otherwise nil.
+func (m *Member) verifyClaim(c peernet.Claim) *Claimant {
+	ctx, cancel := context.WithTimeout(m.Context, 2*m.Timing.Hello)
+	defer cancel()
+	h, err := m.Others.Probe(ctx, peernet.Peer{Address: c.From.Address})
+	if err != nil || h.ID != c.From.ID || h.Phase != datadir.PhaseMember || mutant.IgnoreClaims {
+		return nil
+	}
+	sameList := h.ClusterListHash != "" && h.ClusterListHash == m.clusterListHash()
+	if sameList && !m.State.Unused() && (h.Cluster == nil || h.Cluster.Unused) {
+		return nil
+	}
+	if out, err := m.callLeaderOf(ctx, &h, peerrpc.OpMember, &request{ID: c.To}); err == nil && !out.Member {
+		return nil
+	}
+	through := []string{c.From.Address}
+	if h.Leader.ID != h.ID && peernet.CheckAddress(h.Leader.Address) == nil {
+		through = append(through, h.Leader.Address)
+	}
+	return &Claimant{h.Name(), through}
+}
+
+// awaitClaim waits for a claim that counts, and returns its sender. It returns nil when ctx is done.
+func (m *Member) awaitClaim(ctx context.Context) *Claimant {
+	for ctx.Err() == nil {
+		select {
+		case c := <-m.Layer.Claims():
+			if by := m.verifyClaim(c); by != nil {
+				return by
+			}
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// pendingClaim is like awaitClaim, but examines only one claim that has already arrived.
+func (m *Member) pendingClaim() *Claimant {
+	select {
+	case c := <-m.Layer.Claims():
+		return m.verifyClaim(c)
+	default:
+		return nil
+	}
+}
+
+// startAlone starts a cluster whose only member is this node, unless a cluster claims the node first (rule 2).
+func (m *Member) startAlone() error {
+	if m.Layer != nil {
+		ctx, cancel := context.WithTimeout(m.Context, m.Heartbeat)
+		defer cancel()
+		if by := m.awaitClaim(ctx); by != nil {
+			m.LogClaim(by)
+			m.Tasks.Go(func() { m.join(by.Through) })
+			return nil
+		}
+	}
+	if err := m.Dir.ChangeIfServer(m.ID, func(id *datadir.Identity) { id.Alone = true }); err != nil {
+		return err
+	}
+	if err := m.bootstrap([]raftnode.Member{{ID: m.ID, Address: m.Address}}); err != nil {
+		return err
+	}
+	m.leadAlone()
+	return nil
+}
+
+// leadAlone makes this node, the only voter, the leader without waiting for an election timeout. It also starts to
+// watch for claims (rule 4).
+func (m *Member) leadAlone() {
+	m.Raft.StartElection(m.Context)
+	if m.Layer == nil || !m.Dir.Identity().Alone {
+		return
+	}
+	m.Tasks.Go(func() {
+		for by := m.awaitClaim(m.Context); by != nil && m.Dir.Identity().Alone; by = m.awaitClaim(m.Context) {
+			if m.CheckStandalone() == nil {
+				m.OnClaimed(by)
+			}
+		}
+	})
+}
+
+// recordCompany records in node.json that the cluster has had another member, so that rule 4 no longer applies.
+func (m *Member) recordCompany() {
+	if !m.Dir.Identity().Alone || len(m.Raft.Members()) < 2 {
+		return
+	}
+	m.changeIdentityOrRetry(func(id *datadir.Identity) { id.Alone = false })
+}
+
+// claimedAddresses returns the addresses of a cluster that claims this node, if none of the given addresses leads to a
+// cluster (rule 3). Otherwise it returns nil.
+func (m *Member) claimedAddresses(given []string) []string {
+	if m.Dir.Identity().Phase != datadir.PhaseNew {
+		return nil // A cluster has admitted this server ID, which must never be in two clusters.
+	}
+	by := m.pendingClaim()
+	if by == nil || slices.ContainsFunc(given, func(address string) bool {
+		h, err := m.Others.Probe(m.Context, peernet.Peer{Address: address})
+		return err == nil && h.Phase == datadir.PhaseMember
+	}) {
+		return nil
+	}
+	m.LogClaim(by)
+	return by.Through
+}
+
+// LogClaim logs that this node joins the cluster of by.
+func (m *Member) LogClaim(by *Claimant) {
+	m.Logger.Warn("a cluster has a member with this node's name and address, but this node's data directory was "+
+		"empty: joining that cluster as the member's replacement", "contacted by", by.Name, "through", by.Through)
+}
