@@ -93,6 +93,7 @@ type timing struct {
 	tick          time.Duration // time between periodic checks of a server connection
 	interval      time.Duration // time between health checks of an idle server
 	failFastAfter time.Duration // requests fail immediately once no server has been ready for this long
+	followAfter   time.Duration // how long the proxy's cluster must be silent before the proxy follows its successor
 }
 
 const (
@@ -102,5 +103,6 @@ const (
 
 func timingFor(timeout time.Duration) timing {
 	s := min(max(timeout/6, minSilence), maxSilence)
-	return timing{silence: s, probeTimeout: s, tick: s / 5, interval: 2 * s, failFastAfter: timeout - 2*s}
+	return timing{silence: s, probeTimeout: s, tick: s / 5, interval: 2 * s, failFastAfter: timeout - 2*s,
+		followAfter: 20 * s}
 }

@@ -8,22 +8,30 @@
 // # Server selection
 //
 // The proxy sends requests to one active server at a time: the most preferred server that is ready. It also keeps a
-// connection to every other server, so that it knows their state before it needs them. Each server is in one of three
+// connection to every other server, so that it knows their state before it needs them. Each server is in one of four
 // states:
 //
 //   - [Down]: the server has not responded on any open connection.
 //   - [Waiting]: the server responds, but cannot serve sessions, for example because its cluster has no leader.
 //   - [Ready]: the server has recently served a request for a session.
+//   - [Foreign]: the server responds, but belongs to another cluster.
 //
-// Two probes distinguish these states. A ping is a HAVE request for the empty ID, which no session can have. A server
-// responds to a ping immediately, so a server that does not is frozen or unreachable. A health check is a HAVE request
-// for a random ID, which the server must execute like a client's request.
+// Two probes distinguish the first three states. A ping is a HAVE request for the empty ID, which no session can have.
+// A server responds to a ping immediately, so a server that does not is frozen or unreachable. A health check is a HAVE
+// request for a random ID, which the server must execute like a client's request.
 //
 // About once per second, the proxy also asks each server for a leader hint
 // ([github.com/distcache/distcache/wire.WhomToAsk]). If the preferred server names another server that is ready, the
 // proxy uses the named server. A node names its Raft leader, which can serve requests without forwarding them.
 //
 // [Proxy.SetServers] changes the list of servers without dropping requests. [Names] calls it when DNS records change.
+//
+// # Clusters
+//
+// The proxy stays with one cluster, which it chooses at startup by the majority of its servers. It sends no request to
+// a server of another cluster. It follows a cluster that was recovered from its own once the old servers have been
+// silent for about 10 s, and a cluster that has replaced all of them. Standalone nodes and servers without a cluster ID
+// count as one group, within which the proxy fails over freely.
 //
 // # Failover
 //

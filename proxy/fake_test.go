@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/clusterid"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -39,8 +40,9 @@ type fakeServer struct {
 	silentUpTo      int  // the server never responds on the first silentUpTo connections
 	made            int  // number of connections accepted
 
-	open  atomic.Int32               // number of open connections
-	guide atomic.Pointer[wire.Guide] // response to the proxy's query for the cluster leader, or nil
+	open    atomic.Int32                   // number of open connections
+	guide   atomic.Pointer[wire.Guide]     // response to the proxy's query for the cluster leader, or nil
+	cluster atomic.Pointer[clusterid.Info] // what the server reports about its cluster, or nil for an earlier release
 }
 
 // An action tells a fakeServer how to handle a request.
@@ -177,7 +179,11 @@ func (f *fakeServer) answer(c *fakeConn) {
 		case m.Op == wire.OpRegister:
 			c.reply(m, f.dedup.register())
 		case string(id) == wire.WhomToAsk && f.guide.Load() != nil:
-			c.reply(m, wire.AppendGuide(nil, *f.guide.Load()))
+			hint := wire.AppendGuide(nil, *f.guide.Load())
+			if cluster := f.cluster.Load(); cluster != nil {
+				hint = cluster.Append(hint)
+			}
+			c.reply(m, hint)
 		case len(m.Payload) == 0, string(id) == wire.Farewell, string(id) == wire.WhomToAsk:
 			c.reply(m, []byte{byte(wire.NotOK)})
 		case decide == nil:

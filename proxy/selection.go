@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/mutant"
 )
 
 // Server selection (active/standby failover with delayed failback)
@@ -12,8 +14,9 @@ import (
 // under Proxy.mu after every state change and on every tick. The invariants are:
 //
 //  1. At most one server is active. Proxy.current is written only under Proxy.mu, and requests read it without locking.
-//  2. A server that is down is never active. A waiting server is active only while no ready server qualifies, and only
-//     until no server has been ready for timing.failFastAfter. From then on, requests fail immediately.
+//  2. A server that is down, or is outside the proxy's cluster (see cluster.go), is never active. A waiting server is
+//     active only while no ready server qualifies, and only until no server has been ready for timing.failFastAfter.
+//     From then on, requests fail immediately.
 //  3. The proxy leaves a waiting server only for a server that has served a request or health check since the problem
 //     was noticed. A cluster-wide election therefore causes no failover.
 //  4. The proxy leaves a ready server for a more preferred server, or for the leader, only after the other server has
@@ -29,13 +32,14 @@ const (
 	Down    State = iota // the server has not responded on any open connection
 	Waiting              // the server is reachable, but cannot serve requests
 	Ready                // the server serves requests
+	Foreign              // the server is reachable, but belongs to another cluster and gets no requests
 )
 
 func (s State) String() string {
-	return [...]string{"down", "waiting", "ready"}[s]
+	return [...]string{"down", "waiting", "ready", "foreign"}[s]
 }
 
-// MarshalText implements [encoding.TextMarshaler], so that a State appears in JSON as "down", "waiting" or "ready".
+// MarshalText implements [encoding.TextMarshaler], so that a State appears in JSON as a word, such as "ready".
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // These constants control the failback delay: how long a recovered server must be ready before the proxy returns to it.
@@ -49,6 +53,7 @@ const (
 
 // markConnectFailed records that an attempt to connect to the server u failed with err.
 func (p *Proxy) markConnectFailed(u *upstream, err error) {
+	defer p.reselect() // The choice of a cluster at startup may have been waiting for this server.
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !u.tried || u.err == nil || u.err.Error() != err.Error() {
@@ -56,7 +61,7 @@ func (p *Proxy) markConnectFailed(u *upstream, err error) {
 	} else {
 		u.log.Debug("server is still down", "error", err)
 	}
-	u.err = err
+	u.err, u.failedAt = err, time.Now()
 	p.signalTrouble()
 	p.markTried(u)
 }
@@ -64,22 +69,25 @@ func (p *Proxy) markConnectFailed(u *upstream, err error) {
 // markConnected records l as the new connection to the server u, and decides again which server is active.
 func (p *Proxy) markConnected(u *upstream, l *link) {
 	p.mu.Lock()
-	u.link, u.state, u.since, u.suspectSince = l, Waiting, time.Now(), time.Now()
+	u.link, u.health, u.suspectSince, u.clusterSince = l, Waiting, time.Now(), time.Now()
 	u.log.Info("connected to server")
-	moved := p.selectServer()
+	p.noteCluster(u, l.cluster)
 	p.markTried(u)
+	moved := p.selectServer()
 	p.mu.Unlock()
 	p.resend(moved)
 }
 
-// markTried records that the first attempt to connect to the server u has finished. Proxy.Settle waits for these
-// attempts, so markTried wakes it if the proxy now has a server to use or has tried every server. The caller must hold
-// p.mu.
+// markTried records that the first attempt to connect to the server u has finished. The caller must hold p.mu.
 func (p *Proxy) markTried(u *upstream) {
 	if !u.tried {
 		u.tried = true
 		p.untried--
 	}
+}
+
+// wakeSettle wakes Proxy.Settle if the proxy has a server to use or has tried every server. The caller must hold p.mu.
+func (p *Proxy) wakeSettle() {
 	if p.untried == 0 || p.current.Load() != nil {
 		select {
 		case <-p.settled:
@@ -127,11 +135,7 @@ func (p *Proxy) drop(l *link, why error) {
 	}
 	if p.current.Load() == l {
 		p.demote(u)
-		for _, other := range p.upstreams {
-			if other != u {
-				other.nudge()
-			}
-		}
+		p.nudgeOthers(u)
 	}
 	if why == errLeaving {
 		// Wait longer before using this server again, because a server that is shutting down may keep accepting
@@ -148,13 +152,14 @@ func (p *Proxy) drop(l *link, why error) {
 func (p *Proxy) replace(old, l *link) {
 	u := old.u
 	p.mu.Lock()
-	switch {
-	case u.link == nil: // the old connection was lost a moment ago
-		u.state, u.since, u.suspectSince = Waiting, time.Now(), time.Now()
-	case p.current.Load() == old:
-		p.current.Store(l)
+	if u.link == nil { // the old connection was lost a moment ago
+		u.health, u.suspectSince = Waiting, time.Now()
 	}
 	u.link = l
+	p.noteCluster(u, l.cluster) // Another process may be listening at the server's address by now.
+	if p.isAtHome(u) {
+		p.current.CompareAndSwap(old, l)
+	}
 	moved := append(old.withdrawRetryable(l), p.selectServer()...)
 	p.mu.Unlock()
 	p.wg.Go(func() { u.retire(old) })
@@ -170,12 +175,16 @@ func (p *Proxy) markSuspect(l *link) {
 		return
 	}
 	l.u.suspectSince = time.Now()
-	if p.current.Load() != l {
-		return
+	if p.current.Load() == l {
+		p.nudgeOthers(l.u)
 	}
-	for _, u := range p.upstreams {
-		if u != l.u {
-			u.nudge()
+}
+
+// nudgeOthers nudges every server except u. The caller must hold p.mu.
+func (p *Proxy) nudgeOthers(u *upstream) {
+	for _, other := range p.upstreams {
+		if other != u {
+			other.nudge()
 		}
 	}
 }
@@ -188,7 +197,7 @@ func (u *upstream) nudge() {
 	}
 }
 
-// setState records the state s of the server at the other end of the connection l. s must be Waiting or Ready. If the
+// setState records the health s of the server at the other end of the connection l. s must be Waiting or Ready. If the
 // state changed, the proxy chooses again which server to use.
 func (p *Proxy) setState(l *link, s State) {
 	p.mu.Lock()
@@ -200,23 +209,34 @@ func (p *Proxy) setState(l *link, s State) {
 	if s == Ready {
 		u.healthyAt, u.suspectSince = now, time.Time{}
 	}
-	if u.state == s {
+	if u.health == s {
 		p.mu.Unlock()
 		return
 	}
-	u.state, u.since = s, now
-	if s == Waiting {
-		if u.suspectSince.IsZero() {
-			u.suspectSince = now
-		}
-		u.log.Warn("server is reachable but is not serving requests")
-	} else {
-		u.log.Info("server is ready")
+	if u.health = s; s == Waiting && u.suspectSince.IsZero() {
+		u.suspectSince = now
 	}
+	p.updateState(u)
 	moved := p.selectServer()
 	p.mu.Unlock()
 	p.resend(moved)
 	p.register()
+}
+
+// updateState derives the state of the server u from its health and its cluster, and logs a change. It does nothing if
+// the server is down. The caller must hold p.mu.
+func (p *Proxy) updateState(u *upstream) {
+	before, s := u.state, p.limitState(u)
+	if u.link == nil || s == before {
+		return
+	}
+	u.state, u.since, u.reportedForeign = s, time.Now(), false
+	switch {
+	case s == Ready:
+		u.log.Info("server is ready")
+	case s == Waiting && before == Ready:
+		u.log.Warn("server is reachable but is not serving requests")
+	}
 }
 
 // reselect decides again which server receives new requests. It is called periodically, and whenever a server reports
@@ -253,8 +273,13 @@ func (p *Proxy) selectServer() (moved []*call) {
 	if p.closed {
 		return nil
 	}
+	defer p.wakeSettle()
 	cur, now := p.current.Load(), time.Now()
-	if cur != nil && cur.u.link != cur {
+	if p.chooseHome(now); !p.home.chosen && !mutant.AnyCluster {
+		return nil
+	}
+	p.reportForeign(now)
+	if cur != nil && (cur.u.link != cur || !p.isAtHome(cur.u)) {
 		cur = nil
 	}
 	best, hopeless := p.bestReady(cur, now), p.shouldFailFast(now)
@@ -315,7 +340,7 @@ func (p *Proxy) bestWaiting(cur *link) *upstream {
 		return cur.u
 	}
 	for _, u := range p.upstreams {
-		if u.state == Waiting {
+		if u.state == Waiting && p.isAtHome(u) {
 			return u
 		}
 	}

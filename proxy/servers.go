@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/clusterid"
 )
 
 // SetServers replaces the list of servers, which is in order of preference. A server whose name is already in the list
@@ -57,7 +59,7 @@ func (p *Proxy) signalTrouble() {
 // newUpstream creates the state for the server s and starts connecting to it. The caller must hold p.mu.
 func (p *Proxy) newUpstream(s Server) *upstream {
 	u := &upstream{p: p, server: s, nudged: make(chan struct{}, 1), since: time.Now(),
-		log: p.cfg.Logger.With("server", s.Name)}
+		cluster: clusterid.Info{Unknown: true}, log: p.cfg.Logger.With("server", s.Name)}
 	u.ctx, u.cancel = context.WithCancel(p.ctx)
 	p.untried++
 	p.wg.Go(u.run)

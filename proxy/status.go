@@ -13,6 +13,9 @@ type Status struct {
 	Refused uint64         `json:"refused"` // requests that failed with DISCONNECTED because no server accepted them
 	Again   uint64         `json:"again"`   // number of retries, on another server or another connection
 	Unknown uint64         `json:"unknown"` // writes that failed with DISCONNECTED and may have been applied
+	// ClusterID identifies the cluster that the proxy stays with. It is empty while the proxy uses standalone nodes or
+	// servers without a cluster ID.
+	ClusterID string `json:"cluster_id,omitempty"`
 }
 
 // A ServerStatus is the state of one server.
@@ -23,6 +26,8 @@ type ServerStatus struct {
 	Used     bool      `json:"used"`
 	InFlight int       `json:"in_flight"`
 	Error    string    `json:"error,omitempty"` // why the server is down
+	// ClusterID is the cluster ID that the server last reported. It is empty if the server has none.
+	ClusterID string `json:"cluster_id,omitempty"`
 }
 
 // Status returns the current state of the proxy and its servers. It is safe for concurrent use.
@@ -31,8 +36,9 @@ func (p *Proxy) Status() Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	current := p.current.Load()
+	s.ClusterID = p.home.group.String()
 	for _, u := range p.upstreams {
-		one := ServerStatus{Name: u.server.Name, State: u.state, Since: u.since}
+		one := ServerStatus{Name: u.server.Name, State: u.state, Since: u.since, ClusterID: u.cluster.ID.String()}
 		if u.link != nil {
 			one.Used = u.link == current
 			one.InFlight = u.link.inFlight()

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/clusterid"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 )
@@ -26,14 +27,20 @@ type upstream struct {
 	index         int
 	removed       bool // whether the server was taken off the list; it stays in use until replaced
 	tried         bool
-	link          *link // connection to the server; nil while the server is down
-	state         State
+	link          *link         // connection to the server; nil while the server is down
+	health        State         // Waiting or Ready, as the health checks on link have found
+	state         State         // derived from link, health and cluster
 	since         time.Time     // when the server entered its current state
 	healthyAt     time.Time     // when the server last served a health check or a client's request
 	suspectSince  time.Time     // when the server first appeared unable to serve requests; zero if it is healthy
 	chosenAt      time.Time     // when the proxy last switched to this server
 	failbackDelay time.Duration // how long the server must be ready before the proxy returns to it
 	err           error         // most recent reason why the server was down
+	failedAt      time.Time     // when an attempt to connect last failed
+
+	cluster         clusterid.Info // what the server last reported about its cluster; kept while the server is down
+	clusterSince    time.Time      // when the server connected, or began to report that cluster
+	reportedForeign bool           // whether the proxy has logged that the server is in the state Foreign
 }
 
 // initialBackoff is the shortest delay between attempts to connect to a server. It applies after the second consecutive
@@ -98,8 +105,8 @@ func (u *upstream) backoff(failures int) bool {
 	return true
 }
 
-// connect opens a connection to the server, verifies it with a ping, and learns which operations the server supports.
-// The parameter within is the timeout.
+// connect opens a connection to the server, verifies it with a ping, and learns which operations the server supports
+// and which cluster it belongs to. The parameter within is the timeout.
 func (u *upstream) connect(ctx context.Context, within time.Duration) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -107,11 +114,17 @@ func (u *upstream) connect(ctx context.Context, within time.Duration) (*link, er
 	if err != nil {
 		return nil, err
 	}
-	if conn.Learn(ctx) != nil {
+	var hint []byte
+	if err = conn.Learn(ctx); err == nil {
+		hint, err = conn.Do(ctx, wire.OpHave, []byte(wire.WhomToAsk))
+	}
+	if err != nil {
 		_ = conn.Close()
 		return nil, errNoReply
 	}
-	return newLink(u, conn), nil
+	l := newLink(u, conn)
+	l.cluster, _ = l.noteHint(hint)
+	return l, nil
 }
 
 // open connects to the server, sends one request, and waits for a valid response.
