@@ -68,6 +68,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot decrypt {{ $value | humanize }} stored items"
           description: "The node has a wrong -seal key file, or none. It reports those sessions as missing, and reading those records fails. Run dc_admin check to see the missing key ring and the remedy."
+      - alert: DistcacheSplit
+        expr: distcache_not_ready{reason="split"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is in one of two clusters that share a -cluster list"
+          description: "Clients of the two clusters see different data. Run dc_admin check for the remedy."
+      - alert: DistcacheNotReady
+        expr: distcache_not_ready{reason!="split"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not ready: {{ $labels.reason }}"
+          description: "Load balancers send no requests to this node. Run dc_admin status on it for the details."
       - alert: DistcacheNodeNotServing
         expr: distcache_raft_role{role=~"joining|removed|stopped"} == 1
         for: 5m
@@ -225,6 +239,13 @@ groups:
         annotations:
           summary: "The proxy {{ $labels.instance }} has no usable server"
           description: "All requests to this proxy fail with DISCONNECTED."
+      - alert: DistcacheForeignServer
+        expr: distcache_upstream_foreign == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.server }} is not in the cluster that {{ $labels.instance }} uses"
+          description: "The proxy sends it no requests, but other clients may. Correct the proxy's -server list, or make the server join the cluster. dc_admin status shows the cluster IDs."
       - alert: DistcacheUpstreamDown
         expr: distcache_upstream_up == 0
         for: 1m

@@ -138,3 +138,34 @@ tests:
             exp_annotations:
               summary: "The certificate of n1 is valid for 13.5 more days"
               description: "After it expires, new TLS connections fail. Other certificates issued at the same time expire too. Replace the files with dc_admin certs new -force; no restart is needed."
+
+  - name: a stale node forms a second cluster, and another node never catches up
+    interval: 15s
+    input_series:
+      - {series: 'distcache_not_ready{job="distcache", instance="n1", reason="split"}', values: '0x4 1x40'}
+      - {series: 'distcache_not_ready{job="distcache", instance="n2", reason="catching-up"}', values: '1x44'}
+      - {series: 'distcache_upstream_foreign{job="distcache-proxies", instance="w1", server="n3"}', values: '0x4 1x40'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: DistcacheSplit}
+      - eval_time: 3m
+        alertname: DistcacheSplit
+        exp_alerts:
+          - exp_labels: {severity: critical, job: distcache, instance: n1, reason: split}
+            exp_annotations:
+              summary: "n1 is in one of two clusters that share a -cluster list"
+              description: "Clients of the two clusters see different data. Run dc_admin check for the remedy."
+      - eval_time: 3m
+        alertname: DistcacheForeignServer
+        exp_alerts:
+          - exp_labels: {severity: critical, job: distcache-proxies, instance: w1, server: n3}
+            exp_annotations:
+              summary: "n3 is not in the cluster that w1 uses"
+              description: "The proxy sends it no requests, but other clients may. Correct the proxy's -server list, or make the server join the cluster. dc_admin status shows the cluster IDs."
+      - {eval_time: 3m, alertname: DistcacheNotReady}
+      - eval_time: 10m
+        alertname: DistcacheNotReady
+        exp_alerts:
+          - exp_labels: {severity: warning, job: distcache, instance: n2, reason: catching-up}
+            exp_annotations:
+              summary: "n2 is not ready: catching-up"
+              description: "Load balancers send no requests to this node. Run dc_admin status on it for the details."

@@ -41,19 +41,19 @@ func members(ctx context.Context, c *call) error {
 	}
 	c.printNoLeader(s, list)
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(tw, "NAME\tADDRESS\tVOTER\tSTATE\tAPPLIED\tLAG\tSESSIONS\tVERSION\tUPTIME\tRECORDS")
+	fmt.Fprintln(tw, "NAME\tADDRESS\tVOTER\tSTATE\tAPPLIED\tLAG\tSESSIONS\tVERSION\tUPTIME\tRECORDS\tCLUSTER")
 	for _, m := range list {
 		voter, up := "no", "-"
 		if m.Version != "" {
 			up = formatSeconds(m.Uptime)
 		}
-		known := fmt.Sprintf("%d\t%d\t%d\t%s\t%s\t%d", m.Applied, m.Lag, m.Sessions-m.Records, orDash(m.Version), up,
-			m.Records)
+		known := fmt.Sprintf("%d\t%d\t%d\t%s\t%s\t%d\t%s", m.Applied, m.Lag, m.Sessions-m.Records, orDash(m.Version),
+			up, m.Records, orDash(m.ClusterID))
 		if m.Voter {
 			voter = "yes"
 		}
 		if m.Error != "" || m.Role == raftstore.RoleUnreachable {
-			known = "-\t-\t-\t-\t-\t-"
+			known = "-\t-\t-\t-\t-\t-\t-"
 		}
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", sanitize(m.Name), orDash(m.Address), voter, orDash(string(m.Role)),
 			known)

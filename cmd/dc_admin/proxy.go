@@ -26,7 +26,11 @@ func (c *call) proxyStatus(ctx context.Context) error {
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%d\n", sanitize(s.Name), serverState(s), s.Since.Local().Format(time.DateTime),
 			s.InFlight)
 	}
-	fmt.Fprintf(tw, "\nfailed\t%d requests refused, %d writes with unknown outcome\n", p.Refused, p.Unknown)
+	fmt.Fprintln(tw)
+	if p.ClusterID != "" {
+		fmt.Fprintf(tw, "cluster\t%s\n", sanitize(p.ClusterID))
+	}
+	fmt.Fprintf(tw, "failed\t%d requests refused, %d writes with unknown outcome\n", p.Refused, p.Unknown)
 	fmt.Fprintf(tw, "retried\t%d requests\n", p.Again)
 	if len(p.Tickets) > 0 {
 		fmt.Fprintln(tw, "\nTICKET KEYS\tKEY\tSINCE\tFILE")

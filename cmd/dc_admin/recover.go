@@ -22,9 +22,10 @@ that the rest cannot elect a leader. Choose the node with the newest Raft log en
 dc_server, and run the command on its machine. Without -yes the command is a dry run: it only
 reports what data the node has.
 
-With -yes the node becomes the only member of its cluster. Start it as usual, then start the other
-nodes with empty data directories; they will join it. Writes acknowledged after the node's last log
-entry are lost. If the command is interrupted, the node is either unchanged or fully recovered.
+With -yes the node becomes the only member of a cluster with a new cluster ID. Start it as usual, then
+start the other nodes with empty data directories and with -cluster or -join; they will join it.
+Writes acknowledged after the node's last log entry are lost. If the command is interrupted, the node
+is either unchanged or fully recovered.
 
 Make sure that the lost nodes stay down. A single node that returns learns that it is no longer a
 member, and exits with status 3. But a returning majority would form a separate cluster.

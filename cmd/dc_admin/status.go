@@ -17,9 +17,9 @@ func statusCommand() *command {
 	return &command{
 		name:    "status",
 		summary: "show the state of this node",
-		about: `Shows this node's version, uptime and role, its Raft log and applied indexes, the number of sessions
-and records, its file sizes and free disk space, any admin operation in progress, and any clock skew
-between the nodes.`,
+		about: `Shows this node's cluster ID, version, uptime and role, its Raft log and applied indexes, the number
+of sessions and records, its file sizes and free disk space, any admin operation in progress, and any
+clock skew between the nodes.`,
 		timeout: readTimeout,
 		run:     status,
 	}
@@ -52,6 +52,11 @@ func status(ctx context.Context, c *call) error {
 	line("node", "%s", sanitize(s.Node))
 	if s.ID != "" {
 		line("id", "%s", sanitize(s.ID))
+	}
+	if s.RecoveredFrom != "" {
+		line("cluster", "%s, recovered from %s", orDash(s.ClusterID), sanitize(s.RecoveredFrom))
+	} else if s.ClusterID != "" {
+		line("cluster", "%s", sanitize(s.ClusterID))
 	}
 	line("state", "%s", formatState(s))
 	if s.Reason != "" {

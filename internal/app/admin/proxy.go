@@ -24,6 +24,8 @@ type Proxy struct {
 	// Recent holds the proxy's load statistics. It is nil for version 0.1.0, which does not report them.
 	Recent  *loadstats.Recent `json:"recent,omitempty"`
 	Servers []ProxyServer     `json:"servers"` // in order of preference
+	// ClusterID identifies the cluster that the proxy stays with. It is empty if the proxy uses independent servers.
+	ClusterID string `json:"cluster_id,omitempty"`
 	// Refused counts requests that failed with DISCONNECTED because no server was available.
 	Refused uint64 `json:"refused"`
 	Again   uint64 `json:"again"` // number of retried requests
@@ -35,12 +37,13 @@ type Proxy struct {
 
 // A ProxyServer is the state of one upstream server, as seen by a dc_client.
 type ProxyServer struct {
-	Name     string    `json:"name"`
-	State    string    `json:"state"`
-	Since    time.Time `json:"since"` // time of the last change of State
-	Used     bool      `json:"used"`
-	InFlight int       `json:"in_flight"`
-	Error    string    `json:"error,omitempty"`
+	Name      string    `json:"name"`
+	State     string    `json:"state"`
+	Since     time.Time `json:"since"` // time of the last change of State
+	Used      bool      `json:"used"`
+	InFlight  int       `json:"in_flight"`
+	Error     string    `json:"error,omitempty"`
+	ClusterID string    `json:"cluster_id,omitempty"`
 }
 
 // Proxy returns the status of the connected dc_client and its upstream servers.

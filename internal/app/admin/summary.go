@@ -68,18 +68,21 @@ func (o Overview) ServiceState() string {
 
 // ServiceState describes which upstream servers are down and whether the proxy is serving clients.
 func (p Proxy) ServiceState() string {
-	var down, notReady []string
+	var down, foreign, notReady []string
 	for _, s := range p.Servers {
 		switch s.State {
 		case "ready":
 		case "down":
 			down = append(down, s.Name)
+		case "foreign":
+			foreign = append(foreign, s.Name)
 		default:
 			notReady = append(notReady, s.Name)
 		}
 	}
-	return namesAre(down, "servers", "down") + namesAre(notReady, "servers", "not ready") +
-		servingWith("proxy", len(p.Servers)-len(down)-len(notReady), len(p.Servers), "server")
+	return namesAre(down, "servers", "down") + namesAre(foreign, "servers", "in another cluster") +
+		namesAre(notReady, "servers", "not ready") +
+		servingWith("proxy", len(p.Servers)-len(down)-len(foreign)-len(notReady), len(p.Servers), "server")
 }
 
 // namesAre returns a sentence such as "n2 and n3 are down. ", or "" if there are no names.

@@ -159,7 +159,7 @@ func TestUpstreamMetrics(t *testing.T) {
 	status := proxy.Status{
 		Servers: []proxy.ServerStatus{
 			{Name: "IP:a:1", State: proxy.Ready, Used: true, InFlight: 7, Since: since},
-			{Name: "IP:b:1", State: proxy.Waiting, Since: since},
+			{Name: "IP:b:1", State: proxy.Foreign, Since: since},
 			{Name: "IP:c:1", State: proxy.Down, Since: since, Error: "refused"},
 			{Name: "IP:a:1", State: proxy.Ready},
 		},
@@ -177,6 +177,11 @@ distcache_proxy_requests_retried_total 2
 # HELP distcache_proxy_writes_unknown_total Writes that failed with DISCONNECTED because their outcome is unknown.
 # TYPE distcache_proxy_writes_unknown_total counter
 distcache_proxy_writes_unknown_total 3
+# HELP distcache_upstream_foreign 1 if the server belongs to another cluster, and therefore gets no requests.
+# TYPE distcache_upstream_foreign gauge
+distcache_upstream_foreign{server="IP:a:1"} 0
+distcache_upstream_foreign{server="IP:b:1"} 1
+distcache_upstream_foreign{server="IP:c:1"} 0
 # HELP distcache_upstream_reachable 1 if the server is reachable, even if it is not ready to serve requests.
 # TYPE distcache_upstream_reachable gauge
 distcache_upstream_reachable{server="IP:a:1"} 1

@@ -103,6 +103,7 @@ const servers = [
 	["Server", s => s.name, "long"],
 	["State", s => s.state],
 	["Duration", s => since(s.since)],
+	["Cluster", s => s.cluster_id, "long"],
 	["In use", s => s.used ? "yes" : "no"],
 	["In flight", s => String(s.in_flight)],
 	["Error", s => s.error, "long"],
@@ -163,7 +164,8 @@ function show(o) {
 	if (o.servers) {
 		byId("source").textContent = "proxy";
 		byId("nodes-title").textContent = "Servers";
-		byId("leader").textContent = `Retried requests: ${o.again}. ` +
+		byId("leader").textContent = (o.cluster_id ? `Cluster ${o.cluster_id}. ` : "") +
+			`Retried requests: ${o.again}. ` +
 			`Refused because no server was available: ${o.refused}. Writes with unknown outcome: ${o.unknown}.` +
 			(o.recent?.busiest_client ? ` Most requests come from ${busiest(o.recent)}.` : "");
 		draw(byId("nodes"), o.servers, servers, s => s.state !== "ready");
@@ -176,7 +178,8 @@ function show(o) {
 	byId("protocols-node").textContent = " on " + o.node;
 	const known = o.members.filter(m => !m.error);
 	const alike = key => known.every(m => m[key] === known[0][key]);
-	const all = [["level", "level "], ["version", "version "]].filter(([key]) => known[0]?.[key] && alike(key));
+	const all = [["cluster_id", "cluster "], ["level", "level "], ["version", "version "]]
+		.filter(([key]) => known[0]?.[key] && alike(key));
 	byId("leader").textContent = (o.members.some(m => m.state === "memory") ? "Sessions are in memory only" :
 		o.leader ? `${o.leader} is the leader, term ${o.term}` : `There is no leader, term ${o.term}`) +
 		all.map(([key, name]) => ", " + name + known[0][key]).join("") + ".";

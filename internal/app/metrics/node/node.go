@@ -20,6 +20,9 @@ var roles = []raftstore.Role{
 	raftstore.RoleJoining, raftstore.RoleRemoved, raftstore.RoleStopped,
 }
 
+// notReadyReasons lists the values of the "reason" label of distcache_not_ready; see raftstore.Metrics.NotReady.
+var notReadyReasons = []string{"joining", "no-leader", "catching-up", "level", "split", "stopped"}
+
 // Add registers the Raft, storage and disk metrics of source with reg.
 func Add(reg prometheus.Registerer, source Source) {
 	reg.MustRegister(metrics.Collector(func(out metrics.Out) {
@@ -70,6 +73,11 @@ func status(out metrics.Out, s raftstore.Status) {
 }
 
 func counts(out metrics.Out, m raftstore.Metrics) {
+	out.Bool("ready", "1 if this node is ready to serve clients.", m.NotReady == "")
+	for _, reason := range notReadyReasons {
+		out.Bool("not_ready", "1 for the reason why this node is not ready, 0 for the other reasons.",
+			reason == m.NotReady, "reason", reason)
+	}
 	const members = "Number of cluster members known to this node, by kind."
 	out.Gauge("raft_members", members, float64(m.Voters), "kind", "voter")
 	out.Gauge("raft_members", members, float64(m.Nonvoters), "kind", "nonvoter")

@@ -34,6 +34,8 @@ func server(out metrics.Out, s proxy.ServerStatus) {
 		s.State == proxy.Ready, "server", s.Name)
 	out.Bool("upstream_reachable", "1 if the server is reachable, even if it is not ready to serve requests.",
 		s.State != proxy.Down, "server", s.Name)
+	out.Bool("upstream_foreign", "1 if the server belongs to another cluster, and therefore gets no requests.",
+		s.State == proxy.Foreign, "server", s.Name)
 	out.Bool("upstream_used", "1 for the server that currently receives requests.", s.Used, "server", s.Name)
 	out.Gauge("upstream_requests_in_flight", "Requests sent to the server that are waiting for a response.",
 		float64(s.InFlight), "server", s.Name)
