@@ -27,10 +27,9 @@ func (s *Store) onClaimed(n *node, by *cluster.Claimant) {
 	if n.Halted() {
 		return
 	}
-	// If a write has arrived in the meantime, the node keeps its data, and stops at the next claim.
-	if s.discardAndJoin(ctx, n, by.Through, (*node).checkUnused) == nil {
-		n.member.LogClaim(by)
-	}
+	n.member.NoteClaim(by)
+	// The error needs no handling. If a write has arrived in the meantime, the node stops at the next claim.
+	_ = s.discardAndJoin(ctx, n, by.Through, (*node).checkUnused)
 }
 
 // stopAsStray stops the store, because n has accepted writes that its real cluster lacks. It records the reason in the

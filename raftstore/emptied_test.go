@@ -70,6 +70,16 @@ func TestEmptiedMemberRejoins(t *testing.T) {
 			wantRejoined(t, c, n1)
 		})
 	}
+	inBubble(t, "told to join as well", func(t *testing.T) {
+		c, n1 := emptyMember(t)
+		n1.Start()
+		testutil.OK(t, n1.Join(ctxFor(t, time.Minute), []string{c.Nodes["n2"].Config.Peer}, false))
+		wantRejoined(t, c, n1)
+		other := startNode(t, testcluster.New(t), "n9")
+		if err := n1.Join(t.Context(), []string{other.Config.Peer}, false); !errors.Is(err, raftstore.ErrRefused) {
+			t.Errorf("joining another cluster: got %v, want ErrRefused", err)
+		}
+	})
 	inBubble(t, "contacted late", func(t *testing.T) {
 		c, n1 := emptyMember(t)
 		startUnclaimed(t, n1)

@@ -18,6 +18,12 @@ import (
 //
 // Join refuses if other nodes have joined this node or are about to. While Join runs, no other node can join this node.
 func (s *Store) Join(ctx context.Context, addresses []string, discard bool) error {
+	// A script may start an emptied member and then call Join, although the member is already rejoining by itself.
+	if s.claimed.Load() {
+		if err := s.awaitMembership(ctx); err != nil || s.node.Load().member.IsMemberAt(addresses) {
+			return err
+		}
+	}
 	return s.join(ctx, addresses, func(n *node) error {
 		if !discard && n.State.Live(0) {
 			return fmt.Errorf("%w: this node has %s: %w", ErrRefused, n.describeContents(), ErrOwnSessions)
@@ -44,6 +50,13 @@ func (s *Store) join(ctx context.Context, addresses []string, checkData func(*no
 	if err := s.discardAndJoin(ctx, n, addresses, checkData); err != nil {
 		return err
 	}
+	return s.awaitMembership(ctx)
+}
+
+// awaitMembership waits until this node has joined a cluster and is a voter.
+func (s *Store) awaitMembership(ctx context.Context) error {
+	ctx, cancel := s.storeContext(ctx)
+	defer cancel()
 	for range wait.Ticks(ctx, retryPause) {
 		if s.dir.Identity().Phase == datadir.PhaseMember && s.node.Load().HasJoined() {
 			return nil

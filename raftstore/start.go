@@ -62,6 +62,7 @@ func (s *Store) clusterOptions(r *replica.Replica) cluster.Options {
 		Logger:  s.log,
 		PeerLog: s.peerPort.PeerLog,
 		Tasks:   &s.wg,
+		Claimed: &s.claimed,
 
 		Name:      s.cfg.Name,
 		Address:   s.cfg.address(),

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"context"
 	"fmt"
 	"slices"
@@ -23,8 +24,8 @@ type failoverDemo struct {
 	ledger *loadtest.Ledger
 }
 
-// failover shows that no acknowledged write is lost when the leader is killed, when the membership changes, and when
-// all processes are killed.
+// failover shows that no acknowledged write is lost when the leader is killed, when the membership changes, when a
+// node loses its disk, and when all processes are killed.
 func failover(d *demo) (err error) {
 	f := &failoverDemo{demo: d}
 	if d.nodes, err = procs.NewCluster(d.config(), 3); err != nil {
@@ -46,7 +47,7 @@ func failover(d *demo) (err error) {
 	if err := d.startProxy(f.proxy.String(), append(slices.Clone(d.nodes), f.spare)); err != nil {
 		return err
 	}
-	if err := f.underLoad(f.killLeader, f.join, f.leave); err != nil {
+	if err := f.underLoad(f.killLeader, f.join, f.leave, f.replaceDisk); err != nil {
 		return err
 	}
 	if err := f.restartAndVerify(); err != nil {
@@ -149,6 +150,29 @@ func (f *failoverDemo) leave() error {
 	}
 	f.nodes = f.nodes[1:]
 	f.logf("dc_admin leave: %s has left", node.Name)
+	return nil
+}
+
+// replaceDisk kills the node that the proxy prefers, deletes its data directory, and starts it again. The node's flags
+// then name no cluster, as on a node that was added with "dc_admin join".
+func (f *failoverDemo) replaceDisk() error {
+	node := f.nodes[0]
+	node.Kill()
+	if err := os.RemoveAll(node.Dir); err != nil {
+		return err
+	}
+	f.logf("kill -9 %s, and delete its data directory", node.Name)
+	if _, err := f.awaitLeader(); err != nil {
+		return err
+	}
+	node.Flags("-peer", node.Peer)
+	if err := node.Start(); err != nil {
+		return err
+	}
+	if err := f.awaitReady(node); err != nil {
+		return err
+	}
+	f.logf("restarted %s empty, and it has rejoined by itself", node.Name)
 	return nil
 }
 

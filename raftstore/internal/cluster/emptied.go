@@ -6,6 +6,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
@@ -90,7 +91,7 @@ func (m *Member) startAlone() error {
 		ctx, cancel := context.WithTimeout(m.Context, m.Heartbeat)
 		defer cancel()
 		if by := m.awaitClaim(ctx); by != nil {
-			m.LogClaim(by)
+			m.NoteClaim(by)
 			m.Tasks.Go(func() { m.join(by.Through) })
 			return nil
 		}
@@ -136,18 +137,29 @@ func (m *Member) claimedAddresses(given []string) []string {
 		return nil // A cluster has admitted this server ID, which must never be in two clusters.
 	}
 	by := m.pendingClaim()
-	if by == nil || slices.ContainsFunc(given, func(address string) bool {
-		h, err := m.Others.Probe(m.Context, peernet.Peer{Address: address})
-		return err == nil && h.Phase == datadir.PhaseMember
-	}) {
+	if by == nil || m.anyNodeAt(given, func(h *probe.Hello) bool { return h.Phase == datadir.PhaseMember }) {
 		return nil
 	}
-	m.LogClaim(by)
+	m.NoteClaim(by)
 	return by.Through
 }
 
-// LogClaim logs that this node joins the cluster of by.
-func (m *Member) LogClaim(by *Claimant) {
+// IsMemberAt reports whether a node at one of the addresses counts this node as a member of its cluster.
+func (m *Member) IsMemberAt(addresses []string) bool {
+	return m.anyNodeAt(addresses, (*probe.Hello).KnowsRequester)
+}
+
+// anyNodeAt reports whether the hello response from one of the addresses satisfies ok.
+func (m *Member) anyNodeAt(addresses []string, ok func(*probe.Hello) bool) bool {
+	return slices.ContainsFunc(addresses, func(address string) bool {
+		h, err := m.Others.Probe(m.Context, peernet.Peer{Address: address})
+		return err == nil && ok(&h)
+	})
+}
+
+// NoteClaim records and logs that this node joins the cluster of by.
+func (m *Member) NoteClaim(by *Claimant) {
+	m.Claimed.Store(true)
 	m.Logger.Warn("a cluster has a member with this node's name and address, but this node's data directory was "+
 		"empty: joining that cluster as the member's replacement", "contacted by", by.Name, "through", by.Through)
 }
