@@ -26,7 +26,7 @@ type Memory struct {
 
 	mu               sync.RWMutex
 	items            map[itemKey]*item
-	queues           [3]expiryQueue // expiry queues: 0 for sessions, 1 for clients' records, 2 for internal records
+	queues           [queueCount]expiryQueue
 	internal         internalkey.Usage
 	trees            map[treeID]*tree
 	databases        [wire.Databases]database
@@ -42,6 +42,15 @@ type Memory struct {
 	feed             memoryFeed
 	noExpirySessions int // number of sessions that never expire
 }
+
+// These constants index Memory.queues.
+const (
+	sessionQueue  = iota
+	recordQueue   // clients' records
+	internalQueue // internal records
+	stagingQueue  // the temporary owners of staged trees
+	queueCount
+)
 
 // An itemKey identifies a session or a record in a Memory.
 type itemKey struct {
@@ -166,7 +175,8 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 	if err := m.check(x.itemKey, c, now); err != nil {
 		return 0, err
 	}
-	if x.isInternal() && !m.internal.Allows(m.growth(x.itemKey, len(x.data))) {
+	if x.isInternal() && !m.internal.Allows(m.growth(x.itemKey, len(x.data))) ||
+		x.isStaging() && !m.stagingUsage().AllowsStaging(m.growth(x.itemKey, len(x.data)), 0) {
 		return 0, ErrFull
 	}
 	x.seq = m.nextVersion(now)
@@ -193,8 +203,10 @@ func (m *Memory) growth(n itemKey, size int) internalkey.Usage {
 }
 
 // clientItems returns the number of sessions and records that clients have stored. Only these count towards the store's
-// limit; internal records do not.
-func (m *Memory) clientItems() int { return len(m.items) - m.internal.Records }
+// limit; internal records and the owners of staged trees do not.
+func (m *Memory) clientItems() int {
+	return len(m.items) - m.internal.Records - len(m.queues[stagingQueue])
+}
 
 func (m *Memory) overLimit() bool { return m.limit > 0 && m.clientItems() > m.limit }
 
@@ -332,17 +344,22 @@ func (m *Memory) flushDatabase(db uint8) {
 	if functions := m.items[itemKey{db + 1, internalkey.Functions}]; functions != nil {
 		m.drop(functions)
 	}
-	rest := slices.DeleteFunc(m.queues[1], func(x *item) bool {
+	for _, x := range slices.Clone(m.queues[stagingQueue]) {
+		if x.space == db+1 {
+			m.drop(x)
+		}
+	}
+	rest := slices.DeleteFunc(m.queues[recordQueue], func(x *item) bool {
 		if x.space == db+1 {
 			m.unindex(x)
 		}
 		return x.space == db+1
 	})
-	m.queues[1] = rest
+	m.queues[recordQueue] = rest
 	for i, x := range rest {
 		x.index = i
 	}
-	heap.Init(&m.queues[1])
+	heap.Init(&m.queues[recordQueue])
 	if m.databases[db].total == 0 {
 		m.databases[db] = database{} // free the hash buckets
 	}
@@ -377,7 +394,7 @@ func (m *Memory) Expiring() int {
 	m.Len() // call Len for its side effect: it removes the expired items
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	n := len(m.queues[0]) - m.noExpirySessions
+	n := len(m.queues[sessionQueue]) - m.noExpirySessions
 	for i := range m.databases {
 		n += m.databases[i].records - m.databases[i].noExpiry
 	}
@@ -398,7 +415,7 @@ func (m *Memory) Close() error {
 	clear(m.items)
 	clear(m.trees)
 	m.bytes, m.noExpirySessions, m.internal = 0, 0, internalkey.Usage{}
-	m.queues = [3]expiryQueue{}
+	m.queues = [queueCount]expiryQueue{}
 	m.databases = [wire.Databases]database{}
 	return nil
 }
@@ -422,7 +439,7 @@ func (m *Memory) lookup(n itemKey) (*item, error) {
 func (m *Memory) Size() (bytes, limit uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.bytes - uint64(m.internal.Bytes), 0
+	return m.bytes - uint64(m.internal.Bytes+m.stagingUsage().Bytes), 0
 }
 
 // Dropped returns the number of items that have expired, and the number that were evicted because the store was full.
@@ -480,12 +497,15 @@ func (x *item) size() uint64 { return uint64(len(x.id) + len(x.data)) }
 
 func (m *Memory) queueOf(x *item) *expiryQueue {
 	if x.isInternal() {
-		return &m.queues[2]
+		return &m.queues[internalQueue]
+	}
+	if x.isStaging() {
+		return &m.queues[stagingQueue]
 	}
 	if x.isRecord() {
-		return &m.queues[1]
+		return &m.queues[recordQueue]
 	}
-	return &m.queues[0]
+	return &m.queues[sessionQueue]
 }
 
 // nextToExpire returns the item that expires first, or nil if the store is empty.
@@ -505,10 +525,10 @@ func (m *Memory) evictionVictim(now time.Duration) *item {
 	if x := m.nextToExpire(); x.expiry <= now {
 		return x
 	}
-	if len(m.queues[0]) == 0 {
-		return m.queues[1][0]
+	if len(m.queues[sessionQueue]) == 0 {
+		return m.queues[recordQueue][0]
 	}
-	return m.queues[0][0]
+	return m.queues[sessionQueue][0]
 }
 
 // sweep removes one batch of expired sessions and records, and reports whether more expired items remain.

@@ -115,14 +115,14 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 		if p.Do == wire.DoStore && internalkey.Is(p.Key) {
 			growth := m.growth(itemKey{p.DB + 1, string(p.Key)}, len(p.Value))
 			internal.Add(growth.Records, growth.Bytes)
-		} else if p.Do == wire.DoStore {
+		} else if p.Do == wire.DoStore && !internalkey.IsStaging(p.Key) {
 			stores++
 		}
 	}
 	if m.sharesTree(parts) {
 		return 0, wire.OtherVersion
 	}
-	if m.limit > 0 && stores > m.limit || !m.internal.Allows(internal) {
+	if m.limit > 0 && stores > m.limit || !m.internal.Allows(internal) || !m.stagingFits(parts) {
 		return 0, ErrFull
 	}
 	return m.applyParts(parts, now), nil

@@ -6,8 +6,10 @@
 //  2. Flushing a database keeps them, and a database's key count omits them.
 //  3. The record [Functions] is exempt from rule 2. The Redis front end writes it back after a flush, and subtracts it
 //     from key counts. Released proxies do the same, so a store must not do it a second time.
-//  4. A key that starts with [StagingPrefix] is reserved, but is not an internal record. Key counts omit it. In all
-//     other respects, a store treats it like a client's record.
+//  4. A key that starts with [StagingPrefix] is reserved, but is not an internal record. It is the temporary owner of a
+//     staged tree. Key counts and backups omit it, and a flush deletes it.
+//  5. A staged tree and its owner are never evicted, and do not count towards the store's limits until a commit gives
+//     the tree another owner. Staged trees have their own limits; see [Usage.AllowsStaging].
 package internalkey
 
 const (
@@ -16,7 +18,7 @@ const (
 	// Functions is the key of the record that holds the function libraries of the Redis front end.
 	Functions = Prefix + "functions"
 	// StagingPrefix starts the key of the temporary record that owns the pages of a large collection while they are
-	// written in several commits. Eviction and flushing must be able to delete those pages.
+	// written in several commits. The record has a TTL, so that the pages do not outlive their writer.
 	StagingPrefix = Prefix + "staged-tree\x00"
 )
 
@@ -25,6 +27,12 @@ const (
 const (
 	MaxRecords = 1 << 16
 	MaxBytes   = 32 << 20 // the maximum total size of the keys and values of all internal records
+)
+
+// These constants limit the staged trees of a store.
+const (
+	MaxStagedTrees = 256
+	MaxStagedBytes = 256 << 20 // the maximum total size of the owners and pages of all staged trees
 )
 
 // Is reports whether key is the key of an internal record.
@@ -54,7 +62,18 @@ func (u *Usage) Add(records, bytes int) {
 
 // Allows reports whether the internal records, whose current usage is u, may grow by the records and bytes in growth
 // without exceeding MaxRecords or MaxBytes. Shrinking is always allowed.
-func (u Usage) Allows(growth Usage) bool {
-	return (growth.Records <= 0 || u.Records+growth.Records <= MaxRecords) &&
-		(growth.Bytes <= 0 || u.Bytes+growth.Bytes <= MaxBytes)
+func (u Usage) Allows(growth Usage) bool { return u.within(growth, Usage{MaxRecords, MaxBytes}) }
+
+// AllowsStaging is like Allows, but for staged trees, whose limits are MaxStagedTrees and MaxStagedBytes. Staged trees
+// must not exceed storeBytes either, which is the store's own byte limit, or 0 if the store has none.
+func (u Usage) AllowsStaging(growth Usage, storeBytes uint64) bool {
+	if storeBytes == 0 || storeBytes > MaxStagedBytes {
+		storeBytes = MaxStagedBytes
+	}
+	return u.within(growth, Usage{MaxStagedTrees, int(storeBytes)})
+}
+
+func (u Usage) within(growth, limit Usage) bool {
+	return (growth.Records <= 0 || u.Records+growth.Records <= limit.Records) &&
+		(growth.Bytes <= 0 || u.Bytes+growth.Bytes <= limit.Bytes)
 }

@@ -17,7 +17,7 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 	if status := m.validateChange(op.Data, &n); status != wire.OK {
 		return entry.Result{Status: status}
 	}
-	stores := n.items+n.bytes+n.internal.Records > 0
+	stores := n.items+n.bytes+n.internal.Records > 0 || n.stages()
 	if stores && !m.fits(h, &n) {
 		return entry.Result{Status: NotKept}
 	}

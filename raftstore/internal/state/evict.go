@@ -70,9 +70,8 @@ func (m *Machine) evict(x surplus) {
 				records++
 			}
 		}
-		// Count only clients' items as freed capacity, because distcache's internal records do not count towards the
-		// limits.
-		if !m.c.protected(s, r) {
+		// Count only clients' items as freed capacity, because the others do not count towards the limits.
+		if !m.c.exempt(s, r) {
 			x.evicted(1, s.weight(r))
 		}
 		m.drop(s, r, kind)
@@ -95,6 +94,9 @@ type demand struct {
 	// internal is the number and size of the records to be stored that are for distcache's own use. Such records have
 	// separate limits, so the other fields exclude them.
 	internal internalkey.Usage
+	// staging is the number and size of the roots of staged trees to be stored, plus the net growth of the pages of
+	// staged trees. These have separate limits too.
+	staging internalkey.Usage
 }
 
 // require adds the space that one record needs to the total n.
@@ -103,10 +105,17 @@ func (m *Machine) require(n *demand, key, value []byte, expiry uint64) {
 		n.internal.Add(1, len(key)+len(value))
 		return
 	}
+	if m.c.isStaging(key) {
+		n.staging.Add(1, len(key)+len(value))
+		return
+	}
 	n.items++
 	n.bytes += len(key) + len(value)
 	n.first = min(n.first, expiry)
 }
+
+// stages reports whether the operation that n describes adds to the staged trees.
+func (n *demand) stages() bool { return n.staging.Records > 0 || n.staging.Bytes > 0 }
 
 // An itemRef identifies an item in a namespace.
 type itemRef struct {
@@ -119,29 +128,34 @@ func (n *demand) empties(s *space) bool { return slices.Contains(n.emptied, s) }
 
 // fits reports whether the new records described by n can be stored without being evicted at once. Eviction takes
 // sessions first, and then records in expiry order. So only sessions, and records that expire no later than any new
-// record, can make space. Records that distcache stores for its own use have separate limits.
+// record, can make space. Internal records and staged trees have separate limits.
 func (m *Machine) fits(h entry.Header, n *demand) bool {
 	sessions := m.c.spaces[Sessions].index
 	x := m.surplus(h, 2*n.items, 2*n.bytes)
 	x.items += n.items
 	x.bytes += n.bytes - n.freed
+	internal, staging := n.internal, n.staging
 	for _, s := range n.emptied {
-		protected := m.c.protectedIn(s)
+		exempt, staged := m.c.exemptIn(s), m.c.stagingIn(s)
 		if s != s.forest.pages {
-			x.items -= s.index.len() - protected.Records
+			x.items -= s.index.len() - exempt.Records
 		}
-		x.bytes -= int(s.index.bytes) - protected.Bytes
+		x.bytes -= int(s.index.bytes) - exempt.Bytes
+		staging.Add(-staged.Records, -staged.Bytes)
 	}
-	growth := n.internal
 	for _, old := range n.replaced {
-		if m.c.protected(old.space, old.ref) {
-			growth.Add(-1, -int(old.index.at(old.ref).bytes()))
-		} else {
+		switch size := int(old.index.at(old.ref).bytes()); {
+		case m.c.protected(old.space, old.ref):
+			internal.Add(-1, -size)
+		case m.c.exempt(old.space, old.ref):
+			staging.Add(-1, -size)
+		default:
 			x.items--
-			x.bytes -= int(old.index.at(old.ref).bytes())
+			x.bytes -= size
 		}
 	}
-	if n.internal.Records > 0 && !m.c.protectedUsage().Allows(growth) {
+	if n.internal.Records > 0 && !m.c.protectedUsage().Allows(internal) ||
+		n.stages() && !m.c.stagingUsage().AllowsStaging(staging, h.Bytes) {
 		return false
 	}
 	x.evicted(sessions.len(), sessions.bytes)
@@ -167,7 +181,7 @@ func (m *Machine) evictUntil(x *surplus, s *space, first uint64, replaced map[it
 		if !x.remains() {
 			return
 		}
-		if !m.c.protected(s, r) && !replaced[itemRef{s, r}] {
+		if !m.c.exempt(s, r) && !replaced[itemRef{s, r}] {
 			x.evicted(1, s.weight(r))
 		}
 	}

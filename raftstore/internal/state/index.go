@@ -330,20 +330,17 @@ func (x *index) next() ref {
 	return x.order[0]
 }
 
-// nextOfClients returns the slot of the item that expires first, ignoring distcache's internal records, or 0 if there
-// is none. Its cost grows with the number of internal records that expire earlier.
-func (x *index) nextOfClients() ref { return x.firstOfClients(0) }
-
-// firstOfClients searches the expiry heap's subtree at position i for the item that expires first. It skips the records
-// that distcache stores for its own use, and returns 0 if there is no other item.
-func (x *index) firstOfClients(i int) ref {
+// firstExcept searches the expiry heap's subtree at position i for the item that expires first. It ignores the items
+// for which skip returns true, and returns 0 if there is no other item. Its cost grows with the number of skipped items
+// that expire earlier.
+func (x *index) firstExcept(i int, skip func(ref) bool) ref {
 	if i >= len(x.order) {
 		return 0
 	}
-	if r := x.order[i]; !x.at(r).internal {
+	if r := x.order[i]; !skip(r) {
 		return r
 	}
-	left, right := x.firstOfClients(2*i+1), x.firstOfClients(2*i+2)
+	left, right := x.firstExcept(2*i+1, skip), x.firstExcept(2*i+2, skip)
 	if left == 0 || right != 0 && x.at(right).before(x.at(left)) {
 		return right
 	}

@@ -35,10 +35,28 @@ func (c *contents) protectedIn(s *space) internalTotals {
 }
 
 // protectedUsage returns the number and size of all internal records that are exempt from eviction and from the limits.
-func (c *contents) protectedUsage() (u internalkey.Usage) {
-	for _, s := range c.spaces {
+func (c *contents) protectedUsage() internalkey.Usage { return c.sum(c.protectedIn) }
+
+// exempt reports whether item r of s is exempt from eviction and from the limits, as an internal record or as the root
+// of a staged tree (staging.go).
+func (c *contents) exempt(s *space, r ref) bool {
+	return c.protected(s, r) || s.index.at(r).staging && c.exemptsStaging()
+}
+
+// exemptIn returns the totals of the items in s that are exempt from eviction and from the limits.
+func (c *contents) exemptIn(s *space) internalTotals {
+	all, staging := c.protectedIn(s), c.stagingIn(s)
+	all.Add(staging.Records, staging.Bytes)
+	all.expiring += staging.expiring
+	all.expirySum += staging.expirySum
+	return all
+}
+
+// sum adds up the results of totalsIn for all namespaces.
+func (c *contents) sum(totalsIn func(*space) internalTotals) (u internalkey.Usage) {
+	for _, s := range &c.spaces {
 		if s != nil {
-			in := c.protectedIn(s)
+			in := totalsIn(s)
 			u.Add(in.Records, in.Bytes)
 		}
 	}
@@ -47,7 +65,7 @@ func (c *contents) protectedUsage() (u internalkey.Usage) {
 
 // clientUsage returns the number and size of the items that count towards the limits.
 func (c *contents) clientUsage() (items int, bytes uint64) {
-	u := c.protectedUsage()
+	u := c.sum(c.exemptIn)
 	return c.len() - u.Records, c.bytes() - uint64(u.Bytes)
 }
 

@@ -74,7 +74,8 @@ func (m *Machine) SealedRecords() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	sessions := m.c.spaces[Sessions]
-	return m.c.bytes() - sessions.index.bytes + uint64(m.c.plain()-sessions.sealedBy[0])*seal.Overhead
+	stored := m.c.bytes() - sessions.index.bytes - uint64(m.c.stagingUsage().Bytes)
+	return stored + uint64(m.c.plain()-sessions.sealedBy[0])*seal.Overhead
 }
 
 // These constants limit how much one call of Machine.NotSealedWith returns for re-encryption.

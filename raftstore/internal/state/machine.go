@@ -399,6 +399,8 @@ func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 		m.require(&n, op.ID, op.Data, expiry)
 		if found != 0 {
 			n.replaced = []itemRef{{s, found}}
+		}
+		if found != 0 && !m.c.isStaging(op.ID) {
 			n.freed = int(s.weight(found) - s.index.at(found).bytes())
 		}
 		if !m.fits(h, &n) {

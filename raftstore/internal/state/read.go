@@ -178,7 +178,7 @@ func (m *Machine) Have(in Space, id []byte, now uint64) (Data, bool, error) {
 }
 
 // Len returns the number of sessions and records, including expired ones that have not been removed yet. It excludes
-// protected internal records.
+// the internal records and staged trees that are exempt from the limits.
 func (m *Machine) Len() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -192,7 +192,7 @@ func (m *Machine) Expiring() int {
 	defer m.mu.RUnlock()
 	n := 0
 	for _, s := range m.c.spaces.all {
-		n += s.index.expiring - m.c.protectedIn(s).expiring
+		n += s.index.expiring - m.c.exemptIn(s).expiring
 	}
 	return n
 }

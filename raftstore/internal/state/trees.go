@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/wire"
 )
@@ -35,6 +36,8 @@ func pagesOf(in Space) Space { return in + wire.Databases }
 type forest struct {
 	trees map[uint32]*tree
 	pages *space // nil until the first page is stored
+	// staging holds the staged trees, with the number of their temporary roots; see staging.go.
+	staging map[uint32]int
 }
 
 // A tree lists the pages of one paged collection.
@@ -85,6 +88,9 @@ func (s *space) attach(r ref) {
 		t.bytes += x.bytes()
 	} else if number := x.ownedTree(); number != 0 {
 		s.forest.tree(number).refs++
+		if x.staging {
+			s.forest.staging[number]++
+		}
 	}
 }
 
@@ -96,6 +102,11 @@ func (m *Machine) detach(s *space, r ref) {
 		delete(t.pages, r)
 		t.bytes -= x.bytes()
 	} else if number := x.ownedTree(); number != 0 {
+		if x.staging {
+			if s.forest.staging[number]--; s.forest.staging[number] == 0 {
+				delete(s.forest.staging, number)
+			}
+		}
 		m.releaseTree(s.forest, number)
 	}
 }
@@ -176,6 +187,7 @@ func treeOfPart(p *entry.Part) treeID {
 // A treeChange sums up the effects of a Change operation on one tree.
 type treeChange struct {
 	owners         int // change in the number of roots
+	staging        int // change in the number of roots that are temporary owners of a staged tree
 	stored, erased int // size in bytes of the pages that are written, and of those that are overwritten or deleted
 }
 
@@ -204,10 +216,18 @@ func (n *demand) noteTrees(p *entry.Part, s *space, old ref) {
 		return
 	}
 	if old != 0 && s.index.at(old).ownedTree() != 0 {
-		n.tree(treeID{id.in, s.index.at(old).ownedTree()}).owners--
+		n.tree(treeID{id.in, s.index.at(old).ownedTree()}).addOwner(p.Key, -1)
 	}
 	if id.number != 0 {
-		n.tree(id).owners++
+		n.tree(id).addOwner(p.Key, 1)
+	}
+}
+
+// addOwner counts a root with the given key. The parameter by is 1 if the tree gains the root, or -1 if it loses it.
+func (c *treeChange) addOwner(key []byte, by int) {
+	c.owners += by
+	if internalkey.IsStaging(key) {
+		c.staging += by
 	}
 }
 
@@ -216,17 +236,30 @@ func (n *demand) noteTrees(p *entry.Part, s *space, old ref) {
 func (m *Machine) settleTrees(n *demand) (ok bool) {
 	for id, change := range n.trees {
 		var t tree
+		staging := 0
 		if s := m.c.spaces[id.in]; s != nil && !n.empties(s) && s.forest.trees[id.number] != nil {
-			t = *s.forest.trees[id.number]
+			t, staging = *s.forest.trees[id.number], s.forest.staging[id.number]
 		}
+		added, freed := change.stored, min(change.erased, int(t.bytes))
 		switch owners := t.refs + change.owners; {
 		case owners > 1:
 			return false
 		case owners == 0:
-			n.freed += int(t.bytes)
-		default:
-			n.bytes += change.stored
-			n.freed += min(change.erased, int(t.bytes))
+			added, freed = 0, int(t.bytes)
+		}
+		wasStaged, isStaged := staging > 0 && m.c.exemptsStaging(), staging+change.staging > 0 && m.c.exemptsStaging()
+		if wasStaged != isStaged { // The whole tree moves from one limit to the other.
+			added, freed = int(t.bytes)+added-freed, int(t.bytes)
+		}
+		if isStaged {
+			n.staging.Bytes += added
+		} else {
+			n.bytes += added
+		}
+		if wasStaged {
+			n.staging.Bytes -= freed
+		} else {
+			n.freed += freed
 		}
 	}
 	return true
