@@ -32,7 +32,9 @@ const (
 // These constants limit the staged trees of a store.
 const (
 	MaxStagedTrees = 256
-	MaxStagedBytes = 256 << 20 // the maximum total size of the owners and pages of all staged trees
+	// MaxStagedBytes is the maximum total size of the owners and pages of all staged trees. It leaves room for a
+	// collection of the maximum size, with its keys and the overhead of encryption.
+	MaxStagedBytes = 512 << 20
 )
 
 // Is reports whether key is the key of an internal record.

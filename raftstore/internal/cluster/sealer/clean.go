@@ -111,11 +111,6 @@ func (c *cleaner) plaintextGone() bool {
 // cleanAll purges all leftover plaintext from the state file and the Raft log, and records the time in node.json.
 func (c *cleaner) cleanAll() error {
 	plain := c.State.PlainOps()
-	// Write pending changes to the state file before compacting it. Otherwise unencrypted sessions that were just
-	// deleted could survive the compaction.
-	if err := c.State.Flush(); err != nil {
-		return err
-	}
 	if _, _, err := c.State.Compact(c.Context); err != nil {
 		return err
 	}
