@@ -52,8 +52,10 @@ type Server struct {
 
 // At returns the Server for the address a. If a is a Unix socket, the listening process must belong to root, to this
 // process's user, or to one of the user IDs in users.
+//
+// If a has a host name, the Server connects to the last known address of that name while DNS is down or slow.
 func At(a wire.Address, users ...int) Server {
-	return Server{Name: a.String(), Dial: rawconn.OwnedBy(a.Dial, users...),
+	return Server{Name: a.String(), Dial: rawconn.OwnedBy(dialer(a), users...),
 		Explain: func(ctx context.Context, err error) error { return tlsprobe.Explain(ctx, a, err) }}
 }
 

@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -10,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/hostcache"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -18,8 +18,25 @@ type Resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
+// hosts remembers the addresses that the system's resolver has returned. Like that resolver, it serves the whole
+// process, so that the lookups of a [Names] also update the Servers that [At] has returned.
+var hosts = hostcache.New(nil, nil)
+
+// dialer returns a function that connects to a, and resolves its host name through hosts.
+func dialer(a wire.Address) func(context.Context) (net.Conn, error) {
+	if !hostcache.IsName(a.Host()) {
+		return a.Dial
+	}
+	return func(ctx context.Context) (net.Conn, error) {
+		return hosts.Dial(ctx, a.Host(), a.Family(), func(ctx context.Context, ip netip.Addr) (net.Conn, error) {
+			return a.At(ip).Dial(ctx)
+		})
+	}
+}
+
 // Host names are resolved again every lookupInterval. They are also resolved when a server fails, but no sooner than
-// minLookupInterval after the previous lookup.
+// minLookupInterval after the previous lookup. A lookup that takes longer than lookupTimeout continues in the
+// background, and the next update of the server list uses its result.
 const (
 	lookupInterval    = 30 * time.Second
 	minLookupInterval = time.Second
@@ -39,6 +56,7 @@ type Names struct {
 	Logger   *slog.Logger              // receives lookup failures; if nil, nothing is logged
 
 	once      sync.Once // guards lazyInit
+	hosts     *hostcache.Cache
 	mu        sync.Mutex
 	addresses []wire.Address
 	found     map[string]lookupResult // lookup results, keyed by configured address
@@ -47,18 +65,21 @@ type Names struct {
 
 // A lookupResult holds the outcome of the DNS lookups for one host name.
 type lookupResult struct {
-	ips []netip.Addr // addresses from the last successful lookup
-	err string       // error of the last lookup, or empty
+	ips    []netip.Addr // addresses from the last successful lookup
+	failed bool         // whether the last lookup failed
 }
-
-var errNoAddress = errors.New("host name has no IP address")
 
 // NewNames returns a Names that resolves the given server addresses.
 func NewNames(addresses []wire.Address) *Names { return &Names{addresses: addresses} }
 
-// lazyInit creates the map and the channel, so that the zero Names is usable.
+// lazyInit creates the unexported fields, so that the zero Names is usable.
 func (n *Names) lazyInit() {
-	n.once.Do(func() { n.found, n.changed = map[string]lookupResult{}, make(chan struct{}, 1) })
+	n.once.Do(func() {
+		n.hosts, n.found, n.changed = hosts, map[string]lookupResult{}, make(chan struct{}, 1)
+		if n.Resolver != nil {
+			n.hosts = hostcache.New(n.Resolver, nil)
+		}
+	})
 }
 
 // Set replaces the server addresses. A running [Names.Follow] then resolves them and updates its proxy.
@@ -147,35 +168,23 @@ func expand(a wire.Address, found []netip.Addr) (all []wire.Address) {
 }
 
 func (n *Names) lookup(ctx context.Context, a wire.Address) {
-	if _, err := netip.ParseAddr(a.Host()); err == nil || a.Host() == "" {
+	if !hostcache.IsName(a.Host()) {
 		return
 	}
-	var r Resolver = net.DefaultResolver
-	if n.Resolver != nil {
-		r = n.Resolver
-	}
-	ips, err := r.LookupNetIP(ctx, map[int]string{0: "ip", 4: "ip4", 6: "ip6"}[a.Family()], a.Host())
-	if err == nil && len(ips) == 0 {
-		err = errNoAddress
-	}
+	ips, err := n.hosts.Lookup(ctx, a.Host(), a.Family())
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	now := n.found[a.String()]
-	if err == nil {
-		now = lookupResult{ips: keepOrder(now.ips, oneIPFamily(ips))}
-	} else if text := err.Error(); text != now.err {
-		now.err = text
-		if n.Logger != nil {
-			n.Logger.Warn("cannot resolve server name", "server", a.String(), "error", err)
-		}
+	before := n.found[a.String()]
+	if err != nil && !before.failed && n.Logger != nil {
+		n.Logger.Warn("cannot resolve server name", "server", a.String(), "error", err)
 	}
-	n.found[a.String()] = now
+	n.found[a.String()] = lookupResult{ips: keepOrder(before.ips, oneIPFamily(ips)), failed: err != nil}
 }
 
 func oneIPFamily(ips []netip.Addr) []netip.Addr {
 	var v4, v6 []netip.Addr
 	for _, ip := range ips {
-		if ip = ip.Unmap(); ip.Is4() {
+		if ip.Is4() {
 			v4 = append(v4, ip)
 		} else {
 			v6 = append(v6, ip)

@@ -2,8 +2,13 @@ package proxy_test
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
+	"log"
+	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"sync"
@@ -107,39 +112,10 @@ func TestNoServers(t *testing.T) {
 	})
 }
 
-// A fakeResolver is a proxy.Resolver whose DNS records the test controls.
-type fakeResolver struct {
-	mu      sync.Mutex
-	names   map[string]string // maps a host name to its space-separated IP addresses
-	lookups int
-}
-
-func (b *fakeResolver) set(name, ips string) {
-	b.mu.Lock()
-	b.names[name] = ips
-	b.mu.Unlock()
-}
-
-func (b *fakeResolver) LookupNetIP(_ context.Context, network, host string) (all []netip.Addr, err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.lookups++
-	for _, word := range strings.Fields(b.names[host]) {
-		if ip := netip.MustParseAddr(word); network == "ip" || network == "ip4" && ip.Is4() ||
-			network == "ip6" && ip.Is6() {
-			all = append(all, ip)
-		}
-	}
-	if len(all) == 0 {
-		return nil, errors.New("no such host")
-	}
-	return all, nil
-}
-
 // TestNames checks that a host name yields one server per IP address, and that the servers keep their order across
 // lookups.
 func TestNames(t *testing.T) {
-	b := &fakeResolver{names: map[string]string{}}
+	b := new(testutil.Resolver)
 	n := &proxy.Names{Resolver: b}
 	for _, try := range []struct{ addresses, many, want string }{
 		{"IP:many:9", "", "IP:many:9"},
@@ -154,7 +130,7 @@ func TestNames(t *testing.T) {
 		{"UNIX:/s IP:127.0.0.1:9 IP:many:9 IP:10.0.0.3:9", "10.0.0.3 10.0.0.2",
 			"UNIX:/s IP:127.0.0.1:9 IP:10.0.0.3:9 IP:10.0.0.2:9"},
 	} {
-		b.set("many", try.many)
+		b.Set("many", strings.Fields(try.many)...)
 		var addresses []wire.Address
 		for _, word := range strings.Fields(try.addresses) {
 			addresses = append(addresses, testutil.Address(t, word))
@@ -179,7 +155,8 @@ func TestFollow(t *testing.T) {
 		for i := range 9 {
 			farm = append(farm, newFake(t, fmt.Sprint(i), w.store))
 		}
-		b := &fakeResolver{names: map[string]string{"farm": "10.0.0.0 10.0.0.1 10.0.0.2"}}
+		b := new(testutil.Resolver)
+		b.Set("farm", "10.0.0.0", "10.0.0.1", "10.0.0.2")
 		n := proxy.NewNames([]wire.Address{testutil.Address(t, "IP:farm:9")})
 		n.Resolver = b
 		n.Server = func(a wire.Address) proxy.Server {
@@ -199,14 +176,14 @@ func TestFollow(t *testing.T) {
 		w.want(nil, wire.OpAdd, "x")
 
 		// Add an IP address to the host name while all servers are healthy.
-		b.set("farm", "10.0.0.2 10.0.0.1 10.0.0.3 10.0.0.0")
+		b.Set("farm", "10.0.0.2", "10.0.0.1", "10.0.0.3", "10.0.0.0")
 		time.Sleep(31 * time.Second)
 		if w.names() != "0 1 2 3" {
 			t.Errorf("unexpected server list: %s", w.names())
 		}
 
 		// One server is replaced by a server at a new address.
-		b.set("farm", "10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4")
+		b.Set("farm", "10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4")
 		farm[0].stop()
 		w.want(nil, wire.OpGet, "x")
 		time.Sleep(2 * time.Second)
@@ -220,14 +197,59 @@ func TestFollow(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		w.want(wire.Disconnected, wire.OpGet, "x")
-		b.set("farm", "10.0.0.7 10.0.0.5 10.0.0.6")
+		b.Set("farm", "10.0.0.7", "10.0.0.5", "10.0.0.6")
 		time.Sleep(proxy.DefaultRetry + time.Second)
 		w.want(nil, wire.OpGet, "x")
 		if w.names() != "7 5 6" {
 			t.Errorf("unexpected server list: %s", w.names())
 		}
-		if b.lookups > 60 {
-			t.Errorf("got %d lookups in a minute, want at most 60", b.lookups)
+		if b.Lookups() > 60 {
+			t.Errorf("got %d lookups in a minute, want at most 60", b.Lookups())
 		}
 	})
+}
+
+// TestSlowLookup checks that Names uses the result of a lookup that takes longer than Names waits.
+func TestSlowLookup(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		b := new(testutil.Resolver)
+		b.Set("farm", "10.0.0.1", "10.0.0.2")
+		b.Fail(testutil.DNSFault{Delay: 20 * time.Second})
+		n := proxy.NewNames([]wire.Address{testutil.Address(t, "IP:farm:9")})
+		n.Resolver = b
+		for _, want := range []int{1, 2} {
+			if got := n.Servers(t.Context()); len(got) != want {
+				t.Errorf("got %d servers, want %d", len(got), want)
+			}
+			<-time.After(30 * time.Second)
+		}
+	})
+}
+
+// TestDialWithoutDNS checks that a server is dialed at its last known address while DNS fails, and that its certificate
+// must still match the host name.
+func TestDialWithoutDNS(t *testing.T) {
+	dns := new(testutil.Resolver)
+	proxy.UseResolver(t, dns)
+	server := httptest.NewUnstartedServer(nil) // Its certificate is valid for example.com and for 127.0.0.1.
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.StartTLS()
+	defer server.Close()
+	roots := x509.NewCertPool()
+	roots.AddCert(server.Certificate())
+	for host, valid := range map[string]bool{"example.com": true, "other.test": false} {
+		a := testutil.Address(t, fmt.Sprintf("TLS:%s:%d", host, testutil.At(t, server.Listener).Port()))
+		a = a.WithTLS(&wire.TLS{Config: &tls.Config{RootCAs: roots}})
+		names := proxy.NewNames([]wire.Address{a})
+		dns.Set(host, "127.0.0.1")
+		names.Servers(t.Context())
+		dns.Set(host)
+		c, err := names.Servers(t.Context())[0].Dial(t.Context())
+		if err == nil {
+			c.Close()
+		}
+		if valid && err != nil || !valid && !errors.As(err, new(x509.HostnameError)) {
+			t.Errorf("%s: got %v", host, err)
+		}
+	}
 }

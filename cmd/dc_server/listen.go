@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/rawconn"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
@@ -29,7 +30,10 @@ func (s *service) listen(ctx context.Context) error {
 		if err := cmp.Or(s.opts.checkDataDir(), s.opts.checkNewStoreAllowed()); err != nil {
 			return err
 		}
-		if err := s.opts.awaitHost(ctx, net.DefaultResolver.LookupHost, s.log); err != nil {
+		// The listeners open before the store, so they and the store share a cache that the service owns.
+		s.process.Hosts.Load(s.opts.Dir)
+		s.opts.Network = s.process.Hosts.Wrap(rawconn.TCP{})
+		if err := s.opts.awaitHost(ctx, s.lookupLocal, s.log); err != nil {
 			return err
 		}
 	}
@@ -69,6 +73,15 @@ func (o *options) loadCerts(log *slog.Logger) error {
 
 // lookupRetryInterval is the delay between attempts to resolve the host name in -peer.
 const lookupRetryInterval = 500 * time.Millisecond
+
+// lookupLocal is a lookupFunc that returns remembered addresses of this machine if DNS does not respond.
+func (s *service) lookupLocal(ctx context.Context, host string) (addresses []string, err error) {
+	found, err := s.process.Hosts.Local(ctx, host, 0)
+	for _, ip := range found {
+		addresses = append(addresses, ip.String())
+	}
+	return addresses, err
+}
 
 // awaitHost waits until the host name in -peer resolves, or until ctx is done. A container's own name may not resolve
 // until some time after the container starts.

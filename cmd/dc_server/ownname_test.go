@@ -7,7 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/app/daemon"
+	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
 )
 
 func TestOwnNameIsLoopback(t *testing.T) {
@@ -36,5 +39,32 @@ func TestOwnNameIsLoopback(t *testing.T) {
 		if opts.Peer != c.peer || !strings.Contains(log.String(), c.logged) || c.logged == "" && log.Len() > 0 {
 			t.Errorf("%s: listens on %s and logs %q, want %s and %q", c.args, opts.Peer, &log, c.peer, c.logged)
 		}
+	}
+}
+
+// TestRestartWithoutDNS checks that a node whose listeners all have host names restarts after DNS has lost those names.
+func TestRestartWithoutDNS(t *testing.T) {
+	dns := new(testutil.Resolver)
+	for _, host := range []string{"peer.test", "listen.test", "redis.test", "admin.test", "udp.test"} {
+		dns.Set(host, "127.0.0.1")
+	}
+	named := func(host string) string { return strings.Replace(testcluster.FreeAddress(t), "127.0.0.1", host, 1) }
+	args := []string{"-node", "n1", "-data", t.TempDir(), "-log-format", "json", "-insecure-peer",
+		"-peer", named("peer.test"), "-listen", "IP:listen.test:0", "-redis", "IPv4:redis.test:0",
+		"-admin", "IP:admin.test:0", "-sessiond", "UDP:udp.test:0"}
+	for range 2 {
+		opts, err := parse(args, io.Discard)
+		testutil.OK(t, err)
+		opts.resolver = dns
+		p := startFunc(t, func(ctx context.Context, stdout, stderr io.Writer) error {
+			ctx, cancel := context.WithTimeout(ctx, testutil.Timeout)
+			defer cancel()
+			return opts.daemon.Run(ctx, program, stderr, func(ctx context.Context, p *daemon.Process) error {
+				return serve(ctx, opts, p, openBackend, stdout)
+			})
+		})
+		wantResponse(t, p.dial(), wire.OpHave, []byte("id"), "\x01")
+		testutil.OK(t, p.Stop())
+		dns.Fail(testutil.DNSFaults["NXDOMAIN"])
 	}
 }

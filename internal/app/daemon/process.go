@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/hostcache"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -48,6 +49,8 @@ func Main(program string, run func(ctx context.Context, args []string, stdout, s
 // DropPrivileges, Ready, Stopping.
 type Process struct {
 	Log *slog.Logger
+	// Hosts resolves the host names of listeners. If it is nil, each listener needs a response from DNS.
+	Hosts *hostcache.Cache
 
 	options      *Options
 	account      *account // the user to switch to, or nil
@@ -146,11 +149,27 @@ func (p *Process) ListenPrivate(ctx context.Context, at wire.Address) (net.Liste
 }
 
 func (p *Process) listen(ctx context.Context, at wire.Address, a access) (net.Listener, error) {
+	at, err := p.resolve(ctx, at)
+	if err != nil {
+		return nil, err
+	}
 	l, err := a.listen(ctx, at)
 	if err == nil && at.Path() != "" {
 		p.sockets = append(p.sockets, at.Path())
 	}
 	return l, err
+}
+
+// resolve replaces a host name in at with the IP address on which to listen, if p.Hosts is set.
+func (p *Process) resolve(ctx context.Context, at wire.Address) (wire.Address, error) {
+	if p.Hosts == nil || !hostcache.IsName(at.Host()) {
+		return at, nil
+	}
+	ip, err := p.Hosts.ListenIP(ctx, at.Host(), at.Family())
+	if err != nil {
+		return at, err
+	}
+	return at.At(ip), nil
 }
 
 // OwnDirectory creates a directory with mode 0700, owned by the user that the process runs as after DropPrivileges. It

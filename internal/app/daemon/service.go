@@ -56,6 +56,19 @@ func (s *Service) ListenClients(ctx context.Context, who, flag string, addresses
 	return nil
 }
 
+// ListenUDP opens a UDP socket on the host and port of at. The caller must close it.
+func (s *Service) ListenUDP(ctx context.Context, at wire.Address) (*net.UDPConn, error) {
+	at, err := s.process.resolve(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	c, err := new(net.ListenConfig).ListenPacket(ctx, "udp", net.JoinHostPort(at.Host(), fmt.Sprint(at.Port())))
+	if err != nil {
+		return nil, err
+	}
+	return c.(*net.UDPConn), nil
+}
+
 // ListenAdmins opens an admin listener on each address, and logs "listening for" followed by the given description of
 // the clients. If listening fails, it passes the error to the callback, which can add advice.
 func (s *Service) ListenAdmins(ctx context.Context, who string, addresses []wire.Address,

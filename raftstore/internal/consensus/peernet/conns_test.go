@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/fair"
+	"github.com/distcache/distcache/internal/base/rawconn"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
@@ -103,7 +104,7 @@ func (stuck) Server(_ context.Context, nc net.Conn) (net.Conn, string, error) {
 // shutdown.
 func TestCutStuckConnection(t *testing.T) {
 	served := make(chan net.Conn)
-	m, err := Listen("127.0.0.1:0", Options{Network: TCP{}, Security: stuck{}, Logger: discard,
+	m, err := Listen("127.0.0.1:0", Options{Network: rawconn.TCP{}, Security: stuck{}, Logger: discard,
 		Serve: func(c net.Conn, _, _ serverid.ID) {
 			served <- c
 			io.Copy(io.Discard, c)
@@ -111,7 +112,7 @@ func TestCutStuckConnection(t *testing.T) {
 		}})
 	testutil.OK(t, err)
 	defer m.Close()
-	ours, err := dialPeer(t.Context(), TCP{}, Peer{Address: m.Addr().String()})
+	ours, err := dialPeer(t.Context(), rawconn.TCP{}, Peer{Address: m.Addr().String()})
 	testutil.OK(t, err)
 	defer ours.Close()
 	if _, err := ours.Write([]byte("x")); err != nil {

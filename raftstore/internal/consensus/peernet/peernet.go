@@ -32,22 +32,6 @@ type Network interface {
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// TCP is the Network that uses real TCP sockets.
-type TCP struct{}
-
-// Listen listens on HOST:PORT.
-func (TCP) Listen(address string) (net.Listener, error) { return net.Listen("tcp", address) }
-
-// Dial connects to HOST:PORT.
-func (TCP) Dial(ctx context.Context, address string) (net.Conn, error) {
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", address)
-	if err != nil {
-		return nil, err
-	}
-	return rawconn.Wrap(c), nil
-}
-
 // Options configures a peer port.
 type Options struct {
 	Network  Network

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/distcache/distcache/internal/base/rawconn"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/wire"
@@ -27,7 +28,7 @@ var discard = slog.New(slog.DiscardHandler)
 // listen opens a peer port on the loopback interface, and closes it when the test ends.
 func listen(t *testing.T, serve func(net.Conn)) *Mux {
 	t.Helper()
-	m, err := open(TCP{}, "127.0.0.1:0", discard, serve)
+	m, err := open(rawconn.TCP{}, "127.0.0.1:0", discard, serve)
 	testutil.OK(t, err)
 	t.Cleanup(func() { m.Close() })
 	return m
@@ -75,7 +76,7 @@ func dialTo(t *testing.T, m *Mux, first ...byte) net.Conn {
 // node logs the mistake.
 func TestClientOnPeerPort(t *testing.T) {
 	log := new(testutil.Buffer)
-	m, err := open(TCP{}, "127.0.0.1:0", slog.New(slog.NewTextHandler(log, nil)), refuseAll)
+	m, err := open(rawconn.TCP{}, "127.0.0.1:0", slog.New(slog.NewTextHandler(log, nil)), refuseAll)
 	testutil.OK(t, err)
 	t.Cleanup(func() { m.Close() })
 	c := dialTo(t, m, wire.AppendMessage(nil, &wire.Message{UID: 7, Op: wire.OpHave})...)
@@ -131,7 +132,7 @@ func TestPeerRequests(t *testing.T) {
 	m := listen(t, echo)
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
-	c, err := dialPeer(ctx, TCP{}, Peer{Address: m.Addr().String()})
+	c, err := dialPeer(ctx, rawconn.TCP{}, Peer{Address: m.Addr().String()})
 	testutil.OK(t, err)
 	fmt.Fprint(c, "hello")
 	got := make([]byte, 5)
@@ -146,11 +147,11 @@ func TestDialFails(t *testing.T) {
 	m := listen(t, echo)
 	address := m.Addr().String()
 	m.Close()
-	if c, err := dialPeer(context.Background(), TCP{}, Peer{Address: address}); err == nil {
+	if c, err := dialPeer(context.Background(), rawconn.TCP{}, Peer{Address: address}); err == nil {
 		c.Close()
 		t.Error("connected to a closed port")
 	}
-	if _, err := open(TCP{}, "no such address", discard, echo); err == nil {
+	if _, err := open(rawconn.TCP{}, "no such address", discard, echo); err == nil {
 		t.Error("Listen accepted an invalid address")
 	}
 }
@@ -414,7 +415,7 @@ func TestRejectedConnectionLogging(t *testing.T) {
 		{nil, 'x', "rejected a connection with an unknown protocol"},
 	} {
 		log := new(testutil.Buffer)
-		m, err := Listen("127.0.0.1:0", Options{Network: TCP{}, Security: c.security,
+		m, err := Listen("127.0.0.1:0", Options{Network: rawconn.TCP{}, Security: c.security,
 			Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 		testutil.OK(t, err)
 		nc := dialTo(t, m, c.first)
@@ -431,7 +432,7 @@ func TestRejectedConnectionLogging(t *testing.T) {
 // TestLogIsLimited checks that warnings about rejected connections are rate-limited.
 func TestLogIsLimited(t *testing.T) {
 	var log testutil.Buffer
-	m, err := open(TCP{}, "127.0.0.1:0", slog.New(slog.NewTextHandler(&log, nil)), echo)
+	m, err := open(rawconn.TCP{}, "127.0.0.1:0", slog.New(slog.NewTextHandler(&log, nil)), echo)
 	testutil.OK(t, err)
 	defer m.Close()
 	for range 200 {
@@ -473,7 +474,7 @@ func TestWrongServerIDIsRefused(t *testing.T) {
 		if id == "" {
 			continue
 		}
-		c, err := dialPeer(t.Context(), TCP{}, Peer{serverid.ID(id), string(here)})
+		c, err := dialPeer(t.Context(), rawconn.TCP{}, Peer{serverid.ID(id), string(here)})
 		testutil.OK(t, err)
 		expectClosed(t, c)
 	}
@@ -485,7 +486,7 @@ func TestWrongServerIDIsRefused(t *testing.T) {
 	if _, err := others.Dial(target(raft.ServerID(long), here), testutil.Timeout); err == nil {
 		t.Error("an ID that is too long was sent")
 	}
-	if _, err := dialPeer(t.Context(), TCP{}, Peer{serverid.ID(long), string(here)}); err == nil {
+	if _, err := dialPeer(t.Context(), rawconn.TCP{}, Peer{serverid.ID(long), string(here)}); err == nil {
 		t.Error("an ID that is too long was sent")
 	}
 }

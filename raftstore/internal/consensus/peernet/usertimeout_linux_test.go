@@ -16,7 +16,7 @@ import (
 // after a network or peer failure.
 func TestConnectionsAreNotStuck(t *testing.T) {
 	m := listen(t, refuseAll)
-	c, err := dialPeer(t.Context(), TCP{}, Peer{Address: m.Addr().String()})
+	c, err := dialPeer(t.Context(), rawconn.TCP{}, Peer{Address: m.Addr().String()})
 	testutil.OK(t, err)
 	defer c.Close()
 	if d := userTimeout(t, c); d != peerUserTimeout {

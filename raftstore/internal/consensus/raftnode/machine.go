@@ -43,9 +43,10 @@ type applied struct {
 
 // An fsm adapts the state machine to Raft's interface.
 type fsm struct {
-	m       Machine
-	log     *raftlog.Log
-	applied func(took time.Duration) // applied is the callback Options.Applied, and may be nil.
+	m         Machine
+	log       *raftlog.Log
+	applied   func(took time.Duration) // applied is the callback Options.Applied, and may be nil.
+	onMembers func()                   // onMembers is the callback Options.OnMembers, and may be nil.
 	// last caches the position of the state machine's last applied entry. The transport reads it here, because the
 	// transport must not block on the state machine.
 	last atomic.Pointer[position]
@@ -78,6 +79,9 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 			results[i] = f.Apply(l)
 		case raft.LogConfiguration:
 			f.m.Advance(l.Index, l.Term)
+			if f.onMembers != nil {
+				f.onMembers()
+			}
 		}
 	}
 	return results

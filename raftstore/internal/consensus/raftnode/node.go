@@ -77,6 +77,8 @@ type Options struct {
 	OnLeader    func(serverid.ID) // OnLeader is called once per term, when this node learns the term's leader.
 	// OnElected is called synchronously when this node becomes the leader, before it does anything as the leader.
 	OnElected func(term uint64)
+	// OnMembers is called when a configuration entry has been applied. It must not block, and may be nil.
+	OnMembers func()
 }
 
 // Timing holds the intervals and timeouts that users cannot configure. Simulations shorten them. A zero field selects
@@ -225,7 +227,7 @@ func (n *Node) startRaft() (err error) {
 	if n.peers != nil {
 		t = preVoteTransport{n.peers, &n.health}
 	}
-	n.fsm = &fsm{m: n.opts.Machine, log: n.logs, applied: n.opts.Applied}
+	n.fsm = &fsm{m: n.opts.Machine, log: n.logs, applied: n.opts.Applied, onMembers: n.opts.OnMembers}
 	n.fsm.noteApplied()
 	n.raft, err = raft.NewRaft(c, n.fsm, n.logs, n.logs, n.opts.Snapshots, t)
 	return err
