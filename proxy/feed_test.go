@@ -86,7 +86,7 @@ func TestNoGapDuringBriefOutage(t *testing.T) {
 		replicas[1].forgetful.Store(true)
 		replicas[2].unready.Store(true)
 		for _, want := range []error{wire.Disconnected, store.ErrMissed} {
-			time.Sleep(proxy.DefaultTimeout)
+			time.Sleep(proxy.DefaultTimeout * 5 / 6) // The proxy notices the outage within a third of the timeout.
 			if _, _, err := p.Events(t.Context(), start, nil); err != want {
 				t.Errorf("got %v, want %v", err, want)
 			}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -98,7 +99,10 @@ func TestOutdatedCopyStopsWhileOriginalIsDown(t *testing.T) {
 				if role == "leader" {
 					original = live.Leader()
 					testutil.OK(t, original.Stepdown(ctxFor(t, requestTimeout)))
+					// The new leader learns the length of the original's Raft log from an acknowledgment.
+					add(t, live.Leader().Store, 3)
 					live.Agree()
+					synctest.Wait()
 				}
 				original.Stop()
 				c := copies.Nodes[original.Config.Name]
