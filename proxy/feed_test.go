@@ -51,6 +51,7 @@ func startReplicas(t *testing.T, timeout time.Duration) (*proxy.Proxy, []*replic
 	testutil.OK(t, err)
 	t.Cleanup(func() { p.Close() })
 	time.Sleep(timeout) // let the proxy settle on its first server
+	synctest.Wait()     // let the health checks that are due at this instant finish
 	return p, replicas
 }
 

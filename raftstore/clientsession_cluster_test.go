@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testcluster"
@@ -26,6 +27,7 @@ func testNoDuplicateAfterClientSessionExpires(t *testing.T) {
 	leader, others := startIdleCluster(t, func(cfg *raftstore.Config) { cfg.DiskTimeout = 2 * requestTimeout })
 	node := others[0]
 	add(t, node.Store, 1) // the first write makes the node open its client session
+	synctest.Wait()       // Let pending disk writes finish, so that the next one is the forwarded write.
 
 	release := make(chan struct{})
 	disk := leader.OnDiskWrite(func() error {
@@ -38,9 +40,7 @@ func testNoDuplicateAfterClientSessionExpires(t *testing.T) {
 	node.Isolate()
 	close(release)
 	add(t, leader.Store, 4) // Writes apply in order, so this call also waits for the forwarded write.
-	if leader.Have(ctxFor(t, requestTimeout), id(2)) == wire.NotOK {
-		t.Skip("the node was isolated before its write reached the leader")
-	}
+	wantSession(t, leader.Store, 2)
 	testutil.OK(t, leader.Remove(ctxFor(t, requestTimeout), id(2)))
 	raftstore.AdvanceLogTime(t, leader.Store, pastClientSessionTTL)
 	node.Heal()

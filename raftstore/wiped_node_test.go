@@ -172,26 +172,21 @@ func testNonvoterIsJoining(t *testing.T) {
 	c := testcluster.Start(t, 3, l.install)
 	leader := c.Leader()
 	wiped := c.Others(leader)[0]
-	add(t, leader.Store, 1)
+	addBulk(t, leader, 1<<20)
 	wiped.Stop()
 	wipe(t, wiped, leader)
+	hold := wiped.Hold(100_000) // The node cannot catch up, and so cannot be promoted, while the hold lasts.
 	wiped.Start()
+	<-hold.Reached()
 	waitForMember(t, leader, wiped.Config.Name, "a nonvoter", isNonvoter)
 	// Block the leader's non-Raft requests to the wiped node. The leader then cannot promote that node to voter.
 	l.sever(func(from, to string, kind byte) bool {
 		return kind == linkPeer && from == leader.Config.Name && to == wiped.Config.Name
 	})
-	testutil.Until(t, func() error {
-		err := hasMember(wiped, wiped.Config.Name, isNonvoter)
-		if err != nil && wiped.Status().Voter {
-			t.Skip("the node was promoted before the test could prevent it")
-		}
-		return err
-	})
-	if st := wiped.Status(); st.Voter {
-		t.Skip("the node was promoted before the test could read its status")
-	} else if st.Role != raftstore.RoleJoining {
-		t.Errorf("got role %s, want joining", st.Role)
+	hold.Release()
+	waitForMember(t, wiped, wiped.Config.Name, "a nonvoter", isNonvoter)
+	if st := wiped.Status(); st.Voter || st.Role != raftstore.RoleJoining {
+		t.Errorf("got role %s, voter %v, want a joining nonvoter", st.Role, st.Voter)
 	}
 	l.sever(uncut)
 	leader.Voters("n1", "n2", "n3")
