@@ -51,7 +51,7 @@ UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 .PHONY: help build demo cluster test lint check run demo-secure install uninstall dist caddy clean record \
 	race sim sim-mutants soak upgrade interop docs-check limits attack fuzz cross dist-check \
 	bench bench-peers bench-short bench-scale bench-collections bench-messages bench-failover \
-	test-raced test-others test-unraced
+	test-programs test-skipped
 
 # A line that starts with "##@" is a heading, and the text after "##" describes a target.
 help:
@@ -71,50 +71,50 @@ cluster: build ## run three local nodes and a proxy until Ctrl-C
 	$(GO) build -o bin/demo ./internal/e2e/demo
 	exec ./bin/demo cluster
 
-# RACED lists the packages whose goroutines share memory. They are tested with the race detector. The other packages
-# mostly start whole clusters of processes, which the detector would slow down many times; "make race" covers them.
-# The packages in TWICE are also tested without the detector, because their tests of large values skip under it.
-RACED  = ./raftstore ./raftstore/... ./wire/... ./proxy/... $(addprefix ./internal/,core/clientsession core/keyspace core/serve app/frontend base/budget base/rawconn base/combiner)
-TWICE  = ./wire/memcache ./wire/resp ./wire/server
-OTHERS = $(TWICE) $(filter-out $(shell $(GO) list $(RACED)),$(shell $(GO) list ./...))
-
 # Most tests wait for elections, timeouts or other processes, so more of them run in parallel than there are CPUs.
 # "make lint" runs go vet.
-TESTFLAGS = -vet=off -ldflags=-w -parallel 8 -timeout $(TIMEOUT)
+TESTJOBS  = $(shell expr $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 2)
+TESTFLAGS = -count 1 -vet=off -ldflags=-w -p $(TESTJOBS) -parallel 8 -timeout $(TIMEOUT)
+STARTED  := $(shell date +%s)
+TESTRUN   = $(DISTCACHE_BIN)/testrun -go '$(GO)'
+# "make test" lists in this file the package and name of each test that it has skipped, even in part.
+SKIPPED   = $(DISTCACHE_BIN)/skipped
 
 # The programs are built once for all tests. GORACE removes the second that the race detector waits at every exit.
 # Compilers, linkers and tests are short-lived, so collecting garbage less often saves a tenth of the time.
-test race: export DISTCACHE_BIN = $(CURDIR)/bin/test
-test race: export GOGC ?= 400
-test race: export GORACE ?= atexit_sleep_ms=20
-test race: export TMPDIR ?= $(shell .ci/tmpdir)
-test: ## run the tests, with the race detector (a few minutes)
-	$(GO) build -ldflags=-w -o $(DISTCACHE_BIN)/ ./cmd/...
-	@$(MAKE) --no-print-directory -k -j 2 test-raced test-others test-unraced
+test test-skipped race: export DISTCACHE_BIN = $(CURDIR)/bin/test
+test test-skipped race: export GOGC ?= 400
+test test-skipped race: export GORACE ?= atexit_sleep_ms=20
+test test-skipped race: export TMPDIR ?= $(shell .ci/tmpdir)
 
-test-raced:
-	@$(GO) test -race -short $(TESTFLAGS) $(RACED)
+test-programs:
+	@$(GO) build -ldflags=-w -o $(DISTCACHE_BIN)/ ./cmd/... ./internal/testkit/testrun
 
-test-others:
-	@$(GO) test $(TESTFLAGS) $(OTHERS)
+test: test-programs ## run the quick tests of every package (two minutes at most, once compiled)
+	@$(TESTRUN) -name 'quick tests' -since $(STARTED) -skipped $(SKIPPED) \
+		-hint '"make check" adds the slow tests, the race detector, lint, upgrades, interop and docs-check.' \
+		./... -- -short $(TESTFLAGS)
 
-# test-raced skips these tests of raftstore. hashicorp/raft has a data race when a member's address changes, and the
-# other tests listed here would take five times as long.
-UNRACED = Address|^TestRecords$$|^TestCrash|OverConflictingEntries|MembersChangeWhileAway
-test-unraced:
-	@$(GO) test $(TESTFLAGS) -run '$(UNRACED)' ./raftstore
+# This target runs the tests that the latest "make test" has skipped, without -short.
+test-skipped: test-programs
+	@test -s $(SKIPPED) || { echo 'Run "make test" first.'; exit 1; }
+	@$(TESTRUN) -name 'slow tests' $$(cut -d ' ' -f 1 $(SKIPPED) | sort -u) -- $(TESTFLAGS) \
+		-run "^($$(cut -d ' ' -f 2 $(SKIPPED) | sort -u | paste -s -d '|' -))$$"
 
 lint: ## run gofmt, go vet and staticcheck, and check the line length
 	@unformatted="$$(gofmt -l $$(git ls-files -co --exclude-standard -- '*.go'))"; \
 	if [ -n "$$unformatted" ]; then echo "gofmt wants to change these files:"; echo "$$unformatted"; exit 1; fi
 	@git ls-files -co --exclude-standard -- '*.go' | xargs awk '{ s = $$0; gsub(/\t/, "    ", s); if (length(s) > 120) \
 		{ print FILENAME ":" FNR ": longer than 120 columns"; bad = 1 } } END { exit bad }'
+	@git ls-files -co --exclude-standard -- '*.go' | xargs awk 'short && !/Skip/ \
+		{ print FILENAME ":" FNR ": skip under -short, or \"make check\" never runs the long variant"; bad = 1 } \
+		{ short = /testing\.Short\(\)/ } END { exit bad }'
 	$(GO) vet ./...
 	$(GO) vet -tags mutants,next ./raftstore/... ./internal/base/mutant
 	$(GO) tool staticcheck ./...
 	cd loadtest/peers && $(GO) vet ./...
 
-check: ## run exactly what CI runs: test, lint, upgrade, interop and docs-check
+check: ## run what CI runs: all tests, race, lint, upgrade, interop and docs-check
 	.ci/run
 
 ##@ Run and install
@@ -161,14 +161,20 @@ soak: ## kill, freeze and wipe real nodes: SOAK_COUNT (200) schedules, then SOAK
 	DISTCACHE_SOAK=$(SOAK) $(GO) test -race -v -count 1 -run '^TestSoak$$' -timeout 24h ./cmd/dc_server
 	SOAK_COUNT= DISTCACHE_LONG=1 $(GO) test -race -count $(COUNT) -timeout 2h ./...
 
-race: ## run the remaining packages with the race detector too
-	$(GO) build -ldflags=-w -o $(DISTCACHE_BIN)/ ./cmd/...
-	@$(GO) test -race $(TESTFLAGS) $(OTHERS)
+# "make race" covers every package but these, in which no goroutines share memory. The tests in docs and internal/e2e
+# only read files or drive other processes.
+UNRACED = ./docs/... $(addprefix ./internal/,e2e/... app/admin/web app/config core/collection core/rdb testkit/testrun \
+	base/bytesize base/ilist base/nodename base/textfile)
+
+race: test-programs ## run the quick tests with the race detector
+	@$(TESTRUN) -name 'race detector tests' $(filter-out $(shell $(GO) list $(UNRACED)),$(shell $(GO) list ./...)) -- \
+		-race -short $(TESTFLAGS)
 
 upgrade: ## upgrade clusters under load, from each release and to a future format
 	DISTCACHE_UPGRADE=1 $(GO) test -v -count 1 -run '^TestUpgrades$$' -timeout 30m ./internal/e2e/compat
 
 interop: ## test with real applications and TLS servers; as root, install those that are missing
+	@.ci/install
 	DISTCACHE_INTEROP=1 DISTCACHE_INTEROP_WAIT=$(WAIT) $(GO) test -v -count 1 -timeout 15m -parallel 16 \
 		-skip '$(INTEROP_SKIP)' ./internal/e2e/interop
 

@@ -5,15 +5,14 @@ package docs
 import (
 	"os/exec"
 	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 func TestAlertsFire(t *testing.T) {
-	promtool, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Skip("promtool is not installed: the alert rules are not tried (Debian's package is called prometheus)")
-	}
+	testutil.Needs(t, "promtool")
 	for _, args := range [][]string{{"check", "rules", "alerts.yml"}, {"test", "rules", "alerts_test.yml"}} {
-		if out, err := exec.Command(promtool, args...).CombinedOutput(); err != nil {
+		if out, err := exec.Command("promtool", args...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %q: %v\n%s", args, err, out)
 		}
 	}

@@ -7,8 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,13 +18,9 @@ import (
 
 // withoutRaceDetector runs a test that changes a member's address, in a synctest bubble (with a fake clock). Under the
 // race detector it skips the test, because hashicorp/raft has a harmless data race on address changes (see package
-// raftnode). "make test" runs the tests that have "Address" in their names a second time, without the race detector.
+// raftnode).
 func withoutRaceDetector(t *testing.T, test func(*testing.T)) {
-	if !strings.Contains(t.Name(), "Address") {
-		t.Fatal(`the name of this test must contain "Address", or "make test" never runs it`)
-	}
-	raced := debug.BuildSetting{Key: "-race", Value: "true"}
-	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, raced) {
+	if testutil.Raced() {
 		t.Skip("hashicorp/raft has a data race when a member's address changes")
 	}
 	testutil.Bubble(t, test)

@@ -62,8 +62,7 @@ func reportsSplit(n *testcluster.Node) error {
 	return nil
 }
 
-// The following tests change a node's peer address, which triggers a harmless data race in hashicorp/raft. They have
-// "Address" in their names so that "make test" runs them without the race detector.
+// The following tests change a node's peer address, which triggers a harmless data race in hashicorp/raft.
 
 func TestListedAddressesMergeIfOneSideIsEmpty(t *testing.T) {
 	for _, written := range []string{"n1", "n2", "nobody"} {

@@ -16,7 +16,7 @@ import (
 // TestRecords runs the storetest conformance tests for records against a standalone plaintext node, and against all
 // nodes of a cluster that encrypts its data at rest.
 func TestRecords(t *testing.T) {
-	testutil.Large(t) // mark the test as large, so that it runs only without the race detector
+	testutil.Large(t)
 	t.Parallel()
 	test := func(size int, change func(*raftstore.Config)) func(*testing.T) {
 		return func(t *testing.T) {

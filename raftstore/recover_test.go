@@ -117,7 +117,7 @@ var priorSnapshots = map[string]func(*follower){
 // TestCrashBetweenReceivingAndInstalling crashes a follower at each step of receiving and installing a snapshot. The
 // follower must restart with either its previous state or the snapshot, and must then accept further entries.
 func TestCrashBetweenReceivingAndInstalling(t *testing.T) {
-	testutil.Large(t) // mark the test as large, so that it runs only without the race detector
+	testutil.Large(t)
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
 		content := readStateFile(t, h.state(t, aheadContent))

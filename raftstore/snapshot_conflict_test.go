@@ -97,7 +97,7 @@ func testCommittedBeyondWhatWasCompared(t *testing.T) {
 // with the leader's. The follower must then accept the leader's next entries, with or without a restart. The test
 // covers logs that end before, at and after the snapshot's index.
 func TestSnapshotOverConflictingEntries(t *testing.T) {
-	testutil.Large(t) // mark the test as large, so that it runs only without the race detector
+	testutil.Large(t)
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := conflictHistory()
 		content := readStateFile(t, h.state(t, aheadContent))
@@ -146,7 +146,7 @@ func TestSnapshotKeepsEntriesThatFollow(t *testing.T) {
 // with the leader's. The conflicting entries must be gone after the restart. The test also covers a directory from an
 // older release, in which they survived the installation. The next snapshot must then remove them.
 func TestCrashOverConflictingEntries(t *testing.T) {
-	testutil.Large(t) // mark the test as large, so that it runs only without the race detector
+	testutil.Large(t)
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := conflictHistory()
 		content := readStateFile(t, h.state(t, aheadContent))

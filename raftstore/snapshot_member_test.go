@@ -13,7 +13,7 @@ import (
 // nodes joined and left while it was down. The changes happen either before or after the snapshot that the follower
 // receives.
 func TestMembersChangeWhileAway(t *testing.T) {
-	testutil.Large(t) // mark the test as large, so that it runs only without the race detector
+	testutil.Large(t)
 	t.Parallel()
 	for name, before := range map[string]bool{"before the snapshot": true, "after": false} {
 		testutil.RunBubble(t, name, func(t *testing.T) {

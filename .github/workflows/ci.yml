@@ -15,6 +15,11 @@ jobs:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
     timeout-minutes: 45
+    # The runner is neither root nor Debian. The tests need Debian's versions of Redis and other programs, and they
+    # create namespaces and mount file systems.
+    container:
+      image: buildpack-deps:bookworm
+      options: --privileged --init --shm-size 8g
     steps:
       - uses: actions/checkout@v4
         with:
@@ -22,6 +27,8 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/install
       - run: .ci/run
 
   nightly:

@@ -195,9 +195,7 @@ func (f *farm) firstChoice() bool { return f.allReady() && f.used == f.servers[0
 // node leaves the cluster.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("real processes")
-	}
+	testutil.Large(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
 	defer cancel()
 	f := newFarm(t, ctx)
@@ -235,9 +233,7 @@ func (s *workload) stopAndVerify(ctx context.Context) {
 // checks that reads never fail and that no acknowledged write is lost.
 func TestCluster(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("real processes")
-	}
+	testutil.Large(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
 	defer cancel()
 	f := newFarm(t, ctx)

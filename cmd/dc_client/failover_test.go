@@ -13,9 +13,7 @@ import (
 // every write is applied exactly once.
 func TestWritesOutliveTheirServer(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("real processes")
-	}
+	testutil.Large(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
 	defer cancel()
 	redis := endpoint{"proxy", true, filepath.Join(testutil.ShortDir(t), "redis")}

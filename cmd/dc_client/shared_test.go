@@ -109,9 +109,7 @@ func command(args ...string) string {
 // twice, and that no two clients hold a lock at the same time.
 func TestSharedState(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("real processes")
-	}
+	testutil.Large(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*testutil.Timeout)
 	defer cancel()
 	dir := testutil.ShortDir(t)

@@ -13,6 +13,7 @@ import (
 // TestCleanup checks that an unreachable voter is removed after the -cleanup delay, as long as the remaining voters
 // form a quorum, and that the cluster keeps serving.
 func TestCleanup(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx := testContext(t)
 	servers := newCluster(t, ctx, processConfig(t), 5, "-timeout", longTimeout, "-cleanup", "5s")

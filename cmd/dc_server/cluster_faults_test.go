@@ -103,6 +103,7 @@ func wantExit(t *testing.T, ctx context.Context, s *procs.Server, status int, pa
 // TestFrozenLeaderServesNoStaleReads freezes the leader with SIGSTOP while the other nodes elect a new leader and
 // overwrite sessions. It checks that the old leader returns the new values as soon as it resumes.
 func TestFrozenLeaderServesNoStaleReads(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx, servers := startCluster(t, "-timeout", longTimeout)
 	const n = 20
@@ -158,6 +159,7 @@ func TestFrozenLeaderServesNoStaleReads(t *testing.T) {
 // TestMinorityRespondsAndRecovers checks that a node without a quorum responds to every request with Disconnected, and
 // serves again once the quorum is restored.
 func TestMinorityRespondsAndRecovers(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx, servers := startCluster(t, "-timeout", "500ms")
 	c := connect(t, servers[0])

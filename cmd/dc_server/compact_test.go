@@ -49,6 +49,7 @@ func compactContinuously(t *testing.T, ctx context.Context, servers procs.Cluste
 // TestKillWhileCompacting checks that no acknowledged write is lost when nodes are killed during compaction, whether
 // the crash leaves the old or the new files.
 func TestKillWhileCompacting(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx, servers := startCluster(t)
 	ledger, stop := startLoad(t, ctx, servers)
@@ -73,6 +74,7 @@ func TestKillWhileCompacting(t *testing.T) {
 // TestStopWhileCompacting checks that a node stops cleanly during a compaction, without having to finish it, and loses
 // no acknowledged write.
 func TestStopWhileCompacting(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx := testContext(t)
 	s, err := procs.NewServer(processConfig(t), "one")

@@ -149,6 +149,7 @@ func TestKillSingleNode(t *testing.T)    { killSingleNode(t, crashes) }
 func TestKillSingleNodeWAL(t *testing.T) { killSingleNode(t, crashesWAL, "-raft-log", "wal") }
 
 func killSingleNode(t *testing.T, crashes int, flags ...string) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx := testContext(t)
 	s, err := procs.NewServer(processConfig(t), "one")
@@ -169,8 +170,12 @@ func killSingleNode(t *testing.T, crashes int, flags ...string) {
 	t.Logf("%d acknowledged, %d removed, %d with unknown outcome", c.Added, c.Removed, c.Unknown)
 }
 
-func TestKillLeader(t *testing.T)    { killLeader(t, crashes) }
-func TestKillLeaderWAL(t *testing.T) { killLeader(t, crashesWAL, "-raft-log", "wal") }
+func TestKillLeader(t *testing.T) { killLeader(t, crashes) }
+
+func TestKillLeaderWAL(t *testing.T) {
+	testutil.Large(t)
+	killLeader(t, crashesWAL, "-raft-log", "wal")
+}
 
 func killLeader(t *testing.T, crashes int, flags ...string) {
 	t.Parallel()

@@ -74,6 +74,7 @@ func wantLog(t *testing.T, s *procs.Server, line string) {
 }
 
 func TestDiskUnreadableBlock(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx, s, disk := startOnFaultyDisk(t, "-memory-limit", "64MiB")
 	others := connect(t, s)
@@ -103,6 +104,7 @@ func TestDiskUnreadableBlock(t *testing.T) {
 }
 
 func TestDiskLosesAWrite(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	// With the bolt log, make the disk drop writes to the first 8 KiB of the file, which hold bbolt's meta pages.
 	t.Run("bolt", func(t *testing.T) { diskLosesAWrite(t, "bolt", "raft.db", 8<<10) })
@@ -140,6 +142,7 @@ func diskLosesAWrite(t *testing.T, kind, log string, part int64) {
 }
 
 func TestDiskIsReadOnly(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx, s, disk := startOnFaultyDisk(t)
 	disk.ReadOnly()

@@ -14,6 +14,7 @@ import (
 // TestBadFiles checks that a node refuses to start if its files are corrupt or belong to another node, and that the
 // error names the problem.
 func TestBadFiles(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx := testContext(t)
 	s := startSingle(t, ctx, "n1")

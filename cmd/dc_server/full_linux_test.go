@@ -35,6 +35,7 @@ func fillLog(t *testing.T, ctx context.Context, c *client.Client) (stored int) {
 // TestDiskFull checks that a node whose disk is full exits with a clear error, and still has every acknowledged write
 // when it restarts with free space.
 func TestDiskFull(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx := testContext(t)
 	s := startSingle(t, ctx, "n1")
@@ -67,6 +68,7 @@ func TestDiskFull(t *testing.T) {
 // TestLeadersDiskFull checks that a leader whose disk is full exits without waiting for its pending requests. It must
 // report the disk failure, and no shutdown timeout.
 func TestLeadersDiskFull(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx, servers := startStableCluster(t, "-timeout", longTimeout)
 	leader := waitLeader(t, ctx, servers...)

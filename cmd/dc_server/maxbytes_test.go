@@ -13,6 +13,7 @@ import (
 // TestMaxBytes checks that all nodes stay within -max-bytes by evicting the sessions that expire soonest, including
 // after a restart with a lower limit.
 func TestMaxBytes(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx, servers := startStableCluster(t, "-timeout", longTimeout, "-max-bytes", "6MiB")
 	data := bytes.Repeat([]byte("0123456789"), 3000)

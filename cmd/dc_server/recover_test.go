@@ -14,6 +14,7 @@ import (
 // load. The former leader, which has every acknowledged write, is recovered, and the other two rejoin it. Every node
 // must then have all acknowledged writes, and so must a second cluster restored from a backup.
 func TestRecoverUnderLoad(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	for _, kind := range []string{"bolt", "wal"} {
 		t.Run(kind, func(t *testing.T) { recoverUnderLoad(t, kind) })

@@ -47,6 +47,7 @@ func fillUntilRefused(t *testing.T, ctx context.Context, s *procs.Server, name s
 // and deletions. This must hold even if another program fills the disks completely, and after a restart. Writes must
 // resume once space is freed.
 func TestNearlyFullDisks(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	for _, kind := range []string{"bolt", "wal"} {
 		t.Run(kind, func(t *testing.T) { nearlyFullDisks(t, "-raft-log", kind) })
@@ -130,6 +131,7 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 // TestLeadersDiskNearlyFull checks that a leader transfers leadership if only its own disk is nearly full, and that
 // writes then succeed again.
 func TestLeadersDiskNearlyFull(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx := testContext(t)
 	cfg := processConfig(t)

@@ -15,6 +15,7 @@ import (
 // TestKillWhileRestoring checks that a restore is atomic: if the client or a node dies halfway through, the cluster has
 // either all the sessions of the backup or none.
 func TestKillWhileRestoring(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx, servers := startStableCluster(t, "-timeout", longTimeout)
 	const many = 500

@@ -12,6 +12,7 @@ import (
 // TestSlowDiskHandsOver checks that a leader whose disk becomes slow, but still works, transfers leadership to a node
 // with a faster disk.
 func TestSlowDiskHandsOver(t *testing.T) {
+	testutil.Large(t)
 	t.Parallel()
 	ctx := testContext(t)
 	cfg := processConfig(t)

@@ -170,10 +170,7 @@ func TestReferences(t *testing.T) {
 }
 
 func TestMandocFindsNothingWrong(t *testing.T) {
-	mandoc, err := exec.LookPath("mandoc")
-	if err != nil {
-		t.Skip("mandoc is not installed: the pages' syntax is not checked (Debian's package is called mandoc)")
-	}
+	testutil.Needs(t, "mandoc")
 	// Build a MANPATH tree so that mandoc can resolve cross-references.
 	path := t.TempDir()
 	list := files(t, "*.[18]")
@@ -188,7 +185,7 @@ func TestMandocFindsNothingWrong(t *testing.T) {
 		}
 		testutil.OK(t, err)
 	}
-	cmd := exec.Command(mandoc, append([]string{"-Tlint"}, list...)...)
+	cmd := exec.Command("mandoc", append([]string{"-Tlint"}, list...)...)
 	cmd.Env = append(os.Environ(), "MANPATH="+path)
 	out, err := cmd.CombinedOutput()
 	if len(bytes.TrimSpace(out)) > 0 || err != nil {

@@ -6,19 +6,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire/memcache"
 )
 
 // TestMemccapable checks that the server passes libmemcached's conformance suite, which has 27 tests each for the text
 // and binary protocols.
 func TestMemccapable(t *testing.T) {
-	path, err := exec.LookPath("memccapable")
-	if err != nil {
-		t.Skip("memccapable is not installed")
-	}
+	testutil.LargeButRaced(t)
+	testutil.Needs(t, "memccapable")
 	_, addr := start(t, memcache.Config{AllowFlush: true})
 	host, port, _ := net.SplitHostPort(addr)
-	out, err := exec.CommandContext(t.Context(), path, "-h", host, "-p", port, "-v").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "memccapable", "-h", host, "-p", port, "-v").CombinedOutput()
 	if n := strings.Count(string(out), "[pass]"); err != nil || n != 54 {
 		t.Errorf("memccapable passed %d tests, want 54 (error: %v):\n%s", n, err, out)
 	}

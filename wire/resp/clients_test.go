@@ -16,16 +16,13 @@ import (
 // TestBenchmarkRuns checks that redis-benchmark can read the server's settings and run its basic tests without errors
 // or warnings.
 func TestBenchmarkRuns(t *testing.T) {
-	path, err := exec.LookPath("redis-benchmark")
-	if err != nil {
-		t.Skip("redis-benchmark is not installed")
-	}
+	testutil.Needs(t, "redis-benchmark")
 	m := store.NewMemory(0)
 	defer m.Close()
 	s, addr := start(t, resp.Config{Store: fronttest.Waiting(m)})
 	host, port, _ := net.SplitHostPort(addr)
-	out, err := exec.CommandContext(t.Context(), path, "-h", host, "-p", port, "-t", "ping,set,get,incr,mset",
-		"-n", "2000", "-P", "4", "--csv").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "redis-benchmark", "-h", host, "-p", port,
+		"-t", "ping,set,get,incr,mset", "-n", "2000", "-P", "4", "--csv").CombinedOutput()
 	testutil.OK(t, err)
 	for _, want := range []string{"PING_INLINE", "PING_MBULK", "SET", "GET", "INCR", "MSET (10 keys)"} {
 		if !strings.Contains(string(out), "\n\""+want+"\",") {
@@ -82,7 +79,7 @@ func runPython(t *testing.T, program string) {
 	t.Helper()
 	path := "/usr/bin/python3" // the interpreter for which Linux distributions install redis-py
 	if exec.Command(path, "-c", "import redis").Run() != nil {
-		t.Skip("redis-py is not installed")
+		testutil.Missing(t, "redis-py is not installed")
 	}
 	_, addr := start(t, resp.Config{})
 	out, err := exec.CommandContext(t.Context(), path, "-c", program, addr).CombinedOutput()

@@ -211,7 +211,7 @@ func TestPagedStreamsLikeRedis(t *testing.T) {
 	testutil.Large(t)
 	addr := fronttest.RedisServer(t, "--stream-node-max-bytes", "0")
 	if addr == "" {
-		t.Skip("redis-server is not installed")
+		testutil.Missing(t, "redis-server 7.0.15 is not installed")
 	}
 	for seed := range uint64(testutil.Times(2, 40)) {
 		compareStreams(t, addr, seed)

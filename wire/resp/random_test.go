@@ -218,12 +218,12 @@ func randomCommand(r *rand.Rand) []string {
 	return words
 }
 
-// startWithRedis starts this package's server and a real redis-server, and returns both addresses. It skips the test if
-// redis-server is not installed.
+// startWithRedis starts this package's server and a real redis-server, and returns both addresses. It calls
+// testutil.Missing if redis-server is not installed.
 func startWithRedis(t *testing.T) (our, their string) {
 	t.Helper()
 	if their = fronttest.RedisServer(t); their == "" {
-		t.Skip("redis-server is not installed")
+		testutil.Missing(t, "redis-server 7.0.15 is not installed")
 	}
 	_, our = startAt(t, resp.Config{}, "unix")
 	return our, their

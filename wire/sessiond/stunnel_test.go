@@ -17,11 +17,7 @@ import (
 
 // TestStunnel checks that a TLS session created through one stunnel process can be resumed through another.
 func TestStunnel(t *testing.T) {
-	for _, program := range []string{"stunnel4", "openssl"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(program + " is not installed")
-		}
-	}
+	testutil.Needs(t, "stunnel4", "openssl")
 	dir := t.TempDir()
 	certificate := filepath.Join(dir, "cert.pem")
 	out, err := exec.Command("openssl", "req", "-x509", "-subj", "/CN=localhost", "-days", "2", "-nodes",

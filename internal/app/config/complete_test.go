@@ -28,9 +28,7 @@ var completionCases = []struct{ line, want string }{
 // buildTools builds all the tools. It returns a temporary directory and an environment that has the tools on PATH.
 func buildTools(t *testing.T) (dir string, env []string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("it builds all tools")
-	}
+	testutil.Large(t)
 	dir = t.TempDir()
 	bin, err := testutil.Programs(dir, "dc_admin", "dc_client", "dc_server", "dc_snoop", "dc_test")
 	testutil.OK(t, err)
@@ -46,13 +44,10 @@ func TestCompletion(t *testing.T) {
 
 // testBashCompletion checks completionCases by calling the completion function with the variables that bash would set.
 func testBashCompletion(t *testing.T, dir string, env []string) {
-	bash, err := exec.LookPath("bash")
-	if err != nil {
-		t.Skip("bash is not installed")
-	}
+	testutil.Needs(t, "bash")
 	for _, try := range completionCases {
 		words := strings.Split(try.line, " ")
-		cmd := exec.Command(bash, "--norc", "-c", `source <(dc_admin completion bash)
+		cmd := exec.Command("bash", "--norc", "-c", `source <(dc_admin completion bash)
 			[[ $(complete -p "$2") == *"-F _distcache $2" ]] || echo "there is no completion for $2"
 			compopt() { :; } # works only while bash itself completes
 			COMP_LINE=$1 COMP_POINT=${#1} COMP_WORDS=("${@:2}") COMP_CWORD=$(($# - 2))
@@ -71,16 +66,13 @@ func testBashCompletion(t *testing.T, dir string, env []string) {
 // testZshCompletion checks completionCases by typing each line and a tab into an interactive zsh on a pseudo-terminal,
 // and reading back the completed line.
 func testZshCompletion(t *testing.T, dir string, env []string) {
-	zsh, err := exec.LookPath("zsh")
-	if err != nil {
-		t.Skip("zsh is not installed")
-	}
+	testutil.Needs(t, "zsh")
 	for _, try := range completionCases {
 		if try.want == "" || strings.Contains(try.want, " ") {
 			// Skip cases without exactly one candidate, because zsh completes the line only for a unique match.
 			continue
 		}
-		cmd := exec.Command(zsh, "-f", "-c", `zmodload zsh/zpty
+		cmd := exec.Command("zsh", "-f", "-c", `zmodload zsh/zpty
 			zpty shell zsh -f -i
 			zpty -w shell 'PS1=; autoload -Uz compinit; compinit -u -D'
 			zpty -w shell 'source <(dc_admin completion zsh); print -r RE""ADY'

@@ -70,12 +70,12 @@ func unpackRecorded(t *testing.T, archive string) (dir string) {
 	return dir
 }
 
-// sourceOf extracts a commit of this repository into a temporary directory. It skips the test if the clone does not
-// have the commit.
+// sourceOf extracts a commit of this repository into a temporary directory. It calls testutil.Missing if the clone
+// does not have the commit.
 func sourceOf(t *testing.T, commit string) (dir string) {
 	t.Helper()
 	if out, err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
-		t.Skipf("this clone does not have the commit %s: %v %s", commit, err, out)
+		testutil.Missing(t, "this clone does not have the commit %s: %v %s", commit, err, out)
 	}
 	dir = t.TempDir()
 	git := exec.Command("git", "archive", commit)

@@ -21,11 +21,7 @@ func TestGuides(t *testing.T) {
 	if os.Getenv("DISTCACHE_DOCS") == "" {
 		t.Skip("this test takes a minute or two: run \"make docs-check\"")
 	}
-	for _, tool := range []string{"bash", "curl", "ip", "mount"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("the guides' commands need %s, which is not installed", tool)
-		}
-	}
+	testutil.Needs(t, "bash", "curl", "ip", "mount")
 	guides, err := filepath.Glob(testutil.SourcePath("docs/*.md"))
 	testutil.OK(t, err)
 	bin := t.TempDir()
@@ -115,7 +111,7 @@ func (r *guideRunner) compare(command string) {
 	tool, _, _ := strings.Cut(command, " ")
 	switch {
 	case agrees() || readOnlyCommand.MatchString(command) && pollUntil(agrees):
-	case status == 127 && !strings.Contains(tool, "dc_"):
+	case status == 127 && !strings.Contains(tool, "dc_") && !testutil.InCI():
 		fmt.Fprintf(r.t.Output(), "%s:%d: not compared: %s is not installed\n", r.guide, r.step.line, tool)
 	case !r.step.shown:
 		r.errorf("got exit status %d, want %d; output:\n%s", status, r.step.status, printed)

@@ -89,9 +89,9 @@ func newShell(t *testing.T, bin string) *shell {
 	testutil.OK(t, err)
 	var why bytes.Buffer
 	cmd.Stderr = &why
-	const lacking = "cannot create the namespaces that the guides need; try running as root: "
+	const lacking = "cannot create the namespaces that the guides need; try running as root: %v"
 	if err := cmd.Start(); err != nil {
-		t.Skip(lacking, err)
+		testutil.Missing(t, lacking, err)
 	}
 	s := &shell{t: t, dir: dir, in: in, responses: make(chan string)}
 	t.Cleanup(func() {
@@ -108,7 +108,7 @@ func newShell(t *testing.T, bin string) *shell {
 	}()
 	if <-s.responses != "ready" {
 		_ = cmd.Wait()
-		t.Skip(lacking, &why)
+		testutil.Missing(t, lacking, &why)
 	}
 	return s
 }

@@ -17,8 +17,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
-// enabled is true under "make interop". Otherwise the tests are skipped, because they are slow and may install
-// packages.
+// enabled is true under "make interop". Otherwise the tests are skipped, because they are slow.
 var enabled = os.Getenv("DISTCACHE_INTEROP") != ""
 
 // scratch is a temporary directory that all tests share, and bin is the directory of the distcache binaries.
@@ -32,7 +31,6 @@ func TestMain(m *testing.M) {
 		scratch = dir
 		if bin, err = testutil.Programs(dir, "dc_server", "dc_client", "dc_test", "dc_admin"); err == nil {
 			build()
-			install()
 		}
 		return err
 	}, func() {})

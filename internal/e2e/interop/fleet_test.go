@@ -54,6 +54,9 @@ func newFleet(t *testing.T, f *testCluster, set string, every time.Duration, kin
 		m.agent = f.nodes.Proxy(fmt.Sprintf("agent %d of %s", i+1, set), bin,
 			"-listen", "UNIX:"+filepath.Join(m.dir, "cache"), "-tickets", set+"=raw:"+m.keysFile())
 		for _, k := range kinds {
+			if k.needs != "" && testutil.InCI() {
+				testutil.Needs(t, k.needs)
+			}
 			if k.needs == "" || isInstalled(k.needs) {
 				s, flags := m.configureServer(t, k, set)
 				m.servers = append(m.servers, s)

@@ -87,17 +87,17 @@ func TestFrameworks(t *testing.T) {
 }
 
 // installModules installs the framework's npm modules in a directory that lasts until test t ends. If the installation
-// fails, it skips the subtest given as the second argument.
+// fails, it calls testutil.Missing for the subtest given as the second argument.
 func (w *framework) installModules(t, skipped *testing.T) {
 	if w.modules == nil {
 		return
 	}
 	w.moduleDir = t.TempDir()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	args := append([]string{"install", "--no-audit", "--no-fund", "--prefix", w.moduleDir}, w.modules...)
 	if out, err := exec.CommandContext(ctx, "npm", args...).CombinedOutput(); err != nil {
-		skipped.Skipf("npm install failed: %v\n%s", err, out[max(0, len(out)-300):])
+		testutil.Missing(skipped, "npm install failed: %v\n%s", err, out[max(0, len(out)-300):])
 	}
 }
 
@@ -109,7 +109,7 @@ func (w *framework) cmd(ctx context.Context, args ...string) *exec.Cmd {
 }
 
 // runner installs the framework's npm modules, and returns a function that runs the framework's test script against
-// cluster f. If the installation fails, runner skips the subtest given as the second argument.
+// cluster f. If the installation fails, runner ends the subtest given as the second argument.
 func (w *framework) runner(t, skipped *testing.T, f *testCluster) func(context.Context) error {
 	w.installModules(t, skipped)
 	return func(ctx context.Context) error {

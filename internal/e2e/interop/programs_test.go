@@ -112,8 +112,8 @@ func originals(t *testing.T) stores {
 type instanceGroup []*instance
 
 // open starts two instances of the third-party program p, and returns the test scenarios for them. places holds each
-// instance's cache addresses. If an instance fails to start, distcache is not at fault, so open skips the subtest given
-// as the second argument.
+// instance's cache addresses. If an instance fails to start, distcache is not at fault, so open calls testutil.Missing
+// for the subtest given as the second argument.
 func (c *instanceGroup) open(t, skipped *testing.T, p program, places [2]endpoints) []*visit {
 	var at [2]string
 	if p.start == nil {
@@ -130,7 +130,7 @@ func (c *instanceGroup) open(t, skipped *testing.T, p program, places [2]endpoin
 	for _, one := range started {
 		testutil.Eventually(skipped, one.Name+" listens at "+one.at, func() bool {
 			if err := one.Died(); err != nil {
-				skipped.Skipf("the program did not start: %v", err)
+				testutil.Missing(skipped, "the program did not start: %v", err)
 			}
 			c, err := net.Dial(network(one.at), one.at)
 			if err == nil {

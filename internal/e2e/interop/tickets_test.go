@@ -64,11 +64,7 @@ var nghttpxTickets = program{
 // TestKeysAreKept checks that the key rotation script in docs/frontends.md never loses older keys: if it cannot read
 // them, it must write nothing.
 func TestKeysAreKept(t *testing.T) {
-	for _, tool := range []string{"redis-cli", "openssl"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip("the script needs ", tool, ", which is not installed")
-		}
-	}
+	testutil.Needs(t, "redis-cli", "openssl")
 	m := store.NewMemory(0)
 	defer m.Close()
 	records := &unreadable{Records: m}

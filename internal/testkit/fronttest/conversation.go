@@ -70,8 +70,8 @@ func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 	all := Read(t, file)
 	for i := range all {
 		c := &all[i]
-		if testing.Short() && veryLong.MatchString(strings.Join(c.Send, "")) {
-			continue // Skip conversations with large values under -short, because they are slow with the race detector.
+		if testutil.Raced() && veryLong.MatchString(strings.Join(c.Send, "")) {
+			continue // Conversations with large values are slow with the race detector.
 		}
 		if *record && theirs != nil {
 			c.theirs = theirs(t, c)

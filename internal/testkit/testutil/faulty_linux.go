@@ -43,9 +43,7 @@ func NewFaultyDisk(t testing.TB) *FaultyDisk {
 	if _, err := os.Stat("/dev/loop-control"); err != nil || os.Geteuid() != 0 {
 		t.Skip("this test needs a loop device, which requires root")
 	}
-	if _, err := exec.LookPath("mkfs.ext4"); err != nil {
-		t.Skip("this test needs mkfs.ext4")
-	}
+	Needs(t, "mkfs.ext4")
 	outer := SmallDisk(t, faultySize+faultyOverhead)
 	d := &FaultyDisk{t: t, outer: outer, image: filepath.Join(outer, "image"), Dir: t.TempDir()}
 	d.allocate()

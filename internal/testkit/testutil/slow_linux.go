@@ -23,6 +23,7 @@ const (
 // SlowDisk skips the test if it cannot mount the file system.
 func SlowDisk(t testing.TB, size int64, wait time.Duration) (dir string, slow *atomic.Bool) {
 	t.Helper()
+	Needs(t, "mkfs.ext4", "mount")
 	image := filepath.Join(t.TempDir(), "image")
 	dir = t.TempDir()
 	OK(t, os.WriteFile(image, nil, 0o600))

@@ -36,16 +36,6 @@ func Times(short, long int) int {
 	return short
 }
 
-// Large skips the test under -short. Call it in tests with large values or long computations, which the race detector
-// makes ten times slower. "make test" runs the Redis and memcached tests once with -race and -short, and once with
-// neither.
-func Large(t testing.TB) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("skipping a large or slow test under -short")
-	}
-}
-
 // Until polls f until it returns nil. After [Timeout] it fails the test with the last error from f.
 func Until(t testing.TB, f func() error) {
 	t.Helper()

@@ -120,6 +120,7 @@ func TestConvertEmptyLog(t *testing.T) {
 // TestConvertInterrupted checks that after a crash at any step of a conversion, the next Convert (in either direction)
 // or Open finds an intact log.
 func TestConvertInterrupted(t *testing.T) {
+	testutil.LargeButRaced(t)
 	partly := func(t *testing.T, path string) {
 		t.Helper()
 		if fi, err := os.Stat(path); err != nil || !fi.IsDir() {

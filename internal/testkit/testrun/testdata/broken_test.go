@@ -1,0 +1,5 @@
+//go:build broken
+
+package fixture
+
+var _ = missing
