@@ -2,6 +2,7 @@ package compat
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -29,58 +30,65 @@ const (
 // A load is a set of clients that write through proxies while a cluster is upgraded.
 type load struct {
 	*upgradeCluster
-	ledger   *loadtest.Ledger
+	proxies  []*proxy // proxies holds the proxy of the older version, and then that of the newer version.
 	counters []*counterClient
-	large    *largeCollections // large is nil unless the older version has collections but no pages.
+	large    *largeCollections // large is nil unless the older version has collections.
 	waiting  *waitingClients   // waiting is nil unless the older version has Redis transactions.
 	stop     context.CancelFunc
 	ended    chan error // ended receives one result from each group of clients when it stops.
 	stalled  bool       // stalled is true if the clients ever went without a response for silenceLimit.
 }
 
-// startProxy starts the dc_client in bin, and returns its addresses for distcache's protocol and for Redis clients.
-func (f *upgradeCluster) startProxy(name, bin string, flags []string) (listen wire.Address, redis string) {
+// A proxy is a running dc_client.
+type proxy struct {
+	name   string
+	listen wire.Address     // listen is the address for distcache's protocol.
+	redis  string           // redis is the address for Redis clients.
+	ledger *loadtest.Ledger // ledger writes sessions through this proxy only.
+}
+
+// startProxy starts the dc_client in bin, and waits until it serves.
+func (f *upgradeCluster) startProxy(name, bin string, flags []string) *proxy {
 	f.t.Helper()
 	free, err := procs.FreeAddresses(2)
 	testutil.OK(f.t, err)
-	proxy := &procs.Process{Name: name, Command: append([]string{filepath.Join(bin, "dc_client"),
+	process := &procs.Process{Name: name + " proxy", Command: append([]string{filepath.Join(bin, "dc_client"),
 		"-listen", "IP:" + free[0], "-redis", "IP:" + free[1], "-timeout", requestTimeout.String()}, flags...)}
-	proxy.KillOnCleanup(f.t)
-	testutil.OK(f.t, proxy.Start())
+	process.KillOnCleanup(f.t)
+	testutil.OK(f.t, process.Start())
 	testutil.Until(f.t, func() error {
 		nc, err := net.Dial("tcp", free[1])
 		if err != nil {
-			return errors.Join(err, proxy.Died())
+			return errors.Join(err, process.Died())
 		}
 		defer nc.Close()
 		_, err = workload.NewConn(nc, testutil.Timeout).Do("GET", "probe")
 		return err
 	})
-	return testutil.Address(f.t, "IP:"+free[0]), free[1]
+	return &proxy{name: name, listen: testutil.Address(f.t, "IP:"+free[0]), redis: free[1]}
 }
 
-// startLoad starts the clients that run during an upgrade test. Some write sessions through a proxy of the older
-// version. If that version supports Redis transactions, other clients run transactions through one proxy of each
-// version. The parameter "after" is the directory of the newer binaries.
+// startLoad starts one proxy of each version, and the clients that use them during an upgrade test. Some clients write
+// sessions. If the older version supports Redis transactions, other clients run transactions. The parameter "after" is
+// the directory of the newer binaries.
 func (f *upgradeCluster) startLoad(after string, proxyFlags []string) *load {
 	f.t.Helper()
-	l := &load{upgradeCluster: f}
-	listen, redis := f.startProxy("older proxy", f.bin, proxyFlags)
+	older, newer := f.startProxy("older", f.bin, proxyFlags), f.startProxy("newer", after, proxyFlags)
+	l := &load{upgradeCluster: f, proxies: []*proxy{older, newer}}
 	if f.hasKeyspace(f.servers[0]) {
-		_, laterRedis := f.startProxy("newer proxy", after, proxyFlags)
-		l.counters = []*counterClient{{name: "older", address: redis}, {name: "newer", address: laterRedis}}
-		l.waiting = newWaitingClients(f.t, redis, laterRedis)
-		if f.newestLevel(f.servers[0]) < wideLevel {
-			l.large = newLargeCollections(f.t, redis, laterRedis)
-		}
+		l.counters = []*counterClient{{name: "older", address: older.redis}, {name: "newer", address: newer.redis}}
+		l.waiting = newWaitingClients(f.t, older.redis, newer.redis)
+		l.large = newLargeCollections(f.t, older.redis, newer.redis)
 	}
-	var err error
-	l.ledger, err = loadtest.NewLedger(loadtest.LedgerConfig{Addresses: []wire.Address{listen}, Writers: 4,
-		Pause: loadPause, RequestTimeout: 2 * requestTimeout})
-	testutil.OK(f.t, err)
 	ctx, stop := context.WithCancel(f.ctx)
-	l.stop, l.ended = stop, make(chan error, 1+len(l.counters))
-	go func() { l.ended <- l.ledger.Run(ctx) }()
+	l.stop, l.ended = stop, make(chan error, len(l.proxies)+len(l.counters))
+	for _, p := range l.proxies {
+		var err error
+		p.ledger, err = loadtest.NewLedger(loadtest.LedgerConfig{Addresses: []wire.Address{p.listen}, Writers: 2,
+			Pause: loadPause, RequestTimeout: 2 * requestTimeout})
+		testutil.OK(f.t, err)
+		go func() { l.ended <- p.ledger.Run(ctx) }()
+	}
 	for _, c := range l.counters {
 		go func() { l.ended <- c.run(ctx) }()
 	}
@@ -102,7 +110,9 @@ func (l *load) waitForProgress() {
 			return count() >= goal
 		})
 	}
-	await("sessions", func() int64 { return int64(l.ledger.Counts().Added) })
+	for _, p := range l.proxies {
+		await("sessions through the "+p.name+" proxy", func() int64 { return int64(p.ledger.Counts().Added) })
+	}
 	for _, c := range l.counters {
 		await("transactions through the "+c.name+" proxy", c.committed.Load)
 	}
@@ -111,23 +121,41 @@ func (l *load) waitForProgress() {
 // step runs one step of an upgrade, and waits until the clients make progress after it.
 func (l *load) step(what string, do func()) {
 	l.t.Helper()
-	l.ledger.ResetGap()
+	for _, p := range l.proxies {
+		p.ledger.ResetGap()
+	}
 	do()
 	l.waitForProgress()
 	if l.waiting != nil {
 		l.waiting.checkPops()
 	}
-	gap := l.ledger.LongestGap()
+	l.exchangeStrings(l.proxies[0], l.proxies[1])
+	gap := max(l.proxies[0].ledger.LongestGap(), l.proxies[1].ledger.LongestGap())
 	l.stalled = l.stalled || gap >= silenceLimit
 	l.t.Logf("%s: the longest time without a response was %v", what, gap.Round(time.Millisecond))
+}
+
+// exchangeStrings checks that each of two proxies reads a Redis string that the other has written.
+func (l *load) exchangeStrings(a, b *proxy) {
+	l.t.Helper()
+	for _, p := range [][2]*proxy{{a, b}, {b, a}} {
+		value := rand.Text()
+		_, err := dialRedis(l.t, p[0].redis).Do("SET", "exchanged", value)
+		testutil.OK(l.t, err)
+		if got, err := dialRedis(l.t, p[1].redis).Do("GET", "exchanged"); err != nil || got != value {
+			l.t.Errorf("GET through the %s proxy: got %q, %v, want %q", p[1].name, got, err, value)
+		}
+	}
 }
 
 // finish stops the clients, and checks that no request failed and that every node has every acknowledged write.
 func (l *load) finish() {
 	l.t.Helper()
 	var failures []string
-	if c := l.ledger.Counts(); c.Unknown+c.NotSent > 0 { // read the counts before stop cancels the requests in flight
-		failures = append(failures, fmt.Sprintf("sessions: %+v", c))
+	for _, p := range l.proxies { // Read the counts before stop cancels the requests in flight.
+		if c := p.ledger.Counts(); c.Unknown+c.NotSent > 0 {
+			failures = append(failures, fmt.Sprintf("sessions through the %s proxy: %+v", p.name, c))
+		}
 	}
 	for _, c := range l.counters {
 		if n := c.failed.Load(); n > 0 {
@@ -150,6 +178,14 @@ func (l *load) finish() {
 		testutil.OK(l.t, <-l.ended)
 	}
 	for _, s := range l.servers {
-		testutil.OK(l.t, l.ledger.Verify(l.ctx, s.Listen))
+		l.verify(s.Listen)
+	}
+}
+
+// verify checks that the node or proxy at the given address has every acknowledged session.
+func (l *load) verify(at wire.Address) {
+	l.t.Helper()
+	for _, p := range l.proxies {
+		testutil.OK(l.t, p.ledger.Verify(l.ctx, at))
 	}
 }

@@ -19,15 +19,19 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// These are the commits of the first and second releases.
+// These are the commits of the releases.
 const (
 	first  = "6861b53"
 	second = "e655d4b5"
+	third  = "5bf64413"
 )
 
 // TestUpgrades checks that a rolling upgrade loses no data and fails no request while clients write through dc_client.
 // It upgrades from earlier releases, and also to a simulated future version (build tag "next"). That version switches
 // to new data formats once all nodes run it.
+//
+// One proxy of each version serves clients throughout. So each proxy is tested in front of older nodes, mixed nodes and
+// newer nodes, and each time through a change of leader.
 func TestUpgrades(t *testing.T) {
 	if os.Getenv("DISTCACHE_UPGRADE") == "" {
 		t.Skip("make upgrade runs clusters of several versions")
@@ -40,17 +44,18 @@ func TestUpgrades(t *testing.T) {
 		t.Run("bolt", func(t *testing.T) { upgrade(t, before, now, "bolt", false) })
 		t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
 	})
-	// Upgrade from the second release. That release recognizes newer formats, so also check that it refuses a
-	// downgrade.
-	t.Run("second to now", func(t *testing.T) {
-		before := build(t, sourceOf(t, second), second)
-		t.Run("bolt", func(t *testing.T) {
-			checkDowngradeRefused(t, before, upgrade(t, before, now, "bolt", false, checkOldNodeCannotJoin))
+	// The later releases recognize newer formats, so also check that they refuse a downgrade.
+	for _, release := range []struct{ name, commit string }{{"second", second}, {"third", third}} {
+		t.Run(release.name+" to now", func(t *testing.T) {
+			before := build(t, sourceOf(t, release.commit), release.commit)
+			t.Run("bolt", func(t *testing.T) {
+				checkDowngradeRefused(t, before, upgrade(t, before, now, "bolt", false, checkOldNodeCannotJoin))
+			})
+			t.Run("wal, sealed, with certificates", func(t *testing.T) {
+				checkDowngradeRefused(t, before, upgrade(t, before, now, "wal", true))
+			})
 		})
-		t.Run("wal, sealed, with certificates", func(t *testing.T) {
-			checkDowngradeRefused(t, before, upgrade(t, before, now, "wal", true))
-		})
-	})
+	}
 	t.Run("now to next", func(t *testing.T) {
 		t.Run("bolt, sealed, with certificates", func(t *testing.T) {
 			checkDowngradeRefused(t, now, upgrade(t, now, next, "bolt", true))
@@ -66,6 +71,7 @@ type upgradeCluster struct {
 	recorder    // provides helpers that run the older version's programs
 	ctx         context.Context
 	servers     procs.Cluster
+	olderLevel  int    // the highest cluster level that the older version supports
 	newerBackup string // path of a backup taken by the newer version
 }
 
@@ -116,6 +122,13 @@ func (f *upgradeCluster) startWith(bin string, s *procs.Server) {
 	})
 }
 
+func (f *upgradeCluster) leader() *procs.Server {
+	f.t.Helper()
+	s, err := procs.Leader(f.ctx, f.servers)
+	testutil.OK(f.t, err)
+	return s
+}
+
 // rotateLeadership makes each node the leader in turn, and waits each time until the clients make progress.
 func (l *load) rotateLeadership() {
 	f := l.upgradeCluster
@@ -156,7 +169,7 @@ func checkOldNodeCannotJoin(f *upgradeCluster) {
 	defer s.Kill()
 	member, err := f.servers[0].Status(f.ctx)
 	testutil.OK(f.t, err)
-	why := fmt.Sprintf("this cluster is at level %d, but n4 supports only level %d", member.Level, member.Level-1)
+	why := fmt.Sprintf("this cluster is at level %d, but n4 supports only level %d", member.Level, f.olderLevel)
 	testutil.Until(f.t, func() error {
 		st, err := s.Status(f.ctx)
 		told := false
@@ -188,8 +201,10 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	defer f.servers.Kill()
 	f.start(f.servers...)
 	f.waitForNewestLevel()
+	f.olderLevel = f.newestLevel(f.servers[0])
 	l := f.startLoad(after, proxyFlags)
 	n1, n2, n3 := f.servers[0], f.servers[1], f.servers[2]
+	l.step("restart the leader before the upgrade", func() { f.restartWith(before, f.leader()) })
 	l.step("upgrade n1, roll it back, and upgrade it again", func() {
 		f.restartWith(after, n1)
 		l.rotateLeadership()
@@ -228,7 +243,12 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	checkMessage()
 	l.step("rotate leadership", l.rotateLeadership)
 	checkMessage()
+	l.step("restart the leader after the upgrade", func() { f.restartWith(after, f.leader()) })
 	l.finish()
+	// The older proxy has only ever been started in front of older nodes, so start another one.
+	late := f.startProxy("late older", before, proxyFlags)
+	l.verify(late.listen)
+	l.exchangeStrings(late, l.proxies[1])
 	if l.large != nil {
 		l.large.checkPaged()
 	}

@@ -63,13 +63,13 @@ func (w *waitingClients) checkPops() {
 	}
 }
 
-// checkPublishRefused checks that the newer proxy refuses PUBLISH, and names the remedy. Call it while the cluster is
+// checkPublishRefused checks that the newer proxy refuses PUBLISH, and names the cause. Call it while the cluster is
 // below messagesLevel.
 func (w *waitingClients) checkPublishRefused() {
 	w.t.Helper()
 	_, err := dialRedis(w.t, w.newer).Do("PUBLISH", "news", "early")
-	if _, refused := err.(workload.ErrorReply); !refused || !strings.Contains(strings.ToLower(err.Error()), "upgrade") {
-		w.t.Errorf("PUBLISH before the level has risen: got %v, want an error that asks for an upgrade", err)
+	if _, refused := err.(workload.ErrorReply); !refused || !strings.Contains(err.Error(), "older version") {
+		w.t.Errorf("PUBLISH before the level has risen: got %v, want an error that names the older version", err)
 	}
 }
 
