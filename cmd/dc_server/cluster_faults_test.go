@@ -37,8 +37,13 @@ func startSingle(t *testing.T, ctx context.Context, name string) *procs.Server {
 	t.Helper()
 	s, err := procs.NewServer(processConfig(t), name)
 	testutil.OK(t, err)
-	s.Flags(stableFlags("-peer", s.Peer, "-timeout", longTimeout)...)
+	// A new node waits for one heartbeat timeout before it starts a cluster, so its first start uses the default.
+	s.Flags("-peer", s.Peer)
 	startAll(t, procs.Cluster{s})
+	waitLeader(t, ctx, s)
+	testutil.OK(t, s.Stop())
+	s.Flags(stableFlags("-peer", s.Peer, "-timeout", longTimeout)...)
+	testutil.OK(t, s.Start())
 	waitLeader(t, ctx, s)
 	return s
 }
