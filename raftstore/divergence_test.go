@@ -42,6 +42,7 @@ func (tl timeline) run(t *testing.T, c *testcluster.Cluster, nodes []*testcluste
 // TestRollback checks that a node stops with ErrDiverged if it has applied log entries that the rest of the cluster has
 // lost. The test restores the other two nodes from older copies of their disks, and lets them continue.
 func TestRollback(t *testing.T) {
+	testutil.LargeButRaced(t)
 	for name, tc := range map[string]struct {
 		lost, kept timeline
 		compact    bool

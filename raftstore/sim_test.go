@@ -111,6 +111,7 @@ type simCount struct {
 // TestSimShort runs a few fault simulations on the fake clock, where no result depends on the speed or load of the
 // machine.
 func TestSimShort(t *testing.T) {
+	testutil.LargeButRaced(t)
 	for _, c := range []struct {
 		seed              uint64
 		maxFaults         int

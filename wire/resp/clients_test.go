@@ -41,6 +41,7 @@ func TestBenchmarkRuns(t *testing.T) {
 // TestPython checks that redis-py's locks, transactions and pipelines work. redis-py acquires a lock with SET NX, and
 // releases it with a script that it first calls by SHA-1 digest.
 func TestPython(t *testing.T) {
+	testutil.LargeButRaced(t)
 	const program = `
 import redis, sys
 host, port = sys.argv[1].rsplit(":", 1)

@@ -97,6 +97,7 @@ func TestAbortedScripts(t *testing.T) {
 // TestPythonScripts checks that redis-py can extend and reacquire a lock, which it does with Lua scripts, and can run
 // registered scripts.
 func TestPythonScripts(t *testing.T) {
+	testutil.LargeButRaced(t)
 	const program = `
 import redis, sys
 host, port = sys.argv[1].rsplit(":", 1)

@@ -122,6 +122,7 @@ func TestNonMemberRequests(t *testing.T) {
 // IDs. (A client session lets the cluster detect retried writes.) This must hold however many request IDs a write asks
 // the node to remember.
 func TestInventedSessions(t *testing.T) {
+	testutil.Large(t)
 	expectUnharmed(t, 300<<20)
 	leader, _ := cluster.findLeader(t)
 	m, _ := rogueMember(t)

@@ -162,6 +162,7 @@ func field(name string, n uint32) []byte {
 // TestHugeRequests checks that a node rejects Raft requests with fields of 512 MiB or 4 GiB before it allocates memory
 // for them.
 func TestHugeRequests(t *testing.T) {
+	testutil.Large(t)
 	expectUnharmed(t, 400<<20)
 	m, victims := rogueMember(t)
 	victim, chunk := victims[0], make([]byte, 1<<20)
