@@ -28,7 +28,7 @@ problem and exits with status 1. It detects:
   a member that runs a different version than this node
   a disk that is nearly full or slow
   a certificate that is about to expire, or a new one that was refused
-  a seal key that cannot decrypt the stored data, or does not match the other nodes' keys
+  a seal key that cannot decrypt the data, or differs between the nodes
   a peer port without TLS
 
 With -alive or -ready it checks only this process, for container health checks.
