@@ -16,7 +16,9 @@ import (
 //
 //  1. At startup, the home is the group with the most servers in the list. The proxy sends no request until a group has
 //     a majority of the list, or all servers have been tried.
-//  2. A home that was chosen without a majority is provisional, and yields to a cluster that has a majority.
+//  2. A home that was chosen without a majority is provisional, and yields to a cluster that has a majority. The
+//     exception is the cluster from which the home was recovered. That cluster needs only a tie, but it must respond
+//     within timing.followAfter, because the proxies that were already running have then left it (rule 4).
 //  3. Apart from that, the proxy never leaves its home while a server of the home responds.
 //  4. The proxy follows a cluster that was recovered from its home, once the home has been silent for
 //     timing.followAfter.
@@ -25,6 +27,7 @@ import (
 //     of the data.
 //  6. If the independent server in use becomes a node of a cluster while it is connected, that cluster is the new home.
 //     This happens when other nodes join the server, when it joins them, and when an upgrade gives its cluster an ID.
+//     A standalone node that changed while it was down is recognized by its ID, if no independent server responds.
 
 // independent is the group of the servers that are not nodes of a replicated cluster with an ID.
 const independent clusterid.ID = 0
@@ -34,7 +37,12 @@ type home struct {
 	group       clusterid.ID // the ID of a cluster, or independent
 	chosen      bool         // whether the proxy has made its choice at startup
 	provisional bool
-	heardAt     time.Time // when the proxy last had a connection to a server of the home
+	predecessor clusterid.ID // the cluster from which the home was recovered, or 0
+	// used is the ID of the cluster whose data the proxy has last used, or 0. It differs from group only if that
+	// cluster is a standalone node.
+	used     clusterid.ID
+	chosenAt time.Time
+	heardAt  time.Time // when the proxy last had a connection to a server of the home
 }
 
 // groupOf returns the group of a server that reports c. A cluster that has shrunk to one node remains the home. A
@@ -56,6 +64,9 @@ type tally struct {
 	votes int
 	since time.Time // when the last of these servers connected, or began to report its cluster
 }
+
+// succeeds reports whether the group was recovered from the cluster id.
+func (t tally) succeeds(id clusterid.ID) bool { return id != 0 && t.predecessor == id }
 
 // A census describes the groups in the server list.
 type census struct {
@@ -97,10 +108,12 @@ func (p *Proxy) takeCensus() (c census) {
 }
 
 // largest returns the group with the most votes among those for which ok is true. In a tie, a cluster wins over the
-// independent servers, and otherwise the first group in the list wins. The result is the zero tally if there is none.
+// independent servers and over a cluster that was recovered from it. Otherwise the first group in the list wins. The
+// result is the zero tally if there is none.
 func (c census) largest(ok func(tally) bool) (best tally) {
 	for _, t := range c.groups {
-		if ok(t) && (best.servers == 0 || t.votes > best.votes || t.votes == best.votes && best.group == independent) {
+		winsTie := best.group == independent || best.succeeds(t.group)
+		if ok(t) && (best.servers == 0 || t.votes > best.votes || t.votes == best.votes && winsTie) {
 			best = t
 		}
 	}
@@ -109,14 +122,18 @@ func (c census) largest(ok func(tally) bool) (best tally) {
 
 func (c census) isMajority(servers int) bool { return 2*servers > c.listed }
 
-// chooseHome applies rules 1 to 5. The caller must hold p.mu.
+// chooseHome moves the home if one of the rules requires it. The caller must hold p.mu.
 func (p *Proxy) chooseHome(now time.Time) {
 	h, c := &p.home, p.takeCensus()
+	if cur := p.current.Load(); cur != nil && cur.u.cluster.ID != 0 && p.isAtHome(cur.u) {
+		h.used = cur.u.cluster.ID
+	}
 	own := c.largest(func(t tally) bool { return t.group == h.group })
 	best := c.largest(func(tally) bool { return true })
-	successor := c.largest(func(t tally) bool { return t.predecessor != 0 && t.predecessor == h.group })
+	successor := c.largest(func(t tally) bool { return t.succeeds(h.used) })
+	grown := c.largest(func(t tally) bool { return t.group == h.used })
 	if own.servers > 0 {
-		h.heardAt = now
+		h.heardAt, h.predecessor = now, own.predecessor
 	}
 	switch {
 	case !h.chosen:
@@ -128,12 +145,12 @@ func (p *Proxy) chooseHome(now time.Time) {
 		}
 	case h.provisional && c.isMajority(own.votes):
 		h.provisional = false
-	// A proxy that started while no server responded has no reason to prefer the independent servers.
-	case h.provisional && best.group != independent &&
-		(c.isMajority(best.votes) || h.heardAt.IsZero() && p.untried == 0):
+	case h.provisional && p.yieldsTo(best, c, now):
 		p.moveHome(best.group, "it has the most servers in the list")
 		h.provisional = !c.isMajority(best.votes)
 	case own.servers > 0 || p.untried > 0:
+	case grown.servers > 0:
+		p.moveHome(grown.group, "the server that was in use has become one of its nodes")
 	case successor.servers > 0:
 		// After an outage of the network, the successor may merely have been the first to respond. So keep dialing the
 		// home's servers for a whole timeout.
@@ -148,6 +165,19 @@ func (p *Proxy) chooseHome(now time.Time) {
 	case best.group != independent || now.Sub(best.since) >= p.timing.followAfter:
 		p.moveHome(best.group, "it has replaced the previous cluster")
 	}
+}
+
+// yieldsTo reports whether the provisional home must yield to best, the largest group in c (rule 2). The caller must
+// hold p.mu.
+func (p *Proxy) yieldsTo(best tally, c census, now time.Time) bool {
+	switch best.group {
+	case independent:
+		return false
+	case p.home.predecessor:
+		return now.Sub(p.home.chosenAt) < p.timing.followAfter
+	}
+	// A proxy that started while no server responded has no reason to prefer the independent servers.
+	return c.isMajority(best.votes) || p.home.heardAt.IsZero() && p.untried == 0
 }
 
 // redial ends the backoff of each server that is down, at most once per tick. The caller must hold p.mu.
@@ -168,7 +198,8 @@ func (p *Proxy) moveHome(group clusterid.ID, why string) {
 	case group != independent:
 		p.cfg.Logger.Info("using cluster", "cluster", group, "reason", why)
 	}
-	p.home.group, p.home.chosen = group, true
+	p.home.group, p.home.used, p.home.predecessor = group, group, 0
+	p.home.chosen, p.home.chosenAt = true, time.Now()
 	for _, u := range p.upstreams {
 		p.updateState(u)
 	}

@@ -95,6 +95,7 @@ func TestChoosesAClusterAtStartup(t *testing.T) {
 		{"standalone nodes count together", []clusterid.Info{theirs, standalone(7), standalone(8)}, "b"},
 		{"servers without an ID count together", []clusterid.Info{theirs, withoutID, withoutID}, "b"},
 		{"a tie", []clusterid.Info{standalone(7), theirs, ours}, "b"},
+		{"a tie with a recovered node", []clusterid.Info{recovered, ours}, "b"},
 	} {
 		withClusters(t, c.name, c.clusters, func(w *testEnv) {
 			w.open(proxy.Config{})
@@ -118,6 +119,27 @@ func TestChoosesAClusterAtStartup(t *testing.T) {
 		w.servers[1].start()
 		w.servers[2].start()
 		w.wantRequestsAt("acb", time.Minute)
+	})
+	// A proxy that starts must end up in the same cluster as the proxies that were already running.
+	for silence, want := range map[time.Duration]string{5 * time.Second: "acb", time.Minute: "a"} {
+		name := "the old cluster returns after " + silence.String()
+		withClusters(t, name, []clusterid.Info{recovered, ours, ours}, func(w *testEnv) {
+			w.servers[1].stop()
+			w.servers[2].stop()
+			w.open(proxy.Config{})
+			w.wantRequestsAt("a", silence)
+			w.servers[1].start()
+			w.servers[2].start()
+			w.wantRequestsAt(want, time.Minute)
+		})
+	}
+	withClusters(t, "one old server returns", []clusterid.Info{recovered, ours, ours}, func(w *testEnv) {
+		w.servers[1].stop()
+		w.servers[2].stop()
+		w.open(proxy.Config{})
+		w.wantRequestsAt("a", 5*time.Second)
+		w.servers[1].start()
+		w.wantRequestsAt("ab", time.Minute)
 	})
 }
 
@@ -235,6 +257,21 @@ func TestFollowsItsCluster(t *testing.T) {
 			if w.Status().Refused != refused {
 				w.t.Errorf("%d requests were refused", w.Status().Refused-refused)
 			}
+		})
+	}
+}
+
+// TestFollowsAServerThatChangedWhileItWasDown checks that a proxy does not wait for independent servers forever, if the
+// one that it used has since become a cluster that has no majority of the list.
+func TestFollowsAServerThatChangedWhileItWasDown(t *testing.T) {
+	for name, next := range map[string]clusterid.Info{"joined by other nodes": ours, "recovered": recovered} {
+		withClusters(t, name, []clusterid.Info{standalone(ours.ID), joining, joining}, func(w *testEnv) {
+			w.servers[1].stop()
+			w.servers[2].stop()
+			w.open(proxy.Config{})
+			w.wantRequestsAt("a", time.Minute)
+			w.servers[0].restartIn(next)
+			w.wantRequestsAt("a", 15*time.Second)
 		})
 	}
 }
