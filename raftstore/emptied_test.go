@@ -21,8 +21,8 @@ func inBubble(t *testing.T, name string, test func(*testing.T)) {
 
 // emptyMember starts a cluster of three nodes that has session 1. It then stops n1, empties its directory, and removes
 // the cluster from its settings.
-func emptyMember(t *testing.T) (c *testcluster.Cluster, n1 *testcluster.Node) {
-	c = testcluster.Start(t, 3)
+func emptyMember(t *testing.T, change ...func(*raftstore.Config)) (c *testcluster.Cluster, n1 *testcluster.Node) {
+	c = testcluster.Start(t, 3, change...)
 	n1 = c.Nodes["n1"]
 	add(t, n1.Store, 1)
 	c.Agree()
@@ -95,6 +95,43 @@ func TestEmptiedMemberRejoins(t *testing.T) {
 		c.Nodes["n3"].Start()
 		wantRejoined(t, c, n1)
 	})
+	inBubble(t, "with certificates, and without a grant", func(t *testing.T) {
+		c, n1 := emptyMember(t, newAuthority(t).secure)
+		n1.Start()
+		wantRejoined(t, c, n1)
+	})
+	// The leader removes the old server ID before it adds the new one. In between, nobody claims the node.
+	inBubble(t, "restarted after the last claim", func(t *testing.T) {
+		c, n1 := emptyMember(t)
+		c.Nodes["n3"].Stop()
+		n1.Start()
+		testutil.Eventually(t, "n1 is joining", func() bool { return n1.Metrics().NotReady == "joining" })
+		n1.Stop()
+		c.Nodes["n3"].Start()
+		testutil.OK(t, c.Leader().RemoveNode(ctxFor(t, requestTimeout), "n1"))
+		n1.Start()
+		wantRejoined(t, c, n1)
+	})
+}
+
+// TestPromisedNodeStartsAloneWithANewID checks that a server ID that another cluster may count as a voter does not
+// start a cluster of its own.
+func TestPromisedNodeStartsAloneWithANewID(t *testing.T) {
+	for _, listed := range []int{0, 1} {
+		inBubble(t, fmt.Sprint(listed, " listed"), func(t *testing.T) {
+			_, nodes := newListedNodes(t, 3)
+			n := nodes[0]
+			n.Start()
+			mustPromise(t, n, "n2/0badf00d")
+			promised := n.ID()
+			n.Config.Cluster = n.Config.Cluster[:listed]
+			n.Restart()
+			testutil.Until(t, n.Ready)
+			if n.ID() == promised {
+				t.Error("the node has kept the server ID that it promised to another cluster")
+			}
+		})
+	}
 }
 
 // strayMember empties n1, lets it accept session 2 as a cluster of its own, and waits until it has stopped.

@@ -91,6 +91,11 @@ func (m *Member) startAlone() error {
 		ctx, cancel := context.WithTimeout(m.Context, m.Heartbeat)
 		defer cancel()
 		if by := m.awaitClaim(ctx); by != nil {
+			// Persist the addresses first. The claims end once the leader acts on the join request, so a node that
+			// restarted then would start a cluster of its own, possibly with a server ID that the leader has admitted.
+			if err := m.Dir.ChangeIfServer(m.ID, func(id *datadir.Identity) { id.Join = by.Through }); err != nil {
+				return err
+			}
 			m.NoteClaim(by)
 			m.Tasks.Go(func() { m.join(by.Through) })
 			return nil
@@ -161,5 +166,6 @@ func (m *Member) anyNodeAt(addresses []string, ok func(*probe.Hello) bool) bool 
 func (m *Member) NoteClaim(by *Claimant) {
 	m.Claimed.Store(true)
 	m.Logger.Warn("a cluster has a member with this node's name and address, but this node's data directory was "+
-		"empty: joining that cluster as the member's replacement", "contacted by", by.Name, "through", by.Through)
+		"empty: joining that cluster as the member's replacement (if that cluster is obsolete, stop it and empty this "+
+		"node's directory again)", "contacted by", by.Name, "through", by.Through)
 }

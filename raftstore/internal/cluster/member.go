@@ -133,7 +133,7 @@ func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 		join = slices.Concat(join, m.Join, m.listedAddresses())
 	}
 	switch {
-	case id.Founder != "" && len(m.Cluster) == 0:
+	case id.Founder != "" && len(m.Cluster) < 2:
 		return true, nil
 	case len(join) > 0:
 		m.Tasks.Go(func() { m.join(join) })
