@@ -1,8 +1,9 @@
 package raftstore
 
 import (
-	"sync"
 	"sync/atomic"
+
+	"github.com/distcache/distcache/raftstore/internal/base/wait"
 )
 
 // Descriptions of the long-running maintenance tasks, as shown to operators.
@@ -15,7 +16,7 @@ const (
 // A maintenanceLock lets only one maintenance task run at a time. The tasks are Join and Leave, which change the node's
 // membership, and Compact, which rewrites its files.
 type maintenanceLock struct {
-	maintenanceMu sync.Mutex
+	maintenanceMu wait.Mutex
 	task          atomic.Pointer[string] // the description of the running maintenance task, or nil
 }
 

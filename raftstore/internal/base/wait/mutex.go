@@ -13,9 +13,21 @@ type Mutex struct {
 }
 
 // Lock blocks until it holds m. Waiting goroutines get the lock in the order in which they arrived.
-func (m *Mutex) Lock() {
+func (m *Mutex) Lock() { m.channel() <- struct{}{} }
+
+// TryLock locks m if that is possible without waiting, and reports whether it did.
+func (m *Mutex) TryLock() bool {
+	select {
+	case m.channel() <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+func (m *Mutex) channel() chan struct{} {
 	m.once.Do(func() { m.held = make(chan struct{}, 1) })
-	m.held <- struct{}{}
+	return m.held
 }
 
 // Unlock releases m, which must be locked.
