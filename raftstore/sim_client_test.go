@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -65,8 +67,8 @@ func (h *clientHistory) idForSlot(slot int) int {
 	return id
 }
 
-// client makes random calls on random nodes until ctx is done. number identifies the client and seeds its random
-// choices.
+// client makes random calls on random nodes, or on the proxies if the run requires that, until ctx is done. number
+// identifies the client and seeds its random choices.
 func (h *clientHistory) client(ctx context.Context, number int) {
 	rng, known := rand.New(rand.NewPCG(h.s.seed, uint64(number))), simClientSession{}
 	for ctx.Err() == nil {
@@ -101,6 +103,9 @@ func (h *clientHistory) client(ctx context.Context, number int) {
 			o.Keep = o.Kind == wire.OpStore && size%3 == 0
 		}
 		switch {
+		case h.s.proxies != nil:
+			o.By = fmt.Sprint("c", number)
+			h.doThroughProxy(where, id, o, size, simCallTimeout)
 		case size%2 == 0 && (o.Kind == wire.OpRemove || o.Kind == wire.OpErase):
 			h.doList(p, id, o, 2+size%5)
 		case size%3 == 0 && o.Kind != wire.OpGet && o.Kind != wire.OpHave && o.Kind != wire.OpLoad:
@@ -263,17 +268,23 @@ func (h *clientHistory) check() {
 }
 
 // readAll reads every key that the clients have used. Each key is read once, through a node chosen at random from
-// nodes.
+// nodes, or through a proxy if the run requires that.
 func (h *clientHistory) readAll(rng *rand.Rand, nodes []*simNode) {
 	if len(nodes) == 0 { // No node could start, which the simulation has already reported.
 		return
 	}
-	for id := range h.next {
-		if p := nodes[rng.IntN(len(nodes))].running(); p != nil && h.begun[id] > 0 {
-			o := lincheck.Op{Kind: wire.OpGet, By: "end " + p.who}
-			if isRecord(id) {
-				o.Kind = wire.OpLoad
-			}
+	h.mu.Lock()
+	ids := slices.Sorted(maps.Keys(h.begun))
+	h.mu.Unlock()
+	for _, id := range ids {
+		o := lincheck.Op{Kind: wire.OpGet, By: "end"}
+		if isRecord(id) {
+			o.Kind = wire.OpLoad
+		}
+		if h.s.proxies != nil {
+			h.doThroughProxy(rng.Int(), id, o, 0, simCallTimeout)
+		} else if p := nodes[rng.IntN(len(nodes))].running(); p != nil {
+			o.By += " " + p.who
 			h.do(p, id, o, 0, time.Second)
 		}
 	}

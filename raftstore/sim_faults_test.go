@@ -59,6 +59,10 @@ var simFaults = map[string]fault{
 	"flush":    (*sim).clearSessions,
 	"backup":   (*sim).backUpAll,
 
+	"emptied": (*sim).emptied,
+	"stale":   (*sim).stale,
+	"foreign": (*sim).foreign,
+
 	"copies":      (*sim).runCopies,
 	"grow":        (*sim).grow,
 	"rollback1":   func(s *sim) { s.rollBack(1) },
@@ -105,6 +109,12 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 		s.planStandalone()
 	} else {
 		s.planCluster()
+	}
+	if slices.ContainsFunc(chosen, isIdentity) {
+		chosen = slices.DeleteFunc(chosen, func(k string) bool {
+			return !isIdentity(k) && !slices.Contains(withIdentity, k)
+		})
+		s.planJoins()
 	}
 	if slices.Contains(chosen, "restore") {
 		// The "restore" fault replaces a node's files with an older copy. Run it alone: only the current leader knows
@@ -412,10 +422,16 @@ func (s *sim) transferOne() {
 func (s *sim) idle() {
 	d := s.slowdown*simHeartbeat + s.randomDuration()
 	s.logf("the clients pause for %v", d)
-	s.idleUntil.Store(int64(s.now() + d))
+	s.pauseClients(d)
 }
 
-// think is a client's pause between two calls. It lasts for d, or until the fault "idle" ends if that is later.
+// pauseClients keeps the clients from starting calls for the duration d. It replaces any earlier pause.
+func (s *sim) pauseClients(d time.Duration) { s.idleUntil.Store(int64(s.now() + d)) }
+
+// think is a client's pause between two calls. It lasts for d, and then for as long as the clients are paused.
 func (s *sim) think(d time.Duration) {
-	time.Sleep(max(d, time.Duration(s.idleUntil.Load())-s.now()))
+	time.Sleep(d)
+	for s.now() < time.Duration(s.idleUntil.Load()) {
+		time.Sleep(simTick)
+	}
 }

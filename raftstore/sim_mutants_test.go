@@ -46,6 +46,10 @@ var mutants = []struct {
 	{"shrinking is refused", &mutant.RefuseShrinking, "full", "drain", workload.CannotDrain},
 	{"unordered pipelines", &mutant.UnorderedPipes, "delay", "pipeline", workload.OutOfOrder},
 	{"no reservations", &mutant.NoReservations, "transfer", workload.Starvation, workload.Starved},
+
+	{"proxies use any cluster", &mutant.AnyCluster, "emptied,stale,foreign", "", "stale read"},
+	{"claims are ignored", &mutant.IgnoreClaims, "emptied", "", "not rejoined"},
+	{"an empty cluster dissolves", &mutant.DissolveWhenEmpty, "stale", "", "dissolved"},
 }
 
 // TestSimMutants checks that the simulation finds a violation when each safety mechanism in turn is disabled, and that

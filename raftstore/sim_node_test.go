@@ -74,7 +74,9 @@ type simNode struct {
 	address string
 	sealKey string // path of the encryption key file, or empty for none
 	cluster []Node // the node's Config.Cluster; nil for a standalone node
-	disk    *simDisk
+	// joinThrough is the Config.Join of a node that has no Config.Cluster.
+	joinThrough []string
+	disk        *simDisk
 	// gen is the suffix of the data directory's name. Each kill renames the directory, so that leftover goroutines of
 	// the killed process cannot find it.
 	gen    int
@@ -89,11 +91,12 @@ type simNode struct {
 	applyDelay atomic.Int64 // how long the state machine waits before each entry, in nanoseconds
 	moved      bool         // whether the node must start with Config.Join, because its Config.Cluster is outdated
 	rolledBack bool         // whether the node's files were restored from an old copy, so the cluster may reject it
+	stray      bool         // whether the node was wiped, and has then accepted a write as a cluster of its own
 	// removalRequested is set when the simulation asks the cluster to remove this node. It is cleared when the node's
 	// data directory is wiped.
 	removalRequested bool
 	// outsider is the machine name of a node that is not part of the simulated cluster. It is empty for regular nodes.
-	// An outsider has no clients and is exempt from the Raft safety checks.
+	// An outsider is exempt from the Raft safety checks. Only simForeignMachine accepts clients.
 	outsider string
 }
 
@@ -152,9 +155,11 @@ func (n *simNode) start() error {
 		wallClock: func() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) },
 	}
 	switch {
-	case n.cluster != nil && !n.moved:
+	case n.cluster == nil:
+		cfg.Join = n.joinThrough
+	case !n.moved:
 		cfg.Cluster = n.cluster
-	case n.cluster != nil:
+	default:
 		for _, m := range n.s.nodes {
 			if m != n && !m.unused {
 				cfg.Join = append(cfg.Join, m.address)
@@ -191,7 +196,7 @@ func (n *simNode) start() error {
 	}
 	p.Store, p.engine = st, keyspace.New(st, 1<<20, ratelog.New(slog.New(slog.DiscardHandler)))
 	p.stopServing = func() {}
-	if !n.s.noClients && n.outsider == "" {
+	if !n.s.noClients && (n.outsider == "" || n.outsider == simForeignMachine) {
 		p.stopServing = n.s.serveClients(p.port, st)
 	}
 	n.mu.Lock()

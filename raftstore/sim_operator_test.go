@@ -23,27 +23,42 @@ func (s *sim) newOutsider(name string) *simNode {
 		address: fmt.Sprintf("10.0.2.%d:7000", s.moves), disk: newSimDisk(s.rng.Uint64())}
 }
 
-// startOutsider starts a node that is not part of the simulated cluster. It retries while a previously killed process
-// still holds the lock on the data directory.
-func (s *sim) startOutsider(n *simNode) {
+// startNow starts n, and returns once it runs. It retries while a previously killed process still holds the lock on the
+// data directory. A node that has stopped as a stray (see sim.emptied) stays down.
+func (s *sim) startNow(n *simNode) {
 	var err error
-	s.waitUntil(s.recoveryTimeout, "the outsider starts", func() bool {
+	s.waitUntil(s.recoveryTimeout, "the node starts", func() bool {
 		err = n.start()
 		return !errors.Is(err, ErrInUse)
 	})
-	if err != nil {
+	if err != nil && !(n.stray && errors.Is(err, ErrDiverged)) {
 		s.fail("start", "%v", err)
 	}
 }
 
-// await polls the callback "problem" until it returns nil. On a timeout, the simulation fails under the given rule
-// name, unless the test machine is overloaded.
-func (s *sim) await(rule string, problem func() error) {
+// copyMember copies the files of the member n to the machine c. It restarts n for that.
+func (s *sim) copyMember(n, c *simNode) {
+	n.kill(false)
+	c.disk.restore(n.disk.image())
+	if err := copyDir(n.dir(), c.dir()); err != nil {
+		s.fail("simulation", "copy of %s: %v", n.name, err)
+	}
+	s.startNow(n)
+}
+
+// await polls the callback "problem" until it returns nil, and reports whether it did. On a timeout, the simulation
+// fails under the given rule name, unless the test machine is overloaded.
+func (s *sim) await(rule string, problem func() error) bool {
 	var err error
-	if !s.waitUntil(2*s.recoveryTimeout, rule, func() bool { err = problem(); return err == nil }) &&
-		!s.pulse.overloaded(s.slowdown) {
+	switch {
+	case s.waitUntil(2*s.recoveryTimeout, rule, func() bool { err = problem(); return err == nil }):
+		return true
+	case s.pulse.overloaded(s.slowdown):
+		s.starved = true
+	default:
 		s.fail(rule, "%v", err)
 	}
+	return false
 }
 
 // runCopies copies some members' data directories and starts extra nodes from the copies, at other addresses. It checks
@@ -66,12 +81,7 @@ func (s *sim) runCopies() {
 		c := s.newOutsider(n.name)
 		list = append(list, Node{c.name, c.address})
 		if i < count {
-			n.kill(false)
-			c.disk.restore(n.disk.image())
-			if err := copyDir(n.dir(), c.dir()); err != nil {
-				s.fail("simulation", "copy of %s: %v", n.name, err)
-			}
-			n.restart()
+			s.copyMember(n, c)
 			copies = append(copies, c)
 		}
 	}
@@ -90,7 +100,7 @@ func (s *sim) runCopies() {
 	firewall(isolated)
 	for _, c := range copies {
 		c.cluster = list
-		s.startOutsider(c)
+		s.startNow(c)
 		defer c.kill(false)
 	}
 	if isolated {
@@ -144,7 +154,7 @@ func (s *sim) grow() {
 	if simMayMove && s.rng.IntN(3) > 0 {
 		old.address = "" // the node starts standalone, without a peer port
 	}
-	s.startOutsider(old)
+	s.startNow(old)
 	if s.rng.IntN(4) > 0 {
 		write(old)
 	}
@@ -156,7 +166,7 @@ func (s *sim) grow() {
 		s.logf("start %s with the member list", n.machine())
 		n.stop()
 		n.address, n.cluster = list[i].Address, list
-		s.startOutsider(n)
+		s.startNow(n)
 		time.Sleep(time.Duration(s.rng.IntN(3)) * s.slowdown * simTiming(time.Millisecond).cluster.BootstrapTimeout)
 		if s.rng.IntN(4) == 0 {
 			write(n)
@@ -169,7 +179,7 @@ func (s *sim) grow() {
 		} else {
 			s.logf("kill %s", n.machine())
 			n.kill(false)
-			s.startOutsider(n)
+			s.startNow(n)
 		}
 	}
 	s.await("split", func() error { return s.grown(nodes, written) })

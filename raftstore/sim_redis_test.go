@@ -34,7 +34,7 @@ const (
 var simProxies = []string{"proxy1", "proxy2"}
 
 // deletingFaults are the kinds of faults that delete or replace records, which the workloads would report as lost.
-var deletingFaults = []string{"clear", "backup", "weeks"}
+var deletingFaults = []string{"clear", "backup", "weeks", "stale"}
 
 // planWorkloads chooses this run's Redis workloads from names. It chooses none if the run deletes or evicts records,
 // or lets the cluster become idle.
@@ -102,10 +102,14 @@ func (p *port) dialer(address string) func(context.Context) (net.Conn, error) {
 	}
 }
 
-// newProxy returns a proxy that runs on machine simProxies[i].
+// newProxy returns a proxy that runs on machine simProxies[i]. In a run with the fault "foreign", its list begins with
+// simForeignMachine.
 func (s *sim) newProxy(i int) *proxy.Proxy {
 	at, timeout := s.fabric.port(simProxies[i]), s.slowdown*simRequestTimeout
 	cfg := proxy.Config{KeepOrder: i > 0, Timeout: timeout, Retry: timeout / 20, Logger: s.logger(at.machine)}
+	if s.hasFault("foreign") {
+		cfg.Servers = []proxy.Server{{Name: simForeignMachine, Dial: at.dialer(simForeignMachine + simOwnPort)}}
+	}
 	for _, n := range s.nodes {
 		cfg.Servers = append(cfg.Servers, proxy.Server{Name: n.name, Dial: at.dialer(n.name + simOwnPort)})
 		if i > 0 {
@@ -117,10 +121,10 @@ func (s *sim) newProxy(i int) *proxy.Proxy {
 }
 
 // startProxy starts a proxy that serves clients on machine simProxies[i].
-func (s *sim) startProxy(i int) (stop func()) {
-	p := s.newProxy(i)
+func (s *sim) startProxy(i int) (p *proxy.Proxy, stop func()) {
+	p = s.newProxy(i)
 	stopServing := s.serveClients(s.fabric.port(simProxies[i]), p)
-	return func() {
+	return p, func() {
 		stopServing()
 		p.Close()
 	}
@@ -139,9 +143,7 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 		}
 		return func(bool) {}
 	}
-	for i := range s.queue { // Postpone the faults by the time just spent waiting, so that they hit running clients.
-		s.queue[i].at += s.now() - began
-	}
+	s.postponeSince(began) // Let the faults hit running clients.
 	cfg := workload.Config{Seed: s.seed, Timeout: 2 * s.slowdown * simRequestTimeout, Pause: s.slowdown * simRedisPause,
 		Results: s.results, Fail: s.fail}
 	clients := s.fabric.port("clients")
@@ -149,11 +151,17 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 		return workload.Endpoint{Name: machine, Dial: clients.dialer(machine + simRedisPort)}
 	}
 	var stops []func()
-	for i, machine := range simProxies {
-		stops, cfg.Endpoints = append(stops, s.startProxy(i)), append(cfg.Endpoints, endpoint(machine))
+	for _, machine := range simProxies {
+		cfg.Endpoints = append(cfg.Endpoints, endpoint(machine))
 	}
-	for _, n := range s.nodes {
-		cfg.Endpoints = append(cfg.Endpoints, endpoint(n.name))
+	if s.proxies == nil { // Otherwise the proxies are running already, and the clients must not bypass them.
+		for i := range simProxies {
+			_, stop := s.startProxy(i)
+			stops = append(stops, stop)
+		}
+		for _, n := range s.nodes {
+			cfg.Endpoints = append(cfg.Endpoints, endpoint(n.name))
+		}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

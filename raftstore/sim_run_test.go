@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/clusterid"
 	"github.com/distcache/distcache/internal/testkit/lincheck"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
@@ -60,6 +61,11 @@ type sim struct {
 
 	workloads []string // names of the Redis workloads
 
+	// The following fields are set only in schedules with the faults of sim_identity_test.go.
+	proxies    *proxyPair
+	clusterID  clusterid.ID
+	foreigners []*simNode // the nodes that the fault "foreign" has started
+
 	calls, answered atomic.Int64
 	idleUntil       atomic.Int64 // the value of sim.now until which the clients start no calls
 
@@ -95,6 +101,13 @@ func (s *sim) fail(rule, format string, args ...any) {
 		text = line + " (replay the seed for details)"
 	}
 	s.fails = append(s.fails, rule+": "+text)
+}
+
+// failed reports whether the run has violated a rule, or has become inconclusive.
+func (s *sim) failed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.fails) > 0 || s.starved
 }
 
 func (s *sim) logf(format string, args ...any) {
@@ -137,6 +150,14 @@ func (s *sim) later(after time.Duration, do func()) {
 		return 1
 	})
 	s.queue = slices.Insert(s.queue, i, a)
+}
+
+// postponeSince postpones the queued actions by the time that has passed since began.
+func (s *sim) postponeSince(began time.Duration) {
+	by := s.now() - began
+	for i := range s.queue {
+		s.queue[i].at += by
+	}
 }
 
 // drive runs the queued actions at their scheduled times until the queue is empty.
@@ -190,7 +211,7 @@ func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *s
 	s.plan(opts.kinds, opts.maxFaults)
 	s.planWorkloads(opts.workloads)
 	s.run()
-	for _, n := range s.nodes {
+	for _, n := range slices.Concat(s.nodes, s.foreigners) {
 		n.kill(false)
 	}
 	ended := make(chan struct{})
@@ -256,7 +277,13 @@ const simRecoveryTimeout = 150 * simHeartbeat
 // run runs the clients while it injects the planned faults. It then repairs all faults, waits for the cluster to
 // recover, and checks the results.
 func (s *sim) run() {
-	if !s.noClients && s.rng.IntN(4) == 0 {
+	if s.proxies != nil {
+		defer s.proxies.stop()
+		if !s.joinInTurn() || !s.proxies.start() {
+			return
+		}
+		s.postponeSince(0)
+	} else if !s.noClients && s.rng.IntN(4) == 0 {
 		s.killDuringBootstrap()
 	}
 	if !s.settle("at the start") {
@@ -280,8 +307,9 @@ func (s *sim) run() {
 		}
 		clients.Go(func() { s.history.client(ctx, i+1) })
 	}
-	// Run the bank-account clients only without a size limit, which could evict accounts.
-	if !s.noClients && s.maxBytes == 0 {
+	// The bank-account clients call the nodes directly, and a size limit could evict their accounts.
+	hasAccounts := s.maxBytes == 0 && s.proxies == nil
+	if !s.noClients && hasAccounts {
 		for i := range simAccountClients {
 			clients.Go(func() { s.accountClient(ctx, i) })
 		}
@@ -299,8 +327,11 @@ func (s *sim) run() {
 	finishFeed(recovered)
 	finishRedis(recovered)
 	if recovered {
+		if s.proxies != nil && !s.failed() {
+			s.proxies.checkServing()
+		}
 		s.history.readAll(s.rng, s.members())
-		if s.maxBytes == 0 {
+		if hasAccounts {
 			s.checkAccounts()
 		}
 		s.checkPages()

@@ -49,6 +49,8 @@ import (
 //	sim_recover_test.go                  faults of all nodes: new addresses, and recovery from quorum loss
 //	sim_rollback_test.go                 disks that are rolled back to snapshots
 //	sim_operator_test.go                 running copies of data directories; growing from one node to three
+//	sim_identity_test.go                 a second cluster: emptied members, stale recovered nodes and foreign nodes
+//	sim_proxied_test.go                  the proxies that all clients use during those faults
 //	sim_scenarios_test.go                fixed sequences of faults that target specific bugs
 //	sim_client_test.go                   clients, and the history of calls on each key
 //	sim_records_test.go                  helpers for conditional calls on records
@@ -66,8 +68,8 @@ import (
 // "state mismatch", "stale read", "session lost", "expired returned", "not linearizable" (if none of the previous three
 // explains the responses), "version used twice", "over the limit", "backup", "restore", "removed", "unavailable",
 // "start", "unexpected exit", "goroutines", "copy keeps running", "harmed by a copy", "split", "diverged silently",
-// "false divergence", "pages", or "simulation" for an error in the simulation itself. Package
-// internal/testkit/workload defines the rules for the Redis clients.
+// "false divergence", "pages", "not rejoined", "dissolved", "proxy lost", or "simulation" for an error in the
+// simulation itself. Package internal/testkit/workload defines the rules for the Redis clients.
 
 // simOptions holds the settings that all simulations of one test share.
 type simOptions struct {
@@ -126,6 +128,7 @@ func TestSimShort(t *testing.T) {
 		{7, 3, "transfer,delay", "seat,dbsize,rename,pipeline"},
 		{5, 2, "kill,transfer", "backlog"},
 		{7, 2, "kill,transfer", "messages,tracking"},
+		{59, 3, "emptied,stale,foreign", ""},
 	} {
 		t.Run(fmt.Sprint("seed ", c.seed), func(t *testing.T) {
 			t.Parallel()

@@ -21,11 +21,11 @@ import (
 //  2. All nodes apply the same entry at each index.
 //  3. All nodes have the same state after applying the same index.
 //
-// If the nodes start standalone, a replica is checked only once its configuration includes other members.
+// If nodes may be standalone, a replica is checked only once its configuration includes other members.
 type watch struct {
 	fail func(what, format string, args ...any)
 
-	standalone bool   // whether the nodes start as standalone nodes instead of as one cluster
+	standalone bool   // whether nodes may be standalone, instead of always being in one cluster
 	maxBytes   uint64 // size limit that every state machine must respect; 0 means no limit
 
 	mu      sync.Mutex
