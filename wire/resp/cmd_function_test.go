@@ -105,3 +105,14 @@ func TestBusy(t *testing.T) {
 		say(":0", "EXISTS", "k")
 	}
 }
+
+// TestServerAlias checks that scripts and functions can call the library redis by Valkey's name for it.
+func TestServerAlias(t *testing.T) {
+	_, addr := start(t, resp.Config{})
+	c := dialPush(t, addr)
+	c.do("EVAL return{server.call('incr','n'),server==redis} 0", ":1 :1")
+	c.Send(command("FUNCTION", "LOAD", "#!lua name=lib\nserver.log(server.LOG_DEBUG, 'loading')\n"+
+		"server.register_function('f', function() return server.call('incr', 'n') end)"))
+	c.do("", "lib")
+	c.do("FCALL f 0", ":2")
+}

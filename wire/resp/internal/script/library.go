@@ -48,7 +48,7 @@ func newLibraryEnvironments(version string) (loading, calling *lua.Environment) 
 		return true
 	})
 	redis.Set("register_function", few.Get("register_function"))
-	return lua.NewStrictEnvironment(map[string]lua.Value{"redis": few}),
+	return lua.NewStrictEnvironment(map[string]lua.Value{"redis": few, "server": few}),
 		lua.NewEnvironment(libraries(redis))
 }
 

@@ -50,11 +50,12 @@ func New(version string, memory int) *Runner {
 	return r
 }
 
-// libraries returns the libraries that Redis adds to standard Lua, keyed by their global names.
+// libraries returns the libraries that Redis adds to standard Lua, keyed by their global names. "server" is
+// Valkey's name for the library redis.
 func libraries(redis *lua.Table) map[string]lua.Value {
 	return map[string]lua.Value{
 		"bit": lua.NewLibrary(bitLibrary), "cjson": jsonLibrary(), "cmsgpack": msgpackLibrary(),
-		"redis": redis, "struct": lua.NewLibrary(structLibrary),
+		"redis": redis, "server": redis, "struct": lua.NewLibrary(structLibrary),
 	}
 }
 
