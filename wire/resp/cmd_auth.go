@@ -75,7 +75,7 @@ func (cc *clientConn) hello(args [][]byte) staticReply {
 	text := func(name, value string) { all = appendBulk(appendBulk(all, name), value) }
 	number := func(name string, value int64) { all = appendHeader(appendBulk(all, name), ':', value) }
 	text("server", "redis")
-	text("version", redisVersion)
+	text("version", cc.s.cfg.Version)
 	number("proto", cc.protocol())
 	number("id", cc.id)
 	text("mode", "standalone")

@@ -48,8 +48,8 @@ var lockReleaseScripts = []string{
         return 1
     `}
 
-func newScripts(memory int) *scripts {
-	s := &scripts{Runner: script.New(redisVersion, memory), release: make(map[string]*script.Script)}
+func newScripts(version string, memory int) *scripts {
+	s := &scripts{Runner: script.New(version, memory), release: make(map[string]*script.Script)}
 	for _, text := range lockReleaseScripts {
 		known, _ := s.Load([]byte(text))
 		s.release[known.Sum] = known

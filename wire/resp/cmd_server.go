@@ -117,3 +117,8 @@ func constant(reply staticReply) func(*clientConn, [][]byte) staticReply {
 func constantText(text string) func(*clientConn, [][]byte) staticReply {
 	return func(cc *clientConn, _ [][]byte) staticReply { return staticReply(cc.appendVerbatim(nil, text)) }
 }
+
+// lolwut executes LOLWUT, which only reports the version here.
+func (cc *clientConn) lolwut([][]byte) staticReply {
+	return staticReply(cc.appendVerbatim(nil, "Redis ver. "+cc.s.cfg.Version+"\n"))
+}

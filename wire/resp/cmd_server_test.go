@@ -6,6 +6,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire/resp"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -46,5 +47,16 @@ func TestStoreWithoutReplicas(t *testing.T) {
 			c.Send("WAIT 1 0\r\nWAITAOF 1 1 0\r\nCONFIG GET maxmemory-policy\r\n")
 			c.Want(":0\r\n*2\r\n:0\r\n:0\r\n" + command("maxmemory-policy", policy))
 		})
+	}
+}
+
+func TestReportedVersion(t *testing.T) {
+	_, addr := start(t, resp.Config{Version: "7.4"})
+	c := dialPush(t, addr)
+	for line, want := range map[string]string{"INFO server": "redis_version:7.4.0\r\n", "HELLO 2": " version 7.4.0 ",
+		"LOLWUT": "ver. 7.4.0\n", "EVAL return{redis.REDIS_VERSION,redis.REDIS_VERSION_NUM} 0": "7.4.0 :459776"} {
+		if c.do(line); !strings.Contains(c.next(), want) {
+			t.Errorf("the reply to %s lacks %q", line, want)
+		}
 	}
 }

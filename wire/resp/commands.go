@@ -259,7 +259,7 @@ func serverCommands() []*command {
 		{name: "latency", arity: -2, subcommands: latencySubcommands},
 		{name: "module", arity: -2, subcommands: moduleSubcommands},
 		{name: "lastsave", arity: 1, acl: "admin dangerous", run: (*clientConn).lastSave},
-		{name: "lolwut", arity: -1, acl: "read", run: constantText("Redis ver. " + redisVersion + "\n")},
+		{name: "lolwut", arity: -1, acl: "read", run: (*clientConn).lolwut},
 		{name: "sort", arity: -2, keys: oneKey, moreKeys: sortStoreKey, undeclaredKeys: true, writes: true,
 			acl: "write set sortedset list dangerous", do: (*call).sort},
 		{name: "sort_ro", arity: -2, keys: oneKey, undeclaredKeys: true, acl: "read set sortedset list dangerous",

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/base/redisversion"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -79,7 +80,7 @@ The server knows these commands, but always replies with an error.
 
 | Command | Reason |
 |---|---|
-%s`, updateCommandLine, total, redisVersion, &sections, &refused)
+%s`, updateCommandLine, total, redisversion.Default, &sections, &refused)
 }
 
 // withSubcommands returns the commands and their subcommands, sorted by name. It omits commands such as CONFIG that

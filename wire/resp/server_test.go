@@ -382,6 +382,7 @@ func TestConfig(t *testing.T) {
 	for _, cfg := range []resp.Config{
 		{},
 		{Store: m, MaxValue: -1},
+		{Store: m, Version: "7.4\r\n"},
 		{Store: m, MaxValue: wire.MaxLongValue + 1},
 		{Store: m, Limits: resp.Limits{MaxConns: -1}},
 	} {
