@@ -36,38 +36,32 @@ func increment(ctx context.Context, e *keyspace.Engine, n store.Name) error {
 // BenchmarkOneKey measures contention on one key that clients on all three nodes increment continuously. It reports the
 // increments per second of each node, and the highest latency.
 func BenchmarkOneKey(b *testing.B) {
-	// Benchmark databases 0 and 1, because they use different code paths. Only in database 0 is a string updated with a
-	// simple single-key write.
-	for _, db := range []uint8{0, 1} {
-		b.Run(fmt.Sprint("database=", db), func(b *testing.B) {
-			c := testcluster.Start(b, 3)
-			c.Newest()
-			leader := c.Leader()
-			name := store.Name{DB: db, Key: "counter"}
-			var wg sync.WaitGroup
-			var left, longest atomic.Int64
-			left.Store(int64(b.N))
-			b.ResetTimer()
-			for i, n := range append([]*testcluster.Node{leader}, c.Followers()...) {
-				e := keyspace.New(n.Store, 64<<20, ratelog.New(slog.New(slog.DiscardHandler)))
-				var done atomic.Int64
-				for range 21 {
-					wg.Go(func() {
-						for left.Add(-1) >= 0 {
-							began := time.Now()
-							testutil.OK(b, increment(context.Background(), e, name))
-							done.Add(1)
-							if took := int64(time.Since(began)); took > longest.Load() {
-								longest.Store(took)
-							}
-						}
-					})
+	c := testcluster.Start(b, 3)
+	c.Newest()
+	leader := c.Leader()
+	name := store.Name{Key: "counter"}
+	var wg sync.WaitGroup
+	var left, longest atomic.Int64
+	left.Store(int64(b.N))
+	b.ResetTimer()
+	for i, n := range append([]*testcluster.Node{leader}, c.Followers()...) {
+		e := keyspace.New(n.Store, 64<<20, ratelog.New(slog.New(slog.DiscardHandler)))
+		var done atomic.Int64
+		for range 21 {
+			wg.Go(func() {
+				for left.Add(-1) >= 0 {
+					began := time.Now()
+					testutil.OK(b, increment(context.Background(), e, name))
+					done.Add(1)
+					if took := int64(time.Since(began)); took > longest.Load() {
+						longest.Store(took)
+					}
 				}
-				defer func() { b.ReportMetric(float64(done.Load())/b.Elapsed().Seconds(), fmt.Sprintf("n%d/s", i)) }()
-			}
-			wg.Wait()
-			b.StopTimer()
-			b.ReportMetric(float64(longest.Load())/1e6, "longest-ms")
-		})
+			})
+		}
+		defer func() { b.ReportMetric(float64(done.Load())/b.Elapsed().Seconds(), fmt.Sprintf("n%d/s", i)) }()
 	}
+	wg.Wait()
+	b.StopTimer()
+	b.ReportMetric(float64(longest.Load())/1e6, "longest-ms")
 }

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -31,4 +32,16 @@ func (s *Store) readNoEviction(ctx context.Context) ([]wire.Record, error) {
 		return nil
 	})
 	return records, err
+}
+
+// readNotifications returns the record virtualkey.Notifications.
+func (s *Store) readNotifications(ctx context.Context) ([]wire.Record, error) {
+	switch err := s.requireLevelToRead(ctx, level.Notifications); err {
+	case nil:
+		return []wire.Record{{Version: 1}}, nil
+	case wire.UnknownRequest:
+		return []wire.Record{{}}, nil
+	default:
+		return nil, err
+	}
 }

@@ -68,6 +68,8 @@ type jsonMessage struct {
 	Asked   *bool    `json:"asked,omitempty"`  // Asked reports, for a response, whether the matching request was seen.
 	Latency *micros  `json:"latency_us,omitempty"`
 	Data    hexBytes `json:"payload,omitempty"` // Data is the payload, included only if Config.Data is set.
+	// Notifications names the keyspace notifications of Part, or of the first event of a WATCH response.
+	Notifications []string `json:"notifications,omitempty"`
 	watchFields
 }
 
@@ -77,7 +79,7 @@ func (l *messageLine) MarshalJSON() ([]byte, error) {
 		place: l.place, Direction: l.dir, Op: l.op.String(), UID: l.uid,
 		DataBytes: l.data, Payload: l.size, Wire: l.wire, Data: l.payload,
 		Database: l.db, Part: l.part, Others: l.others, Number: l.number, Moved: l.moved, watchFields: l.watch,
-		Kept: l.record.KeepExpiry, Flags: l.record.Flags, Brief: l.brief,
+		Kept: l.record.KeepExpiry, Flags: l.record.Flags, Brief: l.brief, Notifications: l.notifications,
 		Condition: conditions[l.cond.If], Version: max(l.record.Version, l.cond.Version),
 	}
 	if l.known {

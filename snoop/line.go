@@ -92,6 +92,9 @@ type (
 		matched bool           // matched is set for a response whose request was seen.
 		latency time.Duration  // latency is the time from the request to this response.
 		payload []byte         // payload is the message's payload. It is set only if Config.Data enables payload dumps.
+
+		// notifications names the keyspace notifications of part, or of the first event of a WATCH response.
+		notifications []string
 	}
 	// malformed is the output line that reports a protocol violation. Later traffic in the same direction of that
 	// connection is not decoded.

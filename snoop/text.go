@@ -124,6 +124,7 @@ func (l *messageLine) terms() string {
 	r := &l.record
 	say(l.part != "", "%s", l.part)
 	say(l.moved, "moved")
+	say(len(l.notifications) > 0, "notify %s", strings.Join(l.notifications, " "))
 	say(l.db > 0, "database %d", l.db)
 	expires := r.Timeout > 0 || l.op == wire.OpAdd && l.dir == toServer
 	lasts := (l.op == wire.OpStore || l.part == "store" || l.part == "touch") && l.dir == toServer ||

@@ -26,8 +26,10 @@ type connTracer struct {
 }
 
 // payloadPrefixBytes is how many bytes the decoder keeps from the start of each payload. It is enough for the fixed
-// fields and the longest key, which precede the value. If Config.Data is set, the decoder keeps whole payloads instead.
-const payloadPrefixBytes = wire.OnceOverhead + wire.StateOverhead + math.MaxUint8 - wire.MaxKey
+// fields, the longest key and the keyspace notifications, which precede the value. If Config.Data is set, the decoder
+// keeps whole payloads instead.
+const payloadPrefixBytes = wire.OnceOverhead + wire.StateOverhead + math.MaxUint8 - wire.MaxKey +
+	1 + wire.MaxNotifications
 
 func newConnTracer(cfg *Config, queue *queue, tally *tally, conn uint64, now time.Time) *connTracer {
 	keep := payloadPrefixBytes

@@ -57,11 +57,15 @@ func (l *messageLine) readWatchResponse(m *message) {
 	if l.watch.Position = positionText(b[1:]); len(b) < firstKind+2 {
 		return
 	}
-	l.watch.Kinds = wire.Kinds(binary.BigEndian.Uint16(b[firstKind:])).String()
+	kind := wire.Kinds(binary.BigEndian.Uint16(b[firstKind:]))
+	l.watch.Kinds = kind.String()
 	_, end := l.readName(b, firstKind+2)
 	if len(b) >= end+4 {
 		l.data = int(min(binary.BigEndian.Uint32(b[end:]), math.MaxInt32-uint32(end+4)))
 		l.others = m.size > end+4+l.data
+	}
+	if kind != wire.Published && l.data > 0 && l.data <= min(wire.MaxNotifications, len(b)-end-4) {
+		l.notifications, l.data = notificationNames(b[end+4:][:l.data]), 0
 	}
 }
 

@@ -28,16 +28,20 @@ const (
 	SessionEvicted  // a session was removed because the store was full
 	SessionsEmptied // a flush or a restore replaced all sessions; the event has no key
 
-	// RecordKinds holds the kinds of all events that concern records.
+	// Notified is the kind of an event that only carries Redis keyspace notifications; see Part.Notifications. If any
+	// filter of a request selects Notified, the other events of records carry their notifications too.
+	Notified
+
+	// RecordKinds holds the kinds of all events that change records.
 	RecordKinds = Stored | Deleted | Moved | Expired | Evicted | Emptied
 	// SessionKinds holds the kinds of all events that concern sessions.
 	SessionKinds = SessionAdded | SessionRemoved | SessionExpired | SessionEvicted | SessionsEmptied
-	// AllKinds holds every kind that this release knows.
+	// AllKinds holds every kind that this release knows, except Notified.
 	AllKinds = RecordKinds | Published | SessionKinds
 )
 
 var kindNames = []string{"stored", "deleted", "moved", "expired", "evicted", "emptied", "published", "session-added",
-	"session-removed", "session-expired", "session-evicted", "sessions-emptied"}
+	"session-removed", "session-expired", "session-evicted", "sessions-emptied", "notified"}
 
 // String returns the names of the kinds in k, separated by commas, such as "stored,expired".
 func (k Kinds) String() string {
@@ -97,7 +101,7 @@ type Event struct {
 	Kind Kinds
 	DB   uint8  // database of the record or message; 0 for sessions
 	Key  string // key of the record, channel of the message, or ID of the session
-	Data []byte // contents of the message; must not be modified
+	Data []byte // contents of the message, or the codes of notifications (see Notified); must not be modified
 }
 
 // String describes e by its position and kind. It omits the key and the data, which may be secrets.
@@ -157,7 +161,7 @@ func CheckFilters(filters []Filter) error {
 			return IDRange
 		}
 	}
-	if KindsOf(filters)&^AllKinds != 0 {
+	if KindsOf(filters)&^(AllKinds|Notified) != 0 {
 		return UnknownRequest
 	}
 	return nil

@@ -64,6 +64,9 @@ const (
 	MaxParts  = 1024    // maximum number of parts in a CHANGE; a record may appear in only one part
 	MaxChange = 4 << 20 // maximum total size in bytes of the parts of a CHANGE
 
+	// MaxNotifications is the maximum length of Part.Notifications.
+	MaxNotifications = 64
+
 	// MaxLongValue is the maximum size of a record's value, in bytes. Only a CHANGE request can carry a value this
 	// large. LOAD and STORE are limited to the smaller MaxValue.
 	MaxLongValue = MaxChange - 1<<10
@@ -76,6 +79,7 @@ const (
 //	u8 database + type*16; see PackDB and Record.EncodeType
 //	u8 condition; IfVersion is followed by the u64 version
 //	u8 key length, key; the length 255 is followed by the real length as a u16
+//	if the action has the bit 0x08: u8 number of notifications, their codes
 //	for DoStore and DoTouch: u32 flags, u64 timeout in ms (0: no expiry), u32 length, value
 //	(if the timeout has its highest bit set, the u64 Record.ExpiresAt comes before the value)
 //	for DoPublish only: u32 length, value
@@ -89,6 +93,11 @@ type Part struct {
 	// Moved declares that a DoErase part deletes its record because the CHANGE stores the record under another name.
 	// The event then has the kind [Moved] instead of [Deleted]. Stores omit this hint for servers that do not know it.
 	Moved bool
+	// Notifications holds the codes of the Redis keyspace notifications about the record, which docs/protocol.md lists.
+	// They are passed on with the part's event, or with an event of the kind [Notified] if the part causes no other. A
+	// DoCheck part with notifications and without a condition may name the same record as another part. A store that is
+	// too old for notifications refuses the CHANGE, as it refuses a wide one.
+	Notifications []byte
 	Record
 }
 
@@ -98,6 +107,9 @@ const drainsBit = 0x20
 // movedBit encodes Part.Moved in the first byte of a Part.
 const movedBit = 0x20
 
+// notificationsBit in the first byte of a Part says that Part.Notifications follows the key.
+const notificationsBit = 0x08
+
 // storeFields is the size of the flags, timeout and length fields of a part that stores a record.
 const storeFields = 4 + 8 + 4
 
@@ -105,7 +117,7 @@ const storeFields = 4 + 8 + 4
 // server rejects p. See also [Part.CheckWide].
 func (p *Part) Check() error {
 	switch {
-	case p.Do > DoEmpty || p.DB >= Databases || p.Type >= numTypes || p.If.If > IfVersion,
+	case p.Do > DoEmpty || p.DB >= Databases || p.Type >= numTypes || p.If.If > IfVersion || len(p.Notifications) > 0,
 		p.Do == DoStore && (p.Tree != 0 || p.HasExactExpiry()):
 		return Corrupt
 	case p.Do == DoEmpty && (len(p.Key) > 0 || p.If.If != Always):
@@ -135,11 +147,17 @@ func AppendPart(dst []byte, p *Part) []byte {
 	if p.Do == DoErase && p.Moved {
 		do |= movedBit
 	}
+	if len(p.Notifications) > 0 {
+		do |= notificationsBit
+	}
 	dst = append(dst, do, PackDB(p.DB, t), byte(p.If.If))
 	if p.If.If == IfVersion {
 		dst = binary.BigEndian.AppendUint64(dst, p.If.Version)
 	}
 	dst = appendKey(dst, p.Key)
+	if len(p.Notifications) > 0 {
+		dst = append(append(dst, byte(len(p.Notifications))), p.Notifications...)
+	}
 	if p.Do == DoPublish {
 		return append(binary.BigEndian.AppendUint32(dst, uint32(len(p.Value))), p.Value...)
 	}
@@ -160,8 +178,8 @@ func AppendPart(dst []byte, p *Part) []byte {
 }
 
 // ParsePart decodes the first [Part] (one element of a CHANGE request) in b, and returns the remaining bytes. The
-// part's key and value alias b. ParsePart fails only if b is empty or truncated; use [Part.Check] to validate the
-// fields.
+// part's slices alias b. ParsePart fails only if b is empty, truncated or announces no notifications after the bit for
+// them; use [Part.Check] to validate the fields.
 //
 // ignoreBits is a mask of the bits in b[0] that the caller uses as its own flags. ParsePart ignores those bits.
 func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
@@ -169,7 +187,8 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 		return p, nil, ErrState
 	}
 	p.KeepExpiry = b[0]&^ignoreBits&keepExpiryBit != 0
-	p.Do = Do(b[0] &^ (ignoreBits | keepExpiryBit))
+	p.Do = Do(b[0] &^ (ignoreBits | keepExpiryBit | notificationsBit))
+	notifies := b[0]&^ignoreBits&notificationsBit != 0
 	p.DB, p.Type = UnpackDB(b[1])
 	if p.Do == DoStore|drainsBit && p.Type > rootBit {
 		p.Do, p.Drains = DoStore, true
@@ -184,7 +203,14 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 		}
 		p.If.Version, b = binary.BigEndian.Uint64(b), b[8:]
 	}
-	if p.Key, b, err = parseKey(b); err == nil && p.Do == DoPublish {
+	if p.Key, b, err = parseKey(b); err == nil && notifies {
+		if len(b) == 0 || b[0] == 0 || len(b) <= int(b[0]) {
+			return p, nil, ErrState
+		}
+		end := 1 + int(b[0])
+		p.Notifications, b = b[1:end:end], b[end:]
+	}
+	if err == nil && p.Do == DoPublish {
 		p.Value, b, err = parseData(b)
 	}
 	if err != nil || !p.Do.SetsExpiry() {

@@ -23,14 +23,32 @@ func TestWatchLayout(t *testing.T) {
 	const position = "0000000000000001 0000000000000002 00000003"
 	message := wire.Part{Do: wire.DoPublish, DB: 1, Key: []byte("c"), Record: wire.Record{Value: []byte("m")}}
 	moved := wire.Part{Do: wire.DoErase, Moved: true}
+	notifying := wire.Part{Key: []byte("k"), Notifications: []byte{23, 3}}
 	for want, got := range map[string][]byte{
 		position + "00fa 0009 01 ff 01 6b":                wire.AppendWatch(nil, &someWatch),
 		position + position + "0040 01 01 63 00000001 6d": wire.AppendEvents(nil, someEvents, somePosition),
 		"04 01 00 01 63 00000001 6d":                      wire.AppendPart(nil, &message),
 		"22 00 00 00":                                     wire.AppendPart(nil, &moved),
+		"08 00 00 01 6b 02 1703":                          wire.AppendPart(nil, &notifying),
 	} {
 		if hex.EncodeToString(got) != strings.ReplaceAll(want, " ", "") {
 			t.Errorf("got %x, want %s", got, want)
+		}
+	}
+}
+
+func TestMalformedNotifications(t *testing.T) {
+	for _, b := range [][]byte{{8, 0, 0, 0}, {8, 0, 0, 0, 0}, {8, 0, 0, 0, 2, 1}} {
+		if _, _, err := wire.ParsePart(b, 0); err == nil {
+			t.Errorf("ParsePart accepts %x", b)
+		}
+	}
+	one, page := []byte{1}, []byte(strings.Repeat("p", wire.PageKeySize))
+	for i, p := range []wire.Part{{Do: wire.DoEmpty, Notifications: one}, {Do: wire.DoPublish, Notifications: one},
+		{Do: wire.DoErase, DB: wire.PageDB(0), Key: page, Notifications: one},
+		{Notifications: make([]byte, wire.MaxNotifications+1)}} {
+		if err := p.CheckWide(); err != wire.Corrupt {
+			t.Errorf("part %d: CheckWide returns %v", i, err)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 
 // A READ or CHANGE request is wide if it uses something that the second release did not have: a page or a root of a
 // paged collection, an empty key, a key longer than [MaxKey], more than [MaxParts] records, an exact expiry time, a
-// message, or [DoTouch]. An older server refuses a wide request and changes nothing. A server whose cluster still has
-// older nodes responds UnknownRequest.
+// message, [DoTouch], or notifications. An older server refuses a wide request and changes nothing. A server whose
+// cluster still has older nodes responds UnknownRequest.
 
 // Limits of a wide READ or CHANGE request. The limit on its size is still [MaxChange].
 const (
@@ -136,7 +136,7 @@ func parseKey(b []byte) (key, rest []byte, err error) {
 // IsWide reports whether only a wide CHANGE can carry p.
 func (p *Part) IsWide() bool {
 	return p.Do == DoPublish || p.Do == DoTouch || p.Do != DoEmpty && IsWideName(p.DB, p.Key) ||
-		p.Do == DoStore && (p.Tree != 0 || p.HasExactExpiry())
+		p.Do == DoStore && (p.Tree != 0 || p.HasExactExpiry()) || len(p.Notifications) > 0
 }
 
 // CheckWide is like [Part.Check], but accepts the parts of a wide CHANGE too.
@@ -147,6 +147,8 @@ func (p *Part) CheckWide() error {
 	case p.Do == DoPublish && (p.DB >= Databases || p.Type != TypeString || p.If.If != Always || p.KeepExpiry),
 		p.Do == DoTouch && (p.DB >= Databases || p.If.If < IfPresent || len(p.Value) > 0 || p.Type != TypeString ||
 			internalkey.IsReserved(p.Key)),
+		len(p.Notifications) > 0 && (p.Do == DoEmpty || p.Do == DoPublish || p.DB >= Databases),
+		len(p.Notifications) > MaxNotifications,
 		p.Do > DoTouch || p.DB >= 2*Databases || p.Type >= numTypes || p.If.If > IfVersion,
 		p.Do == DoStore && p.Tree != 0 && (p.Type == TypeString || internalkey.Is(p.Key)),
 		IsPageDB(p.DB) && (p.Do == DoCheck || p.Type != TypeString || p.If.If != Always || p.Timeout != 0):
@@ -164,6 +166,9 @@ func (p *Part) Size() int {
 	n := 2 + NameSize(len(p.Key))
 	if p.If.If == IfVersion {
 		n += 8
+	}
+	if len(p.Notifications) > 0 {
+		n += 1 + len(p.Notifications)
 	}
 	if p.Do == DoPublish {
 		n += 4 + len(p.Value)

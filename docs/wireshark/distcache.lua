@@ -31,7 +31,14 @@ local writes = { [0] = { [0] = true, [2] = true }, [1] = { true, true, true, [5]
 local change, watch = 5, 10
 local actions = { [0] = "check", "store", "erase", "empty", "publish", "touch" }
 local kinds = { "stored", "deleted", "moved", "expired", "evicted", "emptied", "published", "session-added",
-	"session-removed", "session-expired", "session-evicted", "sessions-emptied" }
+	"session-removed", "session-expired", "session-evicted", "sessions-emptied", "notified" }
+local notifications = { [0] = "none", "new", "new", "del", "expire", "persist", "rename_from", "rename_to",
+	"move_from", "move_to", "copy_to", "restore", "expired", "evicted", "set", "setrange", "incrby", "incrbyfloat",
+	"append", "setbit", "pfadd", "lpush", "rpush", "lpop", "rpop", "linsert", "lset", "lrem", "ltrim", "sortstore",
+	"sadd", "srem", "spop", "sinterstore", "sunionstore", "sdiffstore", "hset", "hincrby", "hincrbyfloat", "hdel",
+	"zadd", "zincr", "zrem", "zpopmin", "zpopmax", "zremrangebyrank", "zremrangebyscore", "zremrangebylex",
+	"zinterstore", "zunionstore", "zdiffstore", "zrangestore", "xadd", "xtrim", "xdel", "xsetid", "xgroup-create",
+	"xgroup-setid", "xgroup-destroy", "xgroup-createconsumer", "xgroup-delconsumer" }
 local conditions = { "if absent", "if present" }
 
 local field = {
@@ -178,6 +185,16 @@ local function kindNames(set)
 	return table.concat(names, ",")
 end
 
+-- sayNotifications adds the keyspace notifications whose count codes begin at the given offset to the terms of m.
+local function sayNotifications(m, tvb, at, count)
+	local text = "notify"
+	for i = at, at + count - 1 do
+		local code = tvb(i, 1):uint()
+		text = text .. " " .. (notifications[code] or "code-" .. code)
+	end
+	say(m, count > 0, text)
+end
+
 -- readStore parses the flags, the TTL and the value of a CHANGE request's part, which begin at the given offset. It
 -- returns the offset after the part, or nil if the payload ends too early.
 local function readStore(m, tvb, at, keepsExpiry)
@@ -197,10 +214,15 @@ local function readChange(m, tvb)
 	m.id, m.terms = "-", {}
 	if tvb:len() < 4 then return end
 	local first, database, kind = tvb(0, 1):uint(), tvb(1, 1):uint() % 16, tvb(2, 1):uint()
-	local action, at = actions[first % 16], readKey(m, tvb, kind == 3 and 11 or 3)
+	local action, at = actions[first % 8], readKey(m, tvb, kind == 3 and 11 or 3)
 	if not action or not at then return end
 	say(m, true, action)
-	say(m, first == 0x22, "moved")
+	say(m, first == 0x22 or first == 0x2a, "moved")
+	if first % 16 >= 8 then
+		if tvb:len() <= at or tvb:len() <= at + tvb(at, 1):uint() then return end
+		sayNotifications(m, tvb, at + 1, tvb(at, 1):uint())
+		at = at + 1 + tvb(at, 1):uint()
+	end
 	say(m, database > 0, "database " .. database)
 	if action == "publish" then at = readData(m, tvb, at) end
 	if action == "store" or action == "touch" then at = readStore(m, tvb, at, first >= 0x80) end
@@ -231,7 +253,12 @@ local function readWatchAnswer(m, tvb)
 	say(m, true, "next " .. position(tvb, 1))
 	if tvb:len() < 44 then return end
 	local database, at = tvb(43, 1):uint(), readData(m, tvb, readKey(m, tvb, 44))
-	say(m, true, kindNames(tvb(41, 2):uint()))
+	local kind = kindNames(tvb(41, 2):uint())
+	say(m, true, kind)
+	if at and kind ~= "published" and m.data <= 64 then
+		sayNotifications(m, tvb, m.from, m.data)
+		m.from, m.data = nil, nil
+	end
 	say(m, database > 0, "database " .. database)
 	say(m, at and at < tvb:len(), "and others")
 end

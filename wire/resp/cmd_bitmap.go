@@ -1,9 +1,11 @@
 package resp
 
 import (
+	"bytes"
 	"math"
 	"math/bits"
 
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -92,7 +94,10 @@ func (c *call) setBit() error {
 	}
 	c.number(int64(bitAt(value, at)))
 	value[at>>3] = value[at>>3]&^(1<<(7-at&7)) | byte(bit)<<(7-at&7)
-	return c.updateString(old, value)
+	if bytes.Equal(value, valueOf(old)) {
+		return c.updateString(old, value)
+	}
+	return c.updateString(old, value, notify.SetBit)
 }
 
 // bitRange parses the arguments "start [end [BYTE | BIT]]" and returns the offsets of the first and last selected bits
@@ -251,9 +256,9 @@ func (c *call) bitOp() error {
 	}
 	c.number(int64(len(result)))
 	if len(result) == 0 {
-		return c.put(c.args[2], nil)
+		return c.deleteKey(c.args[2])
 	}
-	return c.put(c.args[2], &wire.Record{Value: result})
+	return c.put(c.args[2], &wire.Record{Value: result}, notify.Set)
 }
 
 // A bitFieldOp is one GET, SET or INCRBY operation of a BITFIELD command. It acts on an integer stored in a range of
@@ -350,6 +355,7 @@ func (c *call) bitField() error {
 		return err
 	}
 	c.array(len(all))
+	var events []notify.Code
 	for _, f := range all {
 		before := f.read(value)
 		if f.op == 'g' {
@@ -370,11 +376,14 @@ func (c *call) bitField() error {
 			at, bit := f.offset+i, byte(next>>(f.size-1-i)&1)
 			value[at>>3] = value[at>>3]&^(1<<(7-at&7)) | bit<<(7-at&7)
 		}
+		if f.read(value) != before || len(value) > len(valueOf(old)) {
+			events = []notify.Code{notify.SetBit}
+		}
 	}
 	if c.outcome = wire.OK; !changed {
 		return nil
 	}
-	return c.updateString(old, value)
+	return c.updateString(old, value, events...)
 }
 
 func (f *bitFieldOp) read(value []byte) (n int64) {

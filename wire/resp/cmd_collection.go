@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -66,20 +67,20 @@ func (c *call) open(key []byte, types ...wire.Type) (*openCollection, error) {
 }
 
 // storeCollection writes value, an encoded collection, under h's key. The key keeps its TTL. A nil value deletes the
-// key.
-func (c *call) storeCollection(h *openCollection, value []byte) error {
+// key. event is the write's keyspace notification, which "del" follows if the key is deleted.
+func (c *call) storeCollection(h *openCollection, value []byte, event notify.Code) error {
 	switch {
 	case value == nil && h.old == nil:
 		return nil
 	case value == nil:
-		return c.put(h.key, nil)
+		return c.put(h.key, nil, event, notify.Del)
 	}
 	next := wire.Record{Type: h.Type()}
 	if h.old != nil {
 		next = *h.old
 	}
 	next.Value = value
-	return c.putCollection(h.key, &next, h.size)
+	return c.putCollection(h.key, &next, h.size, event)
 }
 
 // slots looks up the keys of h that the command may change. It fails if the command must be executed in pieces.
@@ -95,8 +96,9 @@ func (c *call) slots(h *openCollection, keys [][]byte) (*collection.Slots, error
 	return h.Slots(keys), nil
 }
 
-// removeRange deletes the elements of the list or sorted set h at indexes [i, j).
-func (c *call) removeRange(h *openCollection, i, j int) error {
+// removeRange deletes the elements of the list or sorted set h at indexes [i, j). event is the keyspace
+// notification.
+func (c *call) removeRange(h *openCollection, i, j int, event notify.Code) error {
 	// A paged sorted set looks up the removed members in its second tree, or rebuilds that tree from the others.
 	if n := min(j-i, h.Len()-(j-i)); h.IsPaged() && h.Type() == wire.TypeSortedSet {
 		if err := c.checkAtomic(h, n); err != nil {
@@ -106,7 +108,7 @@ func (c *call) removeRange(h *openCollection, i, j int) error {
 			return err
 		}
 	}
-	return c.storeCollection(h, h.Replace(i, j))
+	return c.storeCollection(h, h.Replace(i, j), event)
 }
 
 // replace overwrites key with a new collection of the given elements, and replies with the number of elements. If there
@@ -114,7 +116,7 @@ func (c *call) removeRange(h *openCollection, i, j int) error {
 func (c *call) replace(key []byte, kind wire.Type, all []collection.Element) error {
 	c.number(int64(len(all)))
 	if len(all) == 0 {
-		return c.put(key, nil)
+		return c.deleteKey(key)
 	}
 	size := 0
 	for i := range all {
@@ -129,7 +131,7 @@ func (c *call) replace(key []byte, kind wire.Type, all []collection.Element) err
 	if err := c.reserve(size + collection.MaxOverhead*len(all)); err != nil {
 		return err
 	}
-	return c.putCollection(key, &wire.Record{Type: kind, Value: collection.Make(kind, all)}, 0)
+	return c.putCollection(key, &wire.Record{Type: kind, Value: collection.Make(kind, all)}, 0, c.namesake())
 }
 
 // everyNth returns args[0], args[step], args[2*step] and so on. With step 2, for example, it extracts the fields from a
@@ -267,7 +269,7 @@ func (c *call) remove(h *openCollection) error {
 	if c.number(n); n == 0 {
 		return nil
 	}
-	return c.storeCollection(h, slots.Value())
+	return c.storeCollection(h, slots.Value(), c.namesake())
 }
 
 // sample picks n distinct elements of h uniformly at random, or all elements if h has fewer. It returns their ascending

@@ -77,8 +77,8 @@ func (s *Server) settings() map[string]string {
 		"save":               "",
 	}
 	all[trackedKeysSetting] = strconv.FormatInt(s.tracking.maxKeys.Load(), 10)
-	if all[notifySetting] = defaultNotifyFlags; s.notifyFlags.Load() != nil {
-		all[notifySetting] = *s.notifyFlags.Load()
+	if all[notifySetting] = formatNotifyFlags(defaultNotifications); s.notifyFlags.Load() != nil {
+		all[notifySetting] = formatNotifyFlags(*s.notifyFlags.Load())
 	}
 	if own := uint64(s.maxMemory.Load()); own > 0 {
 		all["maxmemory"] = strconv.FormatUint(own, 10)
@@ -123,7 +123,7 @@ func (cc *clientConn) configSet(args [][]byte) staticReply {
 		return wrongArity("config|set")
 	}
 	settings, changes := cc.s.settings(), make(map[string]int64)
-	var notifyFlags *string
+	var notifyFlags *notifySelection
 	for i := 2; i < len(args); i += 2 {
 		name, value := strings.ToLower(string(args[i])), string(args[i+1])
 		now, known := settings[name]
@@ -134,7 +134,7 @@ func (cc *clientConn) configSet(args [][]byte) staticReply {
 			cc.s.cfg.AllowFlush && isNumber && number >= 0:
 			changes[name] = number
 		case name == notifySetting:
-			flags, valid := normalizeNotifyFlags(value)
+			flags, valid := parseNotifyFlags(value)
 			if !valid {
 				return errorReply(failed + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
 			}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/internal/core/rdb"
 	"github.com/distcache/distcache/wire"
 )
@@ -112,7 +113,7 @@ func (c *call) restore() error {
 		return errorReply(err.Error())
 	}
 	if c.ok(); left == alreadyExpired && next.Timeout != 0 {
-		next = nil
+		return c.deleteKey(c.args[1])
 	}
-	return c.put(c.args[1], next)
+	return c.put(c.args[1], next, notify.New, notify.Restore)
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -181,7 +182,7 @@ func (c *call) compareExpiry(t expiry, left time.Duration, old *wire.Record) int
 // means no expiry, and alreadyExpired deletes the key.
 func (c *call) setTTL(t expiry, left time.Duration) error {
 	if left == alreadyExpired {
-		return c.put(c.args[1], nil)
+		return c.put(c.args[1], nil, notify.Del)
 	}
 	n, err := c.name(c.args[1])
 	if err != nil {
@@ -189,7 +190,15 @@ func (c *call) setTTL(t expiry, left time.Duration) error {
 	}
 	var next wire.Record
 	t.apply(&next, left)
-	return c.tx.SetExpiry(n, &next)
+	if err := c.tx.SetExpiry(n, &next); err != nil {
+		return err
+	}
+	if left == 0 {
+		c.tx.Notify(n, notify.Persist)
+	} else {
+		c.tx.Notify(n, notify.Expire)
+	}
+	return nil
 }
 
 func (c *call) persist() error {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -90,7 +91,7 @@ func (c *call) hset() error {
 	} else {
 		c.ok()
 	}
-	return c.storeCollection(h, slots.Value())
+	return c.storeCollection(h, slots.Value(), notify.HSet)
 }
 
 func (c *call) hsetNX(h *openCollection) error {
@@ -101,7 +102,7 @@ func (c *call) hsetNX(h *openCollection) error {
 		return nil
 	}
 	s.Has, s.Value = true, c.args[3]
-	return c.storeCollection(h, slots.Value())
+	return c.storeCollection(h, slots.Value(), notify.HSet)
 }
 
 func (c *call) hincrBy() error {
@@ -125,7 +126,7 @@ func (c *call) hincrBy() error {
 	}
 	s.Has, s.Value = true, strconv.AppendInt(nil, n, 10)
 	c.number(n)
-	return c.storeCollection(h, slots.Value())
+	return c.storeCollection(h, slots.Value(), notify.HIncrBy)
 }
 
 func (c *call) hincrByFloat() error {
@@ -153,5 +154,5 @@ func (c *call) hincrByFloat() error {
 	}
 	s.Has, s.Value = true, []byte(sum)
 	c.text(sum)
-	return c.storeCollection(h, slots.Value())
+	return c.storeCollection(h, slots.Value(), notify.HIncrByFloat)
 }

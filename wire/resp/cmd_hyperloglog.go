@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/hyperloglog"
 )
@@ -58,7 +59,7 @@ func (c *call) pfAdd() error {
 		return nil
 	}
 	c.number(1)
-	return c.updateString(old, sketch.Value())
+	return c.updateString(old, sketch.Value(), notify.PFAdd)
 }
 
 // pfCount executes PFCOUNT key [key ...]. Unlike Redis, it does not cache the estimate in the value, because that would
@@ -78,5 +79,5 @@ func (c *call) pfMerge() error {
 		return err
 	}
 	c.ok()
-	return c.updateString(old, sketch.Value())
+	return c.updateString(old, sketch.Value(), notify.PFAdd)
 }

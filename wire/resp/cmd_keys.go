@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -66,7 +67,7 @@ func (c *call) countKeys() error {
 			continue
 		}
 		if n++; c.command.writes {
-			if err := c.put(key, nil); err != nil {
+			if err := c.put(key, nil, notify.Del); err != nil {
 				return err
 			}
 		}
@@ -119,9 +120,11 @@ func (c *call) rename() error {
 			return err
 		}
 		c.tx.MarkMoved(store.Name{DB: c.db, Key: string(from)})
-		if err := c.putAnySize(to, withSameExpiry(r)); err != nil {
+		if err := c.putAnySize(to, withSameExpiry(r), notify.New); err != nil {
 			return err
 		}
+		c.notify(from, notify.RenameFrom)
+		c.notify(to, notify.RenameTo)
 	}
 	if nx {
 		c.boolean(true)
@@ -170,7 +173,7 @@ func (c *call) copy() error {
 	}
 	c.db = to
 	c.boolean(true)
-	return c.putCopy(c.args[2], withSameExpiry(r), 0)
+	return c.putCopy(c.args[2], withSameExpiry(r), 0, notify.New, notify.CopyTo)
 }
 
 // move executes MOVE key db.
@@ -204,7 +207,10 @@ func (c *call) move() error {
 		return err
 	}
 	c.db = from
-	return c.put(c.args[1], nil)
+	err = c.put(c.args[1], nil, notify.MoveFrom)
+	c.db = to
+	c.notify(c.args[1], notify.MoveTo)
+	return err
 }
 
 const sameObject = staticReply("-ERR source and destination objects are the same\r\n")

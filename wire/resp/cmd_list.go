@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -183,21 +184,29 @@ func (c *call) push(h *openCollection) error {
 		return nil
 	}
 	c.number(int64(h.Len() + len(c.args) - 2))
-	return c.storeCollection(h, h.pushed(c.command.name[0] == 'r', c.args[2:]...))
+	return c.pushOnto(h, c.command.name[0] == 'r', c.args[2:]...)
 }
 
-// pushed returns the encoded list that results from pushing the elements in keys onto list h, one by one. It pushes
-// onto the tail if last is true, and onto the head otherwise.
-func (h *openCollection) pushed(last bool, keys ...[]byte) []byte {
+// pushOnto pushes the elements in keys onto list h, one by one. It pushes onto the tail if last is true, and onto the
+// head otherwise.
+func (c *call) pushOnto(h *openCollection, last bool, keys ...[]byte) error {
 	all := make([]collection.Element, len(keys))
 	for i, key := range keys {
 		all[i].Key = key
 	}
 	if last {
-		return h.Replace(h.Len(), h.Len(), all...)
+		return c.storeCollection(h, h.Replace(h.Len(), h.Len(), all...), pushEvent(last))
 	}
 	slices.Reverse(all)
-	return h.Replace(0, 0, all...)
+	return c.storeCollection(h, h.Replace(0, 0, all...), pushEvent(last))
+}
+
+// pushEvent returns the keyspace notification for a push. last is as for call.pushOnto.
+func pushEvent(last bool) notify.Code {
+	if last {
+		return notify.RPush
+	}
+	return notify.LPush
 }
 
 // lpop executes LPOP and RPOP, whose arguments are "key [count]".
@@ -248,7 +257,7 @@ func (c *call) lset() error {
 		return staticReply("-ERR index out of range\r\n")
 	}
 	c.ok()
-	return c.storeCollection(h, h.Replace(i, i+1, collection.Element{Key: c.args[3]}))
+	return c.storeCollection(h, h.Replace(i, i+1, collection.Element{Key: c.args[3]}), notify.LSet)
 }
 
 // linsert executes LINSERT key BEFORE|AFTER pivot element.
@@ -273,7 +282,7 @@ func (c *call) linsert() error {
 		i++
 	}
 	c.number(int64(h.Len() + 1))
-	return c.storeCollection(h, h.Replace(i, i, collection.Element{Key: c.args[4]}))
+	return c.storeCollection(h, h.Replace(i, i, collection.Element{Key: c.args[4]}), notify.LInsert)
 }
 
 // lrem executes LREM key count element. A negative count removes matches from the end of the list, and 0 removes all
@@ -308,7 +317,7 @@ func (c *call) lrem() error {
 			return err
 		}
 	}
-	return c.storeCollection(h, h.Delete(places))
+	return c.storeCollection(h, h.Delete(places), notify.LRem)
 }
 
 func (c *call) ltrim() error {
@@ -317,10 +326,13 @@ func (c *call) ltrim() error {
 		return err
 	}
 	c.ok()
-	if j-i == h.Len() {
-		return nil
+	if j-i < h.Len() {
+		return c.storeCollection(h, h.Keep(i, j), notify.LTrim)
 	}
-	return c.storeCollection(h, h.Keep(i, j))
+	if h.Len() > 0 { // Redis sends the notification even if it removes nothing.
+		c.notify(h.key, notify.LTrim)
+	}
+	return nil
 }
 
 // lmove executes "LMOVE source destination LEFT|RIGHT LEFT|RIGHT", "RPOPLPUSH source destination", and their blocking
@@ -344,23 +356,45 @@ func (c *call) lmove() error {
 		c.null()
 		return nil
 	}
-	if _, err := c.open(c.args[2], wire.TypeList); err != nil {
-		return err
-	}
-	all, err := c.pop(source, 1, fromLast)
-	if err != nil {
-		return err
-	}
-	// Open the destination again, because it may be the list that was just popped.
 	target, err := c.open(c.args[2], wire.TypeList)
 	if err != nil {
 		return err
 	}
-	if target.old != nil && string(source.key) == string(target.key) {
-		// The source and destination are the same list, so the move does not make it larger. Remember its original
-		// size, so that the size check does not mistake pushing the element back for growth.
-		target.size = source.size
+	i := 0
+	if fromLast {
+		i = source.Len() - 1
 	}
-	c.bulk(all[0].Key)
-	return c.storeCollection(target, target.pushed(toLast, all[0].Key))
+	moved, err := c.slice(source, i, i+1)
+	if err != nil {
+		return err
+	}
+	c.bulk(moved[0].Key)
+	popped := popEvent(wire.TypeList, fromLast)
+	if string(source.key) == string(target.key) {
+		err := c.rotate(source, i, moved[0].Key, toLast)
+		c.notify(source.key, popped)
+		return err
+	}
+	// Redis reports the push before the pop.
+	if err := c.pushOnto(target, toLast, moved[0].Key); err != nil {
+		return err
+	}
+	return c.removeRange(source, i, i+1, popped)
+}
+
+// rotate moves element, which is at index i of list h, to the tail of h if last is true, and to the head otherwise. It
+// sends only the keyspace notification of the push.
+func (c *call) rotate(h *openCollection, i int, element []byte, last bool) error {
+	if h.Len() == 1 { // Removing the only element would delete the key, and with it the TTL.
+		return c.storeCollection(h, h.Replace(0, 1, collection.Element{Key: element}), pushEvent(last))
+	}
+	if err := c.removeRange(h, i, i+1, notify.None); err != nil {
+		return err
+	}
+	rest, err := c.open(h.key, wire.TypeList)
+	if err != nil {
+		return err
+	}
+	rest.size = h.size // The size check must not mistake pushing the element back for growth.
+	return c.pushOnto(rest, last, element)
 }

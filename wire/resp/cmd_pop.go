@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -35,7 +36,20 @@ func (c *call) pop(h *openCollection, n int64, last bool) ([]collection.Element,
 	if len(all) == 0 {
 		return nil, nil
 	}
-	return all, c.removeRange(h, i, j)
+	return all, c.removeRange(h, i, j, popEvent(h.Type(), last))
+}
+
+// popEvent returns the keyspace notification for a pop from a list or sorted set. last is as for call.pop.
+func popEvent(kind wire.Type, last bool) notify.Code {
+	switch {
+	case kind == wire.TypeList && last:
+		return notify.RPop
+	case kind == wire.TypeList:
+		return notify.LPop
+	case last:
+		return notify.ZPopMax
+	}
+	return notify.ZPopMin
 }
 
 // popMany executes LMPOP, ZMPOP and their blocking forms: it pops elements from the first key that is not empty. at is

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -62,7 +63,7 @@ func (c *call) sadd(h *openCollection) error {
 	if c.number(added); added == 0 {
 		return nil
 	}
-	return c.storeCollection(h, slots.Value())
+	return c.storeCollection(h, slots.Value(), notify.SAdd)
 }
 
 // spop executes SPOP key [count].
@@ -90,7 +91,7 @@ func (c *call) spop() error {
 	for _, e := range picked {
 		c.bulk(e.Key)
 	}
-	return c.storeCollection(h, h.Delete(indexes))
+	return c.storeCollection(h, h.Delete(indexes), notify.SPop)
 }
 
 func (c *call) smove() error {
@@ -114,7 +115,7 @@ func (c *call) smove() error {
 		return nil
 	}
 	s.Has = false
-	if err := c.storeCollection(source, slots.Value()); err != nil {
+	if err := c.storeCollection(source, slots.Value(), notify.SRem); err != nil {
 		return err
 	}
 	slots = target.Slots(c.args[3:])
@@ -122,7 +123,7 @@ func (c *call) smove() error {
 		return nil
 	}
 	s.Has = true
-	return c.storeCollection(target, slots.Value())
+	return c.storeCollection(target, slots.Value(), notify.SAdd)
 }
 
 // combineSets executes SINTER, SUNION and SDIFF, and their STORE forms, whose first argument is the destination key.

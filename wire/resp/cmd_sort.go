@@ -10,6 +10,7 @@ import (
 
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -312,7 +313,7 @@ func (c *call) replySort(s *sortOptions, values [][]byte) error {
 	}
 	c.number(int64(len(values)))
 	if len(values) == 0 {
-		return c.put(s.store, nil)
+		return c.deleteKey(s.store)
 	}
 	size := 1
 	for _, v := range values {
@@ -329,5 +330,5 @@ func (c *call) replySort(s *sortOptions, values [][]byte) error {
 		value = collection.Append(value, v)
 	}
 	return c.putCollection(s.store, &wire.Record{Type: wire.TypeList, Value: value},
-		min(len(value), c.s.cfg.MaxValue))
+		min(len(value), c.s.cfg.MaxValue), notify.SortStore)
 }

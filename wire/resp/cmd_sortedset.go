@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -179,7 +180,10 @@ func (c *call) zadd() error {
 	if added+changed == 0 {
 		return nil
 	}
-	return c.storeCollection(h, slots.Value())
+	if options&increment != 0 {
+		return c.storeCollection(h, slots.Value(), notify.ZIncr)
+	}
+	return c.storeCollection(h, slots.Value(), notify.ZAdd)
 }
 
 // zpop executes ZPOPMIN and ZPOPMAX, whose arguments are "key [count]".

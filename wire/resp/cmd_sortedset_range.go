@@ -160,7 +160,7 @@ func (c *call) zremRange() error {
 	if c.number(int64(j - i)); i == j {
 		return nil
 	}
-	return c.removeRange(h, i, j)
+	return c.removeRange(h, i, j, c.namesake())
 }
 
 // zrange executes ZRANGE key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]. It also executes

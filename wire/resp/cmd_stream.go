@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -101,8 +102,8 @@ func (c *call) stream(key []byte) (*openStream, error) {
 	return h, nil
 }
 
-// save writes the modified stream h to the store.
-func (c *call) save(h *openStream) error {
+// save writes the modified stream h to the store, with the given keyspace notifications.
+func (c *call) save(h *openStream, events ...notify.Code) error {
 	next := wire.Record{Type: wire.TypeStream}
 	if h.old != nil {
 		next = *h.old
@@ -125,7 +126,7 @@ func (c *call) save(h *openStream) error {
 	case paged && !c.fitsCollection(wire.TypeStream, h.old, len(next.Value)):
 		return collectionFull // The root is full of groups and consumers.
 	}
-	return c.putCollection(h.key, &next, allowed)
+	return c.putCollection(h.key, &next, allowed, events...)
 }
 
 // now returns the command's time in Unix milliseconds: its arrival time, or the current time if the command has been
@@ -442,9 +443,10 @@ func (c *call) xadd() error {
 		return errorReply("The ID specified in XADD is equal or smaller than the target stream top item")
 	}
 	s.Add(id, args[1:])
-	c.trim(s, t)
-	c.id(id)
-	return c.save(s)
+	if c.id(id); c.trim(s, t) > 0 {
+		return c.save(s, notify.XAdd, notify.XTrim)
+	}
+	return c.save(s, notify.XAdd)
 }
 
 func (c *call) xtrim() error {
@@ -466,7 +468,7 @@ func (c *call) xtrim() error {
 	if c.number(n); n == 0 {
 		return nil
 	}
-	return c.save(s)
+	return c.save(s, notify.XTrim)
 }
 
 // xdel executes XDEL key id [id ...].
@@ -490,7 +492,7 @@ func (c *call) xdel() error {
 	if c.number(int64(n)); n == 0 {
 		return nil
 	}
-	return c.save(s)
+	return c.save(s, notify.XDel)
 }
 
 // xsetid executes XSETID key last-id [ENTRIESADDED count] [MAXDELETEDID id].
@@ -538,5 +540,5 @@ func (c *call) xsetid() error {
 		s.Deleted = deleted
 	}
 	c.ok()
-	return c.save(s)
+	return c.save(s, notify.XSetID)
 }

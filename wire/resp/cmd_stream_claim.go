@@ -23,13 +23,13 @@ func (cl *claim) isIdle(p *collection.Pending, now int64) bool {
 	return cl.minIdle <= 0 || now-p.Delivered >= cl.minIdle
 }
 
-// take assigns the pending entry p to the claiming consumer and returns true. It returns false if p has been idle for
-// less than cl.minIdle.
-func (cl *claim) take(g *collection.Group, p *collection.Pending, now int64) bool {
+// take assigns p, a pending entry of the group g of s, to the claiming consumer and returns true. It returns false if p
+// has been idle for less than cl.minIdle.
+func (c *call) take(cl *claim, s *openStream, g *collection.Group, p *collection.Pending, now int64) bool {
 	if !cl.isIdle(p, now) {
 		return false
 	}
-	consumer, _ := g.Consumer(cl.consumer, true)
+	consumer := c.consumer(s, g, cl.consumer)
 	consumer.Seen = now
 	p.Consumer, p.Delivered = consumer, cl.delivered
 	switch {
@@ -96,14 +96,13 @@ func (c *call) xclaim() error {
 		case !there && p != nil:
 			p.Consumer, changed = nil, true
 		case there && p == nil && cl.force:
-			consumer, _ := g.Consumer(cl.consumer, true)
-			p = g.Add(id, consumer)
+			p = g.Add(id, c.consumer(s, g, cl.consumer))
 			// Give the new pending entry a delivery time far in the past, so that it passes the command's min-idle-time
 			// check.
 			p.Delivered, p.Times = math.MinInt64/2, 1
 			fallthrough
 		case there && p != nil:
-			if cl.take(g, p, now) {
+			if c.take(&cl, s, g, p, now) {
 				all, changed = append(all, e), true
 			}
 		}
@@ -221,7 +220,7 @@ func (c *call) claimFrom(s *openStream, g *collection.Group, cl *claim, from col
 		if e, there := found[p.ID]; !there {
 			gone = append(gone, p.ID)
 			p.Consumer = nil
-		} else if cl.take(g, p, cl.delivered) {
+		} else if c.take(cl, s, g, p, cl.delivered) {
 			all = append(all, e)
 		}
 	}

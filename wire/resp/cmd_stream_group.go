@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/notify"
 )
 
 // xgroupSubcommands holds the subcommands of XGROUP.
@@ -124,7 +125,7 @@ func (c *call) createGroup() error {
 	}
 	s.AddGroup(g)
 	c.ok()
-	return c.save(s)
+	return c.save(s, notify.XGroupCreate)
 }
 
 // setGroupID executes XGROUP SETID key group id|$ [ENTRIESREAD count].
@@ -148,7 +149,7 @@ func (c *call) setGroupID() error {
 	}
 	g.Last, g.Read = last, read
 	c.ok()
-	return c.save(s)
+	return c.save(s, notify.XGroupSetID)
 }
 
 func (c *call) destroyGroup() error {
@@ -161,7 +162,7 @@ func (c *call) destroyGroup() error {
 		return nil
 	}
 	s.DeleteGroup(g)
-	return c.save(s)
+	return c.save(s, notify.XGroupDestroy)
 }
 
 func (c *call) createConsumer() error {
@@ -174,7 +175,17 @@ func (c *call) createConsumer() error {
 		return nil
 	}
 	consumer.Seen = c.now()
-	return c.save(s)
+	return c.save(s, notify.XGroupCreateConsumer)
+}
+
+// consumer returns the consumer with the given name in g, a group of s. It creates the consumer if necessary; the
+// caller must save s.
+func (c *call) consumer(s *openStream, g *collection.Group, name []byte) *collection.Consumer {
+	consumer, added := g.Consumer(name, true)
+	if added {
+		c.notify(s.key, notify.XGroupCreateConsumer)
+	}
+	return consumer
 }
 
 func (c *call) deleteConsumer() error {
@@ -194,7 +205,7 @@ func (c *call) deleteConsumer() error {
 		}
 	}
 	c.number(int64(g.DeleteConsumer(consumer)))
-	return c.save(s)
+	return c.save(s, notify.XGroupDelConsumer)
 }
 
 // xack executes XACK key group id [id ...].

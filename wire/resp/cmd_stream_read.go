@@ -268,7 +268,7 @@ func (c *call) streamKey(p *streamCursor) {
 func (c *call) startDelivery(r *xreadOptions, p *streamCursor) *collection.Consumer {
 	c.streamKey(p)
 	p.delivered = true
-	consumer, _ := p.group.Consumer(r.consumer, true)
+	consumer := c.consumer(p.openStream, p.group, r.consumer)
 	consumer.Seen = c.now()
 	return consumer
 }

@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"cmp"
 	"math"
 	"math/big"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -230,15 +232,7 @@ func (c *call) set() error {
 	}
 	done := s.cond == wire.Always || (old != nil) == (s.cond == wire.IfPresent)
 	if done {
-		next := &wire.Record{Value: s.value}
-		s.expiry.apply(next, s.timeout)
-		if s.keepTTL && old != nil {
-			next.Timeout = old.Timeout
-		}
-		if s.timeout == alreadyExpired {
-			next = nil
-		}
-		if err := c.put(c.args[1], next); err != nil {
+		if err := c.storeString(&s, old); err != nil {
 			return err
 		}
 	}
@@ -254,13 +248,28 @@ func (c *call) set() error {
 	return nil
 }
 
+// storeString performs the write of a SET-like command. old is the existing record if s.keepTTL is true.
+func (c *call) storeString(s *setOptions, old *wire.Record) error {
+	key, next := c.args[1], &wire.Record{Value: s.value}
+	switch {
+	case s.timeout == alreadyExpired: // Redis stores the key, and then finds it expired.
+		return cmp.Or(c.put(key, &wire.Record{}, notify.Set, notify.Expire), c.put(key, nil, notify.Expired))
+	case s.timeout != 0:
+		s.expiry.apply(next, s.timeout)
+		return c.put(key, next, notify.Set, notify.Expire)
+	case s.keepTTL && old != nil:
+		next.Timeout = old.Timeout
+	}
+	return c.put(key, next, notify.Set)
+}
+
 func (c *call) getDel() error {
 	r, err := c.get(c.args[1], wire.TypeString)
 	if err != nil {
 		return err
 	}
 	if c.value(r); r != nil {
-		return c.put(c.args[1], nil)
+		return c.put(c.args[1], nil, notify.Del)
 	}
 	return nil
 }
@@ -278,7 +287,7 @@ func (c *call) mset() error {
 		}
 	}
 	for i := 1; i < len(c.args); i += 2 {
-		if err := c.put(c.args[i], &wire.Record{Value: c.args[i+1]}); err != nil {
+		if err := c.put(c.args[i], &wire.Record{Value: c.args[i+1]}, notify.Set); err != nil {
 			return err
 		}
 	}
@@ -291,14 +300,14 @@ func (c *call) mset() error {
 }
 
 // updateString stores value under the command's key. It keeps the TTL and flags of the existing record old, which is
-// nil for a new key.
-func (c *call) updateString(old *wire.Record, value []byte) error {
+// nil for a new key. events are the write's keyspace notifications.
+func (c *call) updateString(old *wire.Record, value []byte, events ...notify.Code) error {
 	next := wire.Record{Value: value}
 	if old != nil {
 		next = *old
 		next.Value = value
 	}
-	return c.put(c.args[1], &next)
+	return c.put(c.args[1], &next, events...)
 }
 
 func (c *call) append() error {
@@ -347,7 +356,7 @@ func (c *call) overwrite(old *wire.Record, at int64, part []byte) error {
 	value := append(make([]byte, 0, size), before...)[:size]
 	copy(value[at:], part)
 	c.number(int64(size))
-	return c.updateString(old, value)
+	return c.updateString(old, value, c.namesake())
 }
 
 // incr executes INCR, DECR, INCRBY and DECRBY.
@@ -379,7 +388,7 @@ func (c *call) incr() error {
 		return err
 	}
 	c.number(n)
-	return c.updateString(old, strconv.AppendInt(nil, n, 10))
+	return c.updateString(old, strconv.AppendInt(nil, n, 10), notify.IncrBy)
 }
 
 func addIntegers(a, b int64) (int64, error) {
@@ -418,7 +427,7 @@ func (c *call) incrByFloat() error {
 		return err
 	}
 	c.text(sum)
-	return c.updateString(old, []byte(sum))
+	return c.updateString(old, []byte(sum), notify.IncrByFloat)
 }
 
 // addFloats parses texts as decimal numbers, adds them with the precision of an x86 long double, and formats the sum as

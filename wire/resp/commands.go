@@ -26,7 +26,8 @@ import (
 //	}
 //
 // A handler reads records with c.get and c.getMeta, writes them with c.put, and appends its reply with methods such as
-// c.number and c.bulk. It runs in an optimistic transaction and must follow these rules:
+// c.number and c.bulk. Each write names the keyspace notifications that Redis sends for it; see package notify. The
+// handler runs in an optimistic transaction and must follow these rules:
 //
 //  1. All of its effects are applied atomically. After a conflict with another client it is run again, so it must not
 //     keep state outside the call, block, or read the clock (use c.arrival).
@@ -39,7 +40,8 @@ import (
 // of them are keys. The declared keys are prefetched in one batch before the handler runs. The handler may read other
 // keys, but more slowly. The replies to COMMAND are also derived from the row.
 //
-// Finally, add a test case for the command to internal/e2e/limits, and regenerate docs/redis-commands.md:
+// Finally, add a test case for the command to internal/e2e/limits, and for a write also to testdata/notifications.txt.
+// Then regenerate docs/redis-commands.md:
 //
 //	go test ./wire/resp -run TestCommandsPage -update-commands
 type command struct {

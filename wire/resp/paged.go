@@ -2,6 +2,7 @@ package resp
 
 import (
 	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -55,8 +56,8 @@ func (c *call) flat(r *wire.Record) (*wire.Record, error) {
 
 // putCollection stores the collection r under key, and may modify r. If r.Value is a root, r.Tree must be its tree. A
 // large flat value is converted to pages if possible. The collection is rejected if it exceeds both the size limit and
-// allowed, which is usually its previous size in bytes.
-func (c *call) putCollection(key []byte, r *wire.Record, allowed int) error {
+// allowed, which is usually its previous size in bytes. events are the write's keyspace notifications.
+func (c *call) putCollection(key []byte, r *wire.Record, allowed int, events ...notify.Code) error {
 	size, drains := len(r.Value), false
 	if collection.IsRoot(r.Value) {
 		size = collection.FlatSize(r.Type, r.Value, c.pages(r))
@@ -71,7 +72,7 @@ func (c *call) putCollection(key []byte, r *wire.Record, allowed int) error {
 		return collectionFull
 	}
 	r.Drains = drains
-	return c.putAnySize(key, r)
+	return c.putAnySize(key, r, events...)
 }
 
 // spread converts the flat collection r to pages. It leaves r unchanged if the store does not support pages, or if the
@@ -102,17 +103,17 @@ func (c *call) spread(r *wire.Record) error {
 	return nil
 }
 
-// putCopy stores a copy of the flat record r under key. allowed is as for putCollection.
-func (c *call) putCopy(key []byte, r *wire.Record, allowed int) error {
+// putCopy stores a copy of the flat record r under key. allowed and events are as for putCollection.
+func (c *call) putCopy(key []byte, r *wire.Record, allowed int, events ...notify.Code) error {
 	if r.Type != wire.TypeString {
 		if collection.IsRoot(r.Value) {
 			return corruptValue
 		}
 		next := *r
-		return c.putCollection(key, &next, allowed)
+		return c.putCollection(key, &next, allowed, events...)
 	}
 	if len(r.Value) > max(allowed, c.s.cfg.MaxValue) {
 		return tooLarge
 	}
-	return c.putAnySize(key, r)
+	return c.putAnySize(key, r, events...)
 }

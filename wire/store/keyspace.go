@@ -29,7 +29,7 @@ type Keyspace interface {
 	//
 	// The caller must validate each part with [wire.Part.Check], and pass at most one part per record, [wire.MaxParts]
 	// parts and [wire.MaxChange] bytes. Parts that empty a database must come first, so that records stored by the
-	// other parts survive.
+	// other parts survive. The field Notifications of [wire.Part] describes the only exception to one part per record.
 	Commit(ctx context.Context, parts []wire.Part) (version uint64, err error)
 	// Scan iterates over the keys in database db that start with prefix. Start with cursor 0, and pass next as the
 	// cursor of the following call until next is 0. count is a hint: a call may return more keys, fewer, or none. A

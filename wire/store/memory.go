@@ -11,6 +11,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/ilist"
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/wire"
 )
@@ -180,7 +181,7 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 		return 0, ErrFull
 	}
 	x.seq = m.nextVersion(now)
-	m.replace(x, timeout, now)
+	m.replace(x, timeout, now, notify.OfStore(timeout != never && !x.keepExpiry))
 	for m.overLimit() {
 		victim := m.evictionVictim(now)
 		// Evict the chosen item. If the store had to evict the very record that it has just written, report that the
@@ -233,10 +234,12 @@ func (m *Memory) nextVersion(now time.Duration) uint64 {
 	return m.lastSeq
 }
 
-// replace inserts x with the given TTL, replacing any existing item with the same key.
-func (m *Memory) replace(x *item, timeout, now time.Duration) {
+// replace inserts x with the given TTL, replacing any existing item with the same key. codes are the write's
+// keyspace notifications.
+func (m *Memory) replace(x *item, timeout, now time.Duration, codes []notify.Code) {
 	x.expiry = now + min(timeout, never-now)
-	if old := m.items[x.itemKey]; old != nil {
+	old := m.items[x.itemKey]
+	if old != nil {
 		if x.keepExpiry {
 			x.expiry, x.expiresAt = old.expiry, old.expiresAt
 		}
@@ -245,7 +248,7 @@ func (m *Memory) replace(x *item, timeout, now time.Duration) {
 		m.keySetChanged(x.itemKey)
 	}
 	m.items[x.itemKey] = x
-	m.emit(Stored, x.itemKey)
+	m.emit(Stored, x.itemKey, notify.Resolve(codes, old != nil)...)
 	m.retainTree(x.treeID())
 	m.bytes += x.size()
 	if x.isInternal() {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -68,12 +69,13 @@ func (m *Memory) FeedStats() FeedStats {
 	return FeedStats(m.feed.ring.Stats())
 }
 
-// emit records an event about the session or record n. kind is the kind for a record.
-func (m *Memory) emit(kind Kinds, n itemKey) {
+// emit records an event about the session or record n. kind is the kind for a record. codes are a record's keyspace
+// notifications.
+func (m *Memory) emit(kind Kinds, n itemKey, codes ...notify.Code) {
 	switch {
 	case m.feed.ring == nil:
 	case n.isRecord():
-		m.feed.ring.Add(kind, n.space-1, []byte(n.id))
+		m.feed.ring.Add(kind, n.space-1, []byte(n.id), codes...)
 	default:
 		m.feed.ring.Add(feed.SessionKind(kind), 0, []byte(n.id))
 	}

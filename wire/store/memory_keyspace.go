@@ -8,6 +8,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
 )
@@ -35,7 +36,7 @@ func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record
 			*r = m.readPage(n)
 		} else if n.Key == virtualkey.KeySet {
 			*r = m.keySet(n.DB)
-		} else if n.Key == virtualkey.NoEviction && m.limit <= 0 {
+		} else if n.Key == virtualkey.NoEviction && m.limit <= 0 || n.Key == virtualkey.Notifications {
 			r.Version = 1
 		} else if x, err := m.lookup(itemKey{n.DB + 1, n.Key}); err == nil {
 			*r = x.toRecord(true, now)
@@ -147,16 +148,19 @@ func (m *Memory) applyParts(parts []wire.Part, now time.Duration) (version uint6
 			m.feed.ring.AddMessage(p.DB, p.Key, p.Value, false)
 		case wire.IsPageDB(p.DB):
 			m.writePage(p, version)
-		case p.Do == wire.DoErase:
-			if old := m.items[itemKey{p.DB + 1, string(p.Key)}]; old != nil {
+		case p.Do == wire.DoErase, p.Do == wire.DoCheck && len(p.Notifications) > 0:
+			old := m.items[itemKey{p.DB + 1, string(p.Key)}]
+			if codes := notify.Resolve(p.Notifications, old != nil); old != nil && p.Do == wire.DoErase {
 				m.drop(old)
-				m.emit(feed.EraseKind(p), old.itemKey)
+				m.emit(feed.KindOf(p), old.itemKey, codes...)
 				m.keySetChanged(old.itemKey)
+			} else if len(codes) > 0 {
+				m.emit(wire.Notified, itemKey{p.DB + 1, string(p.Key)}, codes...)
 			}
 		case p.Do == wire.DoStore:
 			x, timeout := newRecordItem(p.DB, p.Key, &p.Record)
 			x.seq = version
-			m.replace(x, timeout, now)
+			m.replace(x, timeout, now, p.Notifications)
 			added = append(added, x)
 		}
 	}

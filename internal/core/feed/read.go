@@ -145,6 +145,9 @@ func (r *Ring) scan(ctx context.Context, after wire.Position, upTo uint64, filte
 		if !wire.MatchesAny(filters, c.kind, c.db, c.key) {
 			continue
 		}
+		if c.kind != wire.Published && kinds&wire.Notified == 0 {
+			c.data = nil // The watcher has not asked for keyspace notifications.
+		}
 		size += wire.EventSize(len(c.key), len(c.data))
 		if len(events) == maxEvents || len(events) > 0 && size > wire.MaxEventBytes {
 			return events, next, true, nil

@@ -123,8 +123,9 @@ func NewRing(maxBytes int, index, stamp uint64) *Ring {
 	return &Ring{maxBytes: maxBytes, last: wire.Position{Index: index, Stamp: stamp, Number: endOfEntry}}
 }
 
-// Add adds an event about a record or a session to the current entry. It copies key.
-func (r *Ring) Add(kind wire.Kinds, db uint8, key []byte) { r.add(kind, db, key, nil) }
+// Add adds an event about a record or a session to the current entry. It copies key, and the codes of the
+// event's keyspace notifications.
+func (r *Ring) Add(kind wire.Kinds, db uint8, key []byte, codes ...byte) { r.add(kind, db, key, codes) }
 
 // AddMessage adds a published message to the current entry. It copies channel and data. sealed says that data is
 // encrypted; see [Ring.Read].
@@ -281,9 +282,15 @@ func SessionKind(kind wire.Kinds) wire.Kinds {
 	return wire.SessionRemoved
 }
 
-// EraseKind returns the kind of event for the part p, which deletes a record.
-func EraseKind(p *wire.Part) wire.Kinds {
-	if p.Moved {
+// KindOf returns the kind of event for the part p, which names a record. A part that deletes a missing record causes
+// the kind wire.Notified instead. That kind occurs only if the part has notifications.
+func KindOf(p *wire.Part) wire.Kinds {
+	switch {
+	case p.Do.SetsExpiry():
+		return wire.Stored
+	case p.Do != wire.DoErase:
+		return wire.Notified
+	case p.Moved:
 		return wire.Moved
 	}
 	return wire.Deleted

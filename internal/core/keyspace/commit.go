@@ -12,10 +12,16 @@ type commit struct {
 	parts []wire.Part
 	// entries[i] is the batch entry that parts[i] writes or checks. It is nil for other parts, such as pages.
 	entries       []*entry
-	changes       int  // the number of elements of parts that are writes, not version checks
+	changes       int  // the number of elements of parts that are not just version checks
 	unconditional bool // unconditional is true if the commit checks no record versions.
 	wide          bool // wide is true if a part can only be sent in a wide request.
 	size          int  // an upper bound for the encoded size of parts
+
+	notifies bool   // whether the parts carry keyspace notifications
+	codes    []byte // storage for the parts' notifications
+	// messages and notifications hold what remains to be added to parts while the commit is built.
+	messages      []message
+	notifications []notification
 }
 
 func (c *commit) add(p wire.Part, e *entry) {
@@ -29,8 +35,12 @@ func (c *commit) add(p wire.Part, e *entry) {
 	}
 }
 
-func (b *batch) changes() commit {
-	c := commit{unconditional: true}
+// changes returns the batch's commit. It includes the keyspace notifications if notifies is true.
+func (b *batch) changes(notifies bool) commit {
+	c := commit{unconditional: true, messages: b.messages}
+	if notifies {
+		c.notifications, c.codes = b.notifications, make([]byte, 0, len(b.notifications))
+	}
 	if n := len(b.entries); n > wire.MaxParts { // Growing such large slices step by step would be slow.
 		c.parts, c.entries = make([]wire.Part, 0, n), make([]*entry, 0, n)
 	}
@@ -39,9 +49,8 @@ func (b *batch) changes() commit {
 			c.add(wire.Part{Do: wire.DoEmpty, DB: uint8(db)}, nil)
 		}
 	}
-	messages := b.messages
 	for _, e := range b.inWriteOrder() {
-		messages = c.addMessages(messages, e.order)
+		c.addEvents(e.order)
 		p := wire.Part{Do: wire.DoCheck, DB: e.name.DB}
 		if e.inReadSet {
 			p.If = wire.Condition{If: wire.IfAbsent}
@@ -68,31 +77,41 @@ func (b *batch) changes() commit {
 			c.add(p, e)
 		}
 	}
-	c.addMessages(messages, b.writes+1)
+	if c.addEvents(b.writes + 1); notifies {
+		c.finishNotifications()
+	}
 	return c
 }
 
 // commit commits the batch's writes, or validates its reads if there are no writes (invariants 3 and 4 in doc.go). It
 // returns errConflict if a record that the batch read has changed.
 func (b *batch) commit() error {
-	c := b.changes()
-	switch trees := b.changedTrees(&c); {
-	case c.changes == 0 && b.needsValidation(&c):
+	if done, err := b.commitNotifying(); done {
+		return err
+	}
+	c := b.changes(false)
+	return b.commitChanges(&c)
+}
+
+// commitChanges is like commit, for c, a result of batch.changes.
+func (b *batch) commitChanges(c *commit) error {
+	switch trees := b.changedTrees(c); {
+	case c.changes == 0 && b.needsValidation(c):
 		return b.validate(c.entries)
 	case c.changes == 0:
 		return nil
 	case len(trees) > 0:
-		return b.commitWithPages(&c, trees)
-	case b.fits(&c):
-		b.claimReservation(&c)
-		return b.send(&c)
+		return b.commitWithPages(c, trees)
+	case b.fits(c):
+		b.claimReservation(c)
+		return b.send(c)
 	case b.failed != nil:
 		return b.failed
-	case !c.unconditional || b.shared:
+	case !c.unconditional || b.shared || c.notifies:
 		return ErrTooLarge
 	}
 	b.releaseReservation(b.ctx)
-	return b.commitInPieces(&c)
+	return b.commitInPieces(c)
 }
 
 // fits reports whether c is within the store's limits on the number of parts and bytes in one commit.

@@ -41,6 +41,7 @@
 //  13. A message is a write: it is published exactly if its transaction's changes are committed, and a rollback takes
 //     it back. A commit lists messages and changed records in the order of their first writes, so watchers never see
 //     a message before an earlier change. Several changes of one record in a commit make one event (messages.go).
+//     Keyspace notifications are like messages: each is kept, in order (notifications.go).
 //  14. A change of only the expiry is a write like any other, although it may be committed without the value
 //     (touch.go).
 //

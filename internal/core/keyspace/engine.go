@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/base/combiner"
@@ -95,6 +96,10 @@ type Engine struct {
 	sizes     sizeHints
 	pageCache *pageCache
 	wide      atomic.Bool // wide is true once the store has confirmed that it accepts wide requests.
+	// notifies is true once the store has confirmed that it accepts keyspace notifications. Otherwise notifyPause, if
+	// not nil, holds the earliest time for the next probe.
+	notifies    atomic.Bool
+	notifyPause atomic.Pointer[time.Time]
 
 	// contested tracks the keys that recently had write conflicts. It is indexed by key hash. Each element is the time,
 	// in Unix nanoseconds, until which other nodes are assumed to be writing that key too.

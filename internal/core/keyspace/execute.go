@@ -105,14 +105,14 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 // runs.
 func (b *batch) isFull() bool {
 	return b.producedBytes > maxBatchBytes || len(b.entries)+len(b.messages) >= maxBatchRecords ||
-		time.Since(b.started) > maxBatchRunTime
+		b.notificationBytes() > maxNotificationBytes/2 || time.Since(b.started) > maxBatchRunTime
 }
 
 // run runs the transaction txn and stores its error in txn.err. txn sees the changes of the batch's earlier
 // transactions. If txn fails, its changes are rolled back. The commit still checks the records that txn read, because
 // they may have caused the failure.
 func (b *batch) run(txn *Txn) {
-	t := &Tx{b: b, txn: txn}
+	t := &Tx{b: b, txn: txn, firstNotification: len(b.notifications)}
 	b.payer = txn.Memory
 	if txn.isAbandoned() {
 		txn.err = ErrAbandoned

@@ -77,11 +77,22 @@ func (b *batch) inWriteOrder() []*entry {
 	return slices.SortedStableFunc(slices.Values(b.entries), compare)
 }
 
-// addMessages adds to c the leading messages whose order is less than before, and returns the other messages.
-func (c *commit) addMessages(messages []message, before int) (rest []message) {
-	for ; len(messages) > 0 && messages[0].order < before; messages = messages[1:] {
-		m := &messages[0]
+// addEvents moves the leading elements of c.messages and c.notifications whose order is less than before into the parts
+// of c, in their order.
+func (c *commit) addEvents(before int) {
+	for {
+		next := before
+		if len(c.messages) > 0 {
+			next = min(next, c.messages[0].order)
+		}
+		for ; len(c.notifications) > 0 && c.notifications[0].order < next; c.notifications = c.notifications[1:] {
+			c.addNotification(&c.notifications[0])
+		}
+		if next == before {
+			return
+		}
+		m := &c.messages[0]
 		c.add(wire.Part{Do: wire.DoPublish, DB: m.db, Key: m.channel, Record: wire.Record{Value: m.data}}, nil)
+		c.messages = c.messages[1:]
 	}
-	return messages
 }

@@ -64,13 +64,6 @@ func (b *batch) send(c *commit) error {
 			e.noteSize(changed.name, changed.writtenSize())
 		}
 	}
-	if c.wide {
-		version, err := b.commitWide(c.parts)
-		if err == nil {
-			c.setVersions(version)
-		}
-		return err
-	}
 	if len(c.parts) == 1 {
 		if r, ok := singleRequest(&c.parts[0]); ok {
 			version, err := e.doSingle(ctx, r)
@@ -79,6 +72,13 @@ func (b *batch) send(c *commit) error {
 			}
 			return err
 		}
+	}
+	if c.wide {
+		version, err := b.commitWide(c.parts)
+		if err == nil {
+			c.setVersions(version)
+		}
+		return err
 	}
 	if e.keyspace != nil {
 		version, err := e.keyspace.Commit(ctx, c.parts)
@@ -112,8 +112,11 @@ func commitError(err error) error {
 // singleRequest converts the operation p of a commit into a single-key request that stores of every release support. ok
 // is false if there is no equivalent request.
 func singleRequest(p *wire.Part) (r *store.Request, ok bool) {
+	plain := *p
+	plain.Notifications = nil
 	switch {
-	case p.DB != 0 || p.Type != wire.TypeString || len(p.Value) > wire.MaxValue:
+	case p.DB != 0 || p.Type != wire.TypeString || len(p.Value) > wire.MaxValue, plain.IsWide(),
+		!hasDefaultNotifications(p):
 		return nil, false
 	case p.Do == wire.DoStore:
 		return store.PutRequest(p.Key, &p.Record, p.If), true

@@ -16,12 +16,17 @@ import (
 type Tx struct {
 	b     *batch
 	txn   *Txn
-	undo  []entry // the undo log: the state of entries before this Tx changed them
-	marks []int   // marks holds, for each open savepoint, its index in the undo log.
+	undo  []entry     // the undo log: the state of entries before this Tx changed them
+	marks []savepoint // the open savepoints
+	// firstNotification is the number of the batch's notifications that earlier transactions have made.
+	firstNotification int
 	// pageUndo holds the undo logs for pages: first for the whole transaction, then for each open savepoint.
 	pageUndo []pageUndo
 	scout    scout
 }
+
+// A savepoint holds the lengths of the undo log and of the batch's notifications at the time when it was opened.
+type savepoint struct{ undo, notifications int }
 
 // Context returns a context that is done when the transaction times out.
 func (t *Tx) Context() context.Context { return t.b.ctx }
@@ -91,6 +96,7 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 	if t.b.writes++; e.order == 0 {
 		e.order = t.b.writes
 	}
+	t.b.notifyOfPut(e, r != nil)
 	e.moved, e.touched = false, false
 	e.current, e.changed, e.hasValue, e.changedBy = r, true, true, t.txn
 	return nil
@@ -131,7 +137,7 @@ func (t *Tx) save(e *entry) {
 // Mark opens a savepoint and returns it for use with Undo. Savepoints nest: each call of Undo or Keep closes the most
 // recent one.
 func (t *Tx) Mark() int {
-	t.marks = append(t.marks, len(t.undo))
+	t.marks = append(t.marks, savepoint{len(t.undo), len(t.b.notifications)})
 	return len(t.undo)
 }
 
@@ -140,10 +146,10 @@ func (t *Tx) Mark() int {
 // large record thousands of times.
 func (t *Tx) Keep() {
 	last, from := len(t.marks)-1, 0
-	mark := t.marks[last]
+	mark := t.marks[last].undo
 	t.keepPages(len(t.marks))
 	if t.marks = t.marks[:last]; last > 0 {
-		from = t.marks[last-1]
+		from = t.marks[last-1].undo
 	}
 	for i := mark; i < len(t.undo); i++ {
 		// If the undo log also holds an earlier state of this record, a rollback would end at that earlier state. The
@@ -170,9 +176,11 @@ func (t *Tx) rollBack() {
 // is open, mark must be 0, and Undo rolls back the whole transaction.
 func (t *Tx) Undo(mark int) {
 	t.undoPages(len(t.marks))
+	notifications := t.firstNotification
 	if last := len(t.marks) - 1; last >= 0 {
-		t.marks = t.marks[:last]
+		notifications, t.marks = t.marks[last].notifications, t.marks[:last]
 	}
+	t.b.notifications = t.b.notifications[:notifications]
 	for len(t.undo) > mark {
 		was := t.undo[len(t.undo)-1]
 		t.undo = t.undo[:len(t.undo)-1]

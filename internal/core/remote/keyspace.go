@@ -160,6 +160,14 @@ func (k Keyspace) Events(ctx context.Context, after store.Position, filters []st
 	}
 	request := wire.Watch{After: after, Wait: feed.WaitTime(ctx), Filters: filters, SmallOnly: feed.IsSmallOnly(ctx)}
 	b, err := k(ctx, wire.OpWatch, wire.AppendWatch(newMessage(64), &request))
+	if err == wire.UnknownRequest && wire.KindsOf(filters)&wire.Notified != 0 {
+		// An older server does not know the kind Notified. It has no notifications to report either.
+		filters = slices.Clone(filters)
+		for i := range filters {
+			filters[i].Kinds &^= wire.Notified
+		}
+		return k.Events(ctx, after, filters)
+	}
 	if err != nil {
 		return nil, after, err
 	}

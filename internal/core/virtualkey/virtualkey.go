@@ -29,10 +29,14 @@ const (
 	Copies = internalkey.Prefix + "copies"
 	// NoEviction exists if the store has no capacity limit, and therefore never evicts a record.
 	NoEviction = internalkey.Prefix + "no-eviction"
+	// Notifications exists if the store accepts parts with the field Notifications of [wire.Part].
+	Notifications = internalkey.Prefix + "notifications"
 )
 
 // Is reports whether key names a virtual record.
-func Is(key string) bool { return key == KeySet || key == Copies || key == NoEviction }
+func Is(key string) bool {
+	return key == KeySet || key == Copies || key == NoEviction || key == Notifications
+}
 
 // ChangesKeySet reports whether an operation of the given kind creates or deletes a key. The parameter exists is true
 // if the operation's key currently exists. Only such operations must wait while another transaction has reserved

@@ -204,6 +204,13 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	f.olderLevel = f.newestLevel(f.servers[0])
 	l := f.startLoad(after, proxyFlags)
 	n1, n2, n3 := f.servers[0], f.servers[1], f.servers[2]
+	checkNotifications := func(event string) {
+		if w := l.waiting; w != nil && f.olderLevel == messagesLevel {
+			w.checkNotification(w.newer, event)
+			w.checkNotification(w.older, "set")
+		}
+	}
+	checkNotifications("set")
 	l.step("restart the leader before the upgrade", func() { f.restartWith(before, f.leader()) })
 	l.step("upgrade n1, roll it back, and upgrade it again", func() {
 		f.restartWith(after, n1)
@@ -229,6 +236,7 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	if l.waiting != nil && f.newestLevel(n3) < messagesLevel {
 		l.waiting.checkPublishRefused()
 	}
+	checkNotifications("set")
 	l.step("wipe n3 and rejoin it with the older version", func() {
 		testutil.OK(t, n3.Stop())
 		testutil.OK(t, os.RemoveAll(n3.Dir))
@@ -236,6 +244,7 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	})
 	l.step("upgrade n3", func() { f.restartWith(after, n3) })
 	l.step("wait for the cluster format level to rise", f.waitForNewestLevel)
+	checkNotifications("hset")
 	checkMessage := func() {}
 	if l.waiting != nil {
 		checkMessage = l.waiting.subscribe()

@@ -73,6 +73,35 @@ func (w *waitingClients) checkPublishRefused() {
 	}
 }
 
+// checkNotification sends HSET to the proxy at the address writer. It checks that a subscriber at the older proxy gets
+// the keyspace notification "set", and a subscriber at the newer proxy the given event. The older proxy must run the
+// release of messagesLevel.
+func (w *waitingClients) checkNotification(writer, event string) {
+	w.t.Helper()
+	const channel = "__keyspace@0__:notified"
+	conn, subscribers := dialRedis(w.t, writer), make(map[string]*workload.Conn)
+	for _, at := range []string{w.older, w.newer} {
+		subscribers[at] = dialRedis(w.t, at)
+		defer subscribers[at].Close()
+		_, err := subscribers[at].Do("SUBSCRIBE", channel)
+		testutil.OK(w.t, err)
+	}
+	// The newer proxy notices a raised level only after a moment.
+	testutil.Until(w.t, func() (wrong error) {
+		_, err := conn.Do("HSET", "notified", "field", "value")
+		testutil.OK(w.t, err)
+		for at, want := range map[string]string{w.older: "set", w.newer: event} {
+			got, err := subscribers[at].Receive()
+			if testutil.OK(w.t, err); got != fmt.Sprintf("[message %s %s]", channel, want) {
+				wrong = fmt.Errorf("the subscriber (older proxy: %v) got %q, want %q", at == w.older, got, want)
+			}
+		}
+		return wrong
+	})
+	_, err := conn.Do("DEL", "notified")
+	testutil.OK(w.t, err)
+}
+
 // subscribe waits until the newer proxy has learned that the cluster supports pub/sub, and subscribes there. The
 // returned function checks that the subscriber gets a new message.
 func (w *waitingClients) subscribe() (check func()) {

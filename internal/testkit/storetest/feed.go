@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -20,6 +21,7 @@ import (
 func Feed(t *testing.T, clients ...store.Keyspace) {
 	t.Run("FeedKinds", func(t *testing.T) { feedKinds(t, clients) })
 	t.Run("FeedFilters", func(t *testing.T) { feedFilters(t, clients) })
+	t.Run("FeedNotifications", func(t *testing.T) { feedNotifications(t, clients) })
 	t.Run("FeedExpiry", func(t *testing.T) { feedExpiry(t, clients) })
 	t.Run("FeedPaging", func(t *testing.T) { feedPaging(t, clients) })
 	t.Run("FeedRefusals", func(t *testing.T) { feedRefusals(t, clients) })
@@ -162,6 +164,32 @@ func feedFilters(t *testing.T, clients []store.Keyspace) {
 	} {
 		WantEvents(t, clients[i%len(clients)], start, []store.Filter{c.filter, end},
 			append(c.want, "published 0 end")...)
+	}
+}
+
+// feedNotifications checks that keyspace notifications reach the watchers that ask for them, and no others.
+func feedNotifications(t *testing.T, clients []store.Keyspace) {
+	s, start := clients[0], Now(t, clients[0])
+	with := func(do wire.Do, key string, codes ...notify.Code) wire.Part {
+		return wire.Part{Do: do, Key: []byte(key), Notifications: codes}
+	}
+	_, err := s.Put(t.Context(), []byte("n1"), wire.Record{Timeout: time.Hour}, wire.Condition{})
+	testutil.OK(t, err)
+	commitParts(t, s, with(wire.DoStore, "n1", notify.NewIfMissing, notify.HSet),
+		with(wire.DoStore, "n2", notify.NewIfMissing, notify.SAdd), with(wire.DoCheck, "n1", notify.HDel),
+		with(wire.DoErase, "n3", notify.Set, notify.Del), with(wire.DoStore, "n4"))
+	touch := with(wire.DoTouch, "n2", notify.Persist)
+	touch.If.If = wire.IfPresent
+	commitParts(t, s, with(wire.DoErase, "n1", notify.Del), touch)
+	codes := func(all ...notify.Code) string { return "=" + string(all) }
+	for _, c := range clients {
+		WantEvents(t, c, start, []store.Filter{AllEvents}, "stored 0 n1", "stored 0 n1", "stored 0 n2", "stored 0 n4",
+			"deleted 0 n1", "stored 0 n2")
+		WantEvents(t, c, start, []store.Filter{AllEvents, {Kinds: wire.Notified}},
+			"stored 0 n1"+codes(notify.NewIfMissing, notify.Set, notify.Expire), "stored 0 n1"+codes(notify.HSet),
+			"stored 0 n2"+codes(notify.NewIfMissing, notify.SAdd), "notified 0 n1"+codes(notify.HDel),
+			"notified 0 n3"+codes(notify.Set, notify.Del), "stored 0 n4", "deleted 0 n1"+codes(notify.Del),
+			"stored 0 n2"+codes(notify.Persist))
 	}
 }
 

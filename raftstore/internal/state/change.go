@@ -6,6 +6,7 @@ import (
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/wire"
 )
@@ -47,11 +48,8 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 			m.emit(wire.Emptied, at, nil)
 		case wire.DoPublish:
 			m.publish(&p)
-		case wire.DoErase:
-			if s, r := m.recordOf(&p); r != 0 {
-				m.drop(s, r, feed.EraseKind(&p.Part))
-				m.keySetChanged(at)
-			}
+		case wire.DoErase, wire.DoCheck:
+			m.eraseOrNotify(&p)
 		}
 	}
 	for _, id := range held {
@@ -63,6 +61,21 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 		version = uint64(dropped)
 	}
 	return entry.Result{Version: version}
+}
+
+// eraseOrNotify applies p, which deletes or checks a record. If p deletes nothing, its keyspace notifications get an
+// event of their own.
+func (m *Machine) eraseOrNotify(p *entry.Part) {
+	if p.Do == wire.DoCheck && len(p.Notifications) == 0 {
+		return
+	}
+	s, r := m.recordOf(p)
+	if codes := notify.Resolve(p.Notifications, r != 0); r != 0 && p.Do == wire.DoErase {
+		m.drop(s, r, feed.KindOf(&p.Part), codes...)
+		m.keySetChanged(Database(p.DB))
+	} else if len(codes) > 0 {
+		m.emit(wire.Notified, Database(p.DB), p.Key, codes...)
+	}
 }
 
 // validateChange returns wire.OK if the multi-record Change operation encoded in data may be applied. All its
@@ -169,7 +182,7 @@ func (m *Machine) storePart(s *space, p *entry.Part) (version uint64) {
 	kind, flags := p.EncodeType()
 	x := item{record: true, sealed: p.Sealed, flags: flags, kind: kind, id: p.Key, data: p.Value}
 	version = versionOf(m.store(s, old, x, expiry))
-	m.emit(wire.Stored, s.at, p.Key)
+	m.emit(wire.Stored, s.at, p.Key, notify.Resolve(p.Notifications, old != 0)...)
 	if old == 0 {
 		m.keySetChanged(Database(p.DB))
 	}

@@ -2,7 +2,9 @@ package state
 
 import (
 	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
 	"github.com/distcache/distcache/wire"
 )
@@ -31,13 +33,17 @@ func (m *Machine) feedStamp() uint64 {
 	return mix(history) ^ m.c.seq
 }
 
-// emit adds an event about the session or record with the given ID. kind is the kind for a record.
-func (m *Machine) emit(kind wire.Kinds, at Space, id []byte) {
+// emit adds an event about the session or record with the given ID. kind is the kind for a record. codes are a
+// record's keyspace notifications.
+func (m *Machine) emit(kind wire.Kinds, at Space, id []byte, codes ...notify.Code) {
+	if m.c.level < level.Notifications {
+		codes = nil
+	}
 	switch {
 	case at == Sessions:
 		m.feed.Add(feed.SessionKind(kind), 0, id)
 	case !at.HoldsPages():
-		m.feed.Add(kind, at.DB(), id)
+		m.feed.Add(kind, at.DB(), id, codes...)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
@@ -258,7 +259,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	m.feed.Commit(index, m.feedStamp())
 	m.startAudit()
 	if m.dirty.bytes > m.opts.FlushBytes {
-		notify(m.thresholdReached)
+		wakeUp(m.thresholdReached)
 	}
 	return results, nil
 }
@@ -471,7 +472,7 @@ func (m *Machine) add(s *space, old ref, op *entry.Op, expiry uint64) (version u
 	if expiry <= m.c.stamp { // Do not store an item that has already expired, as happens for an Add with a TTL of 0.
 		return versionOf(m.nextSeq(s.generation))
 	}
-	m.emit(wire.Stored, s.at, op.ID)
+	m.emit(wire.Stored, s.at, op.ID, notify.Resolve(notify.OfStore(op.Timeout != 0 && !op.Keep), old != 0)...)
 	return versionOf(m.store(s, old, x, expiry))
 }
 
@@ -550,10 +551,10 @@ func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (versio
 }
 
 // drop removes item r from s and, with the next flush, from the state file. If r is a root, its tree goes too. The
-// removal causes an event of the given kind.
-func (m *Machine) drop(s *space, r ref, kind wire.Kinds) {
+// removal causes an event of the given kind, with the keyspace notifications in codes.
+func (m *Machine) drop(s *space, r ref, kind wire.Kinds, codes ...notify.Code) {
 	m.idBuffer = s.index.appendID(m.idBuffer[:0], r)
-	m.emit(kind, s.at, m.idBuffer)
+	m.emit(kind, s.at, m.idBuffer, codes...)
 	m.detach(s, r)
 	m.remove(s, r)
 }

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 	"github.com/distcache/distcache/wire"
@@ -79,7 +80,7 @@ func (m *Machine) touch(p *entry.Part, s *space, r ref) (version uint64) {
 	s.index.replace(r, next, int(x.size))
 	m.queueWrite(s, r)
 	m.touchedBytes += int(x.size)
-	m.emit(wire.Stored, s.at, p.Key)
+	m.emit(wire.Stored, s.at, p.Key, notify.Resolve(p.Notifications, true)...)
 	return versionOf(next.seq)
 }
 

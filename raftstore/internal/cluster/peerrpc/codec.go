@@ -207,7 +207,8 @@ func parseWrite(b []byte, clusterLevel int) (ops []entry.Op, err error) {
 			(op.Kind == entry.Change || op.Kind == entry.Stage && backup.Later(op.Data)) {
 			return nil, wire.Corrupt
 		}
-		if clusterLevel < level.Wide && op.Wide() || op.Kind == entry.Identify {
+		if clusterLevel < level.Wide && op.Wide() || clusterLevel < level.Notifications && op.Notifies() ||
+			op.Kind == entry.Identify {
 			return nil, wire.Corrupt
 		}
 		if op.Kind == entry.Add && op.Timeout > uint64(wire.MaxTimeout/time.Millisecond) {

@@ -138,6 +138,18 @@ func (op *Op) Wide() bool {
 	return false
 }
 
+// Notifies reports whether op may be applied only at level.Notifications or above.
+func (op *Op) Notifies() bool {
+	if op.Kind == Change {
+		for p := range Parts(op.Data) {
+			if len(p.Notifications) > 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Parts iterates over the parts in a Change operation's Data. It stops at a malformed part, which cannot occur in an
 // operation that [NextOp] has accepted.
 func Parts(data []byte) iter.Seq[Part] {

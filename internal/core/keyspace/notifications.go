@@ -1,0 +1,205 @@
+package keyspace
+
+import (
+	"bytes"
+	"errors"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/internal/core/notify"
+	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file commits Redis keyspace notifications together with the writes that cause them; see package notify.
+//
+//  1. A notification is committed exactly if its transaction is, and a rollback takes it back. A commit lists
+//     notifications and messages in the order in which the transactions made them.
+//  2. A notification is added to the commit's last part so far, if that part names the same record. Otherwise it gets a
+//     part of its own, which checks nothing. So the usual notification costs one or two bytes.
+//  3. Every write in a commit with notifications has at least the code notify.None. Watchers take a write without codes
+//     for a write of an older release.
+//  4. Notifications never make a transaction fail for its size. If the store is too old for them, or if they do not fit
+//     into the commit of a single transaction, the commit is sent without any.
+
+const (
+	// maxNotificationBytes limits the memory that the notifications of one batch need.
+	maxNotificationBytes = 4 << 20
+	// notificationCost is the estimated memory in bytes of a notification, without a part of its own.
+	notificationCost = 64
+	// notifyProbeInterval is how long the engine commits no notifications after the store has refused them.
+	notifyProbeInterval = time.Second
+)
+
+// A notification is an uncommitted keyspace notification of a batch.
+type notification struct {
+	entry *entry
+	order int   // the notification's place among the batch's writes; see batch.writes
+	total int32 // the estimated memory in bytes of the batch's notifications up to and including this one
+	code  notify.Code
+}
+
+// Notify sends keyspace notifications about the record n when the transaction commits. The transaction must have read
+// or written the record.
+//
+// Put sends notify.New by itself if it creates a record. Pass that code directly after Put to send it even if the
+// record existed; it is not sent twice.
+func (t *Tx) Notify(n store.Name, codes ...notify.Code) {
+	b, e := t.b, t.b.find(n)
+	for _, code := range codes {
+		if last := len(b.notifications) - 1; code == notify.New && last >= 0 && b.notifications[last].entry == e &&
+			isNew(b.notifications[last].code) {
+			b.notifications[last].code = code
+		} else if e != nil {
+			b.notify(e, code)
+		}
+	}
+}
+
+func isNew(code notify.Code) bool { return code == notify.New || code == notify.NewIfMissing }
+
+// notifyOfPut makes the notifications for a call of Put. It is called before the entry e changes. stores is false if
+// Put deletes the record.
+func (b *batch) notifyOfPut(e *entry, stores bool) {
+	if internalkey.IsReserved(e.name.Key) {
+		return
+	}
+	switch b.notifies = true; {
+	case !stores:
+	case !e.changed && !e.inReadSet:
+		b.notify(e, notify.NewIfMissing)
+	case e.current == nil:
+		b.notify(e, notify.New)
+	}
+}
+
+// notify adds a notification to the batch. It does nothing once the batch has exceeded maxNotificationBytes.
+func (b *batch) notify(e *entry, code notify.Code) {
+	total := b.notificationBytes()
+	if total > maxNotificationBytes {
+		return
+	}
+	if n := len(b.notifications); n == 0 {
+		b.notifications = b.fewNotifications[:0]
+	} else if last := &b.notifications[n-1]; last.entry != e && e.order < last.order {
+		total += entryCost + len(e.name.Key) // The notification needs a part of its own.
+	}
+	b.writes++
+	b.notifies = true
+	b.notifications = append(b.notifications, notification{e, b.writes, int32(total + notificationCost), code})
+}
+
+// notificationBytes returns the estimated memory in bytes that the batch's notifications need.
+func (b *batch) notificationBytes() int {
+	if n := len(b.notifications); n > 0 {
+		return int(b.notifications[n-1].total)
+	}
+	return 0
+}
+
+// commitNotifying tries to commit the batch with its notifications. If done is false, nothing has changed, and the
+// caller must commit the batch without them.
+func (b *batch) commitNotifying() (done bool, err error) {
+	if !b.notifies || !b.mayNotify() {
+		return b.failed != nil, b.failed
+	}
+	if err = ErrTooLarge; b.notificationBytes() <= maxNotificationBytes {
+		c := b.changes(true)
+		err = b.commitChanges(&c)
+	}
+	if err == errNotWide {
+		b.e.pauseNotifications()
+		return false, nil
+	}
+	// The transactions of a shared batch are retried one at a time, so that only the large one loses its notifications.
+	return err != ErrTooLarge || b.shared, err
+}
+
+// mayNotify reports whether the store accepts notifications. If the store does not respond, the batch fails.
+//
+// It asks with a read instead of trying a commit, because a refused commit would leave the outcome of an earlier
+// attempt unknown; see package proxy.
+func (b *batch) mayNotify() bool {
+	e := b.e
+	if e.notifies.Load() {
+		return true
+	}
+	if pause := e.notifyPause.Load(); pause != nil && time.Now().Before(*pause) {
+		return false
+	}
+	wide, ok := e.keyspace.(store.Wide)
+	if !ok {
+		return false
+	}
+	records, err := wide.Read(b.ctx, []store.Name{{Key: virtualkey.Notifications}}, store.Roots)
+	switch {
+	case err == nil && records[0].Version != 0:
+		e.notifies.Store(true)
+		return true
+	// A proxy of an older release refuses the reserved key with IDRange if it hides internal records.
+	case err == nil, isUnknownRequest(err), errors.Is(err, wire.IDRange):
+		e.pauseNotifications()
+	default:
+		b.failed = err
+	}
+	return false
+}
+
+// pauseNotifications records that the store does not accept notifications at present.
+func (e *Engine) pauseNotifications() {
+	e.notifyPause.Store(new(time.Now().Add(notifyProbeInterval)))
+	e.notifies.Store(false)
+}
+
+// addNotification adds n to c.
+func (c *commit) addNotification(n *notification) {
+	if !c.lastPartTakes(n) {
+		c.add(wire.Part{Do: wire.DoCheck, DB: n.entry.name.DB, Key: []byte(n.entry.name.Key)}, n.entry)
+	}
+	p := &c.parts[len(c.parts)-1]
+	if p.Do == wire.DoCheck && p.Notifications == nil {
+		c.changes++
+	}
+	c.codes = append(c.codes, n.code)
+	p.Notifications = c.codes[len(c.codes)-len(p.Notifications)-1:]
+	c.size++
+}
+
+// lastPartTakes reports whether n may be added to the last part of c.
+func (c *commit) lastPartTakes(n *notification) bool {
+	last := len(c.parts) - 1
+	return last >= 0 && c.entries[last] == n.entry && len(c.parts[last].Notifications) < wire.MaxNotifications &&
+		notify.Carriers(n.code)&feed.KindOf(&c.parts[last]) != 0
+}
+
+var (
+	onlyNone = []notify.Code{notify.None}
+	onlyDel  = []notify.Code{notify.Del}
+)
+
+// finishNotifications gives the code notify.None to the writes of c that have no notification.
+func (c *commit) finishNotifications() {
+	for i, e := range c.entries {
+		if p := &c.parts[i]; e != nil && p.Do != wire.DoCheck && p.Notifications == nil {
+			p.Notifications = onlyNone
+		}
+	}
+	c.notifies, c.wide = true, true
+}
+
+// hasDefaultNotifications reports whether p has no notifications, or those that the store derives by itself from the
+// equivalent STORE or ERASE request.
+func hasDefaultNotifications(p *wire.Part) bool {
+	codes := p.Notifications
+	switch {
+	case len(codes) == 0:
+		return true
+	case p.Do == wire.DoErase:
+		return bytes.Equal(codes, onlyDel)
+	case isNew(codes[0]):
+		codes = codes[1:]
+	}
+	return bytes.Equal(codes, notify.Resolve(notify.OfStore(p.Timeout != 0 && !p.KeepExpiry), true))
+}
