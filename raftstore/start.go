@@ -44,7 +44,7 @@ func (s *Store) start() error {
 			"needs a peer address (HOST:PORT) so that they can reach it", n.member.Names())}
 	}
 	n.Go(func() { s.watchReadiness(n) })
-	another, err := n.member.Start(s.sealing.Run(r))
+	another, err := n.member.Start(append(s.watchTopology(n), s.sealing.Run(r))...)
 	if another {
 		return s.restart(n, func() error { return s.newIncarnation(id.Join) })
 	}

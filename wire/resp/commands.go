@@ -252,6 +252,7 @@ func serverCommands() []*command {
 	return []*command{
 		{name: "time", arity: 1, run: serverTime},
 		{name: "role", arity: 1, acl: "admin dangerous", run: (*clientConn).role},
+		{name: "sentinel", arity: -2, noScript: true, subcommands: sentinelSubcommands},
 		{name: "cluster", arity: -2, run: noCluster},
 		{name: "config", arity: -2, noScript: true, subcommands: configSubcommands},
 		{name: "info", arity: -1, acl: "dangerous", do: (*call).info},

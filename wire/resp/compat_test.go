@@ -50,8 +50,9 @@ func TestCategories(t *testing.T) {
 		})
 		slices.Sort(want)
 		got := slices.DeleteFunc(list(ours, "ACL", "CAT", category), func(name string) bool {
-			// Ignore the HELP subcommands, and CLIENT SETINFO and WAITAOF, which Redis 7.0 does not have.
-			return strings.HasSuffix(name, "|help") || name == "client|setinfo" || name == "waitaof"
+			// Ignore the HELP subcommands, and the commands that redis-server 7.0 does not have.
+			return strings.HasSuffix(name, "|help") || name == "client|setinfo" || name == "waitaof" ||
+				name == "sentinel|failover"
 		})
 		if !slices.Equal(got, want) {
 			t.Errorf("category %s: got\n%s\nwant\n%s", category, got, want)

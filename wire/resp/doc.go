@@ -5,8 +5,8 @@
 // [Server.Close]. The caller owns the store and closes it after the server has stopped.
 //
 // The server supports strings, bitmaps, hashes, lists, sets, sorted sets, streams, transactions, Lua scripts,
-// functions, publish/subscribe, keyspace notifications and client-side caching. In the repository,
-// docs/redis-commands.md lists the commands, and docs/frontends.md explains the differences from Redis.
+// functions, publish/subscribe, keyspace notifications, client-side caching and Redis Sentinel's protocol. In the
+// repository, docs/redis-commands.md lists the commands, and docs/frontends.md explains the differences from Redis.
 // This documentation calls a Redis key with its value and TTL a record.
 //
 // # Ordering

@@ -90,7 +90,9 @@ var unsupportedCommands = strings.Fields(`
 	replconf replicaof save shutdown slaveof swapdb sync
 	latency|doctor latency|graph latency|histogram latency|history latency|reset module|load module|loadex module|unload
 	acl|dryrun acl|genpass acl|load acl|log acl|save config|rewrite script|debug
-	client|pause client|unpause`)
+	client|pause client|unpause
+	sentinel|config sentinel|debug sentinel|flushconfig sentinel|info-cache sentinel|is-master-down-by-addr
+	sentinel|monitor sentinel|pending-scripts sentinel|remove sentinel|reset sentinel|set sentinel|simulate-failure`)
 
 // unknownCode returns the error code for a command that is not in the command table: UNSUPPORTED if Redis has the
 // command, and ERR otherwise. prefix is empty for a command, and has the form "client|" for a subcommand.

@@ -52,7 +52,10 @@ waitaof 1 1 0
 memory|stats,memory|purge,memory|doctor,memory|malloc-stats,lastsave,lolwut
 slowlog|get,slowlog|len,slowlog|reset,latency|latest,module|list
 ! command|list FILTERBY PATTERN BIG
-! asking,slowlog,latency,module
+sentinel|masters,sentinel|myid
+! sentinel|get-master-addr-by-name,sentinel|master,sentinel|replicas,sentinel|slaves,sentinel|sentinels BIG
+! sentinel|ckquorum,sentinel|failover BIG
+! asking,sentinel,slowlog,latency,module
 del,unlink 65000*k%
 rename,renamenx,copy STRING OWN
 move STRING 1

@@ -2,9 +2,11 @@
 //
 //	clients go-redis|gomemcache HOST:PORT leave|find USER
 //	clients redsync PORT PORT
+//	clients sentinel KEY PORT...
 //
 // The action "leave" stores a user's session, a counter and many other keys. The action "find" prints "found" or "gone"
-// for the session, and checks the other keys. With redsync, clients of two servers compete for one lock.
+// for the session, and checks the other keys. With redsync, clients of two servers compete for one lock. With
+// sentinel, go-redis finds its server through Sentinels, and writes until it is killed.
 package main
 
 import (
@@ -35,8 +37,12 @@ func run(ctx context.Context, args []string) error {
 	if len(args) == 3 && args[0] == "redsync" {
 		return lock(ctx, "127.0.0.1:"+args[1], "127.0.0.1:"+args[2])
 	}
+	if len(args) > 2 && args[0] == "sentinel" {
+		return writeThroughSentinel(ctx, args[1], args[2:])
+	}
 	if len(args) != 4 {
-		return errors.New("usage: go-redis|gomemcache HOST:PORT leave|find USER, or redsync PORT PORT")
+		return errors.New("usage: go-redis|gomemcache HOST:PORT leave|find USER, redsync PORT PORT, or " +
+			"sentinel KEY PORT")
 	}
 	var l library
 	switch args[0] {

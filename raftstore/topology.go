@@ -1,0 +1,112 @@
+package raftstore
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/distcache/distcache/internal/core/topology"
+	"github.com/distcache/distcache/raftstore/internal/cluster"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+)
+
+// Topology returns the members and the leader as this node knows them, and a channel that is closed when they change.
+// Package wire/resp calls it to answer Redis Sentinel clients. The view is empty unless Config.Redis is set.
+func (s *Store) Topology() (topology.View, <-chan struct{}) { return s.topology.Load() }
+
+// A topologyWatcher keeps the result of [Store.Topology] up to date. Raft tells it the leader, and the members' status
+// responses tell it their Redis addresses.
+type topologyWatcher struct {
+	n      *node
+	own    topology.Addresses
+	timing cluster.Timing
+	latest *topology.Latest
+
+	mu sync.Mutex
+	// others holds the other members that have responded at least once. A member keeps its addresses while it is down.
+	others map[serverid.ID]topology.Member
+	// polled is the leader at the time of the latest poll. It is empty if that poll found a member that was down or
+	// had no Redis address, because the members must then be polled more often.
+	polled serverid.ID
+}
+
+// watchTopology starts to track the topology of n's cluster, and returns the watchers to which the members' status
+// responses must be passed. It does nothing if the node has no Redis address.
+func (s *Store) watchTopology(n *node) []probe.Watcher {
+	w := &topologyWatcher{n: n, own: topology.NewAddresses(s.cfg.Redis), timing: s.cfg.timing.cluster,
+		latest: &s.topology}
+	if w.own == (topology.Addresses{}) {
+		return nil
+	}
+	w.update()
+	n.Go(func() {
+		for n.Context.Err() == nil {
+			news := n.Raft.LeaderChanged()
+			w.update()
+			select {
+			case <-news:
+			case <-n.Context.Done():
+			}
+		}
+		w.update()
+	})
+	return []probe.Watcher{w}
+}
+
+// Interval implements [probe.Watcher].
+func (w *topologyWatcher) Interval() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.polled == "" || w.polled != w.n.Raft.LeaderID() {
+		return w.timing.Tick
+	}
+	return w.timing.Leaderless
+}
+
+// Observe implements [probe.Watcher].
+func (w *topologyWatcher) Observe(all probe.Results) {
+	defer w.update()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	before := w.others
+	w.others, w.polled = make(map[serverid.ID]topology.Member), w.n.Raft.LeaderID()
+	for _, r := range all {
+		m, known := before[r.ID]
+		if m.Up = false; r.Hello != nil && r.Hello.KnowsRequester() {
+			m.Addresses, m.Up, known = topology.ParseAddresses(r.Hello.Redis), r.Hello.Reason == "", true
+		}
+		if known {
+			w.others[r.ID] = m
+		}
+		if r.ID != w.n.ID && (!m.Up || m.Addresses == topology.Addresses{}) {
+			w.polled = ""
+		}
+	}
+	if w.n.notReadyReason() != nil {
+		w.polled = ""
+	}
+}
+
+// update publishes the current view. The view of a stopped node has no leader.
+func (w *topologyWatcher) update() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n, leader := w.n, w.n.Raft.LeaderID()
+	before, _ := w.latest.Load()
+	v := topology.View{Term: before.Term, Self: topology.Member{ID: string(n.ID), Voter: n.Raft.Voter(n.ID),
+		Up: n.notReadyReason() == nil, Addresses: w.own}}
+	for _, member := range n.Raft.Members() {
+		m, known := w.others[member.ID]
+		if m.ID, m.Voter = string(member.ID), member.Voter; member.ID == n.ID {
+			m, known = v.Self, true
+		}
+		if known && member.ID == leader && n.Context.Err() == nil {
+			m.Up, v.Leader, v.Term = true, m.ID, n.Raft.Term()
+		}
+		v.Members = append(v.Members, m)
+	}
+	slices.SortFunc(v.Members, func(a, b topology.Member) int { return strings.Compare(a.ID, b.ID) })
+	w.latest.Store(v)
+}

@@ -1,0 +1,201 @@
+package resp
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/distcache/distcache/internal/core/topology"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file implements the SENTINEL command. sentinel.go explains which node is the master.
+
+var sentinelSubcommands = newSubcommands("sentinel",
+	&command{name: "get-master-addr-by-name", arity: 3, run: describing((*clientConn).sentinelMasterAddress)},
+	&command{name: "masters", arity: 2, run: describing((*clientConn).sentinelMasters)},
+	&command{name: "master", arity: 3, run: describing((*clientConn).sentinelMaster)},
+	&command{name: "replicas", arity: 3, run: describing((*clientConn).sentinelReplicas)},
+	&command{name: "slaves", arity: 3, run: describing((*clientConn).sentinelReplicas)},
+	&command{name: "sentinels", arity: 3, run: describing((*clientConn).sentinelSentinels)},
+	&command{name: "ckquorum", arity: 3, run: describing((*clientConn).sentinelCheckQuorum)},
+	&command{name: "myid", arity: 2, run: (*clientConn).sentinelMyID},
+	&command{name: "failover", arity: 3, acl: "admin dangerous", run: describing((*clientConn).sentinelFailover)})
+
+// describing returns the handler of a SENTINEL subcommand. The handler passes the current deployment to reply, together
+// with the master name in the command, if there is one.
+func describing(reply func(*clientConn, deployment, string) staticReply) func(*clientConn, [][]byte) staticReply {
+	return func(cc *clientConn, args [][]byte) staticReply {
+		st, name, timeout := &cc.s.sentinel, "", min(maxElectionWait, cc.s.Limits().RequestTimeout)
+		if len(args) > 2 {
+			if len(args[2]) > topology.MaxMasterName {
+				return "-LIMIT a master name has up to 256 bytes here\r\n"
+			}
+			name = string(args[2])
+			st.remember(name)
+		}
+		if cc.inExec() || errors.Is(store.Ready(cc.s.cfg.Store), store.ErrDown) {
+			timeout = 0
+		}
+		// Count from the command's arrival, so that the commands of a pipeline do not wait one after another.
+		d := st.awaitMaster(cc.conn.UsesTLS(), cc.conn.Arrival().Add(timeout))
+		if d.self.at.IsZero() {
+			_, local := cc.conn.Addrs()
+			tcp, isTCP := local.(*net.TCPAddr)
+			at, err := wire.ParseAddress("IP:" + tcp.String())
+			if !isTCP || err != nil {
+				return codedError(codeUnsupported, "this server advertises no address for Sentinel clients; "+
+					"connect to it over TCP")
+			}
+			d = st.aloneAt(at)
+		}
+		return reply(cc, d, name)
+	}
+}
+
+// masterAnswerDelay is how long the master delays its first answer on a connection of go-redis. go-redis
+// asks all Sentinels at once, and keeps the first one that answers. If that Sentinel fails together with the master,
+// go-redis redials it for 3.4 s before it asks another. With a follower as its Sentinel, it writes again after 0.2 s.
+const masterAnswerDelay = 250 * time.Millisecond
+
+// sentinelMasterAddress executes SENTINEL GET-MASTER-ADDR-BY-NAME name.
+func (cc *clientConn) sentinelMasterAddress(d deployment, _ string) staticReply {
+	if !d.hasMaster() {
+		return staticReply(cc.appendNullArray(nil))
+	}
+	if !cc.askedForMaster && d.master.id == d.self.id && d.voters > 1 && strings.HasPrefix(cc.library, "go-redis") {
+		time.Sleep(masterAnswerDelay)
+	}
+	cc.askedForMaster = true
+	return arrayReply([]string{d.master.at.Host(), d.master.port()})
+}
+
+// sentinelMasters executes SENTINEL MASTERS. It omits the names that clients have merely asked for. A client that
+// relied on such a name would lose its master when it turned to another node.
+func (cc *clientConn) sentinelMasters(d deployment, _ string) staticReply {
+	reply := staticReply(appendHeader(nil, '*', len(cc.s.sentinel.names)))
+	for _, name := range cc.s.sentinel.names {
+		reply += cc.sentinelMaster(d, name)
+	}
+	return reply
+}
+
+// sentinelMaster executes SENTINEL MASTER name. The reply must have an address, so a node that knows no master
+// describes itself as a master that is down.
+func (cc *clientConn) sentinelMaster(d deployment, name string) staticReply {
+	master := d.master
+	if !d.hasMaster() {
+		master = instance{id: d.self.id, at: d.self.at}
+	}
+	return staticReply(cc.appendInstance(nil, name, "master", master, "role-reported", "master",
+		"config-epoch", fmt.Sprint(d.epoch), "num-slaves", fmt.Sprint(len(d.except(master))),
+		"num-other-sentinels", fmt.Sprint(len(d.except(d.self))), "quorum", fmt.Sprint(d.quorum())))
+}
+
+// sentinelReplicas executes SENTINEL REPLICAS name. The list is empty while the node knows no master.
+func (cc *clientConn) sentinelReplicas(d deployment, _ string) staticReply {
+	if !d.hasMaster() {
+		return emptyArray
+	}
+	replicas := d.except(d.master)
+	out := appendHeader(nil, '*', len(replicas))
+	for _, in := range replicas {
+		link := "ok"
+		if !in.up {
+			link = "err"
+		}
+		out = cc.appendInstance(out, in.hostPort(), "slave", in, "role-reported", "slave", "master-link-status", link,
+			"master-host", d.master.at.Host(), "master-port", d.master.port(), "slave-priority", "100")
+	}
+	return staticReply(out)
+}
+
+// sentinelSentinels executes SENTINEL SENTINELS name, which lists the other nodes.
+func (cc *clientConn) sentinelSentinels(d deployment, _ string) staticReply {
+	others := d.except(d.self)
+	out := appendHeader(nil, '*', len(others))
+	for _, in := range others {
+		out = cc.appendInstance(out, runID(in.id), "sentinel", in)
+	}
+	return staticReply(out)
+}
+
+// appendInstance appends the map that describes the instance in, whose role is "master", "slave" or "sentinel". more
+// holds the names and values of the fields that depend on the role.
+func (d dialect) appendInstance(dst []byte, name, role string, in instance, more ...string) []byte {
+	if !in.up {
+		// rueidis looks for the field s-down-time instead of the flag. The time itself is not tracked.
+		role, more = "s_down,"+role+",disconnected", append(more, "s-down-time", "0")
+	}
+	fields := append([]string{"name", name, "ip", in.at.Host(), "port", in.port(), "runid", runID(in.id),
+		"flags", role}, more...)
+	dst = d.appendMap(dst, len(fields)/2)
+	for _, field := range fields {
+		dst = appendBulk(dst, field)
+	}
+	return dst
+}
+
+func (in instance) port() string { return strconv.Itoa(int(in.at.Port())) }
+
+func (in instance) hostPort() string { return net.JoinHostPort(in.at.Host(), in.port()) }
+
+// runID converts a server's ID to the form that Redis uses, which has 40 hexadecimal digits.
+func runID(id string) string {
+	sum := sha256.Sum256([]byte(id))
+	return hex.EncodeToString(sum[:20])
+}
+
+// sentinelMyID executes SENTINEL MYID.
+func (cc *clientConn) sentinelMyID([][]byte) staticReply {
+	return staticReply(appendBulk(nil, runID(cc.s.sentinel.ownID())))
+}
+
+// sentinelCheckQuorum executes SENTINEL CKQUORUM name, which reports whether enough voters are up to elect a leader.
+func (cc *clientConn) sentinelCheckQuorum(d deployment, _ string) staticReply {
+	if d.votersUp < d.quorum() {
+		return codedError("NOQUORUM", fmt.Sprintf("%d usable Sentinels. Not enough available Sentinels to reach the "+
+			"majority and authorize a failover", d.votersUp))
+	}
+	return staticReply(fmt.Sprintf("+OK %d usable Sentinels. Quorum and failover authorization can be reached\r\n",
+		d.votersUp))
+}
+
+// sentinelFailover executes SENTINEL FAILOVER name, which transfers leadership to another voter. Unlike Redis Sentinel,
+// it replies only when the transfer has finished.
+func (cc *clientConn) sentinelFailover(d deployment, _ string) staticReply {
+	switch {
+	case !cc.s.cfg.AllowFlush:
+		return "-FORBIDDEN this server does not let clients transfer leadership; use dc_admin transfer\r\n"
+	case cc.inExec():
+		return "-ERR Command not allowed inside a transaction\r\n"
+	case !d.hasMaster() || !slices.ContainsFunc(d.except(d.master), func(in instance) bool { return in.up }):
+		return "-NOGOODSLAVE No suitable replica to promote\r\n"
+	}
+	ctx, cancel := context.WithTimeout(cc.s.sentinel.ctx, cc.s.Limits().RequestTimeout)
+	defer cancel()
+	if err := cc.s.sentinel.source.Transfer(ctx, ""); err != nil {
+		return codedError(codeInDoubt, "the failover did not finish: "+err.Error())
+	}
+	return ok
+}
+
+// replicaRole returns the reply to ROLE of a replica whose master is at the given address.
+func replicaRole(master wire.Address) staticReply {
+	out := appendBulk(appendBulk(appendHeader(nil, '*', 5), "slave"), master.Host())
+	return staticReply(appendHeader(appendBulk(appendHeader(out, ':', int(master.Port())), "connected"), ':', 0))
+}
+
+// replicaInfo returns the section "Replication" of INFO for a replica whose master is at the given address.
+func replicaInfo(master wire.Address) []string {
+	return []string{"role:slave", "master_host:" + master.Host(), fmt.Sprint("master_port:", master.Port()),
+		"master_link_status:up", "connected_slaves:0"}
+}
