@@ -16,71 +16,88 @@ import (
 // must stop, or "" if it may continue.
 func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Member) (reason string) {
 	answers := m.callAll(n.Context, n, answering, request{Index: n.State.Checkpoint(math.MaxUint64).Index})
-	if reason := m.compareDigests(n, all, answers); reason != "" {
-		return reason
+	// A different digest can stop this node. So wait until the verification has ended, to let the coordinating node
+	// collect this node's digest first.
+	if own, ended := m.auditStatus(n); ended && own.Result != nil {
+		findings, reason := decideByDigests(n.ID, own, all, answers)
+		if m.noteAll(byContents, findings); reason != "" {
+			return reason
+		}
 	}
-	var first state.Checkpoint // this node's hash at the lowest index at which a member differs
+	findings, first := hashFindings(n.ID, n.State.Checkpoint, answers)
+	if m.noteAll(byHash, findings); first.Index == 0 {
+		return ""
+	}
+	// The members may have returned hashes for different log indexes, because some of them lag. Ask all of them again
+	// for one index, so that the hashes are comparable.
+	return decideByHashes(first, all, m.callAll(n.Context, n, answering, request{Index: first.Index}))
+}
+
+// hashFindings compares each member's running hash with this node's hash at the same log index, which checkpoint
+// returns. findings has a description for each member that differs, and "" for each member that agrees. first is this
+// node's hash at the lowest index at which a member differs, or zero.
+func hashFindings(self serverid.ID, checkpoint func(index uint64) state.Checkpoint,
+	answers map[serverid.ID]response) (findings map[serverid.ID]string, first state.Checkpoint) {
+	findings = make(map[serverid.ID]string)
 	for id, a := range answers {
-		own := n.State.Checkpoint(a.Checkpoint.Index)
+		own := checkpoint(a.Checkpoint.Index)
 		switch {
 		// Skip the member if either hash is unknown, or if the hashes are for different log indexes.
 		case own.Index != a.Checkpoint.Index || own.Hash == 0 || a.Checkpoint.Hash == 0:
 		case own.Hash == a.Checkpoint.Hash:
-			m.note(id, byHash, "")
+			findings[id] = ""
 		default:
-			m.note(id, byHash, difference("running hashes", n.ID, id, own.Index))
+			findings[id] = difference("running hashes", self, id, own.Index)
 			if first.Index == 0 || own.Index < first.Index {
 				first = own
 			}
 		}
 	}
-	if first.Index == 0 {
-		return ""
-	}
-	// The members may have returned hashes for different log indexes, because some of them lag. Ask all of them again
-	// for one index, so that the hashes are comparable.
+	return findings, first
+}
+
+// decideByHashes returns why this node must stop if a majority shares a running hash that differs from own. Otherwise
+// it returns "".
+func decideByHashes(own state.Checkpoint, all []raftnode.Member, answers map[serverid.ID]response) (reason string) {
 	hashes := make(map[serverid.ID]uint64)
-	for id, a := range m.callAll(n.Context, n, answering, request{Index: first.Index}) {
-		if a.Checkpoint.Index == first.Index && a.Checkpoint.Hash != 0 {
+	for id, a := range answers {
+		if a.Checkpoint.Index == own.Index && a.Checkpoint.Hash != 0 {
 			hashes[id] = a.Checkpoint.Hash
 		}
 	}
-	if hash, holders := quorumValue(all, hashes); holders != nil && hash != first.Hash {
-		return fmt.Sprintf("up to log index %d it has applied other entries than the majority (%s)", first.Index,
+	if hash, holders := quorumValue(all, hashes); holders != nil && hash != own.Hash {
+		return fmt.Sprintf("up to log index %d it has applied other entries than the majority (%s)", own.Index,
 			names(holders))
 	}
 	return ""
 }
 
-// compareDigests compares this node's hash of its data with the other members' hashes from the same cluster-wide
-// verification. A mismatch can stop this node. So compareDigests does nothing until the verification has ended, to let
-// the coordinating node collect this node's hash first.
-func (m *Monitor) compareDigests(n *replica.Replica, all []raftnode.Member, answers map[serverid.ID]response) string {
-	own, ended := m.auditStatus(n)
-	if !ended || own.Result == nil {
-		return ""
-	}
+// decideByDigests compares the digest in own.Result with the other members' digests from the same verification. It
+// returns the findings of digestFindings, and why this node must stop, or "" if it may continue.
+func decideByDigests(self serverid.ID, own auditStatus, all []raftnode.Member,
+	answers map[serverid.ID]response) (findings map[serverid.ID]string, reason string) {
 	digests := make(map[serverid.ID]uint64)
 	for id, a := range answers {
 		if r := a.Audit.Result; r != nil && bytes.Equal(a.Audit.Marker, own.Marker) && r.Index == own.Result.Index {
 			digests[id] = r.Digest
 		}
 	}
-	m.noteDigests(n.ID, *own.Result, digests)
 	if digest, holders := quorumValue(all, digests); holders != nil && digest != own.Result.Digest {
-		return fmt.Sprintf("dc_admin verify found that its contents at log index %d differ from those of the majority "+
-			"(%s)", own.Result.Index, names(holders))
+		reason = fmt.Sprintf("dc_admin verify found that its contents at log index %d differ from those of the "+
+			"majority (%s)", own.Result.Index, names(holders))
 	}
-	return ""
+	return digestFindings(self, *own.Result, digests), reason
 }
 
-// noteDigests records which members' digests differ from this node's own.
-func (m *Monitor) noteDigests(self serverid.ID, own state.AuditResult, digests map[serverid.ID]uint64) {
+// digestFindings returns a description for each member whose digest differs from own, and "" for each member that
+// agrees.
+func digestFindings(self serverid.ID, own state.AuditResult, digests map[serverid.ID]uint64) map[serverid.ID]string {
+	findings := make(map[serverid.ID]string)
 	for id, digest := range digests {
-		text := ""
+		findings[id] = ""
 		if digest != own.Digest {
-			text = difference("contents", self, id, own.Index)
+			findings[id] = difference("contents", self, id, own.Index)
 		}
-		m.note(id, byContents, text)
 	}
+	return findings
 }

@@ -143,6 +143,13 @@ func (m *Monitor) note(member serverid.ID, kind evidence, text string) {
 	}
 }
 
+// noteAll calls note for each member in findings. The records of other members stay as they are.
+func (m *Monitor) noteAll(kind evidence, findings map[serverid.ID]string) {
+	for member, text := range findings {
+		m.note(member, kind, text)
+	}
+}
+
 // Findings describes the differences between the members' states that this node has detected. It returns "" if there
 // are none.
 func (m *Monitor) Findings() string {

@@ -168,7 +168,7 @@ func (m *Monitor) report(n *replica.Replica, all []raftnode.Member, parts []part
 		}
 	}
 	if own != nil {
-		m.noteDigests(n.ID, *own, digests)
+		m.noteAll(byContents, digestFindings(n.ID, *own, digests))
 	}
 	_, majority := quorumValue(all, digests)
 	r.OK = len(digests) == len(parts) && len(distinct) == 1
