@@ -30,9 +30,13 @@ INSTALL  ?= install
 # With -trimpath, all targets and all clones share one build cache.
 export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 
-# The version that the programs print, log and report to each other. Outside a git clone, set it: VERSION=1.2.3.
-VERSION  ?= $(shell test -e .git && git describe --tags --always --dirty 2>/dev/null)
-LDFLAGS   = $(if $(VERSION),-X github.com/distcache/distcache/internal/app/config.release=$(VERSION))
+# The programs print, log and report to each other the version number in internal/app/config/version.go, followed by
+# the commit. VERSION=1.2.3 replaces both.
+VERSION  ?=
+REVISION  = $(shell test -e .git && git describe --always --exclude '*' --abbrev=8 --dirty=.dirty 2>/dev/null)
+CONFIG   := github.com/distcache/distcache/internal/app/config
+LDFLAGS   = -X $(CONFIG).$(if $(VERSION),release=$(strip $(VERSION)),revision=$(REVISION))
+$(if $(word 2,$(VERSION)),$(error VERSION must not contain spaces))
 
 # Flags for "make bench-peers". "bin/peers -h" lists them. Without flags, it runs with -web and then with the defaults.
 PEERFLAGS ?=
@@ -226,7 +230,7 @@ bench-failover: ## kill the leader FAILOVERS (100) times; OTHER=path compares an
 ##@ Release
 
 dist: ## build archives and Debian packages for ARCHS (amd64 arm64) into DIST (dist/)
-	@GO='$(GO)' VERSION='$(VERSION)' DIST='$(DIST)' ARCHS='$(ARCHS)' internal/e2e/dist/build.sh
+	@GO='$(GO)' VERSION='$(VERSION)' LDFLAGS='$(LDFLAGS)' DIST='$(DIST)' ARCHS='$(ARCHS)' internal/e2e/dist/build.sh
 
 dist-check: ## install the package in a private file system, and try the deployment files (root)
 	DISTCACHE_DIST=1 $(GO) test -v -count 1 -timeout 30m ./internal/e2e/dist

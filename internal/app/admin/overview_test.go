@@ -98,6 +98,12 @@ func TestLikeliestCause(t *testing.T) {
 		"a node that catches up": {func(s *raftstore.Status, m []raftstore.Member) {
 			s.Reason, m[0].Reason = "catching up: 5 log entries to go", "catching up: 5 log entries to go"
 		}, "n1", "not ready: catching up: 5 log entries to go"},
+		"another commit of the same version": {func(s *raftstore.Status, m []raftstore.Member) {
+			s.Version, m[0].Version, m[1].Version, m[2].Version = "1.2.3+aa", "1.2.3+aa", "1.2.3", "1.2.3+bb"
+		}, "n3", "runs version 1.2.3+bb, but n1 runs 1.2.3+aa"},
+		"an unreleased build beside the release": {func(s *raftstore.Status, m []raftstore.Member) {
+			s.Version, m[0].Version, m[1].Version, m[2].Version = "1.2.3", "1.2.3", "1.2.3+aa", "1.2.3-dev"
+		}, "n3", "runs version 1.2.3-dev, but n1 runs 1.2.3"},
 		"members too old to report statistics": {func(_ *raftstore.Status, m []raftstore.Member) {
 			m[1].Recent, m[2].Recent = nil, nil
 		}, "", ""},

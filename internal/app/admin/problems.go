@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"
@@ -120,7 +121,7 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 	if m.Insecure {
 		add(kindInsecure, "peer port has no TLS: anyone who can reach it can read and change every session")
 	}
-	if m.Version != s.Version {
+	if !config.SameRelease(m.Version, s.Version) {
 		add(kindVersion, "runs version %s, but %s runs %s", orUnknown(m.Version), s.Node, orUnknown(s.Version))
 	}
 	return found

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -105,6 +106,18 @@ func TestArchives(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestDefaultVersion checks that without VERSION, the files are named after the version in the source.
+func TestDefaultVersion(t *testing.T) {
+	if os.Getenv(enableEnv) == "" {
+		t.Skip("this test builds all programs: run \"make dist-check\"")
+	}
+	needs(t, "dpkg-deb")
+	dir := build(t, "", runtime.GOARCH)
+	number := config.Release() // A test binary records no commit.
+	globOne(t, dir, "distcache-"+number+"*-linux-"+runtime.GOARCH+".tar.gz")
+	globOne(t, dir, "distcache_"+strings.Replace(number, "-dev", "~dev.20231114221320", 1)+"*.deb")
 }
 
 // unpack returns the contents of the regular files in a tar archive, keyed by path.

@@ -1,16 +1,12 @@
 #!/bin/sh
 # Builds the release files into DIST: an archive and a Debian package for each of ARCHS, and SHA256SUMS. The build is
-# reproducible for a given commit, version and Go toolchain. "make dist" runs this script and sets
-# GO, VERSION, DIST and ARCHS.
+# reproducible for a given commit, version and Go toolchain. "make dist" runs this script and sets GO, VERSION,
+# LDFLAGS, DIST and ARCHS.
 set -eu
 umask 022
 export LC_ALL=C TZ=UTC
 cd "$(dirname "$0")/../../.."
 
-if [ -z "$VERSION" ]; then
-	echo "make dist: not a git checkout: set the version, as in \"make dist VERSION=1.2.3\"" >&2
-	exit 2
-fi
 case $VERSION in
 *[!A-Za-z0-9.+~-]*)
 	echo "make dist: VERSION may contain only letters, digits and \".+~-\", not \"$VERSION\"" >&2
@@ -31,7 +27,7 @@ rm -f "$DIST"/distcache[-_]*.tar.gz "$DIST"/distcache_*.deb "$DIST/SHA256SUMS"
 
 build() { # ARCH DIRECTORY
 	CGO_ENABLED=0 GOOS=linux GOARCH=$1 "$GO" build -trimpath -buildvcs=false -o "$2/" \
-		-ldflags "-s -w -X github.com/distcache/distcache/internal/app/config.release=$VERSION" ./cmd/...
+		-ldflags "-s -w $LDFLAGS" ./cmd/...
 }
 
 # Generate the configuration files and shell completions with a host build. They are the same on every architecture.
@@ -50,6 +46,11 @@ sed -i 's/^#private-tickets.*/private-tickets true/' "$stage/etc/dc_client.conf"
 for shell in bash zsh; do
 	"$stage/host/dc_admin" completion $shell >"$stage/completion/$shell"
 done
+
+# By default, name the files after the version that the programs print. The files of a release omit the commit.
+if [ -z "$VERSION" ]; then
+	VERSION=$(env -i "$stage/host/dc_server" -version | cut -d ' ' -f 2 | sed -E 's/^([0-9.]+)\+[0-9a-f]+$/\1/')
+fi
 
 # date_all sets the modification time of all files under a directory to SOURCE_DATE_EPOCH.
 date_all() { find "$1" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +; }
@@ -75,12 +76,13 @@ archive() { # ARCH
 }
 
 # debian_version prints VERSION in a form that dpkg sorts correctly: v1.2.3-4-gabc sorts after 1.2.3, 1.2.3-rc1 sorts
-# before 1.2.3, and an untagged commit sorts before all releases.
+# before 1.2.3, builds of 1.2.3-dev sort by date before both, and a version without a number sorts before all releases.
 debian_version() {
-	v=$(echo "${VERSION#v}" | sed -E 's/-([0-9]+)-g/+\1.g/; s/-dirty$/+dirty/; s/-/~/g')
+	date=$(date -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M%S)
+	v=$(echo "${VERSION#v}" | sed -E "s/-dev(\+|\$)/-dev.$date\1/; s/-([0-9]+)-g/+\1.g/; s/-dirty\$/+dirty/; s/-/~/g")
 	case $v in
 	[0-9]*.*) echo "$v" ;;
-	*) echo "0~$(date -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M%S).$v" ;;
+	*) echo "0~$date.$v" ;;
 	esac
 }
 

@@ -17,15 +17,15 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// build runs build.sh for the given version and architectures, and returns the output directory.
+// build runs "make dist" for the given version and architectures, and returns the output directory.
 func build(t *testing.T, version string, archs ...string) string {
 	t.Helper()
 	dir := t.TempDir()
-	cmd := exec.Command("./build.sh")
-	cmd.Env = append(os.Environ(), "GO=go", "VERSION="+version, "DIST="+dir, "ARCHS="+strings.Join(archs, " "),
-		"SOURCE_DATE_EPOCH=1700000000")
+	cmd := exec.Command("make", "-C", testutil.SourcePath("."), "dist", "VERSION="+version, "DIST="+dir,
+		"ARCHS="+strings.Join(archs, " "))
+	cmd.Env = append(os.Environ(), "SOURCE_DATE_EPOCH=1700000000")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build.sh: %v\n%s", err, out)
+		t.Fatalf("make dist: %v\n%s", err, out)
 	}
 	return dir
 }
