@@ -35,10 +35,11 @@ func topCommand() *command {
 	return &command{
 		name:    "top",
 		summary: "show a live overview of the cluster",
-		about: `Shows whether the cluster is serving, and each member's load over the last five seconds. Members
-with problems are marked with "!". The problems are listed below, with the most likely cause of
-slowness first. The display refreshes every second until you press Ctrl-C. With -once or -json, or
-if the output is not a terminal, it is printed once.
+		about: `Shows whether the cluster is serving, and each member's load over the last five seconds. The
+problems are listed below, with the most likely cause of slowness first. A member is marked with "!"
+if it impairs the service or its redundancy, and with "*" if it has only warnings, such as a busy
+CPU. The display refreshes every second until you press Ctrl-C. With -once or -json, or if the
+output is not a terminal, it is printed once.
 
 SYNC is the fsync latency of the Raft log. VOTERS is how long the leader waits for a quorum to
 respond. BUSY is the machine's CPU utilization. A dash means that there is no measurement.
@@ -157,9 +158,29 @@ func problemLines(problems []loadstats.Problem, width int) (lines []string) {
 		return []string{"No problems found."}
 	}
 	for _, p := range problems {
-		lines = append(lines, wrap(problemLine(p), width)...)
+		line := problemLine(p)
+		if p.Warning {
+			line = "warning: " + line
+		}
+		lines = append(lines, wrap(line, width)...)
 	}
 	return lines
+}
+
+// memberMark returns the prefix of a member's row: "! " if one of its problems impairs the service or its redundancy,
+// "* " if it has only warnings, and otherwise blanks.
+func memberMark(name string, problems []loadstats.Problem) string {
+	mark := "  "
+	for _, p := range problems {
+		switch {
+		case p.Node != name:
+		case p.Warning:
+			mark = "* "
+		default:
+			return "! "
+		}
+	}
+	return mark
 }
 
 // A clusterView renders the top command's display for a cluster.
@@ -206,12 +227,8 @@ func memberTable(o admin.Overview, width int) []string {
 	rows := [][]string{{"  NODE", "STATE", "REQ/S", "HITS", "P50", "P99", "SYNC", "VOTERS", "BUSY", "MEMORY", "LAG"}}
 	byName := func(a, b raftstore.Member) int { return strings.Compare(a.Name, b.Name) }
 	for _, m := range slices.SortedStableFunc(slices.Values(o.Members), byName) {
-		mark := "  "
-		if slices.ContainsFunc(o.Problems, func(p loadstats.Problem) bool { return p.Node == m.Name }) {
-			mark = "! "
-		}
-		rows = append(rows, append([]string{mark + clip(sanitize(m.Name), maxNameWidth), orDash(string(m.Role))},
-			loadCells(m)...))
+		name := memberMark(m.Name, o.Problems) + clip(sanitize(m.Name), maxNameWidth)
+		rows = append(rows, append([]string{name, orDash(string(m.Role))}, loadCells(m)...))
 	}
 	return columns(rows, width, -2-nameWidth(o), -len(raftstore.RoleUnreachable), 5, 4, 5, 5, 5, 6, 4, 6, 5)
 }

@@ -192,6 +192,7 @@ func TestTopNamesTheCause(t *testing.T) {
 			sees := func() bool {
 				_, table, _ := strings.Cut(top(), " LAG\n")
 				_, problems, _ := strings.Cut(table, "\n\n")
+				problems = strings.TrimPrefix(problems, "warning: ")
 				return begins.MatchString(strings.Join(strings.Fields(problems), " "))
 			}
 			defer one.end()

@@ -117,6 +117,9 @@ func TestTopKeepsItsLayout(t *testing.T) {
 		t.Errorf("the first line is %q, want %q", after[0], want)
 	}
 	header := slices.IndexFunc(before, func(line string) bool { return strings.HasPrefix(line, "  NODE") })
+	if n2, n3 := after[header+2], after[header+3]; n2[0] != '*' || n3[0] != '!' {
+		t.Errorf("want the slow member marked with * and the dead member with !:\n%s\n%s", n2, n3)
+	}
 	for i, name := range []string{"NODE", "n1", "n2", "n3"} {
 		was, is := before[header+i], after[header+i]
 		if !strings.HasPrefix(was[2:], name) || !strings.HasPrefix(is[2:], name) || len(is) != len(was) {

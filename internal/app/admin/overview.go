@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -21,8 +20,8 @@ type Overview struct {
 	Term    uint64 `json:"term"`
 	// Summary is a sentence or two that says whether the cluster is serving clients. Older nodes omit it.
 	Summary string `json:"summary"`
-	// Problems lists the cluster's problems, starting with the most likely cause of failed or slow requests. It is
-	// empty if the cluster is healthy.
+	// Problems lists the cluster's problems, starting with the most likely cause of failed or slow requests. Warnings
+	// come last. The list is empty if the cluster is healthy.
 	Problems []loadstats.Problem `json:"problems"`
 	Members  []raftstore.Member  `json:"members"` // members with problems come first
 	Slowest  []loadstats.Slow    `json:"slowest"` // slowest requests of the last minute
@@ -38,11 +37,20 @@ const (
 	kindNetwork        = "network"
 )
 
-// kindsByUrgency defines the order of problems in an Overview: first outages, then causes of slowness, then problems
-// that are not urgent.
+// kindsByUrgency orders the kinds of problem: first outages, then causes of slowness, then problems that are not
+// urgent.
 var kindsByUrgency = []string{kindDiverged, NoLeader, kindUnreachable, NotReady, kindNotServing, kindSeal, kindFailures,
 	kindDisk, kindSlowDisk, kindNetwork, kindDominantClient, kindCPU, kindLag, kindClock, kindCertificate, kindLevel,
 	kindVersion, kindInsecure}
+
+// rank returns the position of p in an Overview's list of problems.
+func rank(p loadstats.Problem) int {
+	at := slices.Index(kindsByUrgency, p.Kind)
+	if p.Warning {
+		at += len(kindsByUrgency)
+	}
+	return at
+}
 
 // These are the thresholds at which a member's statistics count as a performance problem.
 const (
@@ -76,7 +84,7 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 		o.Members = []raftstore.Member{{Name: s.Node, Role: s.Role, Sessions: s.Sessions, Process: s.Process}}
 	}
 	if s.Reason != "" && !Leaderless(s) {
-		o.Problems = append(o.Problems, loadstats.Problem{Node: s.Node, Kind: NotReady, Text: "not ready: " + s.Reason})
+		o.Problems = append(o.Problems, impairment(s.Node, NotReady, "not ready: %s", s.Reason))
 	}
 	judged := slices.Clone(o.Members)
 	for i := range judged {
@@ -91,9 +99,7 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 	if s.Role != RoleMemory {
 		o.Problems = append(o.Problems, Problems(s, judged)...)
 	}
-	slices.SortStableFunc(o.Problems, func(a, b loadstats.Problem) int {
-		return cmp.Compare(slices.Index(kindsByUrgency, a.Kind), slices.Index(kindsByUrgency, b.Kind))
-	})
+	slices.SortStableFunc(o.Problems, func(a, b loadstats.Problem) int { return cmp.Compare(rank(a), rank(b)) })
 	worst := func(m raftstore.Member) int {
 		at := slices.IndexFunc(o.Problems, func(p loadstats.Problem) bool { return p.Node == m.Name })
 		if at < 0 {
@@ -133,23 +139,21 @@ func performanceProblems(m *raftstore.Member, members []raftstore.Member) (found
 	if r == nil { // the member is unreachable, or too old to report statistics
 		return nil
 	}
-	add := func(kind, format string, args ...any) {
-		found = append(found, loadstats.Problem{Node: m.Name, Kind: kind, Text: fmt.Sprintf(format, args...)})
-	}
+	warn := func(kind, format string, args ...any) { found = append(found, warning(m.Name, kind, format, args...)) }
 	if r.Failed > maxFailureRatio*r.Rate {
-		add(kindFailures, "%.2g%% of its requests fail", 100*r.Failed/r.Rate)
+		found = append(found, impairment(m.Name, kindFailures, "%.2g%% of its requests fail", 100*r.Failed/r.Rate))
 	}
 	if r.BusiestPart >= dominantClientShare && cpuStarved(r) {
-		add(kindDominantClient, "one client sends %.0f%% of its requests: %s", 100*r.BusiestPart, r.Busiest)
+		warn(kindDominantClient, "one client sends %.0f%% of its requests: %s", 100*r.BusiestPart, r.Busiest)
 	}
 	if cpuStarved(r) {
-		add(kindCPU, "short of CPU: dc_server waits for a core %.0f%% of the time", 100*r.Waits)
+		warn(kindCPU, "short of CPU: dc_server waits for a core %.0f%% of the time", 100*r.Waits)
 	}
 	if syncsSlowly(m, members) {
-		add(kindSlowDisk, "slow disk: an fsync takes %v; %s", roundedDuration(r.LogSync), slowDiskImpact(m, members))
+		warn(kindSlowDisk, "slow disk: an fsync takes %v; %s", roundedDuration(r.LogSync), slowDiskImpact(m, members))
 	}
 	if waitsForVoters(m, members) {
-		add(kindNetwork, "the other voters take %v to respond, which delays requests: the network is slow, or their "+
+		warn(kindNetwork, "the other voters take %v to respond, which delays requests: the network is slow, or their "+
 			"machines are busy", roundedDuration(r.Round))
 	}
 	return found

@@ -129,6 +129,50 @@ func TestLikeliestCause(t *testing.T) {
 	}
 }
 
+// TestWarnings checks that a problem is a warning only if it impairs neither the service nor its redundancy, and that
+// warnings are listed last.
+func TestWarnings(t *testing.T) {
+	soon, past := time.Now().Add(time.Hour), time.Now().Add(-2*time.Hour)
+	type status = raftstore.Status
+	type member = raftstore.Member
+	for name, c := range map[string]struct {
+		change  func(*status, *member)
+		warning bool
+	}{
+		"busy CPU":        {func(_ *status, m *member) { m.Recent.Waits, m.Recent.Processors = 0.9, 1 }, true},
+		"slow fsync":      {func(_ *status, m *member) { m.Recent.LogSync = 40e-3 }, true},
+		"slow disk":       {func(_ *status, m *member) { m.DiskSlow = "slow" }, true},
+		"clocks":          {func(s *status, _ *member) { s.Clocks = "n2 is 5s ahead" }, true},
+		"long upgrade":    {func(s *status, _ *member) { s.LevelHeldSince = &past }, true},
+		"other version":   {func(_ *status, m *member) { m.Version = "1.2.3" }, true},
+		"no TLS":          {func(_ *status, m *member) { m.Insecure = true }, true},
+		"expires soon":    {func(_ *status, m *member) { m.Certificate, m.Expires = "n2", &soon }, true},
+		"refused renewal": {func(_ *status, m *member) { m.CertificateTrouble = "refused" }, true},
+		"keys differ":     {func(_ *status, m *member) { m.SealTrouble = "differs" }, true},
+
+		"undecryptable": {func(_ *status, m *member) { m.SealTrouble, m.Undecryptable = "missing", 1 }, false},
+		"expired":       {func(_ *status, m *member) { m.Certificate, m.Expires = "n2", &past }, false},
+		"full disk":     {func(_ *status, m *member) { m.DiskTrouble = "nearly full" }, false},
+		"failures":      {func(_ *status, m *member) { m.Recent.Failed = 50 }, false},
+		"down":          {func(_ *status, m *member) { m.Role = raftstore.RoleUnreachable }, false},
+		"no vote":       {func(_ *status, m *member) { m.Voter = false }, false},
+		"lag":           {func(_ *status, m *member) { m.Lag = MaxLag + 1 }, false},
+		"diverged":      {func(_ *status, m *member) { m.Divergence = "differs" }, false},
+		"too old":       {func(_ *status, m *member) { m.Level, m.ReadsLevel = 10, 10 }, false},
+		"not ready":     {func(s *status, _ *member) { s.Reason = "catching up" }, false},
+	} {
+		s, members := status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1"}, healthyMembers()
+		c.change(&s, &members[1])
+		if got := Summarize(s, members).Problems; len(got) == 0 || got[0].Warning != c.warning {
+			t.Errorf("%s: got %+v, want Warning = %t", name, got, c.warning)
+		}
+		members[2].DiskSlow = "slow"
+		if got := Summarize(s, members).Problems; got[0].Warning != c.warning {
+			t.Errorf("%s: a warning comes first: %+v", name, got)
+		}
+	}
+}
+
 // TestSlowestRequests checks that an overview shows the slowest request of each type, followed by the latency breakdown
 // of writes.
 func TestSlowestRequests(t *testing.T) {

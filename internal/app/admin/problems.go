@@ -36,20 +36,28 @@ const MaxLag = 10_000
 // maxUpgradeDuration is how long a rolling upgrade may stay unfinished before it is reported as a problem.
 const maxUpgradeDuration = time.Hour
 
+// impairment returns a problem that impairs the service or its redundancy.
+func impairment(node, kind, format string, args ...any) loadstats.Problem {
+	return loadstats.Problem{Node: node, Kind: kind, Text: fmt.Sprintf(format, args...)}
+}
+
+// warning returns a problem that impairs neither the service nor its redundancy.
+func warning(node, kind, format string, args ...any) loadstats.Problem {
+	return loadstats.Problem{Node: node, Kind: kind, Text: fmt.Sprintf(format, args...), Warning: true}
+}
+
 // Problems returns the cluster's problems, as seen by the node whose status is s. It does not check the readiness of
 // the node itself; use the node's readiness check for that.
 func Problems(s raftstore.Status, members []raftstore.Member) (found []loadstats.Problem) {
-	add := func(node, kind, format string, args ...any) {
-		found = append(found, loadstats.Problem{Node: node, Kind: kind, Text: fmt.Sprintf(format, args...)})
-	}
 	if why := WhyNoLeader(s, members); why != "" {
-		add("", NoLeader, "no leader: %s", why)
+		found = append(found, impairment("", NoLeader, "no leader: %s", why))
 	}
 	if s.Clocks != "" {
-		add("", kindClock, "clocks: %s", s.Clocks)
+		found = append(found, warning("", kindClock, "clocks: %s", s.Clocks))
 	}
 	if s.LevelHeldSince != nil && time.Since(*s.LevelHeldSince) > maxUpgradeDuration {
-		add("", kindLevel, "upgrade unfinished for over an hour: the cluster is at level %s", Level(s))
+		found = append(found,
+			warning("", kindLevel, "upgrade unfinished for over an hour: the cluster is at level %s", Level(s)))
 	}
 	written := 0
 	for _, m := range members {
@@ -58,8 +66,8 @@ func Problems(s raftstore.Status, members []raftstore.Member) (found []loadstats
 	for _, m := range members {
 		found = append(found, memberProblems(m, s)...)
 		if m.Role != raftstore.RoleUnreachable && m.ReadsLevel < written {
-			add(m.Name, kindLevel, "supports only format level %d, but the cluster writes level %d: it receives no "+
-				"updates until you upgrade it", m.ReadsLevel, written)
+			found = append(found, impairment(m.Name, kindLevel, "supports only format level %d, but the cluster "+
+				"writes level %d: it receives no updates until you upgrade it", m.ReadsLevel, written))
 		}
 	}
 	return found
@@ -68,8 +76,9 @@ func Problems(s raftstore.Status, members []raftstore.Member) (found []loadstats
 // memberProblems returns the problems of the member m, as seen by the node whose status is s.
 func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.Problem) {
 	add := func(kind, format string, args ...any) {
-		found = append(found, loadstats.Problem{Node: m.Name, Kind: kind, Text: fmt.Sprintf(format, args...)})
+		found = append(found, impairment(m.Name, kind, format, args...))
 	}
+	warn := func(kind, format string, args ...any) { found = append(found, warning(m.Name, kind, format, args...)) }
 	who := "a voter"
 	if !m.Voter {
 		who = "not a voter"
@@ -103,26 +112,34 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 	}
 	if m.Certificate != "" && m.Expires != nil &&
 		time.Until(*m.Expires) < tlsconf.WarningPeriod(m.ValidFrom, *m.Expires) {
-		add(kindCertificate, "its certificate %s", Validity(*m.Expires))
+		report := warn
+		if time.Now().After(*m.Expires) {
+			report = add
+		}
+		report(kindCertificate, "its certificate %s", Validity(*m.Expires))
 	}
 	if m.CertificateTrouble != "" {
-		add(kindCertificate, "its new certificate was refused, and the previous one is still in use: %s",
+		warn(kindCertificate, "its new certificate was refused, and the previous one is still in use: %s",
 			m.CertificateTrouble)
 	}
 	if m.DiskTrouble != "" {
 		add(kindDisk, "%s", m.DiskTrouble)
 	}
 	if m.DiskSlow != "" {
-		add(kindDisk, "%s", m.DiskSlow)
+		warn(kindDisk, "%s", m.DiskSlow)
 	}
 	if m.SealTrouble != "" {
-		add(kindSeal, "seal key: %s", m.SealTrouble)
+		report := warn
+		if m.Undecryptable > 0 {
+			report = add
+		}
+		report(kindSeal, "seal key: %s", m.SealTrouble)
 	}
 	if m.Insecure {
-		add(kindInsecure, "peer port has no TLS: anyone who can reach it can read and change every session")
+		warn(kindInsecure, "peer port has no TLS: anyone who can reach it can read and change every session")
 	}
 	if !config.SameRelease(m.Version, s.Version) {
-		add(kindVersion, "runs version %s, but %s runs %s", orUnknown(m.Version), s.Node, orUnknown(s.Version))
+		warn(kindVersion, "runs version %s, but %s runs %s", orUnknown(m.Version), s.Node, orUnknown(s.Version))
 	}
 	return found
 }

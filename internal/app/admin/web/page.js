@@ -43,16 +43,21 @@ function span(ms) {
 		s < 172800 ? Math.round(s / 3600) + " h" : Math.round(s / 86400) + " days";
 }
 
+// The severity of a problem is also the name of its CSS class. It is "problem" if the service or its redundancy is
+// impaired, and otherwise "warning". Each severity has a color and a mark.
+const severity = problem => problem.warning ? "warning" : "problem";
+const worstSeverity = problems => problems.some(p => !p.warning) ? "problem" : problems.length ? "warning" : "";
+const marks = {problem: "! ", warning: "* ", "": ""};
+
 // draw fills table with rows. Each column is [title, function that returns a row's value, optional CSS width class].
 // The first column holds the row headers. Empty columns are drawn too, so that the layout is stable between refreshes.
-// Rows for which hasProblem returns true are marked.
-function draw(table, rows, columns, hasProblem = () => false) {
+// severityOf returns a row's severity, or "" for a row without problems.
+function draw(table, rows, columns, severityOf = () => "") {
 	const head = make("tr"), body = make("tbody"), thead = make("thead");
 	head.append(...columns.map(([name, , width = ""]) => make("th", name, {scope: "col", class: width})));
 	thead.append(head);
 	for (const row of rows) {
-		const tr = make("tr");
-		if (hasProblem(row)) tr.className = "problem";
+		const tr = make("tr", "", {class: severityOf(row)});
 		tr.append(...columns.map(([name, value, width = ""], i) => {
 			const text = String(value(row) ?? ""); // also used as a tooltip, in case the cell is too narrow
 			return i === 0 ? make("th", text, {title: text, scope: "row"}) :
@@ -91,7 +96,7 @@ const members = [
 ];
 const details = [
 	["Node", m => m.name, "wide"],
-	["Version", m => m.version, "wide"],
+	["Version", m => m.version, "version"],
 	["Term", m => m.term],
 	["Level", m => m.level],
 	["Disk free", m => bytes(m.disk_bytes_free)],
@@ -139,27 +144,36 @@ const files = [
 	["Duration", t => since(t.since)],
 	["Error", t => t.error, "long"],
 ];
-function showTickets(rows, columns, hasProblem) {
+function showTickets(rows, columns, severityOf) {
 	byId("tickets-section").hidden = !rows?.length;
-	if (rows?.length) draw(byId("tickets"), rows, columns, hasProblem);
+	if (rows?.length) draw(byId("tickets"), rows, columns, severityOf);
 }
 
-// headline sets the page's status line. It assigns the text only if it has changed, because a screen reader announces
-// every assignment.
-function headline(text, hasProblem) {
+// headline sets the page's status line and its title, and marks both with the severity level. It assigns the text only
+// if it has changed, because a screen reader announces every assignment.
+let pageName = "distcache";
+function headline(summary, level) {
+	const text = marks[level] + summary;
 	if (byId("headline").textContent !== text) byId("headline").textContent = text;
-	byId("headline").className = hasProblem ? "problem" : "";
+	byId("headline").className = level;
+	document.title = marks[level] + pageName;
 }
 
 function showProblems(problems) {
-	const lines = problems.length ? problems.map(p => (p.node ? p.node + ": " : "") + p.text) : ["No problems found."];
-	if (byId("problems").textContent === lines.join("")) return; // keep the selection and the scroll position
-	byId("problems").replaceChildren(...lines.map(line => make("li", line)));
+	const line = p => (p.warning ? "Warning: " : "") + (p.node ? p.node + ": " : "") + p.text;
+	const items = problems.length ? problems.map(p => make("li", line(p), {class: severity(p)})) :
+		[make("li", "No problems found.")];
+	// Leave an unchanged list alone, to keep the selection and the scroll position.
+	if (byId("problems").textContent === items.map(item => item.textContent).join("")) return;
+	byId("problems").replaceChildren(...items);
 }
 
 function show(o) {
 	document.body.classList.remove("stale");
-	headline(o.summary, o.problems.length > 0);
+	pageName = "distcache " + (o.servers ? "proxy" : o.node);
+	const level = worstSeverity(o.problems);
+	const warnings = o.problems.length === 1 ? " There is 1 warning." : ` There are ${o.problems.length} warnings.`;
+	headline(o.summary + (level === "warning" ? warnings : ""), level);
 	showProblems(o.problems);
 	if (o.servers) {
 		byId("source").textContent = "proxy";
@@ -168,10 +182,9 @@ function show(o) {
 			`Retried requests: ${o.again}. ` +
 			`Refused because no server was available: ${o.refused}. Writes with unknown outcome: ${o.unknown}.` +
 			(o.recent?.busiest_client ? ` Most requests come from ${busiest(o.recent)}.` : "");
-		draw(byId("nodes"), o.servers, servers, s => s.state !== "ready");
+		draw(byId("nodes"), o.servers, servers, s => s.state === "ready" ? "" : "problem");
 		showSlowest(o.recent?.slowest);
-		showTickets(o.tickets, files, t => t.error || !t.shared);
-		document.title = "distcache proxy";
+		showTickets(o.tickets, files, t => t.error ? "problem" : t.shared ? "" : "warning");
 		return;
 	}
 	byId("source").textContent = "as seen by " + o.node;
@@ -183,9 +196,8 @@ function show(o) {
 	byId("leader").textContent = (o.members.some(m => m.state === "memory") ? "Sessions are in memory only" :
 		o.leader ? `${o.leader} is the leader, term ${o.term}` : `There is no leader, term ${o.term}`) +
 		all.map(([key, name]) => ", " + name + known[0][key]).join("") + ".";
-	document.title = (o.problems.length ? "! " : "") + "distcache " + o.node;
 	const byName = [...o.members].sort((a, b) => a.name < b.name ? -1 : 1);
-	draw(byId("nodes"), byName, members, m => o.problems.some(p => p.node === m.name));
+	draw(byId("nodes"), byName, members, m => worstSeverity(o.problems.filter(p => p.node === m.name)));
 	draw(byId("details"), byName, details);
 	byId("details-section").hidden = false;
 	showSlowest(o.slowest);
@@ -223,7 +235,7 @@ async function pollOverview() {
 		const text = `No response from this ${isProxy() ? "proxy" : "node"} since ` +
 			`${new Date(lastResponse).toLocaleTimeString()}${why}. The data below is out of date.` +
 			(otherPages.length ? " Switching to another node's page." : "");
-		headline(text, true);
+		headline(text, "problem");
 	}
 	setTimeout(pollOverview, overviewInterval);
 }
@@ -231,16 +243,23 @@ async function pollOverview() {
 const sum = values => values.reduce((a, b) => a + b, 0);
 const highest = values => Math.max(...values), lowest = values => Math.min(...values);
 
+// roundDecimal and roundBinary round the top of a scale up, so that the top and its half are both round numbers.
+function roundDecimal(v) {
+	const power = 10 ** Math.floor(Math.log10(v));
+	return power * ([1, 2, 3, 4, 6, 8].find(factor => factor * power >= v) ?? 10);
+}
+const roundBinary = v => 2 ** Math.ceil(Math.log2(v));
+
 // Each chart is [title, series name, formatter, function that combines the nodes' values into one for the cluster,
-// optional maximum of the y-axis].
+// function that returns the top of the scale for the highest value].
 const plots = [
-	["Requests per second", "requests_per_second", count, sum],
-	["Failures per second", "failures_per_second", count, sum],
-	["Latency, p99", "p99_seconds", time, highest],
-	["Log fsync", "log_sync_seconds", time, highest],
-	["CPU busy", "machine_busy", percent, highest, 1],
-	["Memory", "memory_bytes", bytes, highest],
-	["Disk free", "disk_bytes_free", bytes, lowest],
+	["Requests per second", "requests_per_second", count, sum, roundDecimal],
+	["Failures per second", "failures_per_second", count, sum, roundDecimal],
+	["Latency, p99", "p99_seconds", time, highest, roundDecimal],
+	["Log fsync", "log_sync_seconds", time, highest, roundDecimal],
+	["CPU busy", "machine_busy", percent, highest, () => 1],
+	["Memory", "memory_bytes", bytes, highest, roundBinary],
+	["Disk free", "disk_bytes_free", bytes, lowest, roundBinary],
 ];
 const combinedNames = new Map([[sum, "total "], [highest, "highest "], [lowest, "lowest "]]);
 
@@ -256,8 +275,39 @@ function runs(values, point) {
 	return all.filter(run => run.length).map(run => run.length > 1 ? run : [run[0], run[0]]);
 }
 
-// plot returns a chart with one line per node and the newest values on the right. steps is its width in samples.
-function plot([name, key, unit, combine, top], nodes, steps) {
+function makeSVG(name, attributes, text = "") {
+	const e = document.createElementNS("http://www.w3.org/2000/svg", name);
+	e.textContent = text;
+	for (const [k, v] of Object.entries(attributes)) e.setAttribute(k, v);
+	return e;
+}
+
+// scale returns the horizontal grid lines and their labels for values from 0 to top. unit formats a value.
+function scale(top, unit) {
+	return [0, 0.5, 1].flatMap(part => {
+		const y = 100 * (1 - part) + "%";
+		return [makeSVG("line", {x1: 0, x2: "100%", y1: y, y2: y}),
+			makeSVG("text", {x: -6, y, dy: ".35em", "text-anchor": "end"}, part ? unit(part * top) : "0")];
+	});
+}
+
+// timeAxis returns the vertical grid lines and their labels for the given number of seconds up to now. The lines are at
+// round times of the browser's clock.
+function timeAxis(seconds) {
+	const maxLines = 4, now = Date.now() / 1000, parts = [];
+	const interval = 60 * ([2, 5, 10].find(minutes => 60 * minutes * maxLines >= seconds) ?? 15);
+	for (let at = now - now % interval; at >= now - seconds; at -= interval) {
+		const x = 100 * (1 - (now - at) / seconds) + "%";
+		const label = new Date(1000 * at).toLocaleTimeString([], {timeStyle: "short", hourCycle: "h23"});
+		parts.push(makeSVG("line", {x1: x, x2: x, y1: 0, y2: "100%"}),
+			makeSVG("text", {x, y: "100%", dy: "1.4em", "text-anchor": "middle"}, label));
+	}
+	return parts;
+}
+
+// plot returns a chart with one line per node and the newest values on the right. steps is its width in samples, and
+// stepSeconds is the time between two samples.
+function plot([name, key, unit, combine, roundUp], nodes, steps, stepSeconds) {
 	const series = nodes.map(node => node.series[key] ?? []);
 	const maxValue = highest([0, ...series.map(values => highest(values))]);
 	const latest = series.map(values => values.at(-1) ?? null).filter(v => v !== null);
@@ -266,21 +316,18 @@ function plot([name, key, unit, combine, top], nodes, steps) {
 	const peak = "peak " + (nodes.length > 1 ? "per node " : "") + (unit(maxValue) || "–");
 	const figure = make("figure"), caption = make("figcaption", name);
 	caption.append(make("b", now));
-	const space = "http://www.w3.org/2000/svg", svg = document.createElementNS(space, "svg"), height = 50;
-	svg.setAttribute("viewBox", `0 -2 ${steps - 1} ${height + 4}`);
-	svg.setAttribute("preserveAspectRatio", "none");
-	svg.setAttribute("role", "img");
-	svg.setAttribute("aria-label", `${name}: now ${now}, ${peak}`);
+	// The inner SVG element stretches the lines to the chart's size. The labels stay outside, so that they keep theirs.
+	const top = roundUp(maxValue || 1), height = 100;
+	const lines = makeSVG("svg", {viewBox: `0 0 ${steps - 1} ${height}`, preserveAspectRatio: "none"});
 	series.forEach((values, node) => {
-		const point = (v, i) => `${steps - values.length + i},${height - height * v / (top || maxValue || 1)}`;
+		const point = (v, i) => `${steps - values.length + i},${height - height * v / top}`;
 		for (const run of runs(values, point)) {
-			const line = document.createElementNS(space, "polyline");
-			line.setAttribute("class", color(node));
-			line.setAttribute("points", run.join(" "));
-			svg.append(line);
+			lines.append(makeSVG("polyline", {class: color(node), points: run.join(" ")}));
 		}
 	});
-	figure.append(caption, svg, make("span", peak, {class: "unit"}));
+	const chart = makeSVG("svg", {role: "img", "aria-label": `${name}: now ${now}, ${peak}`});
+	chart.append(...scale(top, unit), ...timeAxis((steps - 1) * stepSeconds), lines);
+	figure.append(caption, chart, make("span", peak, {class: "unit"}));
 	return figure;
 }
 
@@ -297,7 +344,7 @@ async function pollCharts() {
 		const h = isProxy() ? proxyHistory(f.history) : await fetchJSON("v1/history");
 		const steps = Math.max(minChartSpan / h.step_seconds, h.samples);
 		const charts = plots.filter(([, key]) => !isProxy() || !["log_sync_seconds", "disk_bytes_free"].includes(key));
-		byId("plots").replaceChildren(...charts.map(chart => plot(chart, h.nodes, steps)));
+		byId("plots").replaceChildren(...charts.map(chart => plot(chart, h.nodes, steps, h.step_seconds)));
 		byId("legend").replaceChildren(...h.samples ? h.nodes.map((n, i) => make("span", n.name, {class: color(i)})) :
 			["The first values appear after a few seconds."]);
 		const minutes = steps * h.step_seconds / 60;
@@ -309,7 +356,7 @@ async function pollCharts() {
 
 async function pollTickets() {
 	try {
-		if (!isProxy()) showTickets(await fetchJSON("v1/tickets"), sets, t => failures(t).length);
+		if (!isProxy()) showTickets(await fetchJSON("v1/tickets"), sets, t => failures(t).length ? "problem" : "");
 	} catch { /* a server without a cluster has no ticket keys */ }
 	setTimeout(pollTickets, ticketsInterval);
 }
