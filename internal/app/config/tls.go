@@ -25,6 +25,8 @@ type TLS struct {
 	// hostErr is non-nil if the certificate is not valid for the host name of some listener. It describes the first
 	// such listener.
 	hostErr error
+	// listeners holds the TLS listeners that have passed that check.
+	listeners []ListenAddr
 }
 
 // TLS adds the certificate flags. If listens is true, it also adds -tls-allow, which applies only to listeners.
@@ -177,11 +179,22 @@ func (t *TLS) checkHost(flag string, a wire.Address) {
 		host = ""
 	}
 	if err := t.source.CheckHost(host); err != nil {
-		t.log.Warn("clients may refuse the certificate", "flag", flag, "address", a.String(), "error", err,
-			"cure", tlsconf.Remedy(err))
+		WarnRefusable(t.log, flag, a, err)
 		t.hostErr = cmp.Or(t.hostErr, UnusableFile(fmt.Sprintf("%s %v", flag, a), err))
+		return
 	}
+	t.listeners = append(t.listeners, ListenAddr{Flag: flag, At: a})
 }
+
+// WarnRefusable logs a warning that clients of the address a, given with flag, may refuse the certificate because of
+// err.
+func WarnRefusable(log *slog.Logger, flag string, a wire.Address, err error) {
+	log.Warn("clients may refuse the certificate", "flag", flag, "address", a.String(), "error", err,
+		"cure", tlsconf.Remedy(err))
+}
+
+// Listeners returns the TLS listeners that ConfigureListeners has configured without a warning about their host.
+func (t *TLS) Listeners() []ListenAddr { return t.listeners }
 
 // CheckHosts returns an error if the certificate does not cover the host name of every TLS listener. Call it after
 // ConfigureListeners. A normal start only warns about such a mismatch, but -check fails.
