@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -25,7 +26,7 @@ func (n *counter) runClient(c *textClient) {
 	defer c.close()
 	request := "incr counter 1\r\n"
 	if c.redis {
-		request = command("INCR", "counter")
+		request = fronttest.Command("INCR", "counter")
 	}
 	for ; c.ctx.Err() == nil; pause() {
 		answer, _, known := c.roundTrip(request)
@@ -69,7 +70,7 @@ func (n *counter) check(c *textClient) {
 	defer c.close()
 	request := "mg counter v\r\n"
 	if c.redis {
-		request = command("GET", "counter")
+		request = fronttest.Command("GET", "counter")
 	}
 	var value string
 	testutil.Eventually(n.t, "the counter can be read", func() (known bool) {

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/distcache/distcache/internal/testkit/fronttest"
 )
 
 // releaseScript is the unlock script from the Redis manual: it deletes a key only if the key holds the given token.
@@ -47,7 +49,8 @@ func (l *lock) expires() bool { return l.ttl < time.Minute }
 // value as version. The result known is false if no reply was received.
 func (l *lock) take(c *textClient, token string) (taken bool, version string, known bool) {
 	if l.redis {
-		answer, _, known := c.roundTrip(command("SET", l.name, token, "NX", "PX", fmt.Sprint(l.ttl.Milliseconds())))
+		ttl := fmt.Sprint(l.ttl.Milliseconds())
+		answer, _, known := c.roundTrip(fronttest.Command("SET", l.name, token, "NX", "PX", ttl))
 		return answer == "+OK", "", known
 	}
 	request := fmt.Sprintf("ms %s %d ME c T%.0f\r\n%s\r\n", l.name, len(token), l.ttl.Seconds(), token)
@@ -59,7 +62,7 @@ func (l *lock) take(c *textClient, token string) (taken bool, version string, kn
 // holder returns the token currently stored in the lock, or "" if the lock is free.
 func (l *lock) holder(c *textClient) (token, version string, known bool) {
 	if l.redis {
-		_, token, known = c.roundTrip(command("GET", l.name))
+		_, token, known = c.roundTrip(fronttest.Command("GET", l.name))
 		return token, "", known
 	}
 	answer, token, known := c.roundTrip("mg " + l.name + " v c\r\n")
@@ -71,7 +74,7 @@ func (l *lock) holder(c *textClient) (token, version string, known bool) {
 // memcached, the key's CAS value must still equal version.
 func (l *lock) release(c *textClient, token, version string) (released, known bool) {
 	if l.redis {
-		answer, _, known := c.roundTrip(command("EVAL", releaseScript, "1", l.name, token))
+		answer, _, known := c.roundTrip(fronttest.Command("EVAL", releaseScript, "1", l.name, token))
 		return answer == ":1", known
 	}
 	answer, _, known := c.roundTrip("md " + l.name + " C" + version + "\r\n")

@@ -95,15 +95,6 @@ func (c *textClient) exchange(request string) (answer, value string, err error) 
 	return answer, value, err
 }
 
-// command encodes args as a Redis command.
-func command(args ...string) string {
-	all := fmt.Sprintf("*%d\r\n", len(args))
-	for _, a := range args {
-		all += fmt.Sprintf("$%d\r\n%s\r\n", len(a), a)
-	}
-	return all
-}
-
 // TestSharedState runs many memcached and Redis clients that increment a counter and take locks, through three nodes
 // and a proxy, while the leader is killed, frozen and killed again. It checks that no increment is lost or applied
 // twice, and that no two clients hold a lock at the same time.

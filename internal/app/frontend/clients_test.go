@@ -17,6 +17,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/sessiond"
@@ -49,7 +50,8 @@ func connect(t *testing.T, s store.Records) []*testClient {
 	}))
 	testutil.OK(t, err)
 	t.Cleanup(func() { own.Close() })
-	resp2, resp3 := redisClient{pipe(servers.redis)}, redisClient{pipe(servers.redis)}
+	resp2 := redisClient{t, workload.NewConn(pipe(servers.redis), testutil.Timeout)}
+	resp3 := redisClient{t, workload.NewConn(pipe(servers.redis), testutil.Timeout)}
 	resp3.call("HELLO", "3")
 
 	return []*testClient{
@@ -263,7 +265,10 @@ func (c *binaryClient) do(r request) response {
 }
 
 // redisClient speaks the Redis protocol, RESP2 or RESP3.
-type redisClient struct{ fronttest.Client }
+type redisClient struct {
+	t    *testing.T
+	conn *workload.Conn
+}
 
 func (c redisClient) do(r request) response {
 	set := []string{"SET", r.key, r.value}
@@ -299,32 +304,16 @@ func (c redisClient) do(r request) response {
 	}
 }
 
-// call sends a Redis command and returns the reply. Error and null replies have ok set to false. For an array or a map,
-// it returns the last element.
+// call sends a Redis command and returns the reply. Error and null replies have ok set to false.
 func (c redisClient) call(args ...string) response {
-	c.Send(fronttest.Command(args...))
-	return c.readReply()
-}
-
-func (c redisClient) readReply() response {
-	line := c.Line()
-	n, _ := strconv.Atoi(line[1:])
-	switch {
-	case line[0] == '-' || line[0] == '_' || n < 0:
-		return response{}
-	case line[0] == '$':
-		return response{ok: true, value: c.Line()}
-	case line[0] == '*' || line[0] == '%':
-		if line[0] == '%' {
-			n *= 2
-		}
-		last := response{ok: true}
-		for range n {
-			last = c.readReply()
-		}
-		return last
+	reply, err := c.conn.Do(args...)
+	if !errors.As(err, new(workload.ErrorReply)) {
+		testutil.OK(c.t, err)
 	}
-	return response{ok: true, value: line[1:]}
+	if err != nil || reply == "nil" {
+		return response{}
+	}
+	return response{ok: true, value: reply}
 }
 
 // sessionClient is a test client that stores TLS sessions through distcache's own protocol.

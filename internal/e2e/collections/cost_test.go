@@ -23,6 +23,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
 const (
@@ -218,31 +219,11 @@ func (s *server) send(connections, n int, command func(i int) []string) error {
 			in := bufio.NewReader(conn)
 			for i := int(next.Add(1)) - 1; i < n && errs[c] == nil; i = int(next.Add(1)) - 1 {
 				if _, errs[c] = io.WriteString(conn, fronttest.Command(command(i)...)); errs[c] == nil {
-					errs[c] = skipReply(in)
+					errs[c] = workload.DiscardReply(in)
 				}
 			}
 		})
 	}
 	wg.Wait()
 	return errors.Join(errs...)
-}
-
-// skipReply reads one RESP2 reply. It returns an error if the reply is an error.
-func skipReply(in *bufio.Reader) error {
-	line, err := in.ReadString('\n')
-	if err != nil {
-		return err
-	}
-	n, _ := strconv.Atoi(strings.TrimSpace(line[1:]))
-	switch {
-	case line[0] == '-':
-		err = errors.New(strings.TrimSpace(line))
-	case line[0] == '$' && n >= 0:
-		_, err = in.Discard(n + len("\r\n"))
-	case line[0] == '*':
-		for ; n > 0 && err == nil; n-- {
-			err = skipReply(in)
-		}
-	}
-	return err
 }

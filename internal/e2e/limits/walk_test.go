@@ -2,6 +2,8 @@ package limits
 
 import (
 	"bufio"
+	"cmp"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -16,6 +18,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
 const (
@@ -239,25 +242,12 @@ func (at *target) watchMemory() (stop func() []int64) {
 
 // readRedis reads n replies, and returns the first error among them.
 func readRedis(r *bufio.Reader, n int) (refusal string, err error) {
-	for ; n > 0; n-- {
-		line, err := r.ReadSlice('\n')
-		if len(line) > 0 && line[0] == '-' && refusal == "" {
-			refusal = string(line[:min(len(line), 100)])
-		}
-		// Skip the rest of a line that exceeds the buffer, such as an error reply that quotes a long argument.
-		if err == bufio.ErrBufferFull {
-			_, err = r.ReadString('\n')
-		} else if err == nil && (line[0] == '*' || line[0] == '$') {
-			size, _ := strconv.Atoi(string(line[1 : len(line)-2]))
-			if line[0] == '*' {
-				n += max(size, 0)
-			} else if size >= 0 {
-				_, err = r.Discard(size + 2)
-			}
-		}
-		if err != nil {
+	for range n {
+		var reply workload.ErrorReply
+		if err := workload.DiscardReply(r); err != nil && !errors.As(err, &reply) {
 			return refusal, err
 		}
+		refusal = cmp.Or(refusal, string(reply))
 	}
 	return refusal, nil
 }

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -69,6 +71,29 @@ func (c *Conn) Receive() (string, error) {
 
 // Read reads the raw bytes that follow the last reply that Receive returned.
 func (c *Conn) Read(b []byte) (int, error) { return c.in.Read(b) }
+
+// DiscardReply reads one RESP2 reply of any size from in, without keeping it in memory. If the reply is or contains an
+// error, DiscardReply returns the start of the first error as an ErrorReply.
+func DiscardReply(in *bufio.Reader) (refusal error) {
+	for values := 1; values > 0; values-- {
+		line, err := in.ReadString('\n')
+		if err != nil {
+			return err
+		}
+		text := strings.TrimSpace(line[1:])
+		switch n, _ := strconv.Atoi(text); {
+		case line[0] == '-' && refusal == nil:
+			refusal = ErrorReply(fmt.Sprintf("%.100s", text)) // An error may quote a long argument.
+		case line[0] == '*':
+			values += max(n, 0)
+		case line[0] == '$' && n >= 0:
+			if _, err := in.Discard(n + len("\r\n")); err != nil {
+				return err
+			}
+		}
+	}
+	return refusal
+}
 
 // appendCommand appends a command to out, as a RESP array of strings. It formats each word with fmt.Sprint.
 func appendCommand[T any](out []byte, words []T) []byte {
