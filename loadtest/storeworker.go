@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -53,10 +54,10 @@ func closeStore(s Store) {
 // when the next benchmark starts.
 func (w *storeWorker) run(ctx context.Context) {
 	defer closeStore(w.store)
-	var wait backoff
+	var retry backoff
 	for {
 		if w.period > 0 {
-			pause(ctx, w.due-w.b.elapsed())
+			wait.For(ctx, w.due-w.b.elapsed())
 		}
 		if ctx.Err() != nil {
 			return
@@ -72,9 +73,9 @@ func (w *storeWorker) run(ctx context.Context) {
 		case ctx.Err() != nil || at >= w.b.Duration:
 			return
 		case w.recordResult(at, err):
-			wait = 0
+			retry = 0
 		default:
-			wait.sleep(ctx)
+			retry.sleep(ctx)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
@@ -161,14 +162,4 @@ func (d *backoff) next() time.Duration {
 }
 
 // sleep waits for the next backoff delay, or until ctx is done.
-func (d *backoff) sleep(ctx context.Context) { pause(ctx, d.next()) }
-
-// pause waits for d, or until ctx is done.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
+func (d *backoff) sleep(ctx context.Context) { wait.For(ctx, d.next()) }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 

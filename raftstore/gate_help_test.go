@@ -3,7 +3,7 @@ package raftstore
 import (
 	"sync/atomic"
 
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/state"

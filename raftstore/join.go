@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )

@@ -3,7 +3,7 @@ package raftstore
 import (
 	"sync/atomic"
 
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/internal/base/wait"
 )
 
 // Descriptions of the long-running maintenance tasks, as shown to operators.

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -111,7 +112,7 @@ func Watch(ctx context.Context, f Feed, after Position, filters ...Filter) iter.
 				}
 			}
 			if len(events) == 0 && (err != nil || !at.IsZero()) {
-				sleep(ctx, minWatchInterval-time.Since(began))
+				wait.For(ctx, minWatchInterval-time.Since(began))
 			}
 			if err == nil {
 				at = next
@@ -125,19 +126,6 @@ func Watch(ctx context.Context, f Feed, after Position, filters ...Filter) iter.
 func isFinal(err error) bool {
 	var status wire.Status
 	return errors.Is(err, ErrFeedClosed) || errors.As(err, &status) && status != wire.Disconnected
-}
-
-// sleep waits until d has passed or ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
 
 // Publish sends a message to the watchers of channel in database 0, who receive an event of the kind [Published]. The

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -213,7 +214,7 @@ func (c *Counts) keepWriting() {
 			pruned = began
 		}
 		pause := max(writeInterval, time.Duration(size)*time.Second/writeRate) - time.Since(began)
-		if sleep(c.ctx, pause); c.stopWriting() {
+		if wait.For(c.ctx, pause); c.stopWriting() {
 			return
 		}
 		renew := time.NewTimer(next - max(pause, 0))

@@ -11,6 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
@@ -237,7 +238,7 @@ func (h *Hub) advance(coarsen bool) error {
 	}
 	h.finishDelivery(next)
 	if len(events) == 0 && (longPolling || next == after) {
-		sleep(h.ctx, minEmptyInterval-time.Since(began))
+		wait.For(h.ctx, minEmptyInterval-time.Since(began))
 	}
 	return nil
 }
@@ -324,7 +325,7 @@ func (h *Hub) fail() {
 		c.listener.OnFailure()
 	}
 	h.mu.Unlock()
-	sleep(h.ctx, retryInterval)
+	wait.For(h.ctx, retryInterval)
 	h.pollQueues()
 }
 
@@ -339,18 +340,5 @@ func (h *Hub) awaitUpgrade() {
 		if hasPosition {
 			return
 		}
-	}
-}
-
-// sleep waits until d has passed or ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
 	}
 }

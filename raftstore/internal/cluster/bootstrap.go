@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"

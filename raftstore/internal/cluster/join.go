@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/replica"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/tick"
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 )
 

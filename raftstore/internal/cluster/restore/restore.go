@@ -17,8 +17,8 @@ import (
 
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/cluster/sealer"
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"

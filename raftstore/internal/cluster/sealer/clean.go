@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"

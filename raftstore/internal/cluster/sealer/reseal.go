@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/bytesize"
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/distcache/distcache/internal/base/ratelog"
-	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
