@@ -24,7 +24,7 @@ type replica struct {
 	watches   atomic.Int32 // number of calls of Events
 }
 
-func (r *replica) Events(ctx context.Context, after store.Position, of []store.Filter) ([]store.Event, store.Position,
+func (r *replica) Events(ctx context.Context, after wire.Position, of []wire.Filter) ([]wire.Event, wire.Position,
 	error) {
 	if r.watches.Add(1); r.forgetful.Load() {
 		return nil, after, store.ErrMissed
@@ -59,7 +59,7 @@ func startReplicas(t *testing.T, timeout time.Duration) (*proxy.Proxy, []*replic
 func TestMissedOnlyIfNoServerHasTheEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, replicas := startReplicas(t, proxy.DefaultTimeout)
-		start, all := storetest.Now(t, p), []store.Filter{storetest.AllEvents}
+		start, all := storetest.Now(t, p), []wire.Filter{storetest.AllEvents}
 		testutil.OK(t, store.Publish(t.Context(), p, "c", nil))
 		for _, r := range replicas {
 			storetest.WantEvents(t, p, start, all, "published 0 c")

@@ -29,8 +29,8 @@ var _ interface {
 // Events returns the events after a position, and waits briefly if there are none; see [store.Feed]. It needs a leader,
 // whatever Config.Reads is. It returns [store.ErrMissed] if this node does not have all the events, although another
 // node may have them.
-func (s *Store) Events(ctx context.Context, after store.Position, filters []store.Filter) (events []store.Event,
-	next store.Position, err error) {
+func (s *Store) Events(ctx context.Context, after wire.Position, filters []wire.Filter) (events []wire.Event,
+	next wire.Position, err error) {
 	if err := wire.CheckFilters(filters); err != nil {
 		return nil, after, err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-var allEvents = []store.Filter{{Kinds: store.AllKinds, DB: store.AnyDB}}
+var allEvents = []wire.Filter{{Kinds: wire.AllKinds, DB: wire.AnyDB}}
 
 func publish(t *testing.T, n *testcluster.Node, channel, data string) {
 	t.Helper()
@@ -23,7 +23,7 @@ func publish(t *testing.T, n *testcluster.Node, channel, data string) {
 }
 
 // wantNoEvents checks that a request for the events after a position returns no events, and the error want.
-func wantNoEvents(t *testing.T, n *testcluster.Node, after store.Position, want error) {
+func wantNoEvents(t *testing.T, n *testcluster.Node, after wire.Position, want error) {
 	t.Helper()
 	if events, _, err := n.Events(ctxFor(t, requestTimeout), after, allEvents); len(events) > 0 || err != want {
 		t.Errorf("%s after %v: %v, %v; want %v", n.Config.Name, after, events, err, want)
@@ -145,7 +145,7 @@ func TestFeedInMixedCluster(t *testing.T) { testutil.Bubble(t, testFeedInMixedCl
 func testFeedInMixedCluster(t *testing.T) {
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.HoldLevel = cfg.Name == "n1" })
 	for _, n := range c.Running() {
-		wantNoEvents(t, n, store.Position{}, wire.UnknownRequest)
+		wantNoEvents(t, n, wire.Position{}, wire.UnknownRequest)
 		if err := store.Publish(ctxFor(t, requestTimeout), n.Store, "c", nil); err != wire.UnknownRequest {
 			t.Errorf("Publish: %v", err)
 		}

@@ -38,13 +38,13 @@ const simChannel = "numbers"
 var simFeedRecord = store.Name{DB: 2, Key: "latest message"}
 
 // simAllEvents selects every event.
-var simAllEvents = []store.Filter{{Kinds: store.AllKinds, DB: store.AnyDB}}
+var simAllEvents = []wire.Filter{{Kinds: wire.AllKinds, DB: wire.AnyDB}}
 
 // A feedLog holds the events that the replicas of one simulation have derived from the Raft log.
 type feedLog struct {
 	mu       sync.Mutex
-	entries  map[uint64][]store.Event // by log index
-	maxFloor uint64                   // highest index at which a replica's feed has started or started again
+	entries  map[uint64][]wire.Event // by log index
+	maxFloor uint64                  // highest index at which a replica's feed has started or started again
 }
 
 // noteFloor records where the feed of m starts. Call it when m is opened or has installed a snapshot.
@@ -56,13 +56,13 @@ func (l *feedLog) noteFloor(m *state.Machine) {
 
 // noteEvents records the events of the entry at index, which the replica has just applied, and compares them with those
 // of the other replicas. before is the position of the replica's feed before that entry.
-func (n *nodeWatch) noteEvents(before store.Position, index uint64) {
+func (n *nodeWatch) noteEvents(before wire.Position, index uint64) {
 	if floor := n.m.Feed().Floor(); floor.Compare(before) >= 0 {
 		before = floor // the entry is the first after a recovery
 	}
 	// Skip decryption, because a message's channel holds its number too.
 	ignoreData := func(uint8, []byte, []byte) ([]byte, error) { return nil, nil }
-	var events []store.Event
+	var events []wire.Event
 	for more := before.Index < index; more; {
 		page, next, err := n.m.Feed().Read(context.Background(), before, index, simAllEvents, ignoreData)
 		if err != nil { // the node was killed
@@ -82,12 +82,12 @@ func (n *nodeWatch) noteEvents(before store.Position, index uint64) {
 	l.entries[index] = events
 }
 
-func sameEvent(a, b store.Event) bool {
+func sameEvent(a, b wire.Event) bool {
 	return a.Position == b.Position && a.Kind == b.Kind && a.DB == b.DB && a.Key == b.Key
 }
 
 // all returns all recorded events in the order of the log.
-func (l *feedLog) all() (events []store.Event) {
+func (l *feedLog) all() (events []wire.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, index := range slices.Sorted(maps.Keys(l.entries)) {
@@ -109,25 +109,25 @@ type simWatcher struct {
 	s       *sim
 	name    string
 	proxy   *proxy.Proxy // nil if the watcher asks the nodes directly
-	filters []store.Filter
+	filters []wire.Filter
 	rng     *rand.Rand
 
 	received  atomic.Int64 // number of events received so far
 	responses []feedResponse
 	reads     []readAfterEvent
-	gaps      []store.Position // the positions that were refused
+	gaps      []wire.Position // the positions that were refused
 }
 
 // A feedResponse is the result of one successful call of Events.
 type feedResponse struct {
-	after, next store.Position
-	events      []store.Event
+	after, next wire.Position
+	events      []wire.Event
 }
 
 // A readAfterEvent is a read of simFeedRecord that started after a message was received.
 type readAfterEvent struct {
-	event  store.Position // position of the message
-	number string         // value of the record, or "" if it did not exist
+	event  wire.Position // position of the message
+	number string        // value of the record, or "" if it did not exist
 }
 
 // startFeed starts the publisher and the watchers. Call the returned function after the faults to stop them and check
@@ -136,8 +136,8 @@ func (s *sim) startFeed() (finish func(recovered bool)) {
 	if s.noClients || s.watch.standalone || isRollback(s.kinds) {
 		return func(bool) {}
 	}
-	narrow := []store.Filter{{Kinds: store.Published, DB: simFeedRecord.DB, Prefix: simChannel},
-		{Kinds: store.SessionExpired | store.Emptied, DB: store.AnyDB}}
+	narrow := []wire.Filter{{Kinds: wire.Published, DB: simFeedRecord.DB, Prefix: simChannel},
+		{Kinds: wire.SessionExpired | wire.Emptied, DB: wire.AnyDB}}
 	watchers := []*simWatcher{
 		{name: "the watcher of all events on nodes", filters: simAllEvents},
 		{name: "the watcher of messages on nodes", filters: narrow},
@@ -198,14 +198,14 @@ func (s *sim) publish(ctx context.Context, p *proxy.Proxy) (acknowledged []strin
 }
 
 // numberOf returns the number of the publisher's message that e reports. ok is false if e is any other event.
-func numberOf(e *store.Event) (number string, ok bool) {
+func numberOf(e *wire.Event) (number string, ok bool) {
 	number, ok = strings.CutPrefix(e.Key, simChannel)
-	return number, ok && e.Kind == store.Published && e.DB == simFeedRecord.DB
+	return number, ok && e.Kind == wire.Published && e.DB == simFeedRecord.DB
 }
 
 // run follows the feed until ctx is done. After a gap it continues at the present position.
 func (w *simWatcher) run(ctx context.Context) {
-	var at store.Position
+	var at wire.Position
 	for ctx.Err() == nil {
 		time.Sleep(time.Duration(1+w.rng.IntN(8)) * time.Millisecond)
 		var from store.Feed = w.proxy
@@ -222,7 +222,7 @@ func (w *simWatcher) run(ctx context.Context) {
 		case errors.Is(err, store.ErrMissed):
 			w.s.logf("%s has missed events after %v", w.name, at)
 			w.s.feedCounts.gaps.Add(1)
-			w.gaps, at = append(w.gaps, at), store.Position{}
+			w.gaps, at = append(w.gaps, at), wire.Position{}
 		case err != nil:
 		case at.IsZero():
 			at = next
@@ -237,7 +237,7 @@ func (w *simWatcher) run(ctx context.Context) {
 }
 
 // readAfter reads simFeedRecord on a random node if events holds one of the publisher's messages.
-func (w *simWatcher) readAfter(ctx context.Context, events []store.Event) {
+func (w *simWatcher) readAfter(ctx context.Context, events []wire.Event) {
 	var read readAfterEvent
 	for i := range events {
 		if number, ok := numberOf(&events[i]); ok {
@@ -263,8 +263,8 @@ func (w *simWatcher) readAfter(ctx context.Context, events []store.Event) {
 // stopped, because a replica records an entry's events only after watchers can see them.
 func (s *sim) checkEvents(watchers []*simWatcher, acknowledged []string) {
 	log := s.watch.feed.all()
-	published := make(map[string]store.Position)
-	var removed store.Position // the last event that removed or replaced simFeedRecord without a message
+	published := make(map[string]wire.Position)
+	var removed wire.Position // the last event that removed or replaced simFeedRecord without a message
 	for _, e := range log {
 		if number, ok := numberOf(&e); ok {
 			if first, twice := published[number]; twice {
@@ -272,7 +272,7 @@ func (s *sim) checkEvents(watchers []*simWatcher, acknowledged []string) {
 			}
 			published[number] = e.Position
 		}
-		if e.DB == simFeedRecord.DB && (e.Kind == store.Emptied || e.Kind == store.Evicted) {
+		if e.DB == simFeedRecord.DB && (e.Kind == wire.Emptied || e.Kind == wire.Evicted) {
 			removed = e.Position
 		}
 	}
@@ -310,9 +310,9 @@ func (w *simWatcher) checkGaps() {
 }
 
 // checkResponses checks that each response held exactly the matching events of log between its two positions.
-func (w *simWatcher) checkResponses(log []store.Event) {
-	firstAfter := func(p store.Position) int {
-		i, found := slices.BinarySearchFunc(log, p, store.Event.Compare)
+func (w *simWatcher) checkResponses(log []wire.Event) {
+	firstAfter := func(p wire.Position) int {
+		i, found := slices.BinarySearchFunc(log, p, wire.Event.Compare)
 		if found {
 			i++
 		}
@@ -323,7 +323,7 @@ func (w *simWatcher) checkResponses(log []store.Event) {
 			w.s.fail("wrong events", "%s was sent back from %v to %v", w.name, r.after, r.next)
 			return
 		}
-		want := slices.DeleteFunc(slices.Clone(log[firstAfter(r.after):firstAfter(r.next)]), func(e store.Event) bool {
+		want := slices.DeleteFunc(slices.Clone(log[firstAfter(r.after):firstAfter(r.next)]), func(e wire.Event) bool {
 			return !wire.MatchesAny(w.filters, e.Kind, e.DB, e.Key)
 		})
 		if !slices.EqualFunc(r.events, want, sameEvent) {

@@ -163,8 +163,8 @@ type faultyFeed struct {
 	fault atomic.Uint32 // a wire.Status
 }
 
-func (f *faultyFeed) Events(ctx context.Context, after store.Position, of []store.Filter) ([]store.Event,
-	store.Position, error) {
+func (f *faultyFeed) Events(ctx context.Context, after wire.Position, of []wire.Filter) ([]wire.Event,
+	wire.Position, error) {
 	events, next, err := f.Feed.Events(ctx, after, of)
 	switch fault := wire.Status(f.fault.Load()); {
 	case fault == wire.OK:

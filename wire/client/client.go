@@ -273,8 +273,8 @@ func (c *Client) CheckWide(ctx context.Context) error {
 
 // Events returns the events after a position, and waits briefly if there are none. See [store.Feed] for details, and
 // [store.Watch] for an iterator. A waiting call counts as a request in flight.
-func (c *Client) Events(ctx context.Context, after store.Position, filters []store.Filter) ([]store.Event,
-	store.Position, error) {
+func (c *Client) Events(ctx context.Context, after wire.Position, filters []wire.Filter) ([]wire.Event,
+	wire.Position, error) {
 	if _, has := ctx.Deadline(); !has && c.timeout > 0 {
 		ctx = feed.LimitWait(ctx, c.timeout/2)
 	}

@@ -98,14 +98,14 @@ func (cc *clientConn) chargeBlocked(c *call) (refused staticReply) {
 
 // demand returns what the command wants from its keys.
 func (w *blockedCall) demand() hub.Demand {
-	// A restore replaces a whole database, and is reported only as store.Emptied.
-	d := hub.Demand{Kinds: store.Stored | store.Emptied, Consumes: true, Class: "list"}
+	// A restore replaces a whole database, and is reported only as wire.Emptied.
+	d := hub.Demand{Kinds: wire.Stored | wire.Emptied, Consumes: true, Class: "list"}
 	if strings.HasPrefix(w.command.name, "bz") {
 		d.Class = "zset"
 	} else if w.command.blocks == blockOption {
 		r, _ := parseXRead(w.args)
 		if d.Consumes, d.Class = r.group != nil, "group "+string(r.group); d.Consumes {
-			d.Kinds = store.RecordKinds // XREADGROUP fails when its stream disappears.
+			d.Kinds = wire.RecordKinds // XREADGROUP fails when its stream disappears.
 		}
 	}
 	return d

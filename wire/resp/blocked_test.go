@@ -49,10 +49,10 @@ func (s *slowFeed) Commit(ctx context.Context, parts []wire.Part) (uint64, error
 	return s.Wide.Commit(ctx, parts)
 }
 
-func (s *slowFeed) Events(ctx context.Context, after store.Position, of []store.Filter) ([]store.Event, store.Position,
+func (s *slowFeed) Events(ctx context.Context, after wire.Position, of []wire.Filter) ([]wire.Event, wire.Position,
 	error) {
 	if s.older.Load() {
-		return nil, store.Position{}, wire.UnknownRequest
+		return nil, wire.Position{}, wire.UnknownRequest
 	}
 	defer time.Sleep(time.Millisecond)
 	return s.feed.Events(ctx, after, of)

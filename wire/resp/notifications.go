@@ -7,7 +7,6 @@ import (
 	"github.com/distcache/distcache/internal/core/hub"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/store"
 )
 
 // This file implements keyspace notifications. They are not published through the store: the subscriber's server
@@ -59,11 +58,11 @@ func (s *Server) notificationsFor(cl class, name string) notifySelection {
 
 // defaultCodes maps each kind of event to the notification for an event that carries no codes. Writes carry none below
 // cluster level 12, and if they come from an older proxy or from a Go program.
-var defaultCodes = map[store.Kinds]notify.Code{store.Stored: notify.Set, store.Deleted: notify.Del,
-	store.Moved: notify.RenameFrom, store.Expired: notify.Expired, store.Evicted: notify.Evicted}
+var defaultCodes = map[wire.Kinds]notify.Code{wire.Stored: notify.Set, wire.Deleted: notify.Del,
+	wire.Moved: notify.RenameFrom, wire.Expired: notify.Expired, wire.Evicted: notify.Evicted}
 
 // kindsFor returns the kinds of events that may cause a selected notification with the given code.
-func (n notifySelection) kindsFor(code notify.Code) (kinds store.Kinds) {
+func (n notifySelection) kindsFor(code notify.Code) (kinds wire.Kinds) {
 	if n.has(notify.Class(code)) {
 		kinds = notify.Carriers(code)
 	}
@@ -93,7 +92,7 @@ func keyeventChannel(db uint8, event string) string {
 }
 
 // notifications returns the messages that report e, an event of a key: two for each of its notifications.
-func notifications(e *store.Event) []message {
+func notifications(e *wire.Event) []message {
 	all, keyspace := make([]message, 0, 2*max(len(e.Data), 1)), keyspacePrefix(e.DB)+e.Key
 	add := func(code notify.Code, classes string) {
 		event := notify.Name(code)
@@ -120,7 +119,7 @@ func (s *subscription) notificationTopic() (topic hub.Topic, wanted bool) {
 	}
 	// add widens the topic to events of the given kinds in database db. Only a name that spells out a database can
 	// select keys, so key is the same in all calls.
-	add := func(kinds store.Kinds, db uint8, key string, isPrefix bool) {
+	add := func(kinds wire.Kinds, db uint8, key string, isPrefix bool) {
 		if wanted && topic.DB != db {
 			db = hub.AnyDB
 		}
@@ -133,8 +132,8 @@ func (s *subscription) notificationTopic() (topic hub.Topic, wanted bool) {
 	if !strings.HasPrefix(literal, notificationPrefix) && !strings.HasPrefix(notificationPrefix, literal) {
 		return topic, false
 	}
-	var kinds [notify.Count]store.Kinds
-	var all store.Kinds
+	var kinds [notify.Count]wire.Kinds
+	var all wire.Kinds
 	for code := range notify.Count {
 		kinds[code] = s.notified.kindsFor(code)
 		all |= kinds[code]

@@ -31,17 +31,17 @@ type faultyFeed struct {
 	lateResults atomic.Bool // whether the result of a commit arrives long after its events
 }
 
-func (s *faultyFeed) Events(ctx context.Context, after store.Position, of []store.Filter) ([]store.Event,
-	store.Position, error) {
+func (s *faultyFeed) Events(ctx context.Context, after wire.Position, of []wire.Filter) ([]wire.Event,
+	wire.Position, error) {
 	if s.slow.Load() {
 		time.Sleep(100 * time.Millisecond)
 	}
 	events, next, err := s.slowFeed.Events(ctx, after, of)
 	switch {
 	case s.down.Load():
-		return nil, store.Position{}, wire.Disconnected
+		return nil, wire.Position{}, wire.Disconnected
 	case !after.IsZero() && s.gap.CompareAndSwap(true, false):
-		return nil, store.Position{}, store.ErrMissed
+		return nil, wire.Position{}, store.ErrMissed
 	}
 	return events, next, err
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/core/hub"
 	"github.com/distcache/distcache/internal/core/serve"
-	"github.com/distcache/distcache/wire/store"
+	"github.com/distcache/distcache/wire"
 )
 
 // This file implements server-assisted client-side caching (CLIENT TRACKING). The table follows the change feed while
@@ -93,7 +93,7 @@ type audience struct {
 // A keyEvent is the part of an event that tracking needs.
 type keyEvent struct {
 	key  string
-	kind store.Kinds
+	kind wire.Kinds
 }
 
 // A trackingTable holds the state of client-side caching for a server. It implements [hub.Listener].
@@ -145,7 +145,7 @@ func (t *trackingTable) join(ctx context.Context, since time.Time, tr *tracker, 
 	for i, sc := range scopes {
 		if joined[i] = t.audiences[sc]; joined[i] == nil {
 			a := &audience{scope: sc, trackers: make(map[*tracker]struct{})}
-			a.topic.Topic = hub.Topic{Kinds: store.RecordKinds, DB: hub.AnyDB, Key: sc.prefix, Prefix: true}
+			a.topic.Topic = hub.Topic{Kinds: wire.RecordKinds, DB: hub.AnyDB, Key: sc.prefix, Prefix: true}
 			a.topic.Tag, joined[i], topics = a, a, append(topics, &a.topic)
 		}
 	}
@@ -223,7 +223,7 @@ func (t *trackingTable) trim() {
 // evict invalidates a random key. It returns false if the table is empty. The caller holds t.mu.
 func (t *trackingTable) evict() bool {
 	for key := range t.keys {
-		t.invalidate(keyEvent{key, store.Evicted})
+		t.invalidate(keyEvent{key, wire.Evicted})
 		return true
 	}
 	return false
@@ -320,13 +320,13 @@ func distinctKeys(events []keyEvent, wanted func(keyEvent) bool) (keys []string)
 	return keys
 }
 
-func (t *trackingTable) OnEvent(topic *hub.Subscription, e *store.Event) {
+func (t *trackingTable) OnEvent(topic *hub.Subscription, e *wire.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a, clock := topic.Tag.(*audience), t.clock.Load()
 	switch {
 	case len(a.trackers) == 0: // The last tracker has left, and is about to unsubscribe.
-	case e.Kind == store.Emptied:
+	case e.Kind == wire.Emptied:
 		if t.lastFlush != e.Index {
 			t.lastFlush = e.Index
 			t.broadcast()

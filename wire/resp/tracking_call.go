@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/store"
 )
 
 // This file connects commands to the tracking table (tracking.go). It collects the keys that a command reads and
@@ -134,9 +133,9 @@ func (c *call) noteWrite(key string, r *wire.Record) {
 	}
 	// An unrecorded write is still invalidated through the feed.
 	if t := c.tracked; t != nil && len(t.writes) < maxWindowKeys && c.memory.Grow(2*sliceCost+len(key)) == nil {
-		kinds := store.Stored
+		kinds := wire.Stored
 		if r == nil {
-			kinds = store.Deleted | store.Moved
+			kinds = wire.Deleted | wire.Moved
 		}
 		t.writes = append(t.writes, keyEvent{key, kinds})
 	}
@@ -162,7 +161,7 @@ func (t *trackedCall) rollBack(savepoint int) {
 func (c *call) finishTracking() {
 	t, table := c.tracked, c.s.tracking
 	if c.direct && c.command.writes && c.outcome == wire.OK {
-		t.writes = []keyEvent{{string(c.args[1]), store.Stored | store.Deleted}}
+		t.writes = []keyEvent{{string(c.args[1]), wire.Stored | wire.Deleted}}
 	}
 	for _, w := range t.writes {
 		if !t.clock.changedSince(w.key, t.start) {
@@ -208,7 +207,7 @@ func (tr *tracker) covers(key string) bool {
 type loopWindow struct {
 	call *trackedCall
 	// kinds has an entry for each key whose invalidation is held back: the kind of its event, or 0 if it had several.
-	kinds map[string]store.Kinds
+	kinds map[string]wire.Kinds
 	order []string // the keys of kinds, in the order of their first events
 	// shared holds the keys that other connections of this server have written, up to maxWindowKeys.
 	shared map[string]bool
@@ -258,7 +257,7 @@ func (cc *clientConn) trackWrite(call *trackedCall, dispatch func()) {
 // write. It sends the invalidations of that time, except those that the write itself has caused.
 func (cc *clientConn) withoutLoop(call *trackedCall, dispatch func()) {
 	t, tr := cc.s.tracking, call.tracker
-	w := &loopWindow{call: call, kinds: make(map[string]store.Kinds), shared: make(map[string]bool)}
+	w := &loopWindow{call: call, kinds: make(map[string]wire.Kinds), shared: make(map[string]bool)}
 	cc.conn.Drain()
 	t.mu.Lock()
 	tr.window, t.windows[tr] = w, struct{}{}
@@ -274,7 +273,7 @@ func (cc *clientConn) withoutLoop(call *trackedCall, dispatch func()) {
 	tr.window = nil
 	delete(t.windows, tr)
 	t.openWindows.Add(-1)
-	own := make(map[string]store.Kinds)
+	own := make(map[string]wire.Kinds)
 	// A list that has reached its limit may be incomplete.
 	if err == nil && call.succeeded && len(w.shared) < maxWindowKeys && len(call.writes) < maxWindowKeys {
 		for _, e := range call.writes {

@@ -41,8 +41,8 @@ func TestWatchKeepsSecrets(t *testing.T) {
 		m := newMemory(t)
 		_, c := startPiped(t, server.Config{Store: m, PrivateRecords: true})
 		start := storetest.Now(t, c)
-		for _, kinds := range []store.Kinds{store.SessionAdded, store.SessionsEmptied, store.AllKinds} {
-			_, _, err := c.Events(t.Context(), start, []store.Filter{storetest.AllEvents, {Kinds: kinds}})
+		for _, kinds := range []wire.Kinds{wire.SessionAdded, wire.SessionsEmptied, wire.AllKinds} {
+			_, _, err := c.Events(t.Context(), start, []wire.Filter{storetest.AllEvents, {Kinds: kinds}})
 			if err != wire.Denied {
 				t.Errorf("watching %v: %v", kinds, err)
 			}
@@ -54,7 +54,7 @@ func TestWatchKeepsSecrets(t *testing.T) {
 		_, err := m.Commit(t.Context(), []wire.Part{{Do: wire.DoStore, Key: []byte(secret)},
 			storetest.Message(secret, "data"), {Do: wire.DoStore, Key: []byte("public")}})
 		testutil.OK(t, err)
-		storetest.WantEvents(t, c, start, []store.Filter{storetest.AllEvents}, "stored 0 public")
+		storetest.WantEvents(t, c, start, []wire.Filter{storetest.AllEvents}, "stored 0 public")
 	})
 }
 
@@ -73,7 +73,7 @@ func TestWaitingWatches(t *testing.T) {
 		start, results := storetest.Now(t, c), make(chan error, 2*maxInFlight)
 		for range cap(results) {
 			go func() {
-				_, _, err := c.Events(t.Context(), start, []store.Filter{storetest.AllEvents})
+				_, _, err := c.Events(t.Context(), start, []wire.Filter{storetest.AllEvents})
 				results <- err
 			}()
 		}
@@ -96,7 +96,7 @@ func TestWaitingWatches(t *testing.T) {
 // TestLargeWatchResponseNeedsBudget checks that only a large response waits for the memory budget, and returns it.
 func TestLargeWatchResponseNeedsBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, b, all := newMemory(t), budget.New(32<<20), []store.Filter{storetest.AllEvents}
+		m, b, all := newMemory(t), budget.New(32<<20), []wire.Filter{storetest.AllEvents}
 		s, c := startPiped(t, server.Config{Store: m})
 		synctest.Wait()
 		serve.SetBudget(s.Server, b)

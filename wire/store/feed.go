@@ -11,15 +11,29 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// These types describe events; see their definitions in package wire.
-type (
-	Event    = wire.Event
-	Filter   = wire.Filter
-	Kinds    = wire.Kinds
-	Position = wire.Position
-)
+// Event is an alias of [wire.Event].
+//
+// Deprecated: Use [wire.Event].
+type Event = wire.Event
 
-// The kinds of events, and sets of kinds; see [wire.Stored].
+// Filter is an alias of [wire.Filter].
+//
+// Deprecated: Use [wire.Filter].
+type Filter = wire.Filter
+
+// Kinds is an alias of [wire.Kinds].
+//
+// Deprecated: Use [wire.Kinds].
+type Kinds = wire.Kinds
+
+// Position is an alias of [wire.Position].
+//
+// Deprecated: Use [wire.Position].
+type Position = wire.Position
+
+// The kinds of events, and sets of kinds.
+//
+// Deprecated: Use the constants of the same names in package wire; see [wire.Stored].
 const (
 	Stored    = wire.Stored
 	Deleted   = wire.Deleted
@@ -40,7 +54,9 @@ const (
 	AllKinds     = wire.AllKinds
 )
 
-// AnyDB is the database number with which a [Filter] selects the records of all databases.
+// AnyDB equals [wire.AnyDB].
+//
+// Deprecated: Use [wire.AnyDB].
 const AnyDB = wire.AnyDB
 
 // ErrMissed means that a store cannot supply all events after a position. The events are too old, or the position comes
@@ -64,7 +80,8 @@ type Feed interface {
 	// The error is [ErrMissed], an error of [wire.CheckFilters], [wire.Denied] if a server does not reveal sessions, or
 	// [wire.UnknownRequest] while a server or some node of the cluster runs an older version. After any other error
 	// but [ErrFeedClosed], call Events again with the same position.
-	Events(ctx context.Context, after Position, filters []Filter) (events []Event, next Position, err error)
+	Events(ctx context.Context, after wire.Position, filters []wire.Filter) (events []wire.Event, next wire.Position,
+		err error)
 }
 
 // A FeedCounter is a [Feed] that keeps events in its own memory and reports statistics about them.
@@ -83,8 +100,8 @@ type FeedStats struct {
 
 // Now returns the present position of f. Every change that was acknowledged before the call is at or before that
 // position, and every change that starts after the call is after it.
-func Now(ctx context.Context, f Feed) (Position, error) {
-	_, now, err := f.Events(ctx, Position{}, nil)
+func Now(ctx context.Context, f Feed) (wire.Position, error) {
+	_, now, err := f.Events(ctx, wire.Position{}, nil)
 	return now, err
 }
 
@@ -97,13 +114,13 @@ const minWatchInterval = 50 * time.Millisecond
 //
 // The iteration ends with one error: ctx's error, [ErrMissed], [ErrFeedClosed], or a refusal as described at [Feed]. To
 // resume later, pass the position of the last event to Watch again.
-func Watch(ctx context.Context, f Feed, after Position, filters ...Filter) iter.Seq2[Event, error] {
-	return func(yield func(Event, error) bool) {
+func Watch(ctx context.Context, f Feed, after wire.Position, filters ...wire.Filter) iter.Seq2[wire.Event, error] {
+	return func(yield func(wire.Event, error) bool) {
 		for at := after; ctx.Err() == nil; {
 			began := time.Now()
 			events, next, err := f.Events(ctx, at, filters)
 			if isFinal(err) {
-				yield(Event{}, err)
+				yield(wire.Event{}, err)
 				return
 			}
 			for _, e := range events {
@@ -118,7 +135,7 @@ func Watch(ctx context.Context, f Feed, after Position, filters ...Filter) iter.
 				at = next
 			}
 		}
-		yield(Event{}, ctx.Err())
+		yield(wire.Event{}, ctx.Err())
 	}
 }
 
@@ -128,9 +145,9 @@ func isFinal(err error) bool {
 	return errors.Is(err, ErrFeedClosed) || errors.As(err, &status) && status != wire.Disconnected
 }
 
-// Publish sends a message to the watchers of channel in database 0, who receive an event of the kind [Published]. The
-// message is not stored. If Publish returns nil, the message was published exactly once. After Disconnected or a lost
-// connection, it was published once or not at all.
+// Publish sends a message to the watchers of channel in database 0, who receive an event of the kind [wire.Published].
+// The message is not stored. If Publish returns nil, the message was published exactly once. After Disconnected or a
+// lost connection, it was published once or not at all.
 //
 // channel may have up to [wire.MaxWideKey] bytes, and data up to [wire.MaxLongValue] bytes. To publish as part of a
 // transaction, pass a part with the action [wire.DoPublish] to [Keyspace.Commit].

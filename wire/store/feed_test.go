@@ -31,14 +31,14 @@ func ExampleWatch() {
 	fmt.Println("add:", s.Add(ctx, []byte("alice"), []byte("session data"), time.Millisecond))
 
 	for e, err := range store.Watch(ctx, s, start,
-		store.Filter{Kinds: store.Published, Prefix: "news"},
-		store.Filter{Kinds: store.SessionExpired | store.SessionRemoved | store.SessionEvicted}) {
+		wire.Filter{Kinds: wire.Published, Prefix: "news"},
+		wire.Filter{Kinds: wire.SessionExpired | wire.SessionRemoved | wire.SessionEvicted}) {
 		if err != nil { // after store.ErrMissed, start again from store.Now
 			fmt.Println(err)
 			return
 		}
 		fmt.Printf("%v: %s %q\n", e.Kind, e.Key, e.Data)
-		if e.Kind == store.SessionExpired {
+		if e.Kind == wire.SessionExpired {
 			break
 		}
 	}
@@ -59,7 +59,7 @@ func TestMemoryEvictionEvents(t *testing.T) {
 		_, err := m.Put(t.Context(), []byte(key), wire.Record{}, wire.Condition{})
 		testutil.OK(t, err)
 	}
-	storetest.WantEvents(t, m, start, []store.Filter{{Kinds: store.AllKinds}},
+	storetest.WantEvents(t, m, start, []wire.Filter{{Kinds: wire.AllKinds}},
 		"session-added 0 s", "stored 0 a", "session-evicted 0 s", "stored 0 b", "evicted 0 a")
 }
 
@@ -69,10 +69,10 @@ type flakyFeed struct {
 	calls int
 }
 
-func (f *flakyFeed) Events(ctx context.Context, after store.Position, of []store.Filter) ([]store.Event,
-	store.Position, error) {
+func (f *flakyFeed) Events(ctx context.Context, after wire.Position, of []wire.Filter) ([]wire.Event,
+	wire.Position, error) {
 	if f.calls++; f.calls%2 == 1 {
-		return nil, store.Position{}, wire.Disconnected
+		return nil, wire.Position{}, wire.Disconnected
 	}
 	return f.Feed.Events(ctx, after, of)
 }
@@ -96,7 +96,7 @@ func TestWatchEnds(t *testing.T) {
 			synctest.Wait()
 			f := &flakyFeed{Feed: m}
 			var got []string
-			for e, err := range store.Watch(ctx, f, store.Position{}, storetest.AllEvents) {
+			for e, err := range store.Watch(ctx, f, wire.Position{}, storetest.AllEvents) {
 				switch got = append(got, e.Key); {
 				case err != nil && !errors.Is(err, want):
 					t.Errorf("Watch ended with %v, want %v", err, want)

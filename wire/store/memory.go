@@ -248,7 +248,7 @@ func (m *Memory) replace(x *item, timeout, now time.Duration, codes []notify.Cod
 		m.keySetChanged(x.itemKey)
 	}
 	m.items[x.itemKey] = x
-	m.emit(Stored, x.itemKey, notify.Resolve(codes, old != nil)...)
+	m.emit(wire.Stored, x.itemKey, notify.Resolve(codes, old != nil)...)
 	m.retainTree(x.treeID())
 	m.bytes += x.size()
 	if x.isInternal() {
@@ -326,7 +326,7 @@ func (m *Memory) remove(n itemKey, c wire.Condition) error {
 		return err
 	}
 	m.drop(x)
-	m.emit(Deleted, n)
+	m.emit(wire.Deleted, n)
 	m.keySetChanged(n)
 	return nil
 }
@@ -368,7 +368,7 @@ func (m *Memory) flushDatabase(db uint8) {
 	}
 	m.flushPages(db)
 	m.keySets[db]++
-	m.emit(Emptied, itemKey{space: db + 1})
+	m.emit(wire.Emptied, itemKey{space: db + 1})
 }
 
 // Have implements [Store].
@@ -463,9 +463,9 @@ func (m *Memory) EvictedRecords() uint64 {
 func (m *Memory) expireOrEvict(x *item, now time.Duration) {
 	if x.expiry <= now {
 		m.expired++
-		m.emit(Expired, x.itemKey)
+		m.emit(wire.Expired, x.itemKey)
 	} else {
-		m.emit(Evicted, x.itemKey)
+		m.emit(wire.Evicted, x.itemKey)
 		m.evicted++
 		if x.isRecord() {
 			m.evictedRecords++

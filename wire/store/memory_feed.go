@@ -20,7 +20,8 @@ type memoryFeed struct {
 }
 
 // Events implements [Feed].
-func (m *Memory) Events(ctx context.Context, after Position, filters []Filter) ([]Event, Position, error) {
+func (m *Memory) Events(ctx context.Context, after wire.Position,
+	filters []wire.Filter) ([]wire.Event, wire.Position, error) {
 	if err := wire.CheckFilters(filters); err != nil {
 		return nil, after, err
 	}
@@ -71,7 +72,7 @@ func (m *Memory) FeedStats() FeedStats {
 
 // emit records an event about the session or record n. kind is the kind for a record. codes are a record's keyspace
 // notifications.
-func (m *Memory) emit(kind Kinds, n itemKey, codes ...notify.Code) {
+func (m *Memory) emit(kind wire.Kinds, n itemKey, codes ...notify.Code) {
 	switch {
 	case m.feed.ring == nil:
 	case n.isRecord():

@@ -17,6 +17,14 @@
 //   - [Registrar] makes writes safe to retry.
 //   - [Guide] directs proxies to the fastest node.
 //   - [Readier] and [Counter] supply health checks and statistics.
+//
+// # What a program needs
+//
+// A program that uses a store needs only [Store], [Records] or [Keyspace] with the types in their methods, and the
+// helpers [Update], [Turns], [Now], [Watch] and [Publish]. Records, events and filters are types of package wire.
+//
+// [ReadFlat], [CheckNames], [FeedCounter] and [PageLister] serve this module's own stores, servers and tests. They stay
+// compatible, but other programs have no use for them.
 package store
 
 import (

@@ -108,8 +108,8 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, feed store.Feed) 
 }
 
 // parse validates the request, and returns its position and its filter.
-func (r WatchRequest) parse() (after store.Position, filters []store.Filter, err error) {
-	filter := store.Filter{DB: wire.AnyDB}
+func (r WatchRequest) parse() (after wire.Position, filters []wire.Filter, err error) {
+	filter := wire.Filter{DB: wire.AnyDB}
 	if filter.Kinds, err = wire.ParseKinds(r.Kinds); err != nil {
 		return after, nil, err
 	}
@@ -126,12 +126,12 @@ func (r WatchRequest) parse() (after store.Position, filters []store.Filter, err
 	if r.After != "" {
 		after, err = wire.ParsePosition(r.After)
 	}
-	return after, []store.Filter{filter}, err
+	return after, []wire.Filter{filter}, err
 }
 
 // nextBatch waits for the events of feed that follow the position *after, and advances that position. It leaves out
 // the events of distcache's internal keys.
-func nextBatch(ctx context.Context, feed store.Feed, after *store.Position, of []store.Filter) (EventBatch, error) {
+func nextBatch(ctx context.Context, feed store.Feed, after *wire.Position, of []wire.Filter) (EventBatch, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout/2) // The client waits for readTimeout by default.
 	defer cancel()
 	events, next, err := feed.Events(ctx, *after, of)
@@ -148,7 +148,7 @@ func nextBatch(ctx context.Context, feed store.Feed, after *store.Position, of [
 	return batch, nil
 }
 
-func describeEvent(e store.Event) Event {
+func describeEvent(e wire.Event) Event {
 	out := Event{Position: e.Position.String(), Kind: e.Kind.String()}
 	switch key := []byte(e.Key); {
 	case e.Kind&wire.SessionKinds != 0:

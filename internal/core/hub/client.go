@@ -6,7 +6,6 @@ import (
 
 	"github.com/distcache/distcache/internal/base/ilist"
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/store"
 )
 
 // AnyDB as the DB of a [Topic] selects the events of all databases.
@@ -14,7 +13,7 @@ const AnyDB = wire.AnyDB
 
 // A Topic selects events. An event that empties a database matches regardless of Key.
 type Topic struct {
-	Kinds  store.Kinds
+	Kinds  wire.Kinds
 	DB     uint8  // a database number or AnyDB; for messages, 0 or keyspace.ShardDB
 	Key    string // a key or a channel
 	Prefix bool   // whether the topic covers all keys that begin with Key, instead of only Key
@@ -29,9 +28,9 @@ type Subscription struct {
 	Topic
 	Tag any // Tag is for the client's own use.
 
-	client *Client        // nil while the subscription is not active
-	after  store.Position // only later events are delivered
-	epoch  uint64         // the value of Hub.epoch when the field "after" was read
+	client *Client       // nil while the subscription is not active
+	after  wire.Position // only later events are delivered
+	epoch  uint64        // the value of Hub.epoch when the field "after" was read
 
 	ilist.Links[Subscription] // links the subscription into the hub's index
 }
@@ -40,7 +39,7 @@ type Subscription struct {
 // and must not call methods of the Hub or of a Client.
 type Listener interface {
 	// OnEvent is called once for each subscription that matches e. It must not modify e.
-	OnEvent(s *Subscription, e *store.Event)
+	OnEvent(s *Subscription, e *wire.Event)
 	// OnDelivered is called after the last call of OnEvent for one response of the store.
 	OnDelivered()
 	// OnGap is called if events may have been lost. The subscriptions stay active.
@@ -96,7 +95,7 @@ func (c *Client) Subscribe(ctx context.Context, since time.Time, subs []*Subscri
 
 // activate adds s to the hub, unless it is active already. It receives only events after the given position. The caller
 // holds the hub's lock.
-func (c *Client) activate(s *Subscription, after store.Position) {
+func (c *Client) activate(s *Subscription, after wire.Position) {
 	if s.client != nil {
 		return
 	}

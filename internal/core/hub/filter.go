@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/store"
 )
 
 // maxFilterKey limits the length of a key in the filter, which is sent with every request for events.
@@ -14,18 +13,18 @@ const maxFilterKey = 256
 // A filter covers a growing set of topics with at most wire.MaxFilters store filters. To stay within that limit, it
 // shortens keys to prefixes. It may then select more events than the topics do, but never fewer.
 type filter struct {
-	filters []store.Filter
+	filters []wire.Filter
 	maxKey  int // longer keys are shortened to a prefix of this length
 }
 
 func newFilter() filter { return filter{maxKey: maxFilterKey} }
 
 // list returns a copy of the store filters.
-func (f *filter) list() []store.Filter { return slices.Clone(f.filters) }
+func (f *filter) list() []wire.Filter { return slices.Clone(f.filters) }
 
 // add makes f cover t, and reports whether that has changed f.
 func (f *filter) add(t Topic) (widened bool) {
-	widened = f.insert(store.Filter{Kinds: t.Kinds, DB: t.DB, Prefix: t.Key, Exact: !t.Prefix})
+	widened = f.insert(wire.Filter{Kinds: t.Kinds, DB: t.DB, Prefix: t.Key, Exact: !t.Prefix})
 	for len(f.filters) > wire.MaxFilters {
 		f.shorten()
 	}
@@ -33,7 +32,7 @@ func (f *filter) add(t Topic) (widened bool) {
 }
 
 // insert is like add, but may exceed the limit on the number of store filters.
-func (f *filter) insert(next store.Filter) (widened bool) {
+func (f *filter) insert(next wire.Filter) (widened bool) {
 	if len(next.Prefix) > f.maxKey {
 		next.Prefix, next.Exact = next.Prefix[:f.maxKey], false
 	}
@@ -56,7 +55,7 @@ func (f *filter) insert(next store.Filter) (widened bool) {
 }
 
 // covers reports whether a selects every event that b selects.
-func covers(a, b *store.Filter) bool {
+func covers(a, b *wire.Filter) bool {
 	switch {
 	case b.Kinds&^a.Kinds != 0, a.DB != b.DB && a.DB != AnyDB:
 		return false

@@ -42,7 +42,7 @@ func (r *remote) fail(err error) {
 	}
 }
 
-func (r *remote) Events(ctx context.Context, after store.Position, of []store.Filter) ([]store.Event, store.Position,
+func (r *remote) Events(ctx context.Context, after wire.Position, of []wire.Filter) ([]wire.Event, wire.Position,
 	error) {
 	if after.IsZero() {
 		r.positions.Add(1)
@@ -53,7 +53,7 @@ func (r *remote) Events(ctx context.Context, after store.Position, of []store.Fi
 	events, next, err := r.Memory.Events(ctx, after, of)
 	time.Sleep(latency)
 	if failure := r.failure.Load(); failure != nil && (*failure != store.ErrMissed || !after.IsZero()) {
-		return nil, store.Position{}, *failure
+		return nil, wire.Position{}, *failure
 	}
 	return events, next, err
 }
@@ -114,8 +114,8 @@ func (r *recorder) subscribe(topics ...hub.Topic) (subs []*hub.Subscription) {
 	return subs
 }
 
-func (r *recorder) OnEvent(_ *hub.Subscription, e *store.Event) {
-	if e.Kind == store.Published {
+func (r *recorder) OnEvent(_ *hub.Subscription, e *wire.Event) {
+	if e.Kind == wire.Published {
 		r.pending = append(r.pending, e.Key+"="+string(e.Data))
 	} else {
 		r.pending = append(r.pending, fmt.Sprint(e.Kind, ":", e.Key))
@@ -153,4 +153,4 @@ func (r *recorder) want(want string) {
 	}
 }
 
-func channel(name string) hub.Topic { return hub.Topic{Kinds: store.Published, Key: name} }
+func channel(name string) hub.Topic { return hub.Topic{Kinds: wire.Published, Key: name} }

@@ -71,7 +71,7 @@ type Hub struct {
 	tooWide bool
 	swept   time.Time // when the filter was last narrowed, or the goroutine was started
 
-	position store.Position // where the next request starts; zero if the hub has no position
+	position wire.Position // where the next request starts; zero if the hub has no position
 	// epoch counts how often the hub has lost its position. Positions of different epochs may belong to different
 	// histories, for example after the recovery of a cluster, and must not be compared.
 	epoch   uint64
@@ -81,9 +81,9 @@ type Hub struct {
 	longPolling bool
 	served      []*Client // the clients that have received an event of the current response
 
-	delivered store.Position // all events up to this position have been delivered
-	syncing   int            // the number of calls of Sync that wait for events to be delivered
-	progress  chan struct{}  // if not nil, closed when the field "delivered" is next set
+	delivered wire.Position // all events up to this position have been delivered
+	syncing   int           // the number of calls of Sync that wait for events to be delivered
+	progress  chan struct{} // if not nil, closed when the field "delivered" is next set
 
 	pending      ilist.List[pendingSubscription, *pendingSubscription] // oldest first
 	pendingCount atomic.Int64                                          // the length of pending
@@ -110,8 +110,8 @@ func New(cfg Config) *Hub {
 // noFeed stands in for the change feed of a store that has none.
 type noFeed struct{}
 
-func (noFeed) Events(context.Context, store.Position, []store.Filter) ([]store.Event, store.Position, error) {
-	return nil, store.Position{}, wire.UnknownRequest
+func (noFeed) Events(context.Context, wire.Position, []wire.Filter) ([]wire.Event, wire.Position, error) {
+	return nil, wire.Position{}, wire.UnknownRequest
 }
 
 // Close cancels the hub's requests and waits for its goroutines. It may be called more than once.
@@ -194,7 +194,7 @@ func (h *Hub) sweep() bool {
 		}
 	}
 	if len(h.clients) == 0 {
-		h.running, h.position = false, store.Position{}
+		h.running, h.position = false, wire.Position{}
 		h.setDelivered(h.position)
 	}
 	return h.running
@@ -256,8 +256,8 @@ func (h *Hub) start(ctx context.Context) error {
 
 // deliver passes e to the subscriptions that match it. The lock is released between events, so that a large response
 // does not delay new subscriptions.
-func (h *Hub) deliver(e *store.Event) {
-	if e.Kind != store.Published && internalkey.IsReserved(e.Key) {
+func (h *Hub) deliver(e *wire.Event) {
+	if e.Kind != wire.Published && internalkey.IsReserved(e.Key) {
 		return
 	}
 	h.mu.Lock()
@@ -274,7 +274,7 @@ func (h *Hub) deliver(e *store.Event) {
 }
 
 // finishDelivery ends the delivery of a response whose last position is p.
-func (h *Hub) finishDelivery(p store.Position) {
+func (h *Hub) finishDelivery(p wire.Position) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, c := range h.served {
@@ -288,7 +288,7 @@ func (h *Hub) finishDelivery(p store.Position) {
 }
 
 // startAt gives the hub the position p if it has none (invariant 6). The caller holds h.mu.
-func (h *Hub) startAt(p store.Position) {
+func (h *Hub) startAt(p wire.Position) {
 	if h.position.IsZero() {
 		h.position = p
 		h.setDelivered(p)
@@ -311,7 +311,7 @@ func (h *Hub) losePosition(report bool) {
 	if h.position.IsZero() {
 		return
 	}
-	h.position, h.present = store.Position{}, snapshot{}
+	h.position, h.present = wire.Position{}, snapshot{}
 	h.setDelivered(h.position)
 	if h.epoch++; report {
 		h.reportGap()

@@ -19,9 +19,9 @@ func TestMatching(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newRemote(t)
 		h := newHub(t, s)
-		exact := newRecorder(t, h, channel("ab"), hub.Topic{Kinds: store.Stored | store.Emptied, DB: 1, Key: "ab"})
-		prefix := newRecorder(t, h, hub.Topic{Kinds: store.Published, Key: "ab", Prefix: true})
-		keys := newRecorder(t, h, hub.Topic{Kinds: store.RecordKinds, DB: hub.AnyDB, Prefix: true})
+		exact := newRecorder(t, h, channel("ab"), hub.Topic{Kinds: wire.Stored | wire.Emptied, DB: 1, Key: "ab"})
+		prefix := newRecorder(t, h, hub.Topic{Kinds: wire.Published, Key: "ab", Prefix: true})
+		keys := newRecorder(t, h, hub.Topic{Kinds: wire.RecordKinds, DB: hub.AnyDB, Prefix: true})
 		for _, name := range []string{"a", "ab", "abc"} {
 			s.publish(t, name, "")
 		}

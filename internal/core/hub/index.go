@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/base/ilist"
-	"github.com/distcache/distcache/wire/store"
+	"github.com/distcache/distcache/wire"
 )
 
 // An index finds the subscriptions that match an event. That takes one lookup for the exact key, and one lookup per
@@ -24,7 +24,7 @@ type bucketName struct {
 // A bucket holds the subscriptions to one key or one prefix, oldest first.
 type bucket struct {
 	ilist.List[Subscription, *Subscription]
-	kinds store.Kinds // includes the kinds of all of the bucket's subscriptions
+	kinds wire.Kinds // includes the kinds of all of the bucket's subscriptions
 }
 
 func newIndex() index {
@@ -82,9 +82,9 @@ func (x *index) all() iter.Seq[*Subscription] {
 
 // matching returns an iterator over the subscriptions that match e. As in Redis, subscriptions to the exact name come
 // before subscriptions to prefixes.
-func (x *index) matching(e *store.Event) iter.Seq[*Subscription] {
+func (x *index) matching(e *wire.Event) iter.Seq[*Subscription] {
 	return func(yield func(*Subscription) bool) {
-		if e.Kind == store.Emptied {
+		if e.Kind == wire.Emptied {
 			for _, b := range x.buckets {
 				if !b.visit(e, yield) {
 					return
@@ -105,7 +105,7 @@ func (x *index) matching(e *store.Event) iter.Seq[*Subscription] {
 
 // visit calls yield for each subscription in b that wants the kind and database of e. It returns false if yield does. b
 // may be nil.
-func (b *bucket) visit(e *store.Event, yield func(*Subscription) bool) bool {
+func (b *bucket) visit(e *wire.Event, yield func(*Subscription) bool) bool {
 	if b == nil || b.kinds&e.Kind == 0 {
 		return true
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ilist"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -16,13 +17,13 @@ const maxSnapshotAge = time.Second
 
 // A snapshot is the store's position at some time after the time "asked".
 type snapshot struct {
-	position store.Position
+	position wire.Position
 	asked    time.Time
 }
 
 // now returns a position of the current epoch that the store had at some time after since. The caller holds h.mu, which
 // now releases while it waits for the store.
-func (h *Hub) now(ctx context.Context, since time.Time) (store.Position, error) {
+func (h *Hub) now(ctx context.Context, since time.Time) (wire.Position, error) {
 	if h.present.asked.After(since) && time.Since(h.present.asked) <= maxSnapshotAge {
 		return h.present.position, nil
 	}
@@ -83,7 +84,7 @@ func (h *Hub) Sync(ctx context.Context, since time.Time) error {
 
 // setDelivered records that all events up to p have been delivered, and wakes the callers of Sync. The caller holds
 // h.mu.
-func (h *Hub) setDelivered(p store.Position) {
+func (h *Hub) setDelivered(p wire.Position) {
 	if h.delivered = p; h.progress != nil {
 		close(h.progress)
 		h.progress = nil

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/distcache/distcache/internal/base/ilist"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -28,8 +29,8 @@ const WaitCost = SubscriptionCost + 256
 
 // A Demand says what a [Waiter] wants from its keys. Waiters with different demands have separate queues.
 type Demand struct {
-	Kinds    store.Kinds // the kinds of event that may end the wait
-	Consumes bool        // whether the waiter removes the data that it finds
+	Kinds    wire.Kinds // the kinds of event that may end the wait
+	Consumes bool       // whether the waiter removes the data that it finds
 	// Class separates consumers that do not compete for the same data, such as consumers of different types.
 	Class string
 }
@@ -90,7 +91,7 @@ func (h *Hub) Wait(names []store.Name, demand Demand, tag any) *Waiter {
 			q = &queue{name: name}
 			q.subscription = Subscription{Topic: Topic{Kinds: demand.Kinds, DB: n.DB, Key: n.Key}, Tag: q}
 			h.queues[name] = q
-			h.waiting.activate(&q.subscription, store.Position{})
+			h.waiting.activate(&q.subscription, wire.Position{})
 		}
 		if !joined[q] {
 			p := &place{waiter: w, queue: q}
@@ -255,7 +256,7 @@ func (w *Waiter) Release(finished bool) {
 // A queueListener wakes the waiters of a hub.
 type queueListener struct{ h *Hub }
 
-func (queueListener) OnEvent(s *Subscription, _ *store.Event) {
+func (queueListener) OnEvent(s *Subscription, _ *wire.Event) {
 	q := s.Tag.(*queue)
 	q.polled = false
 	q.wake()

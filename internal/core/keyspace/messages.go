@@ -61,7 +61,7 @@ func (b *batch) unpublish() {
 }
 
 // MarkMoved declares that the record n, which the transaction has just deleted, lives on under another name. Watchers
-// then receive the event [store.Moved] instead of [store.Deleted].
+// then receive the event [wire.Moved] instead of [wire.Deleted].
 func (t *Tx) MarkMoved(n store.Name) {
 	if e := t.b.find(n); e != nil && e.changed && e.current == nil {
 		e.moved = true

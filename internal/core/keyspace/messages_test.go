@@ -11,7 +11,6 @@ import (
 	"github.com/distcache/distcache/internal/testkit/storetest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/store"
 )
 
 // A wideStore is a countingStore that accepts messages.
@@ -24,7 +23,7 @@ func newWideEngine(t *testing.T) (*keyspace.Engine, *countingStore) {
 	return keyspace.New(wideStore{s}, 64<<20, nil), s
 }
 
-var everything = []store.Filter{{Kinds: store.RecordKinds | store.Published, DB: store.AnyDB}}
+var everything = []wire.Filter{{Kinds: wire.RecordKinds | wire.Published, DB: wire.AnyDB}}
 
 func publishing(run func(*keyspace.Tx) error) *keyspace.Txn {
 	return &keyspace.Txn{Writes: true, Publishes: true, Run: run}

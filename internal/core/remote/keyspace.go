@@ -153,8 +153,8 @@ func (k Keyspace) Count(ctx context.Context) (all [wire.Databases]store.Count, e
 }
 
 // Events implements [store.Feed].
-func (k Keyspace) Events(ctx context.Context, after store.Position, filters []store.Filter) ([]store.Event,
-	store.Position, error) {
+func (k Keyspace) Events(ctx context.Context, after wire.Position, filters []wire.Filter) ([]wire.Event,
+	wire.Position, error) {
 	if err := wire.CheckFilters(filters); err != nil {
 		return nil, after, err
 	}

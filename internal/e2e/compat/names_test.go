@@ -34,6 +34,10 @@ func TestNames(t *testing.T) {
 	compareWithReleases(t, namesFile, namesOf(t, bin, testutil.SourcePath(".")))
 }
 
+// eventAlias matches the aliases of types of package wire that the signatures of version 0.3.0 use. A signature with
+// the type itself is identical.
+var eventAlias = regexp.MustCompile(`\bwire/store\.(Event|Filter|Position)\b`)
+
 // compareWithReleases checks that no flag, metric or other public name of an earlier release has disappeared. It reads
 // the given file from each release's test data, and fails the test for each line that is missing from the current list.
 func compareWithReleases(t *testing.T, file string, now []string) {
@@ -47,7 +51,8 @@ func compareWithReleases(t *testing.T, file string, now []string) {
 		before, err := os.ReadFile(path)
 		testutil.OK(t, err)
 		for line := range strings.Lines(string(before)) {
-			if line = strings.TrimSuffix(line, "\n"); !slices.Contains(now, line) {
+			line = strings.TrimSuffix(line, "\n")
+			if !slices.Contains(now, line) && !slices.Contains(now, eventAlias.ReplaceAllString(line, "wire.$1")) {
 				t.Errorf("removed or changed since %s: %s", filepath.Base(filepath.Dir(path)), line)
 			}
 		}

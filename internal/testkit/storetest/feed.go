@@ -29,10 +29,10 @@ func Feed(t *testing.T, clients ...store.Keyspace) {
 }
 
 // AllEvents selects all events about records and messages.
-var AllEvents = store.Filter{Kinds: store.RecordKinds | store.Published, DB: store.AnyDB}
+var AllEvents = wire.Filter{Kinds: wire.RecordKinds | wire.Published, DB: wire.AnyDB}
 
 // Now returns the present position of s, which must be a [store.Feed].
-func Now(t testing.TB, s store.Store) store.Position {
+func Now(t testing.TB, s store.Store) wire.Position {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
@@ -42,7 +42,7 @@ func Now(t testing.TB, s store.Store) store.Position {
 }
 
 // NextEvents waits for the first n matching events of s after the given position. s must be a [store.Feed].
-func NextEvents(t testing.TB, s store.Store, after store.Position, n int, of ...store.Filter) (events []store.Event) {
+func NextEvents(t testing.TB, s store.Store, after wire.Position, n int, of ...wire.Filter) (events []wire.Event) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
@@ -63,7 +63,7 @@ func NextEvents(t testing.TB, s store.Store, after store.Position, n int, of ...
 
 // WantEvents checks the first matching events of s after the given position, and returns them. Each element of want has
 // the form "KIND DB KEY", followed by "=DATA" for a message that is not empty.
-func WantEvents(t testing.TB, s store.Store, after store.Position, of []store.Filter, want ...string) []store.Event {
+func WantEvents(t testing.TB, s store.Store, after wire.Position, of []wire.Filter, want ...string) []wire.Event {
 	t.Helper()
 	events := NextEvents(t, s, after, len(want), of...)
 	for i, e := range events {
@@ -121,9 +121,9 @@ func feedKinds(t *testing.T, clients []store.Keyspace) {
 	commitParts(t, s, inDB)
 	testutil.OK(t, store.Publish(ctx, s, long, []byte("three")))
 
-	var first []store.Event
+	var first []wire.Event
 	for _, c := range clients {
-		events := WantEvents(t, c, start, []store.Filter{AllEvents, {Kinds: store.SessionKinds, Prefix: "watched"}},
+		events := WantEvents(t, c, start, []wire.Filter{AllEvents, {Kinds: wire.SessionKinds, Prefix: "watched"}},
 			"stored 0 a", "deleted 0 a", "stored 3 ", "published 0 c=one", "stored 3 "+long, "published 0 c",
 			"moved 3 ", "stored 3 c", "stored 4 tree", "deleted 4 tree", "emptied 3 ", "emptied 9 ", "stored 3 b",
 			"emptied 0 ", "session-added 0 watched", "session-removed 0 watched", "published 1 =two",
@@ -131,11 +131,11 @@ func feedKinds(t *testing.T, clients []store.Keyspace) {
 		if first == nil {
 			first = events
 		}
-		if !slices.EqualFunc(first, events, func(a, b store.Event) bool { return a.Position == b.Position }) {
+		if !slices.EqualFunc(first, events, func(a, b wire.Event) bool { return a.Position == b.Position }) {
 			t.Errorf("one client sees the events %v, and another sees %v", first, events)
 		}
 		// Resume in the middle of a transaction.
-		WantEvents(t, c, first[3].Position, []store.Filter{AllEvents}, "stored 3 "+long)
+		WantEvents(t, c, first[3].Position, []wire.Filter{AllEvents}, "stored 3 "+long)
 	}
 	if records, err := s.Read(ctx, []store.Name{{Key: long}}, 0); err != nil || records[0].Version != 0 {
 		t.Errorf("a message was stored as a record, or Read failed: %v", err)
@@ -149,20 +149,20 @@ func feedFilters(t *testing.T, clients []store.Keyspace) {
 	commitParts(t, s, write(wire.DoStore, 1, "ab"), write(wire.DoStore, 2, "ab"), Message("ab", ""),
 		write(wire.DoStore, 1, "a"), write(wire.DoStore, 1, "b"))
 	commitParts(t, s, write(wire.DoEmpty, 2, ""), write(wire.DoEmpty, 1, ""), Message("end", ""))
-	end := store.Filter{Kinds: store.Published, Prefix: "end"}
+	end := wire.Filter{Kinds: wire.Published, Prefix: "end"}
 	for i, c := range []struct {
-		filter store.Filter
+		filter wire.Filter
 		want   []string
 	}{
-		{store.Filter{Kinds: store.Stored, DB: 1, Prefix: "a"}, []string{"stored 1 ab", "stored 1 a"}},
-		{store.Filter{Kinds: store.Stored, DB: 1, Prefix: "a", Exact: true}, []string{"stored 1 a"}},
-		{store.Filter{Kinds: store.Stored, DB: store.AnyDB, Prefix: "ab"}, []string{"stored 1 ab", "stored 2 ab"}},
-		{store.Filter{Kinds: store.RecordKinds, DB: 1, Prefix: "z"}, []string{"emptied 1 "}},
-		{store.Filter{Kinds: store.Published, Prefix: "a"}, []string{"published 0 ab"}},
-		{store.Filter{Kinds: store.Published, DB: 1}, nil},
-		{store.Filter{DB: 1}, nil},
+		{wire.Filter{Kinds: wire.Stored, DB: 1, Prefix: "a"}, []string{"stored 1 ab", "stored 1 a"}},
+		{wire.Filter{Kinds: wire.Stored, DB: 1, Prefix: "a", Exact: true}, []string{"stored 1 a"}},
+		{wire.Filter{Kinds: wire.Stored, DB: wire.AnyDB, Prefix: "ab"}, []string{"stored 1 ab", "stored 2 ab"}},
+		{wire.Filter{Kinds: wire.RecordKinds, DB: 1, Prefix: "z"}, []string{"emptied 1 "}},
+		{wire.Filter{Kinds: wire.Published, Prefix: "a"}, []string{"published 0 ab"}},
+		{wire.Filter{Kinds: wire.Published, DB: 1}, nil},
+		{wire.Filter{DB: 1}, nil},
 	} {
-		WantEvents(t, clients[i%len(clients)], start, []store.Filter{c.filter, end},
+		WantEvents(t, clients[i%len(clients)], start, []wire.Filter{c.filter, end},
 			append(c.want, "published 0 end")...)
 	}
 }
@@ -183,9 +183,9 @@ func feedNotifications(t *testing.T, clients []store.Keyspace) {
 	commitParts(t, s, with(wire.DoErase, "n1", notify.Del), touch)
 	codes := func(all ...notify.Code) string { return "=" + string(all) }
 	for _, c := range clients {
-		WantEvents(t, c, start, []store.Filter{AllEvents}, "stored 0 n1", "stored 0 n1", "stored 0 n2", "stored 0 n4",
+		WantEvents(t, c, start, []wire.Filter{AllEvents}, "stored 0 n1", "stored 0 n1", "stored 0 n2", "stored 0 n4",
 			"deleted 0 n1", "stored 0 n2")
-		WantEvents(t, c, start, []store.Filter{AllEvents, {Kinds: wire.Notified}},
+		WantEvents(t, c, start, []wire.Filter{AllEvents, {Kinds: wire.Notified}},
 			"stored 0 n1"+codes(notify.NewIfMissing, notify.Set, notify.Expire), "stored 0 n1"+codes(notify.HSet),
 			"stored 0 n2"+codes(notify.NewIfMissing, notify.SAdd), "notified 0 n1"+codes(notify.HDel),
 			"notified 0 n3"+codes(notify.Set, notify.Del), "stored 0 n4", "deleted 0 n1"+codes(notify.Del),
@@ -207,14 +207,14 @@ func feedExpiry(t *testing.T, clients []store.Keyspace) {
 		})
 	}
 	commitParts(t, s, write(wire.DoStore, 0, "overwritten"), write(wire.DoErase, 0, "erased"), Message("end", ""))
-	end := store.Filter{Kinds: store.Published}
-	WantEvents(t, s, start, []store.Filter{{Kinds: store.RecordKinds, Prefix: "overwritten"}, end},
+	end := wire.Filter{Kinds: wire.Published}
+	WantEvents(t, s, start, []wire.Filter{{Kinds: wire.RecordKinds, Prefix: "overwritten"}, end},
 		"stored 0 overwritten", "expired 0 overwritten", "stored 0 overwritten", "published 0 end")
-	WantEvents(t, s, start, []store.Filter{{Kinds: store.RecordKinds, Prefix: "erased"}, end},
+	WantEvents(t, s, start, []wire.Filter{{Kinds: wire.RecordKinds, Prefix: "erased"}, end},
 		"stored 0 erased", "expired 0 erased", "published 0 end")
 
 	testutil.OK(t, s.Add(ctx, []byte("brief"), []byte("data"), time.Millisecond))
-	WantEvents(t, clients[len(clients)-1], start, []store.Filter{{Kinds: store.SessionKinds, Prefix: "brief"}},
+	WantEvents(t, clients[len(clients)-1], start, []wire.Filter{{Kinds: wire.SessionKinds, Prefix: "brief"}},
 		"session-added 0 brief", "session-expired 0 brief")
 }
 
@@ -229,7 +229,7 @@ func feedPaging(t *testing.T, clients []store.Keyspace) {
 	parts = append(parts, Message("", strings.Repeat("x", wire.MaxEventBytes+1)), Message("", "last"))
 	commitParts(t, s, parts...)
 	for at := start; len(parts) > 0; {
-		events, next, err := reader.(store.Feed).Events(t.Context(), at, []store.Filter{{Kinds: store.Published}})
+		events, next, err := reader.(store.Feed).Events(t.Context(), at, []wire.Filter{{Kinds: wire.Published}})
 		testutil.OK(t, err)
 		if n := len(events); n > wire.MaxEvents || n > 1 && wire.EventsSize(events) > wire.MaxEventBytes+100 {
 			t.Fatalf("a response has %d events and %d bytes", n, wire.EventsSize(events))
@@ -252,17 +252,17 @@ func feedRefusals(t *testing.T, clients []store.Keyspace) {
 		foreign.Stamp++
 		future.Index += 1 << 30
 		for _, c := range []struct {
-			after   store.Position
-			filters []store.Filter
+			after   wire.Position
+			filters []wire.Filter
 			want    error
 		}{
-			{now, make([]store.Filter, wire.MaxFilters), nil},
+			{now, make([]wire.Filter, wire.MaxFilters), nil},
 			{foreign, nil, store.ErrMissed},
 			{future, nil, store.ErrMissed},
-			{now, make([]store.Filter, wire.MaxFilters+1), wire.DataRange},
-			{now, []store.Filter{{DB: wire.Databases}}, wire.IDRange},
-			{now, []store.Filter{{Prefix: strings.Repeat("x", wire.MaxWideKey+1)}}, wire.IDRange},
-			{now, []store.Filter{{Kinds: 1 << 15}}, wire.UnknownRequest},
+			{now, make([]wire.Filter, wire.MaxFilters+1), wire.DataRange},
+			{now, []wire.Filter{{DB: wire.Databases}}, wire.IDRange},
+			{now, []wire.Filter{{Prefix: strings.Repeat("x", wire.MaxWideKey+1)}}, wire.IDRange},
+			{now, []wire.Filter{{Kinds: 1 << 15}}, wire.UnknownRequest},
 		} {
 			if _, _, err := s.(store.Feed).Events(ctx, c.after, c.filters); err != c.want {
 				t.Errorf("Events after %v with %d filters: %v, want %v", c.after, len(c.filters), err, c.want)
