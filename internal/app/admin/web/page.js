@@ -96,12 +96,12 @@ const members = [
 ];
 const details = [
 	["Node", m => m.name, "wide"],
-	["Version", m => m.version, "version"],
+	["Version", m => m.version, "wider"],
 	["Term", m => m.term],
 	["Level", m => m.level],
-	["Disk free", m => bytes(m.disk_bytes_free)],
-	["Certificate", m => days(m.certificate_expires)],
-	["Busiest client", m => m.recent?.busiest_client ? busiest(m.recent) : "", "long"],
+	["Disk free", m => bytes(m.disk_bytes_free), "medium"],
+	["Certificate", m => days(m.certificate_expires), "medium"],
+	["Busiest client", m => m.recent?.busiest_client ? busiest(m.recent) : "", "wider"],
 	["In progress", m => m.doing, "long"],
 ];
 const servers = [
