@@ -204,6 +204,16 @@ func corruptValue(t *testing.T, n *testcluster.Node, stored []byte) {
 // wantVerdicts runs Verify on n and checks that the members' verdicts, joined by spaces, equal want.
 func wantVerdicts(t *testing.T, n *testcluster.Node, want string) {
 	t.Helper()
+	// A member that has just restarted may be unreachable from n, because n pauses after a failed dial.
+	testcluster.Eventually(t, func() error {
+		members, err := n.Members(t.Context())
+		for i, m := range members {
+			if m.Error != "" && strings.Fields(want)[i] != string(raftstore.VerdictUnverified) {
+				return errors.New(m.Error)
+			}
+		}
+		return err
+	})
 	v, err := n.Verify(t.Context())
 	testutil.OK(t, err)
 	var got []string
