@@ -95,6 +95,25 @@ func TestNoGapDuringBriefOutage(t *testing.T) {
 	})
 }
 
+// TestNoGapAtEndOfOutage checks that the proxy postpones a gap if the first server to recover from a long outage lacks
+// the events.
+func TestNoGapAtEndOfOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, replicas := startReplicas(t, proxy.DefaultTimeout)
+		start := storetest.Now(t, p)
+		for _, r := range replicas {
+			r.unready.Store(true)
+		}
+		time.Sleep(5 * proxy.DefaultTimeout)
+		replicas[0].forgetful.Store(true)
+		replicas[0].unready.Store(false)
+		testutil.Eventually(t, "the proxy is ready", func() bool { return p.Ready() == nil })
+		if _, _, err := p.Events(t.Context(), start, nil); err != wire.Disconnected {
+			t.Errorf("got %v, want %v", err, wire.Disconnected)
+		}
+	})
+}
+
 // TestIdleWatchIsNoFailure checks that a waiting WATCH neither times out nor causes a failover, whatever the timeout.
 func TestIdleWatchIsNoFailure(t *testing.T) {
 	for _, timeout := range []time.Duration{wire.MaxWatchWait / 4, proxy.DefaultTimeout} {
