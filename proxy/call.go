@@ -7,6 +7,7 @@ import (
 	"github.com/distcache/distcache/internal/base/ilist"
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/core/clientsession"
+	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
@@ -34,6 +35,8 @@ type call struct {
 	number         uint64
 	once           bool // whether the latest attempt to send the write included its request ID
 	outcomeUnknown bool // whether an earlier attempt of this write may have been applied
+	// resend is the caller's interest in the fate of a write, or nil; see resend.go.
+	resend *resend.Write
 
 	missedBy []*upstream // the servers that have responded Missed to this WATCH request
 
@@ -68,8 +71,16 @@ func (c *call) refuse() {
 		c.p.unknown.Add(1)
 	} else {
 		c.p.refused.Add(1)
+		c.resend.MarkUnsent()
 	}
 	c.fail(wire.Disconnected)
+}
+
+// timeOut ends an attempt that was sent, but that the server did not complete in time.
+func (c *call) timeOut() {
+	if !c.once || !c.resendLater() {
+		c.fail(wire.Disconnected)
+	}
 }
 
 // send sends the request c to the active server. If the connection to that server turns out to be lost, send tries the
@@ -87,6 +98,10 @@ func (p *Proxy) send(c *call) {
 			p.wg.Go(func() { p.sendRecordRequest(c, l) })
 			return
 		}
+		if c.needsRegistration(l) {
+			c.sendWhenRegistered()
+			return
+		}
 		err := l.start(c)
 		if err == nil {
 			return
@@ -100,7 +115,9 @@ func (p *Proxy) send(c *call) {
 		}
 		p.markLost(l)
 	}
-	c.refuse()
+	if !c.outcomeUnknown || !c.resendLater() {
+		c.refuse()
+	}
 }
 
 // sendRecordRequest sends c, a request for a record (a Redis or memcached key), on the connection l. It first finds out
@@ -145,7 +162,7 @@ func (c *call) handleResponse(l *link, payload []byte) {
 		if client.IsRead(c.op) && c.retryElsewhere(l) {
 			return
 		}
-		c.fail(result.Err)
+		c.timeOut()
 	case c.op == wire.OpWatch && result.Err == wire.Missed:
 		l.good.Add(1)
 		c.handleMissed(l)

@@ -60,6 +60,9 @@
 // rejects, for example because its disk is full, also fails with Disconnected, because the first attempt may have been
 // applied.
 //
+// The Redis server can ask for a write to be resent for longer than [Config.Timeout]. Such a write survives failing
+// fast.
+//
 // # Watching
 //
 // A request for events ([Proxy.Events]) is a read, and is retried like one. It waits for only half the time after which

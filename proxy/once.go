@@ -78,7 +78,7 @@ func (p *Proxy) handleRegisterResponse(payload []byte, err error) {
 	switch {
 	case err == nil:
 		p.client.Store(clientsession.New(id))
-	case errors.As(err, &refused):
+	case errors.As(err, &refused) && refused != wire.Disconnected:
 		p.registerAt = time.Now().Add(p.cfg.Retry)
 	}
 }

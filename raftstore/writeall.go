@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/internal/core/clientsession"
+	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/replica/batch"
@@ -60,7 +62,13 @@ func (s *Store) writeAll(ctx context.Context, ops []entry.Op) (done []entry.Resu
 		return nil, err
 	}
 	defer r.releaseRequestIDs()
-	err = s.retry(ctx, func(n *node) error { return r.try(ctx, n) })
+	w := resend.From(ctx)
+	if w != nil {
+		ctx = resend.With(ctx, nil) // Encrypting may need a write of its own, which w does not describe.
+	}
+	if err = r.tryUntilDone(ctx); resend.NoResponse(err) {
+		err = r.handleNoResponse(w, err)
+	}
 	return r.done, err
 }
 
@@ -76,6 +84,30 @@ type writeRequest struct {
 	resealing         bool                   // whether the data must be encrypted again, with a longer-lived key
 	mayHaveApplied    bool                   // whether an earlier attempt had an unknown outcome
 	done              []entry.Result
+}
+
+// tryUntilDone sends the operations to the leader until it gets results or ctx is done.
+func (r *writeRequest) tryUntilDone(ctx context.Context) error {
+	return r.retry(ctx, func(n *node) error { return r.try(ctx, n) })
+}
+
+// handleNoResponse is called when the operations have timed out with err. It tells w, which may be nil, if they were
+// never sent. Otherwise it resends them for as long as w wants. It returns the final error.
+func (r *writeRequest) handleNoResponse(w *resend.Write, err error) error {
+	if !r.mayHaveApplied {
+		if len(r.done) == 0 {
+			w.MarkUnsent()
+		}
+		return err
+	}
+	// The request IDs mean nothing in another cluster, so stop if this node replaces its replica.
+	n := r.node.Load()
+	for resend.NoResponse(err) && w.Wanted() && wait.For(n.Context, retryPause) {
+		attempt, cancel := context.WithTimeout(n.Context, w.Timeout)
+		err = r.tryUntilDone(attempt)
+		cancel()
+	}
+	return err
 }
 
 // try sends the operations to the leader once. It returns errRetry if another attempt is needed.
@@ -109,11 +141,13 @@ func (r *writeRequest) try(ctx context.Context, n *node) (err error) {
 // been applied, a refusal by the leader becomes wire.Disconnected (outcome unknown). The leader refuses requests
 // without checking for duplicates, so a refusal does not prove that the write failed.
 func (r *writeRequest) attemptError(ctx context.Context, err error) error {
-	r.mayHaveApplied = r.mayHaveApplied || errors.Is(err, errOutcomeUnknown)
+	wasUnknown := r.mayHaveApplied
+	refused := errors.Is(err, errFull) || errors.Is(err, errRetry) && !errors.Is(err, errOutcomeUnknown)
+	r.mayHaveApplied = wasUnknown || !refused
 	switch {
 	case errors.Is(err, errFull):
 		return r.diskFullError()
-	case batch.ShouldShed(ctx, err), r.mayHaveApplied && !errors.Is(err, errRetry):
+	case batch.ShouldShed(ctx, err), wasUnknown && !errors.Is(err, errRetry):
 		return wire.Disconnected
 	}
 	return err

@@ -1,0 +1,50 @@
+package proxy
+
+import "time"
+
+// This file keeps a write alive through an outage if its caller asks for that (see package internal/core/resend). The
+// call leaves its connection and is sent again after a pause, so failing fast and the limit on retries do not end it.
+// It keeps its request ID throughout, and the invariants of once.go apply.
+
+// resendLater arranges for c, a write with a request ID and an unknown outcome, to be sent again with a new deadline.
+// It returns false if the caller no longer waits for the outcome.
+func (c *call) resendLater() bool {
+	p := c.p
+	if p.ctx.Err() != nil || !c.resend.Wanted() {
+		return false
+	}
+	c.outcomeUnknown = true
+	time.AfterFunc(p.timing.tick, func() {
+		c.tries, c.deadline = 0, time.Now().Add(p.cfg.Timeout)
+		if p.current.Load() != nil {
+			p.retried.Add(1)
+		}
+		p.send(c)
+	})
+	return true
+}
+
+// registrationPoll is how often a write that waits for the proxy's client session checks whether it is open.
+const registrationPoll = 2 * time.Millisecond
+
+// needsRegistration reports whether c should wait for a client session before it is sent on l. Without a request ID it
+// could not be resent. It does not wait if the server has recently refused a registration.
+func (c *call) needsRegistration(l *link) bool {
+	p := c.p
+	if !c.resend.Enabled() || c.session != nil || p.client.Load() != nil || !l.deduplicates() {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !time.Now().Before(p.registerAt)
+}
+
+// sendWhenRegistered asks for a client session, and tries to send c again shortly. It fails c at its deadline.
+func (c *call) sendWhenRegistered() {
+	if !time.Now().Before(c.deadline) {
+		c.refuse()
+		return
+	}
+	c.p.register()
+	time.AfterFunc(registrationPoll, func() { c.p.send(c) })
+}
