@@ -3,6 +3,7 @@ package resp
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -21,6 +22,9 @@ import (
 //     explains why no wake-up is lost and why the clients of one server are served in the order of their arrival.
 //  2. A command that finds more data than it needs also executes the commands behind it, in the same commit.
 //  3. A blocked client holds no execution memory, and pops nothing once it is known to have disconnected.
+//  4. An attempt that the store does not respond to counts as one that found nothing, unless its commit was sent. That
+//     commit is resent until its outcome is known, even after the command's timeout (see outage.go).
+//  5. Elements that were popped for a client that has disconnected meanwhile are put back (putback.go).
 
 // A command such as BLPOP may stay blocked forever. These limits stop blocked commands from using up the request
 // capacity and memory that other commands need.
@@ -34,10 +38,9 @@ const (
 
 const (
 	tooManyBlocked = staticReply("-OVERLOADED too many clients wait already\r\n")
-	// unblockedByStop is the reply to a client that is blocked when the server stops. The text is Redis's message for a
-	// similar situation.
-	unblockedByStop = staticReply("-UNBLOCKED force unblock from blocking operation, " +
-		"instance state changed (master -> replica?)\r\n")
+	// hungUp stands for the reply to a command whose connection is being closed. It is never sent: Redis sends nothing
+	// either, and workers exit on an error reply.
+	hungUp = staticReply("-")
 	// unblockedByBacklog is the error reply that ends a blocking command when the client keeps sending commands and
 	// overflows the server's input buffer.
 	unblockedByBacklog = staticReply("-UNBLOCKED too much input is queued behind the blocking command\r\n")
@@ -57,7 +60,9 @@ type blockedCall struct {
 	refused staticReply // error reply that ended the wait, or "" for a timeout
 	// yielded is true if the latest attempt found data, but left it to clients that have waited longer.
 	yielded bool
-	overdue bool // overdue is true during a final attempt after the timeout.
+	overdue bool           // overdue is true during a final attempt after the timeout.
+	stalled bool           // stalled is true if the store did not respond to the latest attempt.
+	company []*blockedCall // the commands that the current attempt serves, including this command
 }
 
 // beginBlocking starts a command that may block, and suspends the connection's later commands until it finishes.
@@ -74,6 +79,8 @@ func (cc *clientConn) beginBlocking(c *call) {
 	}
 	w.Overhead = w.call.Own(w.Keep)
 	w.blocked, w.Waits = w, true
+	w.Overtime, w.Renews = forever, true // Do decides when to stop waiting.
+	cc.enableWaiting()
 	if cc.drainFirst = mutant.GoneWaiterPops; !cc.drainFirst {
 		w.interrupted = cc.conn.Suspend()
 	}
@@ -122,7 +129,15 @@ func (w *blockedCall) Do(ctx context.Context) {
 		w.outcome, w.out = wire.DataRange, []byte(tooManyBlocked)
 	}
 	if w.err == keyspace.ErrAbandoned {
-		w.err, w.outcome, w.refused = nil, wire.NotOK, cmp.Or(w.user.check(w.command, w.args), unblockedByStop)
+		w.err, w.outcome, w.refused = nil, wire.NotOK, cmp.Or(w.user.check(w.command, w.args), hungUp)
+	}
+	if w.err == nil && w.outcome == wire.OK && w.removesElements() && w.client.conn.Gone() && !mutant.GoneWaiterPops {
+		w.putBack()
+		w.outcome, w.refused = wire.NotOK, hungUp
+	}
+	if w.foundNothing() && w.refused == hungUp {
+		w.client.conn.HangUp()
+		w.refused = ""
 	}
 	if w.foundNothing() {
 		w.out = append(w.out[:0], w.refused...)
@@ -147,7 +162,7 @@ func (w *blockedCall) retry(ctx context.Context) {
 			return
 		}
 		w.Free() // Release the command's memory before waiting, so that other commands can use it.
-		w.waited = true
+		w.waited = w.waited || !w.stalled
 		tried := time.Now()
 		again = w.await(ctx, timeout.C)
 		w.blockedFor += time.Since(tried)
@@ -162,16 +177,23 @@ func (w *blockedCall) retry(ctx context.Context) {
 //   - The client has disconnected, so an element popped for it would be lost.
 func (w *blockedCall) await(ctx context.Context, timeout <-chan time.Time) bool {
 	timedOut, unblocked := false, false
+	var recovered <-chan struct{}
+	if w.stalled {
+		recovered = w.s.monitor.watch().done
+	}
 	select {
 	case <-w.waiter.Sleep():
+	case <-recovered:
 	case <-timeout:
 		timedOut = true
 	case w.refused = <-w.unblock:
 		unblocked = true
 	case <-w.interrupted:
-		w.refused = unblockedByStop
+		w.refused = hungUp
 	case <-ctx.Done():
-		w.refused = unblockedByStop
+		if timedOut = ctx.Err() == context.DeadlineExceeded; !timedOut {
+			w.refused = hungUp
+		}
 	}
 	switch w.waiter.Resume(); {
 	case !w.foundNothing(), unblocked:
@@ -190,12 +212,27 @@ func (w *blockedCall) await(ctx context.Context, timeout <-chan time.Time) bool 
 
 // attempt executes the command once.
 func (w *blockedCall) attempt(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, w.s.Limits().RequestTimeout)
+	began, timeout := time.Now(), w.s.Limits().RequestTimeout
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	w.yielded = false
+	ctx = keyspace.ResendWhile(ctx, timeout, func() bool { return w.awaitsOutcome(began) })
+	w.yielded, w.company = false, append(w.company[:0], w)
 	if !w.command.writes || !w.waiter.HasCompany() || !w.serveQueue(ctx) {
 		w.call.Do(ctx)
 	}
+	if w.stalled = w.NotExecuted(); w.stalled {
+		w.err, w.outcome = nil, wire.NotOK
+	}
+}
+
+// awaitsOutcome reports whether the commit of the attempt that started at began should be resent.
+func (w *blockedCall) awaitsOutcome(began time.Time) bool {
+	w.s.monitor.noteResend()
+	if isClosed(w.client.conn.Stopping()) || mutant.PopTimesOut {
+		return false
+	}
+	return time.Since(began) < maxOrphanWait ||
+		slices.ContainsFunc(w.company, func(member *blockedCall) bool { return !member.client.conn.Gone() })
 }
 
 // serveQueue executes the command, and in the same commit the commands that wait behind it, for as long as there is
@@ -205,14 +242,13 @@ func (w *blockedCall) serveQueue(ctx context.Context) bool {
 	if first == nil {
 		return false
 	}
-	chain := []*blockedCall{w}
 	var results []error
 	defer func() {
-		for i, member := range chain {
+		for i, member := range w.company {
 			if i < len(results) {
 				member.OnTxnDone(results[i])
 			}
-			if i >= len(results) || member.foundNothing() {
+			if i >= len(results) || member.foundNothing() || member != w && member.NotExecuted() {
 				member.Free()
 				member.err, member.outcome = nil, wire.NotOK
 			}
@@ -220,23 +256,25 @@ func (w *blockedCall) serveQueue(ctx context.Context) bool {
 				member.waiter.Release(!member.foundNothing())
 			}
 		}
+		clear(w.company[1:])
+		w.company = w.company[:1]
 	}()
 	results = w.s.engine.DoChain(ctx, first, func(tx *keyspace.Tx, i int) *keyspace.Txn {
-		source, took := chain[i].waiter.Source()
-		if !took || chain[i].outcome != wire.OK {
+		source, took := w.company[i].waiter.Source()
+		if !took || w.company[i].outcome != wire.OK {
 			return nil
 		}
 		if rest, _ := tx.Look(source); rest == nil {
 			return nil
 		}
-		if i+1 == len(chain) {
-			next := chain[i].waiter.ClaimNext()
+		if i+1 == len(w.company) {
+			next := w.company[i].waiter.ClaimNext()
 			if next == nil {
 				return nil
 			}
-			chain = append(chain, next.Tag.(*blockedCall))
+			w.company = append(w.company, next.Tag.(*blockedCall))
 		}
-		return chain[i+1].Txn()
+		return w.company[i+1].Txn()
 	})
 	return len(results) > 0
 }

@@ -92,15 +92,15 @@ func TestBlockedClientsAreServedInOrder(t *testing.T) {
 }
 
 // TestStopWhileWaiting checks that Shutdown does not wait for a client that is blocked without a timeout, and that the
-// client gets an UNBLOCKED error.
+// client gets no reply.
 func TestStopWhileWaiting(t *testing.T) {
 	s, addr := start(t, resp.Config{})
 	client := fronttest.Dial(t, addr)
-	client.Send(command("BLPOP", "l", "0"))
+	client.Send(command("BLPOP", "l", "0") + command("PING"))
 	waitForBlocked(t, addr, 1)
 	testutil.OK(t, s.Shutdown(t.Context()))
-	if got := client.Rest(); !strings.HasPrefix(got, "-UNBLOCKED ") {
-		t.Errorf("got reply %q, want an UNBLOCKED error", got)
+	if got := client.Rest(); got != "" {
+		t.Errorf("got reply %q, want none", got)
 	}
 }
 

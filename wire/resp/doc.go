@@ -25,6 +25,8 @@
 //     script atomically. Simple reads and writes of a string in database 0 take a fast path of one store request.
 //   - The cmd_*.go files hold the handlers, which use the methods in call.go to access records and build replies.
 //
+// outage.go lets commands wait while the store does not respond.
+//
 // subscriber.go and tracking.go push messages and invalidations to clients, as package internal/core/hub reports
 // events. Package internal/core/serve manages the listeners and connections.
 package resp

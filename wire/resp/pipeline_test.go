@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -81,14 +82,17 @@ func TestNothingOvertakesAWriteInDoubt(t *testing.T) {
 	} {
 		testutil.RunBubble(t, strings.Fields(write.send)[0], func(t *testing.T) {
 			s := fronttest.NewRemote(t)
-			s.Before = func(bool) error {
-				if s.Requests.Load() > 1 {
+			c := serveInBubble(t, s)()
+			c.Send("RPUSH jobs j\r\n")
+			c.Want(":1\r\n")
+			var failed atomic.Bool
+			s.Before = func(write bool) error {
+				if !write || failed.Swap(true) {
 					return nil
 				}
 				time.Sleep(time.Second)
 				return wire.Disconnected
 			}
-			c := serveInBubble(t, s)()
 			c.Send(write.send)
 			synctest.Wait()
 			c.Send("SET done 1\r\nINCR done\r\n")

@@ -118,7 +118,7 @@ func TestSlowSubscriber(t *testing.T) {
 		fast.Want(command("message", "c", data))
 	}
 	rest, _ := io.ReadAll(slow)
-	if last := strings.ReplaceAll(string(rest), command("message", "c", data), ""); !strings.HasPrefix(last, "-OVERL") {
+	if last := strings.ReplaceAll(string(rest), command("message", "c", data), ""); last != "" {
 		t.Errorf("the slow subscriber's last bytes are %.80q", last)
 	}
 }

@@ -82,8 +82,6 @@ func (c pushClient) wantEnd(last string) {
 	}
 }
 
-const lostMessages = "-UNAVAILABLE closing the connection: messages may have been lost; subscribe again\r\n"
-
 func TestGapIsReported(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := startPushServer(t, resp.Limits{})
@@ -94,7 +92,7 @@ func TestGapIsReported(t *testing.T) {
 			s.dial("HELLO 3", "CLIENT TRACKING ON BCAST")}
 		s.feed.gap.Store(true)
 		for _, c := range subscribers {
-			c.wantEnd(lostMessages)
+			c.wantEnd("")
 		}
 		for _, c := range trackers {
 			c.do("", "invalidate _")
@@ -123,7 +121,7 @@ func TestFeedOutage(t *testing.T) {
 			sub.do("", "message c late")
 		}
 		s.feed.down.Store(true)
-		sub.wantEnd(lostMessages)
+		sub.wantEnd("")
 	})
 }
 

@@ -26,8 +26,8 @@ func TestUnready(t *testing.T) {
 		info       []string
 	}{
 		{nil, "+PONG\r\n", "$1\r\nx\r\n", []string{"role:master", "loading:0"}},
-		{fmt.Errorf("%w: no leader", store.ErrDown), "-MASTERDOWN not ready: no leader\r\n",
-			"-MASTERDOWN not ready: no leader\r\n", []string{"role:slave", "master_link_status:down", "loading:0"}},
+		{fmt.Errorf("%w: no leader", store.ErrDown), "-LOADING not ready: no leader\r\n",
+			"-LOADING not ready: no leader\r\n", []string{"role:slave", "master_link_status:down", "loading:1"}},
 		{fmt.Errorf("%w: 5 log entries", store.ErrBehind), "-LOADING catching up: 5 log entries\r\n",
 			"-LOADING catching up: 5 log entries\r\n", []string{"role:slave", "master_link_status:down", "loading:1"}},
 	} {

@@ -18,12 +18,9 @@ import (
 // Locks are taken in this order: the hub's lock or a serve.Conn's lock, trackingTable.mu, clientRegistry.mu,
 // receiver.mu.
 
-// These errors are the last bytes that a client receives when the server closes its connection.
-const (
-	slowFarewell        = "-OVERLOADED closing the connection: the client does not read its messages fast enough\r\n"
-	gapFarewell         = "-UNAVAILABLE closing the connection: messages may have been lost; subscribe again\r\n"
-	slowPatternFarewell = "-LIMIT closing the connection: matching one of its patterns takes too long\r\n"
-)
+// slowPatternFarewell is the last bytes that a client receives if its pattern is too slow. A client that has only lost
+// messages gets no such error: ioredis would crash on it, while it subscribes again after a plain disconnect.
+const slowPatternFarewell = "-LIMIT closing the connection: matching one of its patterns takes too long\r\n"
 
 // noFeed is the reply to a command that needs the change feed or messages, if the store does not support them.
 const noFeed = staticReply("-NOTYET publish/subscribe and client tracking are unavailable while " + notYetCauses +

@@ -66,6 +66,8 @@ func appendError(dst []byte, c *command, err error) []byte {
 		return append(dst, tooLarge...)
 	case err == wire.NotOK && c.writes && c.keys == noKeys: // The store has refused a FLUSHALL or FLUSHDB.
 		return append(dst, noFlush...)
+	case c.writes && err == keyspace.ErrNotExecuted:
+		return append(dst, notExecuted...)
 	case c.writes:
 		return append(dst, outcomeUnknown...)
 	}

@@ -94,6 +94,8 @@ const (
 // TestFailures checks that the client gets an error reply if the store times out or fails, and that the connection
 // stays usable.
 func TestFailures(t *testing.T) {
+	// A write that times out in its first read has not been executed. Any other failure of a write leaves it in doubt.
+	readsFirst := map[string]bool{"INCR": true, "DEL": true, "FLUSHALL": true, "the script": true}
 	for _, c := range []struct{ name, send, want string }{
 		{"GET", "GET a\r\n", storeFailed},
 		{"MGET", "MGET a b c\r\n", storeFailed},
@@ -113,7 +115,11 @@ func TestFailures(t *testing.T) {
 				atStart := len(log.String()) // New warns about a store without transactions.
 				p := fronttest.Dial(t, addr)
 				p.Send(c.send) // The store never responds to this command.
-				p.Want(c.want)
+				if readsFirst[c.name] {
+					p.Want(notExecuted)
+				} else {
+					p.Want(c.want)
+				}
 				p.Send("PING\r\n")
 				p.Want("+PONG\r\n")
 				logged := log.String()[atStart:]
@@ -170,7 +176,7 @@ func TestFailureInTransaction(t *testing.T) {
 		srv, addr := start(t, cfg)
 		p := fronttest.Dial(t, addr)
 		p.Send("MULTI\r\nSET a A\r\nDEL b\r\nEXEC\r\n")
-		p.Want("+OK\r\n+QUEUED\r\n+QUEUED\r\n" + outcomeUnknown)
+		p.Want("+OK\r\n+QUEUED\r\n+QUEUED\r\n" + notExecuted)
 		srv.Close()
 		if n := len(s.Calls); n != 1 {
 			t.Errorf("got %d store calls, want 1", n)

@@ -50,7 +50,8 @@ func TestSlowCommandsTimeOut(t *testing.T) {
 		for strings.HasPrefix(line, "+") { // Skip the replies to MULTI and to the queued commands.
 			line = p.Line()
 		}
-		if line != "-INDOUBT no answer from the store: the change may still take effect" {
+		// The reply is UNAVAILABLE if the command has noticed its timeout in time to say that it changed nothing.
+		if line += "\r\n"; line != outcomeUnknown && line != notExecuted {
 			t.Errorf("%.40q: got reply %q, want a timeout error", ask, line)
 		}
 	}

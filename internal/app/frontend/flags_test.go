@@ -51,6 +51,7 @@ func TestBadFlags(t *testing.T) {
 		"-redis-version 7.256":             `-redis-version takes a version such as 7.4.0, not "7.256"`,
 		"-redis-version 7.4":               "-redis-version has no effect without -redis",
 		"-max-value 1":                     "-max-value has no effect without -memcached or -redis",
+		"-memcached IP:1 -redis-wait 5":    "-redis-wait has no effect without -redis",
 		"-memcached IP:1 -sessiond-remove": "-sessiond-remove has no effect without -sessiond",
 		"-redis-password-file /p":          "-redis-password-file has no effect without -redis",
 		"-memcached TLS:h:1": "-memcached TLS:h:1 needs a certificate: set -certs to a directory created by " +

@@ -21,7 +21,7 @@
 //  6. Whenever the hub starts from a new position, it reports a gap to the clients that already have subscriptions. It
 //     does so after it has read that position, so a client that rereads its keys after a gap misses no change.
 //  7. Every failed request is reported to all clients. A failure loses no event, because the position is kept. If
-//     requests keep failing for outageTimeout, the hub gives up its position and reports a gap.
+//     requests keep failing for Config.OutageTimeout, the hub gives up its position and reports a gap.
 //  8. The hub never waits for a client. Listeners must not block.
 //
 // Blocked clients wait in queues (waiter.go). The numbers of subscribers are shared between servers through the store

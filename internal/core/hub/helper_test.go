@@ -79,6 +79,7 @@ func (r *remote) write(t *testing.T, do wire.Do, db uint8, key string) {
 func newHub(t *testing.T, r *remote) *hub.Hub {
 	log := ratelog.New(slog.New(slog.DiscardHandler))
 	h := hub.New(hub.Config{Store: r, Engine: keyspace.New(r, 64<<20, log), Timeout: time.Second, Log: log,
+		OutageTimeout: time.Minute,
 		Match: func(pattern, channel string) bool {
 			ok, _ := path.Match(pattern, channel)
 			return ok

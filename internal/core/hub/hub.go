@@ -30,9 +30,6 @@ const (
 	// unsupportedTimeout is how long the hub keeps its position while the store rejects requests for events as unknown.
 	// A proxy may reach a server of an older release for a short time during a failover.
 	unsupportedTimeout = 5 * time.Second
-	// outageTimeout is how long requests for events may keep failing before the hub reports a gap. A node that is cut
-	// off permanently would otherwise leave its subscribers waiting forever. The store keeps no older events.
-	outageTimeout = feed.MaxAge
 	// maxAbandoned is how many requests in a row the hub abandons before it makes its filter coarser. Otherwise a
 	// steady stream of new subscriptions could keep every request from finishing.
 	maxAbandoned = 8
@@ -47,6 +44,9 @@ type Config struct {
 	Engine  *keyspace.Engine // executes the hub's reads and writes of records in Store
 	Timeout time.Duration    // the timeout of one store request, not counting the wait for events
 	Log     *ratelog.Logger  // receives store failures
+	// OutageTimeout is how long requests for events may keep failing before the hub reports a gap. A node that is cut
+	// off permanently would otherwise leave its subscribers waiting forever.
+	OutageTimeout time.Duration
 	// Match reports whether a channel matches a subscribed pattern.
 	Match func(pattern, channel string) bool
 }
@@ -171,7 +171,7 @@ func (h *Hub) run() {
 			h.awaitUpgrade()
 		default:
 			h.cfg.Log.Warn("cannot get events from the store", "error", err)
-			if time.Since(succeeded) >= outageTimeout {
+			if time.Since(succeeded) >= h.cfg.OutageTimeout {
 				h.losePosition(true)
 			}
 			h.fail()

@@ -51,6 +51,9 @@ type batch struct {
 	last          bool // last is true if no other transaction of the batch runs after the current one.
 	// failed is the store error or write conflict (errConflict) that aborts the current try at executing the batch.
 	failed error
+	// running holds the transactions of the attempt that is being committed.
+	running []*Txn
+	inDoubt bool // whether the store may have applied all or a part of a commit that has failed
 
 	readBytes int // total size in bytes of the values read from the store
 	// written is the total size in bytes of the uncommitted values, including older values kept for rollback.

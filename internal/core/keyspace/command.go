@@ -5,10 +5,12 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -75,6 +77,7 @@ func Dispatch[T any, O interface {
 	}
 	j.Overhead = O(&j.cmd).Own(j.Keep)
 	j.Waits, j.Leads = !single, e.keyspace != nil && !e.inMemory
+	j.allowOvertime(c)
 	c.Begin(j, queue)
 }
 
@@ -119,6 +122,8 @@ type job[T any, O interface {
 	e            *Engine
 	cmd          T
 	storeRequest store.Request
+	write        *resend.Write // accompanies storeRequest if that is a write
+	timeout      time.Duration // the timeout of one attempt; 0 unless cmd is a Postponable
 
 	// running serializes calls of Do. A job that is postponed for lack of output buffer space is run again later,
 	// possibly before its first call of Do has returned.
@@ -141,9 +146,20 @@ func (j *job[T, O]) Do(ctx context.Context) {
 		return
 	}
 	cmd, single := O(&j.cmd), false
-	switch j.storeRequest, single = cmd.Request(); {
+	j.storeRequest, single = cmd.Request()
+	switch {
+	case !cmd.Writes() || j.timeout == 0:
+	case single:
+		j.write = &resend.Write{While: keepResending(j), Timeout: j.timeout}
+		ctx = resend.With(ctx, j.write)
+	default:
+		ctx = ResendWhile(ctx, j.timeout, keepResending(j))
+	}
+	switch {
 	case !single:
-		cmd.Do(ctx)
+		if cmd.Do(ctx); j.postpone() {
+			return
+		}
 		if j.prepay(); cmd.Writes() || j.HasRoom(cmd.Size()) {
 			j.finish()
 		}
@@ -196,10 +212,14 @@ func (j *job[T, O]) handleResult(result store.Result) {
 	case budget.ErrTooLarge:
 		result = store.Result{Err: ErrMemoryLimit}
 	}
+	if j.write.Unsent() && resend.NoResponse(result.Err) {
+		result.Err = ErrNotExecuted
+	}
 	j.Prepaid = cmd.Lease().Detach(2 * len(result.Data))
 	if j.HasRoom(len(result.Data)) {
-		cmd.OnResult(result)
-		j.finish()
+		if cmd.OnResult(result); !j.postpone() {
+			j.finish()
+		}
 	}
 }
 

@@ -176,6 +176,7 @@ func (b *batch) commitInPieces(c *commit) error {
 		if err := b.send(&piece); err != nil {
 			if !first {
 				// Earlier pieces of the commit were already applied, so report an unknown outcome.
+				b.inDoubt = true
 				return wire.Disconnected
 			}
 			return err

@@ -28,7 +28,8 @@
 //  5. No result is returned before the linearization point. If the commit or the validation fails, every transaction of
 //     the batch is retried or gets the error, because its result may depend on changes that were never stored.
 //  6. A transaction is retried only if its changes were certainly not applied. An unknown outcome is reported as
-//     [wire.Disconnected], and so is a partly applied commit.
+//     [wire.Disconnected], and so is a partly applied commit. If no commit was sent, the error is [ErrNotExecuted]
+//     (outage.go).
 //  7. The commands of one connection take effect in the order in which they were sent. If the outcome of a write is
 //     unknown, the commands that have already arrived behind it are not executed.
 //  8. A transaction that keeps losing conflicts eventually gets exclusive access to its records (retry.go).

@@ -127,6 +127,8 @@ func (e *Engine) InMemory() bool { return e.inMemory }
 // Do executes txn, retrying it after conflicts and when it has to wait for memory. It returns the error of txn.Run, an
 // error of this package, or a store error. After a store error the outcome is unknown, except for [store.ErrFull] and
 // [budget.ErrBusy], which mean that nothing changed.
+//
+// Do may return long after ctx is done if it shares a commit that is being resent; see [ResendWhile].
 func (e *Engine) Do(ctx context.Context, txn *Txn) error {
 	if txn.Memory == nil {
 		lease := e.pool.Lease()
@@ -163,7 +165,7 @@ func (e *Engine) try(ctx context.Context, txn *Txn) error {
 		keyHashes = append(keyHashes, publishLock)
 	}
 	if !e.combiner.Do(ctx, keyHashes, txn, e.execute, (*Txn).failAfterPanic) {
-		return wire.Disconnected
+		return ErrNotExecuted
 	}
 	return txn.err
 }

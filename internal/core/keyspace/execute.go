@@ -53,7 +53,7 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		default:
 			// Fail every transaction that ran, since each may depend on the uncommitted changes of the earlier ones.
 			for _, txn := range txns[:n] {
-				txn.err = err
+				txn.err = b.failure(err)
 			}
 			return n
 		}
@@ -89,6 +89,7 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 		if n == 1 && txns[0].err == ErrTooLarge && b.pages.newTree {
 			return n, ErrTooLarge // The transaction may fit if it stores flat values.
 		}
+		b.running = txns[:n]
 		err = b.commit()
 	}
 	switch {

@@ -175,7 +175,7 @@ func (b *batch) stage(key []byte, root *wire.Part, secrets []collection.Secret, 
 			c.add(pagePart(treeID{root.DB, root.Tree}, secrets[i], pages[i]), nil)
 		}
 		// The owner is the last part, so the commit returns the owner's version.
-		version, err := b.commitWide(append(c.parts, owner))
+		version, err := b.commitWide(b.ctx, append(c.parts, owner))
 		if err != nil {
 			return wire.Condition{}, err
 		}

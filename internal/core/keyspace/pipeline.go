@@ -65,9 +65,16 @@ func (j *job[T, O]) doGroup(ctx context.Context) bool {
 	j.group = nil
 	n, err := 0, error(nil)
 	if len(jobs) > 1 {
-		err = j.e.Do(ctx, combine(jobs, &n))
+		err = j.e.Do(ResendWhile(ctx, j.timeout, keepResending(jobs...)), combine(jobs, &n))
 	}
 	switch {
+	case err == ErrNotExecuted && j.timeout > 0: // The first command waits for the store, and the others wait for it.
+		j.Split()
+		for _, member := range jobs[1:] {
+			O(&member.cmd).Free()
+		}
+		O(&j.cmd).OnTxnDone(err)
+		return j.postpone()
 	case mayFitAlone(err):
 		for _, member := range jobs {
 			member.alone = true

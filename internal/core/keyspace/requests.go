@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -58,7 +59,15 @@ func (e *Engine) Load(ctx context.Context, n store.Name) (wire.Record, error) {
 
 // send submits c to the store. It returns errConflict if one of c's version conditions failed.
 func (b *batch) send(c *commit) error {
-	e, ctx := b.e, b.ctx
+	write := newWrite(b.running)
+	err := b.sendWith(resend.With(b.ctx, write), c)
+	b.inDoubt = resend.NoResponse(err) && !write.Unsent()
+	return err
+}
+
+// sendWith sends c in the simplest request that can hold it.
+func (b *batch) sendWith(ctx context.Context, c *commit) error {
+	e := b.e
 	for _, changed := range c.entries {
 		if changed != nil && changed.changed && !changed.touched {
 			e.noteSize(changed.name, changed.writtenSize())
@@ -74,7 +83,7 @@ func (b *batch) send(c *commit) error {
 		}
 	}
 	if c.wide {
-		version, err := b.commitWide(c.parts)
+		version, err := b.commitWide(ctx, c.parts)
 		if err == nil {
 			c.setVersions(version)
 		}
@@ -93,7 +102,7 @@ func (b *batch) send(c *commit) error {
 	if b.shared {
 		return ErrNeedsUpgrade
 	}
-	return e.commitLegacy(ctx, c)
+	return e.commitLegacy(b.ctx, c) // A resend.Write cannot describe several requests.
 }
 
 // commitError converts an error of the store's Commit method to the engine's error.

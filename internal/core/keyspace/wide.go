@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"context"
 	"errors"
 
 	"github.com/distcache/distcache/wire"
@@ -71,12 +72,12 @@ func (b *batch) fetchWide(names []store.Name, how store.How) ([]wire.Record, err
 }
 
 // commitWide commits parts with a wide request, and returns the highest new version.
-func (b *batch) commitWide(parts []wire.Part) (version uint64, err error) {
+func (b *batch) commitWide(ctx context.Context, parts []wire.Part) (version uint64, err error) {
 	wide, ok := b.e.keyspace.(store.Wide)
 	if !ok {
 		return 0, errNotWide
 	}
-	version, err = wide.Commit(b.ctx, parts)
+	version, err = wide.Commit(ctx, parts)
 	return version, b.wideError(commitError(err))
 }
 

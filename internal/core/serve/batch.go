@@ -88,7 +88,7 @@ func (b *batch) begin() {
 
 func (b batch) run() {
 	last := b.requests[len(b.requests)-1].call() // the last request has the latest deadline
-	for _, r := range b.requests[0].(Batched).DoBatch(&last.ctx, b.requests) {
+	for _, r := range b.requests[0].(Batched).DoBatch(last.ctx, b.requests) {
 		r.call().begin()
 	}
 }

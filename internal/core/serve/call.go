@@ -55,6 +55,12 @@ type Call struct {
 	// ExtraTimeout is added to RequestTimeout for a blocking request, which waits for another client's write. Set it
 	// before Begin.
 	ExtraTimeout time.Duration
+	// Overtime delays the failure response of a request that has started, without extending its context. Set it before
+	// Begin, and only with Config.Ordered. See overtime.go.
+	Overtime time.Duration
+	// Renews gives the request a new timeout if its deadline passes before it has started. Overtime then applies to the
+	// waiting request too. Set Renews before Begin.
+	Renews bool
 	// Batch selects which of the connection's batches a [Batched] request joins, from 1 to BatchKinds. Zero disables
 	// batching. Set Batch before calling Conn.Begin.
 	Batch uint8
@@ -74,9 +80,10 @@ type Call struct {
 
 	c       *Conn
 	request Request
-	kept    *[]byte // kept holds the request's bytes, which Call.Keep copied out of the read buffer.
-	key     uint64  // key is the ordering key. Requests with the same key execute one after another.
-	ctx     Context
+	kept    *[]byte  // kept holds the request's bytes, which Call.Keep copied out of the read buffer.
+	key     uint64   // key is the ordering key. Requests with the same key execute one after another.
+	ctx     *Context // points to first, unless the request has been given a new timeout
+	first   Context
 	burst   uint64      // the value of Conn.burst when the request arrived
 	started atomic.Bool // see Started
 	// inSharedBatch is true if the request has joined a batch with the reads of other connections. The goroutine that
@@ -150,7 +157,7 @@ func (call *Call) Deadline() time.Time { return call.ctx.deadline }
 func (c *Conn) Begin(r Request, key uint64) {
 	s, k := c.s, r.call()
 	k.c, k.request, k.key = c, r, key
-	k.ctx.watched = true
+	k.ctx, k.first.watched = &k.first, true
 	if k.kept == nil {
 		k.Keep()
 	}
@@ -240,12 +247,12 @@ func (call *Call) run() { call.execute(true) }
 // requests queued behind it may execute together with it. Elsewhere they may not, because that could block.
 func (call *Call) execute(onWorker bool) {
 	switch {
-	case !call.ctx.start(&call.started):
+	case !call.start():
 		call.finish(failure{call.request})
 	case onWorker:
-		call.request.Do(&call.joinFollowers().ctx)
+		call.request.Do(call.joinFollowers().ctx)
 	default:
-		call.request.Do(&call.ctx)
+		call.request.Do(call.ctx)
 	}
 }
 
@@ -264,7 +271,7 @@ func (call *Call) joinFollowers() (last *Call) {
 	call.c.mu.Lock()
 	defer call.c.mu.Unlock()
 	for last = call; last.follower != nil; last = last.follower {
-		if next := last.follower; next.responded || !j.Join(next.request) {
+		if next := last.follower; next.responded || next.isOverdue() && !next.renew() || !j.Join(next.request) {
 			break
 		}
 		last.joined = true
@@ -286,6 +293,7 @@ func (call *Call) Split() {
 func (call *Call) split() {
 	for last := call; last.joined; last = last.follower {
 		last.joined = false
+		last.follower.started.Store(false)
 		last.follower.deadlinePaused = call.c.s.cfg.Ordered && !last.responded
 	}
 }
@@ -447,12 +455,13 @@ func (call *Call) finish(a Answer) {
 		delete(c.calls.tails, call.key)
 	}
 	deadline := call.ctx.deadline
-	if now := time.Now(); s.cfg.Ordered && now.Before(deadline) {
+	if now := time.Now(); s.cfg.Ordered && (now.Before(deadline) || call.Renews && !call.responded) {
 		c.calls.lastProgress = now
 		deadline = now.Add(s.cfg.RequestTimeout)
 	}
 	if after != nil {
 		after.resumeDeadline(deadline)
+		c.armTimer(after.ctx.deadline)
 	}
 	c.respond(call, a, call.Prepaid)
 	call.Prepaid = 0
@@ -495,22 +504,28 @@ func (c *Conn) expire() {
 	var due []*Call
 	var next time.Time
 	for k := c.calls.list.First(); k != nil && (c.s.cfg.Ordered || next.IsZero()); k = c.calls.list.Next(k) {
+		if k.responded || k.deadlinePaused {
+			continue
+		}
+		at := k.ctx.deadline
+		if !at.After(now) {
+			k.ctx.end(context.DeadlineExceeded)
+			at = k.failsAt()
+		}
 		switch {
-		case k.responded || k.deadlinePaused:
-		case !k.ctx.deadline.After(now):
+		case !at.After(now):
 			due = append(due, k)
 			if k.follower != nil {
 				k.follower.deadlinePaused = false
 			}
-		case next.IsZero() || k.ctx.deadline.Before(next):
-			next = k.ctx.deadline
+		case next.IsZero() || at.Before(next):
+			next = at
 		}
 	}
 	if !next.IsZero() {
 		c.armTimer(next)
 	}
 	for _, k := range due {
-		k.ctx.end(context.DeadlineExceeded)
 		k.timedOutIn = c.burst.Load()
 		c.respond(k, failure{k.request}, 0)
 	}

@@ -120,7 +120,7 @@ func (c *Conn) AnswerPrepaid(a Answer, prepaid int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.broken != nil:
+	case c.broken != nil, c.hungUp:
 		a.AppendAnswer(nil) // Encode the response and discard it, because encoding may update statistics.
 		c.s.refund(&prepaid)
 	case c.s.cfg.Ordered && c.calls.list.First() != nil:

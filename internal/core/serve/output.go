@@ -99,7 +99,7 @@ func (c *Conn) Answer(a Answer) { c.AnswerPrepaid(a, 0) }
 // respond queues the response a for the request k, unless k already has a response. With Config.Ordered, it holds the
 // response back until all earlier requests have their responses. The caller holds c.mu.
 func (c *Conn) respond(k *Call, a Answer, prepaid int) {
-	if k.responded || c.broken != nil {
+	if k.responded || c.broken != nil || c.hungUp {
 		c.s.refund(&prepaid)
 	}
 	if k.responded {
@@ -108,7 +108,7 @@ func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 	k.responded = true
 	list := &c.calls.list
 	switch {
-	case c.broken != nil:
+	case c.broken != nil, c.hungUp:
 		a.AppendAnswer(nil)
 		list.Remove(k)
 		c.calls.open--

@@ -75,8 +75,8 @@ func (q *pushQueue) close() {
 // Push queues head followed by body as one message to the client. It never blocks, and may be called from any
 // goroutine.
 //
-// If more than MaxPushBacklog bytes would wait, the queued pushes are discarded and the connection ends with
-// Config.SlowFarewell. The same happens to the connections with the largest backlogs if the server lacks memory.
+// If more than MaxPushBacklog bytes would wait, the queued pushes are discarded and the connection ends. The same
+// happens to the connections with the largest backlogs if the server lacks memory.
 func (c *Conn) Push(head string, body *Payload) {
 	q, p := &c.pushes, push{head, body}
 	q.mu.Lock()
@@ -239,7 +239,7 @@ func (c *Conn) endSlow() {
 		c.s.counters.stalled.Add(1)
 		c.logClosed(errSlowReceiver, "bytes", c.pushes.backlog.Load())
 	}
-	c.End(c.s.cfg.SlowFarewell)
+	c.End("")
 	c.discardPushes()
 }
 

@@ -114,7 +114,7 @@ func (b sharedBatch) run() {
 	live := b.requests[:0]
 	for _, r := range b.requests {
 		k := r.call()
-		if !k.ctx.start(&k.started) {
+		if !k.start() {
 			k.finish(failure{r})
 			continue
 		}

@@ -44,8 +44,11 @@ func (w *watch) interrupt() {
 }
 
 // Over reports whether the client has closed its side of the connection, or the server has stopped reading from it.
-func (c *Conn) Over() bool {
-	if c.readDone.Load() {
+func (c *Conn) Over() bool { return c.readDone.Load() || c.Gone() }
+
+// Gone reports whether the client has closed its side of the connection, or the connection is lost.
+func (c *Conn) Gone() bool {
+	if c.gone.Load() {
 		return true
 	}
 	// Ask the kernel too: the reading goroutine may not have been scheduled since the client closed the connection.

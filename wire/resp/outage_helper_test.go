@@ -1,0 +1,200 @@
+package resp_test
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/proxy"
+	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp"
+	"github.com/distcache/distcache/wire/server"
+	"github.com/distcache/distcache/wire/store"
+)
+
+const (
+	outageWait  = 20 * time.Second // the server's Config.OutageWait
+	shortOutage = 8 * time.Second  // longer than all request timeouts, and shorter than outageWait
+)
+
+// An outageRig is a Redis server on a real cluster, which a test can make unavailable.
+type outageRig struct {
+	t       *testing.T
+	cluster *testcluster.Cluster
+	server  *resp.Server
+	store   store.Records
+	connect func() fronttest.Client
+	// down is true during an outage. Requests then still arrive, but their responses are held back.
+	down  atomic.Bool
+	armed atomic.Bool // whether the next commit begins an outage
+}
+
+// onEveryServer runs test in a bubble with a server on a proxy, on the leader and on a follower.
+func onEveryServer(t *testing.T, test func(*testing.T, *outageRig)) {
+	for _, where := range []string{"proxy", "leader", "follower"} {
+		testutil.RunBubble(t, where, func(t *testing.T) {
+			if where != "proxy" && testing.Short() {
+				t.Skip("simulating the elections is slow")
+			}
+			test(t, newOutageRig(t, where))
+		})
+	}
+}
+
+func newOutageRig(t *testing.T, where string) *outageRig {
+	r := &outageRig{t: t}
+	r.cluster = testcluster.Start(t, 3, func(cfg *raftstore.Config) {
+		if cfg.Heartbeat = time.Second; where != "proxy" { // Behind a proxy, the cluster keeps applying its writes.
+			cfg.Network = stallingNetwork{cfg.Network, &r.down}
+		}
+	})
+	t.Cleanup(func() { r.down.Store(false) })
+	r.cluster.Newest()
+	switch where {
+	case "proxy":
+		r.store = hookedProxy{r.startProxy(), r}
+	case "leader":
+		r.store = hookedNode{r.cluster.Leader().Store, r}
+	default:
+		r.store = hookedNode{r.cluster.Followers()[0].Store, r}
+	}
+	var err error
+	r.server, err = resp.New(resp.Config{Store: r.store, OutageWait: outageWait, AllowFlush: true})
+	testutil.OK(t, err)
+	r.connect = fronttest.Host(t, r.server)
+	r.awaitReady()
+	return r
+}
+
+func (r *outageRig) startProxy() *proxy.Proxy {
+	var cfg proxy.Config
+	for _, n := range r.cluster.Running() {
+		s, err := server.New(server.Config{Store: n.Store})
+		testutil.OK(r.t, err)
+		network := testutil.NetworkOf(r.t)
+		l, err := network.Listen("127.0.0.1:0")
+		testutil.OK(r.t, err)
+		testutil.Serve(r.t, l, s)
+		cfg.Servers = append(cfg.Servers, proxy.Server{Dial: func(ctx context.Context) (net.Conn, error) {
+			return stallingNetwork{network, &r.down}.Dial(ctx, l.Addr().String())
+		}})
+	}
+	p, err := proxy.New(cfg)
+	testutil.OK(r.t, err)
+	r.t.Cleanup(func() { p.Close() })
+	return p
+}
+
+// A stallingNetwork is a network whose outgoing connections receive nothing while down is set.
+type stallingNetwork struct {
+	raftstore.Network
+	down *atomic.Bool
+}
+
+func (n stallingNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	nc, err := n.Network.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return &stallingConn{Conn: nc, down: n.down}, nil
+}
+
+type stallingConn struct {
+	net.Conn
+	down   *atomic.Bool
+	closed atomic.Bool
+}
+
+func (c *stallingConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	for err == nil && c.down.Load() && !c.closed.Load() {
+		time.Sleep(100 * time.Millisecond)
+	}
+	if c.closed.Load() {
+		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+func (c *stallingConn) Close() error {
+	c.closed.Store(true)
+	return c.Conn.Close()
+}
+
+// hookedProxy and hookedNode begin an outage just before a commit, if the rig is armed.
+type (
+	hookedProxy struct {
+		*proxy.Proxy
+		r *outageRig
+	}
+	hookedNode struct {
+		*raftstore.Store
+		r *outageRig
+	}
+)
+
+func (h hookedProxy) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
+	h.r.beforeCommit()
+	return h.Proxy.Commit(ctx, parts)
+}
+
+func (h hookedNode) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
+	h.r.beforeCommit()
+	return h.Store.Commit(ctx, parts)
+}
+
+func (h hookedProxy) Erase(ctx context.Context, key []byte, c wire.Condition) error {
+	h.r.beforeCommit()
+	return h.Proxy.Erase(ctx, key, c)
+}
+
+func (h hookedNode) Erase(ctx context.Context, key []byte, c wire.Condition) error {
+	h.r.beforeCommit()
+	return h.Store.Erase(ctx, key, c)
+}
+
+func (r *outageRig) beforeCommit() {
+	if r.armed.Swap(false) {
+		r.begin()
+	}
+}
+
+// begin starts an outage.
+func (r *outageRig) begin() { r.down.Store(true) }
+
+// beginAndNotice starts an outage, and waits until the server's store reports it.
+func (r *outageRig) beginAndNotice() {
+	r.begin()
+	testutil.Eventually(r.t, "the store is not ready", func() bool { return store.Ready(r.store) != nil })
+}
+
+// endAfter lets the outage last for d, ends it, and waits until the store is ready.
+func (r *outageRig) endAfter(d time.Duration) {
+	r.t.Helper()
+	time.Sleep(d)
+	if !r.down.Swap(false) {
+		r.t.Fatal("no outage has begun")
+	}
+	r.awaitReady()
+}
+
+func (r *outageRig) awaitReady() {
+	testutil.Eventually(r.t, "the store serves", func() bool {
+		ctx, cancel := context.WithTimeout(r.t.Context(), time.Second)
+		defer cancel()
+		return r.store.Have(ctx, []byte("absent")) == wire.NotOK && store.Ready(r.store) == nil
+	})
+}
+
+// dial connects to the server and sends the setup commands, whose replies it ignores.
+func (r *outageRig) dial(setup ...string) pushClient {
+	c := pushClient{r.connect()}
+	c.SetDeadline(time.Now().Add(time.Hour))
+	return c.prepare(setup...)
+}

@@ -1,0 +1,87 @@
+package resp
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/wire"
+)
+
+// This file returns popped elements whose client has disconnected while the pop was being committed. That is likely in
+// an outage, because workers such as Sidekiq give up on a late reply. BLMOVE, BRPOPLPUSH and XREADGROUP need no such
+// help: they leave the element in the destination list or among the pending entries.
+
+// maxOrphanWait is for how long the server works on a pop after its client has disconnected. It equals the time after
+// which the cluster forgets an idle client session.
+const maxOrphanWait = 10 * time.Minute
+
+// removesElements reports whether the command's reply is the only copy of the elements that it takes.
+func (w *blockedCall) removesElements() bool {
+	return w.command.blocks != blockOption && w.command.keys != twoKeys
+}
+
+// putBack undoes the pop whose reply is in w.out. It waits through an outage like the pop itself.
+func (w *blockedCall) putBack() {
+	args := w.undoCommand()
+	undo := w.subcall(w.s.table[string(args[0])], args)
+	defer undo.Free()
+	began, timeout := time.Now(), w.s.Limits().RequestTimeout
+	keepTrying := func() bool { return time.Since(began) < maxOrphanWait && !isClosed(w.client.conn.Stopping()) }
+	for {
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		undo.Do(keyspace.ResendWhile(ctx, timeout, keepTrying))
+		if cancel(); !undo.NotExecuted() || !keepTrying() {
+			break
+		}
+		select {
+		case <-w.s.monitor.watch().done:
+		case <-w.client.conn.Stopping():
+		case <-time.After(maxOrphanWait - time.Since(began)):
+		}
+	}
+	if undo.err != nil || undo.outcome == wire.DataRange {
+		w.s.refusalLog.WarnOf("put back", "elements may be lost: they were popped for a client that has disconnected, "+
+			"and could not be put back", "command", w.command.name)
+	}
+}
+
+// undoCommand returns the command that puts the elements in w.out back where they came from.
+func (w *blockedCall) undoCommand() [][]byte {
+	values := scalarsOf(w.out)
+	key, elements := values[0], values[1:]
+	slices.Reverse(elements) // The last element must be pushed first, and ZADD takes a score before its member.
+	head := [][]byte{[]byte("lpush"), key}
+	if strings.HasPrefix(w.command.name, "bz") {
+		head = [][]byte{[]byte("zadd"), key, []byte("NX")}
+	} else if w.poppedFromRight() {
+		head[0] = []byte("rpush")
+	}
+	return append(head, elements...)
+}
+
+func (w *blockedCall) poppedFromRight() bool {
+	if !w.is("blmpop") {
+		return w.is("brpop")
+	}
+	_, right, _, _ := parseMPop(w.args, 2, "LEFT", "RIGHT")
+	return right
+}
+
+// scalarsOf returns the bulk strings and doubles in reply, a well-formed reply of nested arrays, in order.
+func scalarsOf(reply []byte) (values [][]byte) {
+	for len(reply) > 0 {
+		line, rest, _ := bytes.Cut(reply, []byte("\r\n"))
+		switch reply = rest; line[0] {
+		case ',':
+			values = append(values, line[1:])
+		case '$':
+			n, _ := integer(line[1:])
+			values, reply = append(values, rest[:n]), rest[n+int64(len("\r\n")):]
+		}
+	}
+	return values
+}
