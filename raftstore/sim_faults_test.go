@@ -40,6 +40,7 @@ var simFaults = map[string]fault{
 	"fail":     (*sim).failOne,
 	"full":     (*sim).fillSome,
 	"resend":   (*sim).resend,
+	"stall":    (*sim).stall,
 	"rekey":    (*sim).rekey,
 	"compact":  (*sim).compactOne,
 	"wipe":     (*sim).wipeOne,

@@ -41,6 +41,7 @@ var mutants = []struct {
 	{"a joining node trusts its own level", &mutant.OwnLevel, "wipe,join", "append,flush", workload.OldLevel},
 	{"unknown outcomes are forgotten", &mutant.ForgetUnknown, "resend", "append", workload.WrongOutcome},
 	{"disconnected clients pop", &mutant.GoneWaiterPops, "delay", "queue", workload.NotOnce},
+	{"pops time out", &mutant.PopTimesOut, "stall", "queue", workload.NotOnce},
 	{"the event filter is widened late", &mutant.NarrowFilter, "delay", "messages", workload.LostMessage},
 	{"no phantom check", &mutant.NoPhantomCheck, "delay", "seat,dbsize,rename", workload.Phantom},
 	{"shrinking is refused", &mutant.RefuseShrinking, "full", "drain", workload.CannotDrain},

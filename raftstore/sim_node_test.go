@@ -146,7 +146,7 @@ func (n *simNode) start() error {
 		Seal:        n.sealKey,
 		Logger:      n.s.logger(p.who),
 		Heartbeat:   simHeartbeat * n.s.slowdown,
-		DiskTimeout: 400 * time.Millisecond * n.s.slowdown,
+		DiskTimeout: n.s.diskTimeout(),
 		DiskReserve: simReserve,
 		BatchBytes:  1 << 10,
 		LogBytes:    n.s.logBytes,

@@ -70,7 +70,8 @@ type frontEnd interface {
 // called.
 func (s *sim) serveClients(at *port, st store.Records) (stop func()) {
 	limits, log := wireserver.Limits{RequestTimeout: s.slowdown * simRequestTimeout}, s.logger(at.machine)
-	redis := orPanic(resp.New(resp.Config{Store: st, Logger: log, Limits: limits, AllowFlush: true}))
+	redis := orPanic(resp.New(resp.Config{Store: st, Logger: log, Limits: limits, AllowFlush: true,
+		OutageWait: 3 * limits.RequestTimeout}))
 	own := orPanic(wireserver.New(wireserver.Config{Store: st, Logger: log, Limits: limits, AllowClear: true,
 		WatchSessions: true}))
 	for port, f := range map[string]frontEnd{simRedisPort: redis, simOwnPort: own} {
@@ -145,7 +146,7 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 	}
 	s.postponeSince(began) // Let the faults hit running clients.
 	cfg := workload.Config{Seed: s.seed, Timeout: 2 * s.slowdown * simRequestTimeout, Pause: s.slowdown * simRedisPause,
-		Results: s.results, Fail: s.fail}
+		Results: s.results, Fail: s.fail, PopsAreCertain: s.outcomesAreKnown()}
 	clients := s.fabric.port("clients")
 	endpoint := func(machine string) workload.Endpoint {
 		return workload.Endpoint{Name: machine, Dial: clients.dialer(machine + simRedisPort)}

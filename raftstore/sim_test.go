@@ -129,6 +129,7 @@ func TestSimShort(t *testing.T) {
 		{5, 2, "kill,transfer", "backlog"},
 		{7, 2, "kill,transfer", "messages,tracking"},
 		{59, 3, "emptied,stale,foreign", ""},
+		{7, 1, "stall", "queue,append"},
 	} {
 		t.Run(fmt.Sprint("seed ", c.seed), func(t *testing.T) {
 			t.Parallel()

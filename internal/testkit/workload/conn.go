@@ -16,11 +16,17 @@ import (
 // These errors mean that a request has certainly had no effect. After any other error, the request's outcome is
 // unknown.
 var (
-	errNotSent = errors.New("not sent")
-	errFull    = errors.New("refused for lack of space")
+	errNotSent     = errors.New("not sent")
+	errFull        = errors.New("refused for lack of space")
+	errUnavailable = errors.New("reported as not executed")
 )
 
-func refused(err error) bool { return errors.Is(err, errNotSent) || errors.Is(err, errFull) }
+// errInDoubt means that the server has reported an unknown outcome.
+var errInDoubt = errors.New("reported as in doubt")
+
+func refused(err error) bool {
+	return errors.Is(err, errNotSent) || errors.Is(err, errFull) || errors.Is(err, errUnavailable)
+}
 
 // A command is a Redis command with its arguments, which are formatted by fmt.Sprint.
 type command []any
@@ -107,8 +113,11 @@ func (c *client) classify(e Endpoint, sent command, message string) error {
 	switch {
 	case strings.HasPrefix(message, "OOM"):
 		return errFull
-	case strings.HasPrefix(message, "UNAVAILABLE"), strings.HasPrefix(message, "INDOUBT"),
-		strings.HasPrefix(message, "UNBLOCKED"), strings.HasPrefix(message, "LIMIT the script takes too long"):
+	case strings.HasPrefix(message, "UNAVAILABLE"):
+		return errUnavailable
+	case strings.HasPrefix(message, "INDOUBT"):
+		return errInDoubt
+	case strings.HasPrefix(message, "LIMIT the script takes too long"):
 	case strings.Contains(message, "NOTYET"):
 		c.Fail(OldLevel, "%s: %v at %s: %s", c.key, sent[0], e.Name, message)
 	default:

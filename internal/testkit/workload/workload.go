@@ -85,6 +85,9 @@ type Config struct {
 	Pause     time.Duration // the mean time that a client sleeps between two requests
 	Gate      sync.Locker   // Gate, if not nil, is locked for the duration of each request.
 	Results   *Results
+	// PopsAreCertain is true if no fault can keep a server from learning the outcome of a blocking pop. An INDOUBT
+	// reply then does not excuse a lost item.
+	PopsAreCertain bool
 
 	// Fail is called for each consistency violation that a workload detects, possibly by several goroutines at once.
 	Fail func(rule, format string, args ...any)

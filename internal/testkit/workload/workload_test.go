@@ -190,7 +190,7 @@ func TestLedger(t *testing.T) {
 		{"delivered twice", nil, "0123455", 1, NotOnce},
 		{"refused but delivered", errFull, "012345", 0, WrongOutcome},
 	} {
-		l := ledger{delivered: strings.Split(c.delivered, ""), inDoubt: c.inDoubt}
+		l := ledger{pushed: make([]error, queueItems), delivered: strings.Split(c.delivered, ""), inDoubt: c.inDoubt}
 		l.pushed[queueItems-1] = c.lastPush
 		if got, err := l.check(); got != c.want {
 			t.Errorf("%s: rule %q (%v), want %q", c.name, got, err, c.want)
