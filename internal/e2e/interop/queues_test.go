@@ -52,15 +52,16 @@ func TestJobQueues(t *testing.T) {
 			}
 			t.Run("small backlog", func(t *testing.T) { onCluster(t, smallBacklog) })
 			t.Run("large backlog on Redis", func(t *testing.T) {
-				at := startDurableRedis(t)
+				_, at := startDurableRedis(t)
 				runQueue(t, w, largeBacklog, at, at, func() {})
 			})
 		})
 	}
 }
 
-// startDurableRedis runs Redis with appendfsync always until the test ends, and returns its address.
-func startDurableRedis(t *testing.T) string {
+// startDurableRedis runs Redis with appendfsync always until the test ends, and returns its process and
+// address.
+func startDurableRedis(t *testing.T) (*procs.Process, string) {
 	needs(t, "redis-server")
 	at := freeEndpoints(t).redis
 	p := &procs.Process{Name: "redis", Command: []string{"redis-server", "--bind", "127.0.0.1", "--port", port(at),
@@ -68,7 +69,7 @@ func startDurableRedis(t *testing.T) string {
 	p.KillOnCleanup(t)
 	testutil.OK(t, p.Start())
 	testutil.Eventually(t, "Redis serves", func() bool { return redisCommand(at, "PING") == "PONG" })
-	return at
+	return p, at
 }
 
 // runQueue fills the job queue w and runs its workers, which connect to the Redis address workersAt. It calls fault
