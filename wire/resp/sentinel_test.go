@@ -145,7 +145,7 @@ func TestSentinelFailover(t *testing.T) {
 // TestSentinelWithAnIsolatedLeader checks that both sides of a partition send Sentinel clients to the majority.
 func TestSentinelWithAnIsolatedLeader(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		c := startSentinels(t, resp.Config{Sentinel: []string{"mymaster"}}, "")
+		c := startSentinels(t, resp.Config{Sentinel: []string{"mymaster"}, OutageWait: time.Hour}, "")
 		majority, minority := c.dial("n2", "SUBSCRIBE +switch-master"), c.dial("n1", "SUBSCRIBE +switch-master")
 		replicas := c.dial("n2", "PSUBSCRIBE [-+]sdown")
 		idle, blocked, unaffected := c.dial("n1", "PING"), c.dial("n1", "PING"), c.dial("n3", "PING")

@@ -1,9 +1,9 @@
 package main
 
 import (
-	"os"
 	"context"
 	"fmt"
+	"os"
 	"slices"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
