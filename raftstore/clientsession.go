@@ -108,6 +108,7 @@ func (s *Store) Register(ctx context.Context) (client uint64, err error) {
 	}
 	err = s.retry(ctx, func(n *node) error {
 		session := newClientSession() // Each attempt needs a new session ID; see clientSessions.get.
+		session.ID = clientsession.DeriveID(ctx, session.ID)
 		client = session.ID
 		return s.openSession(ctx, n, session)
 	})

@@ -44,7 +44,8 @@ const (
 	UnknownClient Status = 109
 	// Missed means that the server cannot supply all events after the position in a WATCH request.
 	Missed Status = 110
-	// Denied means that a WATCH request asked for events about sessions, which this server does not reveal.
+	// Denied means that the cluster's access rules do not allow the request, or that a WATCH request asked for events
+	// about sessions, which this server does not reveal. The request had no effect.
 	Denied Status = 111
 )
 
@@ -64,7 +65,7 @@ var statuses = map[Status]struct{ name, text string }{
 	Full:            {"FULL", "store is full: record not stored"},
 	UnknownClient:   {"UNKNOWN_CLIENT", "client session expired; register again"},
 	Missed:          {"MISSED", "events were missed: the position is too old or belongs to another store"},
-	Denied:          {"DENIED", "the server does not allow watching sessions; start it with -watch-sessions"},
+	Denied:          {"DENIED", "not allowed by the access rules; watching sessions also needs -watch-sessions"},
 }
 
 // Error returns a description of the status.

@@ -41,7 +41,7 @@ the start of the key.`,
 }
 
 func records(ctx context.Context, c *call) error {
-	db := uint8(c.db)
+	db := uint8(c.db[0])
 	if len(c.operands) == 0 {
 		prefix, err := unquoteKey(c.prefix)
 		if err != nil {

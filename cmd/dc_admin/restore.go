@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync/atomic"
 
+	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore"
@@ -26,7 +27,7 @@ the restore commits, and then see all of it. Interrupting the upload changes not
 of leader does not abort the restore. Entries that were removed after the backup was taken reappear.
 
 Sealed (encrypted) data requires the same seal key. A node that cannot decrypt it refuses the
-backup.`,
+backup. A cluster that has access rules keeps them. Otherwise it gets the backup's rules.`,
 		flags: []string{"discard"},
 		interrupted: "If the whole file was sent, the restore may still complete: \"" + program +
 			" status\" shows how many sessions there are. Otherwise nothing has changed.",
@@ -54,12 +55,26 @@ func restore(ctx context.Context, c *call) error {
 			return err
 		}
 	}
+	hadRules := c.hasAccessRules(ctx)
 	done, err := c.node.Restore(ctx, c.uploadReader(f, all), c.discard)
 	c.clearProgress()
 	if err != nil {
 		return err
 	}
+	if hadRules {
+		defer fmt.Fprintf(c.stderr, "%s: the cluster has kept its access rules, and ignored any in the backup\n",
+			program)
+	} else if c.hasAccessRules(ctx) {
+		defer fmt.Fprintf(c.stderr, "%s: the backup's access rules are in force; they lack any later block, so check "+
+			"\"%[1]s access list\"\n", program)
+	}
 	return c.printRestored(ctx, done)
+}
+
+// hasAccessRules reports whether the cluster is known to have access rules.
+func (c *call) hasAccessRules(ctx context.Context) bool {
+	rules, err := c.node.Access(ctx, admin.AccessRequest{Do: "list"})
+	return err == nil && !rules.IsZero()
 }
 
 // uploadReader returns a reader of f that shows upload progress on the terminal. size is the file's size in bytes, or 0

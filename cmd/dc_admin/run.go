@@ -19,6 +19,7 @@ import (
 
 	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/internal/tls/tlsprobe"
 	"github.com/distcache/distcache/raftstore"
@@ -72,7 +73,7 @@ func commands() []*command {
 		transferCommand(), compactCommand(), verifyCommand(), backupCommand(), restoreCommand(), flushCommand(),
 		listCommand(), getCommand(), haveCommand(), removeSessionCommand(), recordsCommand(), watchCommand(),
 		convertCommand(), recoverCommand(), rejoinCommand(), certsCommand(), sealKeyCommand(), ticketsCommand(),
-		completionCommand(), versionCommand()}
+		accessCommand(), completionCommand(), versionCommand()}
 }
 
 // A call holds the state of one dc_admin invocation: its flags, arguments, output streams and admin client.
@@ -103,6 +104,7 @@ type options struct {
 	ringOptions
 	sessionOptions
 	ticketOptions
+	rule access.Rule // the rule for "access allow"
 
 	once    bool
 	alive   bool
@@ -134,7 +136,7 @@ type sessionOptions struct {
 	withData bool
 	prefix   string
 	limit    uint64
-	db       uint64
+	db       []int // the databases of the last -db flag
 	kinds    string
 }
 
@@ -165,6 +167,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 	if err := checkCommandFlags(cmd, set); err != nil {
 		return err
+	}
+	if len(opts.db) > 1 && cmd.name != "access" {
+		return config.Usagef("-db takes only one number for %s", cmd.name)
 	}
 	if err := opts.checkConnect(cmd); err != nil {
 		return err
@@ -267,7 +272,7 @@ func commandsByFlag() map[string][]string {
 
 func newOptions() (*options, *config.Set) {
 	opts := &options{data: config.DataDir(), certOptions: certOptions{"distcache", 365},
-		ringOptions: ringOptions{epoch: time.Hour}, sessionOptions: sessionOptions{limit: 100},
+		ringOptions: ringOptions{epoch: time.Hour}, sessionOptions: sessionOptions{limit: 100, db: []int{0}},
 		ticketOptions: ticketOptions{every: 8 * time.Hour, life: 24 * time.Hour}}
 	set := config.New(program, intro())
 	opts.given = set.Given
@@ -292,7 +297,7 @@ func newOptions() (*options, *config.Set) {
 		"cluster's for restore")
 	set.Group("Flags for backup")
 	set.Bool(&opts.verify, "verify", "check an existing backup file and summarize it, without contacting a node")
-	set.Group("Flags for leave, flush and recover")
+	set.Group("Flags for leave, flush, recover and access")
 	set.Bool(&opts.yes, "yes", "proceed without asking for confirmation")
 	set.Group("Flags for list, get, have, remove-session, records and watch")
 	set.Bool(&opts.raw, "raw", "read the ID or prefix as literal text instead of hex")
@@ -300,7 +305,9 @@ func newOptions() (*options, *config.Set) {
 	set.String(&opts.prefix, "prefix", "P", "a prefix of an ID or key", "list only IDs or keys with this prefix")
 	set.Count(&opts.limit, admin.MaxList, "limit", "maximum number of sessions or records to list; watch has no "+
 		"limit unless this flag is set")
-	set.Uint64(&opts.db, wire.Databases-1, "db", "the number of the database that holds the records")
+	set.Group("Flags for records, watch and access")
+	set.Func("db", "N", databasesSyntax, "0", "the number of the database that holds the records; for access, a "+
+		"comma-separated list of the databases that the client may read and write", opts.setDatabases)
 	set.Group("Flags for watch")
 	set.String(&opts.kinds, "kinds", "KIND,…", "a comma-separated list of kinds of event",
 		"print only these kinds of event")
@@ -324,6 +331,7 @@ func newOptions() (*options, *config.Set) {
 	set.Duration(&opts.every, "every", "the key rotation interval, 10s to 720h")
 	set.Duration(&opts.life, "life", "the ticket lifetime, up to 168h; match the TLS servers' setting")
 	set.Bool(&opts.dropOld, "drop-old", "replace all keys, which invalidates all existing tickets")
+	addRuleFlags(set, &opts.rule)
 	// Do not read command-specific flags from environment variables. A forgotten variable would silently affect later
 	// commands.
 	for name := range commandsByFlag() {

@@ -81,7 +81,7 @@ func (c *call) watchRequest() (req admin.WatchRequest, err error) {
 		kinds &= chosen
 	}
 	if c.given("db") {
-		kinds, req.DB = kinds&wire.RecordKinds, new(uint8(c.db))
+		kinds, req.DB = kinds&wire.RecordKinds, new(uint8(c.db[0]))
 	}
 	if kinds == 0 {
 		return req, config.Usagef("no event can match: the argument, -kinds and -db exclude each other")

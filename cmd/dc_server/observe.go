@@ -11,6 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/app/admin/web"
 	"github.com/distcache/distcache/internal/app/healthz"
 	"github.com/distcache/distcache/internal/app/metrics"
+	"github.com/distcache/distcache/internal/core/access"
 )
 
 const (
@@ -28,6 +29,12 @@ var probeID = []byte("distcache health probe")
 // server.
 func (s *service) observe(reg *prometheus.Registry) {
 	s.back.register(reg)
+	if guard := access.GuardOf(s.back.store); guard != nil {
+		reg.MustRegister(metrics.Collector(func(out metrics.Out) {
+			out.Counter("access_refusals_total", "Requests that the access rules have refused.",
+				float64(guard.Refusals()))
+		}))
+	}
 	if source := s.opts.tls.Source(); source != nil {
 		metrics.AddCertificate(reg, source.DaysLeft, source.LifetimeDays)
 	}

@@ -68,7 +68,8 @@ func check(ctx context.Context, o *options, stdout io.Writer) error {
 	case errors.As(err, &wrong) && wrong.Outlived:
 		return config.Hint(err, "If the server raises short timeouts (-mintimeout), give dc_test the same -mintimeout.")
 	case errors.As(err, &wrong) && wrong.Refused:
-		return config.Hint(err, "The server's disk may be nearly full. Run \"dc_admin check\" to find out.")
+		return config.Hint(err, "The server's disk may be nearly full, or the access rules may deny sessions to this "+
+			"client. Run \"dc_admin check\" and \"dc_admin access list\" to find out.")
 	case err != nil:
 		return o.explain(ctx, err)
 	}

@@ -266,6 +266,11 @@ func (s *session) parseKeyless(b []byte, reply binaryReply, extras, key int, bod
 // binaryStats responds to a binary STAT request with one packet per statistic, followed by a terminating packet without
 // a key.
 func (s *session) binaryStats(what string, reply binaryReply) {
+	if !s.mayUseStats() {
+		reply.status = statusNotAllowed
+		s.conn.Answer(reply)
+		return
+	}
 	if what == "reset" {
 		s.server.resetStats()
 		s.conn.Answer(reply)
@@ -367,6 +372,8 @@ func (o *op) binaryStatus(err error) uint16 {
 		return statusNotANumber
 	case store.ErrFull:
 		return statusNoMemory
+	case wire.Denied:
+		return statusNotAllowed
 	}
 	return statusUnavailable
 }

@@ -41,7 +41,7 @@ func (s *session) get(line []byte, t [][]byte, first int) {
 		}
 	}
 	s.multiGet = multiGet{first: s.current, from: from, left: len(line) - from}
-	s.multiGet.first.failed = new(atomic.Bool)
+	s.multiGet.first.failed = new(atomic.Value)
 }
 
 // parseNextKey dispatches the next key of a multi-key get, or sends the final response at the end of the line. It
@@ -59,8 +59,8 @@ func (s *session) parseNextKey(b []byte) int {
 	}
 	// Wait for the responses to all keys, to find out whether any lookup failed.
 	s.conn.Drain()
-	if k.first.failed.Load() {
-		s.conn.Answer(staticReply(temporaryFailure))
+	if response, failed := k.first.failed.Load().(string); failed {
+		s.conn.Answer(staticReply(response))
 	} else {
 		s.conn.Answer(staticReply(endOfValues))
 	}
@@ -83,10 +83,10 @@ func (o *op) appendValue(dst []byte, out *outcome) []byte {
 	case wire.NotOK:
 	default:
 		if o.failed != nil {
-			o.failed.Store(true)
+			o.failed.Store(failure(out.err))
 			return dst
 		}
-		return append(dst, temporaryFailure...)
+		return append(dst, failure(out.err)...)
 	}
 	if o.end {
 		dst = append(dst, endOfValues...)

@@ -282,7 +282,7 @@ func (o *op) appendDebug(dst []byte, out *outcome) []byte {
 	case wire.NotOK:
 		return append(dst, "EN\r\n"...)
 	}
-	return append(dst, temporaryFailure...)
+	return append(dst, failure(out.err)...)
 }
 
 // secondsLeft returns the record's remaining TTL in seconds, rounded up, or -1 if the record never expires.

@@ -75,11 +75,20 @@ func (s *Server) resetStats() {
 	s.counters.baseline.Store(&now)
 }
 
+// mayUseStats reports whether the access rules let the client see the statistics, which cover all clients of a node.
+func (s *session) mayUseStats() bool {
+	return s.conn.Client().Recent().All("use the command stats") == nil
+}
+
 // stats handles the text commands "stats", "stats GROUP" and "stats reset".
 func (s *session) stats(args [][]byte) {
 	group := ""
 	if len(args) > 0 {
 		group = string(args[0])
+	}
+	if !s.mayUseStats() {
+		s.conn.Answer(staticReply(noAccess))
+		return
 	}
 	if group == "reset" {
 		s.server.resetStats()

@@ -33,6 +33,7 @@ const (
 	tooLarge         = "SERVER_ERROR object too large for cache\r\n"
 	noMemory         = "SERVER_ERROR out of memory storing object\r\n"
 	temporaryFailure = "SERVER_ERROR temporary failure\r\n"
+	noAccess         = "CLIENT_ERROR access denied by the cluster's access rules\r\n"
 	endOfValues      = "END\r\n"
 )
 
@@ -429,6 +430,14 @@ func (o *op) text(err error) string {
 		return notANumber
 	case store.ErrFull:
 		return noMemory
+	}
+	return failure(err)
+}
+
+// failure returns the response for an error that has no meaning for the particular command.
+func failure(err error) string {
+	if err == wire.Denied {
+		return noAccess
 	}
 	return temporaryFailure
 }

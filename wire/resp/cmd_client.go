@@ -190,6 +190,9 @@ func (cc *clientConn) pushState() (p pushState) {
 func (cc *clientConn) describeClients(all ...*clientConn) staticReply {
 	var lines []byte
 	for _, c := range all {
+		if !cc.maySee(c) {
+			continue
+		}
 		p := c.pushState()
 		cc.s.clients.withLock(func() {
 			client, own := c.conn.Addrs()

@@ -269,7 +269,9 @@ func (c *call) flush() error {
 	}
 	for db := range uint8(wire.Databases) {
 		if db == c.db || c.is("flushall") {
-			c.tx.Empty(db)
+			if err := c.tx.Empty(db); err != nil {
+				return err
+			}
 		}
 	}
 	c.ok()

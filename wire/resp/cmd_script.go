@@ -230,6 +230,8 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 	case !r.mayUse(cmd, args):
 		refused = "-ERR The user executing the script can't access at least one of the keys mentioned in the " +
 			"command arguments\r\n"
+	case serverWide[cmd.name] && c.tx.Rights().All("send "+cmd.name) != nil:
+		refused = noAccess
 	case !r.mayUseChannels(cmd, args):
 		refused = "-ERR The user executing the script can't publish to the channel mentioned in the command\r\n"
 	default:

@@ -11,7 +11,7 @@ import (
 // readVirtual reads a virtual record that describes the store; see package virtualkey. The record does not become part
 // of the command's transaction. Its version is 0 if it does not exist, or if the store is too old to have it.
 func (c *call) readVirtual(key string) (wire.Record, error) {
-	r, err := c.s.engine.Load(c.tx.Context(), store.Name{Key: key})
+	r, err := c.s.engine.Load(c.tx.Context(), c.client.conn.Client(), store.Name{Key: key})
 	if err == wire.IDRange { // An older server rejects the keys of internal records that it does not know.
 		return wire.Record{}, nil
 	}
@@ -77,7 +77,7 @@ func (c *call) memoryStats() error {
 		c.text(name)
 		c.number(int64(n))
 	}
-	if counter, ok := c.s.cfg.Store.(store.Counter); ok {
+	if counter := c.counter(); counter != nil {
 		bytes, _ := counter.Size()
 		c.mapHeader(3)
 		field("dataset.bytes", bytes)

@@ -32,7 +32,7 @@ func (cc *clientConn) clientTracking(args [][]byte) staticReply {
 			if !isNumber {
 				return notInteger
 			}
-			if cc.s.clients.withLock(func() { target = cc.s.clients.byID[id] }); target == nil {
+			if cc.s.clients.withLock(func() { target = cc.s.clients.byID[id] }); target == nil || !cc.maySee(target) {
 				return "-ERR The client ID you want redirect to does not exist\r\n"
 			}
 			o.redirect, rest = id, rest[1:]

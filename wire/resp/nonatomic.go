@@ -92,7 +92,7 @@ func (c *call) subcall(cmd *command, args [][]byte) *call {
 // to a watched key is conditional on the key's version, so two transactions that watch and write the same key cannot
 // both succeed.
 func (c *call) execStepwise(ctx context.Context) error {
-	if err := c.s.engine.Do(ctx, &keyspace.Txn{Watched: c.watched,
+	if err := c.s.engine.Do(ctx, &keyspace.Txn{Watched: c.watched, Client: c.client.conn.Client(),
 		Run: func(*keyspace.Tx) error { return nil }}); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/internal/core/resend"
+	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -230,7 +231,8 @@ func (m *storeMonitor) run(r *recovery) {
 	close(r.done)
 }
 
-// probe pauses, and then reads the version of an arbitrary key. It reports whether probing should end.
+// probe pauses, and then reads the version of a record that never exists, and that every client may read. It
+// reports whether probing should end.
 func (m *storeMonitor) probe() bool {
 	select {
 	case <-time.After(probePause):
@@ -239,7 +241,7 @@ func (m *storeMonitor) probe() bool {
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, m.s.Limits().RequestTimeout)
 	defer cancel()
-	_, err := m.s.engine.Versions(ctx, []store.Name{{Key: "distcache outage probe"}})
+	_, err := m.s.engine.Versions(ctx, []store.Name{store.Name(reservation.NewMarker(0).Release().Name())})
 	return !resend.NoResponse(err) || m.ctx.Err() != nil
 }
 

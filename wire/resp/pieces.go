@@ -50,7 +50,7 @@ func mayFitInPieces(err error) bool {
 
 // executeInPieces executes a command for which c.splitsElements is set, after it has turned out to be too large.
 func (c *call) executeInPieces(ctx context.Context) error {
-	r, err := c.s.engine.Load(ctx, store.Name{DB: c.db, Key: string(c.args[1])})
+	r, err := c.s.engine.Load(ctx, c.client.conn.Client(), store.Name{DB: c.db, Key: string(c.args[1])})
 	if err != nil {
 		return err
 	}

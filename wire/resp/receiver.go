@@ -111,6 +111,9 @@ func feedRefusal(err error) staticReply {
 	if errors.Is(err, wire.UnknownRequest) {
 		return noFeed
 	}
+	if errors.Is(err, wire.Denied) {
+		return noAccess
+	}
 	return storeFailed
 }
 

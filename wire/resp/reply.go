@@ -60,6 +60,8 @@ func appendError(dst []byte, c *command, err error) []byte {
 		return append(dst, corruptValue...)
 	case err == budget.ErrBusy:
 		return append(dst, memoryBusy...)
+	case err == wire.Denied:
+		return append(dst, noAccess...)
 	case err == store.ErrFull:
 		return append(dst, outOfMemory...)
 	case err == wire.DataRange:

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/hub"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
@@ -94,6 +95,14 @@ type audience struct {
 type keyEvent struct {
 	key  string
 	kind wire.Kinds
+	db   uint8 // the event's database, or anyDB if the key is invalidated for another reason
+}
+
+const anyDB = hub.AnyDB
+
+// mayLearn reports whether the access rules let tr learn of events in database db, which may be anyDB.
+func (tr *tracker) mayLearn(db uint8) bool {
+	return db == anyDB || tr.cc.rights().MayUseDatabase(db, access.Read)
 }
 
 // A trackingTable holds the state of client-side caching for a server. It implements [hub.Listener].
@@ -118,9 +127,10 @@ type trackingTable struct {
 	items     int                   // the total length of the slices in keys
 	due       []*audience           // the audiences whose field changed is not empty
 	windows   map[*tracker]struct{} // the trackers with an open loopWindow
-	// lastFlush is the log index of the latest flush. One flush may have an event per database and scope.
-	lastFlush   uint64
-	lastFailure time.Time // when a failure of the feed last invalidated all caches
+	// flushIndex is the log index of the flush that is being delivered, and lastFlush is its serial number. One flush
+	// may have an event per database and scope.
+	flushIndex, lastFlush uint64
+	lastFailure           time.Time // when a failure of the feed last invalidated all caches
 }
 
 func newTrackingTable(h *hub.Hub) *trackingTable {
@@ -223,7 +233,7 @@ func (t *trackingTable) trim() {
 // evict invalidates a random key. It returns false if the table is empty. The caller holds t.mu.
 func (t *trackingTable) evict() bool {
 	for key := range t.keys {
-		t.invalidate(keyEvent{key, wire.Evicted})
+		t.invalidate(keyEvent{key, wire.Evicted, anyDB})
 		return true
 	}
 	return false
@@ -263,11 +273,14 @@ func (t *trackingTable) forgetAll(tr *tracker) {
 	}
 }
 
-// invalidate reports e to the trackers that have read its key, and removes the key. The caller holds t.mu.
+// invalidate reports e to the trackers that have read its key, and unregisters them. The caller holds t.mu.
 func (t *trackingTable) invalidate(e keyEvent) {
 	var payload *serve.Payload
-	for readers := t.keys[e.key]; len(readers) > 0; readers = t.keys[e.key] {
-		tr := readers[len(readers)-1]
+	for i := len(t.keys[e.key]) - 1; i >= 0; i-- { // forget moves only trackers that the loop has passed
+		tr := t.keys[e.key][i]
+		if !tr.mayLearn(e.db) {
+			continue
+		}
 		if t.forget(tr, e.key); payload == nil {
 			payload = keysPayload(e.key)
 		}
@@ -277,14 +290,18 @@ func (t *trackingTable) invalidate(e keyEvent) {
 	}
 }
 
-// invalidateAll tells every client to empty its cache. The caller holds t.mu.
-func (t *trackingTable) invalidateAll() {
+// invalidateAll tells every client that may read database db, which may be anyDB, to empty its cache. The caller holds
+// t.mu.
+func (t *trackingTable) invalidateAll(db uint8) {
 	if clock := t.clock.Load(); clock != nil {
 		clock.flushed.Store(clock.now.Add(1))
 	}
 	for tr := range t.trackers {
-		t.forgetAll(tr)
-		tr.send(nil)
+		if tr.mayLearn(db) && (db == anyDB || tr.lastFlush != t.lastFlush) {
+			tr.lastFlush = t.lastFlush
+			t.forgetAll(tr)
+			tr.send(nil)
+		}
 	}
 }
 
@@ -293,9 +310,9 @@ func (t *trackingTable) broadcast() {
 	for _, a := range t.due {
 		var shared *serve.Payload
 		for tr := range a.trackers {
-			if tr.window != nil || !tr.user().mayReadAll() {
+			if tr.window != nil || !tr.user().mayReadAll() || !tr.cc.rights().Unrestricted() {
 				tr.invalidate(distinctKeys(a.changed, func(e keyEvent) bool {
-					return tr.user().mayRead(e.key) && !tr.window.holds(e)
+					return tr.user().mayRead(e.key) && tr.mayLearn(e.db) && !tr.window.holds(e)
 				})...)
 				continue
 			}
@@ -327,26 +344,27 @@ func (t *trackingTable) OnEvent(topic *hub.Subscription, e *wire.Event) {
 	switch {
 	case len(a.trackers) == 0: // The last tracker has left, and is about to unsubscribe.
 	case e.Kind == wire.Emptied:
-		if t.lastFlush != e.Index {
-			t.lastFlush = e.Index
+		if t.flushIndex != e.Index {
+			t.flushIndex = e.Index
+			t.lastFlush++
 			t.broadcast()
-			t.invalidateAll()
 		}
+		t.invalidateAll(e.DB)
 	case a.broadcast:
 		if clock.stamp(e.Key); len(a.changed) == 0 {
 			t.due = append(t.due, a)
 		}
-		a.changed = append(a.changed, keyEvent{e.Key, e.Kind})
+		a.changed = append(a.changed, keyEvent{e.Key, e.Kind, e.DB})
 	default:
 		clock.stamp(e.Key)
-		t.invalidate(keyEvent{e.Key, e.Kind})
+		t.invalidate(keyEvent{e.Key, e.Kind, e.DB})
 	}
 }
 
 func (t *trackingTable) OnDelivered() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.lastFlush = 0
+	t.flushIndex = 0
 	t.broadcast()
 }
 
@@ -354,7 +372,7 @@ func (t *trackingTable) OnGap() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.gaps.Add(uint64(len(t.trackers)))
-	t.invalidateAll()
+	t.invalidateAll(anyDB)
 }
 
 // OnFailure invalidates all caches, because changes are not reported until the feed works again. The hub keeps calling
@@ -364,7 +382,7 @@ func (t *trackingTable) OnFailure() {
 	defer t.mu.Unlock()
 	if now := time.Now(); now.Sub(t.lastFailure) >= failureFlushInterval {
 		t.lastFailure = now
-		t.invalidateAll()
+		t.invalidateAll(anyDB)
 	}
 }
 
@@ -398,6 +416,8 @@ type tracker struct {
 	peak   int         // the largest size that the map keys is known to have had
 	broken bool        // whether an invalidation was lost because the connection named by REDIRECT had closed
 	window *loopWindow // not nil while a write of a NOLOOP connection is in progress
+	// lastFlush is the value of trackingTable.lastFlush when a flush last invalidated the whole cache.
+	lastFlush uint64
 }
 
 func (tr *tracker) budget() *budget.Budget { return tr.cc.conn.Budget() }

@@ -137,7 +137,7 @@ func (c *call) noteWrite(key string, r *wire.Record) {
 		if r == nil {
 			kinds = wire.Deleted | wire.Moved
 		}
-		t.writes = append(t.writes, keyEvent{key, kinds})
+		t.writes = append(t.writes, keyEvent{key: key, kind: kinds})
 	}
 }
 
@@ -161,7 +161,7 @@ func (t *trackedCall) rollBack(savepoint int) {
 func (c *call) finishTracking() {
 	t, table := c.tracked, c.s.tracking
 	if c.direct && c.command.writes && c.outcome == wire.OK {
-		t.writes = []keyEvent{{string(c.args[1]), wire.Stored | wire.Deleted}}
+		t.writes = []keyEvent{{key: string(c.args[1]), kind: wire.Stored | wire.Deleted}}
 	}
 	for _, w := range t.writes {
 		if !t.clock.changedSince(w.key, t.start) {

@@ -19,6 +19,9 @@ import (
 //   - Both are identical reads, and the store is not asynchronous.
 func (r *request) Join(next serve.Request) bool {
 	n := next.(*request)
+	if r.unchecked != nil || n.unchecked != nil {
+		return false
+	}
 	together := r.s.sequencer != nil && n.Request.Op.Changes() && n.id.Client == r.id.Client
 	if !r.Request.Op.Changes() {
 		together = r.s.async == nil && n.Request.Op == r.Request.Op && n.Brief == r.Brief && bytes.Equal(n.ID, r.ID)
@@ -58,7 +61,7 @@ const (
 // the same kind are batched together.
 func (r *request) batchKind() uint8 {
 	switch {
-	case r.s.batcher == nil || !r.s.batcher.Batches(&r.Request):
+	case r.s.batcher == nil || r.unchecked != nil || !r.s.batcher.Batches(&r.Request):
 		return notBatched
 	case r.Request.Op.Reads():
 		return readBatch

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -119,6 +120,7 @@ func New(cfg Config) (*Server, error) {
 		Open:       func(c *serve.Conn) serve.Session { return &session{s: s, conn: c, current: reply{s: s}} },
 		MaxMessage: wire.Size(maxPayload),
 		Inline:     s.async != nil,
+		Guard:      access.GuardOf(cfg.Store),
 		Logger:     cfg.Logger,
 		Limits:     cfg.Limits,
 	})

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -128,9 +129,13 @@ func (sess *session) handle(m *wire.Message) (err error) {
 		return err
 	}
 	key := maphash.Bytes(s.seed, r.ID)
+	if client := sess.conn.Client(); !client.MaySend(&r) || sess.current.authorizeID(client.Latest()) != nil {
+		sess.begin(r, key, client)
+		return nil
+	}
 	if sess.current.id.Client != 0 || s.nonBlocking == nil || !s.nonBlocking.NonBlocking(r.Op) ||
 		sess.conn.MustBegin(key) {
-		sess.begin(r, key)
+		sess.begin(r, key, nil)
 		return nil
 	}
 	ctx := sess.conn.NewContext()
@@ -176,9 +181,9 @@ func (s *Server) parse(m *wire.Message) (r store.Request, err error) {
 
 // begin executes the request r in the background, so that the connection can read further requests. key is a hash of
 // r's session ID or record key. Requests with equal hashes execute in order. A hash collision is harmless: it only
-// makes unrelated requests wait for each other.
-func (sess *session) begin(r store.Request, key uint64) {
-	w := &request{reply: sess.current, Request: r}
+// makes unrelated requests wait for each other. The parameter unchecked is for the field request.unchecked.
+func (sess *session) begin(r store.Request, key uint64, unchecked *access.Client) {
+	w := &request{reply: sess.current, Request: r, unchecked: unchecked}
 	kept := w.Keep(r.ID, r.Data)
 	w.ID, w.Data = kept[:len(r.ID)], kept[len(r.ID):]
 	if w.Batch = w.batchKind(); w.Batch == readBatch {
@@ -193,10 +198,18 @@ type request struct {
 	store.Request
 	reply
 	joined []serve.Request // joined holds, in order, the later requests that execute together with this request.
+	// unchecked is the client if the request is not yet known to pass the access rules. Such a request executes alone.
+	unchecked *access.Client
 }
 
 // Do implements [serve.Request].
 func (r *request) Do(ctx context.Context) {
+	if r.unchecked != nil {
+		if err := r.authorize(ctx, r.unchecked); err != nil {
+			r.respond(store.Result{Err: err})
+			return
+		}
+	}
 	switch s := r.s; {
 	case s.async != nil:
 		s.async.Start(&r.Request, r.Deadline(), r)
@@ -269,7 +282,7 @@ func (r *reply) set(result store.Result) {
 		}
 		// A GET response is either the session data or a single status byte. Clients recognize only NotOK and
 		// Disconnected as statuses, and would mistake any other byte for session data.
-		if r.op == wire.OpGet && r.status != wire.NotOK {
+		if r.op == wire.OpGet && r.status != wire.NotOK && r.status != wire.Denied {
 			r.status = wire.Disconnected
 		}
 	// The value is too large for a LOAD response. The client must fetch it with READ.
@@ -289,6 +302,9 @@ func (r *reply) AppendAnswer(dst []byte) []byte { return r.append(dst, r.status)
 func (r *reply) AppendFailure(dst []byte) []byte { return r.append(dst, wire.Disconnected) }
 
 func (r *reply) append(dst []byte, status wire.Status) []byte {
+	if status == wire.Denied && r.op.Index() <= wire.OpHave.Index() && r.id.Client == 0 {
+		status = wire.NotOK // the original clients know no other refusal
+	}
 	r.s.count(r.op, status, r.arrival)
 	var buf [wire.StateOverhead]byte
 	head := buf[:0]

@@ -104,7 +104,7 @@ func (r *watchRequest) events(ctx context.Context, wait time.Duration) ([]wire.E
 	defer cancel()
 	defer context.AfterFunc(s.stopping, cancel)()
 
-	events, next, err := s.feed.Events(ctx, r.After, r.Filters)
+	events, next, err := s.eventsAs(ctx, r.sess.conn.Client(), &r.Watch)
 	if s.cfg.PrivateRecords {
 		events = slices.DeleteFunc(events, func(e wire.Event) bool { return internalkey.IsReserved(e.Key) })
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -102,6 +103,7 @@ func (s *Server) Serve(c *net.UDPConn) error {
 		return fmt.Errorf("sessiond: %w", err)
 	}
 
+	client := access.GuardOf(s.cfg.Store).Client(nil, c)
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	for {
@@ -119,14 +121,14 @@ func (s *Server) Serve(c *net.UDPConn) error {
 			s.pool.Put(d)
 			continue
 		}
-		if s.isNonBlocking(d) {
-			s.execute(s.ctx, c, d)
+		if _, known := client.Current(); known && s.isNonBlocking(d) {
+			s.execute(s.ctx, c, client, d)
 			continue
 		}
 		requests.Go(func() {
 			ctx, cancel := context.WithTimeout(s.ctx, s.cfg.RequestTimeout)
 			defer cancel()
-			s.execute(ctx, c, d)
+			s.execute(ctx, c, client, d)
 		})
 	}
 }
@@ -178,18 +180,9 @@ func (s *Server) isNonBlocking(d *datagram) bool {
 
 // execute runs the request d on the store, and sends the response if d is a GET. It then recycles d and releases the
 // semaphore that limits the requests in flight.
-func (s *Server) execute(ctx context.Context, c *net.UDPConn, d *datagram) {
-	var value []byte
-	var err error
+func (s *Server) execute(ctx context.Context, c *net.UDPConn, client *access.Client, d *datagram) {
 	command := d.command()
-	switch command {
-	case add:
-		err = s.cfg.Store.Add(ctx, d.key(), d.value(), d.timeout())
-	case get:
-		value, err = s.cfg.Store.Get(ctx, d.key())
-	case remove:
-		err = s.cfg.Store.Remove(ctx, d.key())
-	}
+	value, err := s.callStore(ctx, client, d)
 	status := wire.OK
 	if err != nil && !errors.As(err, &status) {
 		status = wire.Disconnected
@@ -207,6 +200,26 @@ func (s *Server) execute(ctx context.Context, c *net.UDPConn, d *datagram) {
 	}
 	s.pool.Put(d)
 	<-s.slots
+}
+
+// callStore checks the request d against the access rules, and executes it. Only a GET returns a value.
+func (s *Server) callStore(ctx context.Context, client *access.Client, d *datagram) (value []byte, err error) {
+	mode := access.Write
+	if d.command() == get {
+		mode = access.Read
+	}
+	rights, err := client.Rights(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case rights.Sessions(mode) != nil:
+		return nil, wire.NotOK
+	case d.command() == add:
+		return nil, s.cfg.Store.Add(ctx, d.key(), d.value(), d.timeout())
+	case d.command() == get:
+		return s.cfg.Store.Get(ctx, d.key())
+	}
+	return nil, s.cfg.Store.Remove(ctx, d.key())
 }
 
 // Shutdown stops reading requests and waits for the requests in flight to finish. If ctx is done first, Shutdown

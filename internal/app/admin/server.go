@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/httpd"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
@@ -28,10 +29,11 @@ const (
 
 // A Server serves the admin API for one node. It can serve several listeners concurrently.
 type Server struct {
-	node Node
-	log  *slog.Logger
-	mux  *http.ServeMux
-	http *httpd.Server
+	node  Node
+	guard *access.Guard // nil unless the node has access rules
+	log   *slog.Logger
+	mux   *http.ServeMux
+	http  *httpd.Server
 	// changeCtx is the parent context of requests that change the cluster. It is canceled when Shutdown returns.
 	changeCtx     context.Context
 	cancelChanges context.CancelFunc
@@ -88,6 +90,17 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if e := authorize(r); e != nil {
 		respondError(w, e)
 		return
+	}
+	if name := certificateName(r); name != "" && s.guard != nil {
+		if e := s.refuseBlocked(name); e != nil {
+			respondError(w, e)
+			return
+		}
+		ctx, cancel := context.WithCancel(r.Context())
+		var watcher sync.WaitGroup
+		watcher.Go(func() { s.disconnectIfBlocked(ctx, r) })
+		defer watcher.Wait()
+		defer cancel()
 	}
 	if r.URL.Path != restorePath {
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)

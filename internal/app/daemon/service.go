@@ -29,10 +29,11 @@ type Service struct {
 	wg       sync.WaitGroup
 }
 
-// A clientListener is a listener for clients, together with the flag that configured it.
+// A clientListener is a listener for clients, together with the flag and the address that configured it.
 type clientListener struct {
 	net.Listener
 	flag string
+	at   wire.Address
 }
 
 // NewService returns a Service with no listeners.
@@ -50,7 +51,7 @@ func (s *Service) ListenClients(ctx context.Context, who, flag string, addresses
 		if err != nil {
 			return config.CannotListen(flag, at, err)
 		}
-		s.clients = append(s.clients, clientListener{l, flag})
+		s.clients = append(s.clients, clientListener{l, flag, at})
 		s.process.Log.Info("listening for "+who, "address", l.Addr().String())
 	}
 	return nil
@@ -91,6 +92,15 @@ func (s *Service) Listeners() []net.Listener {
 		all = append(all, l.Listener)
 	}
 	return append(all, s.admins...)
+}
+
+// ClientListeners yields each client listener with its configured address.
+func (s *Service) ClientListeners(yield func(net.Listener, wire.Address) bool) {
+	for _, l := range s.clients {
+		if !yield(l.Listener, l.at) {
+			return
+		}
+	}
 }
 
 // ServeClients serves each client listener in a new goroutine. The map serve gives the serving function for each

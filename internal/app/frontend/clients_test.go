@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/distcache/distcache/internal/app/daemon"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
@@ -34,7 +35,7 @@ type protocol interface {
 func connect(t *testing.T, s store.Records) []*testClient {
 	opts, _, err := parseFlags("-memcached", "IP:1", "-redis", "IP:2", "-sessiond", "UDP:3", "-sessiond-remove")
 	testutil.OK(t, err)
-	servers := New(opts, nil)
+	servers := New(opts, new(daemon.Service))
 	testutil.OK(t, servers.Open(Config{Store: s, Logger: slog.New(slog.DiscardHandler),
 		Registry: prometheus.NewRegistry(), Limits: Limits{IdleTimeout: 24 * time.Hour}}))
 	t.Cleanup(func() { servers.Shutdown(context.Background()) })

@@ -10,6 +10,8 @@
 //     staged tree. Key counts and backups omit it, and a flush deletes it.
 //  5. A staged tree and its owner are never evicted, and do not count towards the store's limits until a commit gives
 //     the tree another owner. Staged trees have their own limits; see [Usage.AllowsStaging].
+//  6. The record [Access] is stored even if other internal records have used up the limits, or a disk is nearly full. A
+//     restore keeps it, and takes the backup's record only if there is none.
 package internalkey
 
 const (
@@ -20,6 +22,17 @@ const (
 	// StagingPrefix starts the key of the temporary record that owns the pages of a large collection while they are
 	// written in several commits. The record has a TTL, so that the pages do not outlive their writer.
 	StagingPrefix = Prefix + "staged-tree\x00"
+	// Access is the key of the record that holds the cluster's access rules.
+	Access = Prefix + "access"
+	// TicketsPrefix and the name of a set of TLS ticket keys make the key of that set.
+	TicketsPrefix = Prefix + "tickets\x00"
+	// TicketReportsPrefix starts the key of a machine's report on a set of ticket keys. The set's name and a zero byte
+	// follow.
+	TicketReportsPrefix = Prefix + "ticket-agent\x00"
+	// SubscribersPrefix starts the keys of the records with the Redis servers' numbers of subscribers. A node stores
+	// them under ScopedSubscribersPrefix if access rules restrict the server.
+	SubscribersPrefix       = Prefix + "subscribers\x00"
+	ScopedSubscribersPrefix = Prefix + "scoped-subscribers\x00"
 )
 
 // These constants limit the records that distcache stores for its own use. A store refuses a write that would exceed

@@ -19,6 +19,11 @@ type Topic struct {
 	Prefix bool   // whether the topic covers all keys that begin with Key, instead of only Key
 }
 
+// Filter returns the store filter that selects the events of t.
+func (t *Topic) Filter() *wire.Filter {
+	return &wire.Filter{Kinds: t.Kinds, DB: t.DB, Prefix: t.Key, Exact: !t.Prefix}
+}
+
 // SubscriptionCost is the estimated memory in bytes of an active [Subscription], excluding its key.
 const SubscriptionCost = 320
 
@@ -75,7 +80,7 @@ func (c *Client) Subscribe(ctx context.Context, since time.Time, subs []*Subscri
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	defer h.beginSubscribing()()
-	present, err := h.now(ctx, since)
+	present, err := h.now(ctx, since, subs)
 	switch {
 	case err != nil:
 		return err

@@ -23,7 +23,7 @@ import (
 //	directoryKey + ID  one server's counts; per name: u8 class, u32 count, u16 length, name
 
 const (
-	directoryKey = internalkey.Prefix + "subscribers\x00"
+	directoryKey = internalkey.SubscribersPrefix
 	idSize       = 16
 	countHeader  = 1 + 4 + 2 // the bytes of an encoded count that precede its name
 
@@ -108,7 +108,7 @@ func (c *Counts) fill(ctx context.Context, v, old *view) error {
 		return err
 	}
 	if v.directory, v.ids = versions[0], old.ids; v.directory != old.directory {
-		r, err := e.Load(ctx, directoryName)
+		r, err := e.Load(ctx, nil, directoryName)
 		if err != nil {
 			return err
 		}
@@ -132,7 +132,7 @@ func (c *Counts) fill(ctx context.Context, v, old *view) error {
 	loaded, errs := make([]*serverCounts, len(changed)), make([]error, len(changed))
 	e.Each(len(changed), func(i int) {
 		var r wire.Record
-		if r, errs[i] = e.Load(ctx, countsName(changed[i])); r.Version != 0 {
+		if r, errs[i] = e.Load(ctx, nil, countsName(changed[i])); r.Version != 0 {
 			loaded[i] = parseCounts(&r)
 		}
 	})
@@ -207,7 +207,7 @@ func (c *Counts) keepWriting() {
 		next := renewInterval - time.Since(began)
 		if err != nil && c.ctx.Err() == nil {
 			c.cfg.Log.Warn("cannot store the number of subscribers", "error", err)
-			if !errors.Is(err, wire.IDRange) && !errors.Is(err, store.ErrFull) {
+			if !errors.Is(err, wire.IDRange) && !errors.Is(err, store.ErrFull) && !errors.Is(err, wire.Denied) {
 				next = retryInterval
 			}
 		} else if prune {

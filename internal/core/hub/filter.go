@@ -24,7 +24,7 @@ func (f *filter) list() []wire.Filter { return slices.Clone(f.filters) }
 
 // add makes f cover t, and reports whether that has changed f.
 func (f *filter) add(t Topic) (widened bool) {
-	widened = f.insert(wire.Filter{Kinds: t.Kinds, DB: t.DB, Prefix: t.Key, Exact: !t.Prefix})
+	widened = f.insert(*t.Filter())
 	for len(f.filters) > wire.MaxFilters {
 		f.shorten()
 	}

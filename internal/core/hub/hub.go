@@ -12,6 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/internal/base/wait"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
@@ -49,6 +50,10 @@ type Config struct {
 	OutageTimeout time.Duration
 	// Match reports whether a channel matches a subscribed pattern.
 	Match func(pattern, channel string) bool
+	// Guard holds the access rules if Store is a node, and is nil otherwise. The hub calls OnRulesChanged, without its
+	// lock, before it delivers the first events under new rules.
+	Guard          *access.Guard
+	OnRulesChanged func()
 }
 
 // A Hub distributes the events of one store. It is safe for concurrent use. Create one with [New].
@@ -61,6 +66,7 @@ type Hub struct {
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 	done   sync.WaitGroup
+	policy *access.Policy // the rules of the latest delivery; used only by the goroutine that requests events
 
 	mu      sync.Mutex
 	running bool                 // whether the goroutine that requests events exists
@@ -69,6 +75,7 @@ type Hub struct {
 	filter  filter
 	// tooWide is true if the filter may be wider than the active subscriptions need.
 	tooWide bool
+	refused time.Time // when the store last refused the filter; see access.go
 	swept   time.Time // when the filter was last narrowed, or the goroutine was started
 
 	position wire.Position // where the next request starts; zero if the hub has no position
@@ -164,6 +171,8 @@ func (h *Hub) run() {
 			succeeded = time.Now()
 		case errors.Is(err, store.ErrMissed):
 			h.losePosition(false)
+		case errors.Is(err, wire.Denied):
+			h.handleRefusal()
 		case unsupported:
 			if time.Since(supported) >= unsupportedTimeout {
 				h.losePosition(true)
@@ -188,16 +197,21 @@ func (h *Hub) sweep() bool {
 		return true
 	}
 	if h.swept = time.Now(); h.tooWide {
-		h.filter, h.tooWide = newFilter(), false
-		for s := range h.index.all() {
-			h.filter.add(s.Topic)
-		}
+		h.narrow()
 	}
 	if len(h.clients) == 0 {
 		h.running, h.position = false, wire.Position{}
 		h.setDelivered(h.position)
 	}
 	return h.running
+}
+
+// narrow reduces the filter to the active subscriptions. The caller holds h.mu, and no request for events is in flight.
+func (h *Hub) narrow() {
+	h.filter, h.tooWide = newFilter(), false
+	for s := range h.index.all() {
+		h.filter.add(s.Topic)
+	}
 }
 
 // advance sends one request to the feed, and distributes the events of the response. If the hub has no position, the
@@ -223,6 +237,9 @@ func (h *Hub) advance(coarsen bool) error {
 		request = feed.LimitWait(ctx, 0)
 	}
 	events, next, err := h.feed.Events(request, after, filters)
+	if err == nil {
+		err = h.confirmRules(ctx)
+	}
 	h.mu.Lock()
 	if h.abandon == nil {
 		err = errAbandoned

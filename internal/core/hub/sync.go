@@ -22,15 +22,17 @@ type snapshot struct {
 }
 
 // now returns a position of the current epoch that the store had at some time after since. The caller holds h.mu, which
-// now releases while it waits for the store.
-func (h *Hub) now(ctx context.Context, since time.Time) (wire.Position, error) {
-	if h.present.asked.After(since) && time.Since(h.present.asked) <= maxSnapshotAge {
+// now releases while it waits for the store. If now sends a request, it fails with wire.Denied if the store refuses the
+// events of subs.
+func (h *Hub) now(ctx context.Context, since time.Time, subs []*Subscription) (wire.Position, error) {
+	if h.present.asked.After(since) && time.Since(h.present.asked) <= maxSnapshotAge &&
+		(len(subs) == 0 || !h.isSuspicious()) {
 		return h.present.position, nil
 	}
 	for {
 		epoch, asked := h.epoch, time.Now()
 		h.mu.Unlock()
-		position, err := store.Now(ctx, h.feed)
+		_, position, err := h.feed.Events(ctx, wire.Position{}, coveringFilters(subs))
 		h.mu.Lock()
 		if err != nil {
 			return position, err
@@ -49,7 +51,7 @@ func (h *Hub) now(ctx context.Context, since time.Time) (wire.Position, error) {
 func (h *Hub) Sync(ctx context.Context, since time.Time) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	goal, err := h.now(ctx, since)
+	goal, err := h.now(ctx, since, nil)
 	if err != nil || !h.running {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/internal/core/serve"
@@ -68,11 +69,12 @@ func Dispatch[T any, O interface {
 		queue = rand.Uint64()
 	}
 	r, single := cmd.Request()
-	if e.isNonBlocking(&r, single) && !c.MustBegin(queue) && e.respondNow(c, cmd, &r, single) {
+	allowed := !single || c.Client().MaySend(&r) // If this is false, job.Do decides.
+	if allowed && e.isNonBlocking(&r, single) && !c.MustBegin(queue) && e.respondNow(c, cmd, &r, single) {
 		return
 	}
-	j := &job[T, O]{e: e, cmd: *cmd}
-	if single {
+	j := &job[T, O]{e: e, cmd: *cmd, client: c.Client()}
+	if single && allowed {
 		j.ShareKey = e.shareKey(&r)
 	}
 	j.Overhead = O(&j.cmd).Own(j.Keep)
@@ -120,6 +122,7 @@ type job[T any, O interface {
 }] struct {
 	serve.Call
 	e            *Engine
+	client       *access.Client
 	cmd          T
 	storeRequest store.Request
 	write        *resend.Write // accompanies storeRequest if that is a write
@@ -164,6 +167,7 @@ func (j *job[T, O]) Do(ctx context.Context) {
 			j.finish()
 		}
 		cmd.Free()
+	case !j.client.MaySend(&j.storeRequest) && !j.authorize(ctx):
 	case j.e.expectRequest(cmd.Lease(), &j.storeRequest) != nil:
 		go j.readLargeValue(true)
 	case j.e.async == nil:
@@ -192,7 +196,7 @@ func (j *job[T, O]) readLargeValue(wait bool) {
 		j.handleResult(store.Result{Err: budget.ErrBusy})
 		return
 	}
-	r, err := j.e.Load(ctx, store.Name{Key: string(j.storeRequest.ID)})
+	r, err := j.e.Load(ctx, j.client, store.Name{Key: string(j.storeRequest.ID)})
 	switch {
 	case err != nil:
 	case r.Version == 0:

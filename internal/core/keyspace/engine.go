@@ -12,6 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/base/combiner"
 	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -74,6 +75,9 @@ type Txn struct {
 	// first let go of everything that it has charged.
 	Memory *budget.Lease
 
+	// Client is the client to whose rights the transaction is limited, or nil if there are no limits.
+	Client *access.Client
+
 	group bool // whether Run executes the transactions of several commands
 	ctx   context.Context
 	err   error
@@ -130,6 +134,9 @@ func (e *Engine) InMemory() bool { return e.inMemory }
 //
 // Do may return long after ctx is done if it shares a commit that is being resent; see [ResendWhile].
 func (e *Engine) Do(ctx context.Context, txn *Txn) error {
+	if err := txn.authorize(ctx); err != nil {
+		return err
+	}
 	if txn.Memory == nil {
 		lease := e.pool.Lease()
 		txn.Memory = &lease

@@ -63,7 +63,8 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 // mayFitAlone reports whether it is worth retrying a batch's transactions one at a time after the batch failed with
 // err. If it returns true, the failed batch had no effect.
 func mayFitAlone(err error) bool {
-	return errors.Is(err, ErrTooLarge) || errors.Is(err, ErrNeedsUpgrade) || errors.Is(err, store.ErrFull)
+	return errors.Is(err, ErrTooLarge) || errors.Is(err, ErrNeedsUpgrade) || errors.Is(err, store.ErrFull) ||
+		errors.Is(err, wire.Denied)
 }
 
 // attempt makes one try at executing the batch: it runs txns in order until the batch is full, and commits their
@@ -113,7 +114,7 @@ func (b *batch) isFull() bool {
 // transactions. If txn fails, its changes are rolled back. The commit still checks the records that txn read, because
 // they may have caused the failure.
 func (b *batch) run(txn *Txn) {
-	t := &Tx{b: b, txn: txn, firstNotification: len(b.notifications)}
+	t := &Tx{b: b, txn: txn, firstNotification: len(b.notifications), rights: txn.Client.Latest()}
 	b.payer = txn.Memory
 	if txn.isAbandoned() {
 		txn.err = ErrAbandoned

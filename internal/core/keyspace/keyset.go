@@ -7,6 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/base/scanorder"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -25,6 +26,9 @@ func keySetName(db uint8) store.Name { return store.Name{DB: db, Key: virtualkey
 // Scan returns one step of a scan of database db, like the Scan method of [store.Keyspace]. It omits distcache's
 // internal keys (see [store.IsOwn]). The transaction is retried if a key is created or deleted before it commits.
 func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
+	if err := t.rights.Database(db, access.Read); err != nil {
+		return nil, 0, err
+	}
 	b := t.b
 	if b.emptied[db] || mutant.NoPhantomCheck {
 		return b.scan(db, cursor, count, prefix)
@@ -55,7 +59,7 @@ func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []st
 // calls without forcing a retry of the transaction. If the batch has already accessed other records, ScanAlone is the
 // same as Scan.
 func (t *Tx) ScanAlone(db uint8, cursor uint64, count int, prefix string) ([]store.Found, uint64, error) {
-	if len(t.b.entries) > 0 || slices.Contains(t.b.emptied[:], true) {
+	if len(t.b.entries) > 0 || slices.Contains(t.b.emptied[:], true) || !t.rights.MayUseDatabase(db, access.Read) {
 		return t.Scan(db, cursor, count, prefix)
 	}
 	return t.b.scan(db, cursor, count, prefix)
@@ -95,6 +99,9 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 // Size returns the number of records in database db, not counting the record named by the parameter hidden. If another
 // client creates or deletes a key before the commit, the transaction is retried.
 func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
+	if err := t.rights.Database(db, access.Read); err != nil {
+		return 0, err
+	}
 	b := t.b
 	// The result is the store's key count, adjusted for uncommitted changes. Subtract each stored record that this
 	// batch of transactions has changed, and add it back if it still exists. Also subtract the record named by the
@@ -138,11 +145,14 @@ func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 }
 
 // Count returns key statistics for all databases. Concurrent writes do not force a retry of the transaction, so the
-// numbers may be inexact while other clients write.
-func (t *Tx) Count() ([wire.Databases]store.Count, error) {
+// numbers may be inexact while other clients write. The databases that the client may not read count as empty.
+func (t *Tx) Count() (all [wire.Databases]store.Count, err error) {
+	if err := t.rights.Any(); err != nil {
+		return all, err
+	}
+	defer t.rights.HideCounts(&all)
 	b := t.b
-	all, err := b.countStored()
-	if err != nil {
+	if all, err = b.countStored(); err != nil {
 		return all, err
 	}
 	for db, emptied := range b.emptied {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -36,6 +37,9 @@ func (m *message) size() int { return len(m.channel) + len(m.data) }
 func (t *Tx) Publish(db uint8, channel, data []byte) error {
 	b, p := t.b, wire.Part{Do: wire.DoPublish, DB: db, Key: channel, Record: wire.Record{Value: data}}
 	if err := p.CheckWide(); err != nil {
+		return err
+	}
+	if err := t.rights.Channel(string(channel), access.Write); err != nil {
 		return err
 	}
 	if !b.isWide() {

@@ -98,7 +98,7 @@ func combine[T any, O interface {
 	*T
 	Command
 }](jobs []*job[T, O], n *int) *Txn {
-	whole := &Txn{group: true, Brief: true, Memory: jobs[0].txn.Memory}
+	whole := &Txn{group: true, Brief: true, Memory: jobs[0].txn.Memory, Client: jobs[0].txn.Client}
 	for _, j := range jobs {
 		if j.txn.Writes {
 			whole.Names = append(whole.Names, j.txn.Names...)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -41,8 +42,16 @@ func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) 
 	return b.e.readLegacy(b.ctx, names, how)
 }
 
-// Load reads the record named n. The returned record has version 0 if the key does not exist.
-func (e *Engine) Load(ctx context.Context, n store.Name) (wire.Record, error) {
+// Load reads the record named n for client, which may be nil. The returned record has version 0 if the key does not
+// exist.
+func (e *Engine) Load(ctx context.Context, client *access.Client, n store.Name) (wire.Record, error) {
+	rights, err := client.Rights(ctx)
+	if err == nil {
+		err = rights.Record(n.DB, n.Key, access.Read)
+	}
+	if err != nil {
+		return wire.Record{}, err
+	}
 	b := batch{e: e, ctx: ctx}
 	if err := b.checkName(n); err != nil {
 		return wire.Record{}, err

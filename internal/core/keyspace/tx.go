@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -14,10 +15,11 @@ import (
 // writes, and the writes are committed atomically when Txn.Run returns. Run should return any error that a method of Tx
 // returns. A Tx is not safe for concurrent use.
 type Tx struct {
-	b     *batch
-	txn   *Txn
-	undo  []entry     // the undo log: the state of entries before this Tx changed them
-	marks []savepoint // the open savepoints
+	b      *batch
+	txn    *Txn
+	rights *access.Rights
+	undo   []entry     // the undo log: the state of entries before this Tx changed them
+	marks  []savepoint // the open savepoints
 	// firstNotification is the number of the batch's notifications that earlier transactions have made.
 	firstNotification int
 	// pageUndo holds the undo logs for pages: first for the whole transaction, then for each open savepoint.
@@ -35,14 +37,24 @@ func (t *Tx) Context() context.Context { return t.b.ctx }
 // the struct, change the copy, and pass the copy to Put.
 //
 // An uncommitted record has a provisional version. The commit overwrites it with the real version.
-func (t *Tx) Get(n store.Name) (*wire.Record, error) { return t.b.get(n, true) }
+func (t *Tx) Get(n store.Name) (*wire.Record, error) { return t.get(n, true) }
 
 // Look is like Get, for a caller that needs only metadata. The returned record may lack its value.
-func (t *Tx) Look(n store.Name) (*wire.Record, error) { return t.b.get(n, false) }
+func (t *Tx) Look(n store.Name) (*wire.Record, error) { return t.get(n, false) }
+
+func (t *Tx) get(n store.Name, value bool) (*wire.Record, error) {
+	if err := t.rights.Record(n.DB, n.Key, access.Read); err != nil {
+		return nil, err
+	}
+	return t.b.get(n, value)
+}
 
 // Fetch prefetches the named records in one read, so that later calls of Get and Look need no round trip. It reads
 // their values too if values is true. Fetch is only an optimization.
 func (t *Tx) Fetch(names []store.Name, values bool) error {
+	if err := mayRead(t.rights, names); err != nil {
+		return err
+	}
 	how := store.How(0)
 	if values {
 		how = store.Values
@@ -54,6 +66,9 @@ func (t *Tx) Fetch(names []store.Name, values bool) error {
 // keeps its exact expiry time. The Tx retains r and its value until the transaction finishes. Put fails, without
 // effect, with an error of [wire.Part.CheckWide], ErrKeyLength, ErrTooLarge or [budget.ErrBusy].
 func (t *Tx) Put(n store.Name, r *wire.Record) error {
+	if err := t.rights.Record(n.DB, n.Key, access.Write); err != nil {
+		return err
+	}
 	if err := t.b.checkName(n); err != nil {
 		return err
 	}
@@ -119,8 +134,14 @@ func (t *Tx) reserveWrite(size int) error {
 	return err
 }
 
-// Empty deletes all records of database db.
-func (t *Tx) Empty(db uint8) { t.b.empty(db, t) }
+// Empty deletes all records of database db. It fails only with wire.Denied.
+func (t *Tx) Empty(db uint8) error {
+	err := t.rights.Database(db, access.Write)
+	if err == nil {
+		t.b.empty(db, t)
+	}
+	return err
+}
 
 // save appends the current state of e to the undo log.
 func (t *Tx) save(e *entry) {

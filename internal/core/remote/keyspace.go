@@ -7,10 +7,10 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/distcache/distcache/internal/core/feed"
+	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -61,7 +61,7 @@ func refusal(err error, wide bool) error {
 
 // CheckWide implements [store.Wide]. It asks whether an arbitrary page exists.
 func (k Keyspace) CheckWide(ctx context.Context) error {
-	_, err := k.Read(ctx, []store.Name{{DB: wire.PageDB(0), Key: strings.Repeat("\xff", wire.PageKeySize)}}, 0)
+	_, err := k.Read(ctx, []store.Name{{DB: wire.PageDB(0), Key: virtualkey.MissingPage}}, 0)
 	return err
 }
 

@@ -33,6 +33,10 @@ const (
 	Notifications = internalkey.Prefix + "notifications"
 )
 
+// MissingPage is the key of a page in database 0 that does not exist. A client reads it to find out whether a store
+// accepts wide requests.
+const MissingPage = "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"
+
 // Is reports whether key names a virtual record.
 func Is(key string) bool {
 	return key == KeySet || key == Copies || key == NoEviction || key == Notifications

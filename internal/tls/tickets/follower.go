@@ -76,12 +76,16 @@ func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (ne
 	defer cancel()
 	set, version, err := f.read(ctx, s, now)
 	if err == nil && set != nil && set.Rotate(now) != set {
+		read := set
 		set, err = Change(ctx, s, f.name, func(old *Set, _ bool) (*Set, error) {
 			if old == nil {
 				return nil, ErrNoSet
 			}
 			return old.Rotate(now), nil
 		})
+		if errors.Is(err, wire.Denied) { // this machine may only read the set, and leaves the rotation to others
+			set, err = read, nil
+		}
 		version = 0 // force the next poll to fetch the whole set
 	}
 	if errors.Is(err, ErrNoSet) {

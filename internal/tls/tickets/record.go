@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -15,8 +16,8 @@ import (
 // These prefixes start the store keys of two kinds of record: sets of TLS ticket keys, and the status reports of the
 // agents that distribute those keys.
 const (
-	setPrefix    = store.OwnPrefix + "tickets\x00"
-	reportPrefix = store.OwnPrefix + "ticket-agent\x00"
+	setPrefix    = internalkey.TicketsPrefix
+	reportPrefix = internalkey.TicketReportsPrefix
 )
 
 var (

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
@@ -31,6 +32,7 @@ import (
 //  5. Admitted operations are rate limited, so that every node trims its Raft log faster than the log grows.
 //  6. A published message takes space only in the Raft log, so it does not count as growth. A script that releases a
 //     lock and announces it therefore keeps working.
+//  7. The access rules do not count as growth either, so that an operator can block the client that fills the disk.
 
 const (
 	// moveAllowance is how many bytes an operation may add on a nearly full disk if it also shrinks or deletes a
@@ -80,6 +82,9 @@ func (a *admission) Admit(op *entry.Op) bool {
 	g := growth{records: a.records}
 	switch op.Kind {
 	case entry.Store:
+		if string(op.ID) == internalkey.Access && !op.Reseal {
+			break
+		}
 		g.add(&entry.Part{Reseal: op.Reseal,
 			Part: wire.Part{Do: wire.DoStore, Key: op.ID, If: op.If, Record: wire.Record{Value: op.Data}}})
 	case entry.Change:

@@ -6,6 +6,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -94,6 +95,7 @@ type demand struct {
 	// internal is the number and size of the records to be stored that are for distcache's own use. Such records have
 	// separate limits, so the other fields exclude them.
 	internal internalkey.Usage
+	rules    bool // whether the access rules are among those records, which lifts their limits
 	// staging is the number and size of the roots of staged trees to be stored, plus the net growth of the pages of
 	// staged trees. These have separate limits too.
 	staging internalkey.Usage
@@ -103,6 +105,7 @@ type demand struct {
 func (m *Machine) require(n *demand, key, value []byte, expiry uint64) {
 	if m.c.protects() && internalkey.Is(key) {
 		n.internal.Add(1, len(key)+len(value))
+		n.rules = n.rules || m.c.level >= level.Access && string(key) == internalkey.Access
 		return
 	}
 	if m.c.isStaging(key) {
@@ -154,7 +157,7 @@ func (m *Machine) fits(h entry.Header, n *demand) bool {
 			x.bytes -= size
 		}
 	}
-	if n.internal.Records > 0 && !m.c.protectedUsage().Allows(internal) ||
+	if n.internal.Records > 0 && !n.rules && !m.c.protectedUsage().Allows(internal) ||
 		n.stages() && !m.c.stagingUsage().AllowsStaging(staging, h.Bytes) {
 		return false
 	}

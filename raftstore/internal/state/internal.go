@@ -96,6 +96,18 @@ func (m *Machine) copySurvivors(from, to *space) {
 	}
 }
 
+// keepAccessRules copies the current access rules, if there are any, to the restored contents of database 0. They
+// replace the backup's rules, so that a restore gives no client more access than it has. It returns the number of
+// records that this adds.
+func (m *Machine) keepAccessRules(restored *space) (added int) {
+	before := restored.index.len()
+	if value := m.c.spaces[Records].internal[internalkey.Access]; value != nil && m.c.level >= level.Access {
+		x, _ := itemOf(value)
+		m.store(restored, restored.index.find(x.id), x, never)
+	}
+	return restored.index.len() - before
+}
+
 // scanInternal is a fast path for a key scan that can match only internal records (data that distcache stores for its
 // own use). It returns the unexpired ones whose keys start with prefix. It returns false if the prefix is not reserved
 // for internal records. It also returns false if the keys do not fit into one response.

@@ -97,6 +97,7 @@ type Options struct {
 	Sealing   *sealer.Sealer
 	Databases bool // Databases is set if all nodes support multiple databases and typed values.
 	Wide      bool // Wide is set if all nodes support paged collections, and empty and long keys.
+	Access    bool // Access is set if all nodes enforce access rules.
 	// Ahead is how many milliseconds the cluster's log time is ahead of the wall clock. Expiry times in a backup use
 	// the wall clock.
 	Ahead    int64
@@ -251,6 +252,9 @@ func (o *Options) split(from *backup.Reader, seals bool, t *tally, send func([]b
 func (o *Options) prepare(r *backup.Record, seals bool) (err error) {
 	if r.Later() && !o.Databases || r.Wide() && !o.Wide {
 		return errs.Refuse("the backup has records that some node's version does not support; nothing was changed")
+	}
+	if r.State && string(r.ID) == internalkey.Access && !o.Access {
+		return errs.Refuse("the backup has access rules, which need cluster level 12; nothing was changed")
 	}
 	if !r.Sealed {
 		if seals {

@@ -1,0 +1,169 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/distcache/distcache/internal/app/httpd"
+	"github.com/distcache/distcache/internal/base/wait"
+	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
+)
+
+const accessPath = "/v1/access"
+
+// An AccessRequest is the body of POST /v1/access, which shows or changes the cluster's access rules.
+type AccessRequest struct {
+	// Do is "list", "allow", "remove", "block", "unblock", "default" or "reset".
+	Do string `json:"do"`
+	// Name is the name in a certificate, or a pattern such as "shop-*". For "default", it is "all" or "none".
+	Name string      `json:"name,omitempty"`
+	Rule access.Rule `json:"rule,omitzero"` // Rule is the rule that "allow" sets.
+}
+
+// String formats the request for the audit log.
+func (req AccessRequest) String() string {
+	b, _ := json.Marshal(req)
+	return string(b)
+}
+
+// Access is the response of POST /v1/access.
+type Access struct {
+	access.Policy
+	// Replaced is the rule that an "allow" has replaced, if any.
+	Replaced *access.Rule `json:"replaced,omitempty"`
+	// Unnamed lists this node's client listeners that have neither certificates nor a name.
+	Unnamed []string `json:"unnamed_listeners,omitempty"`
+}
+
+// HandleAccess registers the route for the access rules, and makes the server refuse blocked certificates. The list
+// unnamed is for the field Access.Unnamed. HandleAccess must not be called after Serve.
+func (s *Server) HandleAccess(g *access.Guard, unnamed []string) {
+	s.guard = g
+	s.mux.HandleFunc("POST "+accessPath, func(w http.ResponseWriter, r *http.Request) {
+		operationHandler(s, s.changeCtx, readTimeout, func(ctx context.Context, req AccessRequest) (any, error) {
+			result := Access{Unnamed: unnamed}
+			p, err := req.execute(ctx, g, certificateName(r), &result)
+			if errors.Is(err, access.ErrUnreadable) {
+				err = &Error{Code: http.StatusConflict, Message: err.Error(), Hint: "Give this node the seal key of " +
+					"the cluster. If the key is lost, \"dc_admin access reset\" deletes all rules."}
+			}
+			if err == nil {
+				result.Policy = *p
+			}
+			return result, err
+		})(w, r)
+	})
+}
+
+// execute runs the request for the certificate named by, and returns the resulting policy.
+func (req *AccessRequest) execute(ctx context.Context, g *access.Guard, by string, result *Access) (*access.Policy,
+	error) {
+	switch {
+	case g == nil:
+		return nil, errors.New("a server with -memory has no access rules")
+	case req.Do == "list":
+		return g.Policy(ctx)
+	case req.Do == "reset":
+		return g.Reset(ctx)
+	}
+	if err := req.Check(); err != nil {
+		return nil, badRequest(err.Error())
+	}
+	return g.Change(ctx, func(p *access.Policy) error {
+		if old, ok := p.Rules[req.Name]; ok && req.Do == "allow" {
+			result.Replaced = &old
+		}
+		if err := req.apply(p); err != nil || p.BlockFor(by) == "" {
+			return err
+		}
+		return &Error{Code: http.StatusConflict, Message: "this would block your own certificate, " + by,
+			Hint: "Use another admin certificate, or run the command on a node through its admin socket."}
+	})
+}
+
+// Check returns an error unless req is a valid change of a single rule, block or default.
+func (req *AccessRequest) Check() error {
+	switch req.Do {
+	case "default":
+		if req.Name != "all" && req.Name != "none" {
+			return fmt.Errorf("the default must be all or none, not %.100q", req.Name)
+		}
+		return nil
+	case "allow", "remove", "block", "unblock":
+		return errors.Join(access.CheckPattern(req.Name), req.Rule.Check())
+	}
+	return fmt.Errorf("unknown action %.100q", req.Do)
+}
+
+// apply makes the requested change in p.
+func (req *AccessRequest) apply(p *access.Policy) error {
+	missing := func(what string) error {
+		return &Error{Code: http.StatusNotFound, Message: fmt.Sprintf("there is no %s for %s", what, req.Name),
+			Hint: "\"dc_admin access list\" shows all rules and blocks."}
+	}
+	_, exists := p.Rules[req.Name]
+	at, blocked := slices.BinarySearch(p.Blocked, req.Name)
+	switch {
+	case req.Do == "default":
+		p.DefaultNone = req.Name == "none"
+	case req.Do == "allow" && p.Rules == nil:
+		p.Rules = map[string]access.Rule{req.Name: req.Rule}
+	case req.Do == "allow":
+		p.Rules[req.Name] = req.Rule
+	case req.Do == "remove" && !exists:
+		return missing("rule")
+	case req.Do == "remove":
+		delete(p.Rules, req.Name)
+	case req.Do == "block" && !blocked:
+		p.Blocked = slices.Insert(p.Blocked, at, req.Name)
+	case req.Do == "unblock" && !blocked:
+		return missing("block")
+	case req.Do == "unblock":
+		p.Blocked = slices.Delete(p.Blocked, at, at+1)
+	}
+	return nil
+}
+
+// certificateName returns the name in the certificate with which r was sent, or "" if there is none.
+func certificateName(r *http.Request) string {
+	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
+		return ""
+	}
+	id, _ := tlsconf.IdentityOf(r.TLS.PeerCertificates[0])
+	return id.Name
+}
+
+// refuseBlocked returns the error to respond with if the certificate with the given name is blocked, or may be.
+func (s *Server) refuseBlocked(name string) *Error {
+	switch blocked, err := s.guard.Blocks(name); {
+	case err != nil:
+		return &Error{Code: http.StatusServiceUnavailable, Message: err.Error(),
+			Hint: "Connect to the node's admin socket, which needs no certificate."}
+	case blocked:
+		return &Error{Code: http.StatusForbidden, Message: "the certificate " + name + " is blocked",
+			Hint: "An administrator can lift the block with \"dc_admin access unblock\"."}
+	}
+	return nil
+}
+
+// disconnectIfBlocked closes the connection of r if its certificate is blocked while the request runs, as a backup or a
+// watch may for a long time. It returns when ctx is done.
+func (s *Server) disconnectIfBlocked(ctx context.Context, r *http.Request) {
+	for wait.For(ctx, access.Lease/2) {
+		if blocked, _ := s.guard.Blocks(certificateName(r)); blocked && ctx.Err() == nil {
+			httpd.Conn(ctx).Close()
+			return
+		}
+	}
+}
+
+// Access sends req, and returns the cluster's access rules as they are afterwards.
+func (c *Client) Access(ctx context.Context, req AccessRequest) (result Access, err error) {
+	err = c.call(ctx, http.MethodPost, accessPath, req, &result)
+	return result, err
+}

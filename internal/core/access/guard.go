@@ -1,0 +1,295 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/base/wait"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+const (
+	// Lease is how long a node uses a policy after it has begun to read it. Together with the longest wait for events,
+	// it stays below one second.
+	Lease = 400 * time.Millisecond
+	// renewAfter is the age of the policy at which a request makes the node read it again in the background. A busy
+	// node thus never has to wait, and an idle node reads nothing.
+	renewAfter = Lease / 4
+	// briefWait is how long a request that needs no leader waits for a read of the policy.
+	briefWait = Lease / 2
+	// readTimeout limits one read of the policy, and retryDelay is the pause after a read has failed.
+	readTimeout = 30 * time.Second
+	retryDelay  = 20 * time.Millisecond
+)
+
+// ErrUnreadable is wrapped by errors for a stored policy that this node cannot decrypt or parse.
+var ErrUnreadable = errors.New("cannot read the access rules")
+
+// A Source is a store whose clients are subject to access rules.
+type Source interface {
+	// AccessGuard returns the store's Guard.
+	AccessGuard() *Guard
+}
+
+// GuardOf returns the Guard of the store s, or nil if s is not a [Source].
+func GuardOf(s any) *Guard {
+	if source, ok := s.(Source); ok {
+		return source.AccessGuard()
+	}
+	return nil
+}
+
+// A Loader reads the policy's record, like [store.Records.Load]. If the record cannot be decrypted, the error wraps
+// [ErrUnreadable].
+type Loader func(ctx context.Context, value bool) (wire.Record, error)
+
+// Config holds the settings for [NewGuard]. All fields are required.
+type Config struct {
+	Store store.Records // Store receives the changes of the policy.
+	Load  Loader        // Load reads as consistently as the node reads for its clients.
+	Local Loader        // Local reads this node's own state, without blocking.
+	// CheckLevel returns an error unless all nodes of the cluster enforce access rules.
+	CheckLevel func(context.Context) error
+	Logger     *slog.Logger
+}
+
+// A Guard keeps a node's copy of the policy current, and logs and counts refusals. It is safe for concurrent use.
+type Guard struct {
+	cfg      Config
+	ctx      context.Context // canceled by Close
+	cancel   context.CancelFunc
+	done     sync.WaitGroup
+	log      *ratelog.Logger
+	refusals atomic.Uint64
+	// listenerNames holds the names that NameListener has given, by listener.
+	listenerNames sync.Map
+
+	confirmed, local atomic.Pointer[reading] // the latest results of Config.Load and Config.Local
+
+	mu       sync.Mutex
+	inFlight int           // the number of reads in flight
+	started  time.Time     // when the latest read began
+	trying   time.Time     // when the first read since the last successful read began
+	progress chan struct{} // closed and replaced when a read ends
+}
+
+// A reading is the result of one read of the policy.
+type reading struct {
+	policy  *Policy // shared by all readings of one version
+	version uint64  // the version of the record, or 0 if there is none
+	began   time.Time
+}
+
+// NewGuard returns a Guard, which works until ctx is done. The caller must call [Guard.Close].
+func NewGuard(ctx context.Context, cfg Config) *Guard {
+	g := &Guard{cfg: cfg, log: ratelog.New(cfg.Logger), progress: make(chan struct{})}
+	g.ctx, g.cancel = context.WithCancel(ctx)
+	none := &reading{policy: new(Policy)}
+	g.confirmed.Store(none)
+	g.local.Store(none)
+	return g
+}
+
+// Close cancels the reads in flight and waits for them. It may be called more than once.
+func (g *Guard) Close() {
+	g.mu.Lock()
+	g.cancel()
+	g.mu.Unlock()
+	g.done.Wait()
+}
+
+// current returns the policy, or nil if its lease has expired.
+func (g *Guard) current() *Policy {
+	r := g.confirmed.Load()
+	age := time.Since(r.began)
+	if age >= renewAfter {
+		g.renew()
+	}
+	if age >= Lease {
+		return nil
+	}
+	return r.policy
+}
+
+// Await returns a policy whose lease had not expired when Await was called. It returns wire.Disconnected if ctx is done
+// or the Guard is closed first.
+func (g *Guard) Await(ctx context.Context) (*Policy, error) {
+	if p := g.current(); p != nil {
+		return p, nil
+	}
+	for oldest := time.Now().Add(-Lease); ; {
+		progress := g.renew()
+		if r := g.confirmed.Load(); r.began.After(oldest) {
+			return r.policy, nil
+		}
+		select {
+		case <-progress:
+		case <-ctx.Done():
+			return nil, wire.Disconnected
+		case <-g.ctx.Done():
+			return nil, wire.Disconnected
+		}
+	}
+}
+
+// renew starts to read the policy, unless that has just been done. It returns a channel that is closed when a read
+// ends. A read that takes longer than Lease does not hold up the next one, because it may be waiting for a dead leader.
+func (g *Guard) renew() <-chan struct{} {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	confirmed := g.confirmed.Load().began
+	if time.Since(confirmed) >= renewAfter && g.ctx.Err() == nil &&
+		(g.inFlight == 0 || time.Since(g.started) >= Lease) {
+		if g.inFlight, g.started = g.inFlight+1, time.Now(); !g.trying.After(confirmed) {
+			g.trying = g.started
+		}
+		g.done.Go(g.readInBackground)
+	}
+	return g.progress
+}
+
+func (g *Guard) readInBackground() {
+	ctx, cancel := context.WithTimeout(g.ctx, readTimeout)
+	defer cancel()
+	if _, err := g.Policy(ctx); err != nil {
+		if errors.Is(err, ErrUnreadable) {
+			g.log.WarnOf("", "serving no client, because the access rules are unreadable; give this node the seal key "+
+				"of the cluster, or run \"dc_admin access reset\"", "error", err)
+		}
+		wait.For(ctx, retryDelay)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.inFlight--
+	close(g.progress)
+	g.progress = make(chan struct{})
+}
+
+// Policy reads the cluster's policy, and renews the lease. The caller must not modify the result.
+func (g *Guard) Policy(ctx context.Context) (*Policy, error) {
+	return read(ctx, g.cfg.Load, &g.confirmed)
+}
+
+// LocalPolicy returns the policy in this node's own state, which may be outdated. It needs no leader. The caller must
+// not modify the result.
+func (g *Guard) LocalPolicy() (*Policy, error) { return read(g.ctx, g.cfg.Local, &g.local) }
+
+// read reads the policy with load, and stores the result in latest. It transfers the policy only if it has changed.
+func read(ctx context.Context, load Loader, latest *atomic.Pointer[reading]) (*Policy, error) {
+	old := latest.Load()
+	next := &reading{policy: old.policy, version: old.version, began: time.Now()}
+	record, err := load(ctx, false)
+	if err == nil && record.Version != old.version {
+		if record, err = load(ctx, true); err == nil {
+			next.version = record.Version
+			next.policy, err = decode(record.Value)
+		}
+	}
+	switch {
+	case err == wire.NotOK && old.version != 0:
+		next.policy, next.version = new(Policy), 0
+	case err != nil && err != wire.NotOK:
+		return nil, err
+	}
+	for ; !old.began.After(next.began) && !latest.CompareAndSwap(old, next); old = latest.Load() {
+	}
+	return next.policy, nil
+}
+
+// recent returns the newest policy that this node can get quickly. It is for requests that must also work without a
+// leader. It waits for the leader only during the first briefWait of an outage, and otherwise uses the node's own state
+// if that is newer than the confirmed policy.
+func (g *Guard) recent() (*Policy, error) {
+	if p := g.current(); p != nil {
+		return p, nil
+	}
+	g.mu.Lock()
+	deadline := g.trying.Add(briefWait)
+	g.mu.Unlock()
+	ctx, cancel := context.WithDeadline(g.ctx, deadline)
+	defer cancel()
+	if p, err := g.Await(ctx); err == nil {
+		return p, nil
+	}
+	if _, err := g.LocalPolicy(); err != nil {
+		return nil, err
+	}
+	return g.latest(), nil
+}
+
+// latest returns the newest policy that this node has read.
+func (g *Guard) latest() *Policy {
+	confirmed, local := g.confirmed.Load(), g.local.Load()
+	if local.version > confirmed.version && local.began.After(confirmed.began) {
+		return local.policy
+	}
+	return confirmed.policy
+}
+
+// Blocks reports whether the certificate with the given name is blocked, and if so reports a refusal. It works without
+// a leader.
+func (g *Guard) Blocks(name string) (bool, error) {
+	p, err := g.recent()
+	if err != nil || p.BlockFor(name) == "" {
+		return false, err
+	}
+	g.report(name, lacksWhenBlocked)
+	return true, nil
+}
+
+// Change atomically changes the cluster's policy, and returns the result. It calls edit with a copy of the current
+// policy, again if another change interferes.
+func (g *Guard) Change(ctx context.Context, edit func(*Policy) error) (*Policy, error) {
+	if err := g.cfg.CheckLevel(ctx); err != nil {
+		return nil, err
+	}
+	if _, err := g.Policy(ctx); err != nil { // names the cause if the policy is unreadable
+		return nil, err
+	}
+	key := []byte(internalkey.Access)
+	_, err := store.Update(ctx, g.cfg.Store, key, func(old *wire.Record) (_ *wire.Record, err error) {
+		p := new(Policy)
+		if old != nil {
+			if p, err = decode(old.Value); err != nil {
+				return nil, err
+			}
+		}
+		if err := edit(p); err != nil || p.IsZero() {
+			return nil, err
+		}
+		value, err := p.encode()
+		return &wire.Record{Value: value}, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return g.Policy(ctx)
+}
+
+// Reset deletes the cluster's policy, even if it is unreadable.
+func (g *Guard) Reset(ctx context.Context) (*Policy, error) {
+	if err := g.cfg.Store.Erase(ctx, []byte(internalkey.Access), wire.Condition{}); err != nil && err != wire.NotOK {
+		return nil, err
+	}
+	return g.Policy(ctx)
+}
+
+const lacksWhenBlocked = "any access, because it is blocked"
+
+// report counts and logs a refusal of the named client, which lacks the described access.
+func (g *Guard) report(name, lacks string) {
+	g.refusals.Add(1)
+	name = cmp.Or(name, "(no name)")
+	g.log.WarnOf(name+" "+lacks, "request refused by the access rules", "client", name, "lacks", lacks)
+}
+
+// Refusals returns the number of requests that this node has refused.
+func (g *Guard) Refusals() uint64 { return g.refusals.Load() }

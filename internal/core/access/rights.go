@@ -1,0 +1,329 @@
+package access
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/reservation"
+	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// A Mode is a kind of access.
+type Mode uint8
+
+// The modes. A client that may write something may also read it.
+const (
+	Read Mode = iota
+	Write
+)
+
+func (m Mode) String() string { return [...]string{"read", "write"}[m] }
+
+// Rights are what one client may do under one policy. They are immutable. A nil *Rights allows everything.
+//
+// The methods that return an error return nil or [wire.Denied], and report a refusal to the Guard. The methods that
+// return a boolean report nothing.
+type Rights struct {
+	client  *Client
+	policy  *Policy
+	all     bool
+	blocked bool
+	grants  [2]grant // by Mode
+	// scope identifies what the client may read. It is empty if the client is unrestricted.
+	scope string
+}
+
+// A grant is a Grant in the form that is quick to check.
+type grant struct {
+	sessions          bool
+	databases         uint16 // bit n stands for database n
+	channels, tickets []string
+}
+
+func (g *grant) add(more *Grant) {
+	g.sessions = g.sessions || more.Sessions
+	for _, db := range more.Databases {
+		g.databases |= 1 << db
+	}
+	g.channels, g.tickets = slices.Concat(g.channels, more.Channels), slices.Concat(g.tickets, more.Tickets)
+	slices.Sort(g.channels)
+}
+
+func newRights(c *Client, p *Policy) *Rights {
+	r := &Rights{client: c, policy: p, blocked: p.BlockFor(c.name) != ""}
+	if r.blocked {
+		return r
+	}
+	_, rule := p.RuleFor(c.name)
+	if r.all = rule.All || c.trusted; r.all {
+		return r
+	}
+	r.grants[Write].add(&rule.Write)
+	read := &r.grants[Read]
+	read.add(&rule.Write)
+	read.add(&rule.Read)
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %q", read.databases, slices.Compact(slices.Clone(read.channels))))
+	r.scope = string(sum[:16])
+	return r
+}
+
+// Unrestricted reports whether the client may do everything.
+func (r *Rights) Unrestricted() bool { return r == nil || r.all }
+
+// hasAny reports whether the client may do anything at all.
+func (r *Rights) hasAny() bool {
+	if r.Unrestricted() {
+		return true
+	}
+	g := &r.grants[Read]
+	return g.sessions || g.databases != 0 || len(g.channels)+len(g.tickets) > 0
+}
+
+// refuse reports that the client lacks the described access, and returns wire.Denied. The description must not contain
+// keys, values or channel names.
+func (r *Rights) refuse(format string, args ...any) error {
+	lacks := lacksWhenBlocked
+	if !r.blocked {
+		lacks = fmt.Sprintf(format, args...)
+	}
+	r.client.guard.report(r.client.name, lacks)
+	return wire.Denied
+}
+
+// Any refuses a client that is blocked or has no rights. It is the check for requests that concern no data.
+func (r *Rights) Any() error {
+	if r.hasAny() {
+		return nil
+	}
+	return r.refuse("a rule that allows it anything")
+}
+
+// All refuses a restricted client. It is the check for requests that affect other clients, which purpose describes.
+func (r *Rights) All(purpose string) error {
+	if r.Unrestricted() {
+		return nil
+	}
+	return r.refuse("unrestricted access, which it needs to %s", purpose)
+}
+
+// MayUseSessions reports whether the client may access sessions.
+func (r *Rights) MayUseSessions(m Mode) bool { return r.Unrestricted() || r.grants[m].sessions }
+
+// Sessions checks an access to sessions.
+func (r *Rights) Sessions(m Mode) error {
+	if r.MayUseSessions(m) {
+		return nil
+	}
+	return r.refuse("%v access to sessions", m)
+}
+
+// MayUseDatabase reports whether the client may access the database db, or the pages in it.
+func (r *Rights) MayUseDatabase(db uint8, m Mode) bool {
+	return r.Unrestricted() || r.grants[m].databases&(1<<(db%wire.Databases)) != 0
+}
+
+// Database checks an access to the database db as a whole, such as a scan.
+func (r *Rights) Database(db uint8, m Mode) error {
+	if r.MayUseDatabase(db, m) {
+		return nil
+	}
+	return r.refuse("%v access to database %d", m, db%wire.Databases)
+}
+
+// HideCounts clears the counts of the databases that the client may not read.
+func (r *Rights) HideCounts(counts *[wire.Databases]store.Count) {
+	for db := range counts {
+		if !r.MayUseDatabase(uint8(db), Read) {
+			counts[db] = store.Count{}
+		}
+	}
+}
+
+// isOrdinary reports whether the record with this name belongs to its database, so that the rights for the database
+// apply. That includes pages, whose keys are arbitrary bytes.
+func isOrdinary(db uint8, key string) bool { return wire.IsPageDB(db) || !internalkey.Is(key) }
+
+// MayUseRecord reports whether the client may access the named record.
+func (r *Rights) MayUseRecord(db uint8, key string, m Mode) bool {
+	switch {
+	case r == nil:
+		return true
+	case isOrdinary(db, key):
+		return r.MayUseDatabase(db, m) || m == Read && db == wire.PageDB(0) && key == virtualkey.MissingPage
+	case key == internalkey.Access:
+		return false
+	case r.all:
+		return true
+	case key == virtualkey.KeySet:
+		return m == Read && r.MayUseDatabase(db, Read)
+	case db != 0:
+		return false
+	// All applications run the function libraries, so only an unrestricted client may change them.
+	case key == internalkey.Functions:
+		return m == Read && r.grants[Read].databases != 0
+	case virtualkey.Is(key), reservation.IsMarker(key):
+		return m == Read && r.hasAny()
+	case strings.HasPrefix(key, internalkey.ScopedSubscribersPrefix):
+		return r.hasAny() && strings.HasPrefix(key[len(internalkey.ScopedSubscribersPrefix):], r.scope)
+	}
+	if set, ok := strings.CutPrefix(key, internalkey.TicketsPrefix); ok {
+		return slices.Contains(r.grants[m].tickets, set)
+	}
+	// Every machine that fetches ticket keys reports on them, even if it may only read them.
+	report, ok := strings.CutPrefix(key, internalkey.TicketReportsPrefix)
+	set, _, _ := strings.Cut(report, "\x00")
+	return ok && slices.Contains(r.grants[Read].tickets, set)
+}
+
+// Record checks an access to the named record.
+func (r *Rights) Record(db uint8, key string, m Mode) error {
+	switch {
+	case r.MayUseRecord(db, key, m):
+		return nil
+	case isOrdinary(db, key):
+		return r.Database(db, m)
+	case key == virtualkey.KeySet && m == Read:
+		return r.Database(db, Read)
+	case key == internalkey.Functions && m == Write:
+		return r.All("change function libraries, or to flush database 0 while there are any")
+	case strings.HasPrefix(key, internalkey.TicketsPrefix):
+		return r.refuse("%v access to a set of ticket keys", m)
+	}
+	return r.refuse("%v access to an internal record", m)
+}
+
+// modeOf returns the access that a request for a single session or record needs.
+func modeOf(op store.Op) Mode {
+	if op.Reads() {
+		return Read
+	}
+	return Write
+}
+
+// maySend reports whether request is allowed, as far as that can be told without reading the store.
+func (r *Rights) maySend(request *store.Request) bool {
+	switch m := modeOf(request.Op); request.Op {
+	case store.Add, store.Get, store.Remove, store.Have:
+		return r.MayUseSessions(m)
+	case store.Load, store.Put, store.Erase:
+		return !internalkey.Is(request.ID) && r.MayUseDatabase(0, m)
+	}
+	return r.Unrestricted()
+}
+
+// Request checks a request of [store.Store] or [store.Records].
+func (r *Rights) Request(ctx context.Context, request *store.Request) error {
+	switch m := modeOf(request.Op); request.Op {
+	case store.Add, store.Get, store.Remove, store.Have:
+		return r.Sessions(m)
+	case store.Load, store.Put, store.Erase:
+		return r.Record(0, string(request.ID), m)
+	}
+	return r.Flush(ctx, 0)
+}
+
+// Flush checks the deletion of all records of database db. In database 0 that includes the function libraries, so Flush
+// reads the store to see whether there are any.
+func (r *Rights) Flush(ctx context.Context, db uint8) error {
+	if err := r.Database(db, Write); err != nil || db != 0 || r.Unrestricted() {
+		return err
+	}
+	switch _, err := r.client.guard.cfg.Store.Load(ctx, []byte(internalkey.Functions), false); err {
+	case wire.NotOK:
+		return nil
+	case wire.Disconnected:
+		return err
+	}
+	return r.Record(0, internalkey.Functions, Write)
+}
+
+// MayDelay reports whether the client may delay other clients' writes to the named record, with a turn or a
+// reservation (see store.ToChange). It may if it could write the record itself.
+func (r *Rights) MayDelay(db uint8, key string) bool {
+	return r.MayUseRecord(db, key, Write) || key == virtualkey.KeySet && r.MayUseDatabase(db, Write) ||
+		reservation.IsMarker(key)
+}
+
+// Scoped returns the key under which the record that a restricted client calls key is stored.
+//
+// Redis servers share their numbers of subscribers through internal records, which contain channel names. Restricted
+// clients get a separate set of these records, which they share only with clients that may read the same data.
+func (r *Rights) Scoped(key string) string {
+	if rest, ok := strings.CutPrefix(key, internalkey.SubscribersPrefix); ok && !r.Unrestricted() {
+		return internalkey.ScopedSubscribersPrefix + r.scope + rest
+	}
+	return key
+}
+
+// MayUseChannel reports whether the client may hear the messages that are published on channel (Read), or publish them
+// (Write). No prefix covers the channels of keyspace notifications, whose names contain keys.
+func (r *Rights) MayUseChannel(channel string, m Mode) bool {
+	covers := func(prefix string) bool { return strings.HasPrefix(channel, prefix) }
+	return r.Unrestricted() ||
+		slices.ContainsFunc(r.grants[m].channels, covers) && !slices.ContainsFunc(serverChannels, covers)
+}
+
+// Channel checks an access to channel.
+func (r *Rights) Channel(channel string, m Mode) error {
+	if r.MayUseChannel(channel, m) {
+		return nil
+	}
+	return r.refuse("%v access to a channel", m)
+}
+
+// Sees reports whether the client may learn of the event e.
+func (r *Rights) Sees(e *wire.Event) bool {
+	switch {
+	case e.Kind&wire.SessionKinds != 0:
+		return r.MayUseSessions(Read)
+	case e.Kind == wire.Published:
+		return r.MayUseChannel(e.Key, Read)
+	}
+	return r.MayUseRecord(e.DB, e.Key, Read)
+}
+
+// Filter refuses a filter that asks only for events that the client may not see. A filter that it accepts may still
+// match such events, so the caller must select the events with Sees.
+func (r *Rights) Filter(f *wire.Filter) error {
+	records := f.Kinds&^(wire.SessionKinds|wire.Published) != 0
+	switch {
+	case r.MayFollow(f):
+		return nil
+	case !r.hasAny():
+		return r.Any()
+	case records:
+		return r.Record(f.DB, f.Prefix, Read)
+	case f.Kinds&wire.Published != 0:
+		return r.refuse("read access to a channel")
+	}
+	return r.Sessions(Read)
+}
+
+// MayFollow reports whether Filter accepts f.
+func (r *Rights) MayFollow(f *wire.Filter) bool {
+	if r.Unrestricted() || !r.hasAny() {
+		return r.Unrestricted()
+	}
+	records := f.Kinds&^(wire.SessionKinds|wire.Published) != 0
+	return f.Kinds == 0 || f.Kinds&wire.SessionKinds != 0 && r.MayUseSessions(Read) ||
+		records && (f.DB == wire.AnyDB || r.MayUseRecord(f.DB, f.Prefix, Read)) ||
+		f.Kinds&wire.Published != 0 && r.mayHear(f)
+}
+
+// serverChannels holds the prefixes of the channels on which a Redis server sends its own messages, such as keyspace
+// notifications. A subscription to such a channel also listens for published messages, which is no reason to refuse it.
+var serverChannels = []string{"__keyspace@", "__keyevent@", "__redis__:"}
+
+// mayHear reports whether f matches a channel to which the client may subscribe.
+func (r *Rights) mayHear(f *wire.Filter) bool {
+	overlaps := func(prefix string) bool {
+		return strings.HasPrefix(f.Prefix, prefix) || !f.Exact && strings.HasPrefix(prefix, f.Prefix)
+	}
+	return slices.ContainsFunc(r.grants[Read].channels, overlaps) || slices.ContainsFunc(serverChannels, overlaps)
+}

@@ -1,0 +1,130 @@
+package hub
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/wait"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file deals with the cluster's access rules; see package access.
+//
+// On a node, the hub gets all events, and its listeners decide what each client may see. The hub confirms the rules
+// before it delivers events, and reports when they have changed.
+//
+// On a proxy, the nodes omit the events that the proxy may not see, and refuse a request for events if one of its
+// filters can match only such events. The hub then finds the subscriptions to blame, and keeps its position for the
+// others.
+
+// suspicion is for how long after a refusal the hub checks new subscriptions and waiters before it adds them to its
+// filter. A client that keeps repeating a forbidden command would otherwise hold up the events of all other clients.
+const suspicion = time.Minute
+
+// isSuspicious reports whether the store has recently refused a request for events. The caller holds h.mu.
+func (h *Hub) isSuspicious() bool { return time.Since(h.refused) < suspicion }
+
+// confirmRules waits until the node's access rules are known to be current, and reports a change of them.
+func (h *Hub) confirmRules(ctx context.Context) error {
+	if h.cfg.Guard == nil {
+		return nil
+	}
+	policy, err := h.cfg.Guard.Await(ctx)
+	if err == nil && policy != h.policy {
+		if h.policy != nil || !policy.IsZero() {
+			h.cfg.OnRulesChanged()
+			h.wakeAll()
+		}
+		h.policy = policy
+	}
+	return err
+}
+
+// wakeAll makes every waiter repeat its command, which fails if it is no longer allowed.
+func (h *Hub) wakeAll() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, q := range h.queues {
+		for p := q.First(); p != nil; p = q.Next(p) {
+			p.waiter.wake()
+		}
+	}
+}
+
+// CheckKeys returns wire.Denied if the store is likely to refuse the events of the named records. Call it before
+// [Hub.Wait]. It usually sends no request.
+func (h *Hub) CheckKeys(ctx context.Context, names []store.Name) error {
+	h.mu.Lock()
+	suspicious := h.isSuspicious()
+	h.mu.Unlock()
+	if suspicious {
+		ctx, cancel := context.WithTimeout(ctx, h.cfg.Timeout)
+		defer cancel()
+		if _, err := h.cfg.Engine.Versions(ctx, names); errors.Is(err, wire.Denied) {
+			return wire.Denied
+		}
+	}
+	return nil
+}
+
+// coveringFilters returns store filters that cover subs.
+func coveringFilters(subs []*Subscription) []wire.Filter {
+	f := newFilter()
+	for _, s := range subs {
+		f.add(s.Topic)
+	}
+	return f.filters
+}
+
+// handleRefusal is called when the store has refused the hub's filter. It reports a gap to the clients whose
+// subscriptions are refused, lets the waiters find out for themselves, and then drops the subscriptions that have ended
+// from the filter.
+func (h *Hub) handleRefusal() {
+	h.wakeAll()
+	h.mu.Lock()
+	again := time.Since(h.refused) < 2*retryInterval
+	h.refused = time.Now()
+	clients := slices.DeleteFunc(slices.Collect(maps.Keys(h.clients)), func(c *Client) bool { return c == h.waiting })
+	h.mu.Unlock()
+	h.blame(clients)
+	if again { // Some subscription stays although it is refused.
+		h.fail()
+	} else {
+		wait.For(h.ctx, retryInterval)
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.narrow()
+}
+
+// blame reports a gap to those of clients whose subscriptions the store refuses. It finds them by bisection.
+func (h *Hub) blame(clients []*Client) {
+	var subs []*Subscription
+	h.mu.Lock()
+	for _, c := range clients {
+		subs = slices.AppendSeq(subs, maps.Keys(c.active))
+	}
+	h.mu.Unlock()
+	ctx, cancel := context.WithTimeout(h.ctx, h.cfg.Timeout)
+	defer cancel()
+	if len(subs) == 0 {
+		return
+	}
+	if _, _, err := h.feed.Events(ctx, wire.Position{}, coveringFilters(subs)); !errors.Is(err, wire.Denied) {
+		return
+	}
+	if half := len(clients) / 2; half > 0 {
+		h.blame(clients[:half])
+		h.blame(clients[half:])
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !clients[0].closed {
+		clients[0].listener.OnGap()
+	}
+}
