@@ -80,7 +80,8 @@ type dedupTable struct {
 	clients    uint64 // number of client IDs issued so far
 	known      uint64 // lowest client session ID that is still valid; lower IDs have expired
 	answers    map[[2]uint64][]byte
-	duplicates int // number of retried writes detected
+	duplicates int           // number of retried writes detected
+	latest     wire.Identity // request ID of the latest write
 }
 
 func (r *dedupTable) register() []byte {
@@ -103,6 +104,7 @@ func (r *dedupTable) once(id wire.Identity, execute func() []byte) []byte {
 	if id.Client < r.known || id.Client > r.clients {
 		return []byte{byte(wire.UnknownClient)}
 	}
+	r.latest = id
 	key := [2]uint64{id.Client, id.Number}
 	if r.answers[key] == nil {
 		r.answers[key] = execute()
