@@ -29,7 +29,7 @@ func TestSnapshotOfOtherHistory(t *testing.T) {
 		want                error
 	}{
 		{"this node is empty", "", "aabb", nil},
-		{"the term goes on", "aabb", "aabbb", nil},
+		{"the term continues", "aabb", "aabbb", nil},
 		{"the term ends with this node's last entry", "aabb", "aabbc", nil},
 		{"the snapshot ends before the term", "aabb", "aa", nil},
 		{"the term ends before this node's last entry", "aabb", "aabcc", ErrOtherHistory},
