@@ -16,7 +16,7 @@ func TestPagedValueBehindNarrowStore(t *testing.T) {
 	_, addr := start(t, resp.Config{Store: fronttest.Narrow(s.memory)})
 	narrow := dialSync(t, addr)
 	for _, line := range []string{"EXPIRE l 1000", "RENAME l m", "LINDEX l 500", "LSET l 500 x"} {
-		narrow.expect("-", strings.Fields(line)...)
+		narrow.expect("-NOTYET", strings.Fields(line)...)
 	}
 	s.dial().expect(":1000", "LLEN", "l")
 	s.pages()

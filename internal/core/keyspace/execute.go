@@ -38,11 +38,14 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 			}
 		}
 		n, err := b.attempt(txns, early)
+		if err == errNotWide && b.retry.narrow {
+			err = ErrNeedsUpgrade // The batch uses a paged value, which it cannot do without wide requests.
+		}
 		switch {
 		case err == nil:
 			return n
 		case err == errConflict:
-		case err == errNotWide && !b.retry.narrow:
+		case err == errNotWide:
 			b.retry.narrow = true
 		case err == errNeedsValue && !b.retry.storeValues:
 			b.retry.storeValues = true
