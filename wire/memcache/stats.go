@@ -127,7 +127,7 @@ func (s *Server) statsGroup(name string, f func(name, value string)) bool {
 
 // settings calls f with the memcached name and the value of each setting that "stats settings" reports.
 func (s *Server) settings(f func(name, value string)) {
-	if c, ok := s.cfg.Store.(store.Counter); ok {
+	if c := s.store.Counter; c != nil {
 		_, limit := c.Size()
 		f("maxbytes", strconv.FormatUint(limit, 10))
 	}
@@ -184,7 +184,7 @@ func (s *Server) generalStats(f func(name, value string)) {
 	number("touch_misses", count(wire.NotOK, Touch, GetAndTouch))
 	number("bytes_read", now.BytesIn-before.BytesIn)
 	number("bytes_written", now.BytesOut-before.BytesOut)
-	if c, ok := s.cfg.Store.(store.Counter); ok {
+	if c := s.store.Counter; c != nil {
 		bytes, limit := c.Size()
 		number("curr_items", uint64(c.Len()))
 		number("bytes", bytes)

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/store"
 )
 
 // configSubcommands holds the subcommands of CONFIG. They cover only the few settings that client programs commonly
@@ -64,7 +63,7 @@ func matchesSetting(pattern []byte, name string) bool {
 // settings returns the current value of every setting that CONFIG GET reports, by name.
 func (s *Server) settings() map[string]string {
 	var limit uint64
-	if c, ok := s.cfg.Store.(store.Counter); ok {
+	if c := s.store.Counter; c != nil {
 		_, limit = c.Size()
 	}
 	all := map[string]string{
@@ -178,14 +177,10 @@ const emptyMemory = 1 << 20
 // isFull reports whether a client has set maxmemory and the store's memory use exceeds it.
 func (s *Server) isFull() bool {
 	limit := s.maxMemory.Load()
-	if limit == 0 {
+	if limit == 0 || s.store.Counter == nil {
 		return false
 	}
-	c, ok := s.cfg.Store.(store.Counter)
-	if !ok {
-		return false
-	}
-	bytes, _ := c.Size()
+	bytes, _ := s.store.Counter.Size()
 	return bytes+emptyMemory > uint64(limit)
 }
 

@@ -59,7 +59,7 @@ func (s *Server) startSentinel() {
 		st.names = []string{defaultMasterName}
 	}
 	st.ctx, st.stop = context.WithCancel(context.Background())
-	if st.source, _ = s.cfg.Store.(topology.Source); st.source != nil {
+	if st.source = s.store.Topology; st.source != nil {
 		v, changed := st.view()
 		st.wg.Go(func() { s.followTopology(v, changed) })
 	}

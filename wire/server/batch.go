@@ -22,9 +22,10 @@ func (r *request) Join(next serve.Request) bool {
 	if r.unchecked != nil || n.unchecked != nil {
 		return false
 	}
-	together := r.s.sequencer != nil && n.Request.Op.Changes() && n.id.Client == r.id.Client
+	together := r.s.store.Sequencer != nil && n.Request.Op.Changes() && n.id.Client == r.id.Client
 	if !r.Request.Op.Changes() {
-		together = r.s.async == nil && n.Request.Op == r.Request.Op && n.Brief == r.Brief && bytes.Equal(n.ID, r.ID)
+		together = r.s.store.Async == nil && n.Request.Op == r.Request.Op && n.Brief == r.Brief &&
+			bytes.Equal(n.ID, r.ID)
 	}
 	if together {
 		r.joined = append(r.joined, n)
@@ -38,7 +39,7 @@ func (r *request) changeAll(ctx context.Context) {
 	all := append([]serve.Request{r}, r.joined...)
 	requests, ids := storeRequests(all)
 	for len(all) > 0 && ctx.Err() == nil {
-		results := r.s.sequencer.Change(r.withRequestIDs(ctx, ids), requests)
+		results := r.s.store.Sequencer.Change(r.withRequestIDs(ctx, ids), requests)
 		for i, result := range results {
 			all[i].(*request).Done(result)
 		}
@@ -61,7 +62,7 @@ const (
 // the same kind are batched together.
 func (r *request) batchKind() uint8 {
 	switch {
-	case r.s.batcher == nil || r.unchecked != nil || !r.s.batcher.Batches(&r.Request):
+	case r.s.store.Batcher == nil || r.unchecked != nil || !r.s.store.Batcher.Batches(&r.Request):
 		return notBatched
 	case r.Request.Op.Reads():
 		return readBatch
@@ -74,7 +75,7 @@ func (r *request) batchKind() uint8 {
 // DoBatch implements [serve.Batched].
 func (r *request) DoBatch(ctx context.Context, all []serve.Request) (left []serve.Request) {
 	requests, ids := storeRequests(all)
-	for i, result := range r.s.batcher.Batch(r.withRequestIDs(ctx, ids), requests) {
+	for i, result := range r.s.store.Batcher.Batch(r.withRequestIDs(ctx, ids), requests) {
 		if result.Err == store.ErrAlone {
 			left = append(left, all[i])
 		} else {

@@ -7,8 +7,6 @@ import (
 	"io"
 	"sync/atomic"
 	"time"
-
-	"github.com/distcache/distcache/wire/store"
 )
 
 // progress counts the server's responses for Server.ReportProgress. It wakes the reporting goroutine whenever the count
@@ -43,7 +41,7 @@ func (s *Server) ReportProgress(ctx context.Context, w io.Writer, every uint64) 
 	}
 	defer s.progress.Store(nil)
 
-	counter, _ := s.cfg.Store.(store.Counter)
+	counter := s.store.Counter
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	var requests uint64

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ratelog"
-	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/optional"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -68,20 +68,17 @@ type Server struct {
 // receiver, such as Server.Serve, do not copy its atomic counters.
 type serverState struct {
 	cfg            Config
-	rules          wire.Rules        // rules for parsing requests
-	nonBlocking    store.NonBlocking // cfg.Store, if it implements store.NonBlocking; otherwise nil
-	async          store.AsyncStore  // cfg.Store, if it implements store.AsyncStore; otherwise nil
-	sequencer      store.Sequencer   // cfg.Store, if it implements store.Sequencer; otherwise nil
-	batcher        store.Batcher     // cfg.Store, if it is a store.Batcher and not asynchronous; otherwise nil
+	store          optional.Interfaces // the optional interfaces of cfg.Store
+	rules          wire.Rules          // rules for parsing requests
 	seed           maphash.Seed
 	responseCounts responseCounters
 	progress       atomic.Pointer[progress]
 	storeErrorLog  *ratelog.Logger
 
-	registrar store.Registrar // cfg.Store, if it implements store.Registrar; otherwise nil
-	keyspace  store.Keyspace  // cfg.Store, if it implements store.Keyspace; otherwise nil
-	guide     store.Guide     // cfg.Store, if it implements store.Guide; otherwise nil
-	feed      store.Feed      // cfg.Store, if it implements store.Feed; otherwise nil
+	// These fields are the same as those of the field store.
+	registrar store.Registrar
+	keyspace  store.Keyspace
+	feed      store.Feed
 
 	stopping    context.Context // done once the server shuts down, which ends all WATCH requests
 	stopWatches context.CancelFunc
@@ -99,28 +96,20 @@ func New(cfg Config) (*Server, error) {
 			wire.MaxTimeout, cfg.MinTimeout)
 	}
 	s := &Server{serverState: &serverState{cfg: cfg, rules: wire.Requests, seed: maphash.MakeSeed()}}
+	s.store = optional.Of(cfg.Store)
+	s.registrar, s.keyspace, s.feed = s.store.Registrar, s.store.Keyspace, s.store.Feed
 	maxPayload := wire.MaxPayload
-	if _, ok := cfg.Store.(store.Records); ok {
+	if s.store.Records != nil {
 		s.rules, maxPayload = s.rules.WithState(), wire.MaxLaterPayload
 		s.rules.Later = true
 	}
-	s.nonBlocking, _ = cfg.Store.(store.NonBlocking)
-	s.async, _ = cfg.Store.(store.AsyncStore)
-	s.sequencer, _ = cfg.Store.(store.Sequencer)
-	if s.async == nil {
-		s.batcher, _ = cfg.Store.(store.Batcher)
-	}
-	s.registrar, _ = cfg.Store.(store.Registrar)
-	s.keyspace, _ = cfg.Store.(store.Keyspace)
-	s.guide, _ = cfg.Store.(store.Guide)
-	s.feed, _ = cfg.Store.(store.Feed)
 	s.stopping, s.stopWatches = context.WithCancel(context.Background())
 	var err error
 	s.Server, err = serve.New(serve.Config{
 		Open:       func(c *serve.Conn) serve.Session { return &session{s: s, conn: c, current: reply{s: s}} },
 		MaxMessage: wire.Size(maxPayload),
-		Inline:     s.async != nil,
-		Guard:      access.GuardOf(cfg.Store),
+		Inline:     s.store.Async != nil,
+		Guard:      s.store.Guard,
 		Logger:     cfg.Logger,
 		Limits:     cfg.Limits,
 	})

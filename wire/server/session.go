@@ -93,7 +93,7 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 		sess.conn.Answer(capabilities{s, m.UID, sess.current.arrival})
 		return taken, nil
 	}
-	if m.Op == wire.OpHave && s.guide != nil && string(m.Payload) == wire.WhomToAsk {
+	if m.Op == wire.OpHave && s.store.Guide != nil && string(m.Payload) == wire.WhomToAsk {
 		sess.conn.Answer(s.leaderHintFor(m.UID))
 		return taken, nil
 	}
@@ -133,8 +133,7 @@ func (sess *session) handle(m *wire.Message) (err error) {
 		sess.begin(r, key, client)
 		return nil
 	}
-	if sess.current.id.Client != 0 || s.nonBlocking == nil || !s.nonBlocking.NonBlocking(r.Op) ||
-		sess.conn.MustBegin(key) {
+	if sess.current.id.Client != 0 || !s.store.IsNonBlocking(r.Op) || sess.conn.MustBegin(key) {
 		sess.begin(r, key, nil)
 		return nil
 	}
@@ -211,8 +210,8 @@ func (r *request) Do(ctx context.Context) {
 		}
 	}
 	switch s := r.s; {
-	case s.async != nil:
-		s.async.Start(&r.Request, r.Deadline(), r)
+	case s.store.Async != nil:
+		s.store.Async.Start(&r.Request, r.Deadline(), r)
 	case len(r.joined) > 0 && r.Request.Op.Changes():
 		r.changeAll(ctx)
 	default:

@@ -14,6 +14,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/optional"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -49,12 +50,12 @@ type Config struct {
 
 // A Server serves one store on any number of UDP sockets. It is safe for concurrent use. Create one with [New].
 type Server struct {
-	cfg         Config
-	nonBlocking store.NonBlocking // cfg.Store, if it implements store.NonBlocking; otherwise nil
-	slots       chan struct{}     // a semaphore with one element per request in flight
-	pool        sync.Pool         // reusable *datagram values
-	counters    counters
-	log         *ratelog.Logger
+	cfg      Config
+	store    optional.Interfaces // the optional interfaces of cfg.Store
+	slots    chan struct{}       // a semaphore with one element per request in flight
+	pool     sync.Pool           // reusable *datagram values
+	counters counters
+	log      *ratelog.Logger
 
 	ctx    context.Context // the parent context of all requests
 	cancel context.CancelFunc
@@ -80,7 +81,7 @@ func New(cfg Config) (*Server, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	s := &Server{cfg: cfg, slots: make(chan struct{}, cfg.MaxRequests), conns: make(map[*net.UDPConn]struct{}),
 		log: ratelog.New(cfg.Logger)}
-	s.nonBlocking, _ = cfg.Store.(store.NonBlocking)
+	s.store = optional.Of(cfg.Store)
 	s.pool.New = func() any { return new(datagram) }
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil
@@ -103,7 +104,7 @@ func (s *Server) Serve(c *net.UDPConn) error {
 		return fmt.Errorf("sessiond: %w", err)
 	}
 
-	client := access.GuardOf(s.cfg.Store).Client(nil, c)
+	client := s.store.Guard.Client(nil, c)
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	for {
@@ -174,8 +175,7 @@ func (s *Server) isAllowedClient(a netip.Addr) bool {
 
 // isNonBlocking reports whether the store can execute the request d from memory, without blocking.
 func (s *Server) isNonBlocking(d *datagram) bool {
-	return s.nonBlocking != nil &&
-		s.nonBlocking.NonBlocking([...]store.Op{store.Add, store.Get, store.Remove}[d.command()])
+	return s.store.IsNonBlocking([...]store.Op{store.Add, store.Get, store.Remove}[d.command()])
 }
 
 // execute runs the request d on the store, and sends the response if d is a GET. It then recycles d and releases the

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/optional"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -52,7 +53,7 @@ func (r recordRequest) String() string {
 
 // handleRecords registers the /v1/records routes if the node stores records (Redis and memcached keys).
 func (s *Server) handleRecords() {
-	keyspace, _ := s.node.(store.Keyspace)
+	keyspace := optional.Of(s.node).Keyspace
 	if m, ok := s.node.(Memory); ok {
 		keyspace = m.Records
 	}

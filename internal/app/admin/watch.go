@@ -12,6 +12,7 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/distcache/distcache/internal/core/optional"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -62,9 +63,9 @@ type EventBatch struct {
 
 // handleWatch registers the route /v1/watch if the node has a change feed.
 func (s *Server) handleWatch() {
-	feed, _ := s.node.(store.Feed)
+	feed := optional.Of(s.node).Feed
 	if m, ok := s.node.(Memory); ok {
-		feed, _ = m.Records.(store.Feed)
+		feed = optional.Of(m.Records).Feed
 	}
 	if feed != nil {
 		s.mux.HandleFunc("POST "+watchPath, func(w http.ResponseWriter, r *http.Request) { s.watch(w, r, feed) })

@@ -15,6 +15,7 @@ import (
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/core/optional"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -104,8 +105,7 @@ type Hub struct {
 func New(cfg Config) *Hub {
 	h := &Hub{cfg: cfg, clients: make(map[*Client]struct{}), index: newIndex(), filter: newFilter(),
 		queues: make(map[queueName]*queue)}
-	var ok bool
-	if h.feed, ok = cfg.Store.(store.Feed); !ok {
+	if h.feed = optional.Of(cfg.Store).Feed; h.feed == nil {
 		h.feed = noFeed{}
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())

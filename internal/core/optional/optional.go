@@ -1,0 +1,68 @@
+// Package optional determines which optional interfaces a store implements. A server calls [Of] once, and needs no type
+// assertions of its own.
+//
+// An interface says what a store can do in principle. The cluster behind it may still refuse a request while one of its
+// nodes runs an older release; package keyspace handles that.
+package optional
+
+import (
+	"github.com/distcache/distcache/internal/base/clusterid"
+	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/topology"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// Interfaces holds one store as each of the optional interfaces. A field is nil if the store lacks that interface.
+type Interfaces struct {
+	// These interfaces add operations.
+	Records   store.Records
+	Keyspace  store.Keyspace
+	Wide      store.Wide
+	Feed      store.Feed
+	Registrar store.Registrar
+
+	// These interfaces only make operations faster.
+	NonBlocking store.NonBlocking
+	Async       store.AsyncStore
+	Sequencer   store.Sequencer
+	Batcher     store.Batcher // Batcher is also nil if Async is not, because asynchronous requests are not batched.
+
+	// These interfaces describe the store and its cluster.
+	Counter  store.Counter
+	Expiring ExpiringCounter
+	Guide    store.Guide
+	Cluster  clusterid.Source
+	Topology topology.Source
+
+	// Guard enforces the store's access rules. It is nil if the store has none.
+	Guard *access.Guard
+}
+
+// An ExpiringCounter is a store that counts its records that have an expiry.
+type ExpiringCounter interface{ Expiring() int }
+
+// Of returns the optional interfaces of the store s.
+func Of(s any) (i Interfaces) {
+	i.Records, _ = s.(store.Records)
+	i.Keyspace, _ = s.(store.Keyspace)
+	i.Wide, _ = s.(store.Wide)
+	i.Feed, _ = s.(store.Feed)
+	i.Registrar, _ = s.(store.Registrar)
+	i.NonBlocking, _ = s.(store.NonBlocking)
+	if i.Async, _ = s.(store.AsyncStore); i.Async == nil {
+		i.Batcher, _ = s.(store.Batcher)
+	}
+	i.Sequencer, _ = s.(store.Sequencer)
+	i.Counter, _ = s.(store.Counter)
+	i.Expiring, _ = s.(ExpiringCounter)
+	i.Guide, _ = s.(store.Guide)
+	i.Cluster, _ = s.(clusterid.Source)
+	i.Topology, _ = s.(topology.Source)
+	i.Guard = access.GuardOf(s)
+	return i
+}
+
+// IsNonBlocking reports whether the store would now execute op from memory, without blocking.
+func (i *Interfaces) IsNonBlocking(op store.Op) bool {
+	return i.NonBlocking != nil && i.NonBlocking.NonBlocking(op)
+}
