@@ -19,13 +19,13 @@ var errConflict = errors.New("conflict: a record changed after it was read")
 type batch struct {
 	e       *Engine
 	ctx     context.Context
+	store   storeClient
 	retry   retrier // state that is kept across retries
 	entries []*entry
 	index   map[store.Name]*entry // entries by name; nil while there are few entries
 
-	started     time.Time // when the first transaction of this attempt started
-	shared      bool      // shared is true if the batch has more than one command. Its commit must then be atomic.
-	legacyStore bool      // whether a read found that the store supports only single-key requests
+	started time.Time // when the first transaction of this attempt started
+	shared  bool      // shared is true if the batch has more than one command. Its commit must then be atomic.
 	// conditional is true if a transaction has read a stored record. The writes may depend on that record, so they must
 	// not be split into several commits.
 	conditional bool
@@ -64,6 +64,10 @@ type batch struct {
 	payer    *budget.Lease // payer is the memory account of the running transaction. New allocations are charged to it.
 	// dropped is the out-of-memory error, if any, that made the batch discard a value that it had just read.
 	dropped error
+}
+
+func (e *Engine) newBatch(ctx context.Context) *batch {
+	return &batch{e: e, ctx: ctx, store: storeClient{backend: e.store}}
 }
 
 // An entry is a batch's view of one record: the state read from the store, plus any uncommitted change.
@@ -261,6 +265,17 @@ func (b *batch) read(names []store.Name, how store.How) error {
 		}
 	}
 	return b.failed
+}
+
+// fetch returns the named records as the store has them. It neither uses nor changes the batch's entries.
+func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) {
+	records, err := b.store.read(b.ctx, names, how, b.shared)
+	for i := range records {
+		if err == nil && how&store.Values != 0 && !records[i].LeftOut {
+			b.e.noteSize(names[i], len(records[i].Value))
+		}
+	}
+	return records, err
 }
 
 func compareNames(a, b store.Name) int {

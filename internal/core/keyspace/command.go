@@ -78,7 +78,7 @@ func Dispatch[T any, O interface {
 		j.ShareKey = e.shareKey(&r)
 	}
 	j.Overhead = O(&j.cmd).Own(j.Keep)
-	j.Waits, j.Leads = !single, e.keyspace != nil && !e.inMemory
+	j.Waits, j.Leads = !single, e.store.Keyspace != nil && !e.store.inMemory
 	j.allowOvertime(c)
 	c.Begin(j, queue)
 }
@@ -94,7 +94,7 @@ func (e *Engine) respondNow(c *serve.Conn, cmd Command, r *store.Request, single
 		if e.expectRequest(cmd.Lease(), r) != nil {
 			return false
 		}
-		result := store.Do(ctx, e.store, r)
+		result := store.Do(ctx, e.store.Records, r)
 		if e.chargeResult(cmd.Lease(), r, &result) != nil {
 			return false
 		}
@@ -110,9 +110,9 @@ func (e *Engine) respondNow(c *serve.Conn, cmd Command, r *store.Request, single
 // true if the command consists of just the request r, and false if it needs a transaction.
 func (e *Engine) isNonBlocking(r *store.Request, single bool) bool {
 	if single {
-		return e.nonBlocking != nil && e.nonBlocking.NonBlocking(r.Op)
+		return e.store.IsNonBlocking(r.Op)
 	}
-	return e.inMemory
+	return e.store.inMemory
 }
 
 // A job is a command that executes in the background while its connection keeps reading requests.
@@ -170,10 +170,10 @@ func (j *job[T, O]) Do(ctx context.Context) {
 	case !j.client.MaySend(&j.storeRequest) && !j.authorize(ctx):
 	case j.e.expectRequest(cmd.Lease(), &j.storeRequest) != nil:
 		go j.readLargeValue(true)
-	case j.e.async == nil:
-		j.Done(store.Do(ctx, j.e.store, &j.storeRequest))
+	case j.e.store.Async == nil:
+		j.Done(store.Do(ctx, j.e.store.Records, &j.storeRequest))
 	default:
-		j.e.async.Start(&j.storeRequest, j.Deadline(), j)
+		j.e.store.Async.Start(&j.storeRequest, j.Deadline(), j)
 	}
 }
 

@@ -3,6 +3,7 @@ package keyspace
 import (
 	"math/rand/v2"
 
+	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -65,7 +66,7 @@ func (b *batch) changes(notifies bool) commit {
 			if e.touched {
 				p.Do, p.Record = wire.DoTouch, touchPart(e.current)
 			}
-			p.ExactExpiry = p.ExactExpiry && b.isWide()
+			p.ExactExpiry = p.ExactExpiry && b.supports(wideRequests)
 			p.KeepExpiry = e.inReadSet && e.version != 0 && p.Timeout == e.ttl && !p.ExactExpiry
 		// No delete is needed: the commit already empties the database, or checks that the record is absent.
 		case b.emptied[e.name.DB], e.inReadSet && e.version == 0:
@@ -114,10 +115,26 @@ func (b *batch) commitChanges(c *commit) error {
 	return b.commitInPieces(c)
 }
 
+// send submits c to the store. It returns errConflict if one of c's version conditions failed.
+func (b *batch) send(c *commit) error {
+	for _, e := range c.entries {
+		if e != nil && e.changed && !e.touched {
+			b.e.noteSize(e.name, e.writtenSize())
+		}
+	}
+	write := newWrite(b.running)
+	version, err := b.store.commit(b.ctx, c, write, b.shared)
+	if err == nil && version != 0 {
+		c.setVersions(version)
+	}
+	b.inDoubt = resend.NoResponse(err) && !write.Unsent()
+	return err
+}
+
 // fits reports whether c is within the store's limits on the number of parts and bytes in one commit.
 func (b *batch) fits(c *commit) bool {
 	return len(c.parts) <= wire.MaxParts && c.size <= wire.MaxChange ||
-		len(c.parts) <= wire.MaxWideParts && c.encodedSize() <= wire.MaxChange && b.isWide()
+		len(c.parts) <= wire.MaxWideParts && c.encodedSize() <= wire.MaxChange && b.supports(wideRequests)
 }
 
 // encodedSize returns the exact size in bytes of c's parts in a request.

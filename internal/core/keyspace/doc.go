@@ -53,5 +53,6 @@
 // the transaction's arrival.
 //
 // A legacy store is a store that is not a [store.Keyspace], or a cluster that still has a node of the first release. It
-// holds only strings in database 0, and writes them one at a time (legacy.go).
+// holds only strings in database 0, and writes them one at a time (legacy.go). What a store supports is
+// decided in features.go.
 package keyspace

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"hash/maphash"
 	"slices"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/base/combiner"
@@ -85,25 +83,14 @@ type Txn struct {
 
 // An Engine executes transactions on a store. It is safe for concurrent use. Create one with [New].
 type Engine struct {
-	store       store.Records
-	keyspace    store.Keyspace // keyspace is the store if it supports multi-key operations, and nil otherwise.
-	nonBlocking store.NonBlocking
-	async       store.AsyncStore
-	batcher     store.Batcher // batcher is the store if it executes batches and is not asynchronous, and nil otherwise.
-	inMemory    bool          // whether the store serves all requests from memory, without blocking
-	log         *ratelog.Logger
-	pool        *budget.Pool
-	combiner    *combiner.Combiner[*Txn]
-	seed        maphash.Seed
-	helpers     chan struct{}
+	store    *backend
+	log      *ratelog.Logger
+	pool     *budget.Pool
+	combiner *combiner.Combiner[*Txn]
+	seed     maphash.Seed
 
 	sizes     sizeHints
 	pageCache *pageCache
-	wide      atomic.Bool // wide is true once the store has confirmed that it accepts wide requests.
-	// notifies is true once the store has confirmed that it accepts keyspace notifications. Otherwise notifyPause, if
-	// not nil, holds the earliest time for the next probe.
-	notifies    atomic.Bool
-	notifyPause atomic.Pointer[time.Time]
 
 	// contested tracks the keys that recently had write conflicts. It is indexed by key hash. Each element is the time,
 	// in Unix nanoseconds, until which other nodes are assumed to be writing that key too.
@@ -113,20 +100,12 @@ type Engine struct {
 // New returns an Engine on the store s. The parameter memory is the limit, in bytes, shared by all transactions whose
 // Txn.Memory is nil. Store failures are logged to log.
 func New(s store.Records, memory int, log *ratelog.Logger) *Engine {
-	e := &Engine{store: s, log: log, pool: budget.NewPool(memory), combiner: combiner.New[*Txn](),
-		seed: maphash.MakeSeed(), helpers: make(chan struct{}, maxHelpers), pageCache: newPageCache()}
-	e.keyspace, _ = s.(store.Keyspace)
-	e.nonBlocking, _ = s.(store.NonBlocking)
-	if e.async, _ = s.(store.AsyncStore); e.async == nil {
-		e.batcher, _ = s.(store.Batcher)
-	}
-	e.inMemory = e.nonBlocking != nil && e.nonBlocking.NonBlocking(store.Load) &&
-		e.nonBlocking.NonBlocking(store.Put) && e.nonBlocking.NonBlocking(store.Erase)
-	return e
+	return &Engine{store: newBackend(s), log: log, pool: budget.NewPool(memory), combiner: combiner.New[*Txn](),
+		seed: maphash.MakeSeed(), pageCache: newPageCache()}
 }
 
 // InMemory reports whether the store serves all requests from this process's memory, without blocking.
-func (e *Engine) InMemory() bool { return e.inMemory }
+func (e *Engine) InMemory() bool { return e.store.inMemory }
 
 // Do executes txn, retrying it after conflicts and when it has to wait for memory. It returns the error of txn.Run, an
 // error of this package, or a store error. After a store error the outcome is unknown, except for [store.ErrFull] and
@@ -182,42 +161,36 @@ func (e *Engine) hash(n *store.Name) uint64 { return maphash.String(e.seed, n.Ke
 // failAfterPanic fails a transaction whose batch panicked. Its outcome is reported as unknown.
 func (txn *Txn) failAfterPanic() { txn.err = wire.Disconnected }
 
-const (
-	maxParallelCalls = 64   // the maximum number of concurrent calls in one Engine.Each
-	maxHelpers       = 1024 // the maximum number of helper goroutines across all calls of Engine.Each
-)
-
-// Each calls f(i) for every i from 0 to n-1, and waits for the calls to finish. Unless the store is in memory, the
-// calls run concurrently.
-func (e *Engine) Each(n int, f func(i int)) {
-	var next atomic.Int64
-	work := func() {
-		for i := next.Add(1); i <= int64(n); i = next.Add(1) {
-			f(int(i - 1))
-		}
+// Load reads the record named n for client, which may be nil. The returned record has version 0 if the key does not
+// exist.
+func (e *Engine) Load(ctx context.Context, client *access.Client, n store.Name) (wire.Record, error) {
+	rights, err := client.Rights(ctx)
+	if err == nil {
+		err = rights.Record(n.DB, n.Key, access.Read)
 	}
-	var helpers sync.WaitGroup
-	if !e.inMemory {
-		for range min(n, maxParallelCalls) - 1 {
-			select {
-			case e.helpers <- struct{}{}:
-				helpers.Go(func() {
-					work()
-					<-e.helpers
-				})
-			default:
-			}
-		}
+	if err != nil {
+		return wire.Record{}, err
 	}
-	work()
-	helpers.Wait()
+	b := e.newBatch(ctx)
+	if err := b.checkName(n); err != nil {
+		return wire.Record{}, err
+	}
+	records, err := b.fetch([]store.Name{n}, store.Values)
+	if err == errNotWide {
+		err = ErrKeyLength
+	}
+	if err != nil {
+		return wire.Record{}, err
+	}
+	return records[0], nil
 }
 
 // Versions returns the current version of each named record, or 0 for a record that does not exist.
 func (e *Engine) Versions(ctx context.Context, names []store.Name) ([]uint64, error) {
 	lease := e.pool.Lease()
 	defer lease.Release()
-	b := &batch{e: e, ctx: ctx, payer: &lease}
+	b := e.newBatch(ctx)
+	b.payer = &lease
 	defer b.free()
 	if err := b.read(slices.Clone(names), 0); err != nil {
 		return nil, err

@@ -24,7 +24,8 @@ const (
 // transactions, followed by any that have arrived since.
 func (e *Engine) execute(waiting func() []*Txn) int {
 	txns := waiting()
-	b := &batch{e: e, retry: retrier{takeTurn: txns[0].Writes && e.isContested(txns)}}
+	b := e.newBatch(txns[0].ctx)
+	b.retry.takeTurn = txns[0].Writes && e.isContested(txns)
 	defer b.free()
 	defer b.releaseReservation(txns[0].ctx)
 	for alone := false; ; b.free() {
@@ -38,17 +39,10 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 			}
 		}
 		n, err := b.attempt(txns, early)
-		if err == errNotWide && b.retry.narrow {
-			err = ErrNeedsUpgrade // The batch uses a paged value, which it cannot do without wide requests.
-		}
-		switch {
+		switch err = b.store.fallBack(err); {
 		case err == nil:
 			return n
-		case err == errConflict:
-		case err == errNotWide:
-			b.retry.narrow = true
-		case err == errNeedsValue && !b.retry.storeValues:
-			b.retry.storeValues = true
+		case err == errConflict, err == errFallBack:
 		case len(txns) > 1 && mayFitAlone(err):
 			alone, txns = true, txns[:1]
 		case b.pages.newTree && !txns[0].group && mayFitAlone(err):

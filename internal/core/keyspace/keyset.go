@@ -68,7 +68,7 @@ func (t *Tx) ScanAlone(db uint8, cursor uint64, count int, prefix string) ([]sto
 // scan reads one scan step from the store, and merges the batch's uncommitted changes into the result.
 func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
 	if b.failed == nil && !b.emptied[db] {
-		found, next, b.failed = b.e.scan(b.ctx, db, cursor, count, prefix)
+		found, next, b.failed = b.store.scan(b.ctx, db, cursor, count, prefix)
 		b.readCount++
 	}
 	if b.failed != nil {
@@ -190,7 +190,7 @@ func (b *batch) countStored() (all [wire.Databases]store.Count, err error) {
 	if b.failed != nil {
 		return all, b.failed
 	}
-	if all, err = b.e.count(b.ctx); !errors.Is(err, ErrNeedsUpgrade) {
+	if all, err = b.store.count(b.ctx); !errors.Is(err, ErrNeedsUpgrade) {
 		b.failed = err
 	}
 	return all, err
@@ -214,4 +214,4 @@ func (b *batch) readStored(names []store.Name) (all []wire.Record, err error) {
 
 // Atomic reports whether the store can commit changes to several records atomically, as far as the reads so far have
 // shown. A store of the first release cannot.
-func (t *Tx) Atomic() bool { return !t.b.legacyStore }
+func (t *Tx) Atomic() bool { return t.b.supports(transactions) }

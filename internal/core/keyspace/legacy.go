@@ -15,16 +15,16 @@ import (
 // The fallback supports three kinds of transaction: reads, one conditional write, and any number of unconditional
 // writes. Multi-key operations are not atomic. Any other transaction fails with [ErrNeedsUpgrade] and has no effect.
 
-func (e *Engine) readLegacy(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
+func (s *backend) readLegacy(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
 	records, errs := make([]wire.Record, len(names)), make([]error, len(names))
 	for _, n := range names {
 		if n.DB != 0 {
 			return nil, ErrNeedsUpgrade
 		}
 	}
-	e.Each(len(names), func(i int) {
+	s.each(len(names), func(i int) {
 		value := how&store.Values != 0 && (i == 0 || len(names) <= maxParallelCalls)
-		r, err := e.store.Load(ctx, []byte(names[i].Key), value)
+		r, err := s.Records.Load(ctx, []byte(names[i].Key), value)
 		switch {
 		case errors.Is(err, wire.NotOK):
 			return
@@ -41,7 +41,7 @@ func (e *Engine) readLegacy(ctx context.Context, names []store.Name, how store.H
 // commitLegacy sends each operation of c as a separate request, for an old store without multi-key commits. At most one
 // operation may be a conditional write or a database flush. That operation is sent first, and the others follow
 // concurrently.
-func (e *Engine) commitLegacy(ctx context.Context, c *commit) error {
+func (s *backend) commitLegacy(ctx context.Context, c *commit) error {
 	requests, barriers := make([]*store.Request, 0, len(c.parts)), 0
 	for i := range c.parts {
 		r, ok := singleRequest(&c.parts[i])
@@ -63,13 +63,13 @@ func (e *Engine) commitLegacy(ctx context.Context, c *commit) error {
 		return ErrNeedsUpgrade
 	}
 	for _, r := range requests[:barriers] {
-		if _, err := e.doSingle(ctx, r); err != nil {
+		if _, err := s.doSingle(ctx, r); err != nil {
 			return err
 		}
 	}
 	rest := requests[barriers:]
 	errs := make([]error, len(rest))
-	e.Each(len(rest), func(i int) { _, errs[i] = e.doSingle(ctx, rest[i]) })
+	s.each(len(rest), func(i int) { _, errs[i] = s.doSingle(ctx, rest[i]) })
 	err := errors.Join(errs...)
 	notRefused := func(err error) bool { return !errors.Is(err, store.ErrFull) }
 	if err != nil && len(requests) > 1 && (barriers > 0 || slices.ContainsFunc(errs, notRefused)) {
@@ -78,14 +78,13 @@ func (e *Engine) commitLegacy(ctx context.Context, c *commit) error {
 	return err
 }
 
-func (e *Engine) countLegacy() (all [wire.Databases]store.Count, err error) {
-	c, ok := e.store.(store.Counter)
-	if !ok {
+func (s *backend) countLegacy() (all [wire.Databases]store.Count, err error) {
+	if s.Counter == nil {
 		return all, ErrNeedsUpgrade
 	}
-	all[0].Records = uint64(c.Len())
-	if x, ok := e.store.(interface{ Expiring() int }); ok {
-		all[0].Expiring = uint64(x.Expiring())
+	all[0].Records = uint64(s.Counter.Len())
+	if s.Expiring != nil {
+		all[0].Expiring = uint64(s.Expiring.Expiring())
 	}
 	return all, nil
 }

@@ -66,7 +66,7 @@ func (b *batch) free() {
 	for _, c := range b.charges {
 		c.lease.Shrink(c.size)
 	}
-	*b = batch{e: b.e, ctx: b.ctx, retry: b.retry}
+	*b = batch{e: b.e, ctx: b.ctx, store: b.store.forNextAttempt(), retry: b.retry}
 }
 
 // writtenSize returns the size in bytes of the uncommitted value in e, or 0 if there is none.

@@ -42,7 +42,7 @@ func (t *Tx) Publish(db uint8, channel, data []byte) error {
 	if err := t.rights.Channel(string(channel), access.Write); err != nil {
 		return err
 	}
-	if !b.isWide() {
+	if !b.supports(wideRequests) {
 		return cmp.Or(b.failed, ErrNoMessages)
 	}
 	if err := t.reserveWrite(len(channel) + len(data)); err != nil {

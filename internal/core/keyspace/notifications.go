@@ -2,13 +2,10 @@ package keyspace
 
 import (
 	"bytes"
-	"errors"
-	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/notify"
-	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -29,8 +26,6 @@ const (
 	maxNotificationBytes = 4 << 20
 	// notificationCost is the estimated memory in bytes of a notification, without a part of its own.
 	notificationCost = 64
-	// notifyProbeInterval is how long the engine commits no notifications after the store has refused them.
-	notifyProbeInterval = time.Second
 )
 
 // A notification is an uncommitted keyspace notification of a batch.
@@ -102,55 +97,18 @@ func (b *batch) notificationBytes() int {
 // commitNotifying tries to commit the batch with its notifications. If done is false, nothing has changed, and the
 // caller must commit the batch without them.
 func (b *batch) commitNotifying() (done bool, err error) {
-	if !b.notifies || !b.mayNotify() {
+	if !b.notifies || !b.supports(notifications) {
 		return b.failed != nil, b.failed
 	}
 	if err = ErrTooLarge; b.notificationBytes() <= maxNotificationBytes {
 		c := b.changes(true)
 		err = b.commitChanges(&c)
 	}
-	if err == errNotWide {
-		b.e.pauseNotifications()
+	if b.store.fallBackFromNotifications(err) {
 		return false, nil
 	}
 	// The transactions of a shared batch are retried one at a time, so that only the large one loses its notifications.
 	return err != ErrTooLarge || b.shared, err
-}
-
-// mayNotify reports whether the store accepts notifications. If the store does not respond, the batch fails.
-//
-// It asks with a read instead of trying a commit, because a refused commit would leave the outcome of an earlier
-// attempt unknown; see package proxy.
-func (b *batch) mayNotify() bool {
-	e := b.e
-	if e.notifies.Load() {
-		return true
-	}
-	if pause := e.notifyPause.Load(); pause != nil && time.Now().Before(*pause) {
-		return false
-	}
-	wide, ok := e.keyspace.(store.Wide)
-	if !ok {
-		return false
-	}
-	records, err := wide.Read(b.ctx, []store.Name{{Key: virtualkey.Notifications}}, store.Roots)
-	switch {
-	case err == nil && records[0].Version != 0:
-		e.notifies.Store(true)
-		return true
-	// A proxy of an older release refuses the reserved key with IDRange if it hides internal records.
-	case err == nil, isUnknownRequest(err), errors.Is(err, wire.IDRange):
-		e.pauseNotifications()
-	default:
-		b.failed = err
-	}
-	return false
-}
-
-// pauseNotifications records that the store does not accept notifications at present.
-func (e *Engine) pauseNotifications() {
-	e.notifyPause.Store(new(time.Now().Add(notifyProbeInterval)))
-	e.notifies.Store(false)
 }
 
 // addNotification adds n to c.

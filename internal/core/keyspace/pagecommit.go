@@ -98,7 +98,7 @@ func (b *batch) commitWithPages(c *commit, trees []*changedTree) (err error) {
 		// After an unknown outcome the commit may still be applied, but then it has deleted the owners itself. If this
 		// request fails, the owners expire.
 		if err != nil && len(owners) > 0 {
-			_, _ = b.e.keyspace.Commit(b.ctx, owners)
+			_, _ = b.store.commitWide(b.ctx, owners)
 		}
 	}()
 	for _, t := range trees[:staged] {
@@ -175,7 +175,7 @@ func (b *batch) stage(key []byte, root *wire.Part, secrets []collection.Secret, 
 			c.add(pagePart(treeID{root.DB, root.Tree}, secrets[i], pages[i]), nil)
 		}
 		// The owner is the last part, so the commit returns the owner's version.
-		version, err := b.commitWide(b.ctx, append(c.parts, owner))
+		version, err := b.store.commitWide(b.ctx, append(c.parts, owner))
 		if err != nil {
 			return wire.Condition{}, err
 		}

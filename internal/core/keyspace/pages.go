@@ -65,7 +65,7 @@ func (t *Tx) Pages(db uint8, tree uint32) *Pages { return &Pages{t, treeID{db, t
 // NewTree returns the pages of a new tree in database db. It returns nil if the transaction must store flat values,
 // because the store does not support pages or an attempt with pages has failed.
 func (t *Tx) NewTree(db uint8) *Pages {
-	if t.b.retry.flat || !t.b.isWide() {
+	if t.b.retry.flat || !t.b.supports(wideRequests) {
 		return nil
 	}
 	t.b.pages.newTree = true
@@ -230,7 +230,7 @@ func (b *batch) readPages(tree treeID, secrets []collection.Secret, indexes []in
 	for k, i := range indexes {
 		names[k] = tree.pageName(secrets[i])
 	}
-	records, err := b.fetchWide(names, store.Values)
+	records, err := b.store.read(b.ctx, names, store.Values, true)
 	if err != nil {
 		b.failed = err
 		return nil, err

@@ -34,11 +34,9 @@ const (
 
 // A retrier holds the state that a batch keeps across retries after conflicts.
 type retrier struct {
-	takeTurn    bool // whether reads request a turn (a short lease on their keys)
-	conflicts   int
-	narrow      bool // narrow is true if the store has turned out not to support wide requests.
-	storeValues bool // storeValues is true if the store has refused to change an expiry without the value.
-	flat        bool // flat is true if the batch must not convert flat values to pages.
+	takeTurn  bool // whether reads request a turn (a short lease on their keys)
+	conflicts int
+	flat      bool // flat is true if the batch must not convert flat values to pages.
 
 	reserved  bool
 	marker    reservation.Marker
@@ -79,14 +77,14 @@ func (b *batch) lostConflict(txns []*Txn, runTime time.Duration) {
 // correct without a reservation.
 func (b *batch) reserve(runTime time.Duration) {
 	r := &b.retry
-	if b.e.keyspace == nil || mutant.NoReservations {
+	if mutant.NoReservations {
 		return
 	}
 	if r.names == nil {
 		r.names = make(map[store.Name]struct{})
 	}
 	before, limit := len(r.names), wire.MaxParts
-	if len(b.entries) >= limit && b.isWide() {
+	if len(b.entries) >= limit && b.supports(wideRequests) {
 		limit = wire.MaxWideParts
 	}
 	for _, e := range b.entries {
@@ -108,7 +106,7 @@ func (b *batch) reserve(runTime time.Duration) {
 	}
 	r.marker = reservation.NewMarker(r.lease)
 	names := append(slices.Collect(maps.Keys(r.names)), store.Name(r.marker.Name()))
-	_, err := b.e.keyspace.Read(b.ctx, names, store.ToChange|store.Roots)
+	err := b.store.announce(b.ctx, names, store.Roots)
 	r.reserved, r.expires = err == nil, time.Now().Add(r.lease)
 }
 
@@ -134,7 +132,7 @@ func (b *batch) claimReservation(c *commit) {
 func (b *batch) releaseReservation(ctx context.Context) {
 	if r := &b.retry; r.reserved {
 		r.reserved = false
-		_, _ = b.e.keyspace.Read(ctx, []store.Name{store.Name(r.marker.Release().Name())}, store.ToChange)
+		_ = b.store.announce(ctx, []store.Name{store.Name(r.marker.Release().Name())}, 0)
 	}
 }
 

@@ -39,7 +39,7 @@ type scout struct {
 // runScouting runs t's transaction until a run completes without scouting, and returns that run's error.
 func (b *batch) runScouting(t *Tx) error {
 	// The transaction of a pipelined group only runs other transactions, which it cannot roll back.
-	if b.e.inMemory || t.txn.group {
+	if b.store.inMemory || t.txn.group {
 		return t.txn.Run(t)
 	}
 	for limit := readsBeforeScouting; ; limit *= 2 {

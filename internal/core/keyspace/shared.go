@@ -16,7 +16,7 @@ import (
 // shareKey returns the value of serve.Call.ShareKey for a command that consists of the store request r. The result is 0
 // unless r reads a value that is expected to be small. A large value needs memory from the budget before it is read.
 func (e *Engine) shareKey(r *store.Request) uint64 {
-	if e.batcher == nil || r.Op != store.Load || !e.batcher.Batches(r) ||
+	if e.store.Batcher == nil || r.Op != store.Load || !e.store.Batcher.Batches(r) ||
 		e.sizes.used.Load() && e.sizeHint(store.Name{Key: string(r.ID)}) > 0 {
 		return 0
 	}
@@ -40,7 +40,7 @@ func (j *job[T, O]) DoBatch(ctx context.Context, all []serve.Request) (left []se
 	for i, one := range all {
 		requests[i] = one.(sharedRead).readRequest()
 	}
-	for i, result := range j.e.batcher.Batch(ctx, requests) {
+	for i, result := range j.e.store.Batcher.Batch(ctx, requests) {
 		if mutant.ReuseSharedRead {
 			if old, found := mutantResults.Swap([2]any{j.e, string(requests[i].ID)}, result); found {
 				result = old.(store.Result)

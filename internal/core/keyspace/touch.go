@@ -2,7 +2,6 @@ package keyspace
 
 import (
 	"cmp"
-	"errors"
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/base/internalkey"
@@ -18,9 +17,6 @@ import (
 //     only if the record still has that version.
 //  3. If the store refuses a touch, nothing has changed. The batch is retried, and then stores the whole value.
 
-// errNeedsValue means that the store refused a commit because of a touch. The commit had no effect.
-var errNeedsValue = errors.New("the store needs the value of a touched record")
-
 // SetExpiry gives the record named n the expiry in the fields Timeout, ExpiresAt and ExactExpiry of expiry. It does
 // nothing if the record does not exist. It has the effect of Get followed by Put, but usually needs no value.
 func (t *Tx) SetExpiry(n store.Name, expiry *wire.Record) error {
@@ -30,7 +26,7 @@ func (t *Tx) SetExpiry(n store.Name, expiry *wire.Record) error {
 		return err
 	}
 	e := b.entry(n)
-	touch := (!e.changed || e.touched) && !b.retry.storeValues && !internalkey.IsReserved(n.Key) && b.isWide()
+	touch := (!e.changed || e.touched) && !internalkey.IsReserved(n.Key) && b.supports(touches)
 	if !touch {
 		if old, err = t.Get(n); old == nil || err != nil {
 			return err

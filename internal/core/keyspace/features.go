@@ -1,0 +1,166 @@
+package keyspace
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file decides what the store supports. A store may lack an interface, and a cluster refuses new requests while
+// one of its nodes runs an older release. The rest of the engine only asks batch.supports.
+//
+//  1. A refused request has no effect, so its batch may be retried without the feature.
+//  2. The engine remembers that the store has a feature, until the store refuses a request that uses it.
+//  3. Only the batch remembers a refusal, because the next batch may reach an upgraded cluster. Notifications are the
+//     exception. Nearly every commit has some, so the engine asks about them only once per notifyProbeInterval.
+
+// A feature is a capability that some stores lack. Features can be combined into a set.
+type feature uint8
+
+const (
+	// transactions are atomic reads and commits of several records; see store.Keyspace. The engine assumes this feature
+	// until a read of the current attempt has been refused.
+	transactions feature = 1 << iota
+	// wideRequests have pages, messages, exact expiry times, empty or long keys, or more than wire.MaxParts records;
+	// see store.Wide.
+	wideRequests
+	// touches are wide requests that change only the expiry of a record. A store may refuse them for some records.
+	touches
+	// notifications are the keyspace notifications in a commit.
+	notifications
+)
+
+// notifyProbeInterval is how long the engine commits no notifications after the store has refused them.
+const notifyProbeInterval = time.Second
+
+var (
+	// errNotWide means that the store refused a wide request.
+	errNotWide = errors.New("the store does not support wide requests")
+	// errNeedsValue means that the store refused a commit because of a touch.
+	errNeedsValue = errors.New("the store needs the value of a touched record")
+	// errFallBack means that the batch must be retried, and will then do without a feature that the store has refused.
+	errFallBack = errors.New("the store has refused a feature")
+)
+
+// isUnknownRequest reports whether err means that the store does not support the request.
+func isUnknownRequest(err error) bool { return errors.Is(err, wire.UnknownRequest) }
+
+// supports reports whether the batch may use the feature f. It asks the store if necessary. If the store does not
+// respond, the batch fails.
+func (b *batch) supports(f feature) bool {
+	supported, known := b.store.lookUp(f)
+	if !known && b.failed == nil {
+		supported, b.failed = b.store.probe(b.ctx, f)
+	}
+	return supported
+}
+
+// lookUp reports whether the store supports f. If known is false, only the store can tell.
+func (s *storeClient) lookUp(f feature) (supported, known bool) {
+	switch {
+	case s.refused&f != 0:
+		return false, true
+	case f == transactions:
+		return true, true
+	case s.Wide == nil:
+		return false, true
+	case f != notifications:
+		supported = s.wide.Load()
+		return supported, supported
+	case s.notifies.Load():
+		return true, true
+	}
+	pause := s.notifyPause.Load()
+	return false, pause != nil && time.Now().Before(*pause)
+}
+
+// probe asks the store whether it supports f.
+func (s *storeClient) probe(ctx context.Context, f feature) (supported bool, err error) {
+	if f == notifications {
+		return s.probeNotifications(ctx)
+	}
+	if err = s.Wide.CheckWide(ctx); isUnknownRequest(err) {
+		s.refused |= wideRequests | touches
+		return false, nil
+	}
+	if err == nil {
+		s.wide.Store(true)
+	}
+	return err == nil, err
+}
+
+// probeNotifications asks with a read instead of trying a commit, because a refused commit would leave the outcome of
+// an earlier attempt unknown; see package proxy.
+func (s *backend) probeNotifications(ctx context.Context) (supported bool, err error) {
+	records, err := s.Wide.Read(ctx, []store.Name{{Key: virtualkey.Notifications}}, store.Roots)
+	switch {
+	case err == nil && records[0].Version != 0:
+		s.notifies.Store(true)
+		return true, nil
+	// A proxy of an older release refuses the reserved key with IDRange if it hides internal records.
+	case err == nil, isUnknownRequest(err), errors.Is(err, wire.IDRange):
+		s.pauseNotifications()
+		return false, nil
+	}
+	return false, err
+}
+
+// pauseNotifications records that the store does not accept notifications at present.
+func (s *backend) pauseNotifications() {
+	s.notifyPause.Store(new(time.Now().Add(notifyProbeInterval)))
+	s.notifies.Store(false)
+}
+
+// wideError converts the error of a wide request.
+func (s *backend) wideError(err error) error {
+	if !isUnknownRequest(err) {
+		return err
+	}
+	s.wide.Store(false)
+	return errNotWide
+}
+
+// fallBack converts the error of an attempt. If the store has refused a feature for the first time, the result is
+// errFallBack.
+func (s *storeClient) fallBack(err error) error {
+	switch {
+	case err == errNotWide && s.refused&wideRequests != 0:
+		return ErrNeedsUpgrade // The batch uses a paged value, which it cannot do without wide requests.
+	case err == errNotWide:
+		s.refused |= wideRequests | touches
+	case err == errNeedsValue && s.refused&touches == 0:
+		s.refused |= touches
+	default:
+		return err
+	}
+	return errFallBack
+}
+
+// fallBackFromNotifications reports whether err, the error of a commit with notifications, means that the commit must
+// be sent again without them.
+func (s *storeClient) fallBackFromNotifications(err error) bool {
+	if err == errNotWide {
+		s.pauseNotifications()
+	}
+	return err == errNotWide
+}
+
+// forNextAttempt returns the client with which the batch is retried.
+func (s *storeClient) forNextAttempt() storeClient {
+	return storeClient{s.backend, s.refused &^ transactions}
+}
+
+// checkName returns ErrKeyLength if the store cannot hold a record named n.
+func (b *batch) checkName(n store.Name) error {
+	switch {
+	case !wire.IsWideKey(n.Key), len(n.Key) <= wire.MaxWideKey && b.supports(wideRequests):
+		return nil
+	case b.failed != nil:
+		return b.failed
+	}
+	return ErrKeyLength
+}
