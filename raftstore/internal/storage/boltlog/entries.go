@@ -36,6 +36,7 @@ func (l *Log) DeleteRange(first, last uint64) error {
 		if front < first || front > last || last-front < trimEntries {
 			break
 		}
+		l.prefetch(front, front+trimEntries) // bbolt may merge the last leaf with the next one
 		if err := l.deleteAtOnce(front, front+trimEntries-1); err != nil {
 			return err
 		}

@@ -171,3 +171,13 @@ func TestTrim(t *testing.T) {
 		}
 	}
 }
+
+// TestDatabaseOf fails if a new version of raft-boltdb has turned off the prefetching before a trim.
+func TestDatabaseOf(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "raft.db")
+	l := openAt(t, path)
+	defer closeLog(t, l)
+	if db := databaseOf(l.BoltStore); db == nil || db.Path() != path {
+		t.Fatal("the bbolt database of raft-boltdb was not found")
+	}
+}

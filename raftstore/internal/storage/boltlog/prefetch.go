@@ -1,0 +1,43 @@
+package boltlog
+
+import (
+	"encoding/binary"
+	"reflect"
+
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+	"go.etcd.io/bbolt"
+
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
+)
+
+// prefetch reads the pages that a deletion of the entries from first to last needs. Old entries have often left the
+// page cache. Without prefetch, the deletion would read them one at a time while it holds bbolt's write lock, and every
+// append would wait. prefetch is only an optimization, and ignores errors.
+func (l *Log) prefetch(first, last uint64) {
+	db := databaseOf(l.BoltStore)
+	if db == nil {
+		return
+	}
+	var keys [][]byte
+	for index := first; index <= last; index++ {
+		keys = append(keys, binary.BigEndian.AppendUint64(nil, index))
+	}
+	_ = boltfile.View(db, func(tx *bbolt.Tx) error {
+		logs := tx.Bucket([]byte(logsBucket))
+		boltfile.Prefetch(logs, l.path, keys)
+		for _, key := range keys {
+			logs.Get(key) // waits for the page with the key, and does not touch the value
+		}
+		return nil
+	})
+}
+
+// databaseOf returns the bbolt database of s, or nil if this version of raft-boltdb keeps it elsewhere. The library has
+// no accessor, and its GetLog would read whole entries, which is many times what a deletion needs.
+func databaseOf(s *raftboltdb.BoltStore) *bbolt.DB {
+	field := reflect.ValueOf(s).Elem().FieldByName("conn")
+	if !field.IsValid() || field.Type() != reflect.TypeFor[*bbolt.DB]() {
+		return nil
+	}
+	return (*bbolt.DB)(field.UnsafePointer())
+}
