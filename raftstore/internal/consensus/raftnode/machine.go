@@ -32,6 +32,8 @@ type Machine interface {
 	Applied() (index, term uint64)
 	// Flushed returns the applied index that is stored in the state file, and the file's size in bytes.
 	Flushed() (index uint64, size int64)
+	// Bytes returns the total size of the live data.
+	Bytes() uint64
 }
 
 // applied is the outcome of applying one log entry, as returned through Raft's future: one result per operation, or an

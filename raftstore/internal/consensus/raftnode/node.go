@@ -50,7 +50,7 @@ type Options struct {
 	Heartbeat time.Duration // Heartbeat is how long a follower goes without heartbeats before it starts an election.
 	Lease     time.Duration // Lease is how long a leader goes without responses from a majority before it steps down.
 	// LogBytes is how many bytes the Raft log grows between two snapshots. It is also how much of the log is kept after
-	// a snapshot, unless the state is larger. Then as many bytes are kept as the state has.
+	// a snapshot, unless the data are large; see trim.go.
 	LogBytes int64
 	Timing   Timing
 

@@ -34,6 +34,7 @@ func (m *machine) Advance(index, _ uint64)       { m.applied.Store(index) }
 func (m *machine) Install(string) error          { return errors.New("no snapshots") }
 func (m *machine) Flush() error                  { return nil }
 func (m *machine) Applied() (index, term uint64) { return m.applied.Load(), 1 }
+func (m *machine) Bytes() uint64                 { return 0 }
 func (m *machine) Flushed() (uint64, int64)      { return m.applied.Load(), 0 }
 
 // options returns the Options for a single node in an empty temporary directory.

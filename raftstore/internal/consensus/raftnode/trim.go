@@ -3,17 +3,31 @@ package raftnode
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/tick"
 )
 
+// How much of the Raft log is kept
+//
+// Old entries serve only followers that are behind. A follower that needs a deleted entry gets a snapshot instead, so
+// the amount affects only cost:
+//
+//  1. Every node keeps half as many bytes as its live data have, but at least Options.LogBytes. The size of the state
+//     file is no guide here, because garbage and free pages multiply it.
+//  2. The leader also keeps what its slowest follower lacks, up to the size of the state file. A snapshot is that file,
+//     so the log outlasts the transfer of a snapshot unless clients write faster than the follower receives.
+//  3. A nearly full disk overrides both rules; see Options.KeepLess.
+
 const (
 	trimTick = time.Second
 	// logEntries is how many new log entries trigger a snapshot, however small they are. It also limits how many old
 	// entries need to be kept after a snapshot.
 	logEntries = 1 << 16
+	// marksPerSnapshot is how many log positions are noted between two snapshots, as places to which a trim can cut.
+	marksPerSnapshot = 8
 	// tightTrimFactor is the factor by which the log's size is checked more often while the disk is nearly full.
 	tightTrimFactor = 10
 )
@@ -43,16 +57,21 @@ func (n *Node) trim(newest uint64) {
 		if period = n.opts.Timing.Trim; less > 0 {
 			period /= tightTrimFactor
 		}
-		spare := less > 0 && last > log.newest() && (spared < 0 || grown-spared >= less)
+		log.mark(last, grown, n.opts.LogBytes)
+		spare := less > 0 && last > log.snapshot.index && (spared < 0 || grown-spared >= less)
 		if asked.done == nil && !spare && !log.due(last, grown, n.opts.LogBytes) {
 			continue
 		}
 		_, size := n.opts.Machine.Flushed()
-		keep := max(n.opts.LogBytes, size)
+		keep := max(n.opts.LogBytes, int64(n.opts.Machine.Bytes()/2))
+		most := max(keep, size)
 		if less > 0 {
-			keep = less
+			keep, most = less, less
 		}
-		behind := log.keep(last, grown, keep)
+		behind := log.cut(last, grown, keep)
+		if slowest := n.slowestFollower(); slowest < behind {
+			behind = max(slowest, log.cut(last, grown, most))
+		}
 		switch {
 		case asked.upTo > 0:
 			behind = min(asked.upTo, last)
@@ -64,7 +83,7 @@ func (n *Node) trim(newest uint64) {
 			spared = grown
 		}
 		if err == nil {
-			log.note(last, grown)
+			log.noteSnapshot(last, grown, behind)
 		}
 		if asked.done != nil {
 			asked.done <- err
@@ -119,9 +138,26 @@ func (n *Node) askTrim(ctx context.Context, upTo uint64) error {
 	}
 }
 
-// A tail is a list of past positions of the Raft log, oldest first. It is used to estimate how many bytes of log follow
-// a given entry.
-type tail []mark
+// slowestFollower returns the lowest log index that a follower has acknowledged to this node. It returns the highest
+// possible index if this node is not the leader, or has no followers.
+func (n *Node) slowestFollower() uint64 {
+	slowest := uint64(math.MaxUint64)
+	if n.Role() == Leader {
+		acked := n.Acknowledged()
+		for _, m := range n.Members() {
+			if m.ID != n.opts.ID {
+				slowest = min(slowest, acked[m.ID].Index)
+			}
+		}
+	}
+	return slowest
+}
+
+// A tail holds past positions of the Raft log. It is used to estimate how many bytes of log follow a given entry.
+type tail struct {
+	marks    []mark // oldest first; never empty
+	snapshot mark   // the position of the most recent snapshot
+}
 
 // A mark records the total number of bytes that had been written to the log when index was its last entry.
 type mark struct {
@@ -129,35 +165,46 @@ type mark struct {
 	grown int64
 }
 
-func newTail(newest uint64) *tail { return &tail{{index: newest}} }
-
-// newest returns the log index of the most recent snapshot.
-func (t tail) newest() uint64 { return t[len(t)-1].index }
-
-// due reports whether it is time for a snapshot, because the Raft log has grown enough since the previous snapshot. The
-// thresholds are step bytes and logEntries entries; reaching either is enough. The parameter last is the log's last
-// index, and grown is the total number of bytes ever written to the log.
-func (t tail) due(last uint64, grown, step int64) bool {
-	latest := t[len(t)-1]
-	return last > latest.index && (grown-latest.grown >= step || last-latest.index >= logEntries)
+// isBehind reports whether the log has grown by the given number of bytes or of entries since m. The parameter last is
+// the log's last index, and grown is the total number of bytes ever written to the log.
+func (m mark) isBehind(last uint64, grown, bytes int64, entries uint64) bool {
+	return last > m.index && (grown-m.grown >= bytes || last-m.index >= entries)
 }
 
-// keep returns the index up to which the Raft log can be deleted. The remaining log must hold at least the given number
-// of bytes, or at least logEntries entries. The result is one of the past log positions recorded in t, or 0 if none of
-// those positions leaves enough of the log.
-func (t *tail) keep(last uint64, grown, bytes int64) uint64 {
-	enough := func(m mark) bool { return grown-m.grown >= bytes || last-m.index >= logEntries }
-	i := 0
-	for i+1 < len(*t) && enough((*t)[i+1]) {
-		i++
+// newTail returns the tail of a log whose most recent snapshot has the index newest.
+func newTail(newest uint64) *tail { return &tail{[]mark{{index: newest}}, mark{index: newest}} }
+
+// mark notes the log's position if it is far enough from the previous one. step is the number of bytes between two
+// snapshots.
+func (t *tail) mark(last uint64, grown, step int64) {
+	if t.marks[len(t.marks)-1].isBehind(last, grown, step/marksPerSnapshot, logEntries/marksPerSnapshot) {
+		t.marks = append(t.marks, mark{last, grown})
 	}
-	*t = slices.Delete(*t, 0, i)
-	if !enough((*t)[0]) {
-		return 0
-	}
-	return (*t)[0].index
 }
 
-// note records that a snapshot was taken. The parameter last is the log index of the snapshot, and grown is the total
-// number of bytes written to the log until then.
-func (t *tail) note(last uint64, grown int64) { *t = append(*t, mark{last, grown}) }
+// due reports whether it is time for a snapshot, because the log has grown by step bytes or logEntries entries since
+// the previous snapshot.
+func (t *tail) due(last uint64, grown, step int64) bool {
+	return t.snapshot.isBehind(last, grown, step, logEntries)
+}
+
+// cut returns the index up to which the Raft log can be deleted. The remaining log must hold at least the given number
+// of bytes, or at least logEntries entries. The result is one of the positions in t, or 0 if none of them leaves enough
+// of the log.
+func (t *tail) cut(last uint64, grown, bytes int64) uint64 {
+	for _, m := range slices.Backward(t.marks) {
+		if m.isBehind(last, grown, bytes, logEntries) {
+			return m.index
+		}
+	}
+	return 0
+}
+
+// noteSnapshot records that a snapshot was taken at the position last and grown, and that the entries up to the index
+// deleted are gone.
+func (t *tail) noteSnapshot(last uint64, grown int64, deleted uint64) {
+	t.snapshot = mark{last, grown}
+	for len(t.marks) > 1 && t.marks[1].index <= deleted {
+		t.marks = t.marks[1:]
+	}
+}

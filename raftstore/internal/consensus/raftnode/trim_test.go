@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// TestTail checks that, as the log grows, tail.keep retains at least the requested number of bytes and not much more.
+// TestTail checks that, as the log grows, tail.cut retains at least the requested number of bytes and not much more.
 func TestTail(t *testing.T) {
 	const step, bytes = 64, 300
 	log := newTail(1000)
@@ -13,20 +13,22 @@ func TestTail(t *testing.T) {
 	for range 200 {
 		last, grown = last+3, grown+17
 		at[last] = grown
+		log.mark(last, grown, step)
 		if !log.due(last, grown, step) {
 			continue
 		}
-		switch behind := log.keep(last, grown, bytes); {
+		behind := log.cut(last, grown, bytes)
+		switch {
 		case behind == 0 && grown >= bytes:
 			t.Fatalf("after %d bytes nothing would be trimmed", grown)
 		case behind == 0:
-		case grown-at[behind] < bytes || grown-at[behind] > bytes+2*step:
+		case grown-at[behind] < bytes || grown-at[behind] > bytes+step/2:
 			t.Fatalf("%d bytes are kept, of %d wanted", grown-at[behind], bytes)
 		}
-		log.note(last, grown)
+		log.noteSnapshot(last, grown, behind)
 	}
-	if len(*log) > bytes/step+2 {
-		t.Errorf("%d marks are remembered", len(*log))
+	if len(log.marks) > (bytes/step+2)*marksPerSnapshot {
+		t.Errorf("%d marks are remembered", len(log.marks))
 	}
 }
 
@@ -35,13 +37,14 @@ func TestTail(t *testing.T) {
 func TestTailOfSmallEntries(t *testing.T) {
 	log, taken := newTail(0), 0
 	for last := uint64(1); last < 5*logEntries; last++ {
-		if !log.due(last, int64(last), 1<<40) {
+		if log.mark(last, int64(last), 1<<40); !log.due(last, int64(last), 1<<40) {
 			continue
 		}
-		if behind := log.keep(last, int64(last), 1<<40); last-behind > 2*logEntries {
+		behind := log.cut(last, int64(last), 1<<40)
+		if last-behind > 2*logEntries {
 			t.Fatalf("%d entries are kept", last-behind)
 		}
-		log.note(last, int64(last))
+		log.noteSnapshot(last, int64(last), behind)
 		taken++
 	}
 	if taken != 4 {
