@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 
+	"github.com/distcache/distcache/internal/core/caller"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -97,8 +98,11 @@ func storeRequests(all []serve.Request) (requests []*store.Request, ids []wire.I
 }
 
 // withRequestIDs attaches ids, the IDs of the writes in one store call, to ctx. The store uses them to detect retries.
-// r is the first of these writes. If r has no ID, ctx is returned unchanged.
+// r is the first of these writes. All of them come from one connection, and have an ID if r has one.
 func (r *request) withRequestIDs(ctx context.Context, ids []wire.Identity) context.Context {
+	if r.Request.Op.Changes() {
+		ctx = caller.With(ctx, r.proxy)
+	}
 	if r.id.Client == 0 {
 		return ctx
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/caller"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -90,6 +91,7 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 		// Only proxies ask to be notified of a shutdown. A proxy carries the requests of many clients, so raise the
 		// limits of this connection.
 		sess.conn.ForMany()
+		sess.current.proxy = caller.New()
 		sess.conn.Answer(capabilities{s, m.UID, sess.current.arrival})
 		return taken, nil
 	}
@@ -245,6 +247,7 @@ func (r *request) respond(result store.Result) bool {
 // A reply holds everything needed to encode the response to one request.
 type reply struct {
 	s       *Server
+	proxy   *caller.Name // nil unless the client is a proxy
 	uid     uint32
 	op      wire.Op
 	id      wire.Identity // request ID for detecting retries; zero unless the request is a ONCE write
@@ -253,9 +256,12 @@ type reply struct {
 	store.Result
 }
 
-// withRequestID attaches the write's request ID to ctx, so that the store can deduplicate retries. It returns ctx
-// unchanged if the request has no ID.
+// withRequestID attaches the write's request ID to ctx, if it has one, so that the store can deduplicate retries. It
+// also attaches the name of the proxy to a request that may take part in a turn.
 func (r *reply) withRequestID(ctx context.Context) context.Context {
+	if r.op != wire.OpGet && r.op != wire.OpLoad {
+		ctx = caller.With(ctx, r.proxy)
+	}
 	if r.id.Client == 0 {
 		return ctx
 	}

@@ -11,6 +11,8 @@
 //  4. Conditional writes from other nodes wait until the turn ends. Unconditional writes ignore turns.
 //  5. Turns affect only timing; the version conditions ensure correctness. A turn may therefore end early or be lost.
 //
+// A proxy that is connected to the leader counts as a node of its own; see package caller.
+//
 // A transaction that keeps losing despite turns requests a reservation, which delays all other writes (see package
 // reservation). The leader keeps the reservations here too.
 package contention
