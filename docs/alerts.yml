@@ -3,7 +3,7 @@
 #
 # The rules assume one job per cluster and a separate job for the proxies. A process that is down exports no metrics, so
 # the first group matches on job names: distcache for the servers and distcache-proxies for the proxies, as in
-# daemons.md. Substitute your own job names, and remove any job that you do not have.
+# monitoring.md. Substitute your own job names, and remove any job that you do not have.
 groups:
   - name: distcache-up
     rules:

@@ -69,7 +69,7 @@ func commandsPage(t *testing.T) string {
 <!-- Generated from the command table. Do not edit. Run: %s -->
 
 distcache supports the %d Redis commands and subcommands below, over RESP2 and RESP3. Its replies follow Redis %s.
-See [the Redis section of the front ends guide](frontends.md#redis) for the limits and the differences from Redis.
+[Differences from Redis](differences.md) has the limits and the exceptions.
 
 Any command or subcommand that is not on this page gets an "unknown command" or "unknown subcommand" error. If Redis 7.0
 has the command, the error code is UNSUPPORTED. This includes the geospatial commands.

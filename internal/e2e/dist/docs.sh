@@ -9,14 +9,18 @@ mkdir -p "$top/$guides/man" "$top/$guides/systemd" "$top/$guides/wireshark"
 
 # Packages have no source code, so a link to a Go package becomes its text.
 unlink_source='s,\[([^]]*)\]\((\.\./)?(cmd|contrib|internal|loadtest|proxy|raftstore|snoop|wire)(/[^)]*)?\),\1,g'
+# If the guides are in TOP itself, their links to README.md and the pages beside it lose the "../", and their own
+# README.md needs another name.
+up=../ index=README.md
+if [ "$guides" = . ]; then up='' index=index.md; fi
 for page in README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md; do
-	sed -E -e "$unlink_source" -e "s,\]\(docs/,]($guides/,g" "$from/$page" >"$top/$page"
+	sed -E -e "$unlink_source" -e "s,\]\(docs/README\.md,](docs/$index,g" -e "s,\]\(docs/,]($guides/,g" \
+		"$from/$page" >"$top/$page"
 done
-# If the guides are in TOP itself, their links to README.md and the pages beside it lose the "../".
-up=../
-if [ "$guides" = . ]; then up=; fi
 for page in "$from"/docs/*.md; do
-	sed -E -e "$unlink_source" -e "s,\]\(\.\./([A-Z]+\.md),]($up\1,g" "$page" >"$top/$guides/${page##*/}"
+	name=${page##*/}
+	if [ "$name" = README.md ]; then name=$index; fi
+	sed -E -e "$unlink_source" -e "s,\]\(\.\./([A-Z]+\.md),]($up\1,g" "$page" >"$top/$guides/$name"
 done
 cp "$from/LICENSE" "$top"
 cp "$from/docs/alerts.yml" "$from/docs/live-page.png" "$from/docs/grafana-dashboard.json" "$top/$guides"

@@ -1,6 +1,7 @@
 package dist
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,13 +12,18 @@ import (
 )
 
 // TestPackagedLinks checks that every relative link in the documentation of the archive and the Debian package points
-// to a file that is shipped.
+// to a file that is shipped, and that the index of the guides does not overwrite the README.
 func TestPackagedLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^):#]+)[)#]`)
 	for _, guides := range []string{"docs", "."} {
 		top := t.TempDir()
 		if out, err := exec.Command("sh", "docs.sh", top, guides).CombinedOutput(); err != nil {
 			t.Fatalf("docs.sh: %v\n%s", err, out)
+		}
+		readme, err := os.ReadFile(filepath.Join(top, "README.md"))
+		testutil.OK(t, err)
+		if !bytes.HasPrefix(readme, []byte("# distcache\n")) {
+			t.Errorf("guides in %s: README.md is not the project's README", guides)
 		}
 		pages, err := filepath.Glob(filepath.Join(top, guides, "*.md"))
 		testutil.OK(t, err)

@@ -37,7 +37,7 @@ var h2oTickets = program{
 }
 
 // nghttpxTickets runs nghttpx with its TLS ticket keys in memcached. nghttpx only reads the keys; the script in
-// docs/frontends.md writes them.
+// docs/tls-sessions.md writes them.
 var nghttpxTickets = program{
 	name: "nghttpx tickets", needs: []string{"nghttpx", "redis-cli"},
 	start: func(t *testing.T, at endpoints) instance {
@@ -61,7 +61,7 @@ var nghttpxTickets = program{
 	},
 }
 
-// TestKeysAreKept checks that the key rotation script in docs/frontends.md never loses older keys: if it cannot read
+// TestKeysAreKept checks that the key rotation script in docs/tls-sessions.md never loses older keys: if it cannot read
 // them, it must write nothing.
 func TestKeysAreKept(t *testing.T) {
 	testutil.Needs(t, "redis-cli", "openssl")
@@ -99,16 +99,16 @@ func (u *unreadable) Load(ctx context.Context, key []byte, value bool) (wire.Rec
 	return u.Records.Load(ctx, key, value)
 }
 
-// rotate adds a new ticket key for nghttpx by running the script in docs/frontends.md.
+// rotate adds a new ticket key for nghttpx by running the script in docs/tls-sessions.md.
 func rotate(ctx context.Context, at endpoints) error {
-	docs, err := os.ReadFile(testutil.SourcePath("docs/frontends.md"))
+	docs, err := os.ReadFile(testutil.SourcePath("docs/tls-sessions.md"))
 	if err != nil {
 		return err
 	}
 	_, script, _ := strings.Cut(string(docs), "    #!/bin/sh\n")
 	script, _, found := strings.Cut(script, "\n\n")
 	if !found {
-		return fmt.Errorf("docs/frontends.md has no script")
+		return fmt.Errorf("docs/tls-sessions.md has no script")
 	}
 	script = strings.ReplaceAll(script, "redis-cli", "redis-cli -p "+port(at.redis))
 	out, err := exec.CommandContext(ctx, "sh", "-c", script).CombinedOutput()
