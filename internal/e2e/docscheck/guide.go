@@ -19,7 +19,12 @@
 //	<!-- $ rm -r d3 -->
 //
 // Such a command may also be "stop", "crash" or "again", followed by words that identify daemons by their command
-// lines, such as their data directories. These commands stop, kill or restart the daemons.
+// lines, such as their data directories. These commands stop, kill or restart the daemons. The scripts in
+// testdata/bin are available as commands too. A comment can also have these lines:
+//
+//   - "file PATH" writes the next indented block to the file PATH.
+//   - "needs PROGRAM…" ends the guide as skipped if a program is missing, and as failed in CI. The word "root" stands
+//     for the privilege to run programs as other users.
 package docscheck
 
 import (
@@ -28,10 +33,11 @@ import (
 	"strings"
 )
 
-// A step is one thing to check in a guide: either a command to run, or lines that a daemon must log.
+// A step is one thing to check in a guide: a command to run, lines that a daemon must log, or a prerequisite.
 type step struct {
 	line    int      // the line of the guide where the step starts, counting from 1
-	command string   // command is the command to run. It is empty if the step only checks a daemon's log.
+	command string   // command is the command to run. It is empty in the other kinds of step.
+	needs   []string // the programs that the rest of the guide needs
 	output  []string // the output that the guide shows
 	shown   bool     // whether the guide shows the command's output
 	status  int      // the expected exit status
@@ -80,6 +86,7 @@ type parser struct {
 	text     string // the paragraph being read
 	before   string // the previous paragraph
 	commands bool   // whether the next indented block holds commands without prompts
+	file     string // the file to which the next indented block is written, or ""
 	steps    []step
 }
 
@@ -105,6 +112,10 @@ func (p *parser) comment() {
 			p.commands = true
 		} else if command, ok := strings.CutPrefix(line, prompt); ok {
 			p.steps = append(p.steps, step{line: first + i + 1, command: command})
+		} else if programs, ok := strings.CutPrefix(line, "needs "); ok {
+			p.steps = append(p.steps, step{line: first + i + 1, needs: strings.Fields(programs)})
+		} else if file, ok := strings.CutPrefix(line, "file "); ok {
+			p.file = file
 		}
 	}
 }
@@ -120,11 +131,14 @@ func (p *parser) block() {
 	if found := statusSentence.FindStringSubmatch(p.before); found != nil {
 		status, _ = strconv.Atoi(found[1])
 	}
-	commands := p.commands
-	p.commands, p.before = false, ""
+	commands, file := p.commands, p.file
+	p.commands, p.file, p.before = false, "", ""
 
 	known := len(p.steps)
 	switch {
+	case file != "":
+		write := "cat >" + file + " <<'END'\n" + strings.Join(trim(block), "\n") + "\nEND"
+		p.steps = append(p.steps, step{line: first + 1, command: write})
 	case commands:
 		for i := 0; i < len(block); i++ {
 			if block[i] != "" {

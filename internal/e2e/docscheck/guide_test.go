@@ -47,7 +47,14 @@ A paragraph
 
       $ fifth
 
-` + "```go\n    $ code\n```\n")
+` + "```go\n    $ code\n```\n" + `
+<!--
+needs root sixth
+file /etc/sixth.conf
+-->
+
+    $ a setting
+`)
 	want := []step{
 		{line: 7, command: "first \\\n    -flag", output: []string{"one", "", "two"}, shown: true},
 		{line: 12, command: "second", shown: true},
@@ -56,6 +63,8 @@ A paragraph
 		{line: 22, command: "hidden"},
 		{line: 26, command: "third # it prints something"},
 		{line: 28, command: "fourth \\\n    -flag"},
+		{line: 45, needs: []string{"root", "sixth"}},
+		{line: 49, command: "cat >/etc/sixth.conf <<'END'\n$ a setting\nEND"},
 	}
 	if len(got) != len(want) {
 		t.Errorf("got %d steps, want %d", len(got), len(want))

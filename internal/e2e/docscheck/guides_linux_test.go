@@ -66,6 +66,10 @@ var (
 func (r *guideRunner) runStep(s step) {
 	r.t.Helper()
 	r.step = s
+	if s.needs != nil {
+		r.require(s.needs)
+		return
+	}
 	if s.command == "" {
 		r.waitForLog()
 		return
@@ -89,6 +93,18 @@ func (r *guideRunner) runStep(s step) {
 		}
 	default:
 		r.compare(command)
+	}
+}
+
+// require skips the rest of the guide unless all programs are installed. In CI, it fails the test instead.
+func (r *guideRunner) require(programs []string) {
+	r.t.Helper()
+	for _, program := range programs {
+		if program != "root" {
+			testutil.Needs(r.t, program)
+		} else if os.Geteuid() != 0 {
+			testutil.Missing(r.t, "the rest of %s runs programs as other users, which needs root", r.guide)
+		}
 	}
 }
 

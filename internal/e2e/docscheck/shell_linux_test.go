@@ -25,14 +25,14 @@ const commandTimeout = 2 * time.Minute // the maximum run time of one command
 // file. After each file it prints the exit status and the PID of the latest background process.
 const shellScript = `set -e
 mount --make-rprivate /
-for dir in etc run var/lib; do
+for dir in etc run var/lib var/log; do
 	mkdir -p "$1/$dir"
 	[ $dir != etc ] || cp -a /etc/. "$1/etc" 2>/dev/null || :
 	mount --bind "$1/$dir" "/$dir"
 done
 echo 'hosts: files' >/etc/nsswitch.conf
 ip link set lo up
-for end in 1 2 3; do ip address add 10.0.0.$end/32 dev lo; done
+for end in 1 2 3 4; do ip address add 10.0.0.$end/32 dev lo; done
 set +e
 shopt -s expand_aliases
 echo ready
@@ -61,8 +61,8 @@ type daemon struct {
 	exitHandled bool // whether the exit was expected or has already been reported
 }
 
-// newShell starts a shell that has the directory bin in its PATH. The shell is killed when the test ends. It is PID 1
-// of its namespace, so all its child processes die with it.
+// newShell starts a shell that has the directories bin and testdata/bin in its PATH. The shell is killed when the test
+// ends. It is PID 1 of its namespace, so all its child processes die with it.
 func newShell(t *testing.T, bin string) *shell {
 	t.Helper()
 	dir := t.TempDir()
@@ -72,8 +72,10 @@ func newShell(t *testing.T, bin string) *shell {
 	}
 	cmd := exec.Command("bash", "-c", shellScript, "bash", filepath.Join(dir, "root"))
 	cmd.Dir = work
-	cmd.Env = []string{"PATH=" + bin + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=" + work,
-		"LC_ALL=C.UTF-8"}
+	scripts, err := filepath.Abs("testdata/bin")
+	testutil.OK(t, err)
+	cmd.Env = []string{"HOME=" + work, "LC_ALL=C.UTF-8",
+		"PATH=" + bin + ":" + scripts + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWNET | syscall.CLONE_NEWPID,
 		Pdeathsig:  syscall.SIGKILL,
