@@ -281,24 +281,6 @@ func (w *blockedCall) serveQueue(ctx context.Context) bool {
 	return len(results) > 0
 }
 
-// mayTake reports whether the command may remove data from key, which holds n elements. A blocking command must leave
-// them to the clients that have waited longer.
-func (c *call) mayTake(key []byte, n int) bool {
-	w := c.blocked
-	if w == nil {
-		return true
-	}
-	spare := 0
-	if w.overdue {
-		spare = n - 1
-	}
-	if w.waiter.MayTake(store.Name{DB: c.db, Key: string(key)}, spare) {
-		return true
-	}
-	w.yielded = true
-	return false
-}
-
 // AppendAnswer appends the reply of the embedded call to dst, for package serve.
 func (w *blockedCall) AppendAnswer(dst []byte) []byte { return w.call.AppendAnswer(dst) }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // This file has the handlers of blocking commands. BLPOP and similar commands block until a list or sorted set has an
@@ -115,4 +116,22 @@ func (c *call) popFirst() error {
 	}
 	c.replyEmpty()
 	return nil
+}
+
+// mayTake reports whether the command may remove data from key, which holds n elements. A blocking command must leave
+// them to the clients that have waited longer.
+func (c *call) mayTake(key []byte, n int) bool {
+	w := c.blocked
+	if w == nil {
+		return true
+	}
+	spare := 0
+	if w.overdue {
+		spare = n - 1
+	}
+	if w.waiter.MayTake(store.Name{DB: c.db, Key: string(key)}, spare) {
+		return true
+	}
+	w.yielded = true
+	return false
 }

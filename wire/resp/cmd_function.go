@@ -5,19 +5,10 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/script"
-	"github.com/distcache/distcache/wire/store"
 )
-
-// functionsName is the internal key under which all Redis function libraries (FUNCTION LOAD) are stored. Its value is a
-// hash from library name to source code.
-//
-// Using a single key lets all nodes see a change atomically, and lets FCALL read the libraries in the same transaction
-// as its other keys. Loading a library fails while any node runs distcache's first release, which cannot store hashes.
-var functionsName = store.Name{Key: internalkey.Functions}
 
 // maxLibraries limits the total source size of all function libraries, in bytes. The limit is small because every FCALL
 // reads all of them.
@@ -131,25 +122,6 @@ func (c *call) storeFunctions(libraries []*script.Library) error {
 		return codedError(codeLimit, "all libraries together have up to 262144 bytes here")
 	}
 	return c.tx.Put(functionsName, &wire.Record{Type: wire.TypeHash, Value: value})
-}
-
-// keepFunctions reads the record that holds the code loaded with FUNCTION LOAD. It returns nil if there is none.
-// FLUSHDB and FLUSHALL write this record back, so that Redis functions survive a flush.
-//
-// The read is part of the flush's transaction. If another client loads a function meanwhile, the flush detects the
-// conflict and does not overwrite that function.
-func (c *call) keepFunctions() (*wire.Record, error) {
-	if err := c.tx.Fetch([]store.Name{functionsName}, true); err != nil {
-		return nil, err
-	}
-	// A store without atomic transactions runs distcache's first release, and so holds no Redis functions. Skip the
-	// read, because such a store rejects a flush that depends on a read.
-	//
-	// Inside MULTI that rejection is wanted: it makes the server execute the queued commands one at a time, in order.
-	if !c.tx.Atomic() && c.transaction == nil {
-		return nil, nil
-	}
-	return c.tx.Get(functionsName)
 }
 
 // fcall executes FCALL and FCALL_RO, whose arguments are "function numkeys [key ...] [arg ...]".

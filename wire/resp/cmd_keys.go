@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -215,42 +216,6 @@ func (c *call) move() error {
 
 const sameObject = staticReply("-ERR source and destination objects are the same\r\n")
 
-// databaseOf parses a database number, and returns an error reply if it is invalid or out of range.
-func databaseOf(arg []byte) (uint8, error) {
-	switch n, isNumber := integer(arg); {
-	case !isNumber:
-		return 0, notInteger
-	case int64(int32(n)) != n:
-		return 0, staticReply("-ERR value is out of range, value must between -2147483648 and 2147483647\r\n")
-	case n < 0 || n >= wire.Databases:
-		return 0, staticReply("-ERR DB index is out of range\r\n")
-	default:
-		return uint8(n), nil
-	}
-}
-
-// selectDB executes SELECT outside transactions and scripts.
-func (cc *clientConn) selectDB(args [][]byte) staticReply {
-	db, err := databaseOf(args[1])
-	if err != nil {
-		return err.(staticReply)
-	}
-	cc.s.clients.withLock(func() { cc.db = db })
-	return ok
-}
-
-// selectNested executes SELECT inside a transaction or a script.
-func (c *call) selectNested() error {
-	db, err := databaseOf(c.args[1])
-	if err != nil {
-		return err
-	}
-	c.db = db
-	c.afterReply = func() { c.s.clients.withLock(func() { c.client.db = db }) }
-	c.ok()
-	return nil
-}
-
 // flush executes FLUSHALL and FLUSHDB. Function libraries survive the flush, and the ASYNC and SYNC options make no
 // difference.
 func (c *call) flush() error {
@@ -279,4 +244,30 @@ func (c *call) flush() error {
 		return c.tx.Put(functionsName, functions)
 	}
 	return nil
+}
+
+// functionsName is the internal key under which all Redis function libraries (FUNCTION LOAD) are stored. Its value is a
+// hash from library name to source code.
+//
+// Using a single key lets all nodes see a change atomically, and lets FCALL read the libraries in the same transaction
+// as its other keys. Loading a library fails while any node runs distcache's first release, which cannot store hashes.
+var functionsName = store.Name{Key: internalkey.Functions}
+
+// keepFunctions reads the record that holds the code loaded with FUNCTION LOAD. It returns nil if there is none.
+// FLUSHDB and FLUSHALL write this record back, so that Redis functions survive a flush.
+//
+// The read is part of the flush's transaction. If another client loads a function meanwhile, the flush detects the
+// conflict and does not overwrite that function.
+func (c *call) keepFunctions() (*wire.Record, error) {
+	if err := c.tx.Fetch([]store.Name{functionsName}, true); err != nil {
+		return nil, err
+	}
+	// A store without atomic transactions runs distcache's first release, and so holds no Redis functions. Skip the
+	// read, because such a store rejects a flush that depends on a read.
+	//
+	// Inside MULTI that rejection is wanted: it makes the server execute the queued commands one at a time, in order.
+	if !c.tx.Atomic() && c.transaction == nil {
+		return nil, nil
+	}
+	return c.tx.Get(functionsName)
 }

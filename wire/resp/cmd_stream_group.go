@@ -3,7 +3,6 @@ package resp
 import (
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/core/notify"
@@ -31,23 +30,6 @@ var xgroupSubcommands = newSubcommands("xgroup",
 		"    Remove the specified group.",
 		"SETID <key> <groupname> <id|$> [ENTRIESREAD entries_read]",
 		"    Set the current group ID and entries_read counter."))
-
-// helpSubcommand returns the HELP subcommand of the command named by the first parameter. The subcommand replies with
-// the given lines, between Redis's standard header and footer.
-func helpSubcommand(of string, lines ...string) *command {
-	all := appendHeader(nil, '*', len(lines)+3)
-	all = fmt.Appendf(all, "+%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n", of)
-	for _, line := range append(lines, "HELP", "    Prints this help.") {
-		all = fmt.Appendf(all, "+%s\r\n", line)
-	}
-	return &command{name: "help", arity: 2, run: func(*clientConn, [][]byte) staticReply { return staticReply(all) }}
-}
-
-// badSubcommand returns the error reply for a subcommand with invalid arguments.
-func badSubcommand(args [][]byte) staticReply {
-	return errorReply(fmt.Sprintf("unknown subcommand or wrong number of arguments for '%.128s'. Try %s HELP.",
-		args[1], strings.ToUpper(string(args[0]))))
-}
 
 // entriesRead parses the options of XGROUP CREATE and XGROUP SETID. It returns the value of the ENTRIESREAD option, and
 // whether the MKSTREAM option was given.

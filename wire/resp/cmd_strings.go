@@ -461,3 +461,9 @@ func addFloats(texts ...[]byte) (string, error) {
 	}
 	return text, nil
 }
+
+// load translates a command that reads one string, such as GET, to the single store request r.
+func (c *call) load(r *store.Request) bool {
+	r.Op = store.Load
+	return true
+}

@@ -115,53 +115,12 @@ type command struct {
 	stats *commandCounter
 }
 
-// These are the common values of command.keys, each in the form {first key, last key, step}.
-var (
-	noKeys        = [3]int{}
-	oneKey        = [3]int{1, 1, 1}
-	twoKeys       = [3]int{1, 2, 1}
-	allKeys       = [3]int{1, -1, 1}
-	keyPairs      = [3]int{1, -1, 2} // alternating keys and values, as in MSET
-	allButLast    = [3]int{1, -2, 1}
-	subcommandKey = [3]int{2, 2, 1} // one key after a subcommand name, as in XGROUP CREATE
-)
-
 // These are the values of command.channels.
 const (
 	firstChannel = 1 + iota
 	allChannels
 	allPatterns
 )
-
-// keysOf returns the indexes of the arguments that are keys.
-func (c *command) keysOf(args [][]byte) (indexes []int) {
-	last := c.keys[1]
-	if last < 0 {
-		last += len(args)
-	}
-	for i := c.keys[0]; i > 0 && i <= last && i < len(args); i += c.keys[2] {
-		indexes = append(indexes, i)
-	}
-	if c.moreKeys != nil {
-		indexes = append(indexes, c.moreKeys(args)...)
-	}
-	return indexes
-}
-
-// numKeysAt returns a command.moreKeys function for commands in which args[at] is a count of keys, and the keys follow
-// the count.
-func numKeysAt(at int) func(args [][]byte) []int {
-	return func(args [][]byte) (indexes []int) {
-		if at >= len(args) {
-			return nil
-		}
-		n, _ := integer(args[at])
-		for i := at + 1; i < len(args) && n > 0; i, n = i+1, n-1 {
-			indexes = append(indexes, i)
-		}
-		return indexes
-	}
-}
 
 // commandGroups returns the definitions of all Redis commands, grouped by ACL category, such as "hash" or "list".
 // Commands that manage the server are under the key "", because they share no category.
@@ -289,11 +248,6 @@ func (c *command) multiKeyCost(args [][]byte) (size int) {
 	return size
 }
 
-// is reports whether arg equals word, ignoring case.
-func is(arg []byte, word string) bool {
-	return len(arg) == len(word) && strings.EqualFold(string(arg), word)
-}
-
 // find returns the command or subcommand that args names. If the name is unknown, it returns nil and an error reply. If
 // the number of arguments is wrong, it returns the command and an error reply.
 func (s *Server) find(args [][]byte) (c *command, refused staticReply) {
@@ -336,10 +290,6 @@ func noCluster(*clientConn, [][]byte) staticReply {
 	return "-ERR This instance has cluster support disabled\r\n"
 }
 
-func wrongArity(name string) staticReply {
-	return staticReply("-ERR wrong number of arguments for '" + name + "' command\r\n")
-}
-
 // unknownCommand returns the error reply for an unknown command. The reply quotes up to 128 bytes of the name and about
 // 128 bytes of the arguments.
 func unknownCommand(args [][]byte) staticReply {
@@ -356,16 +306,6 @@ func unknownCommand(args [][]byte) staticReply {
 	}
 	return codedError(unknownCode("", args[0]),
 		fmt.Sprintf("unknown command '%s', with args beginning with: %s", shown(args[0], 128), rest))
-}
-
-// errorReply returns an error reply with the code ERR. The text may contain client input: line breaks are replaced with
-// spaces.
-func errorReply(text string) staticReply { return codedError("ERR", text) }
-
-// codedError returns an error reply that starts with code, such as NOPERM, which clients use to classify the error.
-// Line breaks in text are replaced with spaces.
-func codedError(code, text string) staticReply {
-	return staticReply("-" + code + " " + strings.NewReplacer("\r", " ", "\n", " ").Replace(text) + "\r\n")
 }
 
 // newSubcommands indexes the subcommands of the command name, and renames each to "name|subcommand". If parts has no
@@ -386,4 +326,15 @@ func newSubcommands(name string, parts ...*command) map[string]*command {
 		p.name = name + "|" + p.name
 	}
 	return all
+}
+
+// helpSubcommand returns the HELP subcommand of the command named by the first parameter. The subcommand replies with
+// the given lines, between Redis's standard header and footer.
+func helpSubcommand(of string, lines ...string) *command {
+	all := appendHeader(nil, '*', len(lines)+3)
+	all = fmt.Appendf(all, "+%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n", of)
+	for _, line := range append(lines, "HELP", "    Prints this help.") {
+		all = fmt.Appendf(all, "+%s\r\n", line)
+	}
+	return &command{name: "help", arity: 2, run: func(*clientConn, [][]byte) staticReply { return staticReply(all) }}
 }

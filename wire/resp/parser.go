@@ -291,22 +291,3 @@ func escaped(line []byte) (c byte, rest []byte) {
 	}
 	return line[0], line[1:]
 }
-
-// integer parses a decimal integer as strictly as Redis does: spaces, a plus sign and leading zeros are invalid.
-func integer(b []byte) (n int64, ok bool) {
-	digits := bytes.TrimPrefix(b, []byte("-"))
-	if len(digits) == 0 || len(digits) > 19 || digits[0] == '0' {
-		return 0, len(b) == 1 && b[0] == '0'
-	}
-	var sum uint64 // 19 decimal digits cannot overflow a uint64
-	for _, c := range digits {
-		if c < '0' || c > '9' {
-			return 0, false
-		}
-		sum = sum*10 + uint64(c-'0')
-	}
-	if len(digits) < len(b) {
-		return -int64(sum), sum <= 1<<63
-	}
-	return int64(sum), sum < 1<<63
-}

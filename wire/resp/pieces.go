@@ -2,11 +2,8 @@ package resp
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
-	"slices"
-	"strconv"
 
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/core/keyspace"
@@ -26,22 +23,6 @@ const (
 	// pieceElements is the initial number of elements per piece. It is halved whenever a piece is too large.
 	pieceElements = 512
 )
-
-// elementArguments maps each command that can be split by elements to its number of arguments per element.
-var elementArguments = map[string]int{"hset": 2, "hmset": 2, "zadd": 2, "sadd": 1, "hdel": 1, "srem": 1, "zrem": 1}
-
-// removesRange reports whether the command is ZREMRANGEBYRANK, ZREMRANGEBYSCORE or ZREMRANGEBYLEX.
-func (c *call) removesRange() bool {
-	return c.is("zremrangebyrank") || c.is("zremrangebyscore") || c.is("zremrangebylex")
-}
-
-// checkAtomic returns keyspace.ErrTooLarge if a change to n elements of h should be split into pieces.
-func (c *call) checkAtomic(h *openCollection, n int) error {
-	if n > maxAtomicElements && h.size > maxAtomicSize && c.splitsElements {
-		return keyspace.ErrTooLarge
-	}
-	return nil
-}
 
 // mayFitInPieces reports whether a command that failed with err had no effect, and may succeed in smaller pieces.
 func mayFitInPieces(err error) bool {
@@ -92,57 +73,4 @@ func (c *call) executeInPieces(ctx context.Context) error {
 		c.out = []byte(ok)
 	}
 	return nil
-}
-
-// A pieceFunc returns the arguments of the piece that handles up to size elements, after done elements have been
-// handled. It returns nil if no elements are left.
-type pieceFunc func(done, size int) [][]byte
-
-// elementPieces splits a command such as HSET. It orders the elements by their hashes in view, so that each piece
-// changes neighboring pages. Repeated elements keep their order.
-func (c *call) elementPieces(view *collection.Collection) pieceFunc {
-	step, first, keyOffset := elementArguments[c.command.name], 2, 0
-	if step == 0 {
-		return nil
-	}
-	if c.is("zadd") {
-		for keyOffset = 1; zaddOptions[string(bytes.ToUpper(c.args[first]))] != 0; {
-			first++
-		}
-	}
-	type element struct {
-		hash uint64
-		at   int // the index of the element's first argument
-	}
-	elements := make([]element, 0, len(c.args)/step)
-	for at := first; at+step <= len(c.args); at += step {
-		elements = append(elements, element{view.Hash(c.args[at+keyOffset]), at})
-	}
-	slices.SortFunc(elements, func(a, b element) int { return cmp.Or(cmp.Compare(a.hash, b.hash), a.at-b.at) })
-	return func(done, size int) [][]byte {
-		if done >= len(elements) {
-			return nil
-		}
-		args := slices.Clone(c.args[:first])
-		for _, e := range elements[done:min(done+size, len(elements))] {
-			args = append(args, c.args[e.at:e.at+step]...)
-		}
-		return args
-	}
-}
-
-// rangePieces splits a command such as ZREMRANGEBYSCORE on the sorted set view. Each piece removes the start of what is
-// left of the range; see call.maxRemoved.
-func (c *call) rangePieces(view *collection.Collection) pieceFunc {
-	if !c.is("zremrangebyrank") {
-		return func(int, int) [][]byte { return c.args }
-	}
-	first, last, _ := integers(c.args[2], c.args[3])
-	i, j := indexRange(first, last, view.Len())
-	return func(done, _ int) [][]byte {
-		if i >= j-done {
-			return nil
-		}
-		return [][]byte{c.args[0], c.args[1], []byte(strconv.Itoa(i)), []byte(strconv.Itoa(j - done - 1))}
-	}
 }

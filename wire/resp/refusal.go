@@ -5,29 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/script"
-)
-
-// A refusal is an error reply that Redis would not give to the same command, such as the reply to a command that
-// exceeds one of this server's limits. Applications do not expect refusals, so refusals must be hard to overlook:
-//
-//  1. A refusal never has the error code ERR. php-redis returns false for ERR, which frameworks such as Laravel ignore,
-//     but it throws an exception for the codes below.
-//  2. No code below starts with a code that client libraries retry or treat specially, such as BUSY, LOADING, TRYAGAIN
-//     or READONLY. A retry could apply a write twice.
-//  3. Every refusal is counted, and logged at a limited rate. The log message has only the code and the command's name,
-//     because the text of an error reply can contain keys and values.
-
-// These are the error codes of refusals.
-const (
-	codeLimit       = "LIMIT"
-	codeOverloaded  = "OVERLOADED"
-	codeForbidden   = "FORBIDDEN"
-	codeUnavailable = "UNAVAILABLE"
-	codeInDoubt     = "INDOUBT"
-	codeUnsupported = "UNSUPPORTED"
-	codeDamaged     = "DAMAGED"
-	codeNotYet      = "NOTYET"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // refusalReasons maps the error code of each kind of refusal to the explanation that is logged with it.
@@ -41,10 +24,6 @@ var refusalReasons = map[string]string{
 	codeDamaged:     "the stored value cannot be decoded",
 	codeNotYet:      notYetCauses,
 }
-
-// notYetCauses lists the possible causes of a NOTYET reply. A store reports all of them with the same status.
-const notYetCauses = "a node or proxy runs an older version, a node runs with -hold-level, or a custom store lacks " +
-	"store.Wide or store.Feed"
 
 // countError records an error reply with the given code to command c, and logs the reply if it is a refusal. c is nil
 // if the command is unknown or was not parsed. countError does nothing if code is empty.
@@ -104,4 +83,37 @@ func unknownCode(prefix string, name []byte) string {
 		return codeUnsupported
 	}
 	return "ERR"
+}
+
+// appendError appends to dst the error reply for command c, which has failed with err.
+func appendError(dst []byte, c *command, err error) []byte {
+	switch {
+	case err == keyspace.ErrNeedsUpgrade:
+		return append(dst, notYet...)
+	case err == keyspace.ErrNoMessages, err == wire.UnknownRequest && c.inCategory("pubsub"):
+		return append(dst, noFeed...)
+	case err == keyspace.ErrTooLarge:
+		return append(dst, codedError(codeLimit, err.Error())...)
+	case err == keyspace.ErrMemoryLimit:
+		return append(dst, replyTooLarge...)
+	case err == keyspace.ErrKeyLength:
+		return append(dst, keyNotYet...)
+	case err == collection.ErrCorrupt, err == collection.ErrMissingPage:
+		return append(dst, corruptValue...)
+	case err == budget.ErrBusy:
+		return append(dst, memoryBusy...)
+	case err == wire.Denied:
+		return append(dst, noAccess...)
+	case err == store.ErrFull:
+		return append(dst, outOfMemory...)
+	case err == wire.DataRange:
+		return append(dst, tooLarge...)
+	case err == wire.NotOK && c.writes && c.keys == noKeys: // The store has refused a FLUSHALL or FLUSHDB.
+		return append(dst, noFlush...)
+	case c.writes && err == keyspace.ErrNotExecuted:
+		return append(dst, notExecuted...)
+	case c.writes:
+		return append(dst, outcomeUnknown...)
+	}
+	return append(dst, storeFailed...)
 }

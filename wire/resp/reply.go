@@ -1,13 +1,9 @@
 package resp
 
 import (
+	"fmt"
 	"strconv"
-
-	"github.com/distcache/distcache/internal/base/budget"
-	"github.com/distcache/distcache/internal/core/collection"
-	"github.com/distcache/distcache/internal/core/keyspace"
-	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/store"
+	"strings"
 )
 
 // A staticReply is a complete, RESP-encoded reply that can be sent to the client as it is.
@@ -42,39 +38,6 @@ const (
 	replyTooLarge  = staticReply("-LIMIT the answer would be too large: ask for fewer keys at a time\r\n")
 	txTooLarge     = staticReply("-LIMIT the transaction is too large\r\n")
 )
-
-// appendError appends to dst the error reply for command c, which has failed with err.
-func appendError(dst []byte, c *command, err error) []byte {
-	switch {
-	case err == keyspace.ErrNeedsUpgrade:
-		return append(dst, notYet...)
-	case err == keyspace.ErrNoMessages, err == wire.UnknownRequest && c.inCategory("pubsub"):
-		return append(dst, noFeed...)
-	case err == keyspace.ErrTooLarge:
-		return append(dst, codedError(codeLimit, err.Error())...)
-	case err == keyspace.ErrMemoryLimit:
-		return append(dst, replyTooLarge...)
-	case err == keyspace.ErrKeyLength:
-		return append(dst, keyNotYet...)
-	case err == collection.ErrCorrupt, err == collection.ErrMissingPage:
-		return append(dst, corruptValue...)
-	case err == budget.ErrBusy:
-		return append(dst, memoryBusy...)
-	case err == wire.Denied:
-		return append(dst, noAccess...)
-	case err == store.ErrFull:
-		return append(dst, outOfMemory...)
-	case err == wire.DataRange:
-		return append(dst, tooLarge...)
-	case err == wire.NotOK && c.writes && c.keys == noKeys: // The store has refused a FLUSHALL or FLUSHDB.
-		return append(dst, noFlush...)
-	case c.writes && err == keyspace.ErrNotExecuted:
-		return append(dst, notExecuted...)
-	case c.writes:
-		return append(dst, outcomeUnknown...)
-	}
-	return append(dst, storeFailed...)
-}
 
 func appendBulk[T string | []byte](dst []byte, s T) []byte {
 	dst = appendHeader(dst, '$', len(s))
@@ -134,4 +97,24 @@ func (d dialect) appendVerbatim(dst []byte, s string) []byte {
 		return append(append(append(dst, "txt:"...), s...), "\r\n"...)
 	}
 	return appendBulk(dst, s)
+}
+
+// errorReply returns an error reply with the code ERR. The text may contain client input: line breaks are replaced with
+// spaces.
+func errorReply(text string) staticReply { return codedError("ERR", text) }
+
+// codedError returns an error reply that starts with code, such as NOPERM, which clients use to classify the error.
+// Line breaks in text are replaced with spaces.
+func codedError(code, text string) staticReply {
+	return staticReply("-" + code + " " + strings.NewReplacer("\r", " ", "\n", " ").Replace(text) + "\r\n")
+}
+
+func wrongArity(name string) staticReply {
+	return staticReply("-ERR wrong number of arguments for '" + name + "' command\r\n")
+}
+
+// badSubcommand returns the error reply for a subcommand with invalid arguments.
+func badSubcommand(args [][]byte) staticReply {
+	return errorReply(fmt.Sprintf("unknown subcommand or wrong number of arguments for '%.128s'. Try %s HELP.",
+		args[1], strings.ToUpper(string(args[0]))))
 }

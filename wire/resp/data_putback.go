@@ -1,0 +1,44 @@
+package resp
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+)
+
+// undoCommand returns the command that puts the elements in w.out back where they came from.
+func (w *blockedCall) undoCommand() [][]byte {
+	values := scalarsOf(w.out)
+	key, elements := values[0], values[1:]
+	slices.Reverse(elements) // The last element must be pushed first, and ZADD takes a score before its member.
+	head := [][]byte{[]byte("lpush"), key}
+	if strings.HasPrefix(w.command.name, "bz") {
+		head = [][]byte{[]byte("zadd"), key, []byte("NX")}
+	} else if w.poppedFromRight() {
+		head[0] = []byte("rpush")
+	}
+	return append(head, elements...)
+}
+
+func (w *blockedCall) poppedFromRight() bool {
+	if !w.is("blmpop") {
+		return w.is("brpop")
+	}
+	_, right, _, _ := parseMPop(w.args, 2, "LEFT", "RIGHT")
+	return right
+}
+
+// scalarsOf returns the bulk strings and doubles in reply, a well-formed reply of nested arrays, in order.
+func scalarsOf(reply []byte) (values [][]byte) {
+	for len(reply) > 0 {
+		line, rest, _ := bytes.Cut(reply, []byte("\r\n"))
+		switch reply = rest; line[0] {
+		case ',':
+			values = append(values, line[1:])
+		case '$':
+			n, _ := integer(line[1:])
+			values, reply = append(values, rest[:n]), rest[n+int64(len("\r\n")):]
+		}
+	}
+	return values
+}
