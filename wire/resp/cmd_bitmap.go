@@ -11,8 +11,8 @@ import (
 
 // bitCommands returns the commands that treat a string as a bitmap. Bit 0 is the most significant bit of the first
 // byte.
-func bitCommands() []*command {
-	return []*command{
+func bitCommands() []*tableRow {
+	return []*tableRow{
 		{name: "getbit", arity: 3, keys: oneKey, request: (*call).load, do: (*call).getBit},
 		{name: "setbit", arity: 4, keys: oneKey, writes: true, do: (*call).setBit},
 		{name: "bitcount", arity: -2, keys: oneKey, request: (*call).load, do: (*call).bitCount},

@@ -23,7 +23,7 @@ const (
 )
 
 // mayBlock reports whether the command, with these arguments, may block until data is available.
-func (c *command) mayBlock(args [][]byte) bool {
+func (c *tableRow) mayBlock(args [][]byte) bool {
 	if c.blocks != blockOption {
 		return c.blocks != 0
 	}
@@ -35,7 +35,7 @@ func (c *command) mayBlock(args [][]byte) bool {
 const forever = 100 * 365 * 24 * time.Hour
 
 // blockTimeout parses the timeout of a blocking command from its arguments.
-func (c *command) blockTimeout(args [][]byte) (time.Duration, error) {
+func (c *tableRow) blockTimeout(args [][]byte) (time.Duration, error) {
 	if c.blocks == blockOption {
 		r, err := parseXRead(args)
 		return r.timeout, err

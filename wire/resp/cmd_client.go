@@ -22,7 +22,7 @@ type clientInfo struct {
 	db                     uint8
 	user                   *user
 
-	lastCommand atomic.Pointer[command]
+	lastCommand atomic.Pointer[tableRow]
 	lastActive  atomic.Int64 // arrival of the latest command, in Unix milliseconds
 }
 
@@ -61,36 +61,36 @@ func (r *clientRegistry) withLock(f func()) {
 
 // clientSubcommands holds the subcommands of CLIENT.
 var clientSubcommands = newSubcommands("client",
-	&command{name: "setname", arity: 3, run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{name: "setname", arity: 3, run: func(n *clientConn, args [][]byte) staticReply {
 		return n.setAttribute(&n.name, args[2])
 	}},
-	&command{name: "setinfo", arity: 4, run: (*clientConn).setInfo},
-	&command{name: "unblock", arity: -3, acl: "admin dangerous", run: (*clientConn).unblock},
-	&command{name: "kill", arity: -3, acl: "admin dangerous", run: (*clientConn).clientKill},
-	&command{name: "reply", arity: 3, run: (*clientConn).clientReply},
-	&command{name: "tracking", arity: -3, run: (*clientConn).clientTracking},
-	&command{name: "caching", arity: 3, run: (*clientConn).clientCaching},
-	&command{name: "trackinginfo", arity: 2, run: (*clientConn).trackingInfo},
-	&command{name: "getredir", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{name: "setinfo", arity: 4, run: (*clientConn).setInfo},
+	&tableRow{name: "unblock", arity: -3, acl: "admin dangerous", run: (*clientConn).unblock},
+	&tableRow{name: "kill", arity: -3, acl: "admin dangerous", run: (*clientConn).clientKill},
+	&tableRow{name: "reply", arity: 3, run: (*clientConn).clientReply},
+	&tableRow{name: "tracking", arity: -3, run: (*clientConn).clientTracking},
+	&tableRow{name: "caching", arity: 3, run: (*clientConn).clientCaching},
+	&tableRow{name: "trackinginfo", arity: 2, run: (*clientConn).trackingInfo},
+	&tableRow{name: "getredir", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
 		return staticReply(appendHeader(nil, ':', n.redirectID()))
 	}},
-	&command{name: "getname", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{name: "getname", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
 		if n.name == "" {
 			return staticReply(n.appendNull(nil))
 		}
 		return staticReply(appendBulk(nil, n.name))
 	}},
-	&command{name: "no-evict", arity: 3, acl: "admin dangerous", run: func(_ *clientConn, args [][]byte) staticReply {
+	&tableRow{name: "no-evict", arity: 3, acl: "admin dangerous", run: func(_ *clientConn, args [][]byte) staticReply {
 		if !is(args[2], "ON") && !is(args[2], "OFF") {
 			return syntaxError
 		}
 		return ok // CLIENT NO-EVICT does nothing, because this server has no client eviction.
 	}},
-	&command{name: "id", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{name: "id", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
 		return staticReply(appendHeader(nil, ':', n.id))
 	}},
-	&command{name: "info", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply { return n.describeClients(n) }},
-	&command{name: "list", arity: -2, acl: "admin dangerous", run: (*clientConn).clientList,
+	&tableRow{name: "info", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply { return n.describeClients(n) }},
+	&tableRow{name: "list", arity: -2, acl: "admin dangerous", run: (*clientConn).clientList,
 		scratch: func(s *Server, _ [][]byte) int { return clientLineCost * int(s.Server.Stats().Connections) }})
 
 // clientLineCost is the memory in bytes reserved for each line of a CLIENT LIST reply, including its copies.

@@ -23,17 +23,17 @@ func (cc *clientConn) describe(names []string) staticReply {
 }
 
 var commandSubcommands = newSubcommands("command",
-	&command{name: "count", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{name: "count", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
 		return staticReply(appendHeader(nil, ':', len(n.s.table)))
 	}},
-	&command{name: "docs", arity: -2, run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{name: "docs", arity: -2, run: func(n *clientConn, _ [][]byte) staticReply {
 		return staticReply(n.appendMap(nil, 0))
 	}},
-	&command{name: "getkeys", arity: -4, run: (*clientConn).getKeys},
-	&command{name: "getkeysandflags", arity: -4, run: (*clientConn).getKeys,
+	&tableRow{name: "getkeys", arity: -4, run: (*clientConn).getKeys},
+	&tableRow{name: "getkeysandflags", arity: -4, run: (*clientConn).getKeys,
 		scratch: func(_ *Server, args [][]byte) int { return keyFlagsCost * len(args) }},
-	&command{name: "list", arity: -2, run: (*clientConn).listCommands},
-	&command{name: "info", arity: -2, run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{name: "list", arity: -2, run: (*clientConn).listCommands},
+	&tableRow{name: "info", arity: -2, run: func(n *clientConn, args [][]byte) staticReply {
 		if len(args) == 2 {
 			return n.command(nil)
 		}
@@ -46,7 +46,7 @@ var commandSubcommands = newSubcommands("command",
 
 // listCommands executes COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern].
 func (cc *clientConn) listCommands(args [][]byte) staticReply {
-	keep := func(*command) bool { return true }
+	keep := func(*tableRow) bool { return true }
 	switch {
 	case len(args) == 2:
 	case len(args) != 5 || !is(args[2], "FILTERBY"):
@@ -57,16 +57,16 @@ func (cc *clientConn) listCommands(args [][]byte) staticReply {
 		return codedError(codeLimit, "a filter has up to 1024 bytes here")
 	case is(args[3], "ACLCAT"):
 		category := strings.ToLower(string(args[4]))
-		keep = func(c *command) bool { return c.inCategory(category) }
+		keep = func(c *tableRow) bool { return c.inCategory(category) }
 	case is(args[3], "PATTERN"):
 		pattern := newMatcher(strings.ToLower(string(args[4])))
-		keep = func(c *command) bool { return pattern.matches(c.name) }
+		keep = func(c *tableRow) bool { return pattern.matches(c.name) }
 	default:
 		return syntaxError
 	}
 	var names []string
 	for _, c := range cc.s.table {
-		for _, c := range slices.AppendSeq([]*command{c}, maps.Values(c.subcommands)) {
+		for _, c := range slices.AppendSeq([]*tableRow{c}, maps.Values(c.subcommands)) {
 			if keep(c) {
 				names = append(names, c.name)
 			}
@@ -141,7 +141,7 @@ var commandsByKeyFlags = map[string]string{
 
 // keyFlags returns the flags of Redis's key specifications for the keys of the command c with the arguments args. The
 // last element applies to all remaining keys.
-func keyFlags(c *command, args [][]byte) []string {
+func keyFlags(c *tableRow, args [][]byte) []string {
 	has := func(from int, word string) bool {
 		return slices.ContainsFunc(args[from:], func(arg []byte) bool { return is(arg, word) })
 	}
@@ -164,7 +164,7 @@ func keyFlags(c *command, args [][]byte) []string {
 
 // appendCommand appends the first six fields of c's COMMAND INFO entry: name, arity, flags, first key, last key and key
 // step. It appends a null if c is nil.
-func (d dialect) appendCommand(dst []byte, c *command) []byte {
+func (d dialect) appendCommand(dst []byte, c *tableRow) []byte {
 	if c == nil {
 		return d.appendNull(dst)
 	}

@@ -15,7 +15,7 @@ import (
 var configSubcommands = newSubcommands("config",
 	configCommand("get", -3, (*clientConn).configGet),
 	configCommand("set", -4, (*clientConn).configSet),
-	&command{name: "resetstat", arity: 2, acl: "admin dangerous", run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{name: "resetstat", arity: 2, acl: "admin dangerous", run: func(n *clientConn, _ [][]byte) staticReply {
 		now := n.s.Stats()
 		n.s.statsBaseline.Store(&now)
 		return ok
@@ -23,11 +23,11 @@ var configSubcommands = newSubcommands("config",
 
 // configCommand returns the CONFIG subcommand that has the handler run. The subcommand first asks the store for its
 // eviction policy if an argument matches the name of that setting.
-func configCommand(name string, arity int, run func(*clientConn, [][]byte) staticReply) *command {
+func configCommand(name string, arity int, run func(*clientConn, [][]byte) staticReply) *tableRow {
 	needsStore := func(args [][]byte) bool {
 		return slices.ContainsFunc(args[2:], func(arg []byte) bool { return matchesSetting(arg, policySetting) })
 	}
-	return &command{name: name, arity: arity, acl: "admin dangerous",
+	return &tableRow{name: name, arity: arity, acl: "admin dangerous",
 		run: func(cc *clientConn, args [][]byte) staticReply {
 			if needsStore(args) {
 				return ""
@@ -191,7 +191,7 @@ const noReplicas = staticReply("-NOREPLICAS Not enough good replicas to write.\r
 
 // checkWritable returns an error reply if c is a write that the maxmemory or min-replicas-to-write setting forbids.
 // Otherwise it returns "".
-func (s *Server) checkWritable(c *command) staticReply {
+func (s *Server) checkWritable(c *tableRow) staticReply {
 	switch {
 	case !c.writes || c.publishes || c.noScript || c.immediate:
 	case s.maxMemory.Load() > 0 && !c.frees && s.isFull():

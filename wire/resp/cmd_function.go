@@ -146,9 +146,9 @@ func (c *call) fcall() error {
 
 // functionSubcommands holds the subcommands of FUNCTION.
 var functionSubcommands = newSubcommands("function",
-	&command{name: "load", arity: -3, writes: true, do: (*call).functionLoad},
-	&command{name: "delete", arity: 3, writes: true, do: (*call).functionDelete},
-	&command{name: "flush", arity: -2, writes: true, do: func(c *call) error {
+	&tableRow{name: "load", arity: -3, writes: true, do: (*call).functionLoad},
+	&tableRow{name: "delete", arity: 3, writes: true, do: (*call).functionDelete},
+	&tableRow{name: "flush", arity: -2, writes: true, do: func(c *call) error {
 		switch {
 		case len(c.args) > 3:
 			return badSubcommand(c.args)
@@ -158,11 +158,11 @@ var functionSubcommands = newSubcommands("function",
 		c.ok()
 		return c.tx.Put(functionsName, nil)
 	}},
-	&command{name: "list", arity: -2, do: (*call).functionList},
-	&command{name: "stats", arity: 2, do: (*call).functionStats},
-	&command{name: "kill", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply { return n.s.kill(true) }},
-	&command{name: "dump", arity: 2, run: noDump},
-	&command{name: "restore", arity: -3, acl: "write", run: noDump},
+	&tableRow{name: "list", arity: -2, do: (*call).functionList},
+	&tableRow{name: "stats", arity: 2, do: (*call).functionStats},
+	&tableRow{name: "kill", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply { return n.s.kill(true) }},
+	&tableRow{name: "dump", arity: 2, run: noDump},
+	&tableRow{name: "restore", arity: -3, acl: "write", run: noDump},
 	helpSubcommand("FUNCTION",
 		"LOAD [REPLACE] <FUNCTION CODE>",
 		"    Create a new library with the given library name and code.",

@@ -10,8 +10,8 @@ import (
 )
 
 // hashCommands returns the command table rows for hashes.
-func hashCommands() []*command {
-	return []*command{
+func hashCommands() []*tableRow {
+	return []*tableRow{
 		{name: "hget", arity: 3, keys: oneKey, do: on(wire.TypeHash, (*call).lookupOne)},
 		{name: "hmget", arity: -3, keys: oneKey, amplifies: true, do: on(wire.TypeHash, (*call).lookupMany)},
 		{name: "hgetall", arity: 2, keys: oneKey, do: on(wire.TypeHash, (*call).hgetall)},

@@ -7,8 +7,8 @@ import (
 )
 
 // hyperLogLogCommands returns the command table rows for HyperLogLog values, which are stored as strings.
-func hyperLogLogCommands() []*command {
-	return []*command{
+func hyperLogLogCommands() []*tableRow {
+	return []*tableRow{
 		{name: "pfadd", arity: -2, keys: oneKey, writes: true, do: (*call).pfAdd},
 		{name: "pfcount", arity: -2, keys: allKeys, do: (*call).pfCount},
 		{name: "pfmerge", arity: -2, keys: allKeys, writes: true, do: (*call).pfMerge},

@@ -8,8 +8,8 @@ import (
 )
 
 // keyCommands returns the command table rows for commands that work on keys of any type.
-func keyCommands() []*command {
-	return []*command{
+func keyCommands() []*tableRow {
+	return []*tableRow{
 		{name: "del", arity: -2, keys: allKeys, writes: true, frees: true, metaOnly: true, splittable: true,
 			request: (*call).plainDelete, stored: (*call).boolean, do: (*call).countKeys},
 		{name: "unlink", arity: -2, keys: allKeys, writes: true, frees: true, metaOnly: true, splittable: true,

@@ -11,8 +11,8 @@ import (
 )
 
 // listCommands returns the command table rows for lists.
-func listCommands() []*command {
-	return []*command{
+func listCommands() []*tableRow {
+	return []*tableRow{
 		{name: "llen", arity: 2, keys: oneKey, do: on(wire.TypeList, (*call).length)},
 		{name: "lrange", arity: 4, keys: oneKey, do: (*call).lrange},
 		{name: "lindex", arity: 3, keys: oneKey, do: on(wire.TypeList, (*call).lindex)},

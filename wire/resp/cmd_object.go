@@ -8,16 +8,16 @@ import (
 // objectSubcommands holds the subcommands of OBJECT. They describe Redis's memory internals, so most return fixed
 // replies. OBJECT ENCODING is emulated because test suites check it.
 var objectSubcommands = newSubcommands("object",
-	&command{name: "encoding", arity: 3, keys: subcommandKey, do: func(c *call) error {
+	&tableRow{name: "encoding", arity: 3, keys: subcommandKey, do: func(c *call) error {
 		return c.object(func(r *wire.Record) { c.text(c.s.encodings.of(r, c.pages(r))) })
 	}},
-	&command{name: "refcount", arity: 3, keys: subcommandKey, metaOnly: true, do: func(c *call) error {
+	&tableRow{name: "refcount", arity: 3, keys: subcommandKey, metaOnly: true, do: func(c *call) error {
 		return c.object(func(*wire.Record) { c.number(1) })
 	}},
-	&command{name: "idletime", arity: 3, keys: subcommandKey, metaOnly: true, do: func(c *call) error {
+	&tableRow{name: "idletime", arity: 3, keys: subcommandKey, metaOnly: true, do: func(c *call) error {
 		return c.object(func(*wire.Record) { c.number(0) }) // The idle time is always 0, because reads are not tracked.
 	}},
-	&command{name: "freq", arity: 3, keys: subcommandKey, metaOnly: true, do: func(c *call) error {
+	&tableRow{name: "freq", arity: 3, keys: subcommandKey, metaOnly: true, do: func(c *call) error {
 		return staticReply("-ERR An LFU maxmemory policy is not selected, access frequency not tracked. " +
 			"Please note that when switching between policies at runtime " +
 			"LRU and LFU data will take some time to adjust.\r\n")
@@ -40,11 +40,11 @@ func (c *call) object(answer func(*wire.Record)) error {
 
 // memorySubcommands holds the subcommands of MEMORY.
 var memorySubcommands = newSubcommands("memory",
-	&command{name: "stats", arity: 2, do: (*call).memoryStats},
-	&command{name: "purge", arity: 2, run: constant(ok)}, // Redis also does nothing unless it uses jemalloc.
-	&command{name: "malloc-stats", arity: 2, run: constantText("Stats not supported for the current allocator")},
-	&command{name: "doctor", arity: 2, run: constantText("Run dc_admin status to see the size of the data.\n")},
-	&command{name: "usage", arity: -3, acl: "read", keys: subcommandKey, do: func(c *call) error {
+	&tableRow{name: "stats", arity: 2, do: (*call).memoryStats},
+	&tableRow{name: "purge", arity: 2, run: constant(ok)}, // Redis also does nothing unless it uses jemalloc.
+	&tableRow{name: "malloc-stats", arity: 2, run: constantText("Stats not supported for the current allocator")},
+	&tableRow{name: "doctor", arity: 2, run: constantText("Run dc_admin status to see the size of the data.\n")},
+	&tableRow{name: "usage", arity: -3, acl: "read", keys: subcommandKey, do: func(c *call) error {
 		if len(c.args) != 3 && (len(c.args) != 5 || !is(c.args[3], "SAMPLES")) {
 			return syntaxError
 		}

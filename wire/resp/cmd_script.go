@@ -10,17 +10,17 @@ import (
 
 // scriptCommands returns the command table rows for Lua scripts and functions. The commands that a script calls run in
 // the script's transaction, so they take effect atomically or not at all.
-func scriptCommands() []*command {
-	all := []*command{
+func scriptCommands() []*tableRow {
+	all := []*tableRow{
 		{name: "script", arity: -2, noScript: true, keys: noKeys, subcommands: scriptSubcommands},
 		{name: "function", arity: -2, noScript: true, keys: noKeys, subcommands: functionSubcommands},
 	}
 	for _, name := range []string{"eval", "evalsha", "eval_ro", "evalsha_ro"} {
-		all = append(all, &command{name: name, arity: -3, noScript: true, keys: noKeys, moreKeys: numKeysAt(2),
+		all = append(all, &tableRow{name: name, arity: -3, noScript: true, keys: noKeys, moreKeys: numKeysAt(2),
 			writes: !strings.HasSuffix(name, "_ro"), do: (*call).eval})
 	}
 	for _, name := range []string{"fcall", "fcall_ro"} {
-		all = append(all, &command{name: name, arity: -3, noScript: true, keys: noKeys, moreKeys: numKeysAt(2),
+		all = append(all, &tableRow{name: name, arity: -3, noScript: true, keys: noKeys, moreKeys: numKeysAt(2),
 			writes: name == "fcall", functions: true, do: (*call).fcall})
 	}
 	return all
@@ -207,7 +207,7 @@ func (c *call) reserveForScript(n int) error {
 
 // allowedInScript reports whether Redis 7.0 lets scripts call the command with args. Of the blocking commands, it
 // allows only BLMPOP, BZMPOP, XREAD and XREADGROUP, which do not block in a script.
-func (c *command) allowedInScript(args [][]byte) bool {
+func (c *tableRow) allowedInScript(args [][]byte) bool {
 	return !c.noScript && !c.immediate && c.blocks != timeoutLast && !(c.name == "cluster" && is(args[1], "RESET"))
 }
 
@@ -243,7 +243,7 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 		return c.execNested(cmd, args, d)
 	}
 	if cmd != nil {
-		c.noteResult(nestedResult{command: cmd, refused: true}, []byte(refused))
+		c.noteResult(nestedResult{tableRow: cmd, refused: true}, []byte(refused))
 	}
 	return []byte(refused), nil
 }
@@ -253,7 +253,7 @@ const maxScriptKeys = 1000
 
 // prefetch reads all keys of cmd, a command that a script has issued, from the store at once. It also adds the keys to
 // c.scriptKeys, so that a retry of the script can read them in advance.
-func (c *call) prefetch(cmd *command, args [][]byte) error {
+func (c *call) prefetch(cmd *tableRow, args [][]byte) error {
 	command, savedArgs := c.command, c.args
 	c.command, c.args = cmd, args
 	names := c.names(nil)
@@ -274,14 +274,14 @@ func loadCost(_ *Server, args [][]byte) int { return compileCost(len(args[2])) }
 
 // scriptSubcommands holds the subcommands of SCRIPT.
 var scriptSubcommands = newSubcommands("script",
-	&command{name: "load", arity: 3, scratch: loadCost, run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{name: "load", arity: 3, scratch: loadCost, run: func(n *clientConn, args [][]byte) staticReply {
 		s, err := n.loadScript(args[2])
 		if err != nil {
 			return scriptError(err, "")
 		}
 		return staticReply(appendBulk(nil, s.Sum))
 	}},
-	&command{name: "exists", arity: -3, run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{name: "exists", arity: -3, run: func(n *clientConn, args [][]byte) staticReply {
 		all := appendHeader(nil, '*', len(args)-2)
 		for _, sum := range args[2:] {
 			if n.s.scripts.find(sum) != nil {
@@ -292,14 +292,14 @@ var scriptSubcommands = newSubcommands("script",
 		}
 		return staticReply(all)
 	}},
-	&command{name: "flush", arity: -2, run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{name: "flush", arity: -2, run: func(n *clientConn, args [][]byte) staticReply {
 		if !validFlushArgs(args) {
 			return errorReply("SCRIPT FLUSH only support SYNC|ASYNC option")
 		}
 		n.s.scripts.Flush()
 		return ok
 	}},
-	&command{name: "kill", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply { return n.s.kill(false) }})
+	&tableRow{name: "kill", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply { return n.s.kill(false) }})
 
 // validFlushArgs reports whether SCRIPT FLUSH or FUNCTION FLUSH has valid arguments: none, ASYNC or SYNC.
 func validFlushArgs(args [][]byte) bool {

@@ -32,7 +32,7 @@ func (s *Server) busyAfter() time.Duration {
 
 // busy returns a BUSY error reply if a script has been running longer than the configured limit and command c is not
 // exempt. Otherwise it returns "".
-func (s *Server) busy(c *command) staticReply {
+func (s *Server) busy(c *tableRow) staticReply {
 	limit := s.busyAfter()
 	if limit == 0 || c == nil || c.allowedBeforeAuth {
 		return ""

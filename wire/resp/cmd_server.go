@@ -99,13 +99,13 @@ const emptyArray = staticReply("*0\r\n")
 // The server replies like a Redis server without modules, whose slow log and latency monitor are turned off.
 var (
 	slowLogSubcommands = newSubcommands("slowlog",
-		&command{name: "get", arity: -2, acl: "admin dangerous", run: constant(emptyArray)},
-		&command{name: "len", arity: 2, acl: "admin dangerous", run: constant(zero)},
-		&command{name: "reset", arity: 2, acl: "admin dangerous", run: constant(ok)})
+		&tableRow{name: "get", arity: -2, acl: "admin dangerous", run: constant(emptyArray)},
+		&tableRow{name: "len", arity: 2, acl: "admin dangerous", run: constant(zero)},
+		&tableRow{name: "reset", arity: 2, acl: "admin dangerous", run: constant(ok)})
 	latencySubcommands = newSubcommands("latency",
-		&command{name: "latest", arity: 2, acl: "admin dangerous", run: constant(emptyArray)})
+		&tableRow{name: "latest", arity: 2, acl: "admin dangerous", run: constant(emptyArray)})
 	moduleSubcommands = newSubcommands("module",
-		&command{name: "list", arity: 2, acl: "admin dangerous", run: constant(emptyArray)})
+		&tableRow{name: "list", arity: 2, acl: "admin dangerous", run: constant(emptyArray)})
 )
 
 // constant returns a handler that always gives the same reply.

@@ -10,8 +10,8 @@ import (
 )
 
 // setCommands returns the command table rows for sets.
-func setCommands() []*command {
-	return []*command{
+func setCommands() []*tableRow {
+	return []*tableRow{
 		{name: "sismember", arity: 3, keys: oneKey, do: on(wire.TypeSet, (*call).lookupOne)},
 		{name: "smismember", arity: -3, keys: oneKey, do: on(wire.TypeSet, (*call).lookupMany)},
 		{name: "smembers", arity: 2, keys: oneKey, do: on(wire.TypeSet, (*call).smembers)},

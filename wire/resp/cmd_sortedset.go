@@ -10,9 +10,9 @@ import (
 )
 
 // sortedSetCommands returns the command table rows for sorted sets.
-func sortedSetCommands() []*command {
+func sortedSetCommands() []*tableRow {
 	const kind = wire.TypeSortedSet
-	return []*command{
+	return []*tableRow{
 		{name: "zscore", arity: 3, keys: oneKey, do: on(wire.TypeSortedSet, (*call).lookupOne)},
 		{name: "zmscore", arity: -3, keys: oneKey, do: on(wire.TypeSortedSet, (*call).lookupMany)},
 		{name: "zcard", arity: 2, keys: oneKey, do: on(kind, (*call).length)},

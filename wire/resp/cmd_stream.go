@@ -13,8 +13,8 @@ import (
 )
 
 // streamCommands returns the command table rows for streams.
-func streamCommands() []*command {
-	return []*command{
+func streamCommands() []*tableRow {
+	return []*tableRow{
 		{name: "xlen", arity: 2, keys: oneKey, do: (*call).xlen},
 		{name: "xrange", arity: -4, keys: oneKey, do: (*call).xrange},
 		{name: "xrevrange", arity: -4, keys: oneKey, do: (*call).xrange},

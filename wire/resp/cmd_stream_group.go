@@ -10,11 +10,11 @@ import (
 
 // xgroupSubcommands holds the subcommands of XGROUP.
 var xgroupSubcommands = newSubcommands("xgroup",
-	&command{name: "create", arity: -5, keys: subcommandKey, writes: true, do: (*call).createGroup},
-	&command{name: "setid", arity: -5, keys: subcommandKey, writes: true, frees: true, do: (*call).setGroupID},
-	&command{name: "destroy", arity: 4, keys: subcommandKey, writes: true, frees: true, do: (*call).destroyGroup},
-	&command{name: "createconsumer", arity: 5, keys: subcommandKey, writes: true, do: (*call).createConsumer},
-	&command{name: "delconsumer", arity: 5, keys: subcommandKey, writes: true, frees: true, do: (*call).deleteConsumer},
+	&tableRow{name: "create", arity: -5, keys: subcommandKey, writes: true, do: (*call).createGroup},
+	&tableRow{name: "setid", arity: -5, keys: subcommandKey, writes: true, frees: true, do: (*call).setGroupID},
+	&tableRow{name: "destroy", arity: 4, keys: subcommandKey, writes: true, frees: true, do: (*call).destroyGroup},
+	&tableRow{name: "createconsumer", arity: 5, keys: subcommandKey, writes: true, do: (*call).createConsumer},
+	&tableRow{name: "delconsumer", arity: 5, keys: subcommandKey, writes: true, frees: true, do: (*call).deleteConsumer},
 	helpSubcommand("XGROUP",
 		"CREATE <key> <groupname> <id|$> [option]",
 		"    Create a new consumer group. Options are:",

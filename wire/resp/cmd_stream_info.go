@@ -9,9 +9,9 @@ import (
 
 // xinfoSubcommands holds the subcommands of XINFO.
 var xinfoSubcommands = newSubcommands("xinfo",
-	&command{name: "stream", arity: -3, keys: subcommandKey, do: (*call).streamInfo},
-	&command{name: "groups", arity: 3, keys: subcommandKey, do: (*call).groupsInfo},
-	&command{name: "consumers", arity: 4, keys: subcommandKey, do: (*call).consumersInfo},
+	&tableRow{name: "stream", arity: -3, keys: subcommandKey, do: (*call).streamInfo},
+	&tableRow{name: "groups", arity: 3, keys: subcommandKey, do: (*call).groupsInfo},
+	&tableRow{name: "consumers", arity: 4, keys: subcommandKey, do: (*call).consumersInfo},
 	helpSubcommand("XINFO",
 		"CONSUMERS <key> <groupname>",
 		"    Show consumers of <groupname>.",

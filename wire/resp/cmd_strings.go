@@ -15,8 +15,8 @@ import (
 )
 
 // stringCommands returns the command table rows for strings.
-func stringCommands() []*command {
-	return []*command{
+func stringCommands() []*tableRow {
+	return []*tableRow{
 		{name: "get", arity: 2, keys: oneKey, request: (*call).load, do: (*call).getString},
 		{name: "mget", arity: -2, keys: allKeys, do: (*call).mget},
 		{name: "strlen", arity: 2, keys: oneKey, request: (*call).load, do: (*call).strlen},

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A command is a row of the command table. It describes a Redis command such as GET, or a subcommand such as CLIENT ID,
+// A tableRow is a row of the command table. It describes a Redis command such as GET, or a subcommand such as CLIENT ID,
 // whose name is "client|id".
 //
 // # How to add a command
@@ -44,7 +44,7 @@ import (
 // Then regenerate docs/redis-commands.md:
 //
 //	go test ./wire/resp -run TestCommandsPage -update-commands
-type command struct {
+type tableRow struct {
 	name  string
 	arity int // arity is the number of arguments, including the command name. A negative value -n means at least n.
 	// keys locates the key arguments: the index of the first key, the index of the last key (negative values count from
@@ -99,7 +99,7 @@ type command struct {
 	request func(*call, *store.Request) bool
 	stored  func(*call, bool)
 
-	subcommands map[string]*command // subcommands by lower-case name, or nil if there are none
+	subcommands map[string]*tableRow // subcommands by lower-case name, or nil if there are none
 
 	// run is the handler for a command that uses only the connection or the server, and not the store. It must not
 	// retain args.
@@ -108,14 +108,14 @@ type command struct {
 	// is called only if run returns an empty reply. Inside a transaction or script, only the store handler is called.
 	run func(n *clientConn, args [][]byte) staticReply
 
-	// scratch, if not nil, returns how many bytes of temporary memory the handler command.run needs for args. The
+	// scratch, if not nil, returns how many bytes of temporary memory the handler tableRow.run needs for args. The
 	// result excludes a few copies of the arguments, which are always reserved.
 	scratch func(s *Server, args [][]byte) int
 
 	stats *commandCounter
 }
 
-// These are the values of command.channels.
+// These are the values of tableRow.channels.
 const (
 	firstChannel = 1 + iota
 	allChannels
@@ -124,8 +124,8 @@ const (
 
 // commandGroups returns the definitions of all Redis commands, grouped by ACL category, such as "hash" or "list".
 // Commands that manage the server are under the key "", because they share no category.
-func commandGroups() map[string][]*command {
-	return map[string][]*command{
+func commandGroups() map[string][]*tableRow {
+	return map[string][]*tableRow{
 		"string": stringCommands(), "bitmap": bitCommands(), "keyspace": keyCommands(), "hash": hashCommands(),
 		"set": setCommands(), "sortedset": sortedSetCommands(), "list": listCommands(), "stream": streamCommands(),
 		"hyperloglog": hyperLogLogCommands(), "scripting": scriptCommands(), "transaction": transactionCommands(),
@@ -134,8 +134,8 @@ func commandGroups() map[string][]*command {
 }
 
 // newCommandTable returns a new table of all commands, keyed by lower-case name.
-func newCommandTable() map[string]*command {
-	byName := make(map[string]*command)
+func newCommandTable() map[string]*tableRow {
+	byName := make(map[string]*tableRow)
 	for category, list := range commandGroups() {
 		for _, c := range list {
 			byName[c.name] = c
@@ -154,7 +154,7 @@ func newCommandTable() map[string]*command {
 
 // finish initializes the fields of c that are derived from its definition, such as its statistics counters and ACL
 // categories. category is the ACL category that c shares with related commands, such as "hash", or "" for none.
-func (c *command) finish(category string) {
+func (c *tableRow) finish(category string) {
 	c.stats = new(commandCounter)
 	c.singleRead = !c.writes && c.keys == oneKey && c.moreKeys == nil && !c.metaOnly && !c.undeclaredKeys
 	if c.categories = strings.Fields(c.acl); c.subcommands != nil && c.run == nil {
@@ -173,8 +173,8 @@ func (c *command) finish(category string) {
 	}
 }
 
-func transactionCommands() []*command {
-	return []*command{
+func transactionCommands() []*tableRow {
+	return []*tableRow{
 		{name: "multi", arity: 1, immediate: true, run: (*clientConn).multi},
 		{name: "exec", arity: 1, immediate: true, writes: true, run: (*clientConn).prepareExec, do: (*call).exec},
 		{name: "discard", arity: 1, immediate: true, run: (*clientConn).discard},
@@ -184,8 +184,8 @@ func transactionCommands() []*command {
 	}
 }
 
-func connectionCommands() []*command {
-	return []*command{
+func connectionCommands() []*tableRow {
+	return []*tableRow{
 		{name: "ping", arity: -1, allowedWhileSubscribed: true, run: (*clientConn).ping},
 		{name: "echo", arity: 2, run: (*clientConn).echo},
 		{name: "select", arity: 2, run: (*clientConn).selectDB, do: (*call).selectNested},
@@ -207,8 +207,8 @@ func connectionCommands() []*command {
 
 // serverCommands returns the commands that concern the server itself, plus SORT and SORT_RO, which belong to no single
 // data type.
-func serverCommands() []*command {
-	return []*command{
+func serverCommands() []*tableRow {
+	return []*tableRow{
 		{name: "time", arity: 1, run: serverTime},
 		{name: "role", arity: 1, acl: "admin dangerous", run: (*clientConn).role},
 		{name: "sentinel", arity: -2, noScript: true, subcommands: sentinelSubcommands},
@@ -230,16 +230,16 @@ func serverCommands() []*command {
 }
 
 // inCategory reports whether the command belongs to the given ACL category.
-func (c *command) inCategory(category string) bool {
+func (c *tableRow) inCategory(category string) bool {
 	return category == "all" || category != "" && slices.Contains(c.categories, category)
 }
 
 // acceptsArgs reports whether n arguments, including the command name, satisfy the command's arity.
-func (c *command) acceptsArgs(n int) bool { return n == c.arity || c.arity < 0 && n >= -c.arity }
+func (c *tableRow) acceptsArgs(n int) bool { return n == c.arity || c.arity < 0 && n >= -c.arity }
 
 // multiKeyCost estimates the bytes of memory needed to execute a command with a variable number of keys, such as MGET.
 // It returns 0 for other commands, and for a single key.
-func (c *command) multiKeyCost(args [][]byte) (size int) {
+func (c *tableRow) multiKeyCost(args [][]byte) (size int) {
 	if c.keys[1] < 0 && len(args) > 2 {
 		for _, arg := range args {
 			size += len(arg) + keyCost
@@ -250,7 +250,7 @@ func (c *command) multiKeyCost(args [][]byte) (size int) {
 
 // find returns the command or subcommand that args names. If the name is unknown, it returns nil and an error reply. If
 // the number of arguments is wrong, it returns the command and an error reply.
-func (s *Server) find(args [][]byte) (c *command, refused staticReply) {
+func (s *Server) find(args [][]byte) (c *tableRow, refused staticReply) {
 	c = s.lookup(args[0])
 	if c == nil {
 		return nil, unknownCommand(args)
@@ -270,7 +270,7 @@ func (s *Server) find(args [][]byte) (c *command, refused staticReply) {
 }
 
 // lookup returns the command with the given name, ignoring case, or nil if there is none.
-func (s *Server) lookup(name []byte) *command {
+func (s *Server) lookup(name []byte) *tableRow {
 	var lower [16]byte
 	if len(name) > len(lower) {
 		return nil
@@ -310,8 +310,8 @@ func unknownCommand(args [][]byte) staticReply {
 
 // newSubcommands indexes the subcommands of the command name, and renames each to "name|subcommand". If parts has no
 // HELP, it adds one that lists the subcommands. Scripts may call HELP, and every subcommand of some commands.
-func newSubcommands(name string, parts ...*command) map[string]*command {
-	all := make(map[string]*command, len(parts))
+func newSubcommands(name string, parts ...*tableRow) map[string]*tableRow {
+	all := make(map[string]*tableRow, len(parts))
 	var names []string
 	for _, p := range parts {
 		names = append(names, strings.ToUpper(p.name))
@@ -330,11 +330,11 @@ func newSubcommands(name string, parts ...*command) map[string]*command {
 
 // helpSubcommand returns the HELP subcommand of the command named by the first parameter. The subcommand replies with
 // the given lines, between Redis's standard header and footer.
-func helpSubcommand(of string, lines ...string) *command {
+func helpSubcommand(of string, lines ...string) *tableRow {
 	all := appendHeader(nil, '*', len(lines)+3)
 	all = fmt.Appendf(all, "+%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n", of)
 	for _, line := range append(lines, "HELP", "    Prints this help.") {
 		all = fmt.Appendf(all, "+%s\r\n", line)
 	}
-	return &command{name: "help", arity: 2, run: func(*clientConn, [][]byte) staticReply { return staticReply(all) }}
+	return &tableRow{name: "help", arity: 2, run: func(*clientConn, [][]byte) staticReply { return staticReply(all) }}
 }

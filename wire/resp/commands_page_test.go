@@ -85,19 +85,19 @@ The server knows these commands, but always replies with an error.
 
 // withSubcommands returns the commands and their subcommands, sorted by name. It omits commands such as CONFIG that
 // cannot be called without a subcommand.
-func withSubcommands(commands []*command) (all []*command) {
+func withSubcommands(commands []*tableRow) (all []*tableRow) {
 	for _, c := range commands {
 		if c.run != nil || c.do != nil {
 			all = append(all, c)
 		}
 		all = slices.AppendSeq(all, maps.Values(c.subcommands))
 	}
-	slices.SortFunc(all, func(a, b *command) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(all, func(a, b *tableRow) int { return strings.Compare(a.name, b.name) })
 	return all
 }
 
 // refusalReason explains why the server always replies to c with an error. It returns "" if c is supported.
-func refusalReason(c *command) string {
+func refusalReason(c *tableRow) string {
 	switch run := reflect.ValueOf(c.run).Pointer(); {
 	case run == reflect.ValueOf(noCluster).Pointer():
 		return "The server presents itself as a standalone Redis, not as a Redis Cluster."

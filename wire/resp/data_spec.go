@@ -12,7 +12,7 @@ var (
 )
 
 // keysOf returns the indexes of the arguments that are keys.
-func (c *command) keysOf(args [][]byte) (indexes []int) {
+func (c *tableRow) keysOf(args [][]byte) (indexes []int) {
 	last := c.keys[1]
 	if last < 0 {
 		last += len(args)

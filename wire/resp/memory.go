@@ -26,7 +26,7 @@ func (cc *clientConn) admit(pool *budget.Pool, size int) (taken int, ok bool) {
 
 // runCost returns how many bytes of memory to reserve before calling the handler c.run. The estimate includes copies of
 // the arguments, because the handler's reply may repeat them.
-func (c *command) runCost(s *Server, args [][]byte) int {
+func (c *tableRow) runCost(s *Server, args [][]byte) int {
 	size := 4*sizeOf(args) + argumentWork*len(args)
 	if c.scratch != nil {
 		size += c.scratch(s, args)

@@ -83,7 +83,7 @@ func (c *call) inheritWatch(watched map[store.Name]uint64, key []byte) {
 }
 
 // subcall returns a call that runs cmd on behalf of c, with its own memory lease.
-func (c *call) subcall(cmd *command, args [][]byte) *call {
+func (c *call) subcall(cmd *tableRow, args [][]byte) *call {
 	return &call{dialect: c.dialect, s: c.s, client: c.client, command: cmd, args: args, db: c.db, arrival: c.arrival,
 		user: c.user, lease: c.client.conn.Budget().Work.Lease()}
 }
@@ -110,7 +110,7 @@ func (c *call) execStepwise(ctx context.Context) error {
 				return sub.err
 			}
 			wrote = wrote || sub.command.writes
-			c.noteResult(nestedResult{command: sub.command, outcome: sub.outcome}, sub.out)
+			c.noteResult(nestedResult{tableRow: sub.command, outcome: sub.outcome}, sub.out)
 			c.db = sub.db
 			from := len(c.out)
 			if c.out = append(c.out, sub.out...); len(sub.out) > smallReply && !c.fits(0) {
@@ -126,7 +126,7 @@ func (c *call) execStepwise(ctx context.Context) error {
 // step executes st, one command of a transaction that the store cannot apply atomically. It returns the finished call,
 // which holds the command's reply.
 func (c *call) step(ctx context.Context, st *step) *call {
-	sub := c.subcall(st.command, st.args)
+	sub := c.subcall(st.tableRow, st.args)
 	sub.dialect = st.dialect
 	if st.do == nil {
 		sub.out = []byte(st.staticReply)
@@ -149,7 +149,7 @@ func (c *call) step(ctx context.Context, st *step) *call {
 	}
 	if sub.err = c.s.engine.Status(st.name, err); sub.err != nil {
 		sub.outcome = outcomeOf(sub.err)
-		sub.out = appendError(sub.out[:0], st.command, sub.err)
+		sub.out = appendError(sub.out[:0], st.tableRow, sub.err)
 	}
 	return sub
 }
@@ -163,7 +163,7 @@ func (c *call) concurrentSteps(steps []step) int {
 	const maxSteps = 64
 	keys := make(map[string]struct{})
 	for i, st := range steps[:min(len(steps), maxSteps)] {
-		if st.do == nil || st.command != steps[0].command || st.keys != oneKey || st.moreKeys != nil {
+		if st.do == nil || st.tableRow != steps[0].tableRow || st.keys != oneKey || st.moreKeys != nil {
 			return max(i, 1)
 		}
 		key := string(st.args[1])

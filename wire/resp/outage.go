@@ -51,7 +51,7 @@ func (s *Server) initialWaitMode() waitMode {
 }
 
 // maxWaitFor returns for how long the connection's next command, c, may wait for the store.
-func (cc *clientConn) maxWaitFor(c *command) time.Duration {
+func (cc *clientConn) maxWaitFor(c *tableRow) time.Duration {
 	if cc.waitMode.Load() == undecided {
 		if c.inCategory("string") && time.Since(cc.opened) < cc.s.Limits().RequestTimeout {
 			cc.waitMode.Store(failsFast)
@@ -88,7 +88,7 @@ type waitState struct {
 const maxUnexplained = 3
 
 // newWaitState returns the waitState for the connection's next command, c.
-func (cc *clientConn) newWaitState(c *command) waitState {
+func (cc *clientConn) newWaitState(c *tableRow) waitState {
 	// The workers of RQ and Celery use redis-py, which names itself from version 5 on.
 	closes := cc.s.cfg.OutageWait > 0 && strings.HasPrefix(cc.library, "redis-py")
 	return waitState{limit: cc.maxWaitFor(c), db: cc.db, closes: closes}

@@ -27,7 +27,7 @@ var refusalReasons = map[string]string{
 
 // countError records an error reply with the given code to command c, and logs the reply if it is a refusal. c is nil
 // if the command is unknown or was not parsed. countError does nothing if code is empty.
-func (s *Server) countError(c *command, code string) {
+func (s *Server) countError(c *tableRow, code string) {
 	if code == "" {
 		return
 	}
@@ -86,7 +86,7 @@ func unknownCode(prefix string, name []byte) string {
 }
 
 // appendError appends to dst the error reply for command c, which has failed with err.
-func appendError(dst []byte, c *command, err error) []byte {
+func appendError(dst []byte, c *tableRow, err error) []byte {
 	switch {
 	case err == keyspace.ErrNeedsUpgrade:
 		return append(dst, notYet...)

@@ -126,7 +126,7 @@ func codeOf(answer []byte) string {
 
 // A nestedResult is the outcome of a command that ran inside a transaction or script. It is used for statistics.
 type nestedResult struct {
-	*command
+	*tableRow
 	outcome wire.Status
 	code    string // error code of the reply, or "" on success
 	refused bool   // whether the command was rejected before execution
@@ -155,10 +155,10 @@ func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
 	share := took / time.Duration(max(within, 1))
 	for e, n := range c.results {
 		for range n {
-			if s.countError(e.command, e.code); e.refused {
+			if s.countError(e.tableRow, e.code); e.refused {
 				e.stats.refused.Add(1)
 			} else {
-				s.countOne(e.command, e.outcome, share)
+				s.countOne(e.tableRow, e.outcome, share)
 			}
 		}
 		if e.code == code {
@@ -172,7 +172,7 @@ func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
 	s.countOne(c.command, outcome, took)
 }
 
-func (s *Server) countOne(c *command, outcome wire.Status, took time.Duration) {
+func (s *Server) countOne(c *tableRow, outcome wire.Status, took time.Duration) {
 	c.stats.Add(outcome)
 	c.stats.took.Add(int64(took))
 	if s.cfg.Observe != nil {
@@ -188,7 +188,7 @@ func (s *Server) Stats() Stats {
 	stats.Subscribers, stats.Subscriptions = s.pubsub.subscribers.Load(), s.pubsub.subscriptions.Load()
 	stats.TrackingClients, stats.TrackedKeys = int64(trackers), int64(keys)
 	stats.SlowSubscribers, stats.FeedGaps = serve.SlowReceivers(s.Server), s.pubsub.gaps.Load()+s.tracking.gaps.Load()
-	add := func(c *command) {
+	add := func(c *tableRow) {
 		now := commandStats{c.stats.Load(), c.stats.refused.Load(), time.Duration(c.stats.took.Load())}
 		if now != (commandStats{}) {
 			stats.commands[c.name] = now

@@ -48,10 +48,10 @@ type trackedCall struct {
 }
 
 // readsKeys reports whether clients may cache the result of c until one of its keys changes.
-func (c *command) readsKeys() bool { return !c.writes && !c.noScript && !c.immediate }
+func (c *tableRow) readsKeys() bool { return !c.writes && !c.noScript && !c.immediate }
 
 // track returns the trackedCall for a command that is about to be dispatched, or nil if it needs none.
-func (cc *clientConn) track(clock *changeClock, c *command, args [][]byte) *trackedCall {
+func (cc *clientConn) track(clock *changeClock, c *tableRow, args [][]byte) *trackedCall {
 	tr := cc.tracker.Load()
 	if tr == nil && !c.writes {
 		return nil
@@ -70,8 +70,8 @@ func (cc *clientConn) track(clock *changeClock, c *command, args [][]byte) *trac
 
 // readsLaggingKey reports whether the command reads a key whose latest acknowledged write has not arrived in the feed.
 // It reports each such write only once.
-func (cc *clientConn) readsLaggingKey(clock *changeClock, c *command, args [][]byte) (found bool) {
-	check := func(c *command, args [][]byte) {
+func (cc *clientConn) readsLaggingKey(clock *changeClock, c *tableRow, args [][]byte) (found bool) {
+	check := func(c *tableRow, args [][]byte) {
 		for _, i := range c.keysOf(args) {
 			if lagging := &clock.slots[clock.slot(string(args[i]))].lagging; !c.writes && lagging.Load() {
 				lagging.Store(false)
@@ -82,7 +82,7 @@ func (cc *clientConn) readsLaggingKey(clock *changeClock, c *command, args [][]b
 	check(c, args)
 	if t := cc.current.transaction; t != nil {
 		for i := range t.steps {
-			check(t.steps[i].command, t.steps[i].args)
+			check(t.steps[i].tableRow, t.steps[i].args)
 		}
 	}
 	return found

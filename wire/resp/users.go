@@ -80,7 +80,7 @@ func (us *users) names() []string {
 
 // set creates or updates the named user by applying the given ACL rules. If a rule is invalid, set changes nothing and
 // returns that rule as the first result. If a size limit is exceeded, the first result is the user's name.
-func (us *users) set(name string, rules []string, table map[string]*command) (wrong string, err error) {
+func (us *users) set(name string, rules []string, table map[string]*tableRow) (wrong string, err error) {
 	us.mu.Lock()
 	defer us.mu.Unlock()
 	u, r := us.byName[name], noPermissions
@@ -141,7 +141,7 @@ func (us *users) login(name, password string) *user {
 
 // covers reports whether an ACL rule such as "+get" or "-@admin" applies to c. A rule that names a command also covers
 // its subcommands.
-func covers(rule string, c *command) bool {
+func covers(rule string, c *tableRow) bool {
 	name := rule[1:]
 	if category, is := strings.CutPrefix(name, "@"); is {
 		return c.inCategory(category)
@@ -151,7 +151,7 @@ func covers(rule string, c *command) bool {
 }
 
 // mayRun reports whether the permissions allow command c, regardless of its keys.
-func (perm *permissions) mayRun(c *command) bool {
+func (perm *permissions) mayRun(c *tableRow) bool {
 	if perm.unrestricted {
 		return true
 	}
@@ -164,7 +164,7 @@ func (perm *permissions) mayRun(c *command) bool {
 }
 
 // mayUse reports whether the permissions allow access to all keys of command c with the given arguments.
-func (perm *permissions) mayUse(c *command, args [][]byte) bool {
+func (perm *permissions) mayUse(c *tableRow, args [][]byte) bool {
 	if perm.unrestricted || slices.Contains(perm.keys, "*") {
 		return true
 	}
@@ -179,7 +179,7 @@ func (perm *permissions) mayUse(c *command, args [][]byte) bool {
 }
 
 // mayUseChannels reports whether the permissions allow all channels of command c with the given arguments.
-func (perm *permissions) mayUseChannels(c *command, args [][]byte) bool {
+func (perm *permissions) mayUseChannels(c *tableRow, args [][]byte) bool {
 	switch c.channels {
 	case 0:
 		return true
@@ -223,7 +223,7 @@ func (u *user) mayRead(key string) bool {
 
 // check returns a NOPERM error reply if the permissions forbid command c or one of its keys or channels, and ""
 // otherwise.
-func (perm *permissions) check(c *command, args [][]byte) staticReply {
+func (perm *permissions) check(c *tableRow, args [][]byte) staticReply {
 	switch {
 	case !perm.mayRun(c):
 		return codedError("NOPERM", "this user has no permissions to run the '"+c.name+"' command")
@@ -237,7 +237,7 @@ func (perm *permissions) check(c *command, args [][]byte) staticReply {
 
 // check returns an error reply if the user's current permissions forbid command c, and "" otherwise. It rechecks queued
 // and blocked commands, because permissions may have changed since they arrived.
-func (u *user) check(c *command, args [][]byte) staticReply {
+func (u *user) check(c *tableRow, args [][]byte) staticReply {
 	if r := u.perms.Load(); r != nil {
 		return r.check(c, args)
 	}
@@ -259,7 +259,7 @@ const (
 )
 
 // applyRule returns a copy of the permissions with one ACL SETUSER rule applied.
-func (perm permissions) applyRule(rule string, table map[string]*command) (permissions, error) {
+func (perm permissions) applyRule(rule string, table map[string]*tableRow) (permissions, error) {
 	if rule == "" {
 		return perm, errRule
 	}
@@ -345,7 +345,7 @@ func addPattern(to *[]string, pattern string) error {
 }
 
 // allow adds a lower-case command rule such as "+get" or "-@admin". It fails if the rule matches no command in table.
-func (perm *permissions) allow(rule string, table map[string]*command) error {
+func (perm *permissions) allow(rule string, table map[string]*tableRow) error {
 	known := false
 	for _, c := range table {
 		known = known || covers(rule, c)

@@ -48,6 +48,6 @@ func (cc *clientConn) endHold() {
 }
 
 // changesSubscriptions reports whether c is SUBSCRIBE, UNSUBSCRIBE, or a pattern or sharded form of them.
-func (c *command) changesSubscriptions() bool {
+func (c *tableRow) changesSubscriptions() bool {
 	return c.allowedWhileSubscribed && c.inCategory("pubsub")
 }
