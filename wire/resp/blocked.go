@@ -78,7 +78,7 @@ func (cc *clientConn) beginBlocking(c *call) {
 		w.keys = w.keys[:1] // Wait only on the source key; the second key is the destination.
 	}
 	w.Overhead = w.call.Own(w.Keep)
-	w.blocked, w.Waits = w, true
+	w.blocked, w.Queue, w.Waits = w, w, true
 	w.Overtime, w.Renews = forever, true // Do decides when to stop waiting.
 	cc.enableWaiting()
 	if cc.drainFirst = mutant.GoneWaiterPops; !cc.drainFirst {
@@ -110,8 +110,8 @@ func (w *blockedCall) demand() hub.Demand {
 	if strings.HasPrefix(w.command.name, "bz") {
 		d.Class = "zset"
 	} else if w.command.blocks == blockOption {
-		r, _ := parseXRead(w.args)
-		if d.Consumes, d.Class = r.group != nil, "group "+string(r.group); d.Consumes {
+		group := ConsumerGroup(w.args)
+		if d.Consumes, d.Class = group != nil, "group "+string(group); d.Consumes {
 			d.Kinds = wire.RecordKinds // XREADGROUP fails when its stream disappears.
 		}
 	}
@@ -279,6 +279,19 @@ func (w *blockedCall) serveQueue(ctx context.Context) bool {
 		return w.company[i+1].Txn()
 	})
 	return len(results) > 0
+}
+
+// MayTake implements [command.WaitQueue].
+func (w *blockedCall) MayTake(name store.Name, n int) bool {
+	spare := 0
+	if w.overdue {
+		spare = n - 1
+	}
+	if w.waiter.MayTake(name, spare) {
+		return true
+	}
+	w.yielded = true
+	return false
 }
 
 // AppendAnswer appends the reply of the embedded call to dst, for package serve.

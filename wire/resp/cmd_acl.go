@@ -9,14 +9,14 @@ import (
 // aclSubcommands holds the subcommands of ACL. Clients may create and delete users only if Config.AllowFlush is set.
 // Users are kept in memory and are lost when the server exits.
 var aclSubcommands = newSubcommands("acl",
-	&tableRow{name: "whoami", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{Spec: Spec{name: "whoami", arity: 2}, run: func(n *clientConn, _ [][]byte) staticReply {
 		return staticReply(appendBulk(nil, n.user.name))
 	}},
-	&tableRow{name: "users", arity: 2, acl: "admin dangerous", scratch: usersCost,
+	&tableRow{Spec: Spec{name: "users", arity: 2, acl: "admin dangerous"}, scratch: usersCost,
 		run: func(n *clientConn, _ [][]byte) staticReply {
 			return arrayReply(n.s.users.names())
 		}},
-	&tableRow{name: "list", arity: 2, acl: "admin dangerous", scratch: usersCost,
+	&tableRow{Spec: Spec{name: "list", arity: 2, acl: "admin dangerous"}, scratch: usersCost,
 		run: func(n *clientConn, _ [][]byte) staticReply {
 			all := n.s.users.names()
 			for i, name := range all {
@@ -26,10 +26,10 @@ var aclSubcommands = newSubcommands("acl",
 			}
 			return arrayReply(all)
 		}},
-	&tableRow{name: "getuser", arity: 3, acl: "admin dangerous", run: (*clientConn).getUser},
-	&tableRow{name: "setuser", arity: -3, acl: "admin dangerous", run: (*clientConn).setUser},
-	&tableRow{name: "deluser", arity: -3, acl: "admin dangerous", run: (*clientConn).delUser},
-	&tableRow{name: "cat", arity: -2, run: (*clientConn).categories},
+	&tableRow{Spec: Spec{name: "getuser", arity: 3, acl: "admin dangerous"}, run: (*clientConn).getUser},
+	&tableRow{Spec: Spec{name: "setuser", arity: -3, acl: "admin dangerous"}, run: (*clientConn).setUser},
+	&tableRow{Spec: Spec{name: "deluser", arity: -3, acl: "admin dangerous"}, run: (*clientConn).delUser},
+	&tableRow{Spec: Spec{name: "cat", arity: -2}, run: (*clientConn).categories},
 	helpSubcommand("ACL",
 		"CAT [<category>]",
 		"    List all commands that belong to <category>, or all command categories",

@@ -11,15 +11,15 @@ import (
 
 // bitCommands returns the commands that treat a string as a bitmap. Bit 0 is the most significant bit of the first
 // byte.
-func bitCommands() []*tableRow {
-	return []*tableRow{
-		{name: "getbit", arity: 3, keys: oneKey, request: (*call).load, do: (*call).getBit},
-		{name: "setbit", arity: 4, keys: oneKey, writes: true, do: (*call).setBit},
-		{name: "bitcount", arity: -2, keys: oneKey, request: (*call).load, do: (*call).bitCount},
-		{name: "bitpos", arity: -3, keys: oneKey, request: (*call).load, do: (*call).bitPos},
-		{name: "bitop", arity: -4, keys: [3]int{2, -1, 1}, writes: true, do: (*call).bitOp},
-		{name: "bitfield", arity: -2, keys: oneKey, writes: true, do: (*call).bitField},
-		{name: "bitfield_ro", arity: -2, keys: oneKey, amplifies: true, do: (*call).bitField},
+func bitCommands() []*Spec {
+	return []*Spec{
+		{name: "getbit", arity: 3, keys: oneKey, request: (*Call).load, Do: (*Call).getBit},
+		{name: "setbit", arity: 4, keys: oneKey, writes: true, Do: (*Call).setBit},
+		{name: "bitcount", arity: -2, keys: oneKey, request: (*Call).load, Do: (*Call).bitCount},
+		{name: "bitpos", arity: -3, keys: oneKey, request: (*Call).load, Do: (*Call).bitPos},
+		{name: "bitop", arity: -4, keys: [3]int{2, -1, 1}, writes: true, Do: (*Call).bitOp},
+		{name: "bitfield", arity: -2, keys: oneKey, writes: true, Do: (*Call).bitField},
+		{name: "bitfield_ro", arity: -2, keys: oneKey, amplifies: true, Do: (*Call).bitField},
 	}
 }
 
@@ -49,7 +49,7 @@ func bitAt(value []byte, at int64) byte {
 	return value[at>>3] >> (7 - at&7) & 1
 }
 
-func (c *call) getBit() error {
+func (c *Call) getBit() error {
 	at, err := bitOffset(c.args[2], 0)
 	if err != nil {
 		return err
@@ -61,10 +61,10 @@ func (c *call) getBit() error {
 
 // growBits returns a copy of the value of the record old, padded with zero bytes if necessary. The parameter end is the
 // minimum length of the result in bits.
-func (c *call) growBits(old *wire.Record, end int64) ([]byte, error) {
+func (c *Call) growBits(old *wire.Record, end int64) ([]byte, error) {
 	value := valueOf(old)
 	size := (end + 7) / 8
-	if size > int64(c.s.cfg.MaxValue) {
+	if size > int64(c.Settings.MaxValue) {
 		return nil, tooLarge
 	}
 	if err := c.reserve(max(int(size), len(value))); err != nil {
@@ -75,7 +75,7 @@ func (c *call) growBits(old *wire.Record, end int64) ([]byte, error) {
 	return next, nil
 }
 
-func (c *call) setBit() error {
+func (c *Call) setBit() error {
 	at, err := bitOffset(c.args[2], 0)
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (c *call) setBit() error {
 
 // bitRange parses the arguments "start [end [BYTE | BIT]]" and returns the offsets of the first and last selected bits
 // of value. If the range is empty, last is less than first.
-func (c *call) bitRange(args [][]byte, value []byte) (first, last int64, err error) {
+func (c *Call) bitRange(args [][]byte, value []byte) (first, last int64, err error) {
 	size, unit := int64(len(value)), int64(8)
 	if len(args) == 3 {
 		switch {
@@ -132,7 +132,7 @@ func (c *call) bitRange(args [][]byte, value []byte) (first, last int64, err err
 }
 
 // bitCount executes BITCOUNT key [start end [BYTE | BIT]].
-func (c *call) bitCount() error {
+func (c *Call) bitCount() error {
 	args := c.args[2:]
 	if len(args) == 1 || len(args) > 3 {
 		return syntaxError
@@ -167,7 +167,7 @@ func (c *call) bitCount() error {
 
 // bitPos executes BITPOS key bit [start [end [BYTE | BIT]]]. If no end is given, the value counts as padded with zeros
 // on the right.
-func (c *call) bitPos() error {
+func (c *Call) bitPos() error {
 	bit, isNumber := integer(c.args[2])
 	switch {
 	case !isNumber:
@@ -214,7 +214,7 @@ func (c *call) bitPos() error {
 }
 
 // bitOp executes BITOP AND|OR|XOR|NOT destkey key [key ...].
-func (c *call) bitOp() error {
+func (c *Call) bitOp() error {
 	var op func(a, b byte) byte
 	switch {
 	case is(c.args[1], "AND"):
@@ -276,7 +276,7 @@ const badFieldType = staticReply("-ERR Invalid bitfield type. Use something like
 	"Note that u64 is not supported but i64 is.\r\n")
 
 // parseBitFields parses the arguments of BITFIELD into a list of operations.
-func (c *call) parseBitFields() (all []bitFieldOp, err error) {
+func (c *Call) parseBitFields() (all []bitFieldOp, err error) {
 	overflow := byte('w')
 	for rest := c.args[2:]; len(rest) > 0; {
 		if is(rest[0], "OVERFLOW") && len(rest) > 1 {
@@ -335,7 +335,7 @@ func (c *call) parseBitFields() (all []bitFieldOp, err error) {
 //	SET type offset value
 //	INCRBY type offset increment
 //	OVERFLOW WRAP|SAT|FAIL
-func (c *call) bitField() error {
+func (c *Call) bitField() error {
 	all, err := c.parseBitFields()
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 )
 
 // This file has the handlers of blocking commands. BLPOP and similar commands block until a list or sorted set has an
-// element. XREAD and XREADGROUP block until a stream has new entries. The waiting is in blocked.go.
+// element. XREAD and XREADGROUP block until a stream has new entries. The server does the waiting.
 //
 // Inside a transaction these commands do not block. Scripts may call BLMPOP and BZMPOP, which do not block
 // there either, and XREAD and XREADGROUP without BLOCK.
@@ -23,7 +23,7 @@ const (
 )
 
 // mayBlock reports whether the command, with these arguments, may block until data is available.
-func (c *tableRow) mayBlock(args [][]byte) bool {
+func (c *Spec) mayBlock(args [][]byte) bool {
 	if c.blocks != blockOption {
 		return c.blocks != 0
 	}
@@ -35,7 +35,7 @@ func (c *tableRow) mayBlock(args [][]byte) bool {
 const forever = 100 * 365 * 24 * time.Hour
 
 // blockTimeout parses the timeout of a blocking command from its arguments.
-func (c *tableRow) blockTimeout(args [][]byte) (time.Duration, error) {
+func (c *Spec) blockTimeout(args [][]byte) (time.Duration, error) {
 	if c.blocks == blockOption {
 		r, err := parseXRead(args)
 		return r.timeout, err
@@ -59,10 +59,10 @@ func (c *tableRow) blockTimeout(args [][]byte) (time.Duration, error) {
 }
 
 // blocking wraps a handler for use in a blocking command such as BLPOP. The wrapper validates the timeout argument and
-// then calls the handler once. The waiting and retrying happen in blockedCall.Do.
-func blocking(do func(*call) error) func(*call) error {
-	return func(c *call) error {
-		if _, err := c.command.blockTimeout(c.args); err != nil {
+// then calls the handler once. The server waits and retries.
+func blocking(do func(*Call) error) func(*Call) error {
+	return func(c *Call) error {
+		if _, err := c.Spec.blockTimeout(c.args); err != nil {
 			return err
 		}
 		return do(c)
@@ -70,14 +70,26 @@ func blocking(do func(*call) error) func(*call) error {
 }
 
 // replyEmpty replies with a null array and marks the call as a miss. A blocking command then waits and retries.
-func (c *call) replyEmpty() {
+func (c *Call) replyEmpty() {
 	c.outcome = wire.NotOK
 	c.nullArray()
 }
 
+// A WaitQueue is a blocking command's place among the clients that wait for the same keys.
+type WaitQueue interface {
+	// MayTake reports whether the command may remove data from the record name, which holds n elements.
+	MayTake(name store.Name, n int) bool
+}
+
+// mayTake reports whether the command may remove data from key, which holds n elements. A blocking command must leave
+// them to the clients that have waited longer.
+func (c *Call) mayTake(key []byte, n int) bool {
+	return c.Queue == nil || c.Queue.MayTake(store.Name{DB: c.db, Key: string(key)}, n)
+}
+
 // openSource opens the collection at key for a pop command. If the client has already blocked, a key of another type
 // counts as empty instead of causing an error. So does a key whose elements are for clients that have waited longer.
-func (c *call) openSource(key []byte, kind wire.Type) (*openCollection, error) {
+func (c *Call) openSource(key []byte, kind wire.Type) (*openCollection, error) {
 	h, err := c.open(key, kind)
 	if err == errType && c.waited || err == nil && h.Len() > 0 && !c.mayTake(key, h.Len()) {
 		h = &openCollection{key: key}
@@ -88,9 +100,9 @@ func (c *call) openSource(key []byte, kind wire.Type) (*openCollection, error) {
 
 // popFirst makes one attempt at BLPOP, BRPOP, BZPOPMIN or BZPOPMAX: it pops an element from the first key that is not
 // empty.
-func (c *call) popFirst() error {
+func (c *Call) popFirst() error {
 	kind := wire.TypeList
-	if c.command.name[1] == 'z' {
+	if c.Spec.name[1] == 'z' {
 		kind = wire.TypeSortedSet
 	}
 	for _, key := range c.args[1 : len(c.args)-1] {
@@ -116,22 +128,4 @@ func (c *call) popFirst() error {
 	}
 	c.replyEmpty()
 	return nil
-}
-
-// mayTake reports whether the command may remove data from key, which holds n elements. A blocking command must leave
-// them to the clients that have waited longer.
-func (c *call) mayTake(key []byte, n int) bool {
-	w := c.blocked
-	if w == nil {
-		return true
-	}
-	spare := 0
-	if w.overdue {
-		spare = n - 1
-	}
-	if w.waiter.MayTake(store.Name{DB: c.db, Key: string(key)}, spare) {
-		return true
-	}
-	w.yielded = true
-	return false
 }

@@ -61,36 +61,38 @@ func (r *clientRegistry) withLock(f func()) {
 
 // clientSubcommands holds the subcommands of CLIENT.
 var clientSubcommands = newSubcommands("client",
-	&tableRow{name: "setname", arity: 3, run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{Spec: Spec{name: "setname", arity: 3}, run: func(n *clientConn, args [][]byte) staticReply {
 		return n.setAttribute(&n.name, args[2])
 	}},
-	&tableRow{name: "setinfo", arity: 4, run: (*clientConn).setInfo},
-	&tableRow{name: "unblock", arity: -3, acl: "admin dangerous", run: (*clientConn).unblock},
-	&tableRow{name: "kill", arity: -3, acl: "admin dangerous", run: (*clientConn).clientKill},
-	&tableRow{name: "reply", arity: 3, run: (*clientConn).clientReply},
-	&tableRow{name: "tracking", arity: -3, run: (*clientConn).clientTracking},
-	&tableRow{name: "caching", arity: 3, run: (*clientConn).clientCaching},
-	&tableRow{name: "trackinginfo", arity: 2, run: (*clientConn).trackingInfo},
-	&tableRow{name: "getredir", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{Spec: Spec{name: "setinfo", arity: 4}, run: (*clientConn).setInfo},
+	&tableRow{Spec: Spec{name: "unblock", arity: -3, acl: "admin dangerous"}, run: (*clientConn).unblock},
+	&tableRow{Spec: Spec{name: "kill", arity: -3, acl: "admin dangerous"}, run: (*clientConn).clientKill},
+	&tableRow{Spec: Spec{name: "reply", arity: 3}, run: (*clientConn).clientReply},
+	&tableRow{Spec: Spec{name: "tracking", arity: -3}, run: (*clientConn).clientTracking},
+	&tableRow{Spec: Spec{name: "caching", arity: 3}, run: (*clientConn).clientCaching},
+	&tableRow{Spec: Spec{name: "trackinginfo", arity: 2}, run: (*clientConn).trackingInfo},
+	&tableRow{Spec: Spec{name: "getredir", arity: 2}, run: func(n *clientConn, _ [][]byte) staticReply {
 		return staticReply(appendHeader(nil, ':', n.redirectID()))
 	}},
-	&tableRow{name: "getname", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{Spec: Spec{name: "getname", arity: 2}, run: func(n *clientConn, _ [][]byte) staticReply {
 		if n.name == "" {
 			return staticReply(n.appendNull(nil))
 		}
 		return staticReply(appendBulk(nil, n.name))
 	}},
-	&tableRow{name: "no-evict", arity: 3, acl: "admin dangerous", run: func(_ *clientConn, args [][]byte) staticReply {
-		if !is(args[2], "ON") && !is(args[2], "OFF") {
-			return syntaxError
-		}
-		return ok // CLIENT NO-EVICT does nothing, because this server has no client eviction.
-	}},
-	&tableRow{name: "id", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{Spec: Spec{name: "no-evict", arity: 3, acl: "admin dangerous"},
+		run: func(_ *clientConn, args [][]byte) staticReply {
+			if !is(args[2], "ON") && !is(args[2], "OFF") {
+				return syntaxError
+			}
+			return ok // CLIENT NO-EVICT does nothing, because this server has no client eviction.
+		}},
+	&tableRow{Spec: Spec{name: "id", arity: 2}, run: func(n *clientConn, _ [][]byte) staticReply {
 		return staticReply(appendHeader(nil, ':', n.id))
 	}},
-	&tableRow{name: "info", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply { return n.describeClients(n) }},
-	&tableRow{name: "list", arity: -2, acl: "admin dangerous", run: (*clientConn).clientList,
+	&tableRow{Spec: Spec{name: "info", arity: 2},
+		run: func(n *clientConn, _ [][]byte) staticReply { return n.describeClients(n) }},
+	&tableRow{Spec: Spec{name: "list", arity: -2, acl: "admin dangerous"}, run: (*clientConn).clientList,
 		scratch: func(s *Server, _ [][]byte) int { return clientLineCost * int(s.Server.Stats().Connections) }})
 
 // clientLineCost is the memory in bytes reserved for each line of a CLIENT LIST reply, including its copies.
@@ -200,7 +202,7 @@ func (cc *clientConn) describeClients(all ...*clientConn) staticReply {
 			if l := c.lastCommand.Load(); l != nil {
 				last = l.name
 			}
-			idle := max(0, time.Now().UnixMilli()-c.lastActive.Load()) / second
+			idle := max(0, time.Now().UnixMilli()-c.lastActive.Load()) / 1000
 			lines = fmt.Appendf(lines, "id=%d addr=%s laddr=%s fd=-1 name=%s age=%d idle=%d flags=%s db=%d sub=%d "+
 				"psub=%d ssub=%d multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 "+
 				"tot-mem=0 events=r cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s\n",

@@ -13,15 +13,14 @@ import (
 )
 
 const (
-	corruptValue   = staticReply("-DAMAGED this value is damaged, or a later version stored it\r\n")
 	collectionFull = staticReply("-LIMIT this collection would be too large for one key here\r\n")
 	notPositive    = staticReply("-ERR value is out of range, must be positive\r\n")
 )
 
 // on returns a command handler that opens the collection at the command's key, checks that it has the type kind, and
 // calls the given function with it.
-func on(kind wire.Type, do func(*call, *openCollection) error) func(*call) error {
-	return func(c *call) error {
+func on(kind wire.Type, do func(*Call, *openCollection) error) func(*Call) error {
+	return func(c *Call) error {
 		h, err := c.open(c.args[1], kind)
 		if err != nil {
 			return err
@@ -49,7 +48,7 @@ func (h *openCollection) elementCost() int {
 
 // open returns the collection stored at key, which must have one of the given types. If the key does not exist, open
 // returns an empty collection of type types[0].
-func (c *call) open(key []byte, types ...wire.Type) (*openCollection, error) {
+func (c *Call) open(key []byte, types ...wire.Type) (*openCollection, error) {
 	r, err := c.get(key, types...)
 	if err != nil {
 		return nil, err
@@ -68,7 +67,7 @@ func (c *call) open(key []byte, types ...wire.Type) (*openCollection, error) {
 
 // storeCollection writes value, an encoded collection, under h's key. The key keeps its TTL. A nil value deletes the
 // key. event is the write's keyspace notification, which "del" follows if the key is deleted.
-func (c *call) storeCollection(h *openCollection, value []byte, event notify.Code) error {
+func (c *Call) storeCollection(h *openCollection, value []byte, event notify.Code) error {
 	switch {
 	case value == nil && h.old == nil:
 		return nil
@@ -84,7 +83,7 @@ func (c *call) storeCollection(h *openCollection, value []byte, event notify.Cod
 }
 
 // slots looks up the keys of h that the command may change. It fails if the command must be executed in pieces.
-func (c *call) slots(h *openCollection, keys [][]byte) (*collection.Slots, error) {
+func (c *Call) slots(h *openCollection, keys [][]byte) (*collection.Slots, error) {
 	if err := c.checkAtomic(h, len(keys)); err != nil {
 		return nil, err
 	}
@@ -98,7 +97,7 @@ func (c *call) slots(h *openCollection, keys [][]byte) (*collection.Slots, error
 
 // removeRange deletes the elements of the list or sorted set h at indexes [i, j). event is the keyspace
 // notification.
-func (c *call) removeRange(h *openCollection, i, j int, event notify.Code) error {
+func (c *Call) removeRange(h *openCollection, i, j int, event notify.Code) error {
 	// A paged sorted set looks up the removed members in its second tree, or rebuilds that tree from the others.
 	if n := min(j-i, h.Len()-(j-i)); h.IsPaged() && h.Type() == wire.TypeSortedSet {
 		if err := c.checkAtomic(h, n); err != nil {
@@ -113,7 +112,7 @@ func (c *call) removeRange(h *openCollection, i, j int, event notify.Code) error
 
 // replace overwrites key with a new collection of the given elements, and replies with the number of elements. If there
 // are no elements, it deletes the key.
-func (c *call) replace(key []byte, kind wire.Type, all []collection.Element) error {
+func (c *Call) replace(key []byte, kind wire.Type, all []collection.Element) error {
 	c.number(int64(len(all)))
 	if len(all) == 0 {
 		return c.deleteKey(key)
@@ -209,14 +208,14 @@ func parseLimit(args [][]byte) (limit int, err error) {
 }
 
 // length replies with the number of elements in h. It executes HLEN, LLEN, SCARD and ZCARD.
-func (c *call) length(h *openCollection) error {
+func (c *Call) length(h *openCollection) error {
 	c.number(int64(h.Len()))
 	return nil
 }
 
 // appendLookup appends the result of looking up one element in h: the field's value for a hash, the member's score for
 // a sorted set, or 1 or 0 for a set. has says whether the element was found.
-func (c *call) appendLookup(h *openCollection, e collection.Element, has bool) {
+func (c *Call) appendLookup(h *openCollection, e collection.Element, has bool) {
 	switch {
 	case h.Type() == wire.TypeSet:
 		c.boolean(has)
@@ -232,13 +231,13 @@ func (c *call) appendLookup(h *openCollection, e collection.Element, has bool) {
 // lookupOne executes HGET, SISMEMBER and ZSCORE. lookupMany executes their multi-element forms HMGET, SMISMEMBER and
 // ZMSCORE.
 
-func (c *call) lookupOne(h *openCollection) error {
+func (c *Call) lookupOne(h *openCollection) error {
 	e, found := h.Get(c.args[2])
 	c.appendLookup(h, e, found)
 	return nil
 }
 
-func (c *call) lookupMany(h *openCollection) error {
+func (c *Call) lookupMany(h *openCollection) error {
 	c.array(len(c.args) - 2)
 	for _, s := range h.Slots(c.args[2:]).Each {
 		c.appendLookup(h, s.Element, s.Has)
@@ -247,14 +246,14 @@ func (c *call) lookupMany(h *openCollection) error {
 }
 
 // has executes HEXISTS: it replies 1 if h contains the field, and 0 otherwise.
-func (c *call) has(h *openCollection) error {
+func (c *Call) has(h *openCollection) error {
 	_, found := h.Get(c.args[2])
 	c.boolean(found)
 	return nil
 }
 
 // remove executes HDEL, SREM and ZREM: it deletes the named elements from h and replies with the number deleted.
-func (c *call) remove(h *openCollection) error {
+func (c *Call) remove(h *openCollection) error {
 	n := int64(0)
 	slots, err := c.slots(h, c.args[2:])
 	if err != nil {
@@ -274,7 +273,7 @@ func (c *call) remove(h *openCollection) error {
 
 // sample picks n distinct elements of h uniformly at random, or all elements if h has fewer. It returns their ascending
 // indexes and the elements.
-func (c *call) sample(h *openCollection, n int64) ([]int, []collection.Element, error) {
+func (c *Call) sample(h *openCollection, n int64) ([]int, []collection.Element, error) {
 	wanted := int(min(n, int64(h.Len())))
 	if err := c.reserve(wanted * (8 + h.elementCost())); err != nil {
 		return nil, nil, err
@@ -298,7 +297,7 @@ func (c *call) sample(h *openCollection, n int64) ([]int, []collection.Element, 
 }
 
 // sampleWithRepeats returns a function that yields n independently chosen random elements of h, one per call.
-func (c *call) sampleWithRepeats(h *openCollection, n int64) (func() collection.Element, error) {
+func (c *Call) sampleWithRepeats(h *openCollection, n int64) (func() collection.Element, error) {
 	if n >= int64(h.Len())/2 {
 		all, err := c.slice(h, 0, h.Len())
 		return func() collection.Element { return all[rand.IntN(len(all))] }, err
@@ -323,7 +322,7 @@ func (c *call) sampleWithRepeats(h *openCollection, n int64) (func() collection.
 
 // random executes HRANDFIELD, SRANDMEMBER and ZRANDMEMBER, whose arguments are "key [count [WITHVALUES | WITHSCORES]]".
 // Its string argument says which of these two options the command accepts.
-func (c *call) random(kind wire.Type, with string) error {
+func (c *Call) random(kind wire.Type, with string) error {
 	n, withValues := int64(1), len(c.args) == 4 && is(c.args[3], with)
 	if len(c.args) > 2 {
 		isNumber := false
@@ -375,21 +374,21 @@ func (c *call) random(kind wire.Type, with string) error {
 
 // elements appends the given collection elements to the reply, as an array. If the first boolean is true, each element
 // is followed by its value or score. If nested is also true, each such pair forms its own array.
-func (c *call) elements(kind wire.Type, all []collection.Element, with, nested bool) {
+func (c *Call) elements(kind wire.Type, all []collection.Element, with, nested bool) {
 	c.elementsHeader(len(all), with, nested)
 	for _, e := range all {
 		c.element(kind, e, with, nested)
 	}
 }
 
-func (c *call) elementsHeader(n int, with, nested bool) {
+func (c *Call) elementsHeader(n int, with, nested bool) {
 	if with && !nested {
 		n *= 2
 	}
 	c.array(n)
 }
 
-func (c *call) element(kind wire.Type, e collection.Element, with, nested bool) {
+func (c *Call) element(kind wire.Type, e collection.Element, with, nested bool) {
 	if with && nested {
 		c.array(2)
 	}
@@ -411,7 +410,7 @@ const (
 
 // scanCollection executes HSCAN, SSCAN and ZSCAN, whose arguments are "key cursor [MATCH pattern] [COUNT count]". For
 // a flat collection, it ignores COUNT and returns all matches at once, as Redis does for small collections.
-func (c *call) scanCollection(kind wire.Type) error {
+func (c *Call) scanCollection(kind wire.Type) error {
 	cursor, err := strconv.ParseUint(string(c.args[2]), 10, 64)
 	if err != nil {
 		return staticReply("-ERR invalid cursor\r\n")
@@ -438,7 +437,7 @@ func (c *call) scanCollection(kind wire.Type) error {
 	all = slices.DeleteFunc(all, func(e collection.Element) bool {
 		return o.pattern != "*" && !m.matches(string(e.Key))
 	})
-	if m.stepsLeft < 0 {
+	if m.GaveUp() {
 		return slowPattern
 	}
 	c.array(2)

@@ -23,17 +23,17 @@ func (cc *clientConn) describe(names []string) staticReply {
 }
 
 var commandSubcommands = newSubcommands("command",
-	&tableRow{name: "count", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{Spec: Spec{name: "count", arity: 2}, run: func(n *clientConn, _ [][]byte) staticReply {
 		return staticReply(appendHeader(nil, ':', len(n.s.table)))
 	}},
-	&tableRow{name: "docs", arity: -2, run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{Spec: Spec{name: "docs", arity: -2}, run: func(n *clientConn, _ [][]byte) staticReply {
 		return staticReply(n.appendMap(nil, 0))
 	}},
-	&tableRow{name: "getkeys", arity: -4, run: (*clientConn).getKeys},
-	&tableRow{name: "getkeysandflags", arity: -4, run: (*clientConn).getKeys,
+	&tableRow{Spec: Spec{name: "getkeys", arity: -4}, run: (*clientConn).getKeys},
+	&tableRow{Spec: Spec{name: "getkeysandflags", arity: -4}, run: (*clientConn).getKeys,
 		scratch: func(_ *Server, args [][]byte) int { return keyFlagsCost * len(args) }},
-	&tableRow{name: "list", arity: -2, run: (*clientConn).listCommands},
-	&tableRow{name: "info", arity: -2, run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{Spec: Spec{name: "list", arity: -2}, run: (*clientConn).listCommands},
+	&tableRow{Spec: Spec{name: "info", arity: -2}, run: func(n *clientConn, args [][]byte) staticReply {
 		if len(args) == 2 {
 			return n.command(nil)
 		}

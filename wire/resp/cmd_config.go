@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/distcache/distcache/wire"
 )
@@ -15,11 +16,12 @@ import (
 var configSubcommands = newSubcommands("config",
 	configCommand("get", -3, (*clientConn).configGet),
 	configCommand("set", -4, (*clientConn).configSet),
-	&tableRow{name: "resetstat", arity: 2, acl: "admin dangerous", run: func(n *clientConn, _ [][]byte) staticReply {
-		now := n.s.Stats()
-		n.s.statsBaseline.Store(&now)
-		return ok
-	}})
+	&tableRow{Spec: Spec{name: "resetstat", arity: 2, acl: "admin dangerous"},
+		run: func(n *clientConn, _ [][]byte) staticReply {
+			now := n.s.Stats()
+			n.s.statsBaseline.Store(&now)
+			return ok
+		}})
 
 // configCommand returns the CONFIG subcommand that has the handler run. The subcommand first asks the store for its
 // eviction policy if an argument matches the name of that setting.
@@ -27,14 +29,13 @@ func configCommand(name string, arity int, run func(*clientConn, [][]byte) stati
 	needsStore := func(args [][]byte) bool {
 		return slices.ContainsFunc(args[2:], func(arg []byte) bool { return matchesSetting(arg, policySetting) })
 	}
-	return &tableRow{name: name, arity: arity, acl: "admin dangerous",
+	return &tableRow{Spec: Spec{name: name, arity: arity, acl: "admin dangerous"},
 		run: func(cc *clientConn, args [][]byte) staticReply {
 			if needsStore(args) {
 				return ""
 			}
 			return run(cc, args)
-		},
-		do: func(c *call) error {
+		}, do: func(c *call) error {
 			err := c.reserve(c.command.runCost(c.s, c.args))
 			if err == nil && needsStore(c.args) {
 				err = c.refreshEvictionPolicy()
@@ -87,7 +88,7 @@ func (s *Server) settings() map[string]string {
 	if s.engine.InMemory() {
 		all[minReplicas] = strconv.FormatInt(s.minReplicas.Load(), 10)
 	}
-	for name, value := range s.encodings {
+	for name, value := range s.tunables {
 		text := strconv.FormatInt(value.Load(), 10)
 		all[name], all[strings.Replace(name, "listpack", "ziplist", 1)] = text, text
 	}
@@ -114,8 +115,17 @@ func (cc *clientConn) configGet(args [][]byte) staticReply {
 	return staticReply(append(cc.appendMap(nil, found), all...))
 }
 
+// newTunables returns the integer settings that any client may change, by name. It shares the values of e.
+func newTunables(e encodings) map[string]*atomic.Int64 {
+	limit := new(atomic.Int64)
+	limit.Store(defaultBusyMillis)
+	all := maps.Clone(e)
+	all["lua-time-limit"], all["busy-reply-threshold"] = limit, limit // Redis 7 has two names for this setting.
+	return all
+}
+
 // configSet executes CONFIG SET name value [name value ...]. Clients can always change the settings in
-// Server.encodings, and notify-keyspace-events. If Config.AllowFlush is set, they can also change maxmemory,
+// Server.tunables, and notify-keyspace-events. If Config.AllowFlush is set, they can also change maxmemory,
 // min-replicas-to-write and tracking-table-max-keys. Any other setting can only be set to its current value.
 func (cc *clientConn) configSet(args [][]byte) staticReply {
 	if len(args)%2 != 0 {
@@ -141,11 +151,11 @@ func (cc *clientConn) configSet(args [][]byte) staticReply {
 		case !known:
 			return errorReply("Unknown option or number of arguments for CONFIG SET - '" +
 				string(args[i][:min(len(args[i]), 1024)]) + "'")
-		case cc.s.encodings[name] == nil && value != now:
+		case cc.s.tunables[name] == nil && value != now:
 			return codedError(codeForbidden, failed+"clients can't set this here")
-		case cc.s.encodings[name] != nil && !isNumber:
+		case cc.s.tunables[name] != nil && !isNumber:
 			return errorReply(failed + "argument couldn't be parsed into an integer")
-		case cc.s.encodings[name] != nil:
+		case cc.s.tunables[name] != nil:
 			changes[name] = number
 		}
 	}
@@ -161,7 +171,7 @@ func (cc *clientConn) configSet(args [][]byte) staticReply {
 		case minReplicas:
 			cc.s.minReplicas.Store(value)
 		default:
-			cc.s.encodings[name].Store(value)
+			cc.s.tunables[name].Store(value)
 		}
 	}
 	return ok

@@ -11,7 +11,7 @@ import (
 )
 
 // dump executes DUMP key, which serializes a value in Redis's RDB format.
-func (c *call) dump() error {
+func (c *Call) dump() error {
 	r, err := c.get(c.args[1])
 	if r == nil || err != nil {
 		c.null()
@@ -32,7 +32,7 @@ func (c *call) dump() error {
 }
 
 // reserveDump reserves memory for the DUMP payload of the record r, and for the temporary buffers needed to encode it.
-func (c *call) reserveDump(r *wire.Record) error {
+func (c *Call) reserveDump(r *wire.Record) error {
 	size := 2 * len(r.Value)
 	if r.Type == wire.TypeStream {
 		s, err := c.stream(c.args[1])
@@ -50,7 +50,7 @@ func replaces(args [][]byte) bool {
 }
 
 // restore executes RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds | FREQ frequency].
-func (c *call) restore() error {
+func (c *Call) restore() error {
 	t := expiry{unit: millisecond, number: c.args[2]}
 	// used is "IDLETIME" or "FREQ" once that option has been seen. Both options are validated and then ignored.
 	used := ""
@@ -99,7 +99,7 @@ func (c *call) restore() error {
 		t.apply(next, left)
 	}
 	var err error
-	next.Type, next.Value, err = rdb.Decode(c.args[3], c.s.cfg.MaxValue, c.reserve)
+	next.Type, next.Value, err = rdb.Decode(c.args[3], c.Settings.MaxValue, c.reserve)
 	switch {
 	case errors.Is(err, overMemoryLimit), errors.Is(err, budget.ErrBusy):
 		return err

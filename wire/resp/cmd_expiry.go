@@ -93,7 +93,7 @@ func badExpiry(command string) staticReply {
 
 // timeout converts the expiry argument t to a TTL, or returns 0 if no expiry was given. It returns an error reply if
 // the client's number is not a positive integer.
-func (c *call) timeout(t expiry) (time.Duration, error) {
+func (c *Call) timeout(t expiry) (time.Duration, error) {
 	if t.unit == 0 {
 		return 0, nil
 	}
@@ -102,7 +102,7 @@ func (c *call) timeout(t expiry) (time.Duration, error) {
 	case !isNumber:
 		return 0, notInteger
 	case !inRange, t.number[0] == '-', t.number[0] == '0':
-		return 0, badExpiry(c.command.name)
+		return 0, badExpiry(c.Spec.name)
 	}
 	return left, nil
 }
@@ -118,7 +118,7 @@ const (
 )
 
 // expire executes EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT, whose arguments are "key time [NX | XX | GT | LT]".
-func (c *call) expire() error {
+func (c *Call) expire() error {
 	var on expireCondition
 	for _, arg := range c.args[3:] {
 		switch {
@@ -140,7 +140,7 @@ func (c *call) expire() error {
 	case on&ifLater != 0 && on&ifEarlier != 0:
 		return staticReply("-ERR GT and LT options at the same time are not compatible\r\n")
 	}
-	name := c.command.name
+	name := c.Spec.name
 	t := expiry{unit: second, number: c.args[2], absolute: name[len(name)-1] == 't'}
 	if name[0] == 'p' {
 		t.unit = millisecond
@@ -169,7 +169,7 @@ func (c *call) expire() error {
 
 // compareExpiry returns a positive number if t is later than the expiry time of old, a negative number if t is earlier,
 // and otherwise 0. left is the TTL that was computed from t.
-func (c *call) compareExpiry(t expiry, left time.Duration, old *wire.Record) int64 {
+func (c *Call) compareExpiry(t expiry, left time.Duration, old *wire.Record) int64 {
 	var next wire.Record
 	if t.apply(&next, left); next.ExactExpiry && old.ExpiresAt != 0 {
 		return next.ExpiresAt - old.ExpiresAt
@@ -180,7 +180,7 @@ func (c *call) compareExpiry(t expiry, left time.Duration, old *wire.Record) int
 
 // setTTL changes the TTL of the command's key, which exists. The parameter left is the new TTL, computed from t: 0
 // means no expiry, and alreadyExpired deletes the key.
-func (c *call) setTTL(t expiry, left time.Duration) error {
+func (c *Call) setTTL(t expiry, left time.Duration) error {
 	if left == alreadyExpired {
 		return c.put(c.args[1], nil, notify.Del)
 	}
@@ -201,7 +201,7 @@ func (c *call) setTTL(t expiry, left time.Duration) error {
 	return nil
 }
 
-func (c *call) persist() error {
+func (c *Call) persist() error {
 	old, err := c.getMeta(c.args[1])
 	if old == nil || old.Timeout == 0 || err != nil {
 		c.boolean(false)
@@ -212,7 +212,7 @@ func (c *call) persist() error {
 }
 
 // getEX executes GETEX key [EX seconds | PX ms | EXAT time | PXAT time | PERSIST].
-func (c *call) getEX() error {
+func (c *Call) getEX() error {
 	var t expiry
 	persist := false
 	for rest := c.args[2:]; len(rest) > 0; {
@@ -240,7 +240,7 @@ func (c *call) getEX() error {
 }
 
 // ttl executes TTL, PTTL, EXPIRETIME and PEXPIRETIME.
-func (c *call) ttl() error {
+func (c *Call) ttl() error {
 	r, err := c.getMeta(c.args[1])
 	switch {
 	case err != nil:
@@ -252,7 +252,7 @@ func (c *call) ttl() error {
 		c.number(-1)
 		return nil
 	}
-	name, unit := c.command.name, time.Second
+	name, unit := c.Spec.name, time.Second
 	if name[0] == 'p' {
 		unit = time.Millisecond
 	}

@@ -146,9 +146,9 @@ func (c *call) fcall() error {
 
 // functionSubcommands holds the subcommands of FUNCTION.
 var functionSubcommands = newSubcommands("function",
-	&tableRow{name: "load", arity: -3, writes: true, do: (*call).functionLoad},
-	&tableRow{name: "delete", arity: 3, writes: true, do: (*call).functionDelete},
-	&tableRow{name: "flush", arity: -2, writes: true, do: func(c *call) error {
+	&tableRow{Spec: Spec{name: "load", arity: -3, writes: true}, do: (*call).functionLoad},
+	&tableRow{Spec: Spec{name: "delete", arity: 3, writes: true}, do: (*call).functionDelete},
+	&tableRow{Spec: Spec{name: "flush", arity: -2, writes: true}, do: func(c *call) error {
 		switch {
 		case len(c.args) > 3:
 			return badSubcommand(c.args)
@@ -158,11 +158,12 @@ var functionSubcommands = newSubcommands("function",
 		c.ok()
 		return c.tx.Put(functionsName, nil)
 	}},
-	&tableRow{name: "list", arity: -2, do: (*call).functionList},
-	&tableRow{name: "stats", arity: 2, do: (*call).functionStats},
-	&tableRow{name: "kill", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply { return n.s.kill(true) }},
-	&tableRow{name: "dump", arity: 2, run: noDump},
-	&tableRow{name: "restore", arity: -3, acl: "write", run: noDump},
+	&tableRow{Spec: Spec{name: "list", arity: -2}, do: (*call).functionList},
+	&tableRow{Spec: Spec{name: "stats", arity: 2}, do: (*call).functionStats},
+	&tableRow{Spec: Spec{name: "kill", arity: 2},
+		run: func(n *clientConn, _ [][]byte) staticReply { return n.s.kill(true) }},
+	&tableRow{Spec: Spec{name: "dump", arity: 2}, run: noDump},
+	&tableRow{Spec: Spec{name: "restore", arity: -3, acl: "write"}, run: noDump},
 	helpSubcommand("FUNCTION",
 		"LOAD [REPLACE] <FUNCTION CODE>",
 		"    Create a new library with the given library name and code.",
@@ -269,7 +270,7 @@ func (c *call) functionList() error {
 		libraries = slices.DeleteFunc(slices.Clone(libraries), func(l *script.Library) bool {
 			return !m.matches(strings.ToLower(l.Name))
 		})
-		if m.stepsLeft < 0 {
+		if m.GaveUp() {
 			return slowPattern
 		}
 	}

@@ -9,31 +9,31 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// hashCommands returns the command table rows for hashes.
-func hashCommands() []*tableRow {
-	return []*tableRow{
-		{name: "hget", arity: 3, keys: oneKey, do: on(wire.TypeHash, (*call).lookupOne)},
-		{name: "hmget", arity: -3, keys: oneKey, amplifies: true, do: on(wire.TypeHash, (*call).lookupMany)},
-		{name: "hgetall", arity: 2, keys: oneKey, do: on(wire.TypeHash, (*call).hgetall)},
-		{name: "hkeys", arity: 2, keys: oneKey, do: on(wire.TypeHash, (*call).hkeys)},
-		{name: "hvals", arity: 2, keys: oneKey, do: on(wire.TypeHash, (*call).hkeys)},
-		{name: "hlen", arity: 2, keys: oneKey, do: on(wire.TypeHash, (*call).length)},
-		{name: "hstrlen", arity: 3, keys: oneKey, do: on(wire.TypeHash, (*call).hstrlen)},
-		{name: "hexists", arity: 3, keys: oneKey, do: on(wire.TypeHash, (*call).has)},
+// hashCommands returns the specs of the commands for hashes.
+func hashCommands() []*Spec {
+	return []*Spec{
+		{name: "hget", arity: 3, keys: oneKey, Do: on(wire.TypeHash, (*Call).lookupOne)},
+		{name: "hmget", arity: -3, keys: oneKey, amplifies: true, Do: on(wire.TypeHash, (*Call).lookupMany)},
+		{name: "hgetall", arity: 2, keys: oneKey, Do: on(wire.TypeHash, (*Call).hgetall)},
+		{name: "hkeys", arity: 2, keys: oneKey, Do: on(wire.TypeHash, (*Call).hkeys)},
+		{name: "hvals", arity: 2, keys: oneKey, Do: on(wire.TypeHash, (*Call).hkeys)},
+		{name: "hlen", arity: 2, keys: oneKey, Do: on(wire.TypeHash, (*Call).length)},
+		{name: "hstrlen", arity: 3, keys: oneKey, Do: on(wire.TypeHash, (*Call).hstrlen)},
+		{name: "hexists", arity: 3, keys: oneKey, Do: on(wire.TypeHash, (*Call).has)},
 		{name: "hrandfield", arity: -2, keys: oneKey, amplifies: true,
-			do: func(c *call) error { return c.random(wire.TypeHash, "WITHVALUES") }},
-		{name: "hscan", arity: -3, keys: oneKey, do: func(c *call) error { return c.scanCollection(wire.TypeHash) }},
+			Do: func(c *Call) error { return c.random(wire.TypeHash, "WITHVALUES") }},
+		{name: "hscan", arity: -3, keys: oneKey, Do: func(c *Call) error { return c.scanCollection(wire.TypeHash) }},
 
-		{name: "hset", arity: -4, keys: oneKey, writes: true, do: (*call).hset},
-		{name: "hmset", arity: -4, keys: oneKey, writes: true, do: (*call).hset},
-		{name: "hsetnx", arity: 4, keys: oneKey, writes: true, do: on(wire.TypeHash, (*call).hsetNX)},
-		{name: "hdel", arity: -3, keys: oneKey, writes: true, frees: true, do: on(wire.TypeHash, (*call).remove)},
-		{name: "hincrby", arity: 4, keys: oneKey, writes: true, do: (*call).hincrBy},
-		{name: "hincrbyfloat", arity: 4, keys: oneKey, writes: true, do: (*call).hincrByFloat},
+		{name: "hset", arity: -4, keys: oneKey, writes: true, Do: (*Call).hset},
+		{name: "hmset", arity: -4, keys: oneKey, writes: true, Do: (*Call).hset},
+		{name: "hsetnx", arity: 4, keys: oneKey, writes: true, Do: on(wire.TypeHash, (*Call).hsetNX)},
+		{name: "hdel", arity: -3, keys: oneKey, writes: true, frees: true, Do: on(wire.TypeHash, (*Call).remove)},
+		{name: "hincrby", arity: 4, keys: oneKey, writes: true, Do: (*Call).hincrBy},
+		{name: "hincrbyfloat", arity: 4, keys: oneKey, writes: true, Do: (*Call).hincrByFloat},
 	}
 }
 
-func (c *call) hgetall(h *openCollection) error {
+func (c *Call) hgetall(h *openCollection) error {
 	const head = 8 // typical size in bytes of the RESP framing around a bulk string
 	size := h.Size() + 2*head*h.Len() + head
 	if !c.fits(size) {
@@ -48,7 +48,7 @@ func (c *call) hgetall(h *openCollection) error {
 }
 
 // hkeys executes HKEYS and HVALS.
-func (c *call) hkeys(h *openCollection) error {
+func (c *Call) hkeys(h *openCollection) error {
 	c.array(h.Len())
 	for _, e := range h.All() {
 		if c.is("hkeys") {
@@ -60,16 +60,16 @@ func (c *call) hkeys(h *openCollection) error {
 	return nil
 }
 
-func (c *call) hstrlen(h *openCollection) error {
+func (c *Call) hstrlen(h *openCollection) error {
 	e, _ := h.Get(c.args[2])
 	c.number(int64(len(e.Value)))
 	return nil
 }
 
 // hset executes HSET and HMSET, whose arguments are "key field value [field value ...]".
-func (c *call) hset() error {
+func (c *Call) hset() error {
 	if len(c.args)%2 == 1 {
-		return wrongArity(c.command.name)
+		return wrongArity(c.Spec.name)
 	}
 	h, err := c.open(c.args[1], wire.TypeHash)
 	if err != nil {
@@ -94,7 +94,7 @@ func (c *call) hset() error {
 	return c.storeCollection(h, slots.Value(), notify.HSet)
 }
 
-func (c *call) hsetNX(h *openCollection) error {
+func (c *Call) hsetNX(h *openCollection) error {
 	slots := h.Slots(c.args[2:3])
 	s := slots.Each[0]
 	c.boolean(!s.Has)
@@ -105,7 +105,7 @@ func (c *call) hsetNX(h *openCollection) error {
 	return c.storeCollection(h, slots.Value(), notify.HSet)
 }
 
-func (c *call) hincrBy() error {
+func (c *Call) hincrBy() error {
 	delta, isNumber := integer(c.args[3])
 	if !isNumber {
 		return notInteger
@@ -129,7 +129,7 @@ func (c *call) hincrBy() error {
 	return c.storeCollection(h, slots.Value(), notify.HIncrBy)
 }
 
-func (c *call) hincrByFloat() error {
+func (c *Call) hincrByFloat() error {
 	switch _, err := addFloats(c.args[3]); {
 	case errors.Is(err, infinite):
 		return staticReply("-ERR value is NaN or Infinity\r\n")

@@ -6,18 +6,18 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/hyperloglog"
 )
 
-// hyperLogLogCommands returns the command table rows for HyperLogLog values, which are stored as strings.
-func hyperLogLogCommands() []*tableRow {
-	return []*tableRow{
-		{name: "pfadd", arity: -2, keys: oneKey, writes: true, do: (*call).pfAdd},
-		{name: "pfcount", arity: -2, keys: allKeys, do: (*call).pfCount},
-		{name: "pfmerge", arity: -2, keys: allKeys, writes: true, do: (*call).pfMerge},
+// hyperLogLogCommands returns the specs of the commands for HyperLogLog values, which are stored as strings.
+func hyperLogLogCommands() []*Spec {
+	return []*Spec{
+		{name: "pfadd", arity: -2, keys: oneKey, writes: true, Do: (*Call).pfAdd},
+		{name: "pfcount", arity: -2, keys: allKeys, Do: (*Call).pfCount},
+		{name: "pfmerge", arity: -2, keys: allKeys, writes: true, Do: (*Call).pfMerge},
 	}
 }
 
 // mergeSketches returns the union of the HyperLogLog values under keys, and the record of the first key. A key that
 // does not exist counts as an empty set, and its record is nil.
-func (c *call) mergeSketches(keys [][]byte) (*hyperloglog.Sketch, *wire.Record, error) {
+func (c *Call) mergeSketches(keys [][]byte) (*hyperloglog.Sketch, *wire.Record, error) {
 	if err := c.reserve(hyperloglog.MemoryCost); err != nil {
 		return nil, nil, err
 	}
@@ -45,7 +45,7 @@ func (c *call) mergeSketches(keys [][]byte) (*hyperloglog.Sketch, *wire.Record, 
 }
 
 // pfAdd executes PFADD key [element ...]. It writes the key only if the key is new or a register has changed.
-func (c *call) pfAdd() error {
+func (c *Call) pfAdd() error {
 	sketch, old, err := c.mergeSketches(c.args[1:2])
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (c *call) pfAdd() error {
 
 // pfCount executes PFCOUNT key [key ...]. Unlike Redis, it does not cache the estimate in the value, because that would
 // turn a read into a write.
-func (c *call) pfCount() error {
+func (c *Call) pfCount() error {
 	sketch, _, err := c.mergeSketches(c.args[1:])
 	if err == nil {
 		c.number(sketch.Count())
@@ -73,7 +73,7 @@ func (c *call) pfCount() error {
 }
 
 // pfMerge executes PFMERGE destination [source ...].
-func (c *call) pfMerge() error {
+func (c *Call) pfMerge() error {
 	sketch, old, err := c.mergeSketches(c.args[1:])
 	if err != nil {
 		return err

@@ -7,57 +7,57 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// keyCommands returns the command table rows for commands that work on keys of any type.
-func keyCommands() []*tableRow {
-	return []*tableRow{
+// keyCommands returns the specs of the commands that work on keys of any type.
+func keyCommands() []*Spec {
+	return []*Spec{
 		{name: "del", arity: -2, keys: allKeys, writes: true, frees: true, metaOnly: true, splittable: true,
-			request: (*call).plainDelete, stored: (*call).boolean, do: (*call).countKeys},
+			request: (*Call).plainDelete, stored: (*Call).boolean, Do: (*Call).countKeys},
 		{name: "unlink", arity: -2, keys: allKeys, writes: true, frees: true, metaOnly: true, splittable: true,
-			request: (*call).plainDelete, stored: (*call).boolean, do: (*call).countKeys},
-		{name: "exists", arity: -2, keys: allKeys, metaOnly: true, do: (*call).countKeys},
-		{name: "touch", arity: -2, keys: allKeys, metaOnly: true, do: (*call).countKeys},
-		{name: "type", arity: 2, keys: oneKey, metaOnly: true, do: (*call).typeOf},
-		{name: "rename", arity: 3, keys: twoKeys, writes: true, frees: true, do: (*call).rename},
-		{name: "renamenx", arity: 3, keys: twoKeys, writes: true, frees: true, do: (*call).rename},
-		{name: "copy", arity: -3, keys: twoKeys, writes: true, do: (*call).copy},
-		{name: "dump", arity: 2, keys: oneKey, do: (*call).dump},
+			request: (*Call).plainDelete, stored: (*Call).boolean, Do: (*Call).countKeys},
+		{name: "exists", arity: -2, keys: allKeys, metaOnly: true, Do: (*Call).countKeys},
+		{name: "touch", arity: -2, keys: allKeys, metaOnly: true, Do: (*Call).countKeys},
+		{name: "type", arity: 2, keys: oneKey, metaOnly: true, Do: (*Call).typeOf},
+		{name: "rename", arity: 3, keys: twoKeys, writes: true, frees: true, Do: (*Call).rename},
+		{name: "renamenx", arity: 3, keys: twoKeys, writes: true, frees: true, Do: (*Call).rename},
+		{name: "copy", arity: -3, keys: twoKeys, writes: true, Do: (*Call).copy},
+		{name: "dump", arity: 2, keys: oneKey, Do: (*Call).dump},
 		{name: "restore", arity: -4, keys: oneKey, writes: true, metaOnly: true, blind: replaces, acl: "dangerous",
-			do: (*call).restore},
+			Do: (*Call).restore},
 		// MIGRATE sends RESTORE-ASKING instead of RESTORE if the source is a node of a Redis Cluster.
 		{name: "restore-asking", arity: -4, keys: oneKey, writes: true, metaOnly: true, blind: replaces,
-			acl: "dangerous", do: (*call).restore},
-		{name: "move", arity: 3, keys: oneKey, writes: true, frees: true, do: (*call).move},
+			acl: "dangerous", Do: (*Call).restore},
+		{name: "move", arity: 3, keys: oneKey, writes: true, frees: true, Do: (*Call).move},
 
-		{name: "ttl", arity: 2, keys: oneKey, metaOnly: true, do: (*call).ttl},
-		{name: "pttl", arity: 2, keys: oneKey, metaOnly: true, do: (*call).ttl},
-		{name: "expiretime", arity: 2, keys: oneKey, metaOnly: true, do: (*call).ttl},
-		{name: "pexpiretime", arity: 2, keys: oneKey, metaOnly: true, do: (*call).ttl},
-		{name: "expire", arity: -3, keys: oneKey, writes: true, frees: true, metaOnly: true, do: (*call).expire},
-		{name: "pexpire", arity: -3, keys: oneKey, writes: true, frees: true, metaOnly: true, do: (*call).expire},
-		{name: "expireat", arity: -3, keys: oneKey, writes: true, frees: true, metaOnly: true, do: (*call).expire},
-		{name: "pexpireat", arity: -3, keys: oneKey, writes: true, frees: true, metaOnly: true, do: (*call).expire},
-		{name: "persist", arity: 2, keys: oneKey, writes: true, frees: true, metaOnly: true, do: (*call).persist},
+		{name: "ttl", arity: 2, keys: oneKey, metaOnly: true, Do: (*Call).ttl},
+		{name: "pttl", arity: 2, keys: oneKey, metaOnly: true, Do: (*Call).ttl},
+		{name: "expiretime", arity: 2, keys: oneKey, metaOnly: true, Do: (*Call).ttl},
+		{name: "pexpiretime", arity: 2, keys: oneKey, metaOnly: true, Do: (*Call).ttl},
+		{name: "expire", arity: -3, keys: oneKey, writes: true, frees: true, metaOnly: true, Do: (*Call).expire},
+		{name: "pexpire", arity: -3, keys: oneKey, writes: true, frees: true, metaOnly: true, Do: (*Call).expire},
+		{name: "expireat", arity: -3, keys: oneKey, writes: true, frees: true, metaOnly: true, Do: (*Call).expire},
+		{name: "pexpireat", arity: -3, keys: oneKey, writes: true, frees: true, metaOnly: true, Do: (*Call).expire},
+		{name: "persist", arity: 2, keys: oneKey, writes: true, frees: true, metaOnly: true, Do: (*Call).persist},
 
-		{name: "object", arity: -2, subcommands: objectSubcommands},
-		{name: "keys", arity: 2, acl: "dangerous", do: (*call).listKeys},
-		{name: "scan", arity: -2, do: (*call).scan},
-		{name: "randomkey", arity: 1, do: (*call).randomKey},
-		{name: "dbsize", arity: 1, do: (*call).dbSize},
-		{name: "flushall", arity: -1, acl: "dangerous", writes: true, frees: true, do: (*call).flush},
-		{name: "flushdb", arity: -1, acl: "dangerous", writes: true, frees: true, do: (*call).flush},
+		{name: "object", arity: -2, Subcommands: objectSubcommands},
+		{name: "keys", arity: 2, acl: "dangerous", Do: (*Call).listKeys},
+		{name: "scan", arity: -2, Do: (*Call).scan},
+		{name: "randomkey", arity: 1, Do: (*Call).randomKey},
+		{name: "dbsize", arity: 1, Do: (*Call).dbSize},
+		{name: "flushall", arity: -1, acl: "dangerous", writes: true, frees: true, Do: (*Call).flush},
+		{name: "flushdb", arity: -1, acl: "dangerous", writes: true, frees: true, Do: (*Call).flush},
 	}
 }
 
 // plainDelete translates a DEL or UNLINK command to the single store request r. It reports whether that is possible,
 // which requires the command to have exactly one key.
-func (c *call) plainDelete(r *store.Request) bool {
+func (c *Call) plainDelete(r *store.Request) bool {
 	r.Op = store.Erase
 	return len(c.args) == 2
 }
 
 // countKeys executes EXISTS, TOUCH, DEL and UNLINK. It replies with the number of keys that exist; DEL and UNLINK also
 // delete those keys.
-func (c *call) countKeys() error {
+func (c *Call) countKeys() error {
 	n := 0
 	for _, key := range c.args[1:] {
 		r, err := c.getMeta(key)
@@ -67,7 +67,7 @@ func (c *call) countKeys() error {
 		if r == nil {
 			continue
 		}
-		if n++; c.command.writes {
+		if n++; c.Spec.writes {
 			if err := c.put(key, nil, notify.Del); err != nil {
 				return err
 			}
@@ -79,14 +79,14 @@ func (c *call) countKeys() error {
 
 // sum replies with n, the number of keys or elements that the command has counted. A reply of 0 is recorded as a miss
 // in the statistics.
-func (c *call) sum(n int) {
+func (c *Call) sum(n int) {
 	c.number(int64(n))
 	if c.outcome = wire.OK; n == 0 {
 		c.outcome = wire.NotOK
 	}
 }
 
-func (c *call) typeOf() error {
+func (c *Call) typeOf() error {
 	r, err := c.getMeta(c.args[1])
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (c *call) typeOf() error {
 }
 
 // rename executes RENAME and RENAMENX, whose arguments are "key newkey".
-func (c *call) rename() error {
+func (c *Call) rename() error {
 	from, to := c.args[1], c.args[2]
 	r, err := c.get(from)
 	if err != nil {
@@ -136,7 +136,7 @@ func (c *call) rename() error {
 }
 
 // copy executes COPY source destination [DB db] [REPLACE].
-func (c *call) copy() error {
+func (c *Call) copy() error {
 	from, to, db, replace := c.db, c.db, c.db, false
 	for rest := c.args[3:]; len(rest) > 0; rest = rest[1:] {
 		switch {
@@ -178,7 +178,7 @@ func (c *call) copy() error {
 }
 
 // move executes MOVE key db.
-func (c *call) move() error {
+func (c *Call) move() error {
 	from := c.db
 	to, err := databaseOf(c.args[2])
 	if err != nil {
@@ -214,15 +214,18 @@ func (c *call) move() error {
 	return err
 }
 
-const sameObject = staticReply("-ERR source and destination objects are the same\r\n")
+const (
+	noSuchKey  = staticReply("-ERR no such key\r\n")
+	sameObject = staticReply("-ERR source and destination objects are the same\r\n")
+)
 
 // flush executes FLUSHALL and FLUSHDB. Function libraries survive the flush, and the ASYNC and SYNC options make no
 // difference.
-func (c *call) flush() error {
+func (c *Call) flush() error {
 	switch {
 	case len(c.args) > 2 || len(c.args) == 2 && !is(c.args[1], "ASYNC") && !is(c.args[1], "SYNC"):
 		return syntaxError
-	case !c.s.cfg.AllowFlush:
+	case !c.Settings.AllowFlush:
 		return noFlush
 	}
 	var functions *wire.Record
@@ -258,7 +261,7 @@ var functionsName = store.Name{Key: internalkey.Functions}
 //
 // The read is part of the flush's transaction. If another client loads a function meanwhile, the flush detects the
 // conflict and does not overwrite that function.
-func (c *call) keepFunctions() (*wire.Record, error) {
+func (c *Call) keepFunctions() (*wire.Record, error) {
 	if err := c.tx.Fetch([]store.Name{functionsName}, true); err != nil {
 		return nil, err
 	}
@@ -266,7 +269,7 @@ func (c *call) keepFunctions() (*wire.Record, error) {
 	// read, because such a store rejects a flush that depends on a read.
 	//
 	// Inside MULTI that rejection is wanted: it makes the server execute the queued commands one at a time, in order.
-	if !c.tx.Atomic() && c.transaction == nil {
+	if !c.tx.Atomic() && !c.InMulti {
 		return nil, nil
 	}
 	return c.tx.Get(functionsName)

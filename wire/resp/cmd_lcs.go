@@ -11,7 +11,7 @@ const maxLCS = 16 << 20
 type match struct{ a, b, size int }
 
 // lcs executes LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN].
-func (c *call) lcs() error {
+func (c *Call) lcs() error {
 	var length, places, sizes bool
 	minLen := int64(0)
 	for rest := c.args[3:]; len(rest) > 0; rest = rest[1:] {

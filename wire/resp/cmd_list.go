@@ -10,40 +10,40 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// listCommands returns the command table rows for lists.
-func listCommands() []*tableRow {
-	return []*tableRow{
-		{name: "llen", arity: 2, keys: oneKey, do: on(wire.TypeList, (*call).length)},
-		{name: "lrange", arity: 4, keys: oneKey, do: (*call).lrange},
-		{name: "lindex", arity: 3, keys: oneKey, do: on(wire.TypeList, (*call).lindex)},
-		{name: "lpos", arity: -3, keys: oneKey, do: (*call).lpos},
+// listCommands returns the specs of the commands for lists.
+func listCommands() []*Spec {
+	return []*Spec{
+		{name: "llen", arity: 2, keys: oneKey, Do: on(wire.TypeList, (*Call).length)},
+		{name: "lrange", arity: 4, keys: oneKey, Do: (*Call).lrange},
+		{name: "lindex", arity: 3, keys: oneKey, Do: on(wire.TypeList, (*Call).lindex)},
+		{name: "lpos", arity: -3, keys: oneKey, Do: (*Call).lpos},
 
-		{name: "lpush", arity: -3, keys: oneKey, writes: true, do: on(wire.TypeList, (*call).push)},
-		{name: "rpush", arity: -3, keys: oneKey, writes: true, do: on(wire.TypeList, (*call).push)},
-		{name: "lpushx", arity: -3, keys: oneKey, writes: true, do: on(wire.TypeList, (*call).push)},
-		{name: "rpushx", arity: -3, keys: oneKey, writes: true, do: on(wire.TypeList, (*call).push)},
-		{name: "lpop", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).lpop},
-		{name: "rpop", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).lpop},
-		{name: "lmpop", arity: -4, keys: noKeys, moreKeys: numKeysAt(1), writes: true, frees: true, do: (*call).lmpop},
-		{name: "lset", arity: 4, keys: oneKey, writes: true, do: (*call).lset},
-		{name: "linsert", arity: 5, keys: oneKey, writes: true, do: (*call).linsert},
-		{name: "lrem", arity: 4, keys: oneKey, writes: true, frees: true, do: (*call).lrem},
-		{name: "ltrim", arity: 4, keys: oneKey, writes: true, frees: true, do: (*call).ltrim},
-		{name: "lmove", arity: 5, keys: twoKeys, writes: true, do: (*call).lmove},
-		{name: "rpoplpush", arity: 3, keys: twoKeys, writes: true, do: (*call).lmove},
+		{name: "lpush", arity: -3, keys: oneKey, writes: true, Do: on(wire.TypeList, (*Call).push)},
+		{name: "rpush", arity: -3, keys: oneKey, writes: true, Do: on(wire.TypeList, (*Call).push)},
+		{name: "lpushx", arity: -3, keys: oneKey, writes: true, Do: on(wire.TypeList, (*Call).push)},
+		{name: "rpushx", arity: -3, keys: oneKey, writes: true, Do: on(wire.TypeList, (*Call).push)},
+		{name: "lpop", arity: -2, keys: oneKey, writes: true, frees: true, Do: (*Call).lpop},
+		{name: "rpop", arity: -2, keys: oneKey, writes: true, frees: true, Do: (*Call).lpop},
+		{name: "lmpop", arity: -4, keys: noKeys, moreKeys: numKeysAt(1), writes: true, frees: true, Do: (*Call).lmpop},
+		{name: "lset", arity: 4, keys: oneKey, writes: true, Do: (*Call).lset},
+		{name: "linsert", arity: 5, keys: oneKey, writes: true, Do: (*Call).linsert},
+		{name: "lrem", arity: 4, keys: oneKey, writes: true, frees: true, Do: (*Call).lrem},
+		{name: "ltrim", arity: 4, keys: oneKey, writes: true, frees: true, Do: (*Call).ltrim},
+		{name: "lmove", arity: 5, keys: twoKeys, writes: true, Do: (*Call).lmove},
+		{name: "rpoplpush", arity: 3, keys: twoKeys, writes: true, Do: (*Call).lmove},
 
-		{name: "blpop", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast, do: blocking((*call).popFirst)},
-		{name: "brpop", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast, do: blocking((*call).popFirst)},
+		{name: "blpop", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast, Do: blocking((*Call).popFirst)},
+		{name: "brpop", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast, Do: blocking((*Call).popFirst)},
 		{name: "blmpop", arity: -5, keys: noKeys, moreKeys: numKeysAt(2), writes: true, blocks: timeoutFirst,
-			do: blocking(func(c *call) error { return c.popMany(wire.TypeList, 2, "LEFT", "RIGHT") })},
-		{name: "blmove", arity: 6, keys: twoKeys, writes: true, blocks: timeoutLast, do: blocking((*call).lmove)},
-		{name: "brpoplpush", arity: 4, keys: twoKeys, writes: true, blocks: timeoutLast, do: blocking((*call).lmove)},
+			Do: blocking(func(c *Call) error { return c.popMany(wire.TypeList, 2, "LEFT", "RIGHT") })},
+		{name: "blmove", arity: 6, keys: twoKeys, writes: true, blocks: timeoutLast, Do: blocking((*Call).lmove)},
+		{name: "brpoplpush", arity: 4, keys: twoKeys, writes: true, blocks: timeoutLast, Do: blocking((*Call).lmove)},
 	}
 }
 
 // listRange parses the arguments "key start stop" of LRANGE and LTRIM. It returns the list and the selected half-open
 // index range [i, j).
-func (c *call) listRange() (h *openCollection, i, j int, err error) {
+func (c *Call) listRange() (h *openCollection, i, j int, err error) {
 	first, last, err := integers(c.args[2], c.args[3])
 	if err != nil {
 		return nil, 0, 0, err
@@ -55,7 +55,7 @@ func (c *call) listRange() (h *openCollection, i, j int, err error) {
 	return h, i, j, nil
 }
 
-func (c *call) lrange() error {
+func (c *Call) lrange() error {
 	h, i, j, err := c.listRange()
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (h *openCollection) resolveIndex(index int64) (i int, ok bool) {
 	return int(index), index >= 0 && index < int64(h.Len())
 }
 
-func (c *call) lindex(h *openCollection) error {
+func (c *Call) lindex(h *openCollection) error {
 	if h.Len() == 0 { // A missing list yields null even if the index is invalid.
 		c.null()
 		return nil
@@ -97,7 +97,7 @@ func (c *call) lindex(h *openCollection) error {
 }
 
 // lpos executes LPOS key element [RANK rank] [COUNT count] [MAXLEN length].
-func (c *call) lpos() error {
+func (c *Call) lpos() error {
 	rank, count, maxLen, many := int64(1), int64(1), int64(0), false
 	var err error
 	for rest := c.args[3:]; len(rest) > 0; rest = rest[2:] {
@@ -151,7 +151,7 @@ func (c *call) lpos() error {
 // positions returns the indexes of the elements of list h that equal key, as LPOS does. It starts at the rank-th match,
 // returns up to count matches, and examines at most maxLen elements. A negative rank searches from the end of the list.
 // A count or maxLen of 0 means no limit.
-func (c *call) positions(h *openCollection, key []byte, rank, count, maxLen int64) ([]int, error) {
+func (c *Call) positions(h *openCollection, key []byte, rank, count, maxLen int64) ([]int, error) {
 	elements, skip := h.All(), max(rank, -rank)-1
 	if rank < 0 {
 		elements = h.Backward()
@@ -178,18 +178,18 @@ func (c *call) positions(h *openCollection, key []byte, rank, count, maxLen int6
 }
 
 // push executes LPUSH, RPUSH, LPUSHX and RPUSHX, whose arguments are "key element [element ...]".
-func (c *call) push(h *openCollection) error {
-	if len(c.command.name) > len("lpush") && h.Len() == 0 { // LPUSHX and RPUSHX do not create a list.
+func (c *Call) push(h *openCollection) error {
+	if len(c.Spec.name) > len("lpush") && h.Len() == 0 { // LPUSHX and RPUSHX do not create a list.
 		c.boolean(false)
 		return nil
 	}
 	c.number(int64(h.Len() + len(c.args) - 2))
-	return c.pushOnto(h, c.command.name[0] == 'r', c.args[2:]...)
+	return c.pushOnto(h, c.Spec.name[0] == 'r', c.args[2:]...)
 }
 
 // pushOnto pushes the elements in keys onto list h, one by one. It pushes onto the tail if last is true, and onto the
 // head otherwise.
-func (c *call) pushOnto(h *openCollection, last bool, keys ...[]byte) error {
+func (c *Call) pushOnto(h *openCollection, last bool, keys ...[]byte) error {
 	all := make([]collection.Element, len(keys))
 	for i, key := range keys {
 		all[i].Key = key
@@ -201,7 +201,7 @@ func (c *call) pushOnto(h *openCollection, last bool, keys ...[]byte) error {
 	return c.storeCollection(h, h.Replace(0, 0, all...), pushEvent(last))
 }
 
-// pushEvent returns the keyspace notification for a push. last is as for call.pushOnto.
+// pushEvent returns the keyspace notification for a push. last is as for Call.pushOnto.
 func pushEvent(last bool) notify.Code {
 	if last {
 		return notify.RPush
@@ -210,9 +210,9 @@ func pushEvent(last bool) notify.Code {
 }
 
 // lpop executes LPOP and RPOP, whose arguments are "key [count]".
-func (c *call) lpop() error {
+func (c *Call) lpop() error {
 	if len(c.args) > 3 {
-		return wrongArity(c.command.name)
+		return wrongArity(c.Spec.name)
 	}
 	n, err := c.popCount()
 	if err != nil {
@@ -238,9 +238,9 @@ func (c *call) lpop() error {
 }
 
 // lmpop executes LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count].
-func (c *call) lmpop() error { return c.popMany(wire.TypeList, 1, "LEFT", "RIGHT") }
+func (c *Call) lmpop() error { return c.popMany(wire.TypeList, 1, "LEFT", "RIGHT") }
 
-func (c *call) lset() error {
+func (c *Call) lset() error {
 	h, err := c.open(c.args[1], wire.TypeList)
 	switch {
 	case err != nil:
@@ -261,7 +261,7 @@ func (c *call) lset() error {
 }
 
 // linsert executes LINSERT key BEFORE|AFTER pivot element.
-func (c *call) linsert() error {
+func (c *Call) linsert() error {
 	after := is(c.args[2], "AFTER")
 	if !after && !is(c.args[2], "BEFORE") {
 		return syntaxError
@@ -287,7 +287,7 @@ func (c *call) linsert() error {
 
 // lrem executes LREM key count element. A negative count removes matches from the end of the list, and 0 removes all
 // matches.
-func (c *call) lrem() error {
+func (c *Call) lrem() error {
 	count, isNumber := integer(c.args[2])
 	if !isNumber {
 		return notInteger
@@ -320,7 +320,7 @@ func (c *call) lrem() error {
 	return c.storeCollection(h, h.Delete(places), notify.LRem)
 }
 
-func (c *call) ltrim() error {
+func (c *Call) ltrim() error {
 	h, i, j, err := c.listRange()
 	if err != nil {
 		return err
@@ -337,9 +337,9 @@ func (c *call) ltrim() error {
 
 // lmove executes "LMOVE source destination LEFT|RIGHT LEFT|RIGHT", "RPOPLPUSH source destination", and their blocking
 // forms.
-func (c *call) lmove() error {
+func (c *Call) lmove() error {
 	fromLast, toLast := true, false
-	if strings.HasSuffix(c.command.name, "lmove") {
+	if strings.HasSuffix(c.Spec.name, "lmove") {
 		for _, arg := range c.args[3:5] {
 			if !is(arg, "LEFT") && !is(arg, "RIGHT") {
 				return syntaxError
@@ -384,7 +384,7 @@ func (c *call) lmove() error {
 
 // rotate moves element, which is at index i of list h, to the tail of h if last is true, and to the head otherwise. It
 // sends only the keyspace notification of the push.
-func (c *call) rotate(h *openCollection, i int, element []byte, last bool) error {
+func (c *Call) rotate(h *openCollection, i int, element []byte, last bool) error {
 	if h.Len() == 1 { // Removing the only element would delete the key, and with it the TTL.
 		return c.storeCollection(h, h.Replace(0, 1, collection.Element{Key: element}), pushEvent(last))
 	}

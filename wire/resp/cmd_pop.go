@@ -9,7 +9,7 @@ import (
 )
 
 // popCount parses the optional count in "key [count]". The default is 1.
-func (c *call) popCount() (int64, error) {
+func (c *Call) popCount() (int64, error) {
 	switch len(c.args) {
 	case 2:
 		return 1, nil
@@ -21,7 +21,7 @@ func (c *call) popCount() (int64, error) {
 
 // pop removes and returns up to n elements of the list or sorted set h. It takes them from the end if the parameter
 // last is true, and otherwise from the front.
-func (c *call) pop(h *openCollection, n int64, last bool) ([]collection.Element, error) {
+func (c *Call) pop(h *openCollection, n int64, last bool) ([]collection.Element, error) {
 	i, j := 0, int(min(n, int64(h.Len())))
 	if last {
 		i, j = h.Len()-j, h.Len()
@@ -39,7 +39,7 @@ func (c *call) pop(h *openCollection, n int64, last bool) ([]collection.Element,
 	return all, c.removeRange(h, i, j, popEvent(h.Type(), last))
 }
 
-// popEvent returns the keyspace notification for a pop from a list or sorted set. last is as for call.pop.
+// popEvent returns the keyspace notification for a pop from a list or sorted set. last is as for Call.pop.
 func popEvent(kind wire.Type, last bool) notify.Code {
 	switch {
 	case kind == wire.TypeList && last:
@@ -54,7 +54,7 @@ func popEvent(kind wire.Type, last bool) notify.Code {
 
 // popMany executes LMPOP, ZMPOP and their blocking forms: it pops elements from the first key that is not empty. at is
 // the index of the numkeys argument. first and last are the command's words for the two ends, such as LEFT and RIGHT.
-func (c *call) popMany(kind wire.Type, at int, first, last string) error {
+func (c *Call) popMany(kind wire.Type, at int, first, last string) error {
 	keys, fromEnd, n, err := parseMPop(c.args, at, first, last)
 	if err != nil {
 		return err

@@ -23,7 +23,7 @@ type scanOptions struct {
 }
 
 // scanOptions parses the options [MATCH pattern] [COUNT count] [TYPE type].
-func (c *call) scanOptions(args [][]byte) (o scanOptions, err error) {
+func (c *Call) scanOptions(args [][]byte) (o scanOptions, err error) {
 	o = scanOptions{pattern: "*", count: defaultScanCount}
 	for ; len(args) > 0; args = args[2:] {
 		switch {
@@ -48,7 +48,7 @@ func (c *call) scanOptions(args [][]byte) (o scanOptions, err error) {
 }
 
 // scan executes SCAN cursor [MATCH pattern] [COUNT count] [TYPE type].
-func (c *call) scan() error {
+func (c *Call) scan() error {
 	cursor, err := strconv.ParseUint(string(c.args[1]), 10, 64)
 	if err != nil {
 		return staticReply("-ERR invalid cursor\r\n")
@@ -70,7 +70,7 @@ func (c *call) scan() error {
 			all = append(all, f)
 		}
 	}
-	if m.stepsLeft < 0 {
+	if m.GaveUp() {
 		return slowPattern
 	}
 	c.array(2)
@@ -86,8 +86,8 @@ func (c *call) scan() error {
 //
 // Inside MULTI or a script, the list of keys must stay valid until the commit. If another client creates or deletes a
 // key before then, the transaction or script is retried.
-func (c *call) scanStep(cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
-	if inScript := c.scriptConn != nil; inScript || c.transaction != nil {
+func (c *Call) scanStep(cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
+	if c.InScript || c.InMulti {
 		return c.tx.Scan(c.db, cursor, count, prefix)
 	}
 	return c.tx.ScanAlone(c.db, cursor, count, prefix)
@@ -95,7 +95,7 @@ func (c *call) scanStep(cursor uint64, count int, prefix string) (found []store.
 
 // listKeys executes KEYS pattern. It normally gets all keys from one scan of the store, so the result is a consistent
 // snapshot. It needs several scans only if the database is too large for one (see package scanorder).
-func (c *call) listKeys() error {
+func (c *Call) listKeys() error {
 	if err := c.reserve(maxScanCost); err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (c *call) listKeys() error {
 				}
 			}
 		}
-		if m.stepsLeft < 0 {
+		if m.GaveUp() {
 			return slowPattern
 		}
 		if c.tx.Context().Err() != nil {
@@ -136,7 +136,7 @@ func (c *call) listKeys() error {
 }
 
 // randomKey executes RANDOMKEY. It scans about 64 keys from a random cursor position and picks one of them.
-func (c *call) randomKey() error {
+func (c *Call) randomKey() error {
 	const enough = 64
 	var all []store.Found
 	from := rand.Uint64N(1 << scanorder.CursorBits)
@@ -173,14 +173,14 @@ func (c *call) randomKey() error {
 }
 
 // dbSize executes DBSIZE.
-func (c *call) dbSize() error {
+func (c *Call) dbSize() error {
 	size, err := c.tx.Size(c.db, functionsName)
 	c.number(int64(size))
 	return err
 }
 
 // count returns the number of keys in each database. It excludes the internal key that stores the FUNCTION libraries.
-func (c *call) count() (all dbCounts, err error) {
+func (c *Call) count() (all [wire.Databases]store.Count, err error) {
 	if all, err = c.tx.Count(); err != nil || all[functionsName.DB].Records == 0 {
 		return all, err
 	}
@@ -190,5 +190,3 @@ func (c *call) count() (all dbCounts, err error) {
 	}
 	return all, err
 }
-
-const slowPattern = staticReply("-LIMIT it takes too long to look for this pattern\r\n")

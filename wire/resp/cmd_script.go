@@ -12,16 +12,18 @@ import (
 // the script's transaction, so they take effect atomically or not at all.
 func scriptCommands() []*tableRow {
 	all := []*tableRow{
-		{name: "script", arity: -2, noScript: true, keys: noKeys, subcommands: scriptSubcommands},
-		{name: "function", arity: -2, noScript: true, keys: noKeys, subcommands: functionSubcommands},
+		{Spec: Spec{name: "script", arity: -2, keys: noKeys}, noScript: true, subcommands: scriptSubcommands},
+		{Spec: Spec{name: "function", arity: -2, keys: noKeys}, noScript: true, subcommands: functionSubcommands},
 	}
 	for _, name := range []string{"eval", "evalsha", "eval_ro", "evalsha_ro"} {
-		all = append(all, &tableRow{name: name, arity: -3, noScript: true, keys: noKeys, moreKeys: numKeysAt(2),
-			writes: !strings.HasSuffix(name, "_ro"), do: (*call).eval})
+		all = append(all,
+			&tableRow{Spec: Spec{name: name, arity: -3, keys: noKeys, moreKeys: numKeysAt(2),
+				writes: !strings.HasSuffix(name, "_ro")}, noScript: true, do: (*call).eval})
 	}
 	for _, name := range []string{"fcall", "fcall_ro"} {
-		all = append(all, &tableRow{name: name, arity: -3, noScript: true, keys: noKeys, moreKeys: numKeysAt(2),
-			writes: name == "fcall", functions: true, do: (*call).fcall})
+		all = append(all,
+			&tableRow{Spec: Spec{name: name, arity: -3, keys: noKeys, moreKeys: numKeysAt(2), writes: name == "fcall"},
+				noScript: true, functions: true, do: (*call).fcall})
 	}
 	return all
 }
@@ -254,10 +256,10 @@ const maxScriptKeys = 1000
 // prefetch reads all keys of cmd, a command that a script has issued, from the store at once. It also adds the keys to
 // c.scriptKeys, so that a retry of the script can read them in advance.
 func (c *call) prefetch(cmd *tableRow, args [][]byte) error {
-	command, savedArgs := c.command, c.args
-	c.command, c.args = cmd, args
+	savedCommand, savedArgs := c.command, c.args
+	c.setCommand(cmd, args)
 	names := c.names(nil)
-	c.command, c.args = command, savedArgs
+	c.setCommand(savedCommand, savedArgs)
 	for _, n := range names {
 		if len(c.scriptKeys) < maxScriptKeys && !slices.Contains(c.scriptKeys[max(0, len(c.scriptKeys)-10):], n) {
 			c.scriptKeys = append(c.scriptKeys, n)
@@ -274,14 +276,15 @@ func loadCost(_ *Server, args [][]byte) int { return compileCost(len(args[2])) }
 
 // scriptSubcommands holds the subcommands of SCRIPT.
 var scriptSubcommands = newSubcommands("script",
-	&tableRow{name: "load", arity: 3, scratch: loadCost, run: func(n *clientConn, args [][]byte) staticReply {
-		s, err := n.loadScript(args[2])
-		if err != nil {
-			return scriptError(err, "")
-		}
-		return staticReply(appendBulk(nil, s.Sum))
-	}},
-	&tableRow{name: "exists", arity: -3, run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{Spec: Spec{name: "load", arity: 3}, scratch: loadCost,
+		run: func(n *clientConn, args [][]byte) staticReply {
+			s, err := n.loadScript(args[2])
+			if err != nil {
+				return scriptError(err, "")
+			}
+			return staticReply(appendBulk(nil, s.Sum))
+		}},
+	&tableRow{Spec: Spec{name: "exists", arity: -3}, run: func(n *clientConn, args [][]byte) staticReply {
 		all := appendHeader(nil, '*', len(args)-2)
 		for _, sum := range args[2:] {
 			if n.s.scripts.find(sum) != nil {
@@ -292,14 +295,15 @@ var scriptSubcommands = newSubcommands("script",
 		}
 		return staticReply(all)
 	}},
-	&tableRow{name: "flush", arity: -2, run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{Spec: Spec{name: "flush", arity: -2}, run: func(n *clientConn, args [][]byte) staticReply {
 		if !validFlushArgs(args) {
 			return errorReply("SCRIPT FLUSH only support SYNC|ASYNC option")
 		}
 		n.s.scripts.Flush()
 		return ok
 	}},
-	&tableRow{name: "kill", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply { return n.s.kill(false) }})
+	&tableRow{Spec: Spec{name: "kill", arity: 2},
+		run: func(n *clientConn, _ [][]byte) staticReply { return n.s.kill(false) }})
 
 // validFlushArgs reports whether SCRIPT FLUSH or FUNCTION FLUSH has valid arguments: none, ASYNC or SYNC.
 func validFlushArgs(args [][]byte) bool {

@@ -23,7 +23,7 @@ func (s *Server) busyAfter() time.Duration {
 	if !s.cfg.AllowFlush { // Return early in the common case, because this function runs for every command.
 		return 0
 	}
-	limit := s.encodings["lua-time-limit"].Load()
+	limit := s.tunables["lua-time-limit"].Load()
 	if limit <= 0 || limit >= defaultBusyMillis {
 		return 0
 	}

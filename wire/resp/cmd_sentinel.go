@@ -20,15 +20,17 @@ import (
 // This file implements the SENTINEL command. sentinel.go explains which node is the master.
 
 var sentinelSubcommands = newSubcommands("sentinel",
-	&tableRow{name: "get-master-addr-by-name", arity: 3, run: describing((*clientConn).sentinelMasterAddress)},
-	&tableRow{name: "masters", arity: 2, run: describing((*clientConn).sentinelMasters)},
-	&tableRow{name: "master", arity: 3, run: describing((*clientConn).sentinelMaster)},
-	&tableRow{name: "replicas", arity: 3, run: describing((*clientConn).sentinelReplicas)},
-	&tableRow{name: "slaves", arity: 3, run: describing((*clientConn).sentinelReplicas)},
-	&tableRow{name: "sentinels", arity: 3, run: describing((*clientConn).sentinelSentinels)},
-	&tableRow{name: "ckquorum", arity: 3, run: describing((*clientConn).sentinelCheckQuorum)},
-	&tableRow{name: "myid", arity: 2, run: (*clientConn).sentinelMyID},
-	&tableRow{name: "failover", arity: 3, acl: "admin dangerous", run: describing((*clientConn).sentinelFailover)})
+	&tableRow{Spec: Spec{name: "get-master-addr-by-name", arity: 3},
+		run: describing((*clientConn).sentinelMasterAddress)},
+	&tableRow{Spec: Spec{name: "masters", arity: 2}, run: describing((*clientConn).sentinelMasters)},
+	&tableRow{Spec: Spec{name: "master", arity: 3}, run: describing((*clientConn).sentinelMaster)},
+	&tableRow{Spec: Spec{name: "replicas", arity: 3}, run: describing((*clientConn).sentinelReplicas)},
+	&tableRow{Spec: Spec{name: "slaves", arity: 3}, run: describing((*clientConn).sentinelReplicas)},
+	&tableRow{Spec: Spec{name: "sentinels", arity: 3}, run: describing((*clientConn).sentinelSentinels)},
+	&tableRow{Spec: Spec{name: "ckquorum", arity: 3}, run: describing((*clientConn).sentinelCheckQuorum)},
+	&tableRow{Spec: Spec{name: "myid", arity: 2}, run: (*clientConn).sentinelMyID},
+	&tableRow{Spec: Spec{name: "failover", arity: 3, acl: "admin dangerous"},
+		run: describing((*clientConn).sentinelFailover)})
 
 // describing returns the handler of a SENTINEL subcommand. The handler passes the current deployment to reply, together
 // with the master name in the command, if there is one.

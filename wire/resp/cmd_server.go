@@ -65,6 +65,17 @@ func (s *Server) evictionPolicy() string {
 	return "volatile-ttl"
 }
 
+// memorySubcommands holds the subcommands of MEMORY.
+var memorySubcommands = newSubcommands("memory",
+	&tableRow{Spec: Spec{name: "stats", arity: 2}, do: (*call).memoryStats},
+	// Redis also does nothing on PURGE, unless it uses jemalloc.
+	&tableRow{Spec: Spec{name: "purge", arity: 2}, run: constant(ok)},
+	&tableRow{Spec: Spec{name: "malloc-stats", arity: 2},
+		run: constantText("Stats not supported for the current allocator")},
+	&tableRow{Spec: Spec{name: "doctor", arity: 2},
+		run: constantText("Run dc_admin status to see the size of the data.\n")},
+	dataRow(MemoryUsage()))
+
 // memoryStats executes MEMORY STATS. It returns only the fields that apply to distcache. Like INFO, it omits the size
 // of the data if the store is on another server.
 func (c *call) memoryStats() error {
@@ -99,13 +110,13 @@ const emptyArray = staticReply("*0\r\n")
 // The server replies like a Redis server without modules, whose slow log and latency monitor are turned off.
 var (
 	slowLogSubcommands = newSubcommands("slowlog",
-		&tableRow{name: "get", arity: -2, acl: "admin dangerous", run: constant(emptyArray)},
-		&tableRow{name: "len", arity: 2, acl: "admin dangerous", run: constant(zero)},
-		&tableRow{name: "reset", arity: 2, acl: "admin dangerous", run: constant(ok)})
+		&tableRow{Spec: Spec{name: "get", arity: -2, acl: "admin dangerous"}, run: constant(emptyArray)},
+		&tableRow{Spec: Spec{name: "len", arity: 2, acl: "admin dangerous"}, run: constant(zero)},
+		&tableRow{Spec: Spec{name: "reset", arity: 2, acl: "admin dangerous"}, run: constant(ok)})
 	latencySubcommands = newSubcommands("latency",
-		&tableRow{name: "latest", arity: 2, acl: "admin dangerous", run: constant(emptyArray)})
+		&tableRow{Spec: Spec{name: "latest", arity: 2, acl: "admin dangerous"}, run: constant(emptyArray)})
 	moduleSubcommands = newSubcommands("module",
-		&tableRow{name: "list", arity: 2, acl: "admin dangerous", run: constant(emptyArray)})
+		&tableRow{Spec: Spec{name: "list", arity: 2, acl: "admin dangerous"}, run: constant(emptyArray)})
 )
 
 // constant returns a handler that always gives the same reply.

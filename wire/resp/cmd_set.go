@@ -9,31 +9,31 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// setCommands returns the command table rows for sets.
-func setCommands() []*tableRow {
-	return []*tableRow{
-		{name: "sismember", arity: 3, keys: oneKey, do: on(wire.TypeSet, (*call).lookupOne)},
-		{name: "smismember", arity: -3, keys: oneKey, do: on(wire.TypeSet, (*call).lookupMany)},
-		{name: "smembers", arity: 2, keys: oneKey, do: on(wire.TypeSet, (*call).smembers)},
-		{name: "scard", arity: 2, keys: oneKey, do: on(wire.TypeSet, (*call).length)},
-		{name: "srandmember", arity: -2, keys: oneKey, amplifies: true, do: (*call).srandMember},
-		{name: "sscan", arity: -3, keys: oneKey, do: func(c *call) error { return c.scanCollection(wire.TypeSet) }},
-		{name: "sinter", arity: -2, keys: allKeys, do: (*call).combineSets},
-		{name: "sunion", arity: -2, keys: allKeys, do: (*call).combineSets},
-		{name: "sdiff", arity: -2, keys: allKeys, do: (*call).combineSets},
-		{name: "sintercard", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).sinterCard},
+// setCommands returns the specs of the commands for sets.
+func setCommands() []*Spec {
+	return []*Spec{
+		{name: "sismember", arity: 3, keys: oneKey, Do: on(wire.TypeSet, (*Call).lookupOne)},
+		{name: "smismember", arity: -3, keys: oneKey, Do: on(wire.TypeSet, (*Call).lookupMany)},
+		{name: "smembers", arity: 2, keys: oneKey, Do: on(wire.TypeSet, (*Call).smembers)},
+		{name: "scard", arity: 2, keys: oneKey, Do: on(wire.TypeSet, (*Call).length)},
+		{name: "srandmember", arity: -2, keys: oneKey, amplifies: true, Do: (*Call).srandMember},
+		{name: "sscan", arity: -3, keys: oneKey, Do: func(c *Call) error { return c.scanCollection(wire.TypeSet) }},
+		{name: "sinter", arity: -2, keys: allKeys, Do: (*Call).combineSets},
+		{name: "sunion", arity: -2, keys: allKeys, Do: (*Call).combineSets},
+		{name: "sdiff", arity: -2, keys: allKeys, Do: (*Call).combineSets},
+		{name: "sintercard", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), Do: (*Call).sinterCard},
 
-		{name: "sadd", arity: -3, keys: oneKey, writes: true, do: on(wire.TypeSet, (*call).sadd)},
-		{name: "srem", arity: -3, keys: oneKey, writes: true, frees: true, do: on(wire.TypeSet, (*call).remove)},
-		{name: "spop", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).spop},
-		{name: "smove", arity: 4, keys: twoKeys, writes: true, frees: true, do: (*call).smove},
-		{name: "sinterstore", arity: -3, keys: allKeys, writes: true, do: (*call).combineSets},
-		{name: "sunionstore", arity: -3, keys: allKeys, writes: true, do: (*call).combineSets},
-		{name: "sdiffstore", arity: -3, keys: allKeys, writes: true, do: (*call).combineSets},
+		{name: "sadd", arity: -3, keys: oneKey, writes: true, Do: on(wire.TypeSet, (*Call).sadd)},
+		{name: "srem", arity: -3, keys: oneKey, writes: true, frees: true, Do: on(wire.TypeSet, (*Call).remove)},
+		{name: "spop", arity: -2, keys: oneKey, writes: true, frees: true, Do: (*Call).spop},
+		{name: "smove", arity: 4, keys: twoKeys, writes: true, frees: true, Do: (*Call).smove},
+		{name: "sinterstore", arity: -3, keys: allKeys, writes: true, Do: (*Call).combineSets},
+		{name: "sunionstore", arity: -3, keys: allKeys, writes: true, Do: (*Call).combineSets},
+		{name: "sdiffstore", arity: -3, keys: allKeys, writes: true, Do: (*Call).combineSets},
 	}
 }
 
-func (c *call) smembers(h *openCollection) error {
+func (c *Call) smembers(h *openCollection) error {
 	c.setHeader(h.Len())
 	for _, e := range h.All() {
 		c.bulk(e.Key)
@@ -41,14 +41,14 @@ func (c *call) smembers(h *openCollection) error {
 	return nil
 }
 
-func (c *call) srandMember() error {
+func (c *Call) srandMember() error {
 	if len(c.args) > 3 {
 		return syntaxError
 	}
 	return c.random(wire.TypeSet, "")
 }
 
-func (c *call) sadd(h *openCollection) error {
+func (c *Call) sadd(h *openCollection) error {
 	added := int64(0)
 	slots, err := c.slots(h, c.args[2:])
 	if err != nil {
@@ -67,7 +67,7 @@ func (c *call) sadd(h *openCollection) error {
 }
 
 // spop executes SPOP key [count].
-func (c *call) spop() error {
+func (c *Call) spop() error {
 	n, err := c.popCount()
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func (c *call) spop() error {
 	return c.storeCollection(h, h.Delete(indexes), notify.SPop)
 }
 
-func (c *call) smove() error {
+func (c *Call) smove() error {
 	from, err := c.get(c.args[1])
 	if from == nil || err != nil {
 		c.boolean(false)
@@ -127,17 +127,17 @@ func (c *call) smove() error {
 }
 
 // combineSets executes SINTER, SUNION and SDIFF, and their STORE forms, whose first argument is the destination key.
-func (c *call) combineSets() error {
+func (c *Call) combineSets() error {
 	keys := c.args[1:]
-	if c.command.writes {
+	if c.Spec.writes {
 		keys = keys[1:]
 	}
 	sets, err := c.sources(keys, wire.TypeSet)
 	if err != nil {
 		return err
 	}
-	all := combined(c.command.name, sets, collection.Sum)
-	if c.command.writes {
+	all := combined(c.Spec.name, sets, collection.Sum)
+	if c.Spec.writes {
 		return c.replace(c.args[1], wire.TypeSet, all)
 	}
 	c.setHeader(len(all))
@@ -149,7 +149,7 @@ func (c *call) combineSets() error {
 
 // sources opens the input sets of a union, intersection or difference. It limits the bytes to be read to maxReply,
 // because a command that names one large set thousands of times would run for minutes.
-func (c *call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, error) {
+func (c *Call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, error) {
 	const tooMuch = staticReply("-LIMIT these sets are too large: combine fewer at a time\r\n")
 	const probeBytes = 2 << 10 // the approximate number of bytes that are read to look up one member of a paged set
 	sets, size := make([]collection.Source, len(keys)), 0
@@ -165,7 +165,7 @@ func (c *call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 	}
 	// bound is the set that contains every member of the result, if there is one.
 	var bound *collection.Source
-	switch name := c.command.name; {
+	switch name := c.Spec.name; {
 	case strings.Contains(name, "inter"):
 		smallest := slices.MinFunc(sets, func(a, b collection.Source) int { return a.Len() - b.Len() })
 		bound = &smallest
@@ -205,7 +205,7 @@ func combineCost(keys [][]byte, sets []collection.Source, bound *collection.Sour
 }
 
 // sinterCard executes SINTERCARD numkeys key [key ...] [LIMIT limit].
-func (c *call) sinterCard() error {
+func (c *Call) sinterCard() error {
 	keys, rest, err := keysAt(c.args, 1, "-ERR Number of keys can't be greater than number of args\r\n")
 	if err != nil {
 		return err

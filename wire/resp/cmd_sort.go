@@ -15,6 +15,16 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
+// sortCommands returns SORT and SORT_RO, which belong to no single data type.
+func sortCommands() []*Spec {
+	return []*Spec{
+		{name: "sort", arity: -2, keys: oneKey, moreKeys: sortStoreKey, undeclaredKeys: true, writes: true,
+			acl: "write set sortedset list dangerous", Do: (*Call).sort},
+		{name: "sort_ro", arity: -2, keys: oneKey, undeclaredKeys: true, acl: "read set sortedset list dangerous",
+			Do: (*Call).sort},
+	}
+}
+
 // sortOptions holds the parsed options of a SORT command.
 type sortOptions struct {
 	by             []byte // the BY pattern, or nil to sort by the elements themselves
@@ -43,7 +53,7 @@ func sortStoreKey(args [][]byte) (indexes []int) {
 
 // parseSort parses the options of SORT: [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA] [STORE
 // destination].
-func (c *call) parseSort() (*sortOptions, error) {
+func (c *Call) parseSort() (*sortOptions, error) {
 	s := &sortOptions{count: -1}
 	for rest := c.args[2:]; len(rest) > 0; rest = rest[1:] {
 		switch {
@@ -94,7 +104,7 @@ func derive(pattern, element []byte) (d derivedKey, ok bool) {
 
 // derived looks up a value for SORT's BY or GET option. It replaces the "*" in pattern with element, and returns the
 // value stored under the resulting name, or nil.
-func (c *call) derived(pattern, element []byte) ([]byte, error) {
+func (c *Call) derived(pattern, element []byte) ([]byte, error) {
 	if string(pattern) == "#" {
 		return element, nil
 	}
@@ -136,7 +146,7 @@ const derivedCost = 32
 
 // fetch reads, in batches, the keys that the SORT patterns refer to for all elements. It rejects the command if the
 // estimated memory for the lookups exceeds maxReply.
-func (c *call) fetch(patterns [][]byte, elements [][]byte) error {
+func (c *Call) fetch(patterns [][]byte, elements [][]byte) error {
 	size := 0
 	for _, p := range patterns {
 		size += (len(p) + derivedCost) * len(elements)
@@ -198,7 +208,7 @@ func (s *sorter) Less(i, j int) bool {
 	return bytes.Compare(s.weights[i], s.weights[j]) < 0
 }
 
-func (c *call) sort() error {
+func (c *Call) sort() error {
 	s, err := c.parseSort()
 	if err != nil {
 		return err
@@ -213,7 +223,7 @@ func (c *call) sort() error {
 			return err
 		}
 		// Sets have no order, so sort alphabetically to give STORE and scripts a deterministic result.
-		if s.noSort && r.Type == wire.TypeSet && (s.store != nil || c.scriptConn != nil) {
+		if s.noSort && r.Type == wire.TypeSet && (s.store != nil || c.InScript) {
 			s.noSort, s.by, s.alpha = false, nil, true
 		}
 		if s.noSort && r.Type == wire.TypeSortedSet && s.descend {
@@ -233,7 +243,7 @@ func (c *call) sort() error {
 }
 
 // sorted sorts values in place according to the SORT options s, and returns them.
-func (c *call) sorted(s *sortOptions, values [][]byte) ([][]byte, error) {
+func (c *Call) sorted(s *sortOptions, values [][]byte) ([][]byte, error) {
 	if s.by != nil {
 		if err := c.fetch([][]byte{s.by}, values); err != nil {
 			return nil, err
@@ -280,7 +290,7 @@ func (c *call) sorted(s *sortOptions, values [][]byte) ([][]byte, error) {
 
 // replySort finishes a SORT command. It applies the GET patterns to the sorted values, and then replies with the result
 // or, with STORE, saves it as a list.
-func (c *call) replySort(s *sortOptions, values [][]byte) error {
+func (c *Call) replySort(s *sortOptions, values [][]byte) error {
 	if s.gets != nil {
 		if err := c.fetch(s.gets, values); err != nil {
 			return err
@@ -330,5 +340,5 @@ func (c *call) replySort(s *sortOptions, values [][]byte) error {
 		value = collection.Append(value, v)
 	}
 	return c.putCollection(s.store, &wire.Record{Type: wire.TypeList, Value: value},
-		min(len(value), c.s.cfg.MaxValue), notify.SortStore)
+		min(len(value), c.Settings.MaxValue), notify.SortStore)
 }

@@ -9,55 +9,55 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// sortedSetCommands returns the command table rows for sorted sets.
-func sortedSetCommands() []*tableRow {
+// sortedSetCommands returns the specs of the commands for sorted sets.
+func sortedSetCommands() []*Spec {
 	const kind = wire.TypeSortedSet
-	return []*tableRow{
-		{name: "zscore", arity: 3, keys: oneKey, do: on(wire.TypeSortedSet, (*call).lookupOne)},
-		{name: "zmscore", arity: -3, keys: oneKey, do: on(wire.TypeSortedSet, (*call).lookupMany)},
-		{name: "zcard", arity: 2, keys: oneKey, do: on(kind, (*call).length)},
-		{name: "zrank", arity: 3, keys: oneKey, do: on(wire.TypeSortedSet, (*call).zrank)},
-		{name: "zrevrank", arity: 3, keys: oneKey, do: on(wire.TypeSortedSet, (*call).zrank)},
-		{name: "zcount", arity: 4, keys: oneKey, do: (*call).zcount},
-		{name: "zlexcount", arity: 4, keys: oneKey, do: (*call).zcount},
+	return []*Spec{
+		{name: "zscore", arity: 3, keys: oneKey, Do: on(wire.TypeSortedSet, (*Call).lookupOne)},
+		{name: "zmscore", arity: -3, keys: oneKey, Do: on(wire.TypeSortedSet, (*Call).lookupMany)},
+		{name: "zcard", arity: 2, keys: oneKey, Do: on(kind, (*Call).length)},
+		{name: "zrank", arity: 3, keys: oneKey, Do: on(wire.TypeSortedSet, (*Call).zrank)},
+		{name: "zrevrank", arity: 3, keys: oneKey, Do: on(wire.TypeSortedSet, (*Call).zrank)},
+		{name: "zcount", arity: 4, keys: oneKey, Do: (*Call).zcount},
+		{name: "zlexcount", arity: 4, keys: oneKey, Do: (*Call).zcount},
 		{name: "zrandmember", arity: -2, keys: oneKey, amplifies: true,
-			do: func(c *call) error { return c.random(kind, "WITHSCORES") }},
-		{name: "zscan", arity: -3, keys: oneKey, do: func(c *call) error { return c.scanCollection(kind) }},
+			Do: func(c *Call) error { return c.random(kind, "WITHSCORES") }},
+		{name: "zscan", arity: -3, keys: oneKey, Do: func(c *Call) error { return c.scanCollection(kind) }},
 
-		{name: "zadd", arity: -4, keys: oneKey, writes: true, do: (*call).zadd},
-		{name: "zincrby", arity: 4, keys: oneKey, writes: true, do: (*call).zadd},
-		{name: "zrem", arity: -3, keys: oneKey, writes: true, frees: true, do: on(kind, (*call).remove)},
-		{name: "zpopmin", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).zpop},
-		{name: "zpopmax", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).zpop},
-		{name: "zmpop", arity: -4, keys: noKeys, moreKeys: numKeysAt(1), writes: true, frees: true, do: (*call).zmpop},
+		{name: "zadd", arity: -4, keys: oneKey, writes: true, Do: (*Call).zadd},
+		{name: "zincrby", arity: 4, keys: oneKey, writes: true, Do: (*Call).zadd},
+		{name: "zrem", arity: -3, keys: oneKey, writes: true, frees: true, Do: on(kind, (*Call).remove)},
+		{name: "zpopmin", arity: -2, keys: oneKey, writes: true, frees: true, Do: (*Call).zpop},
+		{name: "zpopmax", arity: -2, keys: oneKey, writes: true, frees: true, Do: (*Call).zpop},
+		{name: "zmpop", arity: -4, keys: noKeys, moreKeys: numKeysAt(1), writes: true, frees: true, Do: (*Call).zmpop},
 
 		{name: "bzpopmin", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast,
-			do: blocking((*call).popFirst)},
+			Do: blocking((*Call).popFirst)},
 		{name: "bzpopmax", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast,
-			do: blocking((*call).popFirst)},
+			Do: blocking((*Call).popFirst)},
 		{name: "bzmpop", arity: -5, keys: noKeys, moreKeys: numKeysAt(2), writes: true, blocks: timeoutFirst,
-			do: blocking(func(c *call) error { return c.popMany(kind, 2, "MIN", "MAX") })},
+			Do: blocking(func(c *Call) error { return c.popMany(kind, 2, "MIN", "MAX") })},
 
 		// The handlers of the following commands are in cmd_sortedset_range.go.
-		{name: "zrange", arity: -4, keys: oneKey, do: (*call).zrange},
-		{name: "zrevrange", arity: -4, keys: oneKey, do: (*call).zrange},
-		{name: "zrangebyscore", arity: -4, keys: oneKey, do: (*call).zrange},
-		{name: "zrevrangebyscore", arity: -4, keys: oneKey, do: (*call).zrange},
-		{name: "zrangebylex", arity: -4, keys: oneKey, do: (*call).zrange},
-		{name: "zrevrangebylex", arity: -4, keys: oneKey, do: (*call).zrange},
-		{name: "zrangestore", arity: -5, keys: twoKeys, writes: true, do: (*call).zrange},
-		{name: "zremrangebyrank", arity: 4, keys: oneKey, writes: true, frees: true, do: (*call).zremRange},
-		{name: "zremrangebyscore", arity: 4, keys: oneKey, writes: true, frees: true, do: (*call).zremRange},
-		{name: "zremrangebylex", arity: 4, keys: oneKey, writes: true, frees: true, do: (*call).zremRange},
+		{name: "zrange", arity: -4, keys: oneKey, Do: (*Call).zrange},
+		{name: "zrevrange", arity: -4, keys: oneKey, Do: (*Call).zrange},
+		{name: "zrangebyscore", arity: -4, keys: oneKey, Do: (*Call).zrange},
+		{name: "zrevrangebyscore", arity: -4, keys: oneKey, Do: (*Call).zrange},
+		{name: "zrangebylex", arity: -4, keys: oneKey, Do: (*Call).zrange},
+		{name: "zrevrangebylex", arity: -4, keys: oneKey, Do: (*Call).zrange},
+		{name: "zrangestore", arity: -5, keys: twoKeys, writes: true, Do: (*Call).zrange},
+		{name: "zremrangebyrank", arity: 4, keys: oneKey, writes: true, frees: true, Do: (*Call).zremRange},
+		{name: "zremrangebyscore", arity: 4, keys: oneKey, writes: true, frees: true, Do: (*Call).zremRange},
+		{name: "zremrangebylex", arity: 4, keys: oneKey, writes: true, frees: true, Do: (*Call).zremRange},
 
 		// The handlers of the following commands are in cmd_sortedset_combine.go.
-		{name: "zunion", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).combineSorted},
-		{name: "zinter", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).combineSorted},
-		{name: "zdiff", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).combineSorted},
-		{name: "zintercard", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).combineSorted},
-		{name: "zunionstore", arity: -4, keys: oneKey, moreKeys: numKeysAt(2), writes: true, do: (*call).combineSorted},
-		{name: "zinterstore", arity: -4, keys: oneKey, moreKeys: numKeysAt(2), writes: true, do: (*call).combineSorted},
-		{name: "zdiffstore", arity: -4, keys: oneKey, moreKeys: numKeysAt(2), writes: true, do: (*call).combineSorted},
+		{name: "zunion", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), Do: (*Call).combineSorted},
+		{name: "zinter", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), Do: (*Call).combineSorted},
+		{name: "zdiff", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), Do: (*Call).combineSorted},
+		{name: "zintercard", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), Do: (*Call).combineSorted},
+		{name: "zunionstore", arity: -4, keys: oneKey, moreKeys: numKeysAt(2), writes: true, Do: (*Call).combineSorted},
+		{name: "zinterstore", arity: -4, keys: oneKey, moreKeys: numKeysAt(2), writes: true, Do: (*Call).combineSorted},
+		{name: "zdiffstore", arity: -4, keys: oneKey, moreKeys: numKeysAt(2), writes: true, Do: (*Call).combineSorted},
 	}
 }
 
@@ -68,7 +68,7 @@ func parseFloat(arg []byte) (f float64, isNumber bool) {
 }
 
 // zrank executes ZRANK and ZREVRANK, whose arguments are "key member".
-func (c *call) zrank(h *openCollection) error {
+func (c *Call) zrank(h *openCollection) error {
 	_, i, found := h.Find(c.args[2])
 	switch {
 	case !found:
@@ -97,7 +97,7 @@ var zaddOptions = map[string]zaddOption{"NX": onlyNew, "XX": onlyExisting, "GT":
 	"CH": countChanged, "INCR": increment}
 
 // zaddArguments parses the arguments of ZADD or ZINCRBY into the options and parallel slices of scores and members.
-func (c *call) zaddArguments() (options zaddOption, scores []float64, members [][]byte, err error) {
+func (c *Call) zaddArguments() (options zaddOption, scores []float64, members [][]byte, err error) {
 	args := c.args[2:]
 	if c.is("zincrby") {
 		options = increment
@@ -135,7 +135,7 @@ func (c *call) zaddArguments() (options zaddOption, scores []float64, members []
 
 // zadd executes "ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]" and "ZINCRBY key increment
 // member".
-func (c *call) zadd() error {
+func (c *Call) zadd() error {
 	options, scores, members, err := c.zaddArguments()
 	if err != nil {
 		return err
@@ -187,7 +187,7 @@ func (c *call) zadd() error {
 }
 
 // zpop executes ZPOPMIN and ZPOPMAX, whose arguments are "key [count]".
-func (c *call) zpop() error {
+func (c *Call) zpop() error {
 	n, err := c.popCount()
 	if err != nil {
 		return err
@@ -202,4 +202,4 @@ func (c *call) zpop() error {
 }
 
 // zmpop executes ZMPOP numkeys key [key ...] MIN|MAX [COUNT count].
-func (c *call) zmpop() error { return c.popMany(wire.TypeSortedSet, 1, "MIN", "MAX") }
+func (c *Call) zmpop() error { return c.popMany(wire.TypeSortedSet, 1, "MIN", "MAX") }

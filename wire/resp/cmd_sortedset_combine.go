@@ -14,9 +14,9 @@ import (
 //	ZUNION|ZINTER|ZDIFF numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]
 //	ZUNIONSTORE|ZINTERSTORE|ZDIFFSTORE destination numkeys key ... [options]
 //	ZINTERCARD numkeys key ... [LIMIT limit]
-func (c *call) combineSorted() error {
-	name, at := c.command.name, 1
-	if c.command.writes {
+func (c *Call) combineSorted() error {
+	name, at := c.Spec.name, 1
+	if c.Spec.writes {
 		at = 2
 	}
 	n, isNumber := integer(c.args[at])
@@ -47,7 +47,7 @@ func (c *call) combineSorted() error {
 		return err
 	}
 	all := combined(name, sets, aggregate)
-	if c.command.writes {
+	if c.Spec.writes {
 		return c.replace(c.args[1], wire.TypeSortedSet, all)
 	}
 	slices.SortFunc(all, collection.Compare)
@@ -68,10 +68,10 @@ func combined(name string, sets []collection.Source, aggregate func(a, b float64
 }
 
 // combineOptions parses the WEIGHTS, AGGREGATE and WITHSCORES options in rest. It stores the weights in sets.
-func (c *call) combineOptions(sets []collection.Source, rest [][]byte) (aggregate func(a, b float64) float64,
+func (c *Call) combineOptions(sets []collection.Source, rest [][]byte) (aggregate func(a, b float64) float64,
 	scores bool, err error) {
 	aggregate = collection.Sum
-	differs := strings.HasPrefix(c.command.name, "zdiff")
+	differs := strings.HasPrefix(c.Spec.name, "zdiff")
 	for len(rest) > 0 {
 		switch {
 		case is(rest[0], "WEIGHTS") && !differs && len(rest) > len(sets):
@@ -93,7 +93,7 @@ func (c *call) combineOptions(sets []collection.Source, rest [][]byte) (aggregat
 			default:
 				return nil, false, syntaxError
 			}
-		case is(rest[0], "WITHSCORES") && !c.command.writes:
+		case is(rest[0], "WITHSCORES") && !c.Spec.writes:
 			scores = true
 		default:
 			return nil, false, syntaxError

@@ -122,7 +122,7 @@ func (z *zrange) find(h *openCollection) (i, j int) {
 
 // openRange parses the arguments "key min max". It returns the sorted set and the half-open index range [i, j) of the
 // selected members.
-func (c *call) openRange(by rangeBy) (h *openCollection, i, j int, err error) {
+func (c *Call) openRange(by rangeBy) (h *openCollection, i, j int, err error) {
 	z := zrange{by: by}
 	if err = z.parse(c.args[2], c.args[3]); err != nil {
 		return nil, 0, 0, err
@@ -135,7 +135,7 @@ func (c *call) openRange(by rangeBy) (h *openCollection, i, j int, err error) {
 }
 
 // zcount executes ZCOUNT and ZLEXCOUNT, whose arguments are "key min max".
-func (c *call) zcount() error {
+func (c *Call) zcount() error {
 	by := byScore
 	if c.is("zlexcount") {
 		by = byLex
@@ -149,8 +149,8 @@ func (c *call) zcount() error {
 }
 
 // zremRange executes ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX.
-func (c *call) zremRange() error {
-	h, i, j, err := c.openRange(rangeOf(c.command.name))
+func (c *Call) zremRange() error {
+	h, i, j, err := c.openRange(rangeOf(c.Spec.name))
 	if err != nil {
 		return err
 	}
@@ -165,8 +165,8 @@ func (c *call) zremRange() error {
 
 // zrange executes ZRANGE key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]. It also executes
 // ZRANGESTORE, and older commands such as ZREVRANGEBYSCORE whose names imply the options.
-func (c *call) zrange() error {
-	name, args := c.command.name, c.args[1:]
+func (c *Call) zrange() error {
+	name, args := c.Spec.name, c.args[1:]
 	stores := name == "zrangestore"
 	if stores {
 		args = args[1:]

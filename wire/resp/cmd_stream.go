@@ -12,30 +12,30 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// streamCommands returns the command table rows for streams.
-func streamCommands() []*tableRow {
-	return []*tableRow{
-		{name: "xlen", arity: 2, keys: oneKey, do: (*call).xlen},
-		{name: "xrange", arity: -4, keys: oneKey, do: (*call).xrange},
-		{name: "xrevrange", arity: -4, keys: oneKey, do: (*call).xrange},
-		{name: "xadd", arity: -5, keys: oneKey, writes: true, do: (*call).xadd},
-		{name: "xdel", arity: -3, keys: oneKey, writes: true, frees: true, do: (*call).xdel},
-		{name: "xtrim", arity: -4, keys: oneKey, writes: true, frees: true, do: (*call).xtrim},
-		{name: "xsetid", arity: -3, keys: oneKey, writes: true, do: (*call).xsetid},
+// streamCommands returns the specs of the commands for streams.
+func streamCommands() []*Spec {
+	return []*Spec{
+		{name: "xlen", arity: 2, keys: oneKey, Do: (*Call).xlen},
+		{name: "xrange", arity: -4, keys: oneKey, Do: (*Call).xrange},
+		{name: "xrevrange", arity: -4, keys: oneKey, Do: (*Call).xrange},
+		{name: "xadd", arity: -5, keys: oneKey, writes: true, Do: (*Call).xadd},
+		{name: "xdel", arity: -3, keys: oneKey, writes: true, frees: true, Do: (*Call).xdel},
+		{name: "xtrim", arity: -4, keys: oneKey, writes: true, frees: true, Do: (*Call).xtrim},
+		{name: "xsetid", arity: -3, keys: oneKey, writes: true, Do: (*Call).xsetid},
 
 		// The handlers of the following commands are in cmd_stream_read.go.
-		{name: "xread", arity: -4, keys: noKeys, moreKeys: readKeys, blocks: blockOption, do: (*call).xread},
+		{name: "xread", arity: -4, keys: noKeys, moreKeys: readKeys, blocks: blockOption, Do: (*Call).xread},
 		{name: "xreadgroup", arity: -7, keys: noKeys, moreKeys: readKeys, blocks: blockOption, writes: true,
-			frees: true, do: (*call).xread},
+			frees: true, Do: (*Call).xread},
 
 		// The handlers of the following commands are in cmd_stream_group.go, cmd_stream_claim.go and
 		// cmd_stream_info.go.
-		{name: "xgroup", arity: -2, subcommands: xgroupSubcommands},
-		{name: "xack", arity: -4, keys: oneKey, writes: true, frees: true, do: (*call).xack},
-		{name: "xpending", arity: -3, keys: oneKey, do: (*call).xpending},
-		{name: "xclaim", arity: -6, keys: oneKey, writes: true, frees: true, do: (*call).xclaim},
-		{name: "xautoclaim", arity: -6, keys: oneKey, writes: true, frees: true, do: (*call).xautoclaim},
-		{name: "xinfo", arity: -2, subcommands: xinfoSubcommands},
+		{name: "xgroup", arity: -2, Subcommands: xgroupSubcommands, Help: xgroupHelp},
+		{name: "xack", arity: -4, keys: oneKey, writes: true, frees: true, Do: (*Call).xack},
+		{name: "xpending", arity: -3, keys: oneKey, Do: (*Call).xpending},
+		{name: "xclaim", arity: -6, keys: oneKey, writes: true, frees: true, Do: (*Call).xclaim},
+		{name: "xautoclaim", arity: -6, keys: oneKey, writes: true, frees: true, Do: (*Call).xautoclaim},
+		{name: "xinfo", arity: -2, Subcommands: xinfoSubcommands, Help: xinfoHelp},
 	}
 }
 
@@ -67,7 +67,7 @@ func (s *openStream) entryCost() int {
 
 // reserveLookups reserves memory for looking up n entries or pending entries of s by ID, and for changing them. A flat
 // stream needs nothing beyond what was reserved when it was opened.
-func (c *call) reserveLookups(s *openStream, n int) error {
+func (c *Call) reserveLookups(s *openStream, n int) error {
 	if !s.IsPaged() {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (c *call) reserveLookups(s *openStream, n int) error {
 }
 
 // stream returns the stream stored at key, or an empty stream if the key does not exist.
-func (c *call) stream(key []byte) (*openStream, error) {
+func (c *Call) stream(key []byte) (*openStream, error) {
 	r, err := c.get(key, wire.TypeStream)
 	if err != nil {
 		return nil, err
@@ -103,12 +103,12 @@ func (c *call) stream(key []byte) (*openStream, error) {
 }
 
 // save writes the modified stream h to the store, with the given keyspace notifications.
-func (c *call) save(h *openStream, events ...notify.Code) error {
+func (c *Call) save(h *openStream, events ...notify.Code) error {
 	next := wire.Record{Type: wire.TypeStream}
 	if h.old != nil {
 		next = *h.old
 	}
-	next.Value, next.Drains = h.Encode(), c.command.frees
+	next.Value, next.Drains = h.Encode(), c.Spec.frees
 	paged, allowed := collection.IsRoot(next.Value), h.size
 	if !paged {
 		next.Tree = 0
@@ -116,9 +116,9 @@ func (c *call) save(h *openStream, events ...notify.Code) error {
 	// Commands such as XREADGROUP record pending entries, which makes the stream larger. They may exceed the normal
 	// size limit, or else a full stream could never be consumed.
 	switch {
-	case c.command.frees && paged:
+	case c.Spec.frees && paged:
 		allowed = max(allowed, 2*collection.MaxSize)
-	case c.command.frees:
+	case c.Spec.frees:
 		allowed = wire.MaxLongValue
 		// Record by how many bytes such commands have grown the stream in total. A flat stream keeps this total in its
 		// Flags field (see wire.Record).
@@ -131,7 +131,7 @@ func (c *call) save(h *openStream, events ...notify.Code) error {
 
 // now returns the command's time in Unix milliseconds: its arrival time, or the current time if the command has been
 // blocked.
-func (c *call) now() int64 {
+func (c *Call) now() int64 {
 	if c.waited {
 		return time.Now().UnixMilli()
 	}
@@ -203,9 +203,9 @@ func parseEndID(arg []byte) (collection.ID, error) {
 	return id.Previous(), err
 }
 
-func (c *call) id(id collection.ID) { c.text(id.String()) }
+func (c *Call) id(id collection.ID) { c.text(id.String()) }
 
-func (c *call) entry(e collection.Entry) {
+func (c *Call) entry(e collection.Entry) {
 	c.array(2)
 	c.id(e.ID)
 	c.array(e.Len)
@@ -214,7 +214,7 @@ func (c *call) entry(e collection.Entry) {
 	}
 }
 
-func (c *call) entries(all []collection.Entry) {
+func (c *Call) entries(all []collection.Entry) {
 	c.array(len(all))
 	for _, e := range all {
 		c.entry(e)
@@ -223,7 +223,7 @@ func (c *call) entries(all []collection.Entry) {
 
 // entryRange appends up to limit entries of s with IDs between from and to, inclusive, to the reply. A limit of 0 means
 // no limit. If backwards is true, it starts with the newest entry.
-func (c *call) entryRange(s *openStream, from, to collection.ID, limit int64, backwards bool) error {
+func (c *Call) entryRange(s *openStream, from, to collection.ID, limit int64, backwards bool) error {
 	i, j := s.Span(from, to, limit, backwards)
 	defer c.releaseScratch(c.scratch)
 	if err := c.reserve(min(j-i, collection.StreamChunk) * s.entryCost()); err != nil {
@@ -238,7 +238,7 @@ func (c *call) entryRange(s *openStream, from, to collection.ID, limit int64, ba
 	return nil
 }
 
-func (c *call) xlen() error {
+func (c *Call) xlen() error {
 	s, err := c.stream(c.args[1])
 	if err != nil {
 		return err
@@ -248,7 +248,7 @@ func (c *call) xlen() error {
 }
 
 // xrange executes "XRANGE key start end [COUNT count]" and "XREVRANGE key end start [COUNT count]".
-func (c *call) xrange() error {
+func (c *Call) xrange() error {
 	first, last := c.args[2], c.args[3]
 	if c.is("xrevrange") {
 		first, last = last, first
@@ -299,7 +299,7 @@ type trimOptions struct {
 
 // parseTrim parses the options of XADD or XTRIM. For XADD, rest holds the remaining arguments, starting with the entry
 // ID.
-func (c *call) parseTrim(args [][]byte) (t trimOptions, rest [][]byte, err error) {
+func (c *Call) parseTrim(args [][]byte) (t trimOptions, rest [][]byte, err error) {
 	add := c.is("xadd")
 	for ; len(args) > 0 && err == nil; args = args[1:] {
 		switch more := len(args) > 1; {
@@ -357,7 +357,7 @@ func (t *trimOptions) check() error {
 // trim deletes the oldest entries of s as specified by t, and returns the number deleted. Approximate trimming ("~")
 // imitates Redis, which stores entries in nodes of stream-node-max-entries (100 by default). It deletes only whole
 // nodes, and at most 100 nodes unless LIMIT is given.
-func (c *call) trim(s *openStream, t trimOptions) (deleted int64) {
+func (c *Call) trim(s *openStream, t trimOptions) (deleted int64) {
 	size := int64(s.Len())
 	switch t.by {
 	case "":
@@ -368,7 +368,7 @@ func (c *call) trim(s *openStream, t trimOptions) (deleted int64) {
 		deleted = s.Before(t.minID)
 	}
 	if t.approximate {
-		nodeSize := c.s.streamNodeEntries()
+		nodeSize := c.Settings.Encodings.streamNodeEntries()
 		if !t.limited {
 			t.limit = min(100*min(nodeSize, 10000), 1000000)
 		}
@@ -387,8 +387,8 @@ func (c *call) trim(s *openStream, t trimOptions) (deleted int64) {
 
 // streamNodeEntries returns the number of entries that Redis would store in one stream node, according to the
 // stream-node-max-entries setting.
-func (s *Server) streamNodeEntries() int64 {
-	if n := s.encodings["stream-node-max-entries"].Load(); n > 0 {
+func (e encodings) streamNodeEntries() int64 {
+	if n := e["stream-node-max-entries"].Load(); n > 0 {
 		return n
 	}
 	return math.MaxInt64
@@ -396,7 +396,7 @@ func (s *Server) streamNodeEntries() int64 {
 
 // xadd executes XADD key [NOMKSTREAM] [MAXLEN | MINID ...] id field value [field value ...]. The id may be "*" or
 // "ms-*".
-func (c *call) xadd() error {
+func (c *Call) xadd() error {
 	t, args, err := c.parseTrim(c.args[2:])
 	if err != nil {
 		return err
@@ -449,7 +449,7 @@ func (c *call) xadd() error {
 	return c.save(s, notify.XAdd)
 }
 
-func (c *call) xtrim() error {
+func (c *Call) xtrim() error {
 	t, _, err := c.parseTrim(c.args[2:])
 	if err == nil {
 		err = t.check()
@@ -472,7 +472,7 @@ func (c *call) xtrim() error {
 }
 
 // xdel executes XDEL key id [id ...].
-func (c *call) xdel() error {
+func (c *Call) xdel() error {
 	s, err := c.stream(c.args[1])
 	if err != nil {
 		return err
@@ -496,7 +496,7 @@ func (c *call) xdel() error {
 }
 
 // xsetid executes XSETID key last-id [ENTRIESADDED count] [MAXDELETEDID id].
-func (c *call) xsetid() error {
+func (c *Call) xsetid() error {
 	last, err := parseID(c.args[2], 0)
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ func (cl *claim) isIdle(p *collection.Pending, now int64) bool {
 
 // take assigns p, a pending entry of the group g of s, to the claiming consumer and returns true. It returns false if p
 // has been idle for less than cl.minIdle.
-func (c *call) take(cl *claim, s *openStream, g *collection.Group, p *collection.Pending, now int64) bool {
+func (c *Call) take(cl *claim, s *openStream, g *collection.Group, p *collection.Pending, now int64) bool {
 	if !cl.isIdle(p, now) {
 		return false
 	}
@@ -42,7 +42,7 @@ func (c *call) take(cl *claim, s *openStream, g *collection.Group, p *collection
 }
 
 // claimed appends the claimed stream entries to the reply, or only their IDs if justIDs is true.
-func (c *call) claimed(all []collection.Entry, justIDs bool) {
+func (c *Call) claimed(all []collection.Entry, justIDs bool) {
 	if !justIDs {
 		c.entries(all)
 		return
@@ -55,7 +55,7 @@ func (c *call) claimed(all []collection.Entry, justIDs bool) {
 
 // xclaim executes XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms] [TIME ms] [RETRYCOUNT count] [FORCE]
 // [JUSTID] [LASTID id].
-func (c *call) xclaim() error {
+func (c *Call) xclaim() error {
 	s, g, err := c.groupToClaim()
 	if err != nil {
 		return err
@@ -154,7 +154,7 @@ func (cl *claim) options(rest [][]byte, now int64) (last collection.ID, err erro
 }
 
 // xautoclaim executes XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID].
-func (c *call) xautoclaim() error {
+func (c *Call) xautoclaim() error {
 	now := c.now()
 	cl := claim{consumer: c.args[3], delivered: now, retryCount: -1}
 	var isNumber bool
@@ -189,7 +189,7 @@ func (c *call) xautoclaim() error {
 // claimFrom implements XAUTOCLAIM. It claims up to count pending entries, starting at the ID from, and examines at most
 // 10*count entries. The reply has three parts: the next cursor, the claimed entries, and the IDs of pending entries
 // that no longer exist in the stream.
-func (c *call) claimFrom(s *openStream, g *collection.Group, cl *claim, from collection.ID, count int64) error {
+func (c *Call) claimFrom(s *openStream, g *collection.Group, cl *claim, from collection.ID, count int64) error {
 	attempts := 10 * count
 	if cl.minIdle <= 0 {
 		attempts = count // Every attempt will succeed.

@@ -9,31 +9,35 @@ import (
 )
 
 // xgroupSubcommands holds the subcommands of XGROUP.
-var xgroupSubcommands = newSubcommands("xgroup",
-	&tableRow{name: "create", arity: -5, keys: subcommandKey, writes: true, do: (*call).createGroup},
-	&tableRow{name: "setid", arity: -5, keys: subcommandKey, writes: true, frees: true, do: (*call).setGroupID},
-	&tableRow{name: "destroy", arity: 4, keys: subcommandKey, writes: true, frees: true, do: (*call).destroyGroup},
-	&tableRow{name: "createconsumer", arity: 5, keys: subcommandKey, writes: true, do: (*call).createConsumer},
-	&tableRow{name: "delconsumer", arity: 5, keys: subcommandKey, writes: true, frees: true, do: (*call).deleteConsumer},
-	helpSubcommand("XGROUP",
-		"CREATE <key> <groupname> <id|$> [option]",
-		"    Create a new consumer group. Options are:",
-		"    * MKSTREAM",
-		"      Create the empty stream if it does not exist.",
-		"    * ENTRIESREAD entries_read",
-		"      Set the group's entries_read counter (internal use).",
-		"CREATECONSUMER <key> <groupname> <consumer>",
-		"    Create a new consumer in the specified group.",
-		"DELCONSUMER <key> <groupname> <consumer>",
-		"    Remove the specified consumer.",
-		"DESTROY <key> <groupname>",
-		"    Remove the specified group.",
-		"SETID <key> <groupname> <id|$> [ENTRIESREAD entries_read]",
-		"    Set the current group ID and entries_read counter."))
+var xgroupSubcommands = []*Spec{
+	{name: "create", arity: -5, keys: subcommandKey, writes: true, Do: (*Call).createGroup},
+	{name: "setid", arity: -5, keys: subcommandKey, writes: true, frees: true, Do: (*Call).setGroupID},
+	{name: "destroy", arity: 4, keys: subcommandKey, writes: true, frees: true, Do: (*Call).destroyGroup},
+	{name: "createconsumer", arity: 5, keys: subcommandKey, writes: true, Do: (*Call).createConsumer},
+	{name: "delconsumer", arity: 5, keys: subcommandKey, writes: true, frees: true, Do: (*Call).deleteConsumer},
+}
+
+// xgroupHelp holds the lines of the reply to XGROUP HELP.
+var xgroupHelp = []string{
+	"CREATE <key> <groupname> <id|$> [option]",
+	"    Create a new consumer group. Options are:",
+	"    * MKSTREAM",
+	"      Create the empty stream if it does not exist.",
+	"    * ENTRIESREAD entries_read",
+	"      Set the group's entries_read counter (internal use).",
+	"CREATECONSUMER <key> <groupname> <consumer>",
+	"    Create a new consumer in the specified group.",
+	"DELCONSUMER <key> <groupname> <consumer>",
+	"    Remove the specified consumer.",
+	"DESTROY <key> <groupname>",
+	"    Remove the specified group.",
+	"SETID <key> <groupname> <id|$> [ENTRIESREAD entries_read]",
+	"    Set the current group ID and entries_read counter.",
+}
 
 // entriesRead parses the options of XGROUP CREATE and XGROUP SETID. It returns the value of the ENTRIESREAD option, and
 // whether the MKSTREAM option was given.
-func (c *call) entriesRead() (read int64, makes bool, err error) {
+func (c *Call) entriesRead() (read int64, makes bool, err error) {
 	read = collection.Unknown
 	for rest := c.args[5:]; len(rest) > 0; rest = rest[1:] {
 		switch {
@@ -55,7 +59,7 @@ func (c *call) entriesRead() (read int64, makes bool, err error) {
 }
 
 // streamOfGroup returns the stream that an XGROUP subcommand names, or an error reply if the key does not exist.
-func (c *call) streamOfGroup() (*openStream, error) {
+func (c *Call) streamOfGroup() (*openStream, error) {
 	s, err := c.stream(c.args[2])
 	if err == nil && s.old == nil {
 		err = errorReply("The XGROUP subcommand requires the key to exist. " +
@@ -65,7 +69,7 @@ func (c *call) streamOfGroup() (*openStream, error) {
 }
 
 // groupOf returns the consumer group of s that an XGROUP or XINFO subcommand names, or a NOGROUP error.
-func (c *call) groupOf(s *openStream) (*collection.Group, error) {
+func (c *Call) groupOf(s *openStream) (*collection.Group, error) {
 	if g := s.Group(c.args[3]); g != nil {
 		return g, nil
 	}
@@ -74,7 +78,7 @@ func (c *call) groupOf(s *openStream) (*collection.Group, error) {
 }
 
 // streamAndGroup returns the stream and the consumer group that an XGROUP subcommand names. Both must exist.
-func (c *call) streamAndGroup() (*openStream, *collection.Group, error) {
+func (c *Call) streamAndGroup() (*openStream, *collection.Group, error) {
 	s, err := c.streamOfGroup()
 	if err != nil {
 		return nil, nil, err
@@ -84,7 +88,7 @@ func (c *call) streamAndGroup() (*openStream, *collection.Group, error) {
 }
 
 // createGroup executes XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD count].
-func (c *call) createGroup() error {
+func (c *Call) createGroup() error {
 	read, makes, err := c.entriesRead()
 	if err != nil {
 		return err
@@ -111,7 +115,7 @@ func (c *call) createGroup() error {
 }
 
 // setGroupID executes XGROUP SETID key group id|$ [ENTRIESREAD count].
-func (c *call) setGroupID() error {
+func (c *Call) setGroupID() error {
 	read, _, err := c.entriesRead()
 	if err != nil {
 		return err
@@ -134,7 +138,7 @@ func (c *call) setGroupID() error {
 	return c.save(s, notify.XGroupSetID)
 }
 
-func (c *call) destroyGroup() error {
+func (c *Call) destroyGroup() error {
 	s, err := c.streamOfGroup()
 	if err != nil {
 		return err
@@ -147,7 +151,7 @@ func (c *call) destroyGroup() error {
 	return c.save(s, notify.XGroupDestroy)
 }
 
-func (c *call) createConsumer() error {
+func (c *Call) createConsumer() error {
 	s, g, err := c.streamAndGroup()
 	if err != nil {
 		return err
@@ -162,7 +166,7 @@ func (c *call) createConsumer() error {
 
 // consumer returns the consumer with the given name in g, a group of s. It creates the consumer if necessary; the
 // caller must save s.
-func (c *call) consumer(s *openStream, g *collection.Group, name []byte) *collection.Consumer {
+func (c *Call) consumer(s *openStream, g *collection.Group, name []byte) *collection.Consumer {
 	consumer, added := g.Consumer(name, true)
 	if added {
 		c.notify(s.key, notify.XGroupCreateConsumer)
@@ -170,7 +174,7 @@ func (c *call) consumer(s *openStream, g *collection.Group, name []byte) *collec
 	return consumer
 }
 
-func (c *call) deleteConsumer() error {
+func (c *Call) deleteConsumer() error {
 	s, g, err := c.streamAndGroup()
 	if err != nil {
 		return err
@@ -191,7 +195,7 @@ func (c *call) deleteConsumer() error {
 }
 
 // xack executes XACK key group id [id ...].
-func (c *call) xack() error {
+func (c *Call) xack() error {
 	s, err := c.stream(c.args[1])
 	if err != nil {
 		return err
@@ -224,7 +228,7 @@ func (c *call) xack() error {
 
 // groupToClaim returns the stream and the consumer group named by the first two arguments of XPENDING, XCLAIM or
 // XAUTOCLAIM.
-func (c *call) groupToClaim() (*openStream, *collection.Group, error) {
+func (c *Call) groupToClaim() (*openStream, *collection.Group, error) {
 	s, err := c.stream(c.args[1])
 	if err != nil {
 		return nil, nil, err
@@ -237,7 +241,7 @@ func (c *call) groupToClaim() (*openStream, *collection.Group, error) {
 }
 
 // xpending executes XPENDING key group [[IDLE ms] start end count [consumer]].
-func (c *call) xpending() error {
+func (c *Call) xpending() error {
 	args := c.args[3:]
 	if len(args) == 0 {
 		return c.pendingSummary()
@@ -302,7 +306,7 @@ type pendingQuery struct {
 
 // pendingRange returns the pending entries of g that q selects, in ID order, and reserves memory for them. g is a group
 // of the stream s.
-func (c *call) pendingRange(s *openStream, g *collection.Group, q pendingQuery) ([]collection.Pending, error) {
+func (c *Call) pendingRange(s *openStream, g *collection.Group, q pendingQuery) ([]collection.Pending, error) {
 	if q.limit <= 0 {
 		return nil, nil
 	}
@@ -345,7 +349,7 @@ func idsOf(all []collection.Pending) []collection.ID {
 
 // pendingSummary executes the summary form of XPENDING. It replies with the number of pending entries, their lowest and
 // highest IDs, and the count per consumer.
-func (c *call) pendingSummary() error {
+func (c *Call) pendingSummary() error {
 	_, g, err := c.groupToClaim()
 	if err != nil {
 		return err

@@ -8,20 +8,24 @@ import (
 )
 
 // xinfoSubcommands holds the subcommands of XINFO.
-var xinfoSubcommands = newSubcommands("xinfo",
-	&tableRow{name: "stream", arity: -3, keys: subcommandKey, do: (*call).streamInfo},
-	&tableRow{name: "groups", arity: 3, keys: subcommandKey, do: (*call).groupsInfo},
-	&tableRow{name: "consumers", arity: 4, keys: subcommandKey, do: (*call).consumersInfo},
-	helpSubcommand("XINFO",
-		"CONSUMERS <key> <groupname>",
-		"    Show consumers of <groupname>.",
-		"GROUPS <key>",
-		"    Show the stream consumer groups.",
-		"STREAM <key> [FULL [COUNT <count>]",
-		"    Show information about the stream."))
+var xinfoSubcommands = []*Spec{
+	{name: "stream", arity: -3, keys: subcommandKey, Do: (*Call).streamInfo},
+	{name: "groups", arity: 3, keys: subcommandKey, Do: (*Call).groupsInfo},
+	{name: "consumers", arity: 4, keys: subcommandKey, Do: (*Call).consumersInfo},
+}
+
+// xinfoHelp holds the lines of the reply to XINFO HELP.
+var xinfoHelp = []string{
+	"CONSUMERS <key> <groupname>",
+	"    Show consumers of <groupname>.",
+	"GROUPS <key>",
+	"    Show the stream consumer groups.",
+	"STREAM <key> [FULL [COUNT <count>]",
+	"    Show information about the stream.",
+}
 
 // streamForInfo returns the stream that an XINFO subcommand names, or an error reply if the key does not exist.
-func (c *call) streamForInfo() (*openStream, error) {
+func (c *Call) streamForInfo() (*openStream, error) {
 	s, err := c.stream(c.args[2])
 	if err == nil && s.old == nil {
 		err = noSuchKey
@@ -31,18 +35,18 @@ func (c *call) streamForInfo() (*openStream, error) {
 
 // The following methods append one name-value pair to an XINFO reply.
 
-func (c *call) field(name string, n int64) {
+func (c *Call) field(name string, n int64) {
 	c.text(name)
 	c.number(n)
 }
 
-func (c *call) idField(name string, id collection.ID) {
+func (c *Call) idField(name string, id collection.ID) {
 	c.text(name)
 	c.id(id)
 }
 
 // optionalField appends name and the integer n to the reply. It appends null instead of n if known is false.
-func (c *call) optionalField(name string, n int64, known bool) {
+func (c *Call) optionalField(name string, n int64, known bool) {
 	if c.text(name); known {
 		c.number(n)
 	} else {
@@ -51,7 +55,7 @@ func (c *call) optionalField(name string, n int64, known bool) {
 }
 
 // streamInfo executes XINFO STREAM key [FULL [COUNT count]].
-func (c *call) streamInfo() error {
+func (c *Call) streamInfo() error {
 	s, err := c.streamForInfo()
 	if err != nil {
 		return err
@@ -76,7 +80,7 @@ func (c *call) streamInfo() error {
 	}
 	nodes := int64(0) // number of radix tree nodes in which Redis would store the entries
 	if n := int64(s.Len()); n > 0 {
-		nodes = 1 + (n-1)/c.s.streamNodeEntries()
+		nodes = 1 + (n-1)/c.Settings.Encodings.streamNodeEntries()
 	}
 	c.field("length", int64(s.Len()))
 	c.field("radix-tree-keys", nodes)
@@ -113,7 +117,7 @@ func (c *call) streamInfo() error {
 
 // position appends the read position of consumer group g to an XINFO reply: the fields last-delivered-id, entries-read
 // and lag.
-func (c *call) position(s *openStream, g *collection.Group) {
+func (c *Call) position(s *openStream, g *collection.Group) {
 	c.idField("last-delivered-id", g.Last)
 	c.optionalField("entries-read", g.Read, g.Read != collection.Unknown)
 	lag, known := s.Lag(g)
@@ -122,7 +126,7 @@ func (c *call) position(s *openStream, g *collection.Group) {
 
 // fullGroup appends the description of consumer group g for XINFO STREAM FULL. It lists up to count pending entries for
 // the group and for each consumer. A count of 0 means all.
-func (c *call) fullGroup(s *openStream, g *collection.Group, count int64) error {
+func (c *Call) fullGroup(s *openStream, g *collection.Group, count int64) error {
 	defer c.releaseScratch(c.scratch)
 	q := pendingQuery{to: collection.MaxID, limit: cmp.Or(count, math.MaxInt64)}
 	pending, err := c.pendingRange(s, g, q)
@@ -167,7 +171,7 @@ func (c *call) fullGroup(s *openStream, g *collection.Group, count int64) error 
 
 // pending appends the "pending" field of XINFO STREAM FULL, which lists the given entries. If the boolean parameter is
 // true, each entry includes its consumer's name.
-func (c *call) pending(all []collection.Pending, whose bool) {
+func (c *Call) pending(all []collection.Pending, whose bool) {
 	c.text("pending")
 	c.array(len(all))
 	for _, p := range all {
@@ -184,7 +188,7 @@ func (c *call) pending(all []collection.Pending, whose bool) {
 	}
 }
 
-func (c *call) groupsInfo() error {
+func (c *Call) groupsInfo() error {
 	s, err := c.streamForInfo()
 	if err != nil {
 		return err
@@ -201,7 +205,7 @@ func (c *call) groupsInfo() error {
 	return nil
 }
 
-func (c *call) consumersInfo() error {
+func (c *Call) consumersInfo() error {
 	s, err := c.streamForInfo()
 	if err != nil {
 		return err

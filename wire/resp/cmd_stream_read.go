@@ -108,13 +108,19 @@ type streamCursor struct {
 	history bool              // whether to read the consumer's pending entries instead of new entries
 }
 
+// ConsumerGroup returns the group that the XREADGROUP command args names. It returns nil for XREAD.
+func ConsumerGroup(args [][]byte) []byte {
+	r, _ := parseXRead(args)
+	return r.group
+}
+
 // xread executes XREAD and XREADGROUP.
-func (c *call) xread() error {
+func (c *Call) xread() error {
 	r, err := parseXRead(c.args)
 	switch {
 	case err != nil:
 		return err
-	case r.blocks && c.client == c.scriptConn: // The command was called from a script.
+	case r.blocks && c.InScript:
 		return errorReply(string(c.args[0]) + " command is not allowed with BLOCK option from scripts")
 	case c.waited && r.count == 0:
 		r.count = 1000 // Like Redis, return at most 1,000 entries to a client that has been blocked and gave no COUNT.
@@ -171,7 +177,7 @@ func (c *call) xread() error {
 
 // streamToRead opens the stream at key for XREAD or XREADGROUP. A key of another type normally causes an error. If the
 // command is being retried after blocking, such a key is treated as missing instead.
-func (c *call) streamToRead(key []byte) (*openStream, error) {
+func (c *Call) streamToRead(key []byte) (*openStream, error) {
 	s, err := c.stream(key)
 	if err == errType && c.waited {
 		s, err = &openStream{Stream: new(collection.Stream), key: key}, nil
@@ -180,7 +186,7 @@ func (c *call) streamToRead(key []byte) (*openStream, error) {
 }
 
 // parseCursor returns the position from which to read stream s, given the command's i-th ID argument.
-func (c *call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCursor, err error) {
+func (c *Call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCursor, err error) {
 	p.openStream = s
 	if r.group != nil {
 		p.group = s.Group(r.group)
@@ -202,7 +208,7 @@ func (c *call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCurso
 			"return an empty result set.")
 	case id == "$":
 		// Replace "$" with the current last ID, so that retries after blocking read from the same position.
-		if p.after = s.Last; c.blocked != nil {
+		if p.after = s.Last; c.Queue != nil {
 			r.ids[i] = []byte(s.Last.String())
 		}
 	case id == ">" && r.group == nil:
@@ -218,7 +224,7 @@ func (c *call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCurso
 
 // readCursor appends the stream's key and its entries after cursor p to the reply. It appends nothing if there are no
 // new entries. For XREADGROUP it also marks the entries as delivered.
-func (c *call) readCursor(r *xreadOptions, p *streamCursor) error {
+func (c *Call) readCursor(r *xreadOptions, p *streamCursor) error {
 	if p.group != nil && !p.history {
 		p.after = p.group.Last
 	}
@@ -256,7 +262,7 @@ func (c *call) readCursor(r *xreadOptions, p *streamCursor) error {
 }
 
 // streamKey starts the part of an XREAD or XREADGROUP reply that belongs to the stream of p.
-func (c *call) streamKey(p *streamCursor) {
+func (c *Call) streamKey(p *streamCursor) {
 	if !c.resp3 {
 		c.array(2)
 	}
@@ -265,7 +271,7 @@ func (c *call) streamKey(p *streamCursor) {
 
 // startDelivery starts the part of an XREADGROUP reply that belongs to the stream of p. It returns the consumer, which
 // it creates if necessary, and marks the consumer as seen.
-func (c *call) startDelivery(r *xreadOptions, p *streamCursor) *collection.Consumer {
+func (c *Call) startDelivery(r *xreadOptions, p *streamCursor) *collection.Consumer {
 	c.streamKey(p)
 	p.delivered = true
 	consumer := c.consumer(p.openStream, p.group, r.consumer)
@@ -275,7 +281,7 @@ func (c *call) startDelivery(r *xreadOptions, p *streamCursor) *collection.Consu
 
 // entriesToDeliver returns the entries after cursor p that XREADGROUP will deliver, and reserves memory for delivering
 // them. It returns fewer entries than the client asked for if they would not fit into one commit or one reply.
-func (c *call) entriesToDeliver(r *xreadOptions, p *streamCursor) ([]collection.Entry, error) {
+func (c *Call) entriesToDeliver(r *xreadOptions, p *streamCursor) ([]collection.Entry, error) {
 	i, j := p.Span(p.after.Next(), collection.MaxID, r.count, false)
 	if i == j || !c.mayTake(p.key, j-i) {
 		return nil, nil
@@ -299,11 +305,11 @@ func (c *call) entriesToDeliver(r *xreadOptions, p *streamCursor) ([]collection.
 // maxDelivery returns how many entries of the paged stream of p one XREADGROUP can deliver within the limits of one
 // reply, one commit and the server's memory budget. The result may be 0 or negative. It rests on the average size of an
 // entry, so it uses only half of the reply and of the budget.
-func (c *call) maxDelivery(r *xreadOptions, p *streamCursor) int {
+func (c *Call) maxDelivery(r *xreadOptions, p *streamCursor) int {
 	const replyOverhead = 64 // typical bytes that RESP adds to an entry
 	size := p.Size()/max(p.Len(), 1) + replyOverhead
 	// An entry is in memory once in its page, and then in the copies of the reply.
-	memory := (c.client.conn.Budget().Work.Limit()/2 - c.memory.Used()) / (pagedLookupCost + (1+replyCopies)*size)
+	memory := (c.memory.Limit()/2 - c.memory.Used()) / (pagedLookupCost + (1+replyCopies)*size)
 	n := min(memory, (maxReply/2-len(c.out))/size)
 	if !r.noAck {
 		n = min(n, r.bytesLeft/p.group.PendingSize(p.Top(), c.now()))
@@ -343,7 +349,7 @@ func (r *xreadOptions) limitToFit(p *streamCursor, entries []collection.Entry, n
 
 // history appends up to r.count of the consumer's pending entries to an XREADGROUP reply, and marks them as delivered
 // again. An entry that has been deleted from the stream is returned with its ID but no fields.
-func (c *call) history(r *xreadOptions, p *streamCursor, consumer *collection.Consumer) error {
+func (c *Call) history(r *xreadOptions, p *streamCursor, consumer *collection.Consumer) error {
 	q := pendingQuery{from: p.after.Next(), to: collection.MaxID, only: consumer, limit: cmp.Or(r.count, math.MaxInt64)}
 	if p.IsPaged() {
 		q.limit = min(q.limit, int64(max(c.maxDelivery(r, p), 1)))

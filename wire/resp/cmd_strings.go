@@ -14,36 +14,36 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// stringCommands returns the command table rows for strings.
-func stringCommands() []*tableRow {
-	return []*tableRow{
-		{name: "get", arity: 2, keys: oneKey, request: (*call).load, do: (*call).getString},
-		{name: "mget", arity: -2, keys: allKeys, do: (*call).mget},
-		{name: "strlen", arity: 2, keys: oneKey, request: (*call).load, do: (*call).strlen},
-		{name: "lcs", arity: -3, keys: twoKeys, do: (*call).lcs},
-		{name: "getrange", arity: 4, keys: oneKey, request: (*call).load, do: (*call).getRange},
-		{name: "substr", arity: 4, keys: oneKey, request: (*call).load, do: (*call).getRange},
+// stringCommands returns the specs of the commands for strings.
+func stringCommands() []*Spec {
+	return []*Spec{
+		{name: "get", arity: 2, keys: oneKey, request: (*Call).load, Do: (*Call).getString},
+		{name: "mget", arity: -2, keys: allKeys, Do: (*Call).mget},
+		{name: "strlen", arity: 2, keys: oneKey, request: (*Call).load, Do: (*Call).strlen},
+		{name: "lcs", arity: -3, keys: twoKeys, Do: (*Call).lcs},
+		{name: "getrange", arity: 4, keys: oneKey, request: (*Call).load, Do: (*Call).getRange},
+		{name: "substr", arity: 4, keys: oneKey, request: (*Call).load, Do: (*Call).getRange},
 
-		{name: "set", arity: -3, keys: oneKey, writes: true, blind: isBlindWrite, request: (*call).plainSet,
-			stored: (*call).replyStored, do: (*call).set},
-		{name: "setnx", arity: 3, keys: oneKey, writes: true, request: (*call).plainSet, stored: (*call).boolean,
-			do: (*call).set},
-		{name: "setex", arity: 4, keys: oneKey, writes: true, blind: isBlindWrite, request: (*call).plainSet,
-			stored: (*call).replyStored, do: (*call).set},
-		{name: "psetex", arity: 4, keys: oneKey, writes: true, blind: isBlindWrite, request: (*call).plainSet,
-			stored: (*call).replyStored, do: (*call).set},
-		{name: "getset", arity: 3, keys: oneKey, writes: true, do: (*call).set},
-		{name: "getdel", arity: 2, keys: oneKey, writes: true, frees: true, do: (*call).getDel},
-		{name: "getex", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).getEX},
-		{name: "mset", arity: -3, keys: keyPairs, writes: true, blind: isBlindWrite, do: (*call).mset},
-		{name: "msetnx", arity: -3, keys: keyPairs, writes: true, metaOnly: true, do: (*call).mset},
-		{name: "append", arity: 3, keys: oneKey, writes: true, do: (*call).append},
-		{name: "setrange", arity: 4, keys: oneKey, writes: true, do: (*call).setRange},
-		{name: "incr", arity: 2, keys: oneKey, writes: true, do: (*call).incr},
-		{name: "decr", arity: 2, keys: oneKey, writes: true, do: (*call).incr},
-		{name: "incrby", arity: 3, keys: oneKey, writes: true, do: (*call).incr},
-		{name: "decrby", arity: 3, keys: oneKey, writes: true, do: (*call).incr},
-		{name: "incrbyfloat", arity: 3, keys: oneKey, writes: true, do: (*call).incrByFloat},
+		{name: "set", arity: -3, keys: oneKey, writes: true, blind: isBlindWrite, request: (*Call).plainSet,
+			stored: (*Call).replyStored, Do: (*Call).set},
+		{name: "setnx", arity: 3, keys: oneKey, writes: true, request: (*Call).plainSet, stored: (*Call).boolean,
+			Do: (*Call).set},
+		{name: "setex", arity: 4, keys: oneKey, writes: true, blind: isBlindWrite, request: (*Call).plainSet,
+			stored: (*Call).replyStored, Do: (*Call).set},
+		{name: "psetex", arity: 4, keys: oneKey, writes: true, blind: isBlindWrite, request: (*Call).plainSet,
+			stored: (*Call).replyStored, Do: (*Call).set},
+		{name: "getset", arity: 3, keys: oneKey, writes: true, Do: (*Call).set},
+		{name: "getdel", arity: 2, keys: oneKey, writes: true, frees: true, Do: (*Call).getDel},
+		{name: "getex", arity: -2, keys: oneKey, writes: true, frees: true, Do: (*Call).getEX},
+		{name: "mset", arity: -3, keys: keyPairs, writes: true, blind: isBlindWrite, Do: (*Call).mset},
+		{name: "msetnx", arity: -3, keys: keyPairs, writes: true, metaOnly: true, Do: (*Call).mset},
+		{name: "append", arity: 3, keys: oneKey, writes: true, Do: (*Call).append},
+		{name: "setrange", arity: 4, keys: oneKey, writes: true, Do: (*Call).setRange},
+		{name: "incr", arity: 2, keys: oneKey, writes: true, Do: (*Call).incr},
+		{name: "decr", arity: 2, keys: oneKey, writes: true, Do: (*Call).incr},
+		{name: "incrby", arity: 3, keys: oneKey, writes: true, Do: (*Call).incr},
+		{name: "decrby", arity: 3, keys: oneKey, writes: true, Do: (*Call).incr},
+		{name: "incrbyfloat", arity: 3, keys: oneKey, writes: true, Do: (*Call).incrByFloat},
 	}
 }
 
@@ -57,20 +57,20 @@ func valueOf(r *wire.Record) []byte {
 
 // str returns the string stored at key, and whether the key exists. It returns a WRONGTYPE error if the key holds
 // another type.
-func (c *call) str(key []byte) (value []byte, found bool, err error) {
+func (c *Call) str(key []byte) (value []byte, found bool, err error) {
 	r, err := c.get(key, wire.TypeString)
 	return valueOf(r), r != nil, err
 }
 
 // getString executes GET.
-func (c *call) getString() error {
+func (c *Call) getString() error {
 	r, err := c.get(c.args[1], wire.TypeString)
 	c.value(r)
 	return err
 }
 
 // value appends r's value to the reply as a bulk string, or null if r is nil.
-func (c *call) value(r *wire.Record) {
+func (c *Call) value(r *wire.Record) {
 	if r == nil {
 		c.null()
 	} else {
@@ -78,7 +78,7 @@ func (c *call) value(r *wire.Record) {
 	}
 }
 
-func (c *call) mget() error {
+func (c *Call) mget() error {
 	all, size := make([]*wire.Record, len(c.args)-1), 0
 	for i, key := range c.args[1:] {
 		r, err := c.get(key)
@@ -102,7 +102,7 @@ func (c *call) mget() error {
 	return nil
 }
 
-func (c *call) strlen() error {
+func (c *Call) strlen() error {
 	value, _, err := c.str(c.args[1])
 	c.number(int64(len(value)))
 	return err
@@ -110,7 +110,7 @@ func (c *call) strlen() error {
 
 // getRange executes GETRANGE and SUBSTR, whose arguments are "key start end". Negative offsets count from the end, so
 // -1 is the last byte.
-func (c *call) getRange() error {
+func (c *Call) getRange() error {
 	first, last, err := integers(c.args[2], c.args[3])
 	if err != nil {
 		return err
@@ -149,10 +149,10 @@ type setOptions struct {
 //	SET key value [NX | XX] [GET] [EX|PX|EXAT|PXAT time | KEEPTTL]
 //	SETNX|GETSET key value
 //	SETEX|PSETEX key ttl value
-func (c *call) parseSet() (s setOptions, err error) {
+func (c *Call) parseSet() (s setOptions, err error) {
 	s.value = c.args[2]
 	var t expiry
-	switch name := c.command.name; name {
+	switch name := c.Spec.name; name {
 	case "set":
 		for rest := c.args[3:]; len(rest) > 0; {
 			switch arg := rest[0]; {
@@ -199,16 +199,16 @@ func isBlindWrite(args [][]byte) bool {
 
 // plainSet translates SET, or a variant such as SETEX, to the single store request r. It reports whether that is
 // possible.
-func (c *call) plainSet(r *store.Request) bool {
+func (c *Call) plainSet(r *store.Request) bool {
 	s, err := c.parseSet()
 	r.Op, r.Data, r.Timeout, r.If.If = store.Put, s.value, s.timeout, s.cond
 	return err == nil && !s.get && !s.keepTTL && s.timeout != alreadyExpired && !s.expiry.absolute &&
-		len(s.value) <= min(c.s.cfg.MaxValue, wire.MaxValue)
+		len(s.value) <= min(c.Settings.MaxValue, wire.MaxValue)
 }
 
 // replyStored replies to a SET-like command: with OK if the value was stored (done is true), or with null if the NX or
 // XX condition did not hold.
-func (c *call) replyStored(done bool) {
+func (c *Call) replyStored(done bool) {
 	if done {
 		c.ok()
 	} else {
@@ -216,7 +216,7 @@ func (c *call) replyStored(done bool) {
 	}
 }
 
-func (c *call) set() error {
+func (c *Call) set() error {
 	s, err := c.parseSet()
 	if err != nil {
 		return err
@@ -239,8 +239,8 @@ func (c *call) set() error {
 	switch c.outcome = wire.OK; {
 	case s.get:
 		c.value(old)
-	case c.command.stored != nil:
-		c.command.stored(c, done)
+	case c.Spec.stored != nil:
+		c.Spec.stored(c, done)
 	}
 	if !done {
 		c.outcome = wire.MatchingSession
@@ -249,7 +249,7 @@ func (c *call) set() error {
 }
 
 // storeString performs the write of a SET-like command. old is the existing record if s.keepTTL is true.
-func (c *call) storeString(s *setOptions, old *wire.Record) error {
+func (c *Call) storeString(s *setOptions, old *wire.Record) error {
 	key, next := c.args[1], &wire.Record{Value: s.value}
 	switch {
 	case s.timeout == alreadyExpired: // Redis stores the key, and then finds it expired.
@@ -263,7 +263,7 @@ func (c *call) storeString(s *setOptions, old *wire.Record) error {
 	return c.put(key, next, notify.Set)
 }
 
-func (c *call) getDel() error {
+func (c *Call) getDel() error {
 	r, err := c.get(c.args[1], wire.TypeString)
 	if err != nil {
 		return err
@@ -275,9 +275,9 @@ func (c *call) getDel() error {
 }
 
 // mset executes MSET and MSETNX, whose arguments are "key value [key value ...]".
-func (c *call) mset() error {
+func (c *Call) mset() error {
 	if len(c.args)%2 == 0 {
-		return wrongArity(c.command.name)
+		return wrongArity(c.Spec.name)
 	}
 	nx := c.is("msetnx")
 	for i := 1; nx && i < len(c.args); i += 2 {
@@ -301,7 +301,7 @@ func (c *call) mset() error {
 
 // updateString stores value under the command's key. It keeps the TTL and flags of the existing record old, which is
 // nil for a new key. events are the write's keyspace notifications.
-func (c *call) updateString(old *wire.Record, value []byte, events ...notify.Code) error {
+func (c *Call) updateString(old *wire.Record, value []byte, events ...notify.Code) error {
 	next := wire.Record{Value: value}
 	if old != nil {
 		next = *old
@@ -310,7 +310,7 @@ func (c *call) updateString(old *wire.Record, value []byte, events ...notify.Cod
 	return c.put(c.args[1], &next, events...)
 }
 
-func (c *call) append() error {
+func (c *Call) append() error {
 	old, err := c.get(c.args[1], wire.TypeString)
 	if err != nil {
 		return err
@@ -319,7 +319,7 @@ func (c *call) append() error {
 }
 
 // setRange executes SETRANGE key offset value.
-func (c *call) setRange() error {
+func (c *Call) setRange() error {
 	at, isNumber := integer(c.args[2])
 	switch {
 	case !isNumber:
@@ -340,12 +340,12 @@ func (c *call) setRange() error {
 
 // overwrite copies the bytes of part into the string value of the record old, starting at the given byte offset. It
 // pads the string with zeros if necessary, and replies with the new length.
-func (c *call) overwrite(old *wire.Record, at int64, part []byte) error {
+func (c *Call) overwrite(old *wire.Record, at int64, part []byte) error {
 	const redisMaxString = 512 << 20
 	if at > int64(redisMaxString-len(part)) {
 		return errorReply("string exceeds maximum allowed size (proto-max-bulk-len)")
 	}
-	if at > int64(c.s.cfg.MaxValue-len(part)) {
+	if at > int64(c.Settings.MaxValue-len(part)) {
 		return tooLarge
 	}
 	before := valueOf(old)
@@ -360,7 +360,7 @@ func (c *call) overwrite(old *wire.Record, at int64, part []byte) error {
 }
 
 // incr executes INCR, DECR, INCRBY and DECRBY.
-func (c *call) incr() error {
+func (c *Call) incr() error {
 	delta, ok := int64(1), true
 	if len(c.args) > 2 {
 		delta, ok = integer(c.args[2])
@@ -368,7 +368,7 @@ func (c *call) incr() error {
 	if !ok {
 		return notInteger
 	}
-	if c.command.name[0] == 'd' {
+	if c.Spec.name[0] == 'd' {
 		if delta == math.MinInt64 {
 			return staticReply("-ERR decrement would overflow\r\n")
 		}
@@ -413,7 +413,7 @@ const (
 )
 
 // incrByFloat executes INCRBYFLOAT key increment.
-func (c *call) incrByFloat() error {
+func (c *Call) incrByFloat() error {
 	old, err := c.get(c.args[1], wire.TypeString)
 	if err != nil {
 		return err
@@ -463,7 +463,7 @@ func addFloats(texts ...[]byte) (string, error) {
 }
 
 // load translates a command that reads one string, such as GET, to the single store request r.
-func (c *call) load(r *store.Request) bool {
+func (c *Call) load(r *store.Request) bool {
 	r.Op = store.Load
 	return true
 }

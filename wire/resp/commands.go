@@ -6,58 +6,21 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/distcache/distcache/wire/store"
 )
 
-// A tableRow is a row of the command table. It describes a Redis command such as GET, or a subcommand such as CLIENT ID,
-// whose name is "client|id".
+// A tableRow is a row of the command table. It describes a Redis command such as GET, or a subcommand such as CLIENT
+// ID, whose name is "client|id".
 //
-// # How to add a command
-//
-// Add a row to the list for its group, such as hashCommands in cmd_hash.go, and write its handler:
-//
-//	{name: "hstrlen", arity: 3, keys: oneKey, do: on(wire.TypeHash, (*call).hstrlen)},
-//
-//	func (c *call) hstrlen(h *openCollection) error {
-//		e, _, _ := h.Find(c.args[2])
-//		c.number(int64(len(e.Value)))
-//		return nil
-//	}
-//
-// A handler reads records with c.get and c.getMeta, writes them with c.put, and appends its reply with methods such as
-// c.number and c.bulk. Each write names the keyspace notifications that Redis sends for it; see package notify. The
-// handler runs in an optimistic transaction and must follow these rules:
-//
-//  1. All of its effects are applied atomically. After a conflict with another client it is run again, so it must not
-//     keep state outside the call, block, or read the clock (use c.arrival).
-//  2. To reject the command, it returns a staticReply from reply.go or the result of errorReply. The client then
-//     receives only that error, and the handler's writes are rolled back.
-//  3. It returns errors from c.get, c.put and similar methods unchanged.
-//  4. It calls c.reserve before it allocates more than a copy of its value plus a little per argument. See memory.go.
-//
-// The same handler serves the command in transactions and scripts. The row declares the number of arguments and which
-// of them are keys. The declared keys are prefetched in one batch before the handler runs. The handler may read other
-// keys, but more slowly. The replies to COMMAND are also derived from the row.
-//
-// Finally, add a test case for the command to internal/e2e/limits, and for a write also to testdata/notifications.txt.
-// Then regenerate docs/redis-commands.md:
-//
-//	go test ./wire/resp -run TestCommandsPage -update-commands
+// The rows of the data commands are generated from package [command], whose documentation explains how to add a
+// command. Write a row here only for a command that needs the connection or the server. Add it to the list for its
+// group, such as connectionCommands, and give it a handler in the field run or do.
 type tableRow struct {
-	name  string
-	arity int // arity is the number of arguments, including the command name. A negative value -n means at least n.
-	// keys locates the key arguments: the index of the first key, the index of the last key (negative values count from
-	// the end), and the step between keys.
-	keys [3]int
-	// moreKeys, if not nil, returns the indexes in args of keys whose position is not fixed, such as the keys that
-	// follow a numkeys argument.
-	moreKeys func(args [][]byte) []int
+	Spec
 
-	do func(*call) error // handler for a command that accesses the store
+	// do is the handler for a command that accesses the store. It runs in a transaction, and must follow the rules for
+	// handlers in package [command]. It changes the connection only through call.afterReply.
+	do func(*call) error
 
-	writes            bool // whether the command may modify the store
-	frees             bool // whether the write is allowed even when maxmemory is exceeded
 	allowedBeforeAuth bool // whether a client may send the command before it has authenticated
 	// immediate marks a command, such as EXEC, that is not queued after MULTI. Scripts cannot call it.
 	immediate bool
@@ -70,35 +33,10 @@ type tableRow struct {
 	// It is 0 if none is.
 	channels int
 
-	// acl lists extra ACL categories of the command, separated by spaces. Categories that follow from the command's
-	// data type or other fields, such as "hash" and "blocking", are added automatically.
-	acl        string
-	categories []string
+	categories []string // all ACL categories of the command
 
-	metaOnly       bool // whether the command needs only the metadata of its keys, not the values
-	undeclaredKeys bool // whether the command reads keys that its arguments do not name, as SORT does
-	functions      bool // whether the command reads the record that stores the FUNCTION libraries
-	// splittable marks a command, such as DEL, that handles each key independently and replies with a total. It can be
-	// executed in chunks.
-	splittable bool
-	// blind, if not nil, reports whether the command is a blind write with these arguments: it overwrites its keys
-	// regardless of their current state. The keys of a blind write are not prefetched.
-	blind      func(args [][]byte) bool
-	singleRead bool // whether the command only reads the key in its first argument
-	// amplifies marks a command whose reply can be larger than the stored value, such as HMGET with a repeated field.
-	amplifies bool
-	// blocks says where a blocking command has its timeout: timeoutFirst, timeoutLast or blockOption. It is 0 for other
-	// commands.
-	blocks int
-
-	// request is an optional fast path for a command on one string in database 0. It translates the command to a single
-	// store request, which avoids a transaction. It returns false if the arguments do not allow that.
-	//
-	// When the store has responded, a read builds its reply with the handler in the field do. A write uses the handler
-	// in the field stored, whose boolean argument says whether the write's condition (such as NX) was met.
-	request func(*call, *store.Request) bool
-	stored  func(*call, bool)
-
+	functions   bool                 // whether the command reads the record that stores the FUNCTION libraries
+	singleRead  bool                 // whether the command only reads the key in its first argument
 	subcommands map[string]*tableRow // subcommands by lower-case name, or nil if there are none
 
 	// run is the handler for a command that uses only the connection or the server, and not the store. It must not
@@ -125,12 +63,34 @@ const (
 // commandGroups returns the definitions of all Redis commands, grouped by ACL category, such as "hash" or "list".
 // Commands that manage the server are under the key "", because they share no category.
 func commandGroups() map[string][]*tableRow {
-	return map[string][]*tableRow{
-		"string": stringCommands(), "bitmap": bitCommands(), "keyspace": keyCommands(), "hash": hashCommands(),
-		"set": setCommands(), "sortedset": sortedSetCommands(), "list": listCommands(), "stream": streamCommands(),
-		"hyperloglog": hyperLogLogCommands(), "scripting": scriptCommands(), "transaction": transactionCommands(),
-		"pubsub": pubsubCommands(), "connection": connectionCommands(), "": serverCommands(),
+	groups := map[string][]*tableRow{
+		"scripting": scriptCommands(), "transaction": transactionCommands(), "pubsub": pubsubCommands(),
+		"connection": connectionCommands(), "": serverCommands(),
 	}
+	for category, specs := range Groups() {
+		for _, spec := range specs {
+			groups[category] = append(groups[category], dataRow(spec))
+		}
+	}
+	return groups
+}
+
+// dataRow returns the row for a command of package [command]. The command's handler gets only the [command.Call].
+func dataRow(spec *Spec) *tableRow {
+	row := &tableRow{Spec: *spec}
+	if spec.Subcommands == nil {
+		row.do = func(c *call) error { return spec.Do(&c.Call) }
+		return row
+	}
+	var parts []*tableRow
+	for _, sub := range spec.Subcommands {
+		parts = append(parts, dataRow(sub))
+	}
+	if spec.Help != nil {
+		parts = append(parts, helpSubcommand(strings.ToUpper(spec.name), spec.Help...))
+	}
+	row.subcommands = newSubcommands(spec.name, parts...)
+	return row
 }
 
 // newCommandTable returns a new table of all commands, keyed by lower-case name.
@@ -175,57 +135,53 @@ func (c *tableRow) finish(category string) {
 
 func transactionCommands() []*tableRow {
 	return []*tableRow{
-		{name: "multi", arity: 1, immediate: true, run: (*clientConn).multi},
-		{name: "exec", arity: 1, immediate: true, writes: true, run: (*clientConn).prepareExec, do: (*call).exec},
-		{name: "discard", arity: 1, immediate: true, run: (*clientConn).discard},
-		{name: "watch", arity: -2, keys: allKeys, immediate: true, metaOnly: true, run: (*clientConn).prepareWatch,
-			do: (*call).watch},
-		{name: "unwatch", arity: 1, noScript: true, run: (*clientConn).unwatch},
+		{Spec: Spec{name: "multi", arity: 1}, immediate: true, run: (*clientConn).multi},
+		{Spec: Spec{name: "exec", arity: 1, writes: true}, immediate: true, run: (*clientConn).prepareExec,
+			do: (*call).exec},
+		{Spec: Spec{name: "discard", arity: 1}, immediate: true, run: (*clientConn).discard},
+		{Spec: Spec{name: "watch", arity: -2, keys: allKeys, metaOnly: true}, immediate: true,
+			run: (*clientConn).prepareWatch, do: (*call).watch},
+		{Spec: Spec{name: "unwatch", arity: 1}, noScript: true, run: (*clientConn).unwatch},
 	}
 }
 
 func connectionCommands() []*tableRow {
 	return []*tableRow{
-		{name: "ping", arity: -1, allowedWhileSubscribed: true, run: (*clientConn).ping},
-		{name: "echo", arity: 2, run: (*clientConn).echo},
-		{name: "select", arity: 2, run: (*clientConn).selectDB, do: (*call).selectNested},
-		{name: "auth", arity: -2, noScript: true, allowedBeforeAuth: true, run: (*clientConn).auth},
-		{name: "hello", arity: -1, noScript: true, allowedBeforeAuth: true, run: (*clientConn).hello},
-		{name: "reset", arity: 1, allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
+		{Spec: Spec{name: "ping", arity: -1}, allowedWhileSubscribed: true, run: (*clientConn).ping},
+		{Spec: Spec{name: "echo", arity: 2}, run: (*clientConn).echo},
+		{Spec: Spec{name: "select", arity: 2}, run: (*clientConn).selectDB, do: (*call).selectNested},
+		{Spec: Spec{name: "auth", arity: -2}, noScript: true, allowedBeforeAuth: true, run: (*clientConn).auth},
+		{Spec: Spec{name: "hello", arity: -1}, noScript: true, allowedBeforeAuth: true, run: (*clientConn).hello},
+		{Spec: Spec{name: "reset", arity: 1}, allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
 			run: (*clientConn).reset},
-		{name: "quit", arity: -1, allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
+		{Spec: Spec{name: "quit", arity: -1}, allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
 			run: (*clientConn).quit},
-		{name: "client", arity: -2, noScript: true, subcommands: clientSubcommands},
-		{name: "wait", arity: 3, noScript: true, do: (*call).waitForReplicas},
-		{name: "waitaof", arity: 4, noScript: true, do: (*call).waitForReplicas},
-		{name: "asking", arity: 1, run: noCluster},
-		{name: "readonly", arity: 1, run: noCluster},
-		{name: "readwrite", arity: 1, run: noCluster},
-		{name: "command", arity: -1, run: (*clientConn).command, subcommands: commandSubcommands},
+		{Spec: Spec{name: "client", arity: -2}, noScript: true, subcommands: clientSubcommands},
+		{Spec: Spec{name: "wait", arity: 3}, noScript: true, do: (*call).waitForReplicas},
+		{Spec: Spec{name: "waitaof", arity: 4}, noScript: true, do: (*call).waitForReplicas},
+		{Spec: Spec{name: "asking", arity: 1}, run: noCluster},
+		{Spec: Spec{name: "readonly", arity: 1}, run: noCluster},
+		{Spec: Spec{name: "readwrite", arity: 1}, run: noCluster},
+		{Spec: Spec{name: "command", arity: -1}, run: (*clientConn).command, subcommands: commandSubcommands},
 	}
 }
 
-// serverCommands returns the commands that concern the server itself, plus SORT and SORT_RO, which belong to no single
-// data type.
+// serverCommands returns the commands that concern the server itself.
 func serverCommands() []*tableRow {
 	return []*tableRow{
-		{name: "time", arity: 1, run: serverTime},
-		{name: "role", arity: 1, acl: "admin dangerous", run: (*clientConn).role},
-		{name: "sentinel", arity: -2, noScript: true, subcommands: sentinelSubcommands},
-		{name: "cluster", arity: -2, run: noCluster},
-		{name: "config", arity: -2, noScript: true, subcommands: configSubcommands},
-		{name: "info", arity: -1, acl: "dangerous", do: (*call).info},
-		{name: "acl", arity: -2, noScript: true, subcommands: aclSubcommands},
-		{name: "memory", arity: -2, subcommands: memorySubcommands},
-		{name: "slowlog", arity: -2, subcommands: slowLogSubcommands},
-		{name: "latency", arity: -2, subcommands: latencySubcommands},
-		{name: "module", arity: -2, subcommands: moduleSubcommands},
-		{name: "lastsave", arity: 1, acl: "admin dangerous", run: (*clientConn).lastSave},
-		{name: "lolwut", arity: -1, acl: "read", run: (*clientConn).lolwut},
-		{name: "sort", arity: -2, keys: oneKey, moreKeys: sortStoreKey, undeclaredKeys: true, writes: true,
-			acl: "write set sortedset list dangerous", do: (*call).sort},
-		{name: "sort_ro", arity: -2, keys: oneKey, undeclaredKeys: true, acl: "read set sortedset list dangerous",
-			do: (*call).sort},
+		{Spec: Spec{name: "time", arity: 1}, run: serverTime},
+		{Spec: Spec{name: "role", arity: 1, acl: "admin dangerous"}, run: (*clientConn).role},
+		{Spec: Spec{name: "sentinel", arity: -2}, noScript: true, subcommands: sentinelSubcommands},
+		{Spec: Spec{name: "cluster", arity: -2}, run: noCluster},
+		{Spec: Spec{name: "config", arity: -2}, noScript: true, subcommands: configSubcommands},
+		{Spec: Spec{name: "info", arity: -1, acl: "dangerous"}, do: (*call).info},
+		{Spec: Spec{name: "acl", arity: -2}, noScript: true, subcommands: aclSubcommands},
+		{Spec: Spec{name: "memory", arity: -2}, subcommands: memorySubcommands},
+		{Spec: Spec{name: "slowlog", arity: -2}, subcommands: slowLogSubcommands},
+		{Spec: Spec{name: "latency", arity: -2}, subcommands: latencySubcommands},
+		{Spec: Spec{name: "module", arity: -2}, subcommands: moduleSubcommands},
+		{Spec: Spec{name: "lastsave", arity: 1, acl: "admin dangerous"}, run: (*clientConn).lastSave},
+		{Spec: Spec{name: "lolwut", arity: -1, acl: "read"}, run: (*clientConn).lolwut},
 	}
 }
 
@@ -333,8 +289,9 @@ func newSubcommands(name string, parts ...*tableRow) map[string]*tableRow {
 func helpSubcommand(of string, lines ...string) *tableRow {
 	all := appendHeader(nil, '*', len(lines)+3)
 	all = fmt.Appendf(all, "+%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n", of)
-	for _, line := range append(lines, "HELP", "    Prints this help.") {
+	for _, line := range slices.Concat(lines, []string{"HELP", "    Prints this help."}) {
 		all = fmt.Appendf(all, "+%s\r\n", line)
 	}
-	return &tableRow{name: "help", arity: 2, run: func(*clientConn, [][]byte) staticReply { return staticReply(all) }}
+	return &tableRow{Spec: Spec{name: "help", arity: 2},
+		run: func(*clientConn, [][]byte) staticReply { return staticReply(all) }}
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/core/collection"
@@ -14,8 +15,70 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
+// A Call is one execution of a command, and is all that the command's handler can reach. The command may come directly
+// from a client, from a MULTI transaction or from a script.
+type Call struct {
+	// The server sets these fields before it calls the handler.
+
+	Spec *Spec
+	// args holds the command name and its arguments. The slices may point into the connection's read buffer.
+	args     [][]byte
+	arrival  time.Time // when the command was received; a handler uses it instead of the clock
+	Settings *Settings
+	tx       *keyspace.Tx // nil if the command runs without a transaction; see found
+	// found is the record that the command has read without a transaction. Its Version is 0 if the key does not exist.
+	found wire.Record
+	// memory points to the memory reservation that this command is charged to. A command inside a transaction or script
+	// uses the reservation of the enclosing EXEC or script call.
+	memory *budget.Lease
+	Queue  WaitQueue // nil unless the command may block, as BLPOP does
+	// maxRemoved, unless it is 0, limits the number of members that a piece of a ZREMRANGEBY command removes.
+	maxRemoved int
+	dialect
+	db uint8
+	// direct is set if the command takes the fast path: a single store request, without a transaction.
+	direct   bool
+	InMulti  bool // whether the command is part of a MULTI transaction
+	InScript bool // whether a script has called the command
+	waited   bool // whether this attempt is a retry after the command has blocked
+	// splitsElements is set if the command runs by itself and may be executed in pieces (pieces.go).
+	splitsElements bool
+	ListsWrites    bool // whether to fill Written
+
+	// The server reads these fields after the handler has returned.
+
+	outcome      wire.Status // the result for the statistics; a blocking command waits if it is wire.NotOK
+	replyFull    bool        // whether the reply exceeded its size limit or the memory budget
+	starved      bool        // whether the command must wait for memory that other commands hold
+	out          []byte      // the RESP-encoded reply built so far
+	Written      []Write     // the handler's writes, for client-side caching
+	replyCharged int         // bytes of the reply that are charged to the memory budget
+	scratch      int         // bytes of scratch space that are charged to the memory budget
+
+	// copied is the size in bytes of the largest value that this command has read in order to modify it. Memory for a
+	// modified copy of that size is already reserved.
+	copied int
+	// lookups counts the keys that the command has looked up. The request's deadline is checked on every 16th lookup.
+	lookups int
+}
+
+// Settings holds the settings of a server that handlers need. Handlers must not modify it.
+type Settings struct {
+	MaxValue   int  // maximum size of a value in bytes
+	AllowFlush bool // whether clients may use FLUSHALL and FLUSHDB
+	Encodings  encodings
+}
+
+// A Write says that a handler has stored or deleted a key.
+type Write struct {
+	Key     string
+	Deleted bool
+}
+
 // errType is the reply to a command whose key holds a value of the wrong type.
 const errType = staticReply("-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")
+
+const badKey = staticReply("-LIMIT a key has up to 4096 bytes here\r\n")
 
 // checkKey returns an error reply if key is too long or reserved for distcache's internal use. It returns "" for
 // a valid key.
@@ -31,7 +94,7 @@ func checkKey(key []byte) staticReply {
 
 // name returns the store name of key in the selected database. It returns an error reply if the key is invalid or
 // reserved.
-func (c *call) name(key []byte) (store.Name, error) {
+func (c *Call) name(key []byte) (store.Name, error) {
 	if refused := checkKey(key); refused != "" {
 		return store.Name{}, refused
 	}
@@ -40,7 +103,7 @@ func (c *call) name(key []byte) (store.Name, error) {
 
 // get returns the record for key, including its value, or nil if the key does not exist. The caller must not modify the
 // record or the value. If types are given and the record has none of them, get returns a WRONGTYPE error.
-func (c *call) get(key []byte, types ...wire.Type) (*wire.Record, error) {
+func (c *Call) get(key []byte, types ...wire.Type) (*wire.Record, error) {
 	r, err := c.find(key, true)
 	if err == nil && r != nil && len(types) > 0 && !slices.Contains(types, r.Type) {
 		return nil, errType
@@ -50,9 +113,18 @@ func (c *call) get(key []byte, types ...wire.Type) (*wire.Record, error) {
 
 // getMeta returns the record for key, or nil if the key does not exist. The record may have any type, and its value may
 // be omitted.
-func (c *call) getMeta(key []byte) (*wire.Record, error) { return c.find(key, false) }
+func (c *Call) getMeta(key []byte) (*wire.Record, error) { return c.find(key, false) }
 
-func (c *call) find(key []byte, value bool) (r *wire.Record, err error) {
+// Version returns the version of the record for key, or 0 if the key does not exist.
+func (c *Call) Version(key []byte) (uint64, error) {
+	r, err := c.getMeta(key)
+	if r == nil {
+		return 0, err
+	}
+	return r.Version, err
+}
+
+func (c *Call) find(key []byte, value bool) (r *wire.Record, err error) {
 	switch {
 	case c.tx != nil:
 		// One command may look up the same large value thousands of times. To stop it once its deadline has passed,
@@ -77,7 +149,7 @@ func (c *call) find(key []byte, value bool) (r *wire.Record, err error) {
 	}
 	if c.outcome = wire.OK; r == nil {
 		c.outcome = wire.NotOK
-	} else if size := len(r.Value); value && c.command.writes && size > c.copied {
+	} else if size := len(r.Value); value && c.Spec.writes && size > c.copied {
 		// A write command copies the value in order to modify it. Reserve twice the value's size, minus what was
 		// already reserved for an earlier value.
 		if err := c.reserve(2 * (size - c.copied)); err != nil {
@@ -90,8 +162,8 @@ func (c *call) find(key []byte, value bool) (r *wire.Record, err error) {
 
 // put stores r under key, or deletes the key if r is nil. To update an existing record and keep its TTL, pass a
 // modified copy of that record. events are the write's keyspace notifications.
-func (c *call) put(key []byte, r *wire.Record, events ...notify.Code) error {
-	if r != nil && len(r.Value) > c.s.cfg.MaxValue {
+func (c *Call) put(key []byte, r *wire.Record, events ...notify.Code) error {
+	if r != nil && len(r.Value) > c.Settings.MaxValue {
 		return tooLarge
 	}
 	return c.putAnySize(key, r, events...)
@@ -99,7 +171,7 @@ func (c *call) put(key []byte, r *wire.Record, events ...notify.Code) error {
 
 // putAnySize is like put but does not enforce Config.MaxValue. Use it if the size has been checked already, or to store
 // an existing value again.
-func (c *call) putAnySize(key []byte, r *wire.Record, events ...notify.Code) error {
+func (c *Call) putAnySize(key []byte, r *wire.Record, events ...notify.Code) error {
 	n, err := c.name(key)
 	if err != nil {
 		return err
@@ -108,14 +180,14 @@ func (c *call) putAnySize(key []byte, r *wire.Record, events ...notify.Code) err
 	if err := c.tx.Put(n, r); err != nil {
 		return err
 	}
-	if c.tx.Notify(n, events...); c.s.tracking.clock.Load() != nil {
-		c.noteWrite(n.Key, r)
+	if c.tx.Notify(n, events...); c.ListsWrites {
+		c.Written = append(c.Written, Write{Key: n.Key, Deleted: r == nil})
 	}
 	return nil
 }
 
 // deleteKey deletes key if it exists, with the keyspace notification "del".
-func (c *call) deleteKey(key []byte) error {
+func (c *Call) deleteKey(key []byte) error {
 	if old, err := c.getMeta(key); old == nil || err != nil {
 		c.outcome = wire.OK
 		return err
@@ -124,30 +196,27 @@ func (c *call) deleteKey(key []byte) error {
 }
 
 // notify sends keyspace notifications about key, which the command has read or written, when the command is committed.
-func (c *call) notify(key []byte, events ...notify.Code) {
+func (c *Call) notify(key []byte, events ...notify.Code) {
 	c.tx.Notify(store.Name{DB: c.db, Key: string(key)}, events...)
 }
 
 // namesake returns the keyspace notification that has the command's name.
-func (c *call) namesake() notify.Code { return notify.OfCommand(c.command.name) }
+func (c *Call) namesake() notify.Code { return notify.OfCommand(c.Spec.name) }
 
-// execute runs the command's handler and appends the reply to c.out. If the handler rejects the command, execute rolls
-// back its writes, appends the error reply and returns nil. It returns an error only if the store failed or the command
-// must wait for memory.
-func (c *call) execute() error {
+// Execute calls handle, which runs the command's handler and appends the reply to c.out. If the handler rejects the
+// command, Execute rolls back its writes and appends the error reply. It returns an error only if the store failed or
+// the command must wait for memory.
+func (c *Call) Execute(handle func() error) (rejected bool, err error) {
 	from, mark, taken := len(c.out), 0, c.replyCharged
 	if c.tx != nil {
 		mark = c.tx.Mark()
 	}
 	c.replyFull, c.outcome, c.copied = false, wire.OK, 0
-	if c.tracked != nil {
-		c.noteReads()
-	}
-	scratch, written := c.scratch, c.tracked.savepoint()
-	err := c.handle()
+	scratch := c.scratch
+	err = handle()
 	c.releaseScratch(scratch)
 	if c.starved {
-		return budget.ErrBusy
+		return false, budget.ErrBusy
 	}
 	if c.replyFull && err == nil {
 		err = replyTooLarge
@@ -156,22 +225,21 @@ func (c *call) execute() error {
 		if c.tx != nil {
 			c.tx.Keep()
 		}
-		return nil
+		return false, nil
 	}
 	refused, is := replyForError(err)
 	if !is {
-		return err
+		return false, err
 	}
 	if c.outcome = wire.DataRange; c.tx != nil {
 		c.tx.Undo(mark)
-		c.tracked.rollBack(written)
 	}
 	if c.replyCharged > taken {
 		c.releaseReply(taken)
 		c.out = slices.Clone(c.out[:from])
 	}
 	c.out = append(c.out[:from], refused...)
-	return nil
+	return true, nil
 }
 
 // replyForError converts an error from a command handler to an error reply. The boolean result is false if err does not
@@ -196,51 +264,37 @@ func replyForError(err error) (refused staticReply, is bool) {
 	return "", false
 }
 
-// names appends the command's valid keys to names, so that they can be locked and prefetched before the command runs.
-// It appends nothing for a command that overwrites its keys without reading them.
-func (c *call) names(names []store.Name) []store.Name {
-	if c.command.blind != nil && c.command.blind(c.args) {
-		return names
-	}
-	for _, i := range c.command.keysOf(c.args) {
-		if checkKey(c.args[i]) == "" {
-			names = append(names, store.Name{DB: c.db, Key: string(c.args[i])})
-		}
-	}
-	return names
-}
-
 // The following methods append to the reply, in the RESP version that the client has chosen.
 
-func (c *call) ok()             { c.out = append(c.out, ok...) }
-func (c *call) null()           { c.out = c.appendNull(c.out) }
-func (c *call) nullArray()      { c.out = c.appendNullArray(c.out) }
-func (c *call) text(s string)   { c.bulk([]byte(s)) }
-func (c *call) status(s string) { c.out = append(append(append(c.out, '+'), s...), "\r\n"...) }
+func (c *Call) ok()             { c.out = append(c.out, ok...) }
+func (c *Call) null()           { c.out = c.appendNull(c.out) }
+func (c *Call) nullArray()      { c.out = c.appendNullArray(c.out) }
+func (c *Call) text(s string)   { c.bulk([]byte(s)) }
+func (c *Call) status(s string) { c.out = append(append(append(c.out, '+'), s...), "\r\n"...) }
 
 // array appends the header of an array to the reply. The caller must then append n elements.
-func (c *call) array(n int) {
+func (c *Call) array(n int) {
 	c.prepareReply(n)
 	c.out = appendHeader(c.out, '*', n)
 }
 
 // mapHeader appends the header of a map to the reply. The caller must then append n key-value pairs.
-func (c *call) mapHeader(n int) { c.out = c.appendMap(c.out, n) }
+func (c *Call) mapHeader(n int) { c.out = c.appendMap(c.out, n) }
 
-func (c *call) number(n int64) {
+func (c *Call) number(n int64) {
 	if c.fits(0) {
 		c.out = appendHeader(c.out, ':', n)
 	}
 }
 
-func (c *call) bulk(b []byte) {
+func (c *Call) bulk(b []byte) {
 	if c.fits(len(b)) {
 		c.out = appendBulk(c.out, b)
 	}
 }
 
 // boolean appends the integer 1 for true or 0 for false. A false reply is counted as a miss in the statistics.
-func (c *call) boolean(b bool) {
+func (c *Call) boolean(b bool) {
 	if b {
 		c.out = append(c.out, one...)
 		return
@@ -251,10 +305,10 @@ func (c *call) boolean(b bool) {
 
 // is reports whether the command being executed has the given lower-case name. Handlers that serve several commands use
 // it to tell them apart.
-func (c *call) is(name string) bool { return c.command.name == name }
+func (c *Call) is(name string) bool { return c.Spec.name == name }
 
 // setHeader appends the header of a set of n elements. RESP2 has no sets, so RESP2 clients get an array.
-func (c *call) setHeader(n int) {
+func (c *Call) setHeader(n int) {
 	c.prepareReply(n)
 	kind := byte('*')
 	if c.resp3 {
@@ -264,7 +318,7 @@ func (c *call) setHeader(n int) {
 }
 
 // float appends f as a RESP3 double, or as a bulk string for RESP2 clients.
-func (c *call) float(f float64) {
+func (c *Call) float(f float64) {
 	if !c.resp3 {
 		c.text(formatFloat(f))
 		return

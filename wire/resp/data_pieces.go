@@ -10,16 +10,31 @@ import (
 	"github.com/distcache/distcache/internal/core/keyspace"
 )
 
+// This file splits a command that changes more pages of a large collection than one commit can hold into smaller
+// commands, called pieces. The server executes the pieces one after another.
+
+const (
+	// maxAtomicSize and maxAtomicElements say when a command is split without first trying a single commit: if the
+	// collection is larger than maxAtomicSize bytes, and the command changes more than maxAtomicElements elements.
+	maxAtomicSize     = 8 << 20
+	maxAtomicElements = 1024
+)
+
 // elementArguments maps each command that can be split by elements to its number of arguments per element.
 var elementArguments = map[string]int{"hset": 2, "hmset": 2, "zadd": 2, "sadd": 1, "hdel": 1, "srem": 1, "zrem": 1}
 
+// HasPieces reports whether the command can be split into pieces.
+func (c *Call) HasPieces() bool {
+	return len(c.args) > 3 && elementArguments[c.Spec.name] > 0 || c.removesRange()
+}
+
 // removesRange reports whether the command is ZREMRANGEBYRANK, ZREMRANGEBYSCORE or ZREMRANGEBYLEX.
-func (c *call) removesRange() bool {
+func (c *Call) removesRange() bool {
 	return c.is("zremrangebyrank") || c.is("zremrangebyscore") || c.is("zremrangebylex")
 }
 
 // checkAtomic returns keyspace.ErrTooLarge if a change to n elements of h should be split into pieces.
-func (c *call) checkAtomic(h *openCollection, n int) error {
+func (c *Call) checkAtomic(h *openCollection, n int) error {
 	if n > maxAtomicElements && h.size > maxAtomicSize && c.splitsElements {
 		return keyspace.ErrTooLarge
 	}
@@ -30,13 +45,18 @@ func (c *call) checkAtomic(h *openCollection, n int) error {
 // handled. It returns nil if no elements are left.
 type pieceFunc func(done, size int) [][]byte
 
+// Pieces splits the command, for which [Call.HasPieces] is true. view is the collection that the command changes.
+func (c *Call) Pieces(view *collection.Collection) pieceFunc {
+	if c.removesRange() {
+		return c.rangePieces(view)
+	}
+	return c.elementPieces(view)
+}
+
 // elementPieces splits a command such as HSET. It orders the elements by their hashes in view, so that each piece
 // changes neighboring pages. Repeated elements keep their order.
-func (c *call) elementPieces(view *collection.Collection) pieceFunc {
-	step, first, keyOffset := elementArguments[c.command.name], 2, 0
-	if step == 0 {
-		return nil
-	}
+func (c *Call) elementPieces(view *collection.Collection) pieceFunc {
+	step, first, keyOffset := elementArguments[c.Spec.name], 2, 0
 	if c.is("zadd") {
 		for keyOffset = 1; zaddOptions[string(bytes.ToUpper(c.args[first]))] != 0; {
 			first++
@@ -64,8 +84,8 @@ func (c *call) elementPieces(view *collection.Collection) pieceFunc {
 }
 
 // rangePieces splits a command such as ZREMRANGEBYSCORE on the sorted set view. Each piece removes the start of what is
-// left of the range; see call.maxRemoved.
-func (c *call) rangePieces(view *collection.Collection) pieceFunc {
+// left of the range; see Call.maxRemoved.
+func (c *Call) rangePieces(view *collection.Collection) pieceFunc {
 	if !c.is("zremrangebyrank") {
 		return func(int, int) [][]byte { return c.args }
 	}

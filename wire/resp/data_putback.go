@@ -6,25 +6,25 @@ import (
 	"strings"
 )
 
-// undoCommand returns the command that puts the elements in w.out back where they came from.
-func (w *blockedCall) undoCommand() [][]byte {
-	values := scalarsOf(w.out)
+// undoCommand returns the command that undoes a blocking pop: it puts the elements in c.out back where they came from.
+func (c *Call) undoCommand() [][]byte {
+	values := scalarsOf(c.out)
 	key, elements := values[0], values[1:]
 	slices.Reverse(elements) // The last element must be pushed first, and ZADD takes a score before its member.
 	head := [][]byte{[]byte("lpush"), key}
-	if strings.HasPrefix(w.command.name, "bz") {
+	if strings.HasPrefix(c.Spec.name, "bz") {
 		head = [][]byte{[]byte("zadd"), key, []byte("NX")}
-	} else if w.poppedFromRight() {
+	} else if c.poppedFromRight() {
 		head[0] = []byte("rpush")
 	}
 	return append(head, elements...)
 }
 
-func (w *blockedCall) poppedFromRight() bool {
-	if !w.is("blmpop") {
-		return w.is("brpop")
+func (c *Call) poppedFromRight() bool {
+	if !c.is("blmpop") {
+		return c.is("brpop")
 	}
-	_, right, _, _ := parseMPop(w.args, 2, "LEFT", "RIGHT")
+	_, right, _, _ := parseMPop(c.args, 2, "LEFT", "RIGHT")
 	return right
 }
 

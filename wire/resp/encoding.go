@@ -9,9 +9,10 @@ import (
 
 // encodings holds the values of Redis settings such as hash-max-listpack-entries, by name. Redis uses these settings to
 // choose how it stores a value. This server uses them only to imitate Redis, in OBJECT ENCODING and in approximate
-// stream trimming. The map also holds the unrelated setting lua-time-limit.
+// stream trimming.
 type encodings map[string]*atomic.Int64
 
+// newEncodings returns the settings with Redis's default values.
 func newEncodings() encodings {
 	e := make(encodings)
 	for name, value := range map[string]int64{
@@ -20,12 +21,10 @@ func newEncodings() encodings {
 		// The two list settings are accepted but have no effect.
 		"list-max-listpack-size": -2, "list-compress-depth": 0,
 		"stream-node-max-entries": 100,
-		"lua-time-limit":          defaultBusyMillis,
 	} {
 		e[name] = new(atomic.Int64)
 		e[name].Store(value)
 	}
-	e["busy-reply-threshold"] = e["lua-time-limit"] // Redis 7's name for the same setting
 	return e
 }
 
@@ -85,7 +84,7 @@ func allElements(c *collection.Collection, is func(collection.Element) bool) boo
 }
 
 // collectionElements returns the elements of the list, set or sorted set in r, without scores, as the input for SORT.
-func (c *call) collectionElements(r *wire.Record) ([][]byte, error) {
+func (c *Call) collectionElements(r *wire.Record) ([][]byte, error) {
 	elements, err := c.decode(r)
 	if err != nil {
 		return nil, err

@@ -17,11 +17,19 @@ type matcher struct {
 	stepsLeft int // remaining matching steps; negative once the matcher has given up
 }
 
+// newMatcher returns a matcher that gives up after about one second of CPU time.
 func newMatcher(pattern string) *matcher {
-	const maxSteps = 1 << 28 // about one second of CPU time
-	return &matcher{pattern, maxSteps}
+	const maxSteps = 1 << 28
+	return newLimitedMatcher(pattern, maxSteps)
 }
 
+// newLimitedMatcher returns a matcher that gives up after maxSteps steps, counted over all strings that it examines.
+func newLimitedMatcher(pattern string, maxSteps int) *matcher { return &matcher{pattern, maxSteps} }
+
+// GaveUp reports whether m has used up its steps. It may then have rejected strings that match.
+func (m *matcher) GaveUp() bool { return m.stepsLeft < 0 }
+
+// matches reports whether s matches pattern, within the limit of [newMatcher].
 func matches(pattern, s string) bool { return newMatcher(pattern).matches(s) }
 
 // matches reports whether s matches the glob pattern. "*" matches any bytes, "?" matches one byte, "[a-c]" and "[^a-c]"

@@ -2,6 +2,19 @@ package resp
 
 import "github.com/distcache/distcache/internal/base/budget"
 
+// This file charges commands to the memory budget before their handlers run. See memory.go in package command for the
+// rules of memory accounting.
+
+const (
+	// argumentCost is the memory in bytes charged per argument of a received command. It covers slice headers and the
+	// key name.
+	argumentCost  = 128
+	compileFactor = 128 // bytes needed to compile each byte of script source
+)
+
+const memoryBusy = staticReply("-OVERLOADED too many large commands are under way: try again, " +
+	"or with fewer keys at a time\r\n")
+
 // memoryRefusal returns the error reply for a failure to reserve memory from the budget.
 func memoryRefusal(err error) staticReply {
 	if err == budget.ErrTooLarge {

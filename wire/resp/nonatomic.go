@@ -84,8 +84,10 @@ func (c *call) inheritWatch(watched map[store.Name]uint64, key []byte) {
 
 // subcall returns a call that runs cmd on behalf of c, with its own memory lease.
 func (c *call) subcall(cmd *tableRow, args [][]byte) *call {
-	return &call{dialect: c.dialect, s: c.s, client: c.client, command: cmd, args: args, db: c.db, arrival: c.arrival,
-		user: c.user, lease: c.client.conn.Budget().Work.Lease()}
+	sub := &call{s: c.s, client: c.client, user: c.user, lease: c.client.conn.Budget().Work.Lease()}
+	sub.setCommand(cmd, args)
+	sub.dialect, sub.db, sub.arrival, sub.Settings = c.dialect, c.db, c.arrival, c.Settings
+	return sub
 }
 
 // execStepwise executes a transaction command by command, on a store without atomic multi-key commits. The first write

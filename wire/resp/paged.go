@@ -7,8 +7,8 @@ import (
 )
 
 // This file decides whether a collection is stored as one flat value or as a tree of pages (see package collection).
-// Handlers edit a collection in the form that it has, and call.putCollection converts it when it has grown large.
-// Operations on pages panic with a collection.Failure, which call.handle turns into the handler's error.
+// Handlers edit a collection in the form that it has, and Call.putCollection converts it when it has grown large.
+// Operations on pages panic with a collection.Failure, which the server turns into the handler's error.
 
 const (
 	// pagedElementCost is the memory in bytes needed per element to decode or rewrite the pages that hold the element.
@@ -18,7 +18,7 @@ const (
 )
 
 // pages returns the pages of the collection whose record is r, or nil if r is nil or flat.
-func (c *call) pages(r *wire.Record) collection.Pages {
+func (c *Call) pages(r *wire.Record) collection.Pages {
 	if r == nil || r.Tree == 0 {
 		return nil
 	}
@@ -26,7 +26,7 @@ func (c *call) pages(r *wire.Record) collection.Pages {
 }
 
 // decode returns a view of the hash, list, set or sorted set in r, which is a record of the selected database.
-func (c *call) decode(r *wire.Record) (view collection.Collection, err error) {
+func (c *Call) decode(r *wire.Record) (view collection.Collection, err error) {
 	if r.Tree == 0 {
 		view, err = collection.Open(r.Type, r.Value)
 	} else {
@@ -39,7 +39,7 @@ func (c *call) decode(r *wire.Record) (view collection.Collection, err error) {
 }
 
 // flat returns r, a record of the selected database, or a copy with a flat value if r is a root.
-func (c *call) flat(r *wire.Record) (*wire.Record, error) {
+func (c *Call) flat(r *wire.Record) (*wire.Record, error) {
 	if r.Tree == 0 {
 		return r, nil
 	}
@@ -57,12 +57,12 @@ func (c *call) flat(r *wire.Record) (*wire.Record, error) {
 // putCollection stores the collection r under key, and may modify r. If r.Value is a root, r.Tree must be its tree. A
 // large flat value is converted to pages if possible. The collection is rejected if it exceeds both the size limit and
 // allowed, which is usually its previous size in bytes. events are the write's keyspace notifications.
-func (c *call) putCollection(key []byte, r *wire.Record, allowed int, events ...notify.Code) error {
+func (c *Call) putCollection(key []byte, r *wire.Record, allowed int, events ...notify.Code) error {
 	size, drains := len(r.Value), false
 	if collection.IsRoot(r.Value) {
 		size = collection.FlatSize(r.Type, r.Value, c.pages(r))
 		// A stream also drains when its consumer groups grow, because its entries could otherwise not be consumed.
-		drains = c.command.frees && (size <= allowed || r.Type == wire.TypeStream)
+		drains = c.Spec.frees && (size <= allowed || r.Type == wire.TypeStream)
 	} else if size > collection.MaxFlatSize && size <= max(allowed, c.maxCollectionSize(r.Type, true)) {
 		if err := c.spread(r); err != nil {
 			return err
@@ -77,7 +77,7 @@ func (c *call) putCollection(key []byte, r *wire.Record, allowed int, events ...
 
 // spread converts the flat collection r to pages. It leaves r unchanged if the store does not support pages, or if the
 // conversion would exceed the server's memory limit.
-func (c *call) spread(r *wire.Record) error {
+func (c *Call) spread(r *wire.Record) error {
 	pages := c.tx.NewTree(c.db)
 	if pages == nil {
 		return nil
@@ -104,7 +104,7 @@ func (c *call) spread(r *wire.Record) error {
 }
 
 // putCopy stores a copy of the flat record r under key. allowed and events are as for putCollection.
-func (c *call) putCopy(key []byte, r *wire.Record, allowed int, events ...notify.Code) error {
+func (c *Call) putCopy(key []byte, r *wire.Record, allowed int, events ...notify.Code) error {
 	if r.Type != wire.TypeString {
 		if collection.IsRoot(r.Value) {
 			return corruptValue
@@ -112,7 +112,7 @@ func (c *call) putCopy(key []byte, r *wire.Record, allowed int, events ...notify
 		next := *r
 		return c.putCollection(key, &next, allowed, events...)
 	}
-	if len(r.Value) > max(allowed, c.s.cfg.MaxValue) {
+	if len(r.Value) > max(allowed, c.Settings.MaxValue) {
 		return tooLarge
 	}
 	return c.putAnySize(key, r, events...)

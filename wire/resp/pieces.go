@@ -15,14 +15,8 @@ import (
 // runs as a sequence of smaller commands, called pieces, and is not atomic. If a piece fails after an earlier piece was
 // applied, the outcome is reported as unknown. Transactions and scripts are never split: they are refused.
 
-const (
-	// maxAtomicSize and maxAtomicElements say when a command is split without first trying a single commit: if the
-	// collection is larger than maxAtomicSize bytes, and the command changes more than maxAtomicElements elements.
-	maxAtomicSize     = 8 << 20
-	maxAtomicElements = 1024
-	// pieceElements is the initial number of elements per piece. It is halved whenever a piece is too large.
-	pieceElements = 512
-)
+// pieceElements is the initial number of elements per piece. It is halved whenever a piece is too large.
+const pieceElements = 512
 
 // mayFitInPieces reports whether a command that failed with err had no effect, and may succeed in smaller pieces.
 func mayFitInPieces(err error) bool {
@@ -39,10 +33,7 @@ func (c *call) executeInPieces(ctx context.Context) error {
 	if err != nil {
 		return keyspace.ErrTooLarge
 	}
-	next := c.elementPieces(&view)
-	if c.removesRange() {
-		next = c.rangePieces(&view)
-	}
+	next := c.Pieces(&view)
 	total, done := int64(0), 0
 	for size := pieceElements; ; {
 		args := next(done, size)

@@ -22,10 +22,6 @@ import (
 // messages gets no such error: ioredis would crash on it, while it subscribes again after a plain disconnect.
 const slowPatternFarewell = "-LIMIT closing the connection: matching one of its patterns takes too long\r\n"
 
-// noFeed is the reply to a command that needs the change feed or messages, if the store does not support them.
-const noFeed = staticReply("-NOTYET publish/subscribe and client tracking are unavailable while " + notYetCauses +
-	"\r\n")
-
 // A receiver is the part of a connection's state that other goroutines need in order to push messages to it. The
 // connection itself may read the fields without locking.
 type receiver struct {

@@ -13,6 +13,19 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
+// This file counts and logs refusals, which are error replies that Redis would not give. Package reply defines their
+// error codes.
+
+// These refusals come from the server itself, and not from a command's handler.
+const (
+	tooLong        = staticReply("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n")
+	notYet         = staticReply("-NOTYET this command is unavailable while " + notYetCauses + "\r\n")
+	storeFailed    = "-UNAVAILABLE no answer from the store\r\n"
+	notExecuted    = "-UNAVAILABLE no answer from the store: the command was not executed\r\n"
+	outcomeUnknown = "-INDOUBT no answer from the store: the change may still take effect\r\n"
+	txTooLarge     = staticReply("-LIMIT the transaction is too large\r\n")
+)
+
 // refusalReasons maps the error code of each kind of refusal to the explanation that is logged with it.
 var refusalReasons = map[string]string{
 	codeLimit:       "the command exceeds a limit on size, memory or time",

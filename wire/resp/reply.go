@@ -25,18 +25,13 @@ const (
 	syntaxError = staticReply("-ERR syntax error\r\n")
 	notInteger  = staticReply("-ERR value is not an integer or out of range\r\n")
 	tooLarge    = staticReply("-LIMIT string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
-	tooLong     = staticReply("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n")
-	noSuchKey   = staticReply("-ERR no such key\r\n")
-	badKey      = staticReply("-LIMIT a key has up to 4096 bytes here\r\n")
 	keyNotYet   = staticReply("-NOTYET a key has from 1 to 250 bytes while " + notYetCauses + "\r\n")
-	notYet      = staticReply("-NOTYET this command is unavailable while " + notYetCauses + "\r\n")
 	noFlush     = staticReply("-FORBIDDEN this server does not let clients delete everything\r\n")
 
-	storeFailed    = "-UNAVAILABLE no answer from the store\r\n"
-	notExecuted    = "-UNAVAILABLE no answer from the store: the command was not executed\r\n"
-	outcomeUnknown = "-INDOUBT no answer from the store: the change may still take effect\r\n"
-	replyTooLarge  = staticReply("-LIMIT the answer would be too large: ask for fewer keys at a time\r\n")
-	txTooLarge     = staticReply("-LIMIT the transaction is too large\r\n")
+	replyTooLarge   = staticReply("-LIMIT the answer would be too large: ask for fewer keys at a time\r\n")
+	overMemoryLimit = staticReply("-LIMIT this command needs more memory than the server's -memory-limit allows\r\n")
+	corruptValue    = staticReply("-DAMAGED this value is damaged, or a later version stored it\r\n")
+	slowPattern     = staticReply("-LIMIT it takes too long to look for this pattern\r\n")
 )
 
 func appendBulk[T string | []byte](dst []byte, s T) []byte {

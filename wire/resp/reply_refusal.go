@@ -25,3 +25,7 @@ const (
 // notYetCauses lists the possible causes of a NOTYET reply. A store reports all of them with the same status.
 const notYetCauses = "a node or proxy runs an older version, a node runs with -hold-level, or a custom store lacks " +
 	"store.Wide or store.Feed"
+
+// noFeed is the reply to a command that needs the change feed or messages, if the store does not support them.
+const noFeed = staticReply("-NOTYET publish/subscribe and client tracking are unavailable while " + notYetCauses +
+	"\r\n")

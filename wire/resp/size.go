@@ -14,8 +14,8 @@ const drainHeadroom = 128 << 10
 
 // maxCollectionSize returns the maximum size in bytes of a flat or paged collection. Config.MaxValue limits a paged
 // collection only if it is below its default.
-func (c *call) maxCollectionSize(kind wire.Type, paged bool) int {
-	switch limit := c.s.cfg.MaxValue; {
+func (c *Call) maxCollectionSize(kind wire.Type, paged bool) int {
+	switch limit := c.Settings.MaxValue; {
 	case paged && limit == wire.MaxLongValue:
 		return collection.MaxSize
 	case paged || kind == wire.TypeHash:
@@ -27,6 +27,6 @@ func (c *call) maxCollectionSize(kind wire.Type, paged bool) int {
 
 // fitsCollection reports whether a flat collection of size bytes is within the size limit. old is the record that the
 // collection replaces, or nil. A collection that does not grow always fits, even if it was stored under a higher limit.
-func (c *call) fitsCollection(kind wire.Type, old *wire.Record, size int) bool {
+func (c *Call) fitsCollection(kind wire.Type, old *wire.Record, size int) bool {
 	return size <= max(c.maxCollectionSize(kind, false), len(valueOf(old)))
 }

@@ -126,19 +126,22 @@ func (c *call) noteReads() {
 	}
 }
 
-// noteWrite records that the command stores r under key, or deletes the key if r is nil.
-func (c *call) noteWrite(key string, r *wire.Record) {
-	if c.s.tracking.openWindows.Load() > 0 {
-		c.s.tracking.noteSharedWrite(c.tracked, key)
-	}
-	// An unrecorded write is still invalidated through the feed.
-	if t := c.tracked; t != nil && len(t.writes) < maxWindowKeys && c.memory.Grow(2*sliceCost+len(key)) == nil {
-		kinds := wire.Stored
-		if r == nil {
-			kinds = wire.Deleted | wire.Moved
+// noteWrites records the writes that the command's handler has listed, and empties the list.
+func (c *call) noteWrites() {
+	for _, w := range c.Written {
+		if c.s.tracking.openWindows.Load() > 0 {
+			c.s.tracking.noteSharedWrite(c.tracked, w.Key)
 		}
-		t.writes = append(t.writes, keyEvent{key: key, kind: kinds})
+		// An unrecorded write is still invalidated through the feed.
+		if t := c.tracked; t != nil && len(t.writes) < maxWindowKeys && c.memory.Grow(2*sliceCost+len(w.Key)) == nil {
+			kinds := wire.Stored
+			if w.Deleted {
+				kinds = wire.Deleted | wire.Moved
+			}
+			t.writes = append(t.writes, keyEvent{key: w.Key, kind: kinds})
+		}
 	}
+	c.Written = nil
 }
 
 // savepoint returns the argument with which rollBack forgets the writes that are recorded from now on.

@@ -61,6 +61,9 @@ func (l *Lease) Shrink(n int) { l.used -= n }
 // Used returns the number of bytes that are charged.
 func (l *Lease) Used() int { return l.used }
 
+// Limit returns the size in bytes of the pool that the lease takes memory from.
+func (l *Lease) Limit() int { return l.pool.limit }
+
 // Wait blocks until there is enough memory to retry a request after Grow has failed. It returns [ErrBusy] if the wait
 // times out.
 //
