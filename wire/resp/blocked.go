@@ -37,13 +37,13 @@ const (
 )
 
 const (
-	tooManyBlocked = staticReply("-OVERLOADED too many clients wait already\r\n")
+	tooManyBlocked = Static("-OVERLOADED too many clients wait already\r\n")
 	// hungUp stands for the reply to a command whose connection is being closed. It is never sent: Redis sends nothing
 	// either, and workers exit on an error reply.
-	hungUp = staticReply("-")
+	hungUp = Static("-")
 	// unblockedByBacklog is the error reply that ends a blocking command when the client keeps sending commands and
 	// overflows the server's input buffer.
-	unblockedByBacklog = staticReply("-UNBLOCKED too much input is queued behind the blocking command\r\n")
+	unblockedByBacklog = Static("-UNBLOCKED too much input is queued behind the blocking command\r\n")
 )
 
 // A blockedCall is a blocking command in progress. It is retried until data is available or its timeout expires.
@@ -56,8 +56,8 @@ type blockedCall struct {
 	interrupted <-chan struct{}
 	// unblock receives the reply to send when CLIENT UNBLOCK ends the wait. An empty reply means that the command
 	// behaves as if it had timed out. The channel has capacity 1.
-	unblock chan staticReply
-	refused staticReply // error reply that ended the wait, or "" for a timeout
+	unblock chan Static
+	refused Static // error reply that ended the wait, or "" for a timeout
 	// yielded is true if the latest attempt found data, but left it to clients that have waited longer.
 	yielded bool
 	overdue bool           // overdue is true during a final attempt after the timeout.
@@ -72,14 +72,14 @@ func (cc *clientConn) beginBlocking(c *call) {
 		c.recordResult(wire.DataRange, []byte(refused))
 		return
 	}
-	w := &blockedCall{call: *c, keys: c.names(nil), unblock: make(chan staticReply, 1)}
-	w.ExtraTimeout, _ = c.command.blockTimeout(c.args) // Ignore an invalid timeout here; the first attempt reports it.
-	if len(w.keys) == 2 && c.command.keys == twoKeys {
+	w := &blockedCall{call: *c, keys: c.names(nil), unblock: make(chan Static, 1)}
+	w.ExtraTimeout, _ = c.command.BlockTimeout(c.Args) // Ignore an invalid timeout here; the first attempt reports it.
+	if len(w.keys) == 2 && c.command.Keys == TwoKeys {
 		w.keys = w.keys[:1] // Wait only on the source key; the second key is the destination.
 	}
 	w.Overhead = w.call.Own(w.Keep)
 	w.blocked, w.Queue, w.Waits = w, w, true
-	w.Overtime, w.Renews = forever, true // Do decides when to stop waiting.
+	w.Overtime, w.Renews = Forever, true // Do decides when to stop waiting.
 	cc.enableWaiting()
 	if cc.drainFirst = mutant.GoneWaiterPops; !cc.drainFirst {
 		w.interrupted = cc.conn.Suspend()
@@ -89,12 +89,12 @@ func (cc *clientConn) beginBlocking(c *call) {
 
 // chargeBlocked adds the memory that c needs while it is blocked to c.requestBytes. It returns an error reply if that
 // memory is not available.
-func (cc *clientConn) chargeBlocked(c *call) (refused staticReply) {
-	pool, size := cc.conn.Budget().Requests, 3*sizeOf(c.args)+(argumentCost+hub.WaitCost)*len(c.args)
+func (cc *clientConn) chargeBlocked(c *call) (refused Static) {
+	pool, size := cc.conn.Budget().Requests, 3*SizeOf(c.Args)+(argumentCost+hub.WaitCost)*len(c.Args)
 	switch {
 	case size <= max(unchargedBlocked, c.requestBytes):
 	case size > pool.Limit()/blockedMemoryDivisor:
-		return overMemoryLimit
+		return OverMemoryLimit
 	case !pool.TryTake(size - c.requestBytes):
 		return memoryBusy
 	default:
@@ -107,10 +107,10 @@ func (cc *clientConn) chargeBlocked(c *call) (refused staticReply) {
 func (w *blockedCall) demand() hub.Demand {
 	// A restore replaces a whole database, and is reported only as wire.Emptied.
 	d := hub.Demand{Kinds: wire.Stored | wire.Emptied, Consumes: true, Class: "list"}
-	if strings.HasPrefix(w.command.name, "bz") {
+	if strings.HasPrefix(w.command.Name, "bz") {
 		d.Class = "zset"
-	} else if w.command.blocks == blockOption {
-		group := ConsumerGroup(w.args)
+	} else if w.command.Blocks == BlockOption {
+		group := ConsumerGroup(w.Args)
 		if d.Consumes, d.Class = group != nil, "group "+string(group); d.Consumes {
 			d.Kinds = wire.RecordKinds // XREADGROUP fails when its stream disappears.
 		}
@@ -121,39 +121,39 @@ func (w *blockedCall) demand() hub.Demand {
 // Do implements [serve.Request]. It retries the command until the command finds data, fails, times out or is unblocked.
 func (w *blockedCall) Do(ctx context.Context) {
 	if w.err = w.s.hub.CheckKeys(ctx, w.keys); w.err != nil {
-		w.outcome = wire.DataRange
+		w.Outcome = wire.DataRange
 	} else if w.s.blockedCalls.add(w) {
 		w.waiter = w.s.hub.Wait(w.keys, w.demand(), w)
 		w.retry(ctx)
 		w.waiter.Leave()
 		w.s.blockedCalls.remove(w)
 	} else {
-		w.outcome, w.out = wire.DataRange, []byte(tooManyBlocked)
+		w.Outcome, w.Out = wire.DataRange, []byte(tooManyBlocked)
 	}
 	if w.err == keyspace.ErrAbandoned {
-		w.err, w.outcome, w.refused = nil, wire.NotOK, cmp.Or(w.user.check(w.command, w.args), hungUp)
+		w.err, w.Outcome, w.refused = nil, wire.NotOK, cmp.Or(w.user.check(w.command, w.Args), hungUp)
 	}
-	if w.err == nil && w.outcome == wire.OK && w.removesElements() && w.client.conn.Gone() && !mutant.GoneWaiterPops {
+	if w.err == nil && w.Outcome == wire.OK && w.removesElements() && w.client.conn.Gone() && !mutant.GoneWaiterPops {
 		w.putBack()
-		w.outcome, w.refused = wire.NotOK, hungUp
+		w.Outcome, w.refused = wire.NotOK, hungUp
 	}
 	if w.foundNothing() && w.refused == hungUp {
 		w.client.conn.HangUp()
 		w.refused = ""
 	}
 	if w.foundNothing() {
-		w.out = append(w.out[:0], w.refused...)
+		w.Out = append(w.Out[:0], w.refused...)
 		if w.refused == "" {
-			w.out = w.appendNullArray(w.out)
+			w.Out = w.AppendNullArray(w.Out)
 		}
 	}
-	w.Prepaid = w.lease.Detach(replyCopies * len(w.out))
+	w.Prepaid = w.lease.Detach(ReplyCopies * len(w.Out))
 	keyspace.Finish(&w.Call, &w.call)
 	w.Free()
 }
 
 // foundNothing reports whether the command has neither data nor an error.
-func (w *blockedCall) foundNothing() bool { return w.err == nil && w.outcome == wire.NotOK }
+func (w *blockedCall) foundNothing() bool { return w.err == nil && w.Outcome == wire.NotOK }
 
 // retry executes the command until it has a result or must stop waiting.
 func (w *blockedCall) retry(ctx context.Context) {
@@ -164,7 +164,7 @@ func (w *blockedCall) retry(ctx context.Context) {
 			return
 		}
 		w.Free() // Release the command's memory before waiting, so that other commands can use it.
-		w.waited = w.waited || !w.stalled
+		w.Waited = w.Waited || !w.stalled
 		tried := time.Now()
 		again = w.await(ctx, timeout.C)
 		w.blockedFor += time.Since(tried)
@@ -207,7 +207,7 @@ func (w *blockedCall) await(ctx context.Context, timeout <-chan time.Time) bool 
 	case w.client.conn.Backlogged():
 		w.refused = unblockedByBacklog
 	case w.refused == "":
-		w.refused = w.user.check(w.command, w.args)
+		w.refused = w.user.check(w.command, w.Args)
 	}
 	return w.refused == ""
 }
@@ -219,11 +219,11 @@ func (w *blockedCall) attempt(ctx context.Context) {
 	defer cancel()
 	ctx = keyspace.ResendWhile(ctx, timeout, func() bool { return w.awaitsOutcome(began) })
 	w.yielded, w.company = false, append(w.company[:0], w)
-	if !w.command.writes || !w.waiter.HasCompany() || !w.serveQueue(ctx) {
+	if !w.command.Writes || !w.waiter.HasCompany() || !w.serveQueue(ctx) {
 		w.call.Do(ctx)
 	}
 	if w.stalled = w.NotExecuted(); w.stalled {
-		w.err, w.outcome = nil, wire.NotOK
+		w.err, w.Outcome = nil, wire.NotOK
 	}
 }
 
@@ -252,7 +252,7 @@ func (w *blockedCall) serveQueue(ctx context.Context) bool {
 			}
 			if i >= len(results) || member.foundNothing() || member != w && member.NotExecuted() {
 				member.Free()
-				member.err, member.outcome = nil, wire.NotOK
+				member.err, member.Outcome = nil, wire.NotOK
 			}
 			if member != w {
 				member.waiter.Release(!member.foundNothing())
@@ -263,7 +263,7 @@ func (w *blockedCall) serveQueue(ctx context.Context) bool {
 	}()
 	results = w.s.engine.DoChain(ctx, first, func(tx *keyspace.Tx, i int) *keyspace.Txn {
 		source, took := w.company[i].waiter.Source()
-		if !took || w.company[i].outcome != wire.OK {
+		if !took || w.company[i].Outcome != wire.OK {
 			return nil
 		}
 		if rest, _ := tx.Look(source); rest == nil {
@@ -334,15 +334,15 @@ func (b *blockedCalls) remove(w *blockedCall) {
 }
 
 // unblock executes CLIENT UNBLOCK client-id [TIMEOUT | ERROR], which ends another client's blocking command.
-func (cc *clientConn) unblock(args [][]byte) staticReply {
-	client, isNumber := integer(args[2])
-	answer := staticReply("")
+func (cc *clientConn) unblock(args [][]byte) Static {
+	client, isNumber := ParseInt(args[2])
+	answer := Static("")
 	switch {
-	case len(args) > 4, len(args) == 4 && !is(args[3], "TIMEOUT") && !is(args[3], "ERROR"):
+	case len(args) > 4, len(args) == 4 && !ArgIs(args[3], "TIMEOUT") && !ArgIs(args[3], "ERROR"):
 		return "-ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR\r\n"
 	case !isNumber:
-		return notInteger
-	case len(args) == 4 && is(args[3], "ERROR"):
+		return NotInteger
+	case len(args) == 4 && ArgIs(args[3], "ERROR"):
 		answer = "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"
 	}
 	all := &cc.s.blockedCalls
@@ -350,11 +350,11 @@ func (cc *clientConn) unblock(args [][]byte) staticReply {
 	defer all.mu.Unlock()
 	w := all.byClient[client]
 	if w == nil {
-		return zero
+		return Zero
 	}
 	select {
 	case w.unblock <- answer:
 	default:
 	}
-	return one
+	return One
 }

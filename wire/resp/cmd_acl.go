@@ -9,15 +9,15 @@ import (
 // aclSubcommands holds the subcommands of ACL. Clients may create and delete users only if Config.AllowFlush is set.
 // Users are kept in memory and are lost when the server exits.
 var aclSubcommands = newSubcommands("acl",
-	&tableRow{Spec: Spec{name: "whoami", arity: 2}, run: func(n *clientConn, _ [][]byte) staticReply {
-		return staticReply(appendBulk(nil, n.user.name))
+	&tableRow{Spec: Spec{Name: "whoami", Arity: 2}, run: func(n *clientConn, _ [][]byte) Static {
+		return Static(AppendBulk(nil, n.user.name))
 	}},
-	&tableRow{Spec: Spec{name: "users", arity: 2, acl: "admin dangerous"}, scratch: usersCost,
-		run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{Spec: Spec{Name: "users", Arity: 2, ACL: "admin dangerous"}, scratch: usersCost,
+		run: func(n *clientConn, _ [][]byte) Static {
 			return arrayReply(n.s.users.names())
 		}},
-	&tableRow{Spec: Spec{name: "list", arity: 2, acl: "admin dangerous"}, scratch: usersCost,
-		run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{Spec: Spec{Name: "list", Arity: 2, ACL: "admin dangerous"}, scratch: usersCost,
+		run: func(n *clientConn, _ [][]byte) Static {
 			all := n.s.users.names()
 			for i, name := range all {
 				if r := n.s.users.permissionsOf(name); r != nil {
@@ -26,10 +26,10 @@ var aclSubcommands = newSubcommands("acl",
 			}
 			return arrayReply(all)
 		}},
-	&tableRow{Spec: Spec{name: "getuser", arity: 3, acl: "admin dangerous"}, run: (*clientConn).getUser},
-	&tableRow{Spec: Spec{name: "setuser", arity: -3, acl: "admin dangerous"}, run: (*clientConn).setUser},
-	&tableRow{Spec: Spec{name: "deluser", arity: -3, acl: "admin dangerous"}, run: (*clientConn).delUser},
-	&tableRow{Spec: Spec{name: "cat", arity: -2}, run: (*clientConn).categories},
+	&tableRow{Spec: Spec{Name: "getuser", Arity: 3, ACL: "admin dangerous"}, run: (*clientConn).getUser},
+	&tableRow{Spec: Spec{Name: "setuser", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).setUser},
+	&tableRow{Spec: Spec{Name: "deluser", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).delUser},
+	&tableRow{Spec: Spec{Name: "cat", Arity: -2}, run: (*clientConn).categories},
 	helpSubcommand("ACL",
 		"CAT [<category>]",
 		"    List all commands that belong to <category>, or all command categories",
@@ -51,50 +51,50 @@ var aclSubcommands = newSubcommands("acl",
 func usersCost(s *Server, _ [][]byte) int { return 4 * maxRules * len(s.users.names()) }
 
 // arrayReply encodes the strings as a RESP array of bulk strings.
-func arrayReply(all []string) staticReply {
-	out := appendHeader(nil, '*', len(all))
+func arrayReply(all []string) Static {
+	out := AppendHeader(nil, '*', len(all))
 	for _, s := range all {
-		out = appendBulk(out, s)
+		out = AppendBulk(out, s)
 	}
-	return staticReply(out)
+	return Static(out)
 }
 
 // getUser executes ACL GETUSER username.
-func (cc *clientConn) getUser(args [][]byte) staticReply {
+func (cc *clientConn) getUser(args [][]byte) Static {
 	r := cc.s.users.permissionsOf(string(args[2]))
 	if r == nil {
-		return staticReply(cc.appendNull(nil))
+		return Static(cc.AppendNull(nil))
 	}
 	flags := r.rules()[:1]
 	if r.noPassword {
 		flags = append(flags, "nopass")
 	}
 	set := byte('*')
-	if cc.resp3 {
+	if cc.RESP3 {
 		set = '~'
 	}
-	out := appendHeader(appendBulk(cc.appendMap(nil, 6), "flags"), set, len(flags))
+	out := AppendHeader(AppendBulk(cc.AppendMap(nil, 6), "flags"), set, len(flags))
 	for _, f := range flags {
-		out = appendBulk(out, f)
+		out = AppendBulk(out, f)
 	}
-	out = append(appendBulk(out, "passwords"), arrayReply(r.passwords)...)
-	field := func(name string, all []string) { out = appendBulk(appendBulk(out, name), strings.Join(all, " ")) }
+	out = append(AppendBulk(out, "passwords"), arrayReply(r.passwords)...)
+	field := func(name string, all []string) { out = AppendBulk(AppendBulk(out, name), strings.Join(all, " ")) }
 	field("commands", r.commands)
 	field("keys", prefixed("~", r.keys))
 	field("channels", prefixed("&", r.channels))
-	return staticReply(appendHeader(appendBulk(out, "selectors"), '*', 0))
+	return Static(AppendHeader(AppendBulk(out, "selectors"), '*', 0))
 }
 
-const userReadOnly = staticReply("-FORBIDDEN this server does not let clients change this user\r\n")
+const userReadOnly = Static("-FORBIDDEN this server does not let clients change this user\r\n")
 
 // setUser executes ACL SETUSER username [rule ...].
-func (cc *clientConn) setUser(args [][]byte) staticReply {
+func (cc *clientConn) setUser(args [][]byte) Static {
 	name := string(args[2])
 	if !cc.s.cfg.AllowFlush || name == defaultUser {
 		return userReadOnly
 	}
 	if strings.ContainsAny(name, " \t\n\v\f\r\x00") {
-		return errorReply("Usernames can't contain spaces or null characters")
+		return Error("Usernames can't contain spaces or null characters")
 	}
 	rules := make([]string, len(args)-3)
 	for i, arg := range args[3:] {
@@ -103,18 +103,18 @@ func (cc *clientConn) setUser(args [][]byte) staticReply {
 	if rule, err := cc.s.users.set(name, rules, cc.s.table); err != nil {
 		code := "ERR"
 		if err == errACLLimit {
-			code = codeLimit
+			code = CodeLimit
 		}
-		return codedError(code, "Error in ACL SETUSER modifier '"+rule+"': "+err.Error())
+		return CodedError(code, "Error in ACL SETUSER modifier '"+rule+"': "+err.Error())
 	}
 	cc.s.revokeSubscriptions()
-	return ok
+	return OK
 }
 
 // delUser executes ACL DELUSER username [username ...].
-func (cc *clientConn) delUser(args [][]byte) staticReply {
+func (cc *clientConn) delUser(args [][]byte) Static {
 	if slices.ContainsFunc(args[2:], func(arg []byte) bool { return string(arg) == defaultUser }) {
-		return errorReply("The 'default' user cannot be removed")
+		return Error("The 'default' user cannot be removed")
 	}
 	if !cc.s.cfg.AllowFlush {
 		return userReadOnly
@@ -126,14 +126,14 @@ func (cc *clientConn) delUser(args [][]byte) staticReply {
 		}
 	}
 	cc.s.revokeSubscriptions()
-	return staticReply(appendHeader(nil, ':', gone))
+	return Static(AppendHeader(nil, ':', gone))
 }
 
 // categories executes ACL CAT [category].
-func (cc *clientConn) categories(args [][]byte) staticReply {
+func (cc *clientConn) categories(args [][]byte) Static {
 	all, some := make(map[string]struct{}), make(map[string]struct{})
 	if len(args) > 3 {
-		return badSubcommand(args)
+		return BadSubcommand(args)
 	}
 	wanted := strings.ToLower(string(args[len(args)-1]))
 	for _, c := range cc.s.table {
@@ -142,7 +142,7 @@ func (cc *clientConn) categories(args [][]byte) staticReply {
 				all[category] = struct{}{}
 			}
 			if len(args) > 2 && p.inCategory(wanted) {
-				some[p.name] = struct{}{}
+				some[p.Name] = struct{}{}
 			}
 		}
 	}
@@ -151,7 +151,7 @@ func (cc *clientConn) categories(args [][]byte) staticReply {
 	case len(args) == 2:
 		some = all
 	case len(some) == 0:
-		return errorReply("Unknown category '" + string(args[2]) + "'")
+		return Error("Unknown category '" + string(args[2]) + "'")
 	}
 	return arrayReply(slices.Sorted(maps.Keys(some)))
 }

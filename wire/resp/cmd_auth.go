@@ -1,6 +1,6 @@
 package resp
 
-const wrongPassword = staticReply("-WRONGPASS invalid username-password pair or user is disabled.\r\n")
+const wrongPassword = Static("-WRONGPASS invalid username-password pair or user is disabled.\r\n")
 
 // login authenticates the connection as the named user, and reports whether the name and password were accepted.
 func (cc *clientConn) login(name, password []byte) bool {
@@ -15,11 +15,11 @@ func (cc *clientConn) login(name, password []byte) bool {
 }
 
 // auth executes AUTH [username] password.
-func (cc *clientConn) auth(args [][]byte) staticReply {
+func (cc *clientConn) auth(args [][]byte) Static {
 	user, password := []byte(defaultUser), args[1]
 	switch {
 	case len(args) > 3:
-		return syntaxError
+		return SyntaxError
 	case len(args) == 3:
 		user, password = args[1], args[2]
 	case cc.s.cfg.Password == "":
@@ -29,15 +29,15 @@ func (cc *clientConn) auth(args [][]byte) staticReply {
 	if !cc.login(user, password) {
 		return wrongPassword
 	}
-	return ok
+	return OK
 }
 
 // hello executes HELLO [protover [AUTH username password] [SETNAME name]].
-func (cc *clientConn) hello(args [][]byte) staticReply {
-	resp3 := cc.resp3
+func (cc *clientConn) hello(args [][]byte) Static {
+	resp3 := cc.RESP3
 	var user, password, name []byte
 	if len(args) > 1 {
-		version, isNumber := integer(args[1])
+		version, isNumber := ParseInt(args[1])
 		switch {
 		case !isNumber:
 			return "-ERR Protocol version is not an integer or out of range\r\n"
@@ -47,12 +47,12 @@ func (cc *clientConn) hello(args [][]byte) staticReply {
 		resp3 = version == 3
 		for rest := args[2:]; len(rest) > 0; {
 			switch {
-			case is(rest[0], "AUTH") && len(rest) > 2:
+			case ArgIs(rest[0], "AUTH") && len(rest) > 2:
 				user, password, rest = rest[1], rest[2], rest[3:]
-			case is(rest[0], "SETNAME") && len(rest) > 1:
+			case ArgIs(rest[0], "SETNAME") && len(rest) > 1:
 				name, rest = rest[1], rest[2:]
 			default:
-				return errorReply("Syntax error in HELLO option '" + string(rest[0]) + "'")
+				return Error("Syntax error in HELLO option '" + string(rest[0]) + "'")
 			}
 		}
 	}
@@ -65,20 +65,20 @@ func (cc *clientConn) hello(args [][]byte) staticReply {
 			"version at the same time\r\n"
 	}
 	if name != nil {
-		if refused := cc.setAttribute(&cc.name, name); refused != ok {
+		if refused := cc.setAttribute(&cc.name, name); refused != OK {
 			return refused
 		}
 	}
-	cc.s.clients.withLock(func() { cc.resp3 = resp3 })
+	cc.s.clients.withLock(func() { cc.RESP3 = resp3 })
 	cc.updateReceiver()
-	all := cc.appendMap(nil, 7)
-	text := func(name, value string) { all = appendBulk(appendBulk(all, name), value) }
-	number := func(name string, value int64) { all = appendHeader(appendBulk(all, name), ':', value) }
+	all := cc.AppendMap(nil, 7)
+	text := func(name, value string) { all = AppendBulk(AppendBulk(all, name), value) }
+	number := func(name string, value int64) { all = AppendHeader(AppendBulk(all, name), ':', value) }
 	text("server", "redis")
 	text("version", cc.s.cfg.Version)
-	number("proto", cc.protocol())
+	number("proto", cc.Protocol())
 	number("id", cc.id)
 	text("mode", "standalone")
 	text("role", "master")
-	return staticReply(appendHeader(appendBulk(all, "modules"), '*', 0))
+	return Static(AppendHeader(AppendBulk(all, "modules"), '*', 0))
 }

@@ -13,20 +13,20 @@ import (
 // byte.
 func bitCommands() []*Spec {
 	return []*Spec{
-		{name: "getbit", arity: 3, keys: oneKey, request: (*Call).load, Do: (*Call).getBit},
-		{name: "setbit", arity: 4, keys: oneKey, writes: true, Do: (*Call).setBit},
-		{name: "bitcount", arity: -2, keys: oneKey, request: (*Call).load, Do: (*Call).bitCount},
-		{name: "bitpos", arity: -3, keys: oneKey, request: (*Call).load, Do: (*Call).bitPos},
-		{name: "bitop", arity: -4, keys: [3]int{2, -1, 1}, writes: true, Do: (*Call).bitOp},
-		{name: "bitfield", arity: -2, keys: oneKey, writes: true, Do: (*Call).bitField},
-		{name: "bitfield_ro", arity: -2, keys: oneKey, amplifies: true, Do: (*Call).bitField},
+		{Name: "getbit", Arity: 3, Keys: OneKey, Request: (*Call).load, Do: (*Call).getBit},
+		{Name: "setbit", Arity: 4, Keys: OneKey, Writes: true, Do: (*Call).setBit},
+		{Name: "bitcount", Arity: -2, Keys: OneKey, Request: (*Call).load, Do: (*Call).bitCount},
+		{Name: "bitpos", Arity: -3, Keys: OneKey, Request: (*Call).load, Do: (*Call).bitPos},
+		{Name: "bitop", Arity: -4, Keys: [3]int{2, -1, 1}, Writes: true, Do: (*Call).bitOp},
+		{Name: "bitfield", Arity: -2, Keys: OneKey, Writes: true, Do: (*Call).bitField},
+		{Name: "bitfield_ro", Arity: -2, Keys: OneKey, Amplifies: true, Do: (*Call).bitField},
 	}
 }
 
 const (
-	badBitOffset = staticReply("-ERR bit offset is not an integer or out of range\r\n")
-	badBit       = staticReply("-ERR bit is not an integer or out of range\r\n")
-	badBitArg    = staticReply("-ERR The bit argument must be 1 or 0.\r\n")
+	badBitOffset = Static("-ERR bit offset is not an integer or out of range\r\n")
+	badBit       = Static("-ERR bit is not an integer or out of range\r\n")
+	badBitArg    = Static("-ERR The bit argument must be 1 or 0.\r\n")
 )
 
 // bitOffset parses a bit offset. If size is positive, it also accepts BITFIELD's form "#N", which means N*size.
@@ -35,7 +35,7 @@ func bitOffset(arg []byte, size int64) (int64, error) {
 	if size > 0 && len(arg) > 0 && arg[0] == '#' {
 		arg, unit = arg[1:], size
 	}
-	n, isNumber := integer(arg)
+	n, isNumber := ParseInt(arg)
 	if !isNumber || n < 0 || n > math.MaxUint32/unit {
 		return 0, badBitOffset
 	}
@@ -50,12 +50,12 @@ func bitAt(value []byte, at int64) byte {
 }
 
 func (c *Call) getBit() error {
-	at, err := bitOffset(c.args[2], 0)
+	at, err := bitOffset(c.Args[2], 0)
 	if err != nil {
 		return err
 	}
-	value, _, err := c.str(c.args[1])
-	c.number(int64(bitAt(value, at)))
+	value, _, err := c.str(c.Args[1])
+	c.Number(int64(bitAt(value, at)))
 	return err
 }
 
@@ -65,9 +65,9 @@ func (c *Call) growBits(old *wire.Record, end int64) ([]byte, error) {
 	value := valueOf(old)
 	size := (end + 7) / 8
 	if size > int64(c.Settings.MaxValue) {
-		return nil, tooLarge
+		return nil, ValueTooLarge
 	}
-	if err := c.reserve(max(int(size), len(value))); err != nil {
+	if err := c.Reserve(max(int(size), len(value))); err != nil {
 		return nil, err
 	}
 	next := make([]byte, max(size, int64(len(value))))
@@ -76,15 +76,15 @@ func (c *Call) growBits(old *wire.Record, end int64) ([]byte, error) {
 }
 
 func (c *Call) setBit() error {
-	at, err := bitOffset(c.args[2], 0)
+	at, err := bitOffset(c.Args[2], 0)
 	if err != nil {
 		return err
 	}
-	bit, isNumber := integer(c.args[3])
+	bit, isNumber := ParseInt(c.Args[3])
 	if !isNumber || bit&^1 != 0 {
 		return badBit
 	}
-	old, err := c.get(c.args[1], wire.TypeString)
+	old, err := c.get(c.Args[1], wire.TypeString)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (c *Call) setBit() error {
 	if err != nil {
 		return err
 	}
-	c.number(int64(bitAt(value, at)))
+	c.Number(int64(bitAt(value, at)))
 	value[at>>3] = value[at>>3]&^(1<<(7-at&7)) | byte(bit)<<(7-at&7)
 	if bytes.Equal(value, valueOf(old)) {
 		return c.updateString(old, value)
@@ -106,18 +106,18 @@ func (c *Call) bitRange(args [][]byte, value []byte) (first, last int64, err err
 	size, unit := int64(len(value)), int64(8)
 	if len(args) == 3 {
 		switch {
-		case is(args[2], "BIT"):
+		case ArgIs(args[2], "BIT"):
 			size, unit = size*8, 1
-		case !is(args[2], "BYTE"):
-			return 0, 0, syntaxError
+		case !ArgIs(args[2], "BYTE"):
+			return 0, 0, SyntaxError
 		}
 	}
 	from, to := int64(0), int64(-1)
 	for i, n := range []*int64{&from, &to} {
 		if i < len(args) {
 			var isNumber bool
-			if *n, isNumber = integer(args[i]); !isNumber {
-				return 0, 0, notInteger
+			if *n, isNumber = ParseInt(args[i]); !isNumber {
+				return 0, 0, NotInteger
 			}
 		}
 		if *n < 0 {
@@ -133,11 +133,11 @@ func (c *Call) bitRange(args [][]byte, value []byte) (first, last int64, err err
 
 // bitCount executes BITCOUNT key [start end [BYTE | BIT]].
 func (c *Call) bitCount() error {
-	args := c.args[2:]
+	args := c.Args[2:]
 	if len(args) == 1 || len(args) > 3 {
-		return syntaxError
+		return SyntaxError
 	}
-	value, _, err := c.str(c.args[1])
+	value, _, err := c.str(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -146,8 +146,8 @@ func (c *Call) bitCount() error {
 		return err
 	}
 	if len(args) > 1 && string(args[0]) != "0" && args[0][0] == '-' && args[1][0] == '-' {
-		from, _ := integer(args[0])
-		if to, _ := integer(args[1]); from > to {
+		from, _ := ParseInt(args[0])
+		if to, _ := ParseInt(args[1]); from > to {
 			last = first - 1
 		}
 	}
@@ -161,25 +161,25 @@ func (c *Call) bitCount() error {
 			at++
 		}
 	}
-	c.number(int64(n))
+	c.Number(int64(n))
 	return nil
 }
 
 // bitPos executes BITPOS key bit [start [end [BYTE | BIT]]]. If no end is given, the value counts as padded with zeros
 // on the right.
 func (c *Call) bitPos() error {
-	bit, isNumber := integer(c.args[2])
+	bit, isNumber := ParseInt(c.Args[2])
 	switch {
 	case !isNumber:
-		return notInteger
+		return NotInteger
 	case bit&^1 != 0:
 		return badBitArg
 	}
-	args := c.args[3:]
+	args := c.Args[3:]
 	if len(args) > 3 {
-		return syntaxError
+		return SyntaxError
 	}
-	value, found, err := c.str(c.args[1])
+	value, found, err := c.str(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -188,7 +188,7 @@ func (c *Call) bitPos() error {
 	case err != nil:
 		return err
 	case !found:
-		c.number(-bit)
+		c.Number(-bit)
 		return nil
 	}
 	all := byte(0)
@@ -201,14 +201,14 @@ func (c *Call) bitPos() error {
 			continue
 		}
 		if int64(bitAt(value, at)) == bit {
-			c.number(at)
+			c.Number(at)
 			return nil
 		}
 	}
 	if bit == 0 && len(args) < 2 && first <= last {
-		c.number(last + 1)
+		c.Number(last + 1)
 	} else {
-		c.number(-1)
+		c.Number(-1)
 	}
 	return nil
 }
@@ -217,19 +217,19 @@ func (c *Call) bitPos() error {
 func (c *Call) bitOp() error {
 	var op func(a, b byte) byte
 	switch {
-	case is(c.args[1], "AND"):
+	case ArgIs(c.Args[1], "AND"):
 		op = func(a, b byte) byte { return a & b }
-	case is(c.args[1], "OR"):
+	case ArgIs(c.Args[1], "OR"):
 		op = func(a, b byte) byte { return a | b }
-	case is(c.args[1], "XOR"):
+	case ArgIs(c.Args[1], "XOR"):
 		op = func(a, b byte) byte { return a ^ b }
-	case !is(c.args[1], "NOT"):
-		return syntaxError
-	case len(c.args) != 4:
-		return staticReply("-ERR BITOP NOT must be called with a single source key.\r\n")
+	case !ArgIs(c.Args[1], "NOT"):
+		return SyntaxError
+	case len(c.Args) != 4:
+		return Static("-ERR BITOP NOT must be called with a single source key.\r\n")
 	}
 	var result []byte
-	for i, key := range c.args[3:] {
+	for i, key := range c.Args[3:] {
 		value, _, err := c.str(key)
 		if err != nil {
 			return err
@@ -254,11 +254,11 @@ func (c *Call) bitOp() error {
 			result[i] = ^result[i]
 		}
 	}
-	c.number(int64(len(result)))
+	c.Number(int64(len(result)))
 	if len(result) == 0 {
-		return c.deleteKey(c.args[2])
+		return c.deleteKey(c.Args[2])
 	}
-	return c.put(c.args[2], &wire.Record{Value: result}, notify.Set)
+	return c.put(c.Args[2], &wire.Record{Value: result}, notify.Set)
 }
 
 // A bitFieldOp is one GET, SET or INCRBY operation of a BITFIELD command. It acts on an integer stored in a range of
@@ -272,37 +272,37 @@ type bitFieldOp struct {
 	overflow byte // overflow mode: 'w' for WRAP, 's' for SAT, 'f' for FAIL
 }
 
-const badFieldType = staticReply("-ERR Invalid bitfield type. Use something like i16 u8. " +
+const badFieldType = Static("-ERR Invalid bitfield type. Use something like i16 u8. " +
 	"Note that u64 is not supported but i64 is.\r\n")
 
 // parseBitFields parses the arguments of BITFIELD into a list of operations.
 func (c *Call) parseBitFields() (all []bitFieldOp, err error) {
 	overflow := byte('w')
-	for rest := c.args[2:]; len(rest) > 0; {
-		if is(rest[0], "OVERFLOW") && len(rest) > 1 {
+	for rest := c.Args[2:]; len(rest) > 0; {
+		if ArgIs(rest[0], "OVERFLOW") && len(rest) > 1 {
 			switch {
-			case is(rest[1], "WRAP"), is(rest[1], "SAT"), is(rest[1], "FAIL"):
+			case ArgIs(rest[1], "WRAP"), ArgIs(rest[1], "SAT"), ArgIs(rest[1], "FAIL"):
 				overflow = rest[1][0] | 0x20
 			default:
-				return nil, staticReply("-ERR Invalid OVERFLOW type specified\r\n")
+				return nil, Static("-ERR Invalid OVERFLOW type specified\r\n")
 			}
 			rest = rest[2:]
 			continue
 		}
 		f, n := bitFieldOp{overflow: overflow}, 4
 		switch {
-		case is(rest[0], "GET"):
+		case ArgIs(rest[0], "GET"):
 			f.op, n = 'g', 3
-		case is(rest[0], "SET"):
+		case ArgIs(rest[0], "SET"):
 			f.op = 's'
-		case is(rest[0], "INCRBY"):
+		case ArgIs(rest[0], "INCRBY"):
 			f.op = 'i'
 		}
 		if f.op == 0 || len(rest) < n {
-			return nil, syntaxError
+			return nil, SyntaxError
 		}
-		if c.is("bitfield_ro") && f.op != 'g' {
-			return nil, staticReply("-ERR BITFIELD_RO only supports the GET subcommand\r\n")
+		if c.Is("bitfield_ro") && f.op != 'g' {
+			return nil, Static("-ERR BITFIELD_RO only supports the GET subcommand\r\n")
 		}
 		kind := rest[1]
 		if len(kind) < 2 || kind[0] != 'i' && kind[0] != 'u' {
@@ -313,15 +313,15 @@ func (c *Call) parseBitFields() (all []bitFieldOp, err error) {
 		if f.signed {
 			maxBits = 64
 		}
-		if f.size, isNumber = integer(kind[1:]); !isNumber || f.size < 1 || f.size > maxBits {
+		if f.size, isNumber = ParseInt(kind[1:]); !isNumber || f.size < 1 || f.size > maxBits {
 			return nil, badFieldType
 		}
 		if f.offset, err = bitOffset(rest[2], f.size); err != nil {
 			return nil, err
 		}
 		if n == 4 {
-			if f.number, isNumber = integer(rest[3]); !isNumber {
-				return nil, notInteger
+			if f.number, isNumber = ParseInt(rest[3]); !isNumber {
+				return nil, NotInteger
 			}
 		}
 		all, rest = append(all, f), rest[n:]
@@ -340,7 +340,7 @@ func (c *Call) bitField() error {
 	if err != nil {
 		return err
 	}
-	old, err := c.get(c.args[1], wire.TypeString)
+	old, err := c.get(c.Args[1], wire.TypeString)
 	if err != nil {
 		return err
 	}
@@ -354,23 +354,23 @@ func (c *Call) bitField() error {
 	if err != nil {
 		return err
 	}
-	c.array(len(all))
+	c.Array(len(all))
 	var events []notify.Code
 	for _, f := range all {
 		before := f.read(value)
 		if f.op == 'g' {
-			c.number(before)
+			c.Number(before)
 			continue
 		}
 		next, fits := f.apply(before)
 		switch {
 		case !fits:
-			c.null()
+			c.Null()
 			continue
 		case f.op == 's':
-			c.number(before)
+			c.Number(before)
 		default:
-			c.number(next)
+			c.Number(next)
 		}
 		for i := range f.size {
 			at, bit := f.offset+i, byte(next>>(f.size-1-i)&1)
@@ -380,7 +380,7 @@ func (c *Call) bitField() error {
 			events = []notify.Code{notify.SetBit}
 		}
 	}
-	if c.outcome = wire.OK; !changed {
+	if c.Outcome = wire.OK; !changed {
 		return nil
 	}
 	return c.updateString(old, value, events...)

@@ -14,47 +14,47 @@ import (
 // Inside a transaction these commands do not block. Scripts may call BLMPOP and BZMPOP, which do not block
 // there either, and XREAD and XREADGROUP without BLOCK.
 
-// These constants say where a blocking command has its timeout argument. timeoutFirst means the first argument, and
-// timeoutLast means the last argument. Both timeouts are in seconds.
+// These constants say where a blocking command has its timeout argument. TimeoutFirst means the first argument, and
+// TimeoutLast means the last argument. Both timeouts are in seconds.
 const (
-	timeoutFirst = 1 + iota
-	timeoutLast
-	blockOption // the command blocks only if it has a BLOCK option, in milliseconds
+	TimeoutFirst = 1 + iota
+	TimeoutLast
+	BlockOption // the command blocks only if it has a BLOCK option, in milliseconds
 )
 
-// mayBlock reports whether the command, with these arguments, may block until data is available.
-func (c *Spec) mayBlock(args [][]byte) bool {
-	if c.blocks != blockOption {
-		return c.blocks != 0
+// MayBlock reports whether the command, with these arguments, may block until data is available.
+func (c *Spec) MayBlock(args [][]byte) bool {
+	if c.Blocks != BlockOption {
+		return c.Blocks != 0
 	}
 	r, err := parseXRead(args)
 	return r.blocks && err == nil
 }
 
-// forever is the timeout used when a client passes 0 to a blocking command, which means no timeout.
-const forever = 100 * 365 * 24 * time.Hour
+// Forever is the timeout used when a client passes 0 to a blocking command, which means no timeout.
+const Forever = 100 * 365 * 24 * time.Hour
 
-// blockTimeout parses the timeout of a blocking command from its arguments.
-func (c *Spec) blockTimeout(args [][]byte) (time.Duration, error) {
-	if c.blocks == blockOption {
+// BlockTimeout parses the timeout of a blocking command from its arguments.
+func (c *Spec) BlockTimeout(args [][]byte) (time.Duration, error) {
+	if c.Blocks == BlockOption {
 		r, err := parseXRead(args)
 		return r.timeout, err
 	}
 	arg := args[1]
-	if c.blocks == timeoutLast {
+	if c.Blocks == TimeoutLast {
 		arg = args[len(args)-1]
 	}
 	switch n, isNumber := parseFloat(arg); {
 	case !isNumber:
-		return 0, staticReply("-ERR timeout is not a float or out of range\r\n")
+		return 0, Static("-ERR timeout is not a float or out of range\r\n")
 	case n < 0:
-		return 0, staticReply("-ERR timeout is negative\r\n")
+		return 0, Static("-ERR timeout is negative\r\n")
 	case n > (1<<63-1)/1000:
-		return 0, staticReply("-ERR timeout is out of range\r\n")
+		return 0, Static("-ERR timeout is out of range\r\n")
 	case n == 0:
-		return forever, nil
+		return Forever, nil
 	default:
-		return time.Duration(min(n, forever.Seconds()) * float64(time.Second)), nil
+		return time.Duration(min(n, Forever.Seconds()) * float64(time.Second)), nil
 	}
 }
 
@@ -62,7 +62,7 @@ func (c *Spec) blockTimeout(args [][]byte) (time.Duration, error) {
 // then calls the handler once. The server waits and retries.
 func blocking(do func(*Call) error) func(*Call) error {
 	return func(c *Call) error {
-		if _, err := c.Spec.blockTimeout(c.args); err != nil {
+		if _, err := c.Spec.BlockTimeout(c.Args); err != nil {
 			return err
 		}
 		return do(c)
@@ -71,8 +71,8 @@ func blocking(do func(*Call) error) func(*Call) error {
 
 // replyEmpty replies with a null array and marks the call as a miss. A blocking command then waits and retries.
 func (c *Call) replyEmpty() {
-	c.outcome = wire.NotOK
-	c.nullArray()
+	c.Outcome = wire.NotOK
+	c.NullArray()
 }
 
 // A WaitQueue is a blocking command's place among the clients that wait for the same keys.
@@ -84,14 +84,14 @@ type WaitQueue interface {
 // mayTake reports whether the command may remove data from key, which holds n elements. A blocking command must leave
 // them to the clients that have waited longer.
 func (c *Call) mayTake(key []byte, n int) bool {
-	return c.Queue == nil || c.Queue.MayTake(store.Name{DB: c.db, Key: string(key)}, n)
+	return c.Queue == nil || c.Queue.MayTake(store.Name{DB: c.DB, Key: string(key)}, n)
 }
 
 // openSource opens the collection at key for a pop command. If the client has already blocked, a key of another type
 // counts as empty instead of causing an error. So does a key whose elements are for clients that have waited longer.
 func (c *Call) openSource(key []byte, kind wire.Type) (*openCollection, error) {
 	h, err := c.open(key, kind)
-	if err == errType && c.waited || err == nil && h.Len() > 0 && !c.mayTake(key, h.Len()) {
+	if err == errType && c.Waited || err == nil && h.Len() > 0 && !c.mayTake(key, h.Len()) {
 		h = &openCollection{key: key}
 		h.Collection, err = collection.Open(kind, nil)
 	}
@@ -102,10 +102,10 @@ func (c *Call) openSource(key []byte, kind wire.Type) (*openCollection, error) {
 // empty.
 func (c *Call) popFirst() error {
 	kind := wire.TypeList
-	if c.Spec.name[1] == 'z' {
+	if c.Spec.Name[1] == 'z' {
 		kind = wire.TypeSortedSet
 	}
-	for _, key := range c.args[1 : len(c.args)-1] {
+	for _, key := range c.Args[1 : len(c.Args)-1] {
 		h, err := c.openSource(key, kind)
 		if err != nil {
 			return err
@@ -113,16 +113,16 @@ func (c *Call) popFirst() error {
 		if h.Len() == 0 {
 			continue
 		}
-		all, err := c.pop(h, 1, c.is("brpop") || c.is("bzpopmax"))
+		all, err := c.pop(h, 1, c.Is("brpop") || c.Is("bzpopmax"))
 		if err != nil {
 			return err
 		}
 		if kind == wire.TypeList {
-			c.array(2)
+			c.Array(2)
 		} else {
-			c.array(3)
+			c.Array(3)
 		}
-		c.bulk(key)
+		c.Bulk(key)
 		c.element(kind, all[0], kind == wire.TypeSortedSet, false)
 		return nil
 	}

@@ -17,7 +17,7 @@ import (
 type clientInfo struct {
 	id     int64
 	opened time.Time
-	dialect
+	Dialect
 	name, library, version string // set by CLIENT SETNAME and CLIENT SETINFO
 	db                     uint8
 	user                   *user
@@ -61,38 +61,38 @@ func (r *clientRegistry) withLock(f func()) {
 
 // clientSubcommands holds the subcommands of CLIENT.
 var clientSubcommands = newSubcommands("client",
-	&tableRow{Spec: Spec{name: "setname", arity: 3}, run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{Spec: Spec{Name: "setname", Arity: 3}, run: func(n *clientConn, args [][]byte) Static {
 		return n.setAttribute(&n.name, args[2])
 	}},
-	&tableRow{Spec: Spec{name: "setinfo", arity: 4}, run: (*clientConn).setInfo},
-	&tableRow{Spec: Spec{name: "unblock", arity: -3, acl: "admin dangerous"}, run: (*clientConn).unblock},
-	&tableRow{Spec: Spec{name: "kill", arity: -3, acl: "admin dangerous"}, run: (*clientConn).clientKill},
-	&tableRow{Spec: Spec{name: "reply", arity: 3}, run: (*clientConn).clientReply},
-	&tableRow{Spec: Spec{name: "tracking", arity: -3}, run: (*clientConn).clientTracking},
-	&tableRow{Spec: Spec{name: "caching", arity: 3}, run: (*clientConn).clientCaching},
-	&tableRow{Spec: Spec{name: "trackinginfo", arity: 2}, run: (*clientConn).trackingInfo},
-	&tableRow{Spec: Spec{name: "getredir", arity: 2}, run: func(n *clientConn, _ [][]byte) staticReply {
-		return staticReply(appendHeader(nil, ':', n.redirectID()))
+	&tableRow{Spec: Spec{Name: "setinfo", Arity: 4}, run: (*clientConn).setInfo},
+	&tableRow{Spec: Spec{Name: "unblock", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).unblock},
+	&tableRow{Spec: Spec{Name: "kill", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).clientKill},
+	&tableRow{Spec: Spec{Name: "reply", Arity: 3}, run: (*clientConn).clientReply},
+	&tableRow{Spec: Spec{Name: "tracking", Arity: -3}, run: (*clientConn).clientTracking},
+	&tableRow{Spec: Spec{Name: "caching", Arity: 3}, run: (*clientConn).clientCaching},
+	&tableRow{Spec: Spec{Name: "trackinginfo", Arity: 2}, run: (*clientConn).trackingInfo},
+	&tableRow{Spec: Spec{Name: "getredir", Arity: 2}, run: func(n *clientConn, _ [][]byte) Static {
+		return Static(AppendHeader(nil, ':', n.redirectID()))
 	}},
-	&tableRow{Spec: Spec{name: "getname", arity: 2}, run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{Spec: Spec{Name: "getname", Arity: 2}, run: func(n *clientConn, _ [][]byte) Static {
 		if n.name == "" {
-			return staticReply(n.appendNull(nil))
+			return Static(n.AppendNull(nil))
 		}
-		return staticReply(appendBulk(nil, n.name))
+		return Static(AppendBulk(nil, n.name))
 	}},
-	&tableRow{Spec: Spec{name: "no-evict", arity: 3, acl: "admin dangerous"},
-		run: func(_ *clientConn, args [][]byte) staticReply {
-			if !is(args[2], "ON") && !is(args[2], "OFF") {
-				return syntaxError
+	&tableRow{Spec: Spec{Name: "no-evict", Arity: 3, ACL: "admin dangerous"},
+		run: func(_ *clientConn, args [][]byte) Static {
+			if !ArgIs(args[2], "ON") && !ArgIs(args[2], "OFF") {
+				return SyntaxError
 			}
-			return ok // CLIENT NO-EVICT does nothing, because this server has no client eviction.
+			return OK // CLIENT NO-EVICT does nothing, because this server has no client eviction.
 		}},
-	&tableRow{Spec: Spec{name: "id", arity: 2}, run: func(n *clientConn, _ [][]byte) staticReply {
-		return staticReply(appendHeader(nil, ':', n.id))
+	&tableRow{Spec: Spec{Name: "id", Arity: 2}, run: func(n *clientConn, _ [][]byte) Static {
+		return Static(AppendHeader(nil, ':', n.id))
 	}},
-	&tableRow{Spec: Spec{name: "info", arity: 2},
-		run: func(n *clientConn, _ [][]byte) staticReply { return n.describeClients(n) }},
-	&tableRow{Spec: Spec{name: "list", arity: -2, acl: "admin dangerous"}, run: (*clientConn).clientList,
+	&tableRow{Spec: Spec{Name: "info", Arity: 2},
+		run: func(n *clientConn, _ [][]byte) Static { return n.describeClients(n) }},
+	&tableRow{Spec: Spec{Name: "list", Arity: -2, ACL: "admin dangerous"}, run: (*clientConn).clientList,
 		scratch: func(s *Server, _ [][]byte) int { return clientLineCost * int(s.Server.Stats().Connections) }})
 
 // clientLineCost is the memory in bytes reserved for each line of a CLIENT LIST reply, including its copies.
@@ -102,50 +102,50 @@ const maxName = 250 // maximum bytes in a client name, library name or library v
 
 // setAttribute validates name and stores it in *to, which is the connection's client name, library name or library
 // version.
-func (cc *clientConn) setAttribute(to *string, name []byte) staticReply {
+func (cc *clientConn) setAttribute(to *string, name []byte) Static {
 	for _, c := range name {
 		if c < '!' || c > '~' {
 			return "-ERR Client names cannot contain spaces, newlines or special characters.\r\n"
 		}
 	}
 	if len(name) > maxName {
-		return codedError(codeLimit, "a client's name has up to 250 bytes here")
+		return CodedError(CodeLimit, "a client's name has up to 250 bytes here")
 	}
 	cc.s.clients.withLock(func() { *to = string(name) })
-	return ok
+	return OK
 }
 
 // setInfo executes CLIENT SETINFO LIB-NAME|LIB-VER value.
-func (cc *clientConn) setInfo(args [][]byte) staticReply {
+func (cc *clientConn) setInfo(args [][]byte) Static {
 	var to *string
 	switch {
-	case is(args[2], "lib-name"):
+	case ArgIs(args[2], "lib-name"):
 		to = &cc.library
-	case is(args[2], "lib-ver"):
+	case ArgIs(args[2], "lib-ver"):
 		to = &cc.version
 	default:
-		return errorReply("Unrecognized option '" + string(args[2]) + "'")
+		return Error("Unrecognized option '" + string(args[2]) + "'")
 	}
 	return cc.setAttribute(to, args[3])
 }
 
 // clientList executes CLIENT LIST [TYPE type | ID id ...].
-func (cc *clientConn) clientList(args [][]byte) staticReply {
+func (cc *clientConn) clientList(args [][]byte) Static {
 	known := &cc.s.clients
 	switch {
-	case len(args) == 4 && is(args[2], "TYPE"):
+	case len(args) == 4 && ArgIs(args[2], "TYPE"):
 		wanted, refused := typeFilter(args[3])
 		if refused != "" {
 			return refused
 		}
 		return cc.describeClients(slices.DeleteFunc(known.all(), func(c *clientConn) bool { return !wanted(c) })...)
-	case len(args) > 3 && is(args[2], "ID"):
+	case len(args) > 3 && ArgIs(args[2], "ID"):
 		var some []*clientConn
 		// List each client only once, even if its ID is repeated. The reply is built under a global lock, so listing
 		// thousands of duplicates would stall all clients.
 		told := make(map[int64]bool)
 		for _, arg := range args[3:] {
-			id, isNumber := integer(arg)
+			id, isNumber := ParseInt(arg)
 			if !isNumber {
 				return "-ERR Invalid client ID\r\n"
 			}
@@ -157,7 +157,7 @@ func (cc *clientConn) clientList(args [][]byte) staticReply {
 		}
 		return cc.describeClients(some...)
 	case len(args) > 2:
-		return syntaxError
+		return SyntaxError
 	}
 	return cc.describeClients(known.all()...)
 }
@@ -189,7 +189,7 @@ func (cc *clientConn) pushState() (p pushState) {
 
 // describeClients returns the CLIENT LIST reply for the given connections, one line each. Client libraries expect all
 // of Redis's fields, so the memory fields are present but always 0.
-func (cc *clientConn) describeClients(all ...*clientConn) staticReply {
+func (cc *clientConn) describeClients(all ...*clientConn) Static {
 	var lines []byte
 	for _, c := range all {
 		if !cc.maySee(c) {
@@ -200,7 +200,7 @@ func (cc *clientConn) describeClients(all ...*clientConn) staticReply {
 			client, own := c.conn.Addrs()
 			last := "NULL"
 			if l := c.lastCommand.Load(); l != nil {
-				last = l.name
+				last = l.Name
 			}
 			idle := max(0, time.Now().UnixMilli()-c.lastActive.Load()) / 1000
 			lines = fmt.Appendf(lines, "id=%d addr=%s laddr=%s fd=-1 name=%s age=%d idle=%d flags=%s db=%d sub=%d "+
@@ -208,8 +208,8 @@ func (cc *clientConn) describeClients(all ...*clientConn) staticReply {
 				"tot-mem=0 events=r cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s\n",
 				c.id, client, own, c.name, time.Since(c.opened)/time.Second, idle, p.flags, c.db,
 				p.subscriptions[channelClass], p.subscriptions[patternClass], p.subscriptions[shardClass],
-				last, c.user.name, p.redirect, c.protocol(), c.library, c.version)
+				last, c.user.name, p.redirect, c.Protocol(), c.library, c.version)
 		})
 	}
-	return staticReply(cc.appendVerbatim(nil, string(lines)))
+	return Static(cc.AppendVerbatim(nil, string(lines)))
 }

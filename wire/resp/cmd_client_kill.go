@@ -13,46 +13,46 @@ func (cc *clientConn) clientType() string {
 }
 
 // typeFilter returns a function that selects the clients of the named type, or an error reply if the type is unknown.
-func typeFilter(name []byte) (func(*clientConn) bool, staticReply) {
+func typeFilter(name []byte) (func(*clientConn) bool, Static) {
 	switch wanted := strings.ToLower(string(name)); wanted {
 	case "normal", "pubsub", "master", "replica", "slave":
 		return func(c *clientConn) bool { return c.clientType() == wanted }, ""
 	}
-	return nil, errorReply("Unknown client type '" + string(name) + "'")
+	return nil, Error("Unknown client type '" + string(name) + "'")
 }
 
 // killFilter returns a function that selects clients by one option of CLIENT KILL, or an error reply. The function
 // needs the lock of the client registry.
-func (s *Server) killFilter(option, value []byte) (func(*clientConn) bool, staticReply) {
+func (s *Server) killFilter(option, value []byte) (func(*clientConn) bool, Static) {
 	switch {
-	case is(option, "ID"):
-		id, isNumber := integer(value)
+	case ArgIs(option, "ID"):
+		id, isNumber := ParseInt(value)
 		if !isNumber || id < 1 {
 			return nil, "-ERR client-id should be greater than 0\r\n"
 		}
 		return func(c *clientConn) bool { return c.id == id }, ""
-	case is(option, "TYPE"):
+	case ArgIs(option, "TYPE"):
 		return typeFilter(value)
-	case is(option, "USER"):
+	case ArgIs(option, "USER"):
 		if s.users.permissionsOf(string(value)) == nil {
-			return nil, errorReply("No such user '" + string(value) + "'")
+			return nil, Error("No such user '" + string(value) + "'")
 		}
 		return func(c *clientConn) bool { return c.user.name == string(value) }, ""
-	case is(option, "ADDR"), is(option, "LADDR"):
+	case ArgIs(option, "ADDR"), ArgIs(option, "LADDR"):
 		return func(c *clientConn) bool {
 			addr, local := c.conn.Addrs()
-			if is(option, "LADDR") {
+			if ArgIs(option, "LADDR") {
 				addr = local
 			}
 			return addr != nil && addr.String() == string(value)
 		}, ""
 	}
-	return nil, syntaxError
+	return nil, SyntaxError
 }
 
 // clientKill executes CLIENT KILL addr and CLIENT KILL option value [option value ...]. It affects only the clients of
 // this server, which still get the replies to their commands in flight.
-func (cc *clientConn) clientKill(args [][]byte) staticReply {
+func (cc *clientConn) clientKill(args [][]byte) Static {
 	options, skipSelf, byAddr := args[2:], true, len(args) == 3
 	if byAddr {
 		options, skipSelf = [][]byte{[]byte("ADDR"), args[2]}, false
@@ -61,9 +61,9 @@ func (cc *clientConn) clientKill(args [][]byte) staticReply {
 	for ; len(options) > 0; options = options[2:] {
 		switch {
 		case len(options) == 1:
-			return syntaxError
-		case is(options[0], "SKIPME") && (is(options[1], "YES") || is(options[1], "NO")):
-			skipSelf = is(options[1], "YES")
+			return SyntaxError
+		case ArgIs(options[0], "SKIPME") && (ArgIs(options[1], "YES") || ArgIs(options[1], "NO")):
+			skipSelf = ArgIs(options[1], "YES")
 		default:
 			filter, refused := cc.s.killFilter(options[0], options[1])
 			if refused != "" {
@@ -90,9 +90,9 @@ func (cc *clientConn) clientKill(args [][]byte) staticReply {
 	})
 	switch {
 	case !byAddr:
-		return staticReply(appendHeader(nil, ':', killed))
+		return Static(AppendHeader(nil, ':', killed))
 	case killed == 0:
 		return "-ERR No such client\r\n"
 	}
-	return ok
+	return OK
 }

@@ -13,21 +13,21 @@ const (
 )
 
 // clientReply executes CLIENT REPLY ON|OFF|SKIP.
-func (cc *clientConn) clientReply(args [][]byte) staticReply {
+func (cc *clientConn) clientReply(args [][]byte) Static {
 	mode := replyOn
 	switch {
-	case is(args[2], "OFF"), is(args[2], "SKIP") && cc.replyMode == replyOff:
+	case ArgIs(args[2], "OFF"), ArgIs(args[2], "SKIP") && cc.replyMode == replyOff:
 		mode = replyOff
-	case is(args[2], "SKIP"):
+	case ArgIs(args[2], "SKIP"):
 		mode = replySkip
-	case !is(args[2], "ON"):
-		return syntaxError
+	case !ArgIs(args[2], "ON"):
+		return SyntaxError
 	}
 	if cc.inExec() { // Redis would omit elements of the reply to EXEC, which the client then cannot parse.
-		return errorReply("Command not allowed inside a transaction")
+		return Error("Command not allowed inside a transaction")
 	}
 	cc.replyMode, cc.silent = mode, mode != replyOn
-	return ok
+	return OK
 }
 
 // applyReplyMode decides whether the command that has just been parsed gets a reply.
@@ -39,11 +39,11 @@ func (cc *clientConn) applyReplyMode() {
 
 // confirmed returns confirmations as the reply to the current command, which has changed subscriptions. That reply is
 // sent even if replies are turned off.
-func (cc *clientConn) confirmed(confirmations []byte) staticReply {
+func (cc *clientConn) confirmed(confirmations []byte) Static {
 	if !cc.inExec() {
 		cc.silent = false
 	}
-	return staticReply(confirmations)
+	return Static(confirmations)
 }
 
 // appendConfirmations appends the confirmations of the subscriptions that t has changed. They replace the reply to EXEC
@@ -53,8 +53,8 @@ func (t *transaction) appendConfirmations(dst []byte) []byte {
 		return dst
 	}
 	for i := range t.steps {
-		if st := &t.steps[i]; st.changesSubscriptions() && st.staticReply[0] != '-' {
-			dst = append(dst, st.staticReply...)
+		if st := &t.steps[i]; st.changesSubscriptions() && st.Static[0] != '-' {
+			dst = append(dst, st.Static...)
 		}
 	}
 	return dst

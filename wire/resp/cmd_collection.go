@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	collectionFull = staticReply("-LIMIT this collection would be too large for one key here\r\n")
-	notPositive    = staticReply("-ERR value is out of range, must be positive\r\n")
+	collectionFull = Static("-LIMIT this collection would be too large for one key here\r\n")
+	notPositive    = Static("-ERR value is out of range, must be positive\r\n")
 )
 
 // on returns a command handler that opens the collection at the command's key, checks that it has the type kind, and
 // calls the given function with it.
 func on(kind wire.Type, do func(*Call, *openCollection) error) func(*Call) error {
 	return func(c *Call) error {
-		h, err := c.open(c.args[1], kind)
+		h, err := c.open(c.Args[1], kind)
 		if err != nil {
 			return err
 		}
@@ -88,7 +88,7 @@ func (c *Call) slots(h *openCollection, keys [][]byte) (*collection.Slots, error
 		return nil, err
 	}
 	if h.IsPaged() {
-		if err := c.reserve(2*sizeOf(keys) + 2*orderKeyCost*len(keys)); err != nil {
+		if err := c.Reserve(2*SizeOf(keys) + 2*orderKeyCost*len(keys)); err != nil {
 			return nil, err
 		}
 	}
@@ -103,7 +103,7 @@ func (c *Call) removeRange(h *openCollection, i, j int, event notify.Code) error
 		if err := c.checkAtomic(h, n); err != nil {
 			return err
 		}
-		if err := c.reserve(n * (2*h.size/h.Len() + pagedElementCost + 2*orderKeyCost)); err != nil {
+		if err := c.Reserve(n * (2*h.size/h.Len() + pagedElementCost + 2*orderKeyCost)); err != nil {
 			return err
 		}
 	}
@@ -113,7 +113,7 @@ func (c *Call) removeRange(h *openCollection, i, j int, event notify.Code) error
 // replace overwrites key with a new collection of the given elements, and replies with the number of elements. If there
 // are no elements, it deletes the key.
 func (c *Call) replace(key []byte, kind wire.Type, all []collection.Element) error {
-	c.number(int64(len(all)))
+	c.Number(int64(len(all)))
 	if len(all) == 0 {
 		return c.deleteKey(key)
 	}
@@ -127,7 +127,7 @@ func (c *Call) replace(key []byte, kind wire.Type, all []collection.Element) err
 	if kind == wire.TypeSortedSet { // Reserve memory for the copy of the elements that collection.Make sorts.
 		size += elementCost * len(all)
 	}
-	if err := c.reserve(size + collection.MaxOverhead*len(all)); err != nil {
+	if err := c.Reserve(size + collection.MaxOverhead*len(all)); err != nil {
 		return err
 	}
 	return c.putCollection(key, &wire.Record{Type: kind, Value: collection.Make(kind, all)}, 0, c.namesake())
@@ -161,18 +161,18 @@ func indexRange(first, last int64, n int) (i, j int) {
 
 // integers parses a and b as integers, and returns an error reply if either is invalid.
 func integers(a, b []byte) (n, m int64, err error) {
-	n, isNumber := integer(a)
-	m, isNumber2 := integer(b)
+	n, isNumber := ParseInt(a)
+	m, isNumber2 := ParseInt(b)
 	if !isNumber || !isNumber2 {
-		return 0, 0, notInteger
+		return 0, 0, NotInteger
 	}
 	return n, m, nil
 }
 
 // parseCount parses arg as a non-negative integer. If arg is negative or not an integer, it returns the given error
 // reply.
-func parseCount(arg []byte, refused staticReply) (int64, error) {
-	if n, isNumber := integer(arg); isNumber && n >= 0 {
+func parseCount(arg []byte, refused Static) (int64, error) {
+	if n, isNumber := ParseInt(arg); isNumber && n >= 0 {
 		return n, nil
 	}
 	return 0, refused
@@ -180,12 +180,12 @@ func parseCount(arg []byte, refused staticReply) (int64, error) {
 
 // keysAt parses the arguments "numkeys key [key ...]", starting at args[at]. It returns the keys and the remaining
 // arguments. If there are fewer than numkeys keys, it returns the error reply tooMany.
-func keysAt(args [][]byte, at int, tooMany staticReply) (keys, rest [][]byte, err error) {
-	n, isNumber := integer(args[at])
+func keysAt(args [][]byte, at int, tooMany Static) (keys, rest [][]byte, err error) {
+	n, isNumber := ParseInt(args[at])
 	args = args[at+1:]
 	switch {
 	case !isNumber, n < 1:
-		return nil, nil, staticReply("-ERR numkeys should be greater than 0\r\n")
+		return nil, nil, Static("-ERR numkeys should be greater than 0\r\n")
 	case n > int64(len(args)):
 		return nil, nil, tooMany
 	}
@@ -195,8 +195,8 @@ func keysAt(args [][]byte, at int, tooMany staticReply) (keys, rest [][]byte, er
 // parseLimit parses an optional "LIMIT count" argument. It returns 0 if there is no limit.
 func parseLimit(args [][]byte) (limit int, err error) {
 	for ; len(args) > 0; args = args[2:] {
-		if len(args) < 2 || !is(args[0], "LIMIT") {
-			return 0, syntaxError
+		if len(args) < 2 || !ArgIs(args[0], "LIMIT") {
+			return 0, SyntaxError
 		}
 		n, err := parseCount(args[1], "-ERR LIMIT can't be negative\r\n")
 		if err != nil {
@@ -209,7 +209,7 @@ func parseLimit(args [][]byte) (limit int, err error) {
 
 // length replies with the number of elements in h. It executes HLEN, LLEN, SCARD and ZCARD.
 func (c *Call) length(h *openCollection) error {
-	c.number(int64(h.Len()))
+	c.Number(int64(h.Len()))
 	return nil
 }
 
@@ -218,13 +218,13 @@ func (c *Call) length(h *openCollection) error {
 func (c *Call) appendLookup(h *openCollection, e collection.Element, has bool) {
 	switch {
 	case h.Type() == wire.TypeSet:
-		c.boolean(has)
+		c.Boolean(has)
 	case !has:
-		c.null()
+		c.Null()
 	case h.Type() == wire.TypeHash:
-		c.bulk(e.Value)
+		c.Bulk(e.Value)
 	default:
-		c.float(e.Score)
+		c.Float(e.Score)
 	}
 }
 
@@ -232,14 +232,14 @@ func (c *Call) appendLookup(h *openCollection, e collection.Element, has bool) {
 // ZMSCORE.
 
 func (c *Call) lookupOne(h *openCollection) error {
-	e, found := h.Get(c.args[2])
+	e, found := h.Get(c.Args[2])
 	c.appendLookup(h, e, found)
 	return nil
 }
 
 func (c *Call) lookupMany(h *openCollection) error {
-	c.array(len(c.args) - 2)
-	for _, s := range h.Slots(c.args[2:]).Each {
+	c.Array(len(c.Args) - 2)
+	for _, s := range h.Slots(c.Args[2:]).Each {
 		c.appendLookup(h, s.Element, s.Has)
 	}
 	return nil
@@ -247,15 +247,15 @@ func (c *Call) lookupMany(h *openCollection) error {
 
 // has executes HEXISTS: it replies 1 if h contains the field, and 0 otherwise.
 func (c *Call) has(h *openCollection) error {
-	_, found := h.Get(c.args[2])
-	c.boolean(found)
+	_, found := h.Get(c.Args[2])
+	c.Boolean(found)
 	return nil
 }
 
 // remove executes HDEL, SREM and ZREM: it deletes the named elements from h and replies with the number deleted.
 func (c *Call) remove(h *openCollection) error {
 	n := int64(0)
-	slots, err := c.slots(h, c.args[2:])
+	slots, err := c.slots(h, c.Args[2:])
 	if err != nil {
 		return err
 	}
@@ -265,7 +265,7 @@ func (c *Call) remove(h *openCollection) error {
 			s.Has = false
 		}
 	}
-	if c.number(n); n == 0 {
+	if c.Number(n); n == 0 {
 		return nil
 	}
 	return c.storeCollection(h, slots.Value(), c.namesake())
@@ -275,7 +275,7 @@ func (c *Call) remove(h *openCollection) error {
 // indexes and the elements.
 func (c *Call) sample(h *openCollection, n int64) ([]int, []collection.Element, error) {
 	wanted := int(min(n, int64(h.Len())))
-	if err := c.reserve(wanted * (8 + h.elementCost())); err != nil {
+	if err := c.Reserve(wanted * (8 + h.elementCost())); err != nil {
 		return nil, nil, err
 	}
 	indexes := make([]int, 0, wanted)
@@ -302,7 +302,7 @@ func (c *Call) sampleWithRepeats(h *openCollection, n int64) (func() collection.
 		all, err := c.slice(h, 0, h.Len())
 		return func() collection.Element { return all[rand.IntN(len(all))] }, err
 	}
-	if err := c.reserve(int(n) * (16 + h.elementCost())); err != nil {
+	if err := c.Reserve(int(n) * (16 + h.elementCost())); err != nil {
 		return nil, err
 	}
 	draws := make([]int, n)
@@ -323,49 +323,49 @@ func (c *Call) sampleWithRepeats(h *openCollection, n int64) (func() collection.
 // random executes HRANDFIELD, SRANDMEMBER and ZRANDMEMBER, whose arguments are "key [count [WITHVALUES | WITHSCORES]]".
 // Its string argument says which of these two options the command accepts.
 func (c *Call) random(kind wire.Type, with string) error {
-	n, withValues := int64(1), len(c.args) == 4 && is(c.args[3], with)
-	if len(c.args) > 2 {
+	n, withValues := int64(1), len(c.Args) == 4 && ArgIs(c.Args[3], with)
+	if len(c.Args) > 2 {
 		isNumber := false
-		n, isNumber = integer(c.args[2])
+		n, isNumber = ParseInt(c.Args[2])
 		switch {
 		case !isNumber:
-			return notInteger
+			return NotInteger
 		case n == math.MinInt64:
-			return errorReply(fmt.Sprintf("value is out of range, value must between %d and %d",
+			return Error(fmt.Sprintf("value is out of range, value must between %d and %d",
 				int64(-math.MaxInt64), int64(math.MaxInt64)))
-		case len(c.args) > 3 && !withValues:
-			return syntaxError
+		case len(c.Args) > 3 && !withValues:
+			return SyntaxError
 		case withValues && (n < -math.MaxInt64/2 || n > math.MaxInt64/2):
-			return staticReply("-ERR value is out of range\r\n")
+			return Static("-ERR value is out of range\r\n")
 		}
 	}
-	h, err := c.open(c.args[1], kind)
+	h, err := c.open(c.Args[1], kind)
 	switch {
 	case err != nil:
 		return err
-	case h.Len() == 0 && len(c.args) == 2:
-		c.null()
+	case h.Len() == 0 && len(c.Args) == 2:
+		c.Null()
 		return nil
 	case h.Len() == 0:
-		c.array(0)
+		c.Array(0)
 		return nil
-	case len(c.args) == 2:
+	case len(c.Args) == 2:
 		i := rand.IntN(h.Len())
-		c.bulk(h.Slice(i, i+1)[0].Key)
+		c.Bulk(h.Slice(i, i+1)[0].Key)
 		return nil
 	}
 	if n >= 0 {
 		_, picked, err := c.sample(h, n)
-		c.elements(kind, picked, withValues, c.resp3)
+		c.elements(kind, picked, withValues, c.RESP3)
 		return err
 	}
 	next, err := c.sampleWithRepeats(h, -n)
 	if err != nil {
 		return err
 	}
-	c.elementsHeader(int(-n), withValues, c.resp3)
+	c.elementsHeader(int(-n), withValues, c.RESP3)
 	for range -n { // A negative count allows the same element to be returned repeatedly.
-		if c.element(kind, next(), withValues, c.resp3); c.replyFull {
+		if c.element(kind, next(), withValues, c.RESP3); c.ReplyFull {
 			break
 		}
 	}
@@ -385,20 +385,20 @@ func (c *Call) elementsHeader(n int, with, nested bool) {
 	if with && !nested {
 		n *= 2
 	}
-	c.array(n)
+	c.Array(n)
 }
 
 func (c *Call) element(kind wire.Type, e collection.Element, with, nested bool) {
 	if with && nested {
-		c.array(2)
+		c.Array(2)
 	}
-	c.bulk(e.Key)
+	c.Bulk(e.Key)
 	switch {
 	case !with:
 	case kind == wire.TypeHash:
-		c.bulk(e.Value)
+		c.Bulk(e.Value)
 	default:
-		c.float(e.Score)
+		c.Float(e.Score)
 	}
 }
 
@@ -411,47 +411,47 @@ const (
 // scanCollection executes HSCAN, SSCAN and ZSCAN, whose arguments are "key cursor [MATCH pattern] [COUNT count]". For
 // a flat collection, it ignores COUNT and returns all matches at once, as Redis does for small collections.
 func (c *Call) scanCollection(kind wire.Type) error {
-	cursor, err := strconv.ParseUint(string(c.args[2]), 10, 64)
+	cursor, err := strconv.ParseUint(string(c.Args[2]), 10, 64)
 	if err != nil {
-		return staticReply("-ERR invalid cursor\r\n")
+		return Static("-ERR invalid cursor\r\n")
 	}
-	h, err := c.open(c.args[1], kind)
+	h, err := c.open(c.Args[1], kind)
 	if err != nil {
 		return err
 	}
 	var o scanOptions
 	if h.Len() > 0 { // Like Redis, do not validate the options if the key does not exist.
-		if o, err = c.scanOptions(c.args[3:]); err != nil {
+		if o, err = c.scanOptions(c.Args[3:]); err != nil {
 			return err
 		}
 	}
-	m := newMatcher(o.pattern)
+	m := NewMatcher(o.pattern)
 	count, cost := h.Len(), elementCost
 	if h.IsPaged() {
 		count, cost = int(min(o.count, int64(count), maxScanElements)), 3*elementCost // The result grows by appending.
 	}
-	if err := c.reserve(count * cost); err != nil {
+	if err := c.Reserve(count * cost); err != nil {
 		return err
 	}
 	all, next := h.Scan(cursor, count, maxScanBytes)
 	all = slices.DeleteFunc(all, func(e collection.Element) bool {
-		return o.pattern != "*" && !m.matches(string(e.Key))
+		return o.pattern != "*" && !m.Matches(string(e.Key))
 	})
 	if m.GaveUp() {
-		return slowPattern
+		return SlowPattern
 	}
-	c.array(2)
-	c.text(strconv.FormatUint(next, 10))
+	c.Array(2)
+	c.Text(strconv.FormatUint(next, 10))
 	if kind == wire.TypeSet {
 		c.elements(kind, all, false, false)
 		return nil
 	}
-	c.array(2 * len(all))
+	c.Array(2 * len(all))
 	for _, e := range all {
-		if c.bulk(e.Key); kind == wire.TypeHash {
-			c.bulk(e.Value)
+		if c.Bulk(e.Key); kind == wire.TypeHash {
+			c.Bulk(e.Value)
 		} else {
-			c.text(formatFloat(e.Score))
+			c.Text(formatFloat(e.Score))
 		}
 	}
 	return nil

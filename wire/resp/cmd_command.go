@@ -9,31 +9,31 @@ import (
 // This file implements COMMAND and its subcommands, which describe the command table to clients.
 
 // command executes COMMAND without arguments, which describes every command.
-func (cc *clientConn) command([][]byte) staticReply {
+func (cc *clientConn) command([][]byte) Static {
 	return cc.describe(slices.Sorted(maps.Keys(cc.s.table)))
 }
 
 // describe returns the COMMAND INFO reply for the named commands.
-func (cc *clientConn) describe(names []string) staticReply {
-	all := appendHeader(nil, '*', len(names))
+func (cc *clientConn) describe(names []string) Static {
+	all := AppendHeader(nil, '*', len(names))
 	for _, name := range names {
 		all = cc.appendCommand(all, cc.s.lookup([]byte(name)))
 	}
-	return staticReply(all)
+	return Static(all)
 }
 
 var commandSubcommands = newSubcommands("command",
-	&tableRow{Spec: Spec{name: "count", arity: 2}, run: func(n *clientConn, _ [][]byte) staticReply {
-		return staticReply(appendHeader(nil, ':', len(n.s.table)))
+	&tableRow{Spec: Spec{Name: "count", Arity: 2}, run: func(n *clientConn, _ [][]byte) Static {
+		return Static(AppendHeader(nil, ':', len(n.s.table)))
 	}},
-	&tableRow{Spec: Spec{name: "docs", arity: -2}, run: func(n *clientConn, _ [][]byte) staticReply {
-		return staticReply(n.appendMap(nil, 0))
+	&tableRow{Spec: Spec{Name: "docs", Arity: -2}, run: func(n *clientConn, _ [][]byte) Static {
+		return Static(n.AppendMap(nil, 0))
 	}},
-	&tableRow{Spec: Spec{name: "getkeys", arity: -4}, run: (*clientConn).getKeys},
-	&tableRow{Spec: Spec{name: "getkeysandflags", arity: -4}, run: (*clientConn).getKeys,
+	&tableRow{Spec: Spec{Name: "getkeys", Arity: -4}, run: (*clientConn).getKeys},
+	&tableRow{Spec: Spec{Name: "getkeysandflags", Arity: -4}, run: (*clientConn).getKeys,
 		scratch: func(_ *Server, args [][]byte) int { return keyFlagsCost * len(args) }},
-	&tableRow{Spec: Spec{name: "list", arity: -2}, run: (*clientConn).listCommands},
-	&tableRow{Spec: Spec{name: "info", arity: -2}, run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{Spec: Spec{Name: "list", Arity: -2}, run: (*clientConn).listCommands},
+	&tableRow{Spec: Spec{Name: "info", Arity: -2}, run: func(n *clientConn, args [][]byte) Static {
 		if len(args) == 2 {
 			return n.command(nil)
 		}
@@ -45,30 +45,30 @@ var commandSubcommands = newSubcommands("command",
 	}})
 
 // listCommands executes COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern].
-func (cc *clientConn) listCommands(args [][]byte) staticReply {
+func (cc *clientConn) listCommands(args [][]byte) Static {
 	keep := func(*tableRow) bool { return true }
 	switch {
 	case len(args) == 2:
-	case len(args) != 5 || !is(args[2], "FILTERBY"):
-		return syntaxError
-	case is(args[3], "MODULE"):
+	case len(args) != 5 || !ArgIs(args[2], "FILTERBY"):
+		return SyntaxError
+	case ArgIs(args[3], "MODULE"):
 		return emptyArray
 	case len(args[4]) > 1024:
-		return codedError(codeLimit, "a filter has up to 1024 bytes here")
-	case is(args[3], "ACLCAT"):
+		return CodedError(CodeLimit, "a filter has up to 1024 bytes here")
+	case ArgIs(args[3], "ACLCAT"):
 		category := strings.ToLower(string(args[4]))
 		keep = func(c *tableRow) bool { return c.inCategory(category) }
-	case is(args[3], "PATTERN"):
-		pattern := newMatcher(strings.ToLower(string(args[4])))
-		keep = func(c *tableRow) bool { return pattern.matches(c.name) }
+	case ArgIs(args[3], "PATTERN"):
+		pattern := NewMatcher(strings.ToLower(string(args[4])))
+		keep = func(c *tableRow) bool { return pattern.Matches(c.Name) }
 	default:
-		return syntaxError
+		return SyntaxError
 	}
 	var names []string
 	for _, c := range cc.s.table {
 		for _, c := range slices.AppendSeq([]*tableRow{c}, maps.Values(c.subcommands)) {
 			if keep(c) {
-				names = append(names, c.name)
+				names = append(names, c.Name)
 			}
 		}
 	}
@@ -77,8 +77,8 @@ func (cc *clientConn) listCommands(args [][]byte) staticReply {
 }
 
 // getKeys executes COMMAND GETKEYS and GETKEYSANDFLAGS, which return the key arguments of a given command line.
-func (cc *clientConn) getKeys(args [][]byte) staticReply {
-	withFlags := is(args[1], "GETKEYSANDFLAGS")
+func (cc *clientConn) getKeys(args [][]byte) Static {
+	withFlags := ArgIs(args[1], "GETKEYSANDFLAGS")
 	args = args[2:]
 	c, refused := cc.s.find(args)
 	switch {
@@ -87,26 +87,26 @@ func (cc *clientConn) getKeys(args [][]byte) staticReply {
 	case refused != "":
 		return "-ERR Invalid number of arguments specified for command\r\n"
 	}
-	indexes := c.keysOf(args)
+	indexes := c.KeysOf(args)
 	if len(indexes) == 0 {
 		return "-ERR The command has no key arguments\r\n"
 	}
-	all, flags, set := appendHeader(nil, '*', len(indexes)), keyFlags(c, args), byte('*')
-	if cc.resp3 {
+	all, flags, set := AppendHeader(nil, '*', len(indexes)), keyFlags(c, args), byte('*')
+	if cc.RESP3 {
 		set = '~'
 	}
 	for n, i := range indexes {
 		if !withFlags {
-			all = appendBulk(all, args[i])
+			all = AppendBulk(all, args[i])
 			continue
 		}
 		words := strings.Fields(flags[min(n, len(flags)-1)])
-		all = appendHeader(appendBulk(appendHeader(all, '*', 2), args[i]), set, len(words))
+		all = AppendHeader(AppendBulk(AppendHeader(all, '*', 2), args[i]), set, len(words))
 		for _, word := range words {
 			all = append(append(append(all, '+'), word...), "\r\n"...)
 		}
 	}
-	return staticReply(all)
+	return Static(all)
 }
 
 // keyFlagsCost is the temporary memory, in bytes, that COMMAND GETKEYSANDFLAGS needs for the flags of one key.
@@ -143,20 +143,20 @@ var commandsByKeyFlags = map[string]string{
 // last element applies to all remaining keys.
 func keyFlags(c *tableRow, args [][]byte) []string {
 	has := func(from int, word string) bool {
-		return slices.ContainsFunc(args[from:], func(arg []byte) bool { return is(arg, word) })
+		return slices.ContainsFunc(args[from:], func(arg []byte) bool { return ArgIs(arg, word) })
 	}
 	switch {
-	case c.name == "set" && has(3, "GET"):
+	case c.Name == "set" && has(3, "GET"):
 		return []string{"RW access update"}
-	case c.name == "bitfield" && !has(2, "SET") && !has(2, "INCRBY"):
+	case c.Name == "bitfield" && !has(2, "SET") && !has(2, "INCRBY"):
 		return []string{"RO access"}
 	}
 	for flags, names := range commandsByKeyFlags {
-		if strings.Contains(" "+names+" ", " "+c.name+" ") {
+		if strings.Contains(" "+names+" ", " "+c.Name+" ") {
 			return strings.Split(flags, ",")
 		}
 	}
-	if c.writes {
+	if c.Writes {
 		return []string{"RW access update"}
 	}
 	return []string{"RO access"}
@@ -164,20 +164,20 @@ func keyFlags(c *tableRow, args [][]byte) []string {
 
 // appendCommand appends the first six fields of c's COMMAND INFO entry: name, arity, flags, first key, last key and key
 // step. It appends a null if c is nil.
-func (d dialect) appendCommand(dst []byte, c *tableRow) []byte {
+func (d Dialect) appendCommand(dst []byte, c *tableRow) []byte {
 	if c == nil {
-		return d.appendNull(dst)
+		return d.AppendNull(dst)
 	}
-	dst = appendHeader(appendBulk(appendHeader(dst, '*', 6), c.name), ':', c.arity)
+	dst = AppendHeader(AppendBulk(AppendHeader(dst, '*', 6), c.Name), ':', c.Arity)
 	if c.inCategory("pubsub") {
 		dst = append(dst, "*1\r\n+pubsub\r\n"...)
-	} else if c.writes {
+	} else if c.Writes {
 		dst = append(dst, "*1\r\n+write\r\n"...)
 	} else {
 		dst = append(dst, "*1\r\n+readonly\r\n"...)
 	}
-	for _, k := range c.keys {
-		dst = appendHeader(dst, ':', k)
+	for _, k := range c.Keys {
+		dst = AppendHeader(dst, ':', k)
 	}
 	return dst
 }

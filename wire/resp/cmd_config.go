@@ -16,35 +16,35 @@ import (
 var configSubcommands = newSubcommands("config",
 	configCommand("get", -3, (*clientConn).configGet),
 	configCommand("set", -4, (*clientConn).configSet),
-	&tableRow{Spec: Spec{name: "resetstat", arity: 2, acl: "admin dangerous"},
-		run: func(n *clientConn, _ [][]byte) staticReply {
+	&tableRow{Spec: Spec{Name: "resetstat", Arity: 2, ACL: "admin dangerous"},
+		run: func(n *clientConn, _ [][]byte) Static {
 			now := n.s.Stats()
 			n.s.statsBaseline.Store(&now)
-			return ok
+			return OK
 		}})
 
 // configCommand returns the CONFIG subcommand that has the handler run. The subcommand first asks the store for its
 // eviction policy if an argument matches the name of that setting.
-func configCommand(name string, arity int, run func(*clientConn, [][]byte) staticReply) *tableRow {
+func configCommand(name string, arity int, run func(*clientConn, [][]byte) Static) *tableRow {
 	needsStore := func(args [][]byte) bool {
 		return slices.ContainsFunc(args[2:], func(arg []byte) bool { return matchesSetting(arg, policySetting) })
 	}
-	return &tableRow{Spec: Spec{name: name, arity: arity, acl: "admin dangerous"},
-		run: func(cc *clientConn, args [][]byte) staticReply {
+	return &tableRow{Spec: Spec{Name: name, Arity: arity, ACL: "admin dangerous"},
+		run: func(cc *clientConn, args [][]byte) Static {
 			if needsStore(args) {
 				return ""
 			}
 			return run(cc, args)
 		}, do: func(c *call) error {
-			err := c.reserve(c.command.runCost(c.s, c.args))
-			if err == nil && needsStore(c.args) {
+			err := c.Reserve(c.command.runCost(c.s, c.Args))
+			if err == nil && needsStore(c.Args) {
 				err = c.refreshEvictionPolicy()
 			}
 			if err == nil {
 				// Use a separate clientConn, because the real one may already be parsing the client's next command.
 				cc := &clientConn{s: c.s, conn: c.client.conn}
-				cc.dialect = c.dialect
-				c.out = append(c.out, run(cc, c.args)...)
+				cc.Dialect = c.Dialect
+				c.Out = append(c.Out, run(cc, c.Args)...)
 			}
 			return err
 		}}
@@ -96,7 +96,7 @@ func (s *Server) settings() map[string]string {
 }
 
 // configGet executes CONFIG GET pattern [pattern ...].
-func (cc *clientConn) configGet(args [][]byte) staticReply {
+func (cc *clientConn) configGet(args [][]byte) Static {
 	settings := cc.s.settings()
 	var all []byte
 	found := 0
@@ -106,17 +106,17 @@ func (cc *clientConn) configGet(args [][]byte) staticReply {
 			continue
 		}
 		value := settings[name]
-		if is(args[2+i], name) {
+		if ArgIs(args[2+i], name) {
 			name = string(args[2+i]) // Echo the name in the client's own capitalization.
 		}
-		all = appendBulk(appendBulk(all, name), value)
+		all = AppendBulk(AppendBulk(all, name), value)
 		found++
 	}
-	return staticReply(append(cc.appendMap(nil, found), all...))
+	return Static(append(cc.AppendMap(nil, found), all...))
 }
 
 // newTunables returns the integer settings that any client may change, by name. It shares the values of e.
-func newTunables(e encodings) map[string]*atomic.Int64 {
+func newTunables(e Encodings) map[string]*atomic.Int64 {
 	limit := new(atomic.Int64)
 	limit.Store(defaultBusyMillis)
 	all := maps.Clone(e)
@@ -127,9 +127,9 @@ func newTunables(e encodings) map[string]*atomic.Int64 {
 // configSet executes CONFIG SET name value [name value ...]. Clients can always change the settings in
 // Server.tunables, and notify-keyspace-events. If Config.AllowFlush is set, they can also change maxmemory,
 // min-replicas-to-write and tracking-table-max-keys. Any other setting can only be set to its current value.
-func (cc *clientConn) configSet(args [][]byte) staticReply {
+func (cc *clientConn) configSet(args [][]byte) Static {
 	if len(args)%2 != 0 {
-		return wrongArity("config|set")
+		return WrongArity("config|set")
 	}
 	settings, changes := cc.s.settings(), make(map[string]int64)
 	var notifyFlags *notifySelection
@@ -137,7 +137,7 @@ func (cc *clientConn) configSet(args [][]byte) staticReply {
 		name, value := strings.ToLower(string(args[i])), string(args[i+1])
 		now, known := settings[name]
 		name = strings.Replace(name, "ziplist", "listpack", 1)
-		number, isNumber := integer(args[i+1])
+		number, isNumber := ParseInt(args[i+1])
 		switch failed := "CONFIG SET failed (possibly related to argument '" + string(args[i]) + "') - "; {
 		case (name == "maxmemory" || name == trackedKeysSetting || name == minReplicas && known) &&
 			cc.s.cfg.AllowFlush && isNumber && number >= 0:
@@ -145,16 +145,16 @@ func (cc *clientConn) configSet(args [][]byte) staticReply {
 		case name == notifySetting:
 			flags, valid := parseNotifyFlags(value)
 			if !valid {
-				return errorReply(failed + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+				return Error(failed + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
 			}
 			notifyFlags = &flags
 		case !known:
-			return errorReply("Unknown option or number of arguments for CONFIG SET - '" +
+			return Error("Unknown option or number of arguments for CONFIG SET - '" +
 				string(args[i][:min(len(args[i]), 1024)]) + "'")
 		case cc.s.tunables[name] == nil && value != now:
-			return codedError(codeForbidden, failed+"clients can't set this here")
+			return CodedError(CodeForbidden, failed+"clients can't set this here")
 		case cc.s.tunables[name] != nil && !isNumber:
-			return errorReply(failed + "argument couldn't be parsed into an integer")
+			return Error(failed + "argument couldn't be parsed into an integer")
 		case cc.s.tunables[name] != nil:
 			changes[name] = number
 		}
@@ -174,12 +174,12 @@ func (cc *clientConn) configSet(args [][]byte) staticReply {
 			cc.s.tunables[name].Store(value)
 		}
 	}
-	return ok
+	return OK
 }
 
 // outOfMemory is the error reply to a write when the store is full or exceeds the limit set with CONFIG SET maxmemory.
 // That limit is separate from the size at which the store evicts entries.
-const outOfMemory = staticReply("-OOM command not allowed when used memory > 'maxmemory'.\r\n")
+const outOfMemory = Static("-OOM command not allowed when used memory > 'maxmemory'.\r\n")
 
 // emptyMemory is the approximate memory use in bytes of a server with no records.
 const emptyMemory = 1 << 20
@@ -197,14 +197,14 @@ func (s *Server) isFull() bool {
 // minReplicas names the Redis setting that applications use to test how they cope with a server that rejects writes.
 const minReplicas = "min-replicas-to-write"
 
-const noReplicas = staticReply("-NOREPLICAS Not enough good replicas to write.\r\n")
+const noReplicas = Static("-NOREPLICAS Not enough good replicas to write.\r\n")
 
 // checkWritable returns an error reply if c is a write that the maxmemory or min-replicas-to-write setting forbids.
 // Otherwise it returns "".
-func (s *Server) checkWritable(c *tableRow) staticReply {
+func (s *Server) checkWritable(c *tableRow) Static {
 	switch {
-	case !c.writes || c.publishes || c.noScript || c.immediate:
-	case s.maxMemory.Load() > 0 && !c.frees && s.isFull():
+	case !c.Writes || c.publishes || c.noScript || c.immediate:
+	case s.maxMemory.Load() > 0 && !c.Frees && s.isFull():
 		return outOfMemory
 	case s.minReplicas.Load() > 0:
 		return noReplicas

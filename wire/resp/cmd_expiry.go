@@ -32,9 +32,9 @@ func (t *expiry) parse(args [][]byte) bool {
 	}
 	next := expiry{absolute: len(args[0]) > 2, number: args[1]}
 	switch name := args[0]; {
-	case is(name, "EX"), is(name, "EXAT"):
+	case ArgIs(name, "EX"), ArgIs(name, "EXAT"):
 		next.unit = second
-	case is(name, "PX"), is(name, "PXAT"):
+	case ArgIs(name, "PX"), ArgIs(name, "PXAT"):
 		next.unit = millisecond
 	}
 	if next.unit == 0 || t.unit != 0 && (t.unit != next.unit || t.absolute != next.absolute) {
@@ -48,7 +48,7 @@ func (t *expiry) parse(args [][]byte) bool {
 // client's argument is not an integer. inRange is false if the argument is not an integer or is too large to convert to
 // a time.
 func (t *expiry) ttl(now time.Time) (left time.Duration, isNumber, inRange bool) {
-	n, ok := integer(t.number)
+	n, ok := ParseInt(t.number)
 	if !ok {
 		return 0, false, false
 	}
@@ -74,7 +74,7 @@ func (t *expiry) ttl(now time.Time) (left time.Duration, isNumber, inRange bool)
 func (t *expiry) apply(r *wire.Record, left time.Duration) {
 	r.Timeout, r.ExpiresAt, r.ExactExpiry = left, 0, false
 	if t.absolute && left > 0 && left < wire.MaxRecordTimeout {
-		n, _ := integer(t.number)
+		n, _ := ParseInt(t.number)
 		r.ExpiresAt, r.ExactExpiry = n*t.unit, true
 	}
 }
@@ -87,8 +87,8 @@ func withSameExpiry(r *wire.Record) *wire.Record {
 	return &next
 }
 
-func badExpiry(command string) staticReply {
-	return staticReply("-ERR invalid expire time in '" + command + "' command\r\n")
+func badExpiry(command string) Static {
+	return Static("-ERR invalid expire time in '" + command + "' command\r\n")
 }
 
 // timeout converts the expiry argument t to a TTL, or returns 0 if no expiry was given. It returns an error reply if
@@ -97,12 +97,12 @@ func (c *Call) timeout(t expiry) (time.Duration, error) {
 	if t.unit == 0 {
 		return 0, nil
 	}
-	left, isNumber, inRange := t.ttl(c.arrival)
+	left, isNumber, inRange := t.ttl(c.Arrival)
 	switch {
 	case !isNumber:
-		return 0, notInteger
+		return 0, NotInteger
 	case !inRange, t.number[0] == '-', t.number[0] == '0':
-		return 0, badExpiry(c.Spec.name)
+		return 0, badExpiry(c.Spec.Name)
 	}
 	return left, nil
 }
@@ -120,50 +120,50 @@ const (
 // expire executes EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT, whose arguments are "key time [NX | XX | GT | LT]".
 func (c *Call) expire() error {
 	var on expireCondition
-	for _, arg := range c.args[3:] {
+	for _, arg := range c.Args[3:] {
 		switch {
-		case is(arg, "NX"):
+		case ArgIs(arg, "NX"):
 			on |= ifNoTTL
-		case is(arg, "XX"):
+		case ArgIs(arg, "XX"):
 			on |= ifHasTTL
-		case is(arg, "GT"):
+		case ArgIs(arg, "GT"):
 			on |= ifLater
-		case is(arg, "LT"):
+		case ArgIs(arg, "LT"):
 			on |= ifEarlier
 		default:
-			return errorReply("Unsupported option " + string(arg))
+			return Error("Unsupported option " + string(arg))
 		}
 	}
 	switch {
 	case on&ifNoTTL != 0 && on != ifNoTTL:
-		return staticReply("-ERR NX and XX, GT or LT options at the same time are not compatible\r\n")
+		return Static("-ERR NX and XX, GT or LT options at the same time are not compatible\r\n")
 	case on&ifLater != 0 && on&ifEarlier != 0:
-		return staticReply("-ERR GT and LT options at the same time are not compatible\r\n")
+		return Static("-ERR GT and LT options at the same time are not compatible\r\n")
 	}
-	name := c.Spec.name
-	t := expiry{unit: second, number: c.args[2], absolute: name[len(name)-1] == 't'}
+	name := c.Spec.Name
+	t := expiry{unit: second, number: c.Args[2], absolute: name[len(name)-1] == 't'}
 	if name[0] == 'p' {
 		t.unit = millisecond
 	}
-	left, isNumber, inRange := t.ttl(c.arrival)
+	left, isNumber, inRange := t.ttl(c.Arrival)
 	switch {
 	case !isNumber:
-		return notInteger
+		return NotInteger
 	case !inRange:
 		return badExpiry(name)
 	}
-	old, err := c.getMeta(c.args[1])
+	old, err := c.getMeta(c.Args[1])
 	if old == nil || err != nil {
-		c.boolean(false)
+		c.Boolean(false)
 		return err
 	}
 	has, order := old.Timeout > 0, c.compareExpiry(t, left, old)
 	if on&ifNoTTL != 0 && has || on&ifHasTTL != 0 && !has || on&ifLater != 0 && (!has || order <= 0) ||
 		on&ifEarlier != 0 && has && order >= 0 {
-		c.boolean(false)
+		c.Boolean(false)
 		return nil
 	}
-	c.boolean(true)
+	c.Boolean(true)
 	return c.setTTL(t, left)
 }
 
@@ -175,39 +175,39 @@ func (c *Call) compareExpiry(t expiry, left time.Duration, old *wire.Record) int
 		return next.ExpiresAt - old.ExpiresAt
 	}
 	// The two TTLs were measured at slightly different moments, so a difference of less than 2 ms counts as none.
-	return int64((left - time.Since(c.arrival) - old.Timeout) / (2 * time.Millisecond))
+	return int64((left - time.Since(c.Arrival) - old.Timeout) / (2 * time.Millisecond))
 }
 
 // setTTL changes the TTL of the command's key, which exists. The parameter left is the new TTL, computed from t: 0
 // means no expiry, and alreadyExpired deletes the key.
 func (c *Call) setTTL(t expiry, left time.Duration) error {
 	if left == alreadyExpired {
-		return c.put(c.args[1], nil, notify.Del)
+		return c.put(c.Args[1], nil, notify.Del)
 	}
-	n, err := c.name(c.args[1])
+	n, err := c.name(c.Args[1])
 	if err != nil {
 		return err
 	}
 	var next wire.Record
 	t.apply(&next, left)
-	if err := c.tx.SetExpiry(n, &next); err != nil {
+	if err := c.Tx.SetExpiry(n, &next); err != nil {
 		return err
 	}
 	if left == 0 {
-		c.tx.Notify(n, notify.Persist)
+		c.Tx.Notify(n, notify.Persist)
 	} else {
-		c.tx.Notify(n, notify.Expire)
+		c.Tx.Notify(n, notify.Expire)
 	}
 	return nil
 }
 
 func (c *Call) persist() error {
-	old, err := c.getMeta(c.args[1])
+	old, err := c.getMeta(c.Args[1])
 	if old == nil || old.Timeout == 0 || err != nil {
-		c.boolean(false)
+		c.Boolean(false)
 		return err
 	}
-	c.boolean(true)
+	c.Boolean(true)
 	return c.setTTL(expiry{}, 0)
 }
 
@@ -215,25 +215,25 @@ func (c *Call) persist() error {
 func (c *Call) getEX() error {
 	var t expiry
 	persist := false
-	for rest := c.args[2:]; len(rest) > 0; {
+	for rest := c.Args[2:]; len(rest) > 0; {
 		switch {
-		case is(rest[0], "PERSIST") && t.unit == 0:
+		case ArgIs(rest[0], "PERSIST") && t.unit == 0:
 			persist, rest = true, rest[1:]
 		case !persist && t.parse(rest):
 			rest = rest[2:]
 		default:
-			return syntaxError
+			return SyntaxError
 		}
 	}
 	left, err := c.timeout(t)
 	if err != nil {
 		return err
 	}
-	r, err := c.get(c.args[1], wire.TypeString)
+	r, err := c.get(c.Args[1], wire.TypeString)
 	if err != nil {
 		return err
 	}
-	if c.value(r); r == nil || len(c.args) == 2 || persist && r.Timeout == 0 {
+	if c.value(r); r == nil || len(c.Args) == 2 || persist && r.Timeout == 0 {
 		return nil
 	}
 	return c.setTTL(t, left)
@@ -241,29 +241,29 @@ func (c *Call) getEX() error {
 
 // ttl executes TTL, PTTL, EXPIRETIME and PEXPIRETIME.
 func (c *Call) ttl() error {
-	r, err := c.getMeta(c.args[1])
+	r, err := c.getMeta(c.Args[1])
 	switch {
 	case err != nil:
 		return err
 	case r == nil:
-		c.number(-2)
+		c.Number(-2)
 		return nil
 	case r.Timeout == 0:
-		c.number(-1)
+		c.Number(-1)
 		return nil
 	}
-	name, unit := c.Spec.name, time.Second
+	name, unit := c.Spec.Name, time.Second
 	if name[0] == 'p' {
 		unit = time.Millisecond
 	}
 	left := r.Timeout + unit/2
 	switch {
 	case name[len(name)-1] != 'e':
-		c.number(int64(left / unit))
+		c.Number(int64(left / unit))
 	case r.ExpiresAt != 0:
-		c.number((r.ExpiresAt + unit.Milliseconds()/2) / unit.Milliseconds())
+		c.Number((r.ExpiresAt + unit.Milliseconds()/2) / unit.Milliseconds())
 	default:
-		c.number(time.Now().Add(left).UnixMilli() / unit.Milliseconds())
+		c.Number(time.Now().Add(left).UnixMilli() / unit.Milliseconds())
 	}
 	return nil
 }

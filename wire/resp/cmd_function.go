@@ -45,7 +45,7 @@ func (f *functions) find(name string) (i int, found bool) {
 // functions returns the current function libraries. It reads their source from the store, and compiles only the
 // libraries that are not cached.
 func (c *call) functions() (*functions, error) {
-	r, err := c.tx.Get(functionsName)
+	r, err := c.Tx.Get(FunctionsName)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (c *call) functions() (*functions, error) {
 	}
 	texts, err := collection.Open(r.Type, r.Value)
 	if err != nil {
-		return nil, corruptValue
+		return nil, CorruptValue
 	}
 	var libraries []*script.Library
 	for _, e := range texts.All() {
@@ -96,12 +96,12 @@ func (c *call) compile(text string) (*script.Library, error) {
 // compileLibrary compiles l and charges the memory to the command. Loading a library compiles its source twice and runs
 // it once.
 func (c *call) compileLibrary(l *script.Library) error {
-	defer c.releaseScratch(c.scratch)
-	if c.reserve(2*compileCost(len(l.Text))) != nil {
+	defer c.ReleaseScratch(c.Scratch)
+	if c.Reserve(2*compileCost(len(l.Text))) != nil {
 		return script.ErrMemory
 	}
-	return c.s.scripts.Compile(c.tx.Context(), l, func(n int) error {
-		if c.reserve(n) != nil {
+	return c.s.scripts.Compile(c.Tx.Context(), l, func(n int) error {
+		if c.Reserve(n) != nil {
 			return script.ErrMemory
 		}
 		return nil
@@ -111,7 +111,7 @@ func (c *call) compileLibrary(l *script.Library) error {
 // storeFunctions replaces all stored function libraries with libraries.
 func (c *call) storeFunctions(libraries []*script.Library) error {
 	if len(libraries) == 0 {
-		return c.tx.Put(functionsName, nil)
+		return c.Tx.Put(FunctionsName, nil)
 	}
 	texts := make([]collection.Element, len(libraries))
 	for i, l := range libraries {
@@ -119,9 +119,9 @@ func (c *call) storeFunctions(libraries []*script.Library) error {
 	}
 	value := collection.Make(wire.TypeHash, texts)
 	if len(value) > maxLibraries {
-		return codedError(codeLimit, "all libraries together have up to 262144 bytes here")
+		return CodedError(CodeLimit, "all libraries together have up to 262144 bytes here")
 	}
-	return c.tx.Put(functionsName, &wire.Record{Type: wire.TypeHash, Value: value})
+	return c.Tx.Put(FunctionsName, &wire.Record{Type: wire.TypeHash, Value: value})
 }
 
 // fcall executes FCALL and FCALL_RO, whose arguments are "function numkeys [key ...] [arg ...]".
@@ -130,40 +130,40 @@ func (c *call) fcall() error {
 	if err != nil {
 		return err
 	}
-	f := all.byName[strings.ToLower(string(c.args[1]))]
+	f := all.byName[strings.ToLower(string(c.Args[1]))]
 	if f == nil {
-		return errorReply("Function not found")
+		return Error("Function not found")
 	}
-	keys, err := c.keyCount(errorReply("Bad number of keys provided"))
+	keys, err := c.keyCount(Error("Bad number of keys provided"))
 	if err != nil {
 		return err
 	}
 	return c.runScript(f.Name, f.Flags, keys, func(sc *script.Call) ([]byte, error) {
 		sc.Function = f.Name
-		return c.s.scripts.CallFunction(c.tx.Context(), f, sc, c.out)
+		return c.s.scripts.CallFunction(c.Tx.Context(), f, sc, c.Out)
 	})
 }
 
 // functionSubcommands holds the subcommands of FUNCTION.
 var functionSubcommands = newSubcommands("function",
-	&tableRow{Spec: Spec{name: "load", arity: -3, writes: true}, do: (*call).functionLoad},
-	&tableRow{Spec: Spec{name: "delete", arity: 3, writes: true}, do: (*call).functionDelete},
-	&tableRow{Spec: Spec{name: "flush", arity: -2, writes: true}, do: func(c *call) error {
+	&tableRow{Spec: Spec{Name: "load", Arity: -3, Writes: true}, do: (*call).functionLoad},
+	&tableRow{Spec: Spec{Name: "delete", Arity: 3, Writes: true}, do: (*call).functionDelete},
+	&tableRow{Spec: Spec{Name: "flush", Arity: -2, Writes: true}, do: func(c *call) error {
 		switch {
-		case len(c.args) > 3:
-			return badSubcommand(c.args)
-		case !validFlushArgs(c.args):
-			return errorReply("FUNCTION FLUSH only supports SYNC|ASYNC option")
+		case len(c.Args) > 3:
+			return BadSubcommand(c.Args)
+		case !validFlushArgs(c.Args):
+			return Error("FUNCTION FLUSH only supports SYNC|ASYNC option")
 		}
-		c.ok()
-		return c.tx.Put(functionsName, nil)
+		c.OK()
+		return c.Tx.Put(FunctionsName, nil)
 	}},
-	&tableRow{Spec: Spec{name: "list", arity: -2}, do: (*call).functionList},
-	&tableRow{Spec: Spec{name: "stats", arity: 2}, do: (*call).functionStats},
-	&tableRow{Spec: Spec{name: "kill", arity: 2},
-		run: func(n *clientConn, _ [][]byte) staticReply { return n.s.kill(true) }},
-	&tableRow{Spec: Spec{name: "dump", arity: 2}, run: noDump},
-	&tableRow{Spec: Spec{name: "restore", arity: -3, acl: "write"}, run: noDump},
+	&tableRow{Spec: Spec{Name: "list", Arity: -2}, do: (*call).functionList},
+	&tableRow{Spec: Spec{Name: "stats", Arity: 2}, do: (*call).functionStats},
+	&tableRow{Spec: Spec{Name: "kill", Arity: 2},
+		run: func(n *clientConn, _ [][]byte) Static { return n.s.kill(true) }},
+	&tableRow{Spec: Spec{Name: "dump", Arity: 2}, run: noDump},
+	&tableRow{Spec: Spec{Name: "restore", Arity: -3, ACL: "write"}, run: noDump},
 	helpSubcommand("FUNCTION",
 		"LOAD [REPLACE] <FUNCTION CODE>",
 		"    Create a new library with the given library name and code.",
@@ -179,17 +179,17 @@ var functionSubcommands = newSubcommands("function",
 		"    Delete all the libraries."))
 
 // noDump rejects FUNCTION DUMP and FUNCTION RESTORE, because their Redis-specific payload format is not implemented.
-func noDump(*clientConn, [][]byte) staticReply {
-	return codedError(codeUnsupported,
+func noDump(*clientConn, [][]byte) Static {
+	return CodedError(CodeUnsupported,
 		"there is no FUNCTION DUMP and RESTORE here: use FUNCTION LIST WITHCODE and FUNCTION LOAD")
 }
 
 // functionLoad executes FUNCTION LOAD [REPLACE] code.
 func (c *call) functionLoad() error {
-	options, text := c.args[2:len(c.args)-1], c.args[len(c.args)-1]
+	options, text := c.Args[2:len(c.Args)-1], c.Args[len(c.Args)-1]
 	for _, option := range options {
-		if !is(option, "REPLACE") {
-			return errorReply("Unknown option given: " + string(option))
+		if !ArgIs(option, "REPLACE") {
+			return Error("Unknown option given: " + string(option))
 		}
 	}
 	if c.s.isFull() {
@@ -205,10 +205,10 @@ func (c *call) functionLoad() error {
 	}
 	i, found := all.find(l.Name)
 	if found && len(options) == 0 {
-		return errorReply("Library '" + l.Name + "' already exists")
+		return Error("Library '" + l.Name + "' already exists")
 	}
 	if found && all.libraries[i].Text == l.Text {
-		c.text(l.Name)
+		c.Text(l.Name)
 		return nil
 	}
 	if err := c.compileLibrary(l); err != nil {
@@ -222,10 +222,10 @@ func (c *call) functionLoad() error {
 	}
 	for _, f := range l.Functions {
 		if other := all.byName[strings.ToLower(f.Name)]; other != nil && other.Library().Name != l.Name {
-			return errorReply("Function " + f.Name + " already exists")
+			return Error("Function " + f.Name + " already exists")
 		}
 	}
-	c.text(l.Name)
+	c.Text(l.Name)
 	return c.storeFunctions(libraries)
 }
 
@@ -235,11 +235,11 @@ func (c *call) functionDelete() error {
 	if err != nil {
 		return err
 	}
-	i, found := all.find(string(c.args[2]))
+	i, found := all.find(string(c.Args[2]))
 	if !found {
-		return errorReply("Library not found")
+		return Error("Library not found")
 	}
-	c.ok()
+	c.OK()
 	return c.storeFunctions(slices.Delete(slices.Clone(all.libraries), i, i+1))
 }
 
@@ -247,17 +247,17 @@ func (c *call) functionDelete() error {
 func (c *call) functionList() error {
 	var pattern []byte
 	withCode := false
-	for i := 2; i < len(c.args); i++ {
+	for i := 2; i < len(c.Args); i++ {
 		switch {
-		case !withCode && is(c.args[i], "WITHCODE"):
+		case !withCode && ArgIs(c.Args[i], "WITHCODE"):
 			withCode = true
-		case pattern == nil && is(c.args[i], "LIBRARYNAME"):
-			if i++; i == len(c.args) {
-				return errorReply("library name argument was not given")
+		case pattern == nil && ArgIs(c.Args[i], "LIBRARYNAME"):
+			if i++; i == len(c.Args) {
+				return Error("library name argument was not given")
 			}
-			pattern = c.args[i]
+			pattern = c.Args[i]
 		default:
-			return errorReply("Unknown argument " + string(c.args[i]))
+			return Error("Unknown argument " + string(c.Args[i]))
 		}
 	}
 	all, err := c.functions()
@@ -266,33 +266,33 @@ func (c *call) functionList() error {
 	}
 	libraries := all.libraries
 	if pattern != nil {
-		m := newMatcher(strings.ToLower(string(pattern)))
+		m := NewMatcher(strings.ToLower(string(pattern)))
 		libraries = slices.DeleteFunc(slices.Clone(libraries), func(l *script.Library) bool {
-			return !m.matches(strings.ToLower(l.Name))
+			return !m.Matches(strings.ToLower(l.Name))
 		})
 		if m.GaveUp() {
-			return slowPattern
+			return SlowPattern
 		}
 	}
-	c.array(len(libraries))
+	c.Array(len(libraries))
 	for _, l := range libraries {
 		if withCode {
-			c.mapHeader(4)
+			c.MapHeader(4)
 		} else {
-			c.mapHeader(3)
+			c.MapHeader(3)
 		}
-		c.text("library_name")
-		c.text(l.Name)
-		c.text("engine")
-		c.text("LUA")
-		c.text("functions")
-		c.array(len(l.Functions))
+		c.Text("library_name")
+		c.Text(l.Name)
+		c.Text("engine")
+		c.Text("LUA")
+		c.Text("functions")
+		c.Array(len(l.Functions))
 		for _, f := range l.Functions {
 			c.function(f)
 		}
 		if withCode {
-			c.text("library_code")
-			c.text(l.Text)
+			c.Text("library_code")
+			c.Text(l.Text)
 		}
 	}
 	return nil
@@ -300,20 +300,20 @@ func (c *call) functionList() error {
 
 // function appends the name, description and flags of f to a FUNCTION LIST reply.
 func (c *call) function(f *script.Function) {
-	c.mapHeader(3)
-	c.text("name")
-	c.text(f.Name)
-	c.text("description")
+	c.MapHeader(3)
+	c.Text("name")
+	c.Text(f.Name)
+	c.Text("description")
 	if f.Description == nil {
-		c.null()
+		c.Null()
 	} else {
-		c.text(*f.Description)
+		c.Text(*f.Description)
 	}
-	c.text("flags")
+	c.Text("flags")
 	flags := f.Flags.Names()
-	c.setHeader(len(flags))
+	c.SetHeader(len(flags))
 	for _, flag := range flags {
-		c.status(flag)
+		c.Status(flag)
 	}
 }
 
@@ -323,29 +323,29 @@ func (c *call) functionStats() error {
 	if err != nil {
 		return err
 	}
-	c.mapHeader(2)
-	c.text("running_script")
+	c.MapHeader(2)
+	c.Text("running_script")
 	if name, args, took := c.s.scripts.Running(); name == "" {
-		c.null()
+		c.Null()
 	} else {
-		c.mapHeader(3)
-		c.text("name")
-		c.text(name)
-		c.text("command")
-		c.array(len(args))
+		c.MapHeader(3)
+		c.Text("name")
+		c.Text(name)
+		c.Text("command")
+		c.Array(len(args))
 		for _, arg := range args {
-			c.text(arg)
+			c.Text(arg)
 		}
-		c.text("duration_ms")
-		c.number(took.Milliseconds())
+		c.Text("duration_ms")
+		c.Number(took.Milliseconds())
 	}
-	c.text("engines")
-	c.mapHeader(1)
-	c.text("LUA")
-	c.mapHeader(2)
-	c.text("libraries_count")
-	c.number(int64(len(all.libraries)))
-	c.text("functions_count")
-	c.number(int64(len(all.byName)))
+	c.Text("engines")
+	c.MapHeader(1)
+	c.Text("LUA")
+	c.MapHeader(2)
+	c.Text("libraries_count")
+	c.Number(int64(len(all.libraries)))
+	c.Text("functions_count")
+	c.Number(int64(len(all.byName)))
 	return nil
 }

@@ -12,71 +12,71 @@ import (
 // hashCommands returns the specs of the commands for hashes.
 func hashCommands() []*Spec {
 	return []*Spec{
-		{name: "hget", arity: 3, keys: oneKey, Do: on(wire.TypeHash, (*Call).lookupOne)},
-		{name: "hmget", arity: -3, keys: oneKey, amplifies: true, Do: on(wire.TypeHash, (*Call).lookupMany)},
-		{name: "hgetall", arity: 2, keys: oneKey, Do: on(wire.TypeHash, (*Call).hgetall)},
-		{name: "hkeys", arity: 2, keys: oneKey, Do: on(wire.TypeHash, (*Call).hkeys)},
-		{name: "hvals", arity: 2, keys: oneKey, Do: on(wire.TypeHash, (*Call).hkeys)},
-		{name: "hlen", arity: 2, keys: oneKey, Do: on(wire.TypeHash, (*Call).length)},
-		{name: "hstrlen", arity: 3, keys: oneKey, Do: on(wire.TypeHash, (*Call).hstrlen)},
-		{name: "hexists", arity: 3, keys: oneKey, Do: on(wire.TypeHash, (*Call).has)},
-		{name: "hrandfield", arity: -2, keys: oneKey, amplifies: true,
+		{Name: "hget", Arity: 3, Keys: OneKey, Do: on(wire.TypeHash, (*Call).lookupOne)},
+		{Name: "hmget", Arity: -3, Keys: OneKey, Amplifies: true, Do: on(wire.TypeHash, (*Call).lookupMany)},
+		{Name: "hgetall", Arity: 2, Keys: OneKey, Do: on(wire.TypeHash, (*Call).hgetall)},
+		{Name: "hkeys", Arity: 2, Keys: OneKey, Do: on(wire.TypeHash, (*Call).hkeys)},
+		{Name: "hvals", Arity: 2, Keys: OneKey, Do: on(wire.TypeHash, (*Call).hkeys)},
+		{Name: "hlen", Arity: 2, Keys: OneKey, Do: on(wire.TypeHash, (*Call).length)},
+		{Name: "hstrlen", Arity: 3, Keys: OneKey, Do: on(wire.TypeHash, (*Call).hstrlen)},
+		{Name: "hexists", Arity: 3, Keys: OneKey, Do: on(wire.TypeHash, (*Call).has)},
+		{Name: "hrandfield", Arity: -2, Keys: OneKey, Amplifies: true,
 			Do: func(c *Call) error { return c.random(wire.TypeHash, "WITHVALUES") }},
-		{name: "hscan", arity: -3, keys: oneKey, Do: func(c *Call) error { return c.scanCollection(wire.TypeHash) }},
+		{Name: "hscan", Arity: -3, Keys: OneKey, Do: func(c *Call) error { return c.scanCollection(wire.TypeHash) }},
 
-		{name: "hset", arity: -4, keys: oneKey, writes: true, Do: (*Call).hset},
-		{name: "hmset", arity: -4, keys: oneKey, writes: true, Do: (*Call).hset},
-		{name: "hsetnx", arity: 4, keys: oneKey, writes: true, Do: on(wire.TypeHash, (*Call).hsetNX)},
-		{name: "hdel", arity: -3, keys: oneKey, writes: true, frees: true, Do: on(wire.TypeHash, (*Call).remove)},
-		{name: "hincrby", arity: 4, keys: oneKey, writes: true, Do: (*Call).hincrBy},
-		{name: "hincrbyfloat", arity: 4, keys: oneKey, writes: true, Do: (*Call).hincrByFloat},
+		{Name: "hset", Arity: -4, Keys: OneKey, Writes: true, Do: (*Call).hset},
+		{Name: "hmset", Arity: -4, Keys: OneKey, Writes: true, Do: (*Call).hset},
+		{Name: "hsetnx", Arity: 4, Keys: OneKey, Writes: true, Do: on(wire.TypeHash, (*Call).hsetNX)},
+		{Name: "hdel", Arity: -3, Keys: OneKey, Writes: true, Frees: true, Do: on(wire.TypeHash, (*Call).remove)},
+		{Name: "hincrby", Arity: 4, Keys: OneKey, Writes: true, Do: (*Call).hincrBy},
+		{Name: "hincrbyfloat", Arity: 4, Keys: OneKey, Writes: true, Do: (*Call).hincrByFloat},
 	}
 }
 
 func (c *Call) hgetall(h *openCollection) error {
 	const head = 8 // typical size in bytes of the RESP framing around a bulk string
 	size := h.Size() + 2*head*h.Len() + head
-	if !c.fits(size) {
-		return replyTooLarge
+	if !c.Fits(size) {
+		return TooLarge
 	}
-	out := c.appendMap(slices.Grow(c.out, size), h.Len())
+	out := c.AppendMap(slices.Grow(c.Out, size), h.Len())
 	for _, e := range h.All() {
-		out = appendBulk(appendBulk(out, e.Key), e.Value)
+		out = AppendBulk(AppendBulk(out, e.Key), e.Value)
 	}
-	c.out = out
+	c.Out = out
 	return nil
 }
 
 // hkeys executes HKEYS and HVALS.
 func (c *Call) hkeys(h *openCollection) error {
-	c.array(h.Len())
+	c.Array(h.Len())
 	for _, e := range h.All() {
-		if c.is("hkeys") {
-			c.bulk(e.Key)
+		if c.Is("hkeys") {
+			c.Bulk(e.Key)
 		} else {
-			c.bulk(e.Value)
+			c.Bulk(e.Value)
 		}
 	}
 	return nil
 }
 
 func (c *Call) hstrlen(h *openCollection) error {
-	e, _ := h.Get(c.args[2])
-	c.number(int64(len(e.Value)))
+	e, _ := h.Get(c.Args[2])
+	c.Number(int64(len(e.Value)))
 	return nil
 }
 
 // hset executes HSET and HMSET, whose arguments are "key field value [field value ...]".
 func (c *Call) hset() error {
-	if len(c.args)%2 == 1 {
-		return wrongArity(c.Spec.name)
+	if len(c.Args)%2 == 1 {
+		return WrongArity(c.Spec.Name)
 	}
-	h, err := c.open(c.args[1], wire.TypeHash)
+	h, err := c.open(c.Args[1], wire.TypeHash)
 	if err != nil {
 		return err
 	}
 	added := int64(0)
-	slots, err := c.slots(h, everyNth(c.args[2:], 2))
+	slots, err := c.slots(h, everyNth(c.Args[2:], 2))
 	if err != nil {
 		return err
 	}
@@ -84,75 +84,75 @@ func (c *Call) hset() error {
 		if !s.Has {
 			added++
 		}
-		s.Has, s.Value = true, c.args[2*i+3]
+		s.Has, s.Value = true, c.Args[2*i+3]
 	}
-	if c.is("hset") {
-		c.number(added)
+	if c.Is("hset") {
+		c.Number(added)
 	} else {
-		c.ok()
+		c.OK()
 	}
 	return c.storeCollection(h, slots.Value(), notify.HSet)
 }
 
 func (c *Call) hsetNX(h *openCollection) error {
-	slots := h.Slots(c.args[2:3])
+	slots := h.Slots(c.Args[2:3])
 	s := slots.Each[0]
-	c.boolean(!s.Has)
+	c.Boolean(!s.Has)
 	if s.Has {
 		return nil
 	}
-	s.Has, s.Value = true, c.args[3]
+	s.Has, s.Value = true, c.Args[3]
 	return c.storeCollection(h, slots.Value(), notify.HSet)
 }
 
 func (c *Call) hincrBy() error {
-	delta, isNumber := integer(c.args[3])
+	delta, isNumber := ParseInt(c.Args[3])
 	if !isNumber {
-		return notInteger
+		return NotInteger
 	}
-	h, err := c.open(c.args[1], wire.TypeHash)
+	h, err := c.open(c.Args[1], wire.TypeHash)
 	if err != nil {
 		return err
 	}
-	slots := h.Slots(c.args[2:3])
+	slots := h.Slots(c.Args[2:3])
 	s, n := slots.Each[0], int64(0)
 	if s.Has {
-		if n, isNumber = integer(s.Value); !isNumber {
-			return staticReply("-ERR hash value is not an integer\r\n")
+		if n, isNumber = ParseInt(s.Value); !isNumber {
+			return Static("-ERR hash value is not an integer\r\n")
 		}
 	}
 	if n, err = addIntegers(n, delta); err != nil {
 		return err
 	}
 	s.Has, s.Value = true, strconv.AppendInt(nil, n, 10)
-	c.number(n)
+	c.Number(n)
 	return c.storeCollection(h, slots.Value(), notify.HIncrBy)
 }
 
 func (c *Call) hincrByFloat() error {
-	switch _, err := addFloats(c.args[3]); {
+	switch _, err := addFloats(c.Args[3]); {
 	case errors.Is(err, infinite):
-		return staticReply("-ERR value is NaN or Infinity\r\n")
+		return Static("-ERR value is NaN or Infinity\r\n")
 	case err != nil:
 		return err
 	}
-	h, err := c.open(c.args[1], wire.TypeHash)
+	h, err := c.open(c.Args[1], wire.TypeHash)
 	if err != nil {
 		return err
 	}
-	slots := h.Slots(c.args[2:3])
-	s, texts := slots.Each[0], c.args[3:]
+	slots := h.Slots(c.Args[2:3])
+	s, texts := slots.Each[0], c.Args[3:]
 	if s.Has {
-		texts = [][]byte{s.Value, c.args[3]}
+		texts = [][]byte{s.Value, c.Args[3]}
 	}
 	sum, err := addFloats(texts...)
 	switch {
 	case errors.Is(err, notFloat):
-		return staticReply("-ERR hash value is not a float\r\n")
+		return Static("-ERR hash value is not a float\r\n")
 	case err != nil:
 		return err
 	}
 	s.Has, s.Value = true, []byte(sum)
-	c.text(sum)
+	c.Text(sum)
 	return c.storeCollection(h, slots.Value(), notify.HIncrByFloat)
 }

@@ -9,16 +9,16 @@ import (
 // hyperLogLogCommands returns the specs of the commands for HyperLogLog values, which are stored as strings.
 func hyperLogLogCommands() []*Spec {
 	return []*Spec{
-		{name: "pfadd", arity: -2, keys: oneKey, writes: true, Do: (*Call).pfAdd},
-		{name: "pfcount", arity: -2, keys: allKeys, Do: (*Call).pfCount},
-		{name: "pfmerge", arity: -2, keys: allKeys, writes: true, Do: (*Call).pfMerge},
+		{Name: "pfadd", Arity: -2, Keys: OneKey, Writes: true, Do: (*Call).pfAdd},
+		{Name: "pfcount", Arity: -2, Keys: AllKeys, Do: (*Call).pfCount},
+		{Name: "pfmerge", Arity: -2, Keys: AllKeys, Writes: true, Do: (*Call).pfMerge},
 	}
 }
 
 // mergeSketches returns the union of the HyperLogLog values under keys, and the record of the first key. A key that
 // does not exist counts as an empty set, and its record is nil.
 func (c *Call) mergeSketches(keys [][]byte) (*hyperloglog.Sketch, *wire.Record, error) {
-	if err := c.reserve(hyperloglog.MemoryCost); err != nil {
+	if err := c.Reserve(hyperloglog.MemoryCost); err != nil {
 		return nil, nil, err
 	}
 	var first *wire.Record
@@ -33,9 +33,9 @@ func (c *Call) mergeSketches(keys [][]byte) (*hyperloglog.Sketch, *wire.Record, 
 		}
 		switch sketch.Merge(r.Value) {
 		case hyperloglog.ErrType:
-			return nil, nil, codedError("WRONGTYPE", "Key is not a valid HyperLogLog string value.")
+			return nil, nil, CodedError("WRONGTYPE", "Key is not a valid HyperLogLog string value.")
 		case hyperloglog.ErrCorrupt:
-			return nil, nil, codedError("INVALIDOBJ", "Corrupted HLL object detected")
+			return nil, nil, CodedError("INVALIDOBJ", "Corrupted HLL object detected")
 		}
 		if i == 0 {
 			first = r
@@ -46,38 +46,38 @@ func (c *Call) mergeSketches(keys [][]byte) (*hyperloglog.Sketch, *wire.Record, 
 
 // pfAdd executes PFADD key [element ...]. It writes the key only if the key is new or a register has changed.
 func (c *Call) pfAdd() error {
-	sketch, old, err := c.mergeSketches(c.args[1:2])
+	sketch, old, err := c.mergeSketches(c.Args[1:2])
 	if err != nil {
 		return err
 	}
 	changed := old == nil
-	for _, element := range c.args[2:] {
+	for _, element := range c.Args[2:] {
 		changed = sketch.Add(element) || changed
 	}
 	if !changed {
-		c.number(0)
+		c.Number(0)
 		return nil
 	}
-	c.number(1)
+	c.Number(1)
 	return c.updateString(old, sketch.Value(), notify.PFAdd)
 }
 
 // pfCount executes PFCOUNT key [key ...]. Unlike Redis, it does not cache the estimate in the value, because that would
 // turn a read into a write.
 func (c *Call) pfCount() error {
-	sketch, _, err := c.mergeSketches(c.args[1:])
+	sketch, _, err := c.mergeSketches(c.Args[1:])
 	if err == nil {
-		c.number(sketch.Count())
+		c.Number(sketch.Count())
 	}
 	return err
 }
 
 // pfMerge executes PFMERGE destination [source ...].
 func (c *Call) pfMerge() error {
-	sketch, old, err := c.mergeSketches(c.args[1:])
+	sketch, old, err := c.mergeSketches(c.Args[1:])
 	if err != nil {
 		return err
 	}
-	c.ok()
+	c.OK()
 	return c.updateString(old, sketch.Value(), notify.PFAdd)
 }

@@ -10,41 +10,41 @@ import (
 // keyCommands returns the specs of the commands that work on keys of any type.
 func keyCommands() []*Spec {
 	return []*Spec{
-		{name: "del", arity: -2, keys: allKeys, writes: true, frees: true, metaOnly: true, splittable: true,
-			request: (*Call).plainDelete, stored: (*Call).boolean, Do: (*Call).countKeys},
-		{name: "unlink", arity: -2, keys: allKeys, writes: true, frees: true, metaOnly: true, splittable: true,
-			request: (*Call).plainDelete, stored: (*Call).boolean, Do: (*Call).countKeys},
-		{name: "exists", arity: -2, keys: allKeys, metaOnly: true, Do: (*Call).countKeys},
-		{name: "touch", arity: -2, keys: allKeys, metaOnly: true, Do: (*Call).countKeys},
-		{name: "type", arity: 2, keys: oneKey, metaOnly: true, Do: (*Call).typeOf},
-		{name: "rename", arity: 3, keys: twoKeys, writes: true, frees: true, Do: (*Call).rename},
-		{name: "renamenx", arity: 3, keys: twoKeys, writes: true, frees: true, Do: (*Call).rename},
-		{name: "copy", arity: -3, keys: twoKeys, writes: true, Do: (*Call).copy},
-		{name: "dump", arity: 2, keys: oneKey, Do: (*Call).dump},
-		{name: "restore", arity: -4, keys: oneKey, writes: true, metaOnly: true, blind: replaces, acl: "dangerous",
+		{Name: "del", Arity: -2, Keys: AllKeys, Writes: true, Frees: true, MetaOnly: true, Splittable: true,
+			Request: (*Call).plainDelete, Stored: (*Call).Boolean, Do: (*Call).countKeys},
+		{Name: "unlink", Arity: -2, Keys: AllKeys, Writes: true, Frees: true, MetaOnly: true, Splittable: true,
+			Request: (*Call).plainDelete, Stored: (*Call).Boolean, Do: (*Call).countKeys},
+		{Name: "exists", Arity: -2, Keys: AllKeys, MetaOnly: true, Do: (*Call).countKeys},
+		{Name: "touch", Arity: -2, Keys: AllKeys, MetaOnly: true, Do: (*Call).countKeys},
+		{Name: "type", Arity: 2, Keys: OneKey, MetaOnly: true, Do: (*Call).typeOf},
+		{Name: "rename", Arity: 3, Keys: TwoKeys, Writes: true, Frees: true, Do: (*Call).rename},
+		{Name: "renamenx", Arity: 3, Keys: TwoKeys, Writes: true, Frees: true, Do: (*Call).rename},
+		{Name: "copy", Arity: -3, Keys: TwoKeys, Writes: true, Do: (*Call).copy},
+		{Name: "dump", Arity: 2, Keys: OneKey, Do: (*Call).dump},
+		{Name: "restore", Arity: -4, Keys: OneKey, Writes: true, MetaOnly: true, Blind: replaces, ACL: "dangerous",
 			Do: (*Call).restore},
 		// MIGRATE sends RESTORE-ASKING instead of RESTORE if the source is a node of a Redis Cluster.
-		{name: "restore-asking", arity: -4, keys: oneKey, writes: true, metaOnly: true, blind: replaces,
-			acl: "dangerous", Do: (*Call).restore},
-		{name: "move", arity: 3, keys: oneKey, writes: true, frees: true, Do: (*Call).move},
+		{Name: "restore-asking", Arity: -4, Keys: OneKey, Writes: true, MetaOnly: true, Blind: replaces,
+			ACL: "dangerous", Do: (*Call).restore},
+		{Name: "move", Arity: 3, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).move},
 
-		{name: "ttl", arity: 2, keys: oneKey, metaOnly: true, Do: (*Call).ttl},
-		{name: "pttl", arity: 2, keys: oneKey, metaOnly: true, Do: (*Call).ttl},
-		{name: "expiretime", arity: 2, keys: oneKey, metaOnly: true, Do: (*Call).ttl},
-		{name: "pexpiretime", arity: 2, keys: oneKey, metaOnly: true, Do: (*Call).ttl},
-		{name: "expire", arity: -3, keys: oneKey, writes: true, frees: true, metaOnly: true, Do: (*Call).expire},
-		{name: "pexpire", arity: -3, keys: oneKey, writes: true, frees: true, metaOnly: true, Do: (*Call).expire},
-		{name: "expireat", arity: -3, keys: oneKey, writes: true, frees: true, metaOnly: true, Do: (*Call).expire},
-		{name: "pexpireat", arity: -3, keys: oneKey, writes: true, frees: true, metaOnly: true, Do: (*Call).expire},
-		{name: "persist", arity: 2, keys: oneKey, writes: true, frees: true, metaOnly: true, Do: (*Call).persist},
+		{Name: "ttl", Arity: 2, Keys: OneKey, MetaOnly: true, Do: (*Call).ttl},
+		{Name: "pttl", Arity: 2, Keys: OneKey, MetaOnly: true, Do: (*Call).ttl},
+		{Name: "expiretime", Arity: 2, Keys: OneKey, MetaOnly: true, Do: (*Call).ttl},
+		{Name: "pexpiretime", Arity: 2, Keys: OneKey, MetaOnly: true, Do: (*Call).ttl},
+		{Name: "expire", Arity: -3, Keys: OneKey, Writes: true, Frees: true, MetaOnly: true, Do: (*Call).expire},
+		{Name: "pexpire", Arity: -3, Keys: OneKey, Writes: true, Frees: true, MetaOnly: true, Do: (*Call).expire},
+		{Name: "expireat", Arity: -3, Keys: OneKey, Writes: true, Frees: true, MetaOnly: true, Do: (*Call).expire},
+		{Name: "pexpireat", Arity: -3, Keys: OneKey, Writes: true, Frees: true, MetaOnly: true, Do: (*Call).expire},
+		{Name: "persist", Arity: 2, Keys: OneKey, Writes: true, Frees: true, MetaOnly: true, Do: (*Call).persist},
 
-		{name: "object", arity: -2, Subcommands: objectSubcommands},
-		{name: "keys", arity: 2, acl: "dangerous", Do: (*Call).listKeys},
-		{name: "scan", arity: -2, Do: (*Call).scan},
-		{name: "randomkey", arity: 1, Do: (*Call).randomKey},
-		{name: "dbsize", arity: 1, Do: (*Call).dbSize},
-		{name: "flushall", arity: -1, acl: "dangerous", writes: true, frees: true, Do: (*Call).flush},
-		{name: "flushdb", arity: -1, acl: "dangerous", writes: true, frees: true, Do: (*Call).flush},
+		{Name: "object", Arity: -2, Subcommands: objectSubcommands},
+		{Name: "keys", Arity: 2, ACL: "dangerous", Do: (*Call).listKeys},
+		{Name: "scan", Arity: -2, Do: (*Call).scan},
+		{Name: "randomkey", Arity: 1, Do: (*Call).randomKey},
+		{Name: "dbsize", Arity: 1, Do: (*Call).dbSize},
+		{Name: "flushall", Arity: -1, ACL: "dangerous", Writes: true, Frees: true, Do: (*Call).flush},
+		{Name: "flushdb", Arity: -1, ACL: "dangerous", Writes: true, Frees: true, Do: (*Call).flush},
 	}
 }
 
@@ -52,14 +52,14 @@ func keyCommands() []*Spec {
 // which requires the command to have exactly one key.
 func (c *Call) plainDelete(r *store.Request) bool {
 	r.Op = store.Erase
-	return len(c.args) == 2
+	return len(c.Args) == 2
 }
 
 // countKeys executes EXISTS, TOUCH, DEL and UNLINK. It replies with the number of keys that exist; DEL and UNLINK also
 // delete those keys.
 func (c *Call) countKeys() error {
 	n := 0
-	for _, key := range c.args[1:] {
+	for _, key := range c.Args[1:] {
 		r, err := c.getMeta(key)
 		if err != nil {
 			return err
@@ -67,41 +67,41 @@ func (c *Call) countKeys() error {
 		if r == nil {
 			continue
 		}
-		if n++; c.Spec.writes {
+		if n++; c.Spec.Writes {
 			if err := c.put(key, nil, notify.Del); err != nil {
 				return err
 			}
 		}
 	}
-	c.sum(n)
+	c.Sum(n)
 	return nil
 }
 
-// sum replies with n, the number of keys or elements that the command has counted. A reply of 0 is recorded as a miss
+// Sum replies with n, the number of keys or elements that the command has counted. A reply of 0 is recorded as a miss
 // in the statistics.
-func (c *Call) sum(n int) {
-	c.number(int64(n))
-	if c.outcome = wire.OK; n == 0 {
-		c.outcome = wire.NotOK
+func (c *Call) Sum(n int) {
+	c.Number(int64(n))
+	if c.Outcome = wire.OK; n == 0 {
+		c.Outcome = wire.NotOK
 	}
 }
 
 func (c *Call) typeOf() error {
-	r, err := c.getMeta(c.args[1])
+	r, err := c.getMeta(c.Args[1])
 	if err != nil {
 		return err
 	}
 	if r == nil {
-		c.status("none")
+		c.Status("none")
 	} else {
-		c.status(r.Type.String())
+		c.Status(r.Type.String())
 	}
 	return nil
 }
 
 // rename executes RENAME and RENAMENX, whose arguments are "key newkey".
 func (c *Call) rename() error {
-	from, to := c.args[1], c.args[2]
+	from, to := c.Args[1], c.Args[2]
 	r, err := c.get(from)
 	if err != nil {
 		return err
@@ -109,10 +109,10 @@ func (c *Call) rename() error {
 	if r == nil {
 		return noSuchKey
 	}
-	nx := c.is("renamenx")
+	nx := c.Is("renamenx")
 	if nx {
 		if old, err := c.getMeta(to); old != nil || err != nil {
-			c.boolean(false)
+			c.Boolean(false)
 			return err
 		}
 	}
@@ -120,7 +120,7 @@ func (c *Call) rename() error {
 		if err := c.put(from, nil); err != nil {
 			return err
 		}
-		c.tx.MarkMoved(store.Name{DB: c.db, Key: string(from)})
+		c.Tx.MarkMoved(store.Name{DB: c.DB, Key: string(from)})
 		if err := c.putAnySize(to, withSameExpiry(r), notify.New); err != nil {
 			return err
 		}
@@ -128,133 +128,133 @@ func (c *Call) rename() error {
 		c.notify(to, notify.RenameTo)
 	}
 	if nx {
-		c.boolean(true)
+		c.Boolean(true)
 	} else {
-		c.ok()
+		c.OK()
 	}
 	return nil
 }
 
 // copy executes COPY source destination [DB db] [REPLACE].
 func (c *Call) copy() error {
-	from, to, db, replace := c.db, c.db, c.db, false
-	for rest := c.args[3:]; len(rest) > 0; rest = rest[1:] {
+	from, to, db, replace := c.DB, c.DB, c.DB, false
+	for rest := c.Args[3:]; len(rest) > 0; rest = rest[1:] {
 		switch {
-		case is(rest[0], "REPLACE"):
+		case ArgIs(rest[0], "REPLACE"):
 			replace = true
-		case is(rest[0], "DB") && len(rest) > 1:
+		case ArgIs(rest[0], "DB") && len(rest) > 1:
 			var err error
-			if to, err = databaseOf(rest[1]); err != nil {
+			if to, err = ParseDB(rest[1]); err != nil {
 				return err
 			}
 			rest = rest[1:]
 		default:
-			return syntaxError
+			return SyntaxError
 		}
 	}
-	if from == to && string(c.args[1]) == string(c.args[2]) {
+	if from == to && string(c.Args[1]) == string(c.Args[2]) {
 		return sameObject
 	}
-	r, err := c.get(c.args[1])
+	r, err := c.get(c.Args[1])
 	if r == nil || err != nil {
-		c.boolean(false)
+		c.Boolean(false)
 		return err
 	}
-	defer func() { c.db = db }()
-	c.db = to
+	defer func() { c.DB = db }()
+	c.DB = to
 	if !replace {
-		if old, err := c.getMeta(c.args[2]); old != nil || err != nil {
-			c.boolean(false)
+		if old, err := c.getMeta(c.Args[2]); old != nil || err != nil {
+			c.Boolean(false)
 			return err
 		}
 	}
-	c.db = from
+	c.DB = from
 	if r, err = c.flat(r); err != nil {
 		return err
 	}
-	c.db = to
-	c.boolean(true)
-	return c.putCopy(c.args[2], withSameExpiry(r), 0, notify.New, notify.CopyTo)
+	c.DB = to
+	c.Boolean(true)
+	return c.putCopy(c.Args[2], withSameExpiry(r), 0, notify.New, notify.CopyTo)
 }
 
 // move executes MOVE key db.
 func (c *Call) move() error {
-	from := c.db
-	to, err := databaseOf(c.args[2])
+	from := c.DB
+	to, err := ParseDB(c.Args[2])
 	if err != nil {
 		return err
 	}
 	if from == to {
 		return sameObject
 	}
-	r, err := c.get(c.args[1])
+	r, err := c.get(c.Args[1])
 	if r == nil || err != nil {
-		c.boolean(false)
+		c.Boolean(false)
 		return err
 	}
-	defer func() { c.db = from }()
-	c.db = to
-	if old, err := c.getMeta(c.args[1]); old != nil || err != nil {
-		c.boolean(false)
+	defer func() { c.DB = from }()
+	c.DB = to
+	if old, err := c.getMeta(c.Args[1]); old != nil || err != nil {
+		c.Boolean(false)
 		return err
 	}
-	c.db = from
+	c.DB = from
 	if r, err = c.flat(r); err != nil {
 		return err
 	}
-	c.db = to
-	c.boolean(true)
-	if err := c.putCopy(c.args[1], withSameExpiry(r), len(r.Value)); err != nil {
+	c.DB = to
+	c.Boolean(true)
+	if err := c.putCopy(c.Args[1], withSameExpiry(r), len(r.Value)); err != nil {
 		return err
 	}
-	c.db = from
-	err = c.put(c.args[1], nil, notify.MoveFrom)
-	c.db = to
-	c.notify(c.args[1], notify.MoveTo)
+	c.DB = from
+	err = c.put(c.Args[1], nil, notify.MoveFrom)
+	c.DB = to
+	c.notify(c.Args[1], notify.MoveTo)
 	return err
 }
 
 const (
-	noSuchKey  = staticReply("-ERR no such key\r\n")
-	sameObject = staticReply("-ERR source and destination objects are the same\r\n")
+	noSuchKey  = Static("-ERR no such key\r\n")
+	sameObject = Static("-ERR source and destination objects are the same\r\n")
 )
 
 // flush executes FLUSHALL and FLUSHDB. Function libraries survive the flush, and the ASYNC and SYNC options make no
 // difference.
 func (c *Call) flush() error {
 	switch {
-	case len(c.args) > 2 || len(c.args) == 2 && !is(c.args[1], "ASYNC") && !is(c.args[1], "SYNC"):
-		return syntaxError
+	case len(c.Args) > 2 || len(c.Args) == 2 && !ArgIs(c.Args[1], "ASYNC") && !ArgIs(c.Args[1], "SYNC"):
+		return SyntaxError
 	case !c.Settings.AllowFlush:
-		return noFlush
+		return NoFlush
 	}
 	var functions *wire.Record
-	if c.db == functionsName.DB || c.is("flushall") {
+	if c.DB == FunctionsName.DB || c.Is("flushall") {
 		var err error
 		if functions, err = c.keepFunctions(); err != nil {
 			return err
 		}
 	}
 	for db := range uint8(wire.Databases) {
-		if db == c.db || c.is("flushall") {
-			if err := c.tx.Empty(db); err != nil {
+		if db == c.DB || c.Is("flushall") {
+			if err := c.Tx.Empty(db); err != nil {
 				return err
 			}
 		}
 	}
-	c.ok()
+	c.OK()
 	if functions != nil {
-		return c.tx.Put(functionsName, functions)
+		return c.Tx.Put(FunctionsName, functions)
 	}
 	return nil
 }
 
-// functionsName is the internal key under which all Redis function libraries (FUNCTION LOAD) are stored. Its value is a
+// FunctionsName is the internal key under which all Redis function libraries (FUNCTION LOAD) are stored. Its value is a
 // hash from library name to source code.
 //
 // Using a single key lets all nodes see a change atomically, and lets FCALL read the libraries in the same transaction
 // as its other keys. Loading a library fails while any node runs distcache's first release, which cannot store hashes.
-var functionsName = store.Name{Key: internalkey.Functions}
+var FunctionsName = store.Name{Key: internalkey.Functions}
 
 // keepFunctions reads the record that holds the code loaded with FUNCTION LOAD. It returns nil if there is none.
 // FLUSHDB and FLUSHALL write this record back, so that Redis functions survive a flush.
@@ -262,15 +262,15 @@ var functionsName = store.Name{Key: internalkey.Functions}
 // The read is part of the flush's transaction. If another client loads a function meanwhile, the flush detects the
 // conflict and does not overwrite that function.
 func (c *Call) keepFunctions() (*wire.Record, error) {
-	if err := c.tx.Fetch([]store.Name{functionsName}, true); err != nil {
+	if err := c.Tx.Fetch([]store.Name{FunctionsName}, true); err != nil {
 		return nil, err
 	}
 	// A store without atomic transactions runs distcache's first release, and so holds no Redis functions. Skip the
 	// read, because such a store rejects a flush that depends on a read.
 	//
 	// Inside MULTI that rejection is wanted: it makes the server execute the queued commands one at a time, in order.
-	if !c.tx.Atomic() && !c.InMulti {
+	if !c.Tx.Atomic() && !c.InMulti {
 		return nil, nil
 	}
-	return c.tx.Get(functionsName)
+	return c.Tx.Get(FunctionsName)
 }

@@ -14,65 +14,65 @@ type match struct{ a, b, size int }
 func (c *Call) lcs() error {
 	var length, places, sizes bool
 	minLen := int64(0)
-	for rest := c.args[3:]; len(rest) > 0; rest = rest[1:] {
+	for rest := c.Args[3:]; len(rest) > 0; rest = rest[1:] {
 		switch {
-		case is(rest[0], "LEN"):
+		case ArgIs(rest[0], "LEN"):
 			length = true
-		case is(rest[0], "IDX"):
+		case ArgIs(rest[0], "IDX"):
 			places = true
-		case is(rest[0], "WITHMATCHLEN"):
+		case ArgIs(rest[0], "WITHMATCHLEN"):
 			sizes = true
-		case is(rest[0], "MINMATCHLEN") && len(rest) > 1:
+		case ArgIs(rest[0], "MINMATCHLEN") && len(rest) > 1:
 			var isNumber bool
-			if minLen, isNumber = integer(rest[1]); !isNumber {
-				return notInteger
+			if minLen, isNumber = ParseInt(rest[1]); !isNumber {
+				return NotInteger
 			}
 			rest = rest[1:]
 		default:
-			return syntaxError
+			return SyntaxError
 		}
 	}
 	if length && places {
-		return staticReply("-ERR If you want both the length and indexes, please just use IDX.\r\n")
+		return Static("-ERR If you want both the length and indexes, please just use IDX.\r\n")
 	}
-	a, _, err := c.str(c.args[1])
+	a, _, err := c.str(c.Args[1])
 	if err != nil {
 		return err
 	}
-	b, _, err := c.str(c.args[2])
+	b, _, err := c.str(c.Args[2])
 	if err != nil {
 		return err
 	}
 	if (len(a)+1)*(len(b)+1) > maxLCS {
-		return staticReply("-LIMIT Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len\r\n")
+		return Static("-LIMIT Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len\r\n")
 	}
-	if err := c.reserve(2*(len(a)+1)*(len(b)+1) + 2*sliceCost*min(len(a), len(b))); err != nil {
+	if err := c.Reserve(2*(len(a)+1)*(len(b)+1) + 2*SliceCost*min(len(a), len(b))); err != nil {
 		return err
 	}
 	common, matches := longestCommon(a, b)
 	switch {
 	case length:
-		c.number(int64(len(common)))
+		c.Number(int64(len(common)))
 	case !places:
-		c.bulk(common)
+		c.Bulk(common)
 	default:
 		matches = slices.DeleteFunc(matches, func(m match) bool { return int64(m.size) < minLen })
-		c.mapHeader(2)
-		c.text("matches")
-		c.array(len(matches))
+		c.MapHeader(2)
+		c.Text("matches")
+		c.Array(len(matches))
 		for _, m := range matches {
-			c.array(map[bool]int{false: 2, true: 3}[sizes])
+			c.Array(map[bool]int{false: 2, true: 3}[sizes])
 			for _, end := range []int{m.a, m.b} {
-				c.array(2)
-				c.number(int64(end - m.size))
-				c.number(int64(end - 1))
+				c.Array(2)
+				c.Number(int64(end - m.size))
+				c.Number(int64(end - 1))
 			}
 			if sizes {
-				c.number(int64(m.size))
+				c.Number(int64(m.size))
 			}
 		}
-		c.text("len")
-		c.number(int64(len(common)))
+		c.Text("len")
+		c.Number(int64(len(common)))
 	}
 	return nil
 }

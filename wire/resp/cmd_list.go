@@ -13,42 +13,42 @@ import (
 // listCommands returns the specs of the commands for lists.
 func listCommands() []*Spec {
 	return []*Spec{
-		{name: "llen", arity: 2, keys: oneKey, Do: on(wire.TypeList, (*Call).length)},
-		{name: "lrange", arity: 4, keys: oneKey, Do: (*Call).lrange},
-		{name: "lindex", arity: 3, keys: oneKey, Do: on(wire.TypeList, (*Call).lindex)},
-		{name: "lpos", arity: -3, keys: oneKey, Do: (*Call).lpos},
+		{Name: "llen", Arity: 2, Keys: OneKey, Do: on(wire.TypeList, (*Call).length)},
+		{Name: "lrange", Arity: 4, Keys: OneKey, Do: (*Call).lrange},
+		{Name: "lindex", Arity: 3, Keys: OneKey, Do: on(wire.TypeList, (*Call).lindex)},
+		{Name: "lpos", Arity: -3, Keys: OneKey, Do: (*Call).lpos},
 
-		{name: "lpush", arity: -3, keys: oneKey, writes: true, Do: on(wire.TypeList, (*Call).push)},
-		{name: "rpush", arity: -3, keys: oneKey, writes: true, Do: on(wire.TypeList, (*Call).push)},
-		{name: "lpushx", arity: -3, keys: oneKey, writes: true, Do: on(wire.TypeList, (*Call).push)},
-		{name: "rpushx", arity: -3, keys: oneKey, writes: true, Do: on(wire.TypeList, (*Call).push)},
-		{name: "lpop", arity: -2, keys: oneKey, writes: true, frees: true, Do: (*Call).lpop},
-		{name: "rpop", arity: -2, keys: oneKey, writes: true, frees: true, Do: (*Call).lpop},
-		{name: "lmpop", arity: -4, keys: noKeys, moreKeys: numKeysAt(1), writes: true, frees: true, Do: (*Call).lmpop},
-		{name: "lset", arity: 4, keys: oneKey, writes: true, Do: (*Call).lset},
-		{name: "linsert", arity: 5, keys: oneKey, writes: true, Do: (*Call).linsert},
-		{name: "lrem", arity: 4, keys: oneKey, writes: true, frees: true, Do: (*Call).lrem},
-		{name: "ltrim", arity: 4, keys: oneKey, writes: true, frees: true, Do: (*Call).ltrim},
-		{name: "lmove", arity: 5, keys: twoKeys, writes: true, Do: (*Call).lmove},
-		{name: "rpoplpush", arity: 3, keys: twoKeys, writes: true, Do: (*Call).lmove},
+		{Name: "lpush", Arity: -3, Keys: OneKey, Writes: true, Do: on(wire.TypeList, (*Call).push)},
+		{Name: "rpush", Arity: -3, Keys: OneKey, Writes: true, Do: on(wire.TypeList, (*Call).push)},
+		{Name: "lpushx", Arity: -3, Keys: OneKey, Writes: true, Do: on(wire.TypeList, (*Call).push)},
+		{Name: "rpushx", Arity: -3, Keys: OneKey, Writes: true, Do: on(wire.TypeList, (*Call).push)},
+		{Name: "lpop", Arity: -2, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).lpop},
+		{Name: "rpop", Arity: -2, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).lpop},
+		{Name: "lmpop", Arity: -4, Keys: NoKeys, MoreKeys: NumKeysAt(1), Writes: true, Frees: true, Do: (*Call).lmpop},
+		{Name: "lset", Arity: 4, Keys: OneKey, Writes: true, Do: (*Call).lset},
+		{Name: "linsert", Arity: 5, Keys: OneKey, Writes: true, Do: (*Call).linsert},
+		{Name: "lrem", Arity: 4, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).lrem},
+		{Name: "ltrim", Arity: 4, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).ltrim},
+		{Name: "lmove", Arity: 5, Keys: TwoKeys, Writes: true, Do: (*Call).lmove},
+		{Name: "rpoplpush", Arity: 3, Keys: TwoKeys, Writes: true, Do: (*Call).lmove},
 
-		{name: "blpop", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast, Do: blocking((*Call).popFirst)},
-		{name: "brpop", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast, Do: blocking((*Call).popFirst)},
-		{name: "blmpop", arity: -5, keys: noKeys, moreKeys: numKeysAt(2), writes: true, blocks: timeoutFirst,
+		{Name: "blpop", Arity: -3, Keys: AllButLast, Writes: true, Blocks: TimeoutLast, Do: blocking((*Call).popFirst)},
+		{Name: "brpop", Arity: -3, Keys: AllButLast, Writes: true, Blocks: TimeoutLast, Do: blocking((*Call).popFirst)},
+		{Name: "blmpop", Arity: -5, Keys: NoKeys, MoreKeys: NumKeysAt(2), Writes: true, Blocks: TimeoutFirst,
 			Do: blocking(func(c *Call) error { return c.popMany(wire.TypeList, 2, "LEFT", "RIGHT") })},
-		{name: "blmove", arity: 6, keys: twoKeys, writes: true, blocks: timeoutLast, Do: blocking((*Call).lmove)},
-		{name: "brpoplpush", arity: 4, keys: twoKeys, writes: true, blocks: timeoutLast, Do: blocking((*Call).lmove)},
+		{Name: "blmove", Arity: 6, Keys: TwoKeys, Writes: true, Blocks: TimeoutLast, Do: blocking((*Call).lmove)},
+		{Name: "brpoplpush", Arity: 4, Keys: TwoKeys, Writes: true, Blocks: TimeoutLast, Do: blocking((*Call).lmove)},
 	}
 }
 
 // listRange parses the arguments "key start stop" of LRANGE and LTRIM. It returns the list and the selected half-open
 // index range [i, j).
 func (c *Call) listRange() (h *openCollection, i, j int, err error) {
-	first, last, err := integers(c.args[2], c.args[3])
+	first, last, err := integers(c.Args[2], c.Args[3])
 	if err != nil {
 		return nil, 0, 0, err
 	}
-	if h, err = c.open(c.args[1], wire.TypeList); err != nil {
+	if h, err = c.open(c.Args[1], wire.TypeList); err != nil {
 		return nil, 0, 0, err
 	}
 	i, j = indexRange(first, last, h.Len())
@@ -60,12 +60,12 @@ func (c *Call) lrange() error {
 	if err != nil {
 		return err
 	}
-	c.array(j - i)
+	c.Array(j - i)
 	for k, e := range h.From(i) {
-		if k == j || c.replyFull {
+		if k == j || c.ReplyFull {
 			break
 		}
-		c.bulk(e.Key)
+		c.Bulk(e.Key)
 	}
 	return nil
 }
@@ -81,17 +81,17 @@ func (h *openCollection) resolveIndex(index int64) (i int, ok bool) {
 
 func (c *Call) lindex(h *openCollection) error {
 	if h.Len() == 0 { // A missing list yields null even if the index is invalid.
-		c.null()
+		c.Null()
 		return nil
 	}
-	index, isNumber := integer(c.args[2])
+	index, isNumber := ParseInt(c.Args[2])
 	if !isNumber {
-		return notInteger
+		return NotInteger
 	}
 	if i, ok := h.resolveIndex(index); ok {
-		c.bulk(h.Slice(i, i+1)[0].Key)
+		c.Bulk(h.Slice(i, i+1)[0].Key)
 	} else {
-		c.null()
+		c.Null()
 	}
 	return nil
 }
@@ -100,50 +100,50 @@ func (c *Call) lindex(h *openCollection) error {
 func (c *Call) lpos() error {
 	rank, count, maxLen, many := int64(1), int64(1), int64(0), false
 	var err error
-	for rest := c.args[3:]; len(rest) > 0; rest = rest[2:] {
+	for rest := c.Args[3:]; len(rest) > 0; rest = rest[2:] {
 		switch {
 		case len(rest) < 2:
-			return syntaxError
-		case is(rest[0], "RANK"):
+			return SyntaxError
+		case ArgIs(rest[0], "RANK"):
 			var isNumber bool
-			if rank, isNumber = integer(rest[1]); !isNumber {
-				return notInteger
+			if rank, isNumber = ParseInt(rest[1]); !isNumber {
+				return NotInteger
 			}
 			rank = max(rank, -math.MaxInt64)
 			if rank == 0 {
-				return errorReply("RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
+				return Error("RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
 					"or use negative to start from the end of the list")
 			}
-		case is(rest[0], "COUNT"):
+		case ArgIs(rest[0], "COUNT"):
 			many = true
 			count, err = parseCount(rest[1], "-ERR COUNT can't be negative\r\n")
-		case is(rest[0], "MAXLEN"):
+		case ArgIs(rest[0], "MAXLEN"):
 			maxLen, err = parseCount(rest[1], "-ERR MAXLEN can't be negative\r\n")
 		default:
-			return syntaxError
+			return SyntaxError
 		}
 		if err != nil {
 			return err
 		}
 	}
-	h, err := c.open(c.args[1], wire.TypeList)
+	h, err := c.open(c.Args[1], wire.TypeList)
 	if err != nil {
 		return err
 	}
-	found, err := c.positions(h, c.args[2], rank, count, maxLen)
+	found, err := c.positions(h, c.Args[2], rank, count, maxLen)
 	if err != nil {
 		return err
 	}
 	switch {
 	case many:
-		c.array(len(found))
+		c.Array(len(found))
 		for _, i := range found {
-			c.number(int64(i))
+			c.Number(int64(i))
 		}
 	case len(found) == 0:
-		c.null()
+		c.Null()
 	default:
-		c.number(int64(found[0]))
+		c.Number(int64(found[0]))
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func (c *Call) positions(h *openCollection, key []byte, rank, count, maxLen int6
 			if skip--; skip < 0 {
 				if len(found) == cap(found) {
 					more := 2*len(found) + 4
-					if err := c.reserve(8 * more); err != nil {
+					if err := c.Reserve(8 * more); err != nil {
 						return nil, err
 					}
 					found = append(make([]int, 0, more), found...)
@@ -179,12 +179,12 @@ func (c *Call) positions(h *openCollection, key []byte, rank, count, maxLen int6
 
 // push executes LPUSH, RPUSH, LPUSHX and RPUSHX, whose arguments are "key element [element ...]".
 func (c *Call) push(h *openCollection) error {
-	if len(c.Spec.name) > len("lpush") && h.Len() == 0 { // LPUSHX and RPUSHX do not create a list.
-		c.boolean(false)
+	if len(c.Spec.Name) > len("lpush") && h.Len() == 0 { // LPUSHX and RPUSHX do not create a list.
+		c.Boolean(false)
 		return nil
 	}
-	c.number(int64(h.Len() + len(c.args) - 2))
-	return c.pushOnto(h, c.Spec.name[0] == 'r', c.args[2:]...)
+	c.Number(int64(h.Len() + len(c.Args) - 2))
+	return c.pushOnto(h, c.Spec.Name[0] == 'r', c.Args[2:]...)
 }
 
 // pushOnto pushes the elements in keys onto list h, one by one. It pushes onto the tail if last is true, and onto the
@@ -211,28 +211,28 @@ func pushEvent(last bool) notify.Code {
 
 // lpop executes LPOP and RPOP, whose arguments are "key [count]".
 func (c *Call) lpop() error {
-	if len(c.args) > 3 {
-		return wrongArity(c.Spec.name)
+	if len(c.Args) > 3 {
+		return WrongArity(c.Spec.Name)
 	}
 	n, err := c.popCount()
 	if err != nil {
 		return err
 	}
-	h, err := c.open(c.args[1], wire.TypeList)
+	h, err := c.open(c.Args[1], wire.TypeList)
 	if err != nil {
 		return err
 	}
-	all, err := c.pop(h, n, c.is("rpop"))
+	all, err := c.pop(h, n, c.Is("rpop"))
 	switch {
 	case err != nil:
-	case h.Len() == 0 && len(c.args) == 3:
-		c.nullArray()
+	case h.Len() == 0 && len(c.Args) == 3:
+		c.NullArray()
 	case h.Len() == 0:
-		c.null()
-	case len(c.args) == 3:
+		c.Null()
+	case len(c.Args) == 3:
 		c.elements(wire.TypeList, all, false, false)
 	default:
-		c.bulk(all[0].Key)
+		c.Bulk(all[0].Key)
 	}
 	return err
 }
@@ -241,58 +241,58 @@ func (c *Call) lpop() error {
 func (c *Call) lmpop() error { return c.popMany(wire.TypeList, 1, "LEFT", "RIGHT") }
 
 func (c *Call) lset() error {
-	h, err := c.open(c.args[1], wire.TypeList)
+	h, err := c.open(c.Args[1], wire.TypeList)
 	switch {
 	case err != nil:
 		return err
 	case h.Len() == 0:
 		return noSuchKey
 	}
-	index, isNumber := integer(c.args[2])
+	index, isNumber := ParseInt(c.Args[2])
 	if !isNumber {
-		return notInteger
+		return NotInteger
 	}
 	i, ok := h.resolveIndex(index)
 	if !ok {
-		return staticReply("-ERR index out of range\r\n")
+		return Static("-ERR index out of range\r\n")
 	}
-	c.ok()
-	return c.storeCollection(h, h.Replace(i, i+1, collection.Element{Key: c.args[3]}), notify.LSet)
+	c.OK()
+	return c.storeCollection(h, h.Replace(i, i+1, collection.Element{Key: c.Args[3]}), notify.LSet)
 }
 
 // linsert executes LINSERT key BEFORE|AFTER pivot element.
 func (c *Call) linsert() error {
-	after := is(c.args[2], "AFTER")
-	if !after && !is(c.args[2], "BEFORE") {
-		return syntaxError
+	after := ArgIs(c.Args[2], "AFTER")
+	if !after && !ArgIs(c.Args[2], "BEFORE") {
+		return SyntaxError
 	}
-	h, err := c.open(c.args[1], wire.TypeList)
+	h, err := c.open(c.Args[1], wire.TypeList)
 	if err != nil {
 		return err
 	}
-	_, i, found := h.Find(c.args[3])
+	_, i, found := h.Find(c.Args[3])
 	switch {
 	case h.Len() == 0:
-		c.boolean(false)
+		c.Boolean(false)
 		return nil
 	case !found:
-		c.number(-1)
+		c.Number(-1)
 		return nil
 	case after:
 		i++
 	}
-	c.number(int64(h.Len() + 1))
-	return c.storeCollection(h, h.Replace(i, i, collection.Element{Key: c.args[4]}), notify.LInsert)
+	c.Number(int64(h.Len() + 1))
+	return c.storeCollection(h, h.Replace(i, i, collection.Element{Key: c.Args[4]}), notify.LInsert)
 }
 
 // lrem executes LREM key count element. A negative count removes matches from the end of the list, and 0 removes all
 // matches.
 func (c *Call) lrem() error {
-	count, isNumber := integer(c.args[2])
+	count, isNumber := ParseInt(c.Args[2])
 	if !isNumber {
-		return notInteger
+		return NotInteger
 	}
-	h, err := c.open(c.args[1], wire.TypeList)
+	h, err := c.open(c.Args[1], wire.TypeList)
 	if err != nil {
 		return err
 	}
@@ -302,18 +302,18 @@ func (c *Call) lrem() error {
 		// all matches.
 		rank, count = -1, max(0, -count)
 	}
-	places, err := c.positions(h, c.args[3], rank, count, 0)
+	places, err := c.positions(h, c.Args[3], rank, count, 0)
 	if err != nil {
 		return err
 	}
-	if c.number(int64(len(places))); len(places) == 0 {
+	if c.Number(int64(len(places))); len(places) == 0 {
 		return nil
 	}
 	if rank < 0 {
 		slices.Reverse(places)
 	}
 	if h.IsPaged() {
-		if err := c.reserve(len(places) * pagedElementCost); err != nil {
+		if err := c.Reserve(len(places) * pagedElementCost); err != nil {
 			return err
 		}
 	}
@@ -325,7 +325,7 @@ func (c *Call) ltrim() error {
 	if err != nil {
 		return err
 	}
-	c.ok()
+	c.OK()
 	if j-i < h.Len() {
 		return c.storeCollection(h, h.Keep(i, j), notify.LTrim)
 	}
@@ -339,24 +339,24 @@ func (c *Call) ltrim() error {
 // forms.
 func (c *Call) lmove() error {
 	fromLast, toLast := true, false
-	if strings.HasSuffix(c.Spec.name, "lmove") {
-		for _, arg := range c.args[3:5] {
-			if !is(arg, "LEFT") && !is(arg, "RIGHT") {
-				return syntaxError
+	if strings.HasSuffix(c.Spec.Name, "lmove") {
+		for _, arg := range c.Args[3:5] {
+			if !ArgIs(arg, "LEFT") && !ArgIs(arg, "RIGHT") {
+				return SyntaxError
 			}
 		}
-		fromLast, toLast = is(c.args[3], "RIGHT"), is(c.args[4], "RIGHT")
+		fromLast, toLast = ArgIs(c.Args[3], "RIGHT"), ArgIs(c.Args[4], "RIGHT")
 	}
-	source, err := c.openSource(c.args[1], wire.TypeList)
+	source, err := c.openSource(c.Args[1], wire.TypeList)
 	switch {
 	case err != nil:
 		return err
 	case source.Len() == 0:
-		c.outcome = wire.NotOK
-		c.null()
+		c.Outcome = wire.NotOK
+		c.Null()
 		return nil
 	}
-	target, err := c.open(c.args[2], wire.TypeList)
+	target, err := c.open(c.Args[2], wire.TypeList)
 	if err != nil {
 		return err
 	}
@@ -368,7 +368,7 @@ func (c *Call) lmove() error {
 	if err != nil {
 		return err
 	}
-	c.bulk(moved[0].Key)
+	c.Bulk(moved[0].Key)
 	popped := popEvent(wire.TypeList, fromLast)
 	if string(source.key) == string(target.key) {
 		err := c.rotate(source, i, moved[0].Key, toLast)

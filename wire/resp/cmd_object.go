@@ -8,17 +8,17 @@ import (
 // objectSubcommands holds the subcommands of OBJECT. They describe Redis's memory internals, so most return fixed
 // replies. OBJECT ENCODING is emulated because test suites check it.
 var objectSubcommands = []*Spec{
-	{name: "encoding", arity: 3, keys: subcommandKey, Do: func(c *Call) error {
-		return c.object(func(r *wire.Record) { c.text(c.Settings.Encodings.of(r, c.pages(r))) })
+	{Name: "encoding", Arity: 3, Keys: SubcommandKey, Do: func(c *Call) error {
+		return c.object(func(r *wire.Record) { c.Text(c.Settings.Encodings.of(r, c.pages(r))) })
 	}},
-	{name: "refcount", arity: 3, keys: subcommandKey, metaOnly: true, Do: func(c *Call) error {
-		return c.object(func(*wire.Record) { c.number(1) })
+	{Name: "refcount", Arity: 3, Keys: SubcommandKey, MetaOnly: true, Do: func(c *Call) error {
+		return c.object(func(*wire.Record) { c.Number(1) })
 	}},
-	{name: "idletime", arity: 3, keys: subcommandKey, metaOnly: true, Do: func(c *Call) error {
-		return c.object(func(*wire.Record) { c.number(0) }) // The idle time is always 0, because reads are not tracked.
+	{Name: "idletime", Arity: 3, Keys: SubcommandKey, MetaOnly: true, Do: func(c *Call) error {
+		return c.object(func(*wire.Record) { c.Number(0) }) // The idle time is always 0, because reads are not tracked.
 	}},
-	{name: "freq", arity: 3, keys: subcommandKey, metaOnly: true, Do: func(c *Call) error {
-		return staticReply("-ERR An LFU maxmemory policy is not selected, access frequency not tracked. " +
+	{Name: "freq", Arity: 3, Keys: SubcommandKey, MetaOnly: true, Do: func(c *Call) error {
+		return Static("-ERR An LFU maxmemory policy is not selected, access frequency not tracked. " +
 			"Please note that when switching between policies at runtime " +
 			"LRU and LFU data will take some time to adjust.\r\n")
 	}},
@@ -27,12 +27,12 @@ var objectSubcommands = []*Spec{
 // object reads the key of an OBJECT or MEMORY subcommand and calls the given function to build the reply. It replies
 // with null if the key does not exist.
 func (c *Call) object(answer func(*wire.Record)) error {
-	r, err := c.get(c.args[2])
+	r, err := c.get(c.Args[2])
 	if err != nil {
 		return err
 	}
 	if r == nil {
-		c.null()
+		c.Null()
 	} else {
 		answer(r)
 	}
@@ -41,16 +41,16 @@ func (c *Call) object(answer func(*wire.Record)) error {
 
 // MemoryUsage returns the subcommand USAGE of MEMORY, whose other subcommands describe the server.
 func MemoryUsage() *Spec {
-	return &Spec{name: "usage", arity: -3, acl: "read", keys: subcommandKey, Do: func(c *Call) error {
-		if len(c.args) != 3 && (len(c.args) != 5 || !is(c.args[3], "SAMPLES")) {
-			return syntaxError
+	return &Spec{Name: "usage", Arity: -3, ACL: "read", Keys: SubcommandKey, Do: func(c *Call) error {
+		if len(c.Args) != 3 && (len(c.Args) != 5 || !ArgIs(c.Args[3], "SAMPLES")) {
+			return SyntaxError
 		}
 		return c.object(func(r *wire.Record) {
 			size := len(r.Value)
 			if r.Tree != 0 {
 				size += collection.FlatSize(r.Type, r.Value, c.pages(r))
 			}
-			c.number(int64(recordCost + len(c.args[2]) + size))
+			c.Number(int64(recordCost + len(c.Args[2]) + size))
 		})
 	}}
 }

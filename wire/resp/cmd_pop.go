@@ -10,13 +10,13 @@ import (
 
 // popCount parses the optional count in "key [count]". The default is 1.
 func (c *Call) popCount() (int64, error) {
-	switch len(c.args) {
+	switch len(c.Args) {
 	case 2:
 		return 1, nil
 	case 3:
-		return parseCount(c.args[2], notPositive)
+		return parseCount(c.Args[2], notPositive)
 	}
-	return 0, syntaxError
+	return 0, SyntaxError
 }
 
 // pop removes and returns up to n elements of the list or sorted set h. It takes them from the end if the parameter
@@ -55,7 +55,7 @@ func popEvent(kind wire.Type, last bool) notify.Code {
 // popMany executes LMPOP, ZMPOP and their blocking forms: it pops elements from the first key that is not empty. at is
 // the index of the numkeys argument. first and last are the command's words for the two ends, such as LEFT and RIGHT.
 func (c *Call) popMany(kind wire.Type, at int, first, last string) error {
-	keys, fromEnd, n, err := parseMPop(c.args, at, first, last)
+	keys, fromEnd, n, err := parseMPop(c.Args, at, first, last)
 	if err != nil {
 		return err
 	}
@@ -68,8 +68,8 @@ func (c *Call) popMany(kind wire.Type, at int, first, last string) error {
 			continue
 		}
 		all, err := c.pop(h, n, fromEnd)
-		c.array(2)
-		c.bulk(key)
+		c.Array(2)
+		c.Bulk(key)
 		c.elements(kind, all, kind == wire.TypeSortedSet, true)
 		return err
 	}
@@ -80,20 +80,20 @@ func (c *Call) popMany(kind wire.Type, at int, first, last string) error {
 // parseMPop parses the arguments "numkeys key [key ...] direction [COUNT count]" of LMPOP and ZMPOP, starting at
 // args[at]. The parameters first and last are the two valid directions, such as "LEFT" and "RIGHT".
 func parseMPop(args [][]byte, at int, first, last string) (keys [][]byte, fromEnd bool, n int64, err error) {
-	keys, rest, err := keysAt(args, at, syntaxError)
+	keys, rest, err := keysAt(args, at, SyntaxError)
 	switch {
 	case err != nil:
 		return nil, false, 0, err
-	case len(rest) == 0, !is(rest[0], first) && !is(rest[0], last):
-		return nil, false, 0, syntaxError
+	case len(rest) == 0, !ArgIs(rest[0], first) && !ArgIs(rest[0], last):
+		return nil, false, 0, SyntaxError
 	case len(rest) == 1:
-		return keys, is(rest[0], last), 1, nil
-	case len(rest) != 3, !is(rest[1], "COUNT"):
-		return nil, false, 0, syntaxError
+		return keys, ArgIs(rest[0], last), 1, nil
+	case len(rest) != 3, !ArgIs(rest[1], "COUNT"):
+		return nil, false, 0, SyntaxError
 	}
-	n, isNumber := integer(rest[2])
+	n, isNumber := ParseInt(rest[2])
 	if !isNumber || n < 1 {
-		return nil, false, 0, staticReply("-ERR count should be greater than 0\r\n")
+		return nil, false, 0, Static("-ERR count should be greater than 0\r\n")
 	}
-	return keys, is(rest[0], last), n, nil
+	return keys, ArgIs(rest[0], last), n, nil
 }

@@ -28,20 +28,20 @@ func (c *Call) scanOptions(args [][]byte) (o scanOptions, err error) {
 	for ; len(args) > 0; args = args[2:] {
 		switch {
 		case len(args) < 2:
-			return o, syntaxError
-		case is(args[0], "MATCH"):
+			return o, SyntaxError
+		case ArgIs(args[0], "MATCH"):
 			o.pattern = string(args[1])
-		case is(args[0], "TYPE") && c.is("scan"):
+		case ArgIs(args[0], "TYPE") && c.Is("scan"):
 			o.kind = strings.ToLower(string(args[1]))
-		case is(args[0], "COUNT"):
+		case ArgIs(args[0], "COUNT"):
 			var isNumber bool
-			if o.count, isNumber = integer(args[1]); !isNumber {
-				return o, notInteger
+			if o.count, isNumber = ParseInt(args[1]); !isNumber {
+				return o, NotInteger
 			} else if o.count < 1 {
-				return o, syntaxError
+				return o, SyntaxError
 			}
 		default:
-			return o, syntaxError
+			return o, SyntaxError
 		}
 	}
 	return o, nil
@@ -49,35 +49,35 @@ func (c *Call) scanOptions(args [][]byte) (o scanOptions, err error) {
 
 // scan executes SCAN cursor [MATCH pattern] [COUNT count] [TYPE type].
 func (c *Call) scan() error {
-	cursor, err := strconv.ParseUint(string(c.args[1]), 10, 64)
+	cursor, err := strconv.ParseUint(string(c.Args[1]), 10, 64)
 	if err != nil {
-		return staticReply("-ERR invalid cursor\r\n")
+		return Static("-ERR invalid cursor\r\n")
 	}
-	o, err := c.scanOptions(c.args[2:])
-	if err != nil {
-		return err
-	}
-	if err := c.reserve(int(min(o.count, maxScanCount)) * foundCost); err != nil {
-		return err
-	}
-	found, next, err := c.scanStep(cursor, int(min(o.count, maxScanCount)), prefixOf(o.pattern))
+	o, err := c.scanOptions(c.Args[2:])
 	if err != nil {
 		return err
 	}
-	all, m := found[:0], newMatcher(o.pattern)
+	if err := c.Reserve(int(min(o.count, maxScanCount)) * foundCost); err != nil {
+		return err
+	}
+	found, next, err := c.scanStep(cursor, int(min(o.count, maxScanCount)), PrefixOf(o.pattern))
+	if err != nil {
+		return err
+	}
+	all, m := found[:0], NewMatcher(o.pattern)
 	for _, f := range found {
-		if (o.kind == "" || o.kind == f.Type.String()) && m.matches(f.Key) {
+		if (o.kind == "" || o.kind == f.Type.String()) && m.Matches(f.Key) {
 			all = append(all, f)
 		}
 	}
 	if m.GaveUp() {
-		return slowPattern
+		return SlowPattern
 	}
-	c.array(2)
-	c.text(strconv.FormatUint(next, 10))
-	c.array(len(all))
+	c.Array(2)
+	c.Text(strconv.FormatUint(next, 10))
+	c.Array(len(all))
 	for _, f := range all {
-		c.text(f.Key)
+		c.Text(f.Key)
 	}
 	return nil
 }
@@ -88,49 +88,49 @@ func (c *Call) scan() error {
 // key before then, the transaction or script is retried.
 func (c *Call) scanStep(cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
 	if c.InScript || c.InMulti {
-		return c.tx.Scan(c.db, cursor, count, prefix)
+		return c.Tx.Scan(c.DB, cursor, count, prefix)
 	}
-	return c.tx.ScanAlone(c.db, cursor, count, prefix)
+	return c.Tx.ScanAlone(c.DB, cursor, count, prefix)
 }
 
 // listKeys executes KEYS pattern. It normally gets all keys from one scan of the store, so the result is a consistent
 // snapshot. It needs several scans only if the database is too large for one (see package scanorder).
 func (c *Call) listKeys() error {
-	if err := c.reserve(maxScanCost); err != nil {
+	if err := c.Reserve(maxScanCost); err != nil {
 		return err
 	}
-	pattern := string(c.args[1])
+	pattern := string(c.Args[1])
 	var all []string
 	seen := make(map[string]struct{})
 	size := 0
 	for cursor := uint64(0); ; {
-		found, next, err := c.scanStep(cursor, scanorder.All, prefixOf(pattern))
+		found, next, err := c.scanStep(cursor, scanorder.All, PrefixOf(pattern))
 		if err != nil {
 			return err
 		}
-		m := newMatcher(pattern)
+		m := NewMatcher(pattern)
 		for _, f := range found {
-			if _, twice := seen[f.Key]; !twice && m.matches(f.Key) {
+			if _, twice := seen[f.Key]; !twice && m.Matches(f.Key) {
 				seen[f.Key] = struct{}{}
 				all = append(all, f.Key)
-				if size += len(f.Key) + keyCost; !c.fits(size) {
-					return replyTooLarge
+				if size += len(f.Key) + KeyCost; !c.Fits(size) {
+					return TooLarge
 				}
 			}
 		}
 		if m.GaveUp() {
-			return slowPattern
+			return SlowPattern
 		}
-		if c.tx.Context().Err() != nil {
+		if c.Tx.Context().Err() != nil {
 			return wire.Disconnected
 		}
 		if cursor = next; cursor == 0 {
 			break
 		}
 	}
-	c.array(len(all))
+	c.Array(len(all))
 	for _, key := range all {
-		c.text(key)
+		c.Text(key)
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func (c *Call) randomKey() error {
 	// If no key was found, confirm with one atomic scan that the database is empty. The separate scans above may have
 	// missed a key that was being renamed.
 	if len(all) == 0 {
-		err := c.reserve(maxScanCost)
+		err := c.Reserve(maxScanCost)
 		if err != nil {
 			return err
 		}
@@ -165,28 +165,29 @@ func (c *Call) randomKey() error {
 		}
 	}
 	if len(all) == 0 {
-		c.null()
+		c.Null()
 		return nil
 	}
-	c.text(all[rand.IntN(len(all))].Key)
+	c.Text(all[rand.IntN(len(all))].Key)
 	return nil
 }
 
 // dbSize executes DBSIZE.
 func (c *Call) dbSize() error {
-	size, err := c.tx.Size(c.db, functionsName)
-	c.number(int64(size))
+	size, err := c.Tx.Size(c.DB, FunctionsName)
+	c.Number(int64(size))
 	return err
 }
 
-// count returns the number of keys in each database. It excludes the internal key that stores the FUNCTION libraries.
-func (c *Call) count() (all [wire.Databases]store.Count, err error) {
-	if all, err = c.tx.Count(); err != nil || all[functionsName.DB].Records == 0 {
+// KeyCounts returns the number of keys in each database. It excludes the internal key that stores the FUNCTION
+// libraries.
+func (c *Call) KeyCounts() (all [wire.Databases]store.Count, err error) {
+	if all, err = c.Tx.Count(); err != nil || all[FunctionsName.DB].Records == 0 {
 		return all, err
 	}
-	functions, err := c.tx.Look(functionsName)
+	functions, err := c.Tx.Look(FunctionsName)
 	if functions != nil {
-		all[functionsName.DB].Records--
+		all[FunctionsName.DB].Records--
 	}
 	return all, err
 }

@@ -12,17 +12,17 @@ import (
 // the script's transaction, so they take effect atomically or not at all.
 func scriptCommands() []*tableRow {
 	all := []*tableRow{
-		{Spec: Spec{name: "script", arity: -2, keys: noKeys}, noScript: true, subcommands: scriptSubcommands},
-		{Spec: Spec{name: "function", arity: -2, keys: noKeys}, noScript: true, subcommands: functionSubcommands},
+		{Spec: Spec{Name: "script", Arity: -2, Keys: NoKeys}, noScript: true, subcommands: scriptSubcommands},
+		{Spec: Spec{Name: "function", Arity: -2, Keys: NoKeys}, noScript: true, subcommands: functionSubcommands},
 	}
 	for _, name := range []string{"eval", "evalsha", "eval_ro", "evalsha_ro"} {
 		all = append(all,
-			&tableRow{Spec: Spec{name: name, arity: -3, keys: noKeys, moreKeys: numKeysAt(2),
-				writes: !strings.HasSuffix(name, "_ro")}, noScript: true, do: (*call).eval})
+			&tableRow{Spec: Spec{Name: name, Arity: -3, Keys: NoKeys, MoreKeys: NumKeysAt(2),
+				Writes: !strings.HasSuffix(name, "_ro")}, noScript: true, do: (*call).eval})
 	}
 	for _, name := range []string{"fcall", "fcall_ro"} {
 		all = append(all,
-			&tableRow{Spec: Spec{name: name, arity: -3, keys: noKeys, moreKeys: numKeysAt(2), writes: name == "fcall"},
+			&tableRow{Spec: Spec{Name: name, Arity: -3, Keys: NoKeys, MoreKeys: NumKeysAt(2), Writes: name == "fcall"},
 				noScript: true, functions: true, do: (*call).fcall})
 	}
 	return all
@@ -70,25 +70,25 @@ func (s *scripts) find(sum []byte) *script.Script {
 	return s.release[strings.ToLower(string(sum))]
 }
 
-const noSuchScript = staticReply("-NOSCRIPT No matching script. Please use EVAL.\r\n")
+const noSuchScript = Static("-NOSCRIPT No matching script. Please use EVAL.\r\n")
 
 // script returns the compiled script for an EVAL or EVALSHA command. For EVAL, it compiles and caches the source if
 // necessary.
 func (c *call) script() (*script.Script, error) {
-	if strings.HasPrefix(c.command.name, "evalsha") {
-		if s := c.s.scripts.find(c.args[1]); s != nil {
+	if strings.HasPrefix(c.command.Name, "evalsha") {
+		if s := c.s.scripts.find(c.Args[1]); s != nil {
 			return s, nil
 		}
 		return nil, noSuchScript
 	}
-	if s := c.s.scripts.Find(script.Sum(c.args[1])); s != nil {
+	if s := c.s.scripts.Find(script.Sum(c.Args[1])); s != nil {
 		return s, nil
 	}
-	defer c.releaseScratch(c.scratch)
-	if err := c.reserve(compileCost(len(c.args[1]))); err != nil {
+	defer c.ReleaseScratch(c.Scratch)
+	if err := c.Reserve(compileCost(len(c.Args[1]))); err != nil {
 		return nil, err
 	}
-	s, err := c.client.loadScript(c.args[1])
+	s, err := c.client.loadScript(c.Args[1])
 	if err != nil {
 		return nil, scriptError(err, "")
 	}
@@ -107,25 +107,25 @@ func (cc *clientConn) loadScript(text []byte) (*script.Script, error) {
 
 // keyCount parses and validates the numkeys argument of EVAL or FCALL. If the argument is not an integer, it returns
 // the given error reply.
-func (c *call) keyCount(noNumber staticReply) (int, error) {
-	keys, isNumber := integer(c.args[2])
+func (c *call) keyCount(noNumber Static) (int, error) {
+	keys, isNumber := ParseInt(c.Args[2])
 	switch {
 	case !isNumber:
 		return 0, noNumber
-	case keys > int64(len(c.args)-3):
-		return 0, staticReply("-ERR Number of keys can't be greater than number of args\r\n")
+	case keys > int64(len(c.Args)-3):
+		return 0, Static("-ERR Number of keys can't be greater than number of args\r\n")
 	case keys < 0:
-		return 0, staticReply("-ERR Number of keys can't be negative\r\n")
+		return 0, Static("-ERR Number of keys can't be negative\r\n")
 	}
 	return int(keys), nil
 }
 
 // eval executes "EVAL script numkeys [key ...] [arg ...]", EVALSHA, and their read-only forms.
 func (c *call) eval() error {
-	if strings.HasPrefix(c.command.name, "evalsha") && len(c.args[1]) != script.SumSize {
+	if strings.HasPrefix(c.command.Name, "evalsha") && len(c.Args[1]) != script.SumSize {
 		return noSuchScript
 	}
-	keys, err := c.keyCount(notInteger)
+	keys, err := c.keyCount(NotInteger)
 	if err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (c *call) eval() error {
 		return err
 	}
 	return c.runScript(s.Sum, s.Flags, keys, func(sc *script.Call) ([]byte, error) {
-		return c.s.scripts.Run(c.tx.Context(), s, sc, c.out)
+		return c.s.scripts.Run(c.Tx.Context(), s, sc, c.Out)
 	})
 }
 
@@ -142,12 +142,12 @@ func (c *call) eval() error {
 // script's result becomes the command's reply. keys is the number of key arguments, and name identifies the script in
 // error messages.
 func (c *call) runScript(name string, flags script.Flags, keys int, run func(*script.Call) ([]byte, error)) error {
-	if !c.command.writes && flags&(script.Declared|script.NoWrites) == script.Declared {
-		return errorReply("Can not execute a script with write flag using *_ro command.")
+	if !c.command.Writes && flags&(script.Declared|script.NoWrites) == script.Declared {
+		return Error("Can not execute a script with write flag using *_ro command.")
 	}
 	c.allowOOM = flags&script.AllowOOM != 0
 	if flags&(script.Declared|script.AllowOOM|script.NoWrites) == script.Declared && c.s.isFull() {
-		return staticReply("-OOM allow-oom flag is not set on the script, " +
+		return Static("-OOM allow-oom flag is not set on the script, " +
 			"can not run it when used memory > 'maxmemory'\r\n")
 	}
 	if flags&(script.Declared|script.NoWrites) == script.Declared && c.s.minReplicas.Load() > 0 {
@@ -156,26 +156,26 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	// c.scriptKeys holds the keys that an earlier attempt of this script accessed before it hit a write conflict. Lock
 	// and read them all at once, before the script runs again.
 	if len(c.scriptKeys) > 0 {
-		if err := c.tx.Fetch(c.scriptKeys, true); err != nil {
+		if err := c.Tx.Fetch(c.scriptKeys, true); err != nil {
 			return err
 		}
 	}
-	defer func(db uint8) { c.db = db }(c.db) // A SELECT in the script must not outlast the script.
+	defer func(db uint8) { c.DB = db }(c.DB) // A SELECT in the script must not outlast the script.
 	rights := c.user.perms.Load()
 	if rights == nil { // The user has been deleted since the command arrived.
 		return noAuth
 	}
-	readOnly := !c.command.writes || flags&script.NoWrites != 0
-	if err := c.reserve(sizeOf(c.args)); err != nil { // Reserve memory for the script's copies of KEYS and ARGV.
+	readOnly := !c.command.Writes || flags&script.NoWrites != 0
+	if err := c.Reserve(SizeOf(c.Args)); err != nil { // Reserve memory for the script's copies of KEYS and ARGV.
 		return err
 	}
 	var failed error
-	scratch := c.scratch
+	scratch := c.Scratch
 	out, err := run(&script.Call{
-		Keys: c.args[3 : 3+keys], Args: c.args[3+keys:], Command: c.args, RESP3: c.resp3,
+		Keys: c.Args[3 : 3+keys], Args: c.Args[3+keys:], Command: c.Args, RESP3: c.RESP3,
 		Reserve: c.reserveForScript,
 		Do: func(args [][]byte, resp3 bool) (answer []byte, err error) {
-			answer, failed = c.fromScript(args, dialect{resp3: resp3}, readOnly, rights)
+			answer, failed = c.fromScript(args, Dialect{RESP3: resp3}, readOnly, rights)
 			return answer, failed
 		},
 		Permitted: func(args [][]byte) (may, known bool) {
@@ -189,19 +189,19 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	case err != nil:
 		return scriptError(err, " script: "+name)
 	}
-	c.out = out
+	c.Out = out
 	// The script's result has been counted as temporary memory so far. Release that reservation, and reserve the memory
-	// again as reply memory with c.fits.
-	c.releaseScratch(scratch)
-	c.fits(0)
+	// again as reply memory with c.Fits.
+	c.ReleaseScratch(scratch)
+	c.Fits(0)
 	return nil
 }
 
 // reserveForScript is like reserve, but reports a reservation that can never be granted as script.ErrMemory. The
 // interpreter then tries to continue with the memory that it already has.
 func (c *call) reserveForScript(n int) error {
-	err := c.reserve(n)
-	if err == overMemoryLimit {
+	err := c.Reserve(n)
+	if err == OverMemoryLimit {
 		return script.ErrMemory
 	}
 	return err
@@ -210,29 +210,29 @@ func (c *call) reserveForScript(n int) error {
 // allowedInScript reports whether Redis 7.0 lets scripts call the command with args. Of the blocking commands, it
 // allows only BLMPOP, BZMPOP, XREAD and XREADGROUP, which do not block in a script.
 func (c *tableRow) allowedInScript(args [][]byte) bool {
-	return !c.noScript && !c.immediate && c.blocks != timeoutLast && !(c.name == "cluster" && is(args[1], "RESET"))
+	return !c.noScript && !c.immediate && c.Blocks != TimeoutLast && !(c.Name == "cluster" && ArgIs(args[1], "RESET"))
 }
 
 // fromScript executes a command that a Lua script issues with redis.call or redis.pcall. It returns the reply, encoded
 // in the RESP version d. It rejects the command if scripts may not call it, or if the permissions r forbid it. If
 // readOnly is true, it also rejects writes.
-func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permissions) ([]byte, error) {
+func (c *call) fromScript(args [][]byte, d Dialect, readOnly bool, r *permissions) ([]byte, error) {
 	cmd, refused := c.s.find(args)
 	switch {
 	case cmd == nil:
-		refused = codedError(codeOf([]byte(refused)), "Unknown Redis command called from script")
+		refused = CodedError(codeOf([]byte(refused)), "Unknown Redis command called from script")
 	case refused != "":
 		refused = "-ERR Wrong number of args calling Redis command from script\r\n"
 	case !cmd.allowedInScript(args):
 		refused = "-ERR This Redis command is not allowed from script\r\n"
-	case readOnly && cmd.writes:
+	case readOnly && cmd.Writes:
 		refused = "-ERR Write commands are not allowed from read-only scripts.\r\n"
 	case !r.mayRun(cmd):
 		refused = "-ERR The user executing the script can't run this command or subcommand\r\n"
 	case !r.mayUse(cmd, args):
 		refused = "-ERR The user executing the script can't access at least one of the keys mentioned in the " +
 			"command arguments\r\n"
-	case serverWide[cmd.name] && c.tx.Rights().All("send "+cmd.name) != nil:
+	case serverWide[cmd.Name] && c.Tx.Rights().All("send "+cmd.Name) != nil:
 		refused = noAccess
 	case !r.mayUseChannels(cmd, args):
 		refused = "-ERR The user executing the script can't publish to the channel mentioned in the command\r\n"
@@ -256,7 +256,7 @@ const maxScriptKeys = 1000
 // prefetch reads all keys of cmd, a command that a script has issued, from the store at once. It also adds the keys to
 // c.scriptKeys, so that a retry of the script can read them in advance.
 func (c *call) prefetch(cmd *tableRow, args [][]byte) error {
-	savedCommand, savedArgs := c.command, c.args
+	savedCommand, savedArgs := c.command, c.Args
 	c.setCommand(cmd, args)
 	names := c.names(nil)
 	c.setCommand(savedCommand, savedArgs)
@@ -268,7 +268,7 @@ func (c *call) prefetch(cmd *tableRow, args [][]byte) error {
 	if len(names) < 2 {
 		return nil
 	}
-	return c.tx.Fetch(names, !cmd.metaOnly)
+	return c.Tx.Fetch(names, !cmd.MetaOnly)
 }
 
 // loadCost returns the bytes of scratch memory that SCRIPT LOAD needs to compile its argument.
@@ -276,36 +276,36 @@ func loadCost(_ *Server, args [][]byte) int { return compileCost(len(args[2])) }
 
 // scriptSubcommands holds the subcommands of SCRIPT.
 var scriptSubcommands = newSubcommands("script",
-	&tableRow{Spec: Spec{name: "load", arity: 3}, scratch: loadCost,
-		run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{Spec: Spec{Name: "load", Arity: 3}, scratch: loadCost,
+		run: func(n *clientConn, args [][]byte) Static {
 			s, err := n.loadScript(args[2])
 			if err != nil {
 				return scriptError(err, "")
 			}
-			return staticReply(appendBulk(nil, s.Sum))
+			return Static(AppendBulk(nil, s.Sum))
 		}},
-	&tableRow{Spec: Spec{name: "exists", arity: -3}, run: func(n *clientConn, args [][]byte) staticReply {
-		all := appendHeader(nil, '*', len(args)-2)
+	&tableRow{Spec: Spec{Name: "exists", Arity: -3}, run: func(n *clientConn, args [][]byte) Static {
+		all := AppendHeader(nil, '*', len(args)-2)
 		for _, sum := range args[2:] {
 			if n.s.scripts.find(sum) != nil {
-				all = append(all, one...)
+				all = append(all, One...)
 			} else {
-				all = append(all, zero...)
+				all = append(all, Zero...)
 			}
 		}
-		return staticReply(all)
+		return Static(all)
 	}},
-	&tableRow{Spec: Spec{name: "flush", arity: -2}, run: func(n *clientConn, args [][]byte) staticReply {
+	&tableRow{Spec: Spec{Name: "flush", Arity: -2}, run: func(n *clientConn, args [][]byte) Static {
 		if !validFlushArgs(args) {
-			return errorReply("SCRIPT FLUSH only support SYNC|ASYNC option")
+			return Error("SCRIPT FLUSH only support SYNC|ASYNC option")
 		}
 		n.s.scripts.Flush()
-		return ok
+		return OK
 	}},
-	&tableRow{Spec: Spec{name: "kill", arity: 2},
-		run: func(n *clientConn, _ [][]byte) staticReply { return n.s.kill(false) }})
+	&tableRow{Spec: Spec{Name: "kill", Arity: 2},
+		run: func(n *clientConn, _ [][]byte) Static { return n.s.kill(false) }})
 
 // validFlushArgs reports whether SCRIPT FLUSH or FUNCTION FLUSH has valid arguments: none, ASYNC or SYNC.
 func validFlushArgs(args [][]byte) bool {
-	return len(args) == 2 || len(args) == 3 && (is(args[2], "ASYNC") || is(args[2], "SYNC"))
+	return len(args) == 2 || len(args) == 3 && (ArgIs(args[2], "ASYNC") || ArgIs(args[2], "SYNC"))
 }

@@ -7,9 +7,9 @@ import "time"
 // lua-time-limit.
 
 const (
-	busyScript = staticReply("-BUSY Redis is busy running a script. You can only call SCRIPT KILL or " +
+	busyScript = Static("-BUSY Redis is busy running a script. You can only call SCRIPT KILL or " +
 		"SHUTDOWN NOSAVE.\r\n")
-	busyFunction = staticReply("-BUSY Redis is busy running a script. You can only call FUNCTION KILL or " +
+	busyFunction = Static("-BUSY Redis is busy running a script. You can only call FUNCTION KILL or " +
 		"SHUTDOWN NOSAVE.\r\n")
 )
 
@@ -32,12 +32,12 @@ func (s *Server) busyAfter() time.Duration {
 
 // busy returns a BUSY error reply if a script has been running longer than the configured limit and command c is not
 // exempt. Otherwise it returns "".
-func (s *Server) busy(c *tableRow) staticReply {
+func (s *Server) busy(c *tableRow) Static {
 	limit := s.busyAfter()
 	if limit == 0 || c == nil || c.allowedBeforeAuth {
 		return ""
 	}
-	switch c.name {
+	switch c.Name {
 	case "multi", "discard", "watch", "unwatch", "script|kill", "function|kill", "function|stats":
 		return ""
 	}
@@ -52,10 +52,10 @@ func (s *Server) busy(c *tableRow) staticReply {
 
 // kill executes SCRIPT KILL, or FUNCTION KILL if the parameter function is true. The killed script's writes are rolled
 // back.
-func (s *Server) kill(function bool) staticReply {
+func (s *Server) kill(function bool) Static {
 	switch {
 	case s.scripts.Kill(function):
-		return ok
+		return OK
 	case !s.scripts.Busy(!function, 0):
 		return "-NOTBUSY No scripts in execution right now.\r\n"
 	case function:

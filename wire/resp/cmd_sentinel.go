@@ -20,22 +20,22 @@ import (
 // This file implements the SENTINEL command. sentinel.go explains which node is the master.
 
 var sentinelSubcommands = newSubcommands("sentinel",
-	&tableRow{Spec: Spec{name: "get-master-addr-by-name", arity: 3},
+	&tableRow{Spec: Spec{Name: "get-master-addr-by-name", Arity: 3},
 		run: describing((*clientConn).sentinelMasterAddress)},
-	&tableRow{Spec: Spec{name: "masters", arity: 2}, run: describing((*clientConn).sentinelMasters)},
-	&tableRow{Spec: Spec{name: "master", arity: 3}, run: describing((*clientConn).sentinelMaster)},
-	&tableRow{Spec: Spec{name: "replicas", arity: 3}, run: describing((*clientConn).sentinelReplicas)},
-	&tableRow{Spec: Spec{name: "slaves", arity: 3}, run: describing((*clientConn).sentinelReplicas)},
-	&tableRow{Spec: Spec{name: "sentinels", arity: 3}, run: describing((*clientConn).sentinelSentinels)},
-	&tableRow{Spec: Spec{name: "ckquorum", arity: 3}, run: describing((*clientConn).sentinelCheckQuorum)},
-	&tableRow{Spec: Spec{name: "myid", arity: 2}, run: (*clientConn).sentinelMyID},
-	&tableRow{Spec: Spec{name: "failover", arity: 3, acl: "admin dangerous"},
+	&tableRow{Spec: Spec{Name: "masters", Arity: 2}, run: describing((*clientConn).sentinelMasters)},
+	&tableRow{Spec: Spec{Name: "master", Arity: 3}, run: describing((*clientConn).sentinelMaster)},
+	&tableRow{Spec: Spec{Name: "replicas", Arity: 3}, run: describing((*clientConn).sentinelReplicas)},
+	&tableRow{Spec: Spec{Name: "slaves", Arity: 3}, run: describing((*clientConn).sentinelReplicas)},
+	&tableRow{Spec: Spec{Name: "sentinels", Arity: 3}, run: describing((*clientConn).sentinelSentinels)},
+	&tableRow{Spec: Spec{Name: "ckquorum", Arity: 3}, run: describing((*clientConn).sentinelCheckQuorum)},
+	&tableRow{Spec: Spec{Name: "myid", Arity: 2}, run: (*clientConn).sentinelMyID},
+	&tableRow{Spec: Spec{Name: "failover", Arity: 3, ACL: "admin dangerous"},
 		run: describing((*clientConn).sentinelFailover)})
 
 // describing returns the handler of a SENTINEL subcommand. The handler passes the current deployment to reply, together
 // with the master name in the command, if there is one.
-func describing(reply func(*clientConn, deployment, string) staticReply) func(*clientConn, [][]byte) staticReply {
-	return func(cc *clientConn, args [][]byte) staticReply {
+func describing(reply func(*clientConn, deployment, string) Static) func(*clientConn, [][]byte) Static {
+	return func(cc *clientConn, args [][]byte) Static {
 		st, name, timeout := &cc.s.sentinel, "", min(maxElectionWait, cc.s.Limits().RequestTimeout)
 		if len(args) > 2 {
 			if len(args[2]) > topology.MaxMasterName {
@@ -54,7 +54,7 @@ func describing(reply func(*clientConn, deployment, string) staticReply) func(*c
 			tcp, isTCP := local.(*net.TCPAddr)
 			at, err := wire.ParseAddress("IP:" + tcp.String())
 			if !isTCP || err != nil {
-				return codedError(codeUnsupported, "this server advertises no address for Sentinel clients; "+
+				return CodedError(CodeUnsupported, "this server advertises no address for Sentinel clients; "+
 					"connect to it over TCP")
 			}
 			d = st.aloneAt(at)
@@ -69,9 +69,9 @@ func describing(reply func(*clientConn, deployment, string) staticReply) func(*c
 const masterAnswerDelay = 250 * time.Millisecond
 
 // sentinelMasterAddress executes SENTINEL GET-MASTER-ADDR-BY-NAME name.
-func (cc *clientConn) sentinelMasterAddress(d deployment, _ string) staticReply {
+func (cc *clientConn) sentinelMasterAddress(d deployment, _ string) Static {
 	if !d.hasMaster() {
-		return staticReply(cc.appendNullArray(nil))
+		return Static(cc.AppendNullArray(nil))
 	}
 	if !cc.askedForMaster && d.master.id == d.self.id && d.voters > 1 && strings.HasPrefix(cc.library, "go-redis") {
 		time.Sleep(masterAnswerDelay)
@@ -82,8 +82,8 @@ func (cc *clientConn) sentinelMasterAddress(d deployment, _ string) staticReply 
 
 // sentinelMasters executes SENTINEL MASTERS. It omits the names that clients have merely asked for. A client that
 // relied on such a name would lose its master when it turned to another node.
-func (cc *clientConn) sentinelMasters(d deployment, _ string) staticReply {
-	reply := staticReply(appendHeader(nil, '*', len(cc.s.sentinel.names)))
+func (cc *clientConn) sentinelMasters(d deployment, _ string) Static {
+	reply := Static(AppendHeader(nil, '*', len(cc.s.sentinel.names)))
 	for _, name := range cc.s.sentinel.names {
 		reply += cc.sentinelMaster(d, name)
 	}
@@ -92,23 +92,23 @@ func (cc *clientConn) sentinelMasters(d deployment, _ string) staticReply {
 
 // sentinelMaster executes SENTINEL MASTER name. The reply must have an address, so a node that knows no master
 // describes itself as a master that is down.
-func (cc *clientConn) sentinelMaster(d deployment, name string) staticReply {
+func (cc *clientConn) sentinelMaster(d deployment, name string) Static {
 	master := d.master
 	if !d.hasMaster() {
 		master = instance{id: d.self.id, at: d.self.at}
 	}
-	return staticReply(cc.appendInstance(nil, name, "master", master, "role-reported", "master",
+	return Static(cc.appendInstance(nil, name, "master", master, "role-reported", "master",
 		"config-epoch", fmt.Sprint(d.epoch), "num-slaves", fmt.Sprint(len(d.except(master))),
 		"num-other-sentinels", fmt.Sprint(len(d.except(d.self))), "quorum", fmt.Sprint(d.quorum())))
 }
 
 // sentinelReplicas executes SENTINEL REPLICAS name. The list is empty while the node knows no master.
-func (cc *clientConn) sentinelReplicas(d deployment, _ string) staticReply {
+func (cc *clientConn) sentinelReplicas(d deployment, _ string) Static {
 	if !d.hasMaster() {
 		return emptyArray
 	}
 	replicas := d.except(d.master)
-	out := appendHeader(nil, '*', len(replicas))
+	out := AppendHeader(nil, '*', len(replicas))
 	for _, in := range replicas {
 		link := "ok"
 		if !in.up {
@@ -117,31 +117,31 @@ func (cc *clientConn) sentinelReplicas(d deployment, _ string) staticReply {
 		out = cc.appendInstance(out, in.hostPort(), "slave", in, "role-reported", "slave", "master-link-status", link,
 			"master-host", d.master.at.Host(), "master-port", d.master.port(), "slave-priority", "100")
 	}
-	return staticReply(out)
+	return Static(out)
 }
 
 // sentinelSentinels executes SENTINEL SENTINELS name, which lists the other nodes.
-func (cc *clientConn) sentinelSentinels(d deployment, _ string) staticReply {
+func (cc *clientConn) sentinelSentinels(d deployment, _ string) Static {
 	others := d.except(d.self)
-	out := appendHeader(nil, '*', len(others))
+	out := AppendHeader(nil, '*', len(others))
 	for _, in := range others {
 		out = cc.appendInstance(out, runID(in.id), "sentinel", in)
 	}
-	return staticReply(out)
+	return Static(out)
 }
 
 // appendInstance appends the map that describes the instance in, whose role is "master", "slave" or "sentinel". more
 // holds the names and values of the fields that depend on the role.
-func (d dialect) appendInstance(dst []byte, name, role string, in instance, more ...string) []byte {
+func (d Dialect) appendInstance(dst []byte, name, role string, in instance, more ...string) []byte {
 	if !in.up {
 		// rueidis looks for the field s-down-time instead of the flag. The time itself is not tracked.
 		role, more = "s_down,"+role+",disconnected", append(more, "s-down-time", "0")
 	}
 	fields := append([]string{"name", name, "ip", in.at.Host(), "port", in.port(), "runid", runID(in.id),
 		"flags", role}, more...)
-	dst = d.appendMap(dst, len(fields)/2)
+	dst = d.AppendMap(dst, len(fields)/2)
 	for _, field := range fields {
-		dst = appendBulk(dst, field)
+		dst = AppendBulk(dst, field)
 	}
 	return dst
 }
@@ -157,23 +157,23 @@ func runID(id string) string {
 }
 
 // sentinelMyID executes SENTINEL MYID.
-func (cc *clientConn) sentinelMyID([][]byte) staticReply {
-	return staticReply(appendBulk(nil, runID(cc.s.sentinel.ownID())))
+func (cc *clientConn) sentinelMyID([][]byte) Static {
+	return Static(AppendBulk(nil, runID(cc.s.sentinel.ownID())))
 }
 
 // sentinelCheckQuorum executes SENTINEL CKQUORUM name, which reports whether enough voters are up to elect a leader.
-func (cc *clientConn) sentinelCheckQuorum(d deployment, _ string) staticReply {
+func (cc *clientConn) sentinelCheckQuorum(d deployment, _ string) Static {
 	if d.votersUp < d.quorum() {
-		return codedError("NOQUORUM", fmt.Sprintf("%d usable Sentinels. Not enough available Sentinels to reach the "+
+		return CodedError("NOQUORUM", fmt.Sprintf("%d usable Sentinels. Not enough available Sentinels to reach the "+
 			"majority and authorize a failover", d.votersUp))
 	}
-	return staticReply(fmt.Sprintf("+OK %d usable Sentinels. Quorum and failover authorization can be reached\r\n",
+	return Static(fmt.Sprintf("+OK %d usable Sentinels. Quorum and failover authorization can be reached\r\n",
 		d.votersUp))
 }
 
 // sentinelFailover executes SENTINEL FAILOVER name, which transfers leadership to another voter. Unlike Redis Sentinel,
 // it replies only when the transfer has finished.
-func (cc *clientConn) sentinelFailover(d deployment, _ string) staticReply {
+func (cc *clientConn) sentinelFailover(d deployment, _ string) Static {
 	switch {
 	case !cc.s.cfg.AllowFlush:
 		return "-FORBIDDEN this server does not let clients transfer leadership; use dc_admin transfer\r\n"
@@ -185,15 +185,15 @@ func (cc *clientConn) sentinelFailover(d deployment, _ string) staticReply {
 	ctx, cancel := context.WithTimeout(cc.s.sentinel.ctx, cc.s.Limits().RequestTimeout)
 	defer cancel()
 	if err := cc.s.sentinel.source.Transfer(ctx, ""); err != nil {
-		return codedError(codeInDoubt, "the failover did not finish: "+err.Error())
+		return CodedError(CodeInDoubt, "the failover did not finish: "+err.Error())
 	}
-	return ok
+	return OK
 }
 
 // replicaRole returns the reply to ROLE of a replica whose master is at the given address.
-func replicaRole(master wire.Address) staticReply {
-	out := appendBulk(appendBulk(appendHeader(nil, '*', 5), "slave"), master.Host())
-	return staticReply(appendHeader(appendBulk(appendHeader(out, ':', int(master.Port())), "connected"), ':', 0))
+func replicaRole(master wire.Address) Static {
+	out := AppendBulk(AppendBulk(AppendHeader(nil, '*', 5), "slave"), master.Host())
+	return Static(AppendHeader(AppendBulk(AppendHeader(out, ':', int(master.Port())), "connected"), ':', 0))
 }
 
 // replicaInfo returns the section "Replication" of INFO for a replica whose master is at the given address.

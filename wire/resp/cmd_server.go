@@ -11,7 +11,7 @@ import (
 // readVirtual reads a virtual record that describes the store; see package virtualkey. The record does not become part
 // of the command's transaction. Its version is 0 if it does not exist, or if the store is too old to have it.
 func (c *call) readVirtual(key string) (wire.Record, error) {
-	r, err := c.s.engine.Load(c.tx.Context(), c.client.conn.Client(), store.Name{Key: key})
+	r, err := c.s.engine.Load(c.Tx.Context(), c.client.conn.Client(), store.Name{Key: key})
 	if err == wire.IDRange { // An older server rejects the keys of internal records that it does not know.
 		return wire.Record{}, nil
 	}
@@ -22,25 +22,25 @@ func (c *call) readVirtual(key string) (wire.Record, error) {
 // replicas, because a write is acknowledged only after a quorum has it on disk. One node of the quorum counts as the
 // primary, and the others as its replicas.
 func (c *call) waitForReplicas() error {
-	last := len(c.args) - 1
-	for _, arg := range c.args[1:last] {
-		if _, isNumber := integer(arg); !isNumber {
-			return notInteger
+	last := len(c.Args) - 1
+	for _, arg := range c.Args[1:last] {
+		if _, isNumber := ParseInt(arg); !isNumber {
+			return NotInteger
 		}
 	}
-	switch timeout, isNumber := integer(c.args[last]); {
+	switch timeout, isNumber := ParseInt(c.Args[last]); {
 	case !isNumber:
-		return errorReply("timeout is not an integer or out of range")
+		return Error("timeout is not an integer or out of range")
 	case timeout < 0:
-		return errorReply("timeout is negative")
+		return Error("timeout is negative")
 	}
 	r, err := c.readVirtual(virtualkey.Copies)
 	copies := int64(r.Flags)
-	if c.is("waitaof") {
-		c.array(2)
-		c.number(min(copies, 1))
+	if c.Is("waitaof") {
+		c.Array(2)
+		c.Number(min(copies, 1))
 	}
-	c.number(max(copies-1, 0))
+	c.Number(max(copies-1, 0))
 	return err
 }
 
@@ -67,69 +67,69 @@ func (s *Server) evictionPolicy() string {
 
 // memorySubcommands holds the subcommands of MEMORY.
 var memorySubcommands = newSubcommands("memory",
-	&tableRow{Spec: Spec{name: "stats", arity: 2}, do: (*call).memoryStats},
+	&tableRow{Spec: Spec{Name: "stats", Arity: 2}, do: (*call).memoryStats},
 	// Redis also does nothing on PURGE, unless it uses jemalloc.
-	&tableRow{Spec: Spec{name: "purge", arity: 2}, run: constant(ok)},
-	&tableRow{Spec: Spec{name: "malloc-stats", arity: 2},
+	&tableRow{Spec: Spec{Name: "purge", Arity: 2}, run: constant(OK)},
+	&tableRow{Spec: Spec{Name: "malloc-stats", Arity: 2},
 		run: constantText("Stats not supported for the current allocator")},
-	&tableRow{Spec: Spec{name: "doctor", arity: 2},
+	&tableRow{Spec: Spec{Name: "doctor", Arity: 2},
 		run: constantText("Run dc_admin status to see the size of the data.\n")},
 	dataRow(MemoryUsage()))
 
 // memoryStats executes MEMORY STATS. It returns only the fields that apply to distcache. Like INFO, it omits the size
 // of the data if the store is on another server.
 func (c *call) memoryStats() error {
-	counts, err := c.count()
+	counts, err := c.KeyCounts()
 	keys := uint64(0)
 	for _, db := range counts {
 		keys += db.Records
 	}
 	field := func(name string, n uint64) {
-		c.text(name)
-		c.number(int64(n))
+		c.Text(name)
+		c.Number(int64(n))
 	}
 	if counter := c.counter(); counter != nil {
 		bytes, _ := counter.Size()
-		c.mapHeader(3)
+		c.MapHeader(3)
 		field("dataset.bytes", bytes)
 		field("keys.bytes-per-key", bytes/max(keys, 1))
 	} else {
-		c.mapHeader(1)
+		c.MapHeader(1)
 	}
 	field("keys.count", keys)
 	return err
 }
 
 // lastSave executes LASTSAVE. Like a Redis server that has never written an RDB file, it returns the start time.
-func (cc *clientConn) lastSave([][]byte) staticReply {
-	return staticReply(appendHeader(nil, ':', cc.s.started.Unix()))
+func (cc *clientConn) lastSave([][]byte) Static {
+	return Static(AppendHeader(nil, ':', cc.s.started.Unix()))
 }
 
-const emptyArray = staticReply("*0\r\n")
+const emptyArray = Static("*0\r\n")
 
 // The server replies like a Redis server without modules, whose slow log and latency monitor are turned off.
 var (
 	slowLogSubcommands = newSubcommands("slowlog",
-		&tableRow{Spec: Spec{name: "get", arity: -2, acl: "admin dangerous"}, run: constant(emptyArray)},
-		&tableRow{Spec: Spec{name: "len", arity: 2, acl: "admin dangerous"}, run: constant(zero)},
-		&tableRow{Spec: Spec{name: "reset", arity: 2, acl: "admin dangerous"}, run: constant(ok)})
+		&tableRow{Spec: Spec{Name: "get", Arity: -2, ACL: "admin dangerous"}, run: constant(emptyArray)},
+		&tableRow{Spec: Spec{Name: "len", Arity: 2, ACL: "admin dangerous"}, run: constant(Zero)},
+		&tableRow{Spec: Spec{Name: "reset", Arity: 2, ACL: "admin dangerous"}, run: constant(OK)})
 	latencySubcommands = newSubcommands("latency",
-		&tableRow{Spec: Spec{name: "latest", arity: 2, acl: "admin dangerous"}, run: constant(emptyArray)})
+		&tableRow{Spec: Spec{Name: "latest", Arity: 2, ACL: "admin dangerous"}, run: constant(emptyArray)})
 	moduleSubcommands = newSubcommands("module",
-		&tableRow{Spec: Spec{name: "list", arity: 2, acl: "admin dangerous"}, run: constant(emptyArray)})
+		&tableRow{Spec: Spec{Name: "list", Arity: 2, ACL: "admin dangerous"}, run: constant(emptyArray)})
 )
 
 // constant returns a handler that always gives the same reply.
-func constant(reply staticReply) func(*clientConn, [][]byte) staticReply {
-	return func(*clientConn, [][]byte) staticReply { return reply }
+func constant(reply Static) func(*clientConn, [][]byte) Static {
+	return func(*clientConn, [][]byte) Static { return reply }
 }
 
 // constantText returns a handler that always replies with the same text for people to read.
-func constantText(text string) func(*clientConn, [][]byte) staticReply {
-	return func(cc *clientConn, _ [][]byte) staticReply { return staticReply(cc.appendVerbatim(nil, text)) }
+func constantText(text string) func(*clientConn, [][]byte) Static {
+	return func(cc *clientConn, _ [][]byte) Static { return Static(cc.AppendVerbatim(nil, text)) }
 }
 
 // lolwut executes LOLWUT, which only reports the version here.
-func (cc *clientConn) lolwut([][]byte) staticReply {
-	return staticReply(cc.appendVerbatim(nil, "Redis ver. "+cc.s.cfg.Version+"\n"))
+func (cc *clientConn) lolwut([][]byte) Static {
+	return Static(cc.AppendVerbatim(nil, "Redis ver. "+cc.s.cfg.Version+"\n"))
 }

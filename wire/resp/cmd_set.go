@@ -12,45 +12,45 @@ import (
 // setCommands returns the specs of the commands for sets.
 func setCommands() []*Spec {
 	return []*Spec{
-		{name: "sismember", arity: 3, keys: oneKey, Do: on(wire.TypeSet, (*Call).lookupOne)},
-		{name: "smismember", arity: -3, keys: oneKey, Do: on(wire.TypeSet, (*Call).lookupMany)},
-		{name: "smembers", arity: 2, keys: oneKey, Do: on(wire.TypeSet, (*Call).smembers)},
-		{name: "scard", arity: 2, keys: oneKey, Do: on(wire.TypeSet, (*Call).length)},
-		{name: "srandmember", arity: -2, keys: oneKey, amplifies: true, Do: (*Call).srandMember},
-		{name: "sscan", arity: -3, keys: oneKey, Do: func(c *Call) error { return c.scanCollection(wire.TypeSet) }},
-		{name: "sinter", arity: -2, keys: allKeys, Do: (*Call).combineSets},
-		{name: "sunion", arity: -2, keys: allKeys, Do: (*Call).combineSets},
-		{name: "sdiff", arity: -2, keys: allKeys, Do: (*Call).combineSets},
-		{name: "sintercard", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), Do: (*Call).sinterCard},
+		{Name: "sismember", Arity: 3, Keys: OneKey, Do: on(wire.TypeSet, (*Call).lookupOne)},
+		{Name: "smismember", Arity: -3, Keys: OneKey, Do: on(wire.TypeSet, (*Call).lookupMany)},
+		{Name: "smembers", Arity: 2, Keys: OneKey, Do: on(wire.TypeSet, (*Call).smembers)},
+		{Name: "scard", Arity: 2, Keys: OneKey, Do: on(wire.TypeSet, (*Call).length)},
+		{Name: "srandmember", Arity: -2, Keys: OneKey, Amplifies: true, Do: (*Call).srandMember},
+		{Name: "sscan", Arity: -3, Keys: OneKey, Do: func(c *Call) error { return c.scanCollection(wire.TypeSet) }},
+		{Name: "sinter", Arity: -2, Keys: AllKeys, Do: (*Call).combineSets},
+		{Name: "sunion", Arity: -2, Keys: AllKeys, Do: (*Call).combineSets},
+		{Name: "sdiff", Arity: -2, Keys: AllKeys, Do: (*Call).combineSets},
+		{Name: "sintercard", Arity: -3, Keys: NoKeys, MoreKeys: NumKeysAt(1), Do: (*Call).sinterCard},
 
-		{name: "sadd", arity: -3, keys: oneKey, writes: true, Do: on(wire.TypeSet, (*Call).sadd)},
-		{name: "srem", arity: -3, keys: oneKey, writes: true, frees: true, Do: on(wire.TypeSet, (*Call).remove)},
-		{name: "spop", arity: -2, keys: oneKey, writes: true, frees: true, Do: (*Call).spop},
-		{name: "smove", arity: 4, keys: twoKeys, writes: true, frees: true, Do: (*Call).smove},
-		{name: "sinterstore", arity: -3, keys: allKeys, writes: true, Do: (*Call).combineSets},
-		{name: "sunionstore", arity: -3, keys: allKeys, writes: true, Do: (*Call).combineSets},
-		{name: "sdiffstore", arity: -3, keys: allKeys, writes: true, Do: (*Call).combineSets},
+		{Name: "sadd", Arity: -3, Keys: OneKey, Writes: true, Do: on(wire.TypeSet, (*Call).sadd)},
+		{Name: "srem", Arity: -3, Keys: OneKey, Writes: true, Frees: true, Do: on(wire.TypeSet, (*Call).remove)},
+		{Name: "spop", Arity: -2, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).spop},
+		{Name: "smove", Arity: 4, Keys: TwoKeys, Writes: true, Frees: true, Do: (*Call).smove},
+		{Name: "sinterstore", Arity: -3, Keys: AllKeys, Writes: true, Do: (*Call).combineSets},
+		{Name: "sunionstore", Arity: -3, Keys: AllKeys, Writes: true, Do: (*Call).combineSets},
+		{Name: "sdiffstore", Arity: -3, Keys: AllKeys, Writes: true, Do: (*Call).combineSets},
 	}
 }
 
 func (c *Call) smembers(h *openCollection) error {
-	c.setHeader(h.Len())
+	c.SetHeader(h.Len())
 	for _, e := range h.All() {
-		c.bulk(e.Key)
+		c.Bulk(e.Key)
 	}
 	return nil
 }
 
 func (c *Call) srandMember() error {
-	if len(c.args) > 3 {
-		return syntaxError
+	if len(c.Args) > 3 {
+		return SyntaxError
 	}
 	return c.random(wire.TypeSet, "")
 }
 
 func (c *Call) sadd(h *openCollection) error {
 	added := int64(0)
-	slots, err := c.slots(h, c.args[2:])
+	slots, err := c.slots(h, c.Args[2:])
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (c *Call) sadd(h *openCollection) error {
 			s.Has = true
 		}
 	}
-	if c.number(added); added == 0 {
+	if c.Number(added); added == 0 {
 		return nil
 	}
 	return c.storeCollection(h, slots.Value(), notify.SAdd)
@@ -72,7 +72,7 @@ func (c *Call) spop() error {
 	if err != nil {
 		return err
 	}
-	h, err := c.open(c.args[1], wire.TypeSet)
+	h, err := c.open(c.Args[1], wire.TypeSet)
 	if err != nil {
 		return err
 	}
@@ -80,45 +80,45 @@ func (c *Call) spop() error {
 	switch {
 	case err != nil:
 		return err
-	case len(c.args) == 3:
-		c.setHeader(len(picked))
+	case len(c.Args) == 3:
+		c.SetHeader(len(picked))
 	case h.Len() == 0:
-		c.null()
+		c.Null()
 	}
 	if len(picked) == 0 {
 		return nil
 	}
 	for _, e := range picked {
-		c.bulk(e.Key)
+		c.Bulk(e.Key)
 	}
 	return c.storeCollection(h, h.Delete(indexes), notify.SPop)
 }
 
 func (c *Call) smove() error {
-	from, err := c.get(c.args[1])
+	from, err := c.get(c.Args[1])
 	if from == nil || err != nil {
-		c.boolean(false)
+		c.Boolean(false)
 		return err
 	}
-	source, err := c.open(c.args[1], wire.TypeSet)
+	source, err := c.open(c.Args[1], wire.TypeSet)
 	if err != nil {
 		return err
 	}
-	target, err := c.open(c.args[2], wire.TypeSet)
+	target, err := c.open(c.Args[2], wire.TypeSet)
 	if err != nil {
 		return err
 	}
-	slots := source.Slots(c.args[3:])
+	slots := source.Slots(c.Args[3:])
 	s := slots.Each[0]
-	c.boolean(s.Has)
-	if !s.Has || string(c.args[1]) == string(c.args[2]) {
+	c.Boolean(s.Has)
+	if !s.Has || string(c.Args[1]) == string(c.Args[2]) {
 		return nil
 	}
 	s.Has = false
 	if err := c.storeCollection(source, slots.Value(), notify.SRem); err != nil {
 		return err
 	}
-	slots = target.Slots(c.args[3:])
+	slots = target.Slots(c.Args[3:])
 	if s = slots.Each[0]; s.Has {
 		return nil
 	}
@@ -128,21 +128,21 @@ func (c *Call) smove() error {
 
 // combineSets executes SINTER, SUNION and SDIFF, and their STORE forms, whose first argument is the destination key.
 func (c *Call) combineSets() error {
-	keys := c.args[1:]
-	if c.Spec.writes {
+	keys := c.Args[1:]
+	if c.Spec.Writes {
 		keys = keys[1:]
 	}
 	sets, err := c.sources(keys, wire.TypeSet)
 	if err != nil {
 		return err
 	}
-	all := combined(c.Spec.name, sets, collection.Sum)
-	if c.Spec.writes {
-		return c.replace(c.args[1], wire.TypeSet, all)
+	all := combined(c.Spec.Name, sets, collection.Sum)
+	if c.Spec.Writes {
+		return c.replace(c.Args[1], wire.TypeSet, all)
 	}
-	c.setHeader(len(all))
+	c.SetHeader(len(all))
 	for _, e := range all {
-		c.bulk(e.Key)
+		c.Bulk(e.Key)
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (c *Call) combineSets() error {
 // sources opens the input sets of a union, intersection or difference. It limits the bytes to be read to maxReply,
 // because a command that names one large set thousands of times would run for minutes.
 func (c *Call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, error) {
-	const tooMuch = staticReply("-LIMIT these sets are too large: combine fewer at a time\r\n")
+	const tooMuch = Static("-LIMIT these sets are too large: combine fewer at a time\r\n")
 	const probeBytes = 2 << 10 // the approximate number of bytes that are read to look up one member of a paged set
 	sets, size := make([]collection.Source, len(keys)), 0
 	for i, key := range keys {
@@ -165,7 +165,7 @@ func (c *Call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 	}
 	// bound is the set that contains every member of the result, if there is one.
 	var bound *collection.Source
-	switch name := c.Spec.name; {
+	switch name := c.Spec.Name; {
 	case strings.Contains(name, "inter"):
 		smallest := slices.MinFunc(sets, func(a, b collection.Source) int { return a.Len() - b.Len() })
 		bound = &smallest
@@ -184,7 +184,7 @@ func (c *Call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 	if size > maxReply {
 		return nil, tooMuch
 	}
-	return sets, c.reserve(cost)
+	return sets, c.Reserve(cost)
 }
 
 // combineCost returns how many bytes of temporary memory it takes to combine sets. The estimate covers a map and a
@@ -206,7 +206,7 @@ func combineCost(keys [][]byte, sets []collection.Source, bound *collection.Sour
 
 // sinterCard executes SINTERCARD numkeys key [key ...] [LIMIT limit].
 func (c *Call) sinterCard() error {
-	keys, rest, err := keysAt(c.args, 1, "-ERR Number of keys can't be greater than number of args\r\n")
+	keys, rest, err := keysAt(c.Args, 1, "-ERR Number of keys can't be greater than number of args\r\n")
 	if err != nil {
 		return err
 	}
@@ -218,6 +218,6 @@ func (c *Call) sinterCard() error {
 	if err != nil {
 		return err
 	}
-	c.number(int64(len(collection.Intersect(sets, collection.Sum, limit))))
+	c.Number(int64(len(collection.Intersect(sets, collection.Sum, limit))))
 	return nil
 }

@@ -18,9 +18,9 @@ import (
 // sortCommands returns SORT and SORT_RO, which belong to no single data type.
 func sortCommands() []*Spec {
 	return []*Spec{
-		{name: "sort", arity: -2, keys: oneKey, moreKeys: sortStoreKey, undeclaredKeys: true, writes: true,
-			acl: "write set sortedset list dangerous", Do: (*Call).sort},
-		{name: "sort_ro", arity: -2, keys: oneKey, undeclaredKeys: true, acl: "read set sortedset list dangerous",
+		{Name: "sort", Arity: -2, Keys: OneKey, MoreKeys: sortStoreKey, UndeclaredKeys: true, Writes: true,
+			ACL: "write set sortedset list dangerous", Do: (*Call).sort},
+		{Name: "sort_ro", Arity: -2, Keys: OneKey, UndeclaredKeys: true, ACL: "read set sortedset list dangerous",
 			Do: (*Call).sort},
 	}
 }
@@ -39,11 +39,11 @@ type sortOptions struct {
 func sortStoreKey(args [][]byte) (indexes []int) {
 	for i := 2; i+1 < len(args); i++ {
 		switch {
-		case is(args[i], "LIMIT"):
+		case ArgIs(args[i], "LIMIT"):
 			i += 2
-		case is(args[i], "BY"), is(args[i], "GET"):
+		case ArgIs(args[i], "BY"), ArgIs(args[i], "GET"):
 			i++
-		case is(args[i], "STORE"):
+		case ArgIs(args[i], "STORE"):
 			i++
 			indexes = []int{i} // If STORE is repeated, the last one wins.
 		}
@@ -55,29 +55,29 @@ func sortStoreKey(args [][]byte) (indexes []int) {
 // destination].
 func (c *Call) parseSort() (*sortOptions, error) {
 	s := &sortOptions{count: -1}
-	for rest := c.args[2:]; len(rest) > 0; rest = rest[1:] {
+	for rest := c.Args[2:]; len(rest) > 0; rest = rest[1:] {
 		switch {
-		case is(rest[0], "ASC"):
+		case ArgIs(rest[0], "ASC"):
 			s.descend = false
-		case is(rest[0], "DESC"):
+		case ArgIs(rest[0], "DESC"):
 			s.descend = true
-		case is(rest[0], "ALPHA"):
+		case ArgIs(rest[0], "ALPHA"):
 			s.alpha = true
-		case is(rest[0], "LIMIT") && len(rest) > 2:
+		case ArgIs(rest[0], "LIMIT") && len(rest) > 2:
 			var err error
 			if s.offset, s.count, err = integers(rest[1], rest[2]); err != nil {
 				return nil, err
 			}
 			rest = rest[2:]
-		case is(rest[0], "STORE") && len(rest) > 1 && c.is("sort"):
+		case ArgIs(rest[0], "STORE") && len(rest) > 1 && c.Is("sort"):
 			s.store, rest = rest[1], rest[1:]
-		case is(rest[0], "BY") && len(rest) > 1:
+		case ArgIs(rest[0], "BY") && len(rest) > 1:
 			s.by, rest = rest[1], rest[1:]
 			s.noSort = bytes.IndexByte(s.by, '*') < 0
-		case is(rest[0], "GET") && len(rest) > 1:
+		case ArgIs(rest[0], "GET") && len(rest) > 1:
 			s.gets, rest = append(s.gets, rest[1]), rest[1:]
 		default:
-			return nil, syntaxError
+			return nil, SyntaxError
 		}
 	}
 	return s, nil
@@ -109,7 +109,7 @@ func (c *Call) derived(pattern, element []byte) ([]byte, error) {
 		return element, nil
 	}
 	d, ok := derive(pattern, element)
-	if !ok || checkKey(d.key) != "" {
+	if !ok || CheckKey(d.key) != "" {
 		return nil, nil
 	}
 	r, err := c.get(d.key)
@@ -152,23 +152,23 @@ func (c *Call) fetch(patterns [][]byte, elements [][]byte) error {
 		size += (len(p) + derivedCost) * len(elements)
 	}
 	if size > maxReply {
-		return replyTooLarge
+		return TooLarge
 	}
 	names := make([]store.Name, 0, min(len(elements), wire.MaxParts))
 	for _, p := range patterns {
 		for _, e := range elements {
-			if d, ok := derive(p, e); ok && checkKey(d.key) == "" {
-				names = append(names, store.Name{DB: c.db, Key: string(d.key)})
+			if d, ok := derive(p, e); ok && CheckKey(d.key) == "" {
+				names = append(names, store.Name{DB: c.DB, Key: string(d.key)})
 			}
 			if len(names) == wire.MaxParts {
-				if err := c.tx.Fetch(names, true); err != nil {
+				if err := c.Tx.Fetch(names, true); err != nil {
 					return err
 				}
 				names = names[:0]
 			}
 		}
 	}
-	return c.tx.Fetch(names, true)
+	return c.Tx.Fetch(names, true)
 }
 
 // A sorter implements sort.Interface for the Redis SORT command.
@@ -213,7 +213,7 @@ func (c *Call) sort() error {
 	if err != nil {
 		return err
 	}
-	r, err := c.get(c.args[1], wire.TypeList, wire.TypeSet, wire.TypeSortedSet)
+	r, err := c.get(c.Args[1], wire.TypeList, wire.TypeSet, wire.TypeSortedSet)
 	if err != nil {
 		return err
 	}
@@ -249,15 +249,15 @@ func (c *Call) sorted(s *sortOptions, values [][]byte) ([][]byte, error) {
 			return nil, err
 		}
 	}
-	defer c.releaseScratch(c.scratch)
+	defer c.ReleaseScratch(c.Scratch)
 	all := &sorter{values: values, descend: s.descend}
 	if !s.alpha {
-		if err := c.reserve(8 * len(values)); err != nil {
+		if err := c.Reserve(8 * len(values)); err != nil {
 			return nil, err
 		}
 		all.numbers = make([]float64, len(values))
 	} else if s.by != nil {
-		if err := c.reserve(sliceCost * len(values)); err != nil {
+		if err := c.Reserve(SliceCost * len(values)); err != nil {
 			return nil, err
 		}
 		all.weights = make([][]byte, len(values))
@@ -277,7 +277,7 @@ func (c *Call) sorted(s *sortOptions, values [][]byte) ([][]byte, error) {
 		}
 		all.numbers[i], err = strconv.ParseFloat(strings.TrimLeft(string(weight), " \t\n\v\f\r"), 64)
 		if err != nil && !math.IsInf(all.numbers[i], 0) || math.IsNaN(all.numbers[i]) {
-			return nil, staticReply("-ERR One or more scores can't be converted into double\r\n")
+			return nil, Static("-ERR One or more scores can't be converted into double\r\n")
 		}
 	}
 	if all.weights != nil {
@@ -295,7 +295,7 @@ func (c *Call) replySort(s *sortOptions, values [][]byte) error {
 		if err := c.fetch(s.gets, values); err != nil {
 			return err
 		}
-		if err := c.reserve((sliceCost + replyCopies*len("$-1\r\n")) * len(values) * len(s.gets)); err != nil {
+		if err := c.Reserve((SliceCost + ReplyCopies*len("$-1\r\n")) * len(values) * len(s.gets)); err != nil {
 			return err
 		}
 		all := make([][]byte, 0, len(values)*len(s.gets))
@@ -310,29 +310,29 @@ func (c *Call) replySort(s *sortOptions, values [][]byte) error {
 		}
 		values = all
 	}
-	if c.outcome = wire.OK; s.store == nil {
-		c.array(len(values))
+	if c.Outcome = wire.OK; s.store == nil {
+		c.Array(len(values))
 		for _, v := range values {
 			if v == nil {
-				c.null()
+				c.Null()
 			} else {
-				c.bulk(v)
+				c.Bulk(v)
 			}
 		}
 		return nil
 	}
-	c.number(int64(len(values)))
+	c.Number(int64(len(values)))
 	if len(values) == 0 {
 		return c.deleteKey(s.store)
 	}
 	size := 1
 	for _, v := range values {
 		if size += 1 + len(v); size > min(maxReply, c.maxCollectionSize(wire.TypeList, true)) {
-			return tooLarge
+			return ValueTooLarge
 		}
 	}
 	size += size / 128 // Add a margin for long elements, whose length prefix takes more than one byte.
-	if err := c.reserve(size); err != nil {
+	if err := c.Reserve(size); err != nil {
 		return err
 	}
 	value := make([]byte, 0, size)

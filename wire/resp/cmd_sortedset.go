@@ -13,51 +13,51 @@ import (
 func sortedSetCommands() []*Spec {
 	const kind = wire.TypeSortedSet
 	return []*Spec{
-		{name: "zscore", arity: 3, keys: oneKey, Do: on(wire.TypeSortedSet, (*Call).lookupOne)},
-		{name: "zmscore", arity: -3, keys: oneKey, Do: on(wire.TypeSortedSet, (*Call).lookupMany)},
-		{name: "zcard", arity: 2, keys: oneKey, Do: on(kind, (*Call).length)},
-		{name: "zrank", arity: 3, keys: oneKey, Do: on(wire.TypeSortedSet, (*Call).zrank)},
-		{name: "zrevrank", arity: 3, keys: oneKey, Do: on(wire.TypeSortedSet, (*Call).zrank)},
-		{name: "zcount", arity: 4, keys: oneKey, Do: (*Call).zcount},
-		{name: "zlexcount", arity: 4, keys: oneKey, Do: (*Call).zcount},
-		{name: "zrandmember", arity: -2, keys: oneKey, amplifies: true,
+		{Name: "zscore", Arity: 3, Keys: OneKey, Do: on(wire.TypeSortedSet, (*Call).lookupOne)},
+		{Name: "zmscore", Arity: -3, Keys: OneKey, Do: on(wire.TypeSortedSet, (*Call).lookupMany)},
+		{Name: "zcard", Arity: 2, Keys: OneKey, Do: on(kind, (*Call).length)},
+		{Name: "zrank", Arity: 3, Keys: OneKey, Do: on(wire.TypeSortedSet, (*Call).zrank)},
+		{Name: "zrevrank", Arity: 3, Keys: OneKey, Do: on(wire.TypeSortedSet, (*Call).zrank)},
+		{Name: "zcount", Arity: 4, Keys: OneKey, Do: (*Call).zcount},
+		{Name: "zlexcount", Arity: 4, Keys: OneKey, Do: (*Call).zcount},
+		{Name: "zrandmember", Arity: -2, Keys: OneKey, Amplifies: true,
 			Do: func(c *Call) error { return c.random(kind, "WITHSCORES") }},
-		{name: "zscan", arity: -3, keys: oneKey, Do: func(c *Call) error { return c.scanCollection(kind) }},
+		{Name: "zscan", Arity: -3, Keys: OneKey, Do: func(c *Call) error { return c.scanCollection(kind) }},
 
-		{name: "zadd", arity: -4, keys: oneKey, writes: true, Do: (*Call).zadd},
-		{name: "zincrby", arity: 4, keys: oneKey, writes: true, Do: (*Call).zadd},
-		{name: "zrem", arity: -3, keys: oneKey, writes: true, frees: true, Do: on(kind, (*Call).remove)},
-		{name: "zpopmin", arity: -2, keys: oneKey, writes: true, frees: true, Do: (*Call).zpop},
-		{name: "zpopmax", arity: -2, keys: oneKey, writes: true, frees: true, Do: (*Call).zpop},
-		{name: "zmpop", arity: -4, keys: noKeys, moreKeys: numKeysAt(1), writes: true, frees: true, Do: (*Call).zmpop},
+		{Name: "zadd", Arity: -4, Keys: OneKey, Writes: true, Do: (*Call).zadd},
+		{Name: "zincrby", Arity: 4, Keys: OneKey, Writes: true, Do: (*Call).zadd},
+		{Name: "zrem", Arity: -3, Keys: OneKey, Writes: true, Frees: true, Do: on(kind, (*Call).remove)},
+		{Name: "zpopmin", Arity: -2, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).zpop},
+		{Name: "zpopmax", Arity: -2, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).zpop},
+		{Name: "zmpop", Arity: -4, Keys: NoKeys, MoreKeys: NumKeysAt(1), Writes: true, Frees: true, Do: (*Call).zmpop},
 
-		{name: "bzpopmin", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast,
+		{Name: "bzpopmin", Arity: -3, Keys: AllButLast, Writes: true, Blocks: TimeoutLast,
 			Do: blocking((*Call).popFirst)},
-		{name: "bzpopmax", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast,
+		{Name: "bzpopmax", Arity: -3, Keys: AllButLast, Writes: true, Blocks: TimeoutLast,
 			Do: blocking((*Call).popFirst)},
-		{name: "bzmpop", arity: -5, keys: noKeys, moreKeys: numKeysAt(2), writes: true, blocks: timeoutFirst,
+		{Name: "bzmpop", Arity: -5, Keys: NoKeys, MoreKeys: NumKeysAt(2), Writes: true, Blocks: TimeoutFirst,
 			Do: blocking(func(c *Call) error { return c.popMany(kind, 2, "MIN", "MAX") })},
 
 		// The handlers of the following commands are in cmd_sortedset_range.go.
-		{name: "zrange", arity: -4, keys: oneKey, Do: (*Call).zrange},
-		{name: "zrevrange", arity: -4, keys: oneKey, Do: (*Call).zrange},
-		{name: "zrangebyscore", arity: -4, keys: oneKey, Do: (*Call).zrange},
-		{name: "zrevrangebyscore", arity: -4, keys: oneKey, Do: (*Call).zrange},
-		{name: "zrangebylex", arity: -4, keys: oneKey, Do: (*Call).zrange},
-		{name: "zrevrangebylex", arity: -4, keys: oneKey, Do: (*Call).zrange},
-		{name: "zrangestore", arity: -5, keys: twoKeys, writes: true, Do: (*Call).zrange},
-		{name: "zremrangebyrank", arity: 4, keys: oneKey, writes: true, frees: true, Do: (*Call).zremRange},
-		{name: "zremrangebyscore", arity: 4, keys: oneKey, writes: true, frees: true, Do: (*Call).zremRange},
-		{name: "zremrangebylex", arity: 4, keys: oneKey, writes: true, frees: true, Do: (*Call).zremRange},
+		{Name: "zrange", Arity: -4, Keys: OneKey, Do: (*Call).zrange},
+		{Name: "zrevrange", Arity: -4, Keys: OneKey, Do: (*Call).zrange},
+		{Name: "zrangebyscore", Arity: -4, Keys: OneKey, Do: (*Call).zrange},
+		{Name: "zrevrangebyscore", Arity: -4, Keys: OneKey, Do: (*Call).zrange},
+		{Name: "zrangebylex", Arity: -4, Keys: OneKey, Do: (*Call).zrange},
+		{Name: "zrevrangebylex", Arity: -4, Keys: OneKey, Do: (*Call).zrange},
+		{Name: "zrangestore", Arity: -5, Keys: TwoKeys, Writes: true, Do: (*Call).zrange},
+		{Name: "zremrangebyrank", Arity: 4, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).zremRange},
+		{Name: "zremrangebyscore", Arity: 4, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).zremRange},
+		{Name: "zremrangebylex", Arity: 4, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).zremRange},
 
 		// The handlers of the following commands are in cmd_sortedset_combine.go.
-		{name: "zunion", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), Do: (*Call).combineSorted},
-		{name: "zinter", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), Do: (*Call).combineSorted},
-		{name: "zdiff", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), Do: (*Call).combineSorted},
-		{name: "zintercard", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), Do: (*Call).combineSorted},
-		{name: "zunionstore", arity: -4, keys: oneKey, moreKeys: numKeysAt(2), writes: true, Do: (*Call).combineSorted},
-		{name: "zinterstore", arity: -4, keys: oneKey, moreKeys: numKeysAt(2), writes: true, Do: (*Call).combineSorted},
-		{name: "zdiffstore", arity: -4, keys: oneKey, moreKeys: numKeysAt(2), writes: true, Do: (*Call).combineSorted},
+		{Name: "zunion", Arity: -3, Keys: NoKeys, MoreKeys: NumKeysAt(1), Do: (*Call).combineSorted},
+		{Name: "zinter", Arity: -3, Keys: NoKeys, MoreKeys: NumKeysAt(1), Do: (*Call).combineSorted},
+		{Name: "zdiff", Arity: -3, Keys: NoKeys, MoreKeys: NumKeysAt(1), Do: (*Call).combineSorted},
+		{Name: "zintercard", Arity: -3, Keys: NoKeys, MoreKeys: NumKeysAt(1), Do: (*Call).combineSorted},
+		{Name: "zunionstore", Arity: -4, Keys: OneKey, MoreKeys: NumKeysAt(2), Writes: true, Do: (*Call).combineSorted},
+		{Name: "zinterstore", Arity: -4, Keys: OneKey, MoreKeys: NumKeysAt(2), Writes: true, Do: (*Call).combineSorted},
+		{Name: "zdiffstore", Arity: -4, Keys: OneKey, MoreKeys: NumKeysAt(2), Writes: true, Do: (*Call).combineSorted},
 	}
 }
 
@@ -69,14 +69,14 @@ func parseFloat(arg []byte) (f float64, isNumber bool) {
 
 // zrank executes ZRANK and ZREVRANK, whose arguments are "key member".
 func (c *Call) zrank(h *openCollection) error {
-	_, i, found := h.Find(c.args[2])
+	_, i, found := h.Find(c.Args[2])
 	switch {
 	case !found:
-		c.null()
-	case c.is("zrank"):
-		c.number(int64(i))
+		c.Null()
+	case c.Is("zrank"):
+		c.Number(int64(i))
 	default:
-		c.number(int64(h.Len() - 1 - i))
+		c.Number(int64(h.Len() - 1 - i))
 	}
 	return nil
 }
@@ -98,8 +98,8 @@ var zaddOptions = map[string]zaddOption{"NX": onlyNew, "XX": onlyExisting, "GT":
 
 // zaddArguments parses the arguments of ZADD or ZINCRBY into the options and parallel slices of scores and members.
 func (c *Call) zaddArguments() (options zaddOption, scores []float64, members [][]byte, err error) {
-	args := c.args[2:]
-	if c.is("zincrby") {
+	args := c.Args[2:]
+	if c.Is("zincrby") {
 		options = increment
 	}
 	for ; len(args) > 0; args = args[1:] {
@@ -112,13 +112,13 @@ func (c *Call) zaddArguments() (options zaddOption, scores []float64, members []
 	has := func(all zaddOption) bool { return options&all == all }
 	switch {
 	case len(args) == 0 || len(args)%2 != 0:
-		err = syntaxError
+		err = SyntaxError
 	case has(onlyNew | onlyExisting):
-		err = staticReply("-ERR XX and NX options at the same time are not compatible\r\n")
+		err = Static("-ERR XX and NX options at the same time are not compatible\r\n")
 	case has(onlyGreater | onlyNew), has(onlyLess | onlyNew), has(onlyGreater | onlyLess):
-		err = staticReply("-ERR GT, LT, and/or NX options at the same time are not compatible\r\n")
+		err = Static("-ERR GT, LT, and/or NX options at the same time are not compatible\r\n")
 	case has(increment) && len(args) > 2:
-		err = staticReply("-ERR INCR option supports a single increment-element pair\r\n")
+		err = Static("-ERR INCR option supports a single increment-element pair\r\n")
 	}
 	if err != nil {
 		return 0, nil, nil, err
@@ -140,7 +140,7 @@ func (c *Call) zadd() error {
 	if err != nil {
 		return err
 	}
-	h, err := c.open(c.args[1], wire.TypeSortedSet)
+	h, err := c.open(c.Args[1], wire.TypeSortedSet)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (c *Call) zadd() error {
 		score := scores[i]
 		if s.Has && options&increment != 0 {
 			if score += s.Score; math.IsNaN(score) {
-				return staticReply("-ERR resulting score is not a number (NaN)\r\n")
+				return Static("-ERR resulting score is not a number (NaN)\r\n")
 			}
 		}
 		switch {
@@ -169,13 +169,13 @@ func (c *Call) zadd() error {
 	}
 	switch {
 	case options&increment != 0 && done:
-		c.float(slots.Each[0].Score)
+		c.Float(slots.Each[0].Score)
 	case options&increment != 0:
-		c.null()
+		c.Null()
 	case options&countChanged != 0:
-		c.number(added + changed)
+		c.Number(added + changed)
 	default:
-		c.number(added)
+		c.Number(added)
 	}
 	if added+changed == 0 {
 		return nil
@@ -192,12 +192,12 @@ func (c *Call) zpop() error {
 	if err != nil {
 		return err
 	}
-	h, err := c.open(c.args[1], wire.TypeSortedSet)
+	h, err := c.open(c.Args[1], wire.TypeSortedSet)
 	if err != nil {
 		return err
 	}
-	all, err := c.pop(h, n, c.is("zpopmax"))
-	c.elements(wire.TypeSortedSet, all, true, c.resp3 && len(c.args) == 3)
+	all, err := c.pop(h, n, c.Is("zpopmax"))
+	c.elements(wire.TypeSortedSet, all, true, c.RESP3 && len(c.Args) == 3)
 	return err
 }
 

@@ -15,19 +15,19 @@ import (
 //	ZUNIONSTORE|ZINTERSTORE|ZDIFFSTORE destination numkeys key ... [options]
 //	ZINTERCARD numkeys key ... [LIMIT limit]
 func (c *Call) combineSorted() error {
-	name, at := c.Spec.name, 1
-	if c.Spec.writes {
+	name, at := c.Spec.Name, 1
+	if c.Spec.Writes {
 		at = 2
 	}
-	n, isNumber := integer(c.args[at])
-	keys := c.args[at+1:]
+	n, isNumber := ParseInt(c.Args[at])
+	keys := c.Args[at+1:]
 	switch {
 	case !isNumber:
-		return notInteger
+		return NotInteger
 	case n < 1:
-		return staticReply("-ERR at least 1 input key is needed for '" + name + "' command\r\n")
+		return Static("-ERR at least 1 input key is needed for '" + name + "' command\r\n")
 	case n > int64(len(keys)):
-		return syntaxError
+		return SyntaxError
 	}
 	keys, rest := keys[:n], keys[n:]
 	sets, err := c.sources(keys, wire.TypeSortedSet, wire.TypeSet)
@@ -39,7 +39,7 @@ func (c *Call) combineSorted() error {
 		if err != nil {
 			return err
 		}
-		c.number(int64(len(collection.Intersect(sets, collection.Sum, limit))))
+		c.Number(int64(len(collection.Intersect(sets, collection.Sum, limit))))
 		return nil
 	}
 	aggregate, scores, err := c.combineOptions(sets, rest)
@@ -47,11 +47,11 @@ func (c *Call) combineSorted() error {
 		return err
 	}
 	all := combined(name, sets, aggregate)
-	if c.Spec.writes {
-		return c.replace(c.args[1], wire.TypeSortedSet, all)
+	if c.Spec.Writes {
+		return c.replace(c.Args[1], wire.TypeSortedSet, all)
 	}
 	slices.SortFunc(all, collection.Compare)
-	c.elements(wire.TypeSortedSet, all, scores, c.resp3)
+	c.elements(wire.TypeSortedSet, all, scores, c.RESP3)
 	return nil
 }
 
@@ -71,32 +71,32 @@ func combined(name string, sets []collection.Source, aggregate func(a, b float64
 func (c *Call) combineOptions(sets []collection.Source, rest [][]byte) (aggregate func(a, b float64) float64,
 	scores bool, err error) {
 	aggregate = collection.Sum
-	differs := strings.HasPrefix(c.Spec.name, "zdiff")
+	differs := strings.HasPrefix(c.Spec.Name, "zdiff")
 	for len(rest) > 0 {
 		switch {
-		case is(rest[0], "WEIGHTS") && !differs && len(rest) > len(sets):
+		case ArgIs(rest[0], "WEIGHTS") && !differs && len(rest) > len(sets):
 			for i := range sets {
 				var isNumber bool
 				if sets[i].Weight, isNumber = parseFloat(rest[1+i]); !isNumber {
-					return nil, false, staticReply("-ERR weight value is not a float\r\n")
+					return nil, false, Static("-ERR weight value is not a float\r\n")
 				}
 			}
 			rest = rest[len(sets):]
-		case is(rest[0], "AGGREGATE") && !differs && len(rest) > 1:
+		case ArgIs(rest[0], "AGGREGATE") && !differs && len(rest) > 1:
 			switch rest = rest[1:]; {
-			case is(rest[0], "SUM"):
+			case ArgIs(rest[0], "SUM"):
 				aggregate = collection.Sum
-			case is(rest[0], "MIN"):
+			case ArgIs(rest[0], "MIN"):
 				aggregate = func(a, b float64) float64 { return min(a, b) }
-			case is(rest[0], "MAX"):
+			case ArgIs(rest[0], "MAX"):
 				aggregate = func(a, b float64) float64 { return max(a, b) }
 			default:
-				return nil, false, syntaxError
+				return nil, false, SyntaxError
 			}
-		case is(rest[0], "WITHSCORES") && !c.Spec.writes:
+		case ArgIs(rest[0], "WITHSCORES") && !c.Spec.Writes:
 			scores = true
 		default:
-			return nil, false, syntaxError
+			return nil, false, SyntaxError
 		}
 		rest = rest[1:]
 	}

@@ -54,7 +54,7 @@ func scoreBound(arg []byte) (b bound, err error) {
 	arg, b.exclusive = bytes.CutPrefix(arg, []byte("("))
 	score, isNumber := parseFloat(arg)
 	if !isNumber {
-		return b, staticReply("-ERR min or max is not a float\r\n")
+		return b, Static("-ERR min or max is not a float\r\n")
 	}
 	b.compare = func(e collection.Element) int { return cmp.Compare(e.Score, score) }
 	return b, nil
@@ -74,7 +74,7 @@ func lexBound(arg []byte) (b bound, err error) {
 		b.exclusive = arg[0] == '('
 		b.compare = func(e collection.Element) int { return bytes.Compare(e.Key, arg[1:]) }
 	default:
-		return b, staticReply("-ERR min or max not valid string range item\r\n")
+		return b, Static("-ERR min or max not valid string range item\r\n")
 	}
 	return b, nil
 }
@@ -124,10 +124,10 @@ func (z *zrange) find(h *openCollection) (i, j int) {
 // selected members.
 func (c *Call) openRange(by rangeBy) (h *openCollection, i, j int, err error) {
 	z := zrange{by: by}
-	if err = z.parse(c.args[2], c.args[3]); err != nil {
+	if err = z.parse(c.Args[2], c.Args[3]); err != nil {
 		return nil, 0, 0, err
 	}
-	if h, err = c.open(c.args[1], wire.TypeSortedSet); err != nil {
+	if h, err = c.open(c.Args[1], wire.TypeSortedSet); err != nil {
 		return nil, 0, 0, err
 	}
 	i, j = z.find(h)
@@ -137,27 +137,27 @@ func (c *Call) openRange(by rangeBy) (h *openCollection, i, j int, err error) {
 // zcount executes ZCOUNT and ZLEXCOUNT, whose arguments are "key min max".
 func (c *Call) zcount() error {
 	by := byScore
-	if c.is("zlexcount") {
+	if c.Is("zlexcount") {
 		by = byLex
 	}
 	_, i, j, err := c.openRange(by)
 	if err != nil {
 		return err
 	}
-	c.number(int64(j - i))
+	c.Number(int64(j - i))
 	return nil
 }
 
 // zremRange executes ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX.
 func (c *Call) zremRange() error {
-	h, i, j, err := c.openRange(rangeOf(c.Spec.name))
+	h, i, j, err := c.openRange(rangeOf(c.Spec.Name))
 	if err != nil {
 		return err
 	}
-	if c.maxRemoved > 0 {
-		j = min(j, i+c.maxRemoved)
+	if c.MaxRemoved > 0 {
+		j = min(j, i+c.MaxRemoved)
 	}
-	if c.number(int64(j - i)); i == j {
+	if c.Number(int64(j - i)); i == j {
 		return nil
 	}
 	return c.removeRange(h, i, j, c.namesake())
@@ -166,7 +166,7 @@ func (c *Call) zremRange() error {
 // zrange executes ZRANGE key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]. It also executes
 // ZRANGESTORE, and older commands such as ZREVRANGEBYSCORE whose names imply the options.
 func (c *Call) zrange() error {
-	name, args := c.Spec.name, c.args[1:]
+	name, args := c.Spec.Name, c.Args[1:]
 	stores := name == "zrangestore"
 	if stores {
 		args = args[1:]
@@ -176,29 +176,29 @@ func (c *Call) zrange() error {
 	offset, count, scores := int64(0), int64(-1), false
 	for rest := args[3:]; len(rest) > 0; rest = rest[1:] {
 		switch {
-		case is(rest[0], "WITHSCORES") && !stores:
+		case ArgIs(rest[0], "WITHSCORES") && !stores:
 			scores = true
-		case is(rest[0], "LIMIT") && len(rest) > 2:
+		case ArgIs(rest[0], "LIMIT") && len(rest) > 2:
 			var err error
 			if offset, count, err = integers(rest[1], rest[2]); err != nil {
 				return err
 			}
 			rest = rest[2:]
-		case is(rest[0], "REV") && !older && !z.reverse:
+		case ArgIs(rest[0], "REV") && !older && !z.reverse:
 			z.reverse = true
-		case is(rest[0], "BYSCORE") && !older && z.by == byRank:
+		case ArgIs(rest[0], "BYSCORE") && !older && z.by == byRank:
 			z.by = byScore
-		case is(rest[0], "BYLEX") && !older && z.by == byRank:
+		case ArgIs(rest[0], "BYLEX") && !older && z.by == byRank:
 			z.by = byLex
 		default:
-			return syntaxError
+			return SyntaxError
 		}
 	}
 	switch {
 	case count != -1 && z.by == byRank:
-		return errorReply("syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX")
+		return Error("syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX")
 	case scores && z.by == byLex:
-		return errorReply("syntax error, WITHSCORES not supported in combination with BYLEX")
+		return Error("syntax error, WITHSCORES not supported in combination with BYLEX")
 	}
 	if err := z.parse(args[1], args[2]); err != nil {
 		return err
@@ -216,9 +216,9 @@ func (c *Call) zrange() error {
 		slices.Reverse(all)
 	}
 	if stores {
-		return c.replace(c.args[1], wire.TypeSortedSet, all)
+		return c.replace(c.Args[1], wire.TypeSortedSet, all)
 	}
-	c.elements(wire.TypeSortedSet, all, scores, c.resp3)
+	c.elements(wire.TypeSortedSet, all, scores, c.RESP3)
 	return nil
 }
 

@@ -15,27 +15,27 @@ import (
 // streamCommands returns the specs of the commands for streams.
 func streamCommands() []*Spec {
 	return []*Spec{
-		{name: "xlen", arity: 2, keys: oneKey, Do: (*Call).xlen},
-		{name: "xrange", arity: -4, keys: oneKey, Do: (*Call).xrange},
-		{name: "xrevrange", arity: -4, keys: oneKey, Do: (*Call).xrange},
-		{name: "xadd", arity: -5, keys: oneKey, writes: true, Do: (*Call).xadd},
-		{name: "xdel", arity: -3, keys: oneKey, writes: true, frees: true, Do: (*Call).xdel},
-		{name: "xtrim", arity: -4, keys: oneKey, writes: true, frees: true, Do: (*Call).xtrim},
-		{name: "xsetid", arity: -3, keys: oneKey, writes: true, Do: (*Call).xsetid},
+		{Name: "xlen", Arity: 2, Keys: OneKey, Do: (*Call).xlen},
+		{Name: "xrange", Arity: -4, Keys: OneKey, Do: (*Call).xrange},
+		{Name: "xrevrange", Arity: -4, Keys: OneKey, Do: (*Call).xrange},
+		{Name: "xadd", Arity: -5, Keys: OneKey, Writes: true, Do: (*Call).xadd},
+		{Name: "xdel", Arity: -3, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).xdel},
+		{Name: "xtrim", Arity: -4, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).xtrim},
+		{Name: "xsetid", Arity: -3, Keys: OneKey, Writes: true, Do: (*Call).xsetid},
 
 		// The handlers of the following commands are in cmd_stream_read.go.
-		{name: "xread", arity: -4, keys: noKeys, moreKeys: readKeys, blocks: blockOption, Do: (*Call).xread},
-		{name: "xreadgroup", arity: -7, keys: noKeys, moreKeys: readKeys, blocks: blockOption, writes: true,
-			frees: true, Do: (*Call).xread},
+		{Name: "xread", Arity: -4, Keys: NoKeys, MoreKeys: readKeys, Blocks: BlockOption, Do: (*Call).xread},
+		{Name: "xreadgroup", Arity: -7, Keys: NoKeys, MoreKeys: readKeys, Blocks: BlockOption, Writes: true,
+			Frees: true, Do: (*Call).xread},
 
 		// The handlers of the following commands are in cmd_stream_group.go, cmd_stream_claim.go and
 		// cmd_stream_info.go.
-		{name: "xgroup", arity: -2, Subcommands: xgroupSubcommands, Help: xgroupHelp},
-		{name: "xack", arity: -4, keys: oneKey, writes: true, frees: true, Do: (*Call).xack},
-		{name: "xpending", arity: -3, keys: oneKey, Do: (*Call).xpending},
-		{name: "xclaim", arity: -6, keys: oneKey, writes: true, frees: true, Do: (*Call).xclaim},
-		{name: "xautoclaim", arity: -6, keys: oneKey, writes: true, frees: true, Do: (*Call).xautoclaim},
-		{name: "xinfo", arity: -2, Subcommands: xinfoSubcommands, Help: xinfoHelp},
+		{Name: "xgroup", Arity: -2, Subcommands: xgroupSubcommands, Help: xgroupHelp},
+		{Name: "xack", Arity: -4, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).xack},
+		{Name: "xpending", Arity: -3, Keys: OneKey, Do: (*Call).xpending},
+		{Name: "xclaim", Arity: -6, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).xclaim},
+		{Name: "xautoclaim", Arity: -6, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).xautoclaim},
+		{Name: "xinfo", Arity: -2, Subcommands: xinfoSubcommands, Help: xinfoHelp},
 	}
 }
 
@@ -71,7 +71,7 @@ func (c *Call) reserveLookups(s *openStream, n int) error {
 	if !s.IsPaged() {
 		return nil
 	}
-	return c.reserve(n * pagedLookupCost)
+	return c.Reserve(n * pagedLookupCost)
 }
 
 // stream returns the stream stored at key, or an empty stream if the key does not exist.
@@ -83,7 +83,7 @@ func (c *Call) stream(key []byte) (*openStream, error) {
 	// groupsFactor is the number of bytes of memory to reserve for each byte of a stream's encoded consumer groups. It
 	// covers decoding the groups and listing their pending entries.
 	const groupsFactor = 12
-	if err := c.reserve(groupsFactor * collection.GroupsSize(valueOf(r))); err != nil {
+	if err := c.Reserve(groupsFactor * collection.GroupsSize(valueOf(r))); err != nil {
 		return nil, err
 	}
 	var s *collection.Stream
@@ -93,7 +93,7 @@ func (c *Call) stream(key []byte) (*openStream, error) {
 		s, err = collection.OpenPagedStream(r.Value, c.pages(r))
 	}
 	if err != nil {
-		return nil, corruptValue
+		return nil, CorruptValue
 	}
 	h := &openStream{Stream: s, key: key, old: r, size: len(valueOf(r))}
 	if s.IsPaged() {
@@ -108,7 +108,7 @@ func (c *Call) save(h *openStream, events ...notify.Code) error {
 	if h.old != nil {
 		next = *h.old
 	}
-	next.Value, next.Drains = h.Encode(), c.Spec.frees
+	next.Value, next.Drains = h.Encode(), c.Spec.Frees
 	paged, allowed := collection.IsRoot(next.Value), h.size
 	if !paged {
 		next.Tree = 0
@@ -116,9 +116,9 @@ func (c *Call) save(h *openStream, events ...notify.Code) error {
 	// Commands such as XREADGROUP record pending entries, which makes the stream larger. They may exceed the normal
 	// size limit, or else a full stream could never be consumed.
 	switch {
-	case c.Spec.frees && paged:
+	case c.Spec.Frees && paged:
 		allowed = max(allowed, 2*collection.MaxSize)
-	case c.Spec.frees:
+	case c.Spec.Frees:
 		allowed = wire.MaxLongValue
 		// Record by how many bytes such commands have grown the stream in total. A flat stream keeps this total in its
 		// Flags field (see wire.Record).
@@ -132,13 +132,13 @@ func (c *Call) save(h *openStream, events ...notify.Code) error {
 // now returns the command's time in Unix milliseconds: its arrival time, or the current time if the command has been
 // blocked.
 func (c *Call) now() int64 {
-	if c.waited {
+	if c.Waited {
 		return time.Now().UnixMilli()
 	}
-	return c.arrival.UnixMilli()
+	return c.Arrival.UnixMilli()
 }
 
-const badID = staticReply("-ERR Invalid stream ID specified as stream command argument\r\n")
+const badID = Static("-ERR Invalid stream ID specified as stream command argument\r\n")
 
 // parseID parses a stream ID of the form "ms-seq" or "ms". The second form gets the sequence number seq.
 func parseID(arg []byte, seq uint64) (id collection.ID, err error) {
@@ -185,7 +185,7 @@ func parseStartID(arg []byte) (collection.ID, error) {
 	}
 	id, err := parseID(arg[1:], 0)
 	if err == nil && id == collection.MaxID {
-		err = staticReply("-ERR invalid start ID for the interval\r\n")
+		err = Static("-ERR invalid start ID for the interval\r\n")
 	}
 	return id.Next(), err
 }
@@ -198,24 +198,24 @@ func parseEndID(arg []byte) (collection.ID, error) {
 	}
 	id, err := parseID(arg[1:], math.MaxUint64)
 	if err == nil && id == (collection.ID{}) {
-		err = staticReply("-ERR invalid end ID for the interval\r\n")
+		err = Static("-ERR invalid end ID for the interval\r\n")
 	}
 	return id.Previous(), err
 }
 
-func (c *Call) id(id collection.ID) { c.text(id.String()) }
+func (c *Call) id(id collection.ID) { c.Text(id.String()) }
 
 func (c *Call) entry(e collection.Entry) {
-	c.array(2)
+	c.Array(2)
 	c.id(e.ID)
-	c.array(e.Len)
+	c.Array(e.Len)
 	for text := range e.Texts() {
-		c.bulk(text)
+		c.Bulk(text)
 	}
 }
 
 func (c *Call) entries(all []collection.Entry) {
-	c.array(len(all))
+	c.Array(len(all))
 	for _, e := range all {
 		c.entry(e)
 	}
@@ -225,13 +225,13 @@ func (c *Call) entries(all []collection.Entry) {
 // no limit. If backwards is true, it starts with the newest entry.
 func (c *Call) entryRange(s *openStream, from, to collection.ID, limit int64, backwards bool) error {
 	i, j := s.Span(from, to, limit, backwards)
-	defer c.releaseScratch(c.scratch)
-	if err := c.reserve(min(j-i, collection.StreamChunk) * s.entryCost()); err != nil {
+	defer c.ReleaseScratch(c.Scratch)
+	if err := c.Reserve(min(j-i, collection.StreamChunk) * s.entryCost()); err != nil {
 		return err
 	}
-	c.array(j - i)
+	c.Array(j - i)
 	for e := range s.Entries(i, j, backwards) {
-		if c.entry(e); c.replyFull {
+		if c.entry(e); c.ReplyFull {
 			break
 		}
 	}
@@ -239,18 +239,18 @@ func (c *Call) entryRange(s *openStream, from, to collection.ID, limit int64, ba
 }
 
 func (c *Call) xlen() error {
-	s, err := c.stream(c.args[1])
+	s, err := c.stream(c.Args[1])
 	if err != nil {
 		return err
 	}
-	c.number(int64(s.Len()))
+	c.Number(int64(s.Len()))
 	return nil
 }
 
 // xrange executes "XRANGE key start end [COUNT count]" and "XREVRANGE key end start [COUNT count]".
 func (c *Call) xrange() error {
-	first, last := c.args[2], c.args[3]
-	if c.is("xrevrange") {
+	first, last := c.Args[2], c.Args[3]
+	if c.Is("xrevrange") {
 		first, last = last, first
 	}
 	from, err := parseStartID(first)
@@ -262,24 +262,24 @@ func (c *Call) xrange() error {
 		return err
 	}
 	count, none := int64(0), false
-	for rest := c.args[4:]; len(rest) > 0; rest = rest[2:] {
-		if len(rest) < 2 || !is(rest[0], "COUNT") {
-			return syntaxError
+	for rest := c.Args[4:]; len(rest) > 0; rest = rest[2:] {
+		if len(rest) < 2 || !ArgIs(rest[0], "COUNT") {
+			return SyntaxError
 		}
 		var isNumber bool
-		if count, isNumber = integer(rest[1]); !isNumber {
-			return notInteger
+		if count, isNumber = ParseInt(rest[1]); !isNumber {
+			return NotInteger
 		}
 		none = count <= 0
 	}
-	s, err := c.stream(c.args[1])
+	s, err := c.stream(c.Args[1])
 	switch {
 	case err != nil:
 		return err
 	case none && s.old != nil:
-		c.nullArray()
+		c.NullArray()
 	default:
-		return c.entryRange(s, from, to, count, c.is("xrevrange"))
+		return c.entryRange(s, from, to, count, c.Is("xrevrange"))
 	}
 	return nil
 }
@@ -300,12 +300,12 @@ type trimOptions struct {
 // parseTrim parses the options of XADD or XTRIM. For XADD, rest holds the remaining arguments, starting with the entry
 // ID.
 func (c *Call) parseTrim(args [][]byte) (t trimOptions, rest [][]byte, err error) {
-	add := c.is("xadd")
+	add := c.Is("xadd")
 	for ; len(args) > 0 && err == nil; args = args[1:] {
 		switch more := len(args) > 1; {
-		case more && (is(args[0], "MAXLEN") || is(args[0], "MINID")):
+		case more && (ArgIs(args[0], "MAXLEN") || ArgIs(args[0], "MINID")):
 			if t.by != "" {
-				return t, nil, errorReply("syntax error, MAXLEN and MINID options at the same time are not compatible")
+				return t, nil, Error("syntax error, MAXLEN and MINID options at the same time are not compatible")
 			}
 			t.by = strings.ToUpper(string(args[0]))
 			args = args[1:]
@@ -317,15 +317,15 @@ func (c *Call) parseTrim(args [][]byte) (t trimOptions, rest [][]byte, err error
 			} else {
 				t.length, err = notNegative(args[0], "MAXLEN")
 			}
-		case more && is(args[0], "LIMIT"):
+		case more && ArgIs(args[0], "LIMIT"):
 			args, t.limited = args[1:], true
 			t.limit, err = notNegative(args[0], "LIMIT")
-		case add && is(args[0], "NOMKSTREAM"):
+		case add && ArgIs(args[0], "NOMKSTREAM"):
 			t.noMkStream = true
 		case add:
 			return t, args, nil
 		default:
-			return t, nil, syntaxError
+			return t, nil, SyntaxError
 		}
 	}
 	return t, args, err
@@ -333,12 +333,12 @@ func (c *Call) parseTrim(args [][]byte) (t trimOptions, rest [][]byte, err error
 
 // notNegative parses arg as a non-negative integer. option is the option's name for the error reply.
 func notNegative(arg []byte, option string) (int64, error) {
-	n, isNumber := integer(arg)
+	n, isNumber := ParseInt(arg)
 	switch {
 	case !isNumber:
-		return 0, notInteger
+		return 0, NotInteger
 	case n < 0:
-		return 0, errorReply("The " + option + " argument must be >= 0.")
+		return 0, Error("The " + option + " argument must be >= 0.")
 	}
 	return n, nil
 }
@@ -347,9 +347,9 @@ func notNegative(arg []byte, option string) (int64, error) {
 func (t *trimOptions) check() error {
 	switch {
 	case t.limit > 0 && t.by == "":
-		return errorReply("syntax error, LIMIT cannot be used without specifying a trimming strategy")
+		return Error("syntax error, LIMIT cannot be used without specifying a trimming strategy")
 	case t.limited && t.by != "" && !t.approximate:
-		return errorReply("syntax error, LIMIT cannot be used without the special ~ option")
+		return Error("syntax error, LIMIT cannot be used without the special ~ option")
 	}
 	return nil
 }
@@ -387,7 +387,7 @@ func (c *Call) trim(s *openStream, t trimOptions) (deleted int64) {
 
 // streamNodeEntries returns the number of entries that Redis would store in one stream node, according to the
 // stream-node-max-entries setting.
-func (e encodings) streamNodeEntries() int64 {
+func (e Encodings) streamNodeEntries() int64 {
 	if n := e["stream-node-max-entries"].Load(); n > 0 {
 		return n
 	}
@@ -397,7 +397,7 @@ func (e encodings) streamNodeEntries() int64 {
 // xadd executes XADD key [NOMKSTREAM] [MAXLEN | MINID ...] id field value [field value ...]. The id may be "*" or
 // "ms-*".
 func (c *Call) xadd() error {
-	t, args, err := c.parseTrim(c.args[2:])
+	t, args, err := c.parseTrim(c.Args[2:])
 	if err != nil {
 		return err
 	}
@@ -419,19 +419,19 @@ func (c *Call) xadd() error {
 	case err != nil:
 		return err
 	case len(args) < 3 || len(args)%2 == 0:
-		return wrongArity("xadd")
+		return WrongArity("xadd")
 	case numbered && id == collection.ID{}:
-		return errorReply("The ID specified in XADD must be greater than 0-0")
+		return Error("The ID specified in XADD must be greater than 0-0")
 	}
-	s, err := c.stream(c.args[1])
+	s, err := c.stream(c.Args[1])
 	switch {
 	case err != nil:
 		return err
 	case t.noMkStream && s.old == nil:
-		c.null()
+		c.Null()
 		return nil
 	case s.Last == collection.MaxID:
-		return errorReply("The stream has exhausted the last possible ID, unable to add more items")
+		return Error("The stream has exhausted the last possible ID, unable to add more items")
 	case !timed:
 		if id.MS = uint64(c.now()); id.MS <= s.Last.MS {
 			id = s.Last.Next()
@@ -440,7 +440,7 @@ func (c *Call) xadd() error {
 		id = collection.ID{MS: id.MS, Seq: s.Last.Seq + 1}
 	}
 	if id.Compare(s.Last) <= 0 {
-		return errorReply("The ID specified in XADD is equal or smaller than the target stream top item")
+		return Error("The ID specified in XADD is equal or smaller than the target stream top item")
 	}
 	s.Add(id, args[1:])
 	if c.id(id); c.trim(s, t) > 0 {
@@ -450,7 +450,7 @@ func (c *Call) xadd() error {
 }
 
 func (c *Call) xtrim() error {
-	t, _, err := c.parseTrim(c.args[2:])
+	t, _, err := c.parseTrim(c.Args[2:])
 	if err == nil {
 		err = t.check()
 	}
@@ -458,14 +458,14 @@ func (c *Call) xtrim() error {
 	case err != nil:
 		return err
 	case t.by == "":
-		return errorReply("syntax error, XTRIM must be called with a trimming strategy")
+		return Error("syntax error, XTRIM must be called with a trimming strategy")
 	}
-	s, err := c.stream(c.args[1])
+	s, err := c.stream(c.Args[1])
 	if err != nil {
 		return err
 	}
 	n := c.trim(s, t)
-	if c.number(n); n == 0 {
+	if c.Number(n); n == 0 {
 		return nil
 	}
 	return c.save(s, notify.XTrim)
@@ -473,15 +473,15 @@ func (c *Call) xtrim() error {
 
 // xdel executes XDEL key id [id ...].
 func (c *Call) xdel() error {
-	s, err := c.stream(c.args[1])
+	s, err := c.stream(c.Args[1])
 	if err != nil {
 		return err
 	}
 	if s.old == nil { // A missing stream yields 0 even if the IDs are invalid.
-		c.boolean(false)
+		c.Boolean(false)
 		return nil
 	}
-	ids, err := parseIDs(c.args[2:])
+	ids, err := parseIDs(c.Args[2:])
 	if err != nil {
 		return err
 	}
@@ -489,7 +489,7 @@ func (c *Call) xdel() error {
 		return err
 	}
 	n := s.Delete(ids)
-	if c.number(int64(n)); n == 0 {
+	if c.Number(int64(n)); n == 0 {
 		return nil
 	}
 	return c.save(s, notify.XDel)
@@ -497,40 +497,40 @@ func (c *Call) xdel() error {
 
 // xsetid executes XSETID key last-id [ENTRIESADDED count] [MAXDELETEDID id].
 func (c *Call) xsetid() error {
-	last, err := parseID(c.args[2], 0)
+	last, err := parseID(c.Args[2], 0)
 	if err != nil {
 		return err
 	}
 	added, deleted := int64(-1), collection.ID{}
-	for rest := c.args[3:]; len(rest) > 0; rest = rest[2:] {
+	for rest := c.Args[3:]; len(rest) > 0; rest = rest[2:] {
 		switch {
-		case len(rest) > 1 && is(rest[0], "ENTRIESADDED"):
+		case len(rest) > 1 && ArgIs(rest[0], "ENTRIESADDED"):
 			var isNumber bool
-			if added, isNumber = integer(rest[1]); !isNumber {
-				return notInteger
+			if added, isNumber = ParseInt(rest[1]); !isNumber {
+				return NotInteger
 			} else if added < 0 {
-				return errorReply("entries_added must be positive")
+				return Error("entries_added must be positive")
 			}
-		case len(rest) > 1 && is(rest[0], "MAXDELETEDID"):
+		case len(rest) > 1 && ArgIs(rest[0], "MAXDELETEDID"):
 			if deleted, err = parseID(rest[1], 0); err != nil {
 				return err
 			} else if last.Compare(deleted) < 0 {
-				return errorReply("The ID specified in XSETID is smaller than the provided max_deleted_entry_id")
+				return Error("The ID specified in XSETID is smaller than the provided max_deleted_entry_id")
 			}
 		default:
-			return syntaxError
+			return SyntaxError
 		}
 	}
-	s, err := c.stream(c.args[1])
+	s, err := c.stream(c.Args[1])
 	switch {
 	case err != nil:
 		return err
 	case s.old == nil:
 		return noSuchKey
 	case last.Compare(s.Top()) < 0:
-		return errorReply("The ID specified in XSETID is smaller than the target stream top item")
+		return Error("The ID specified in XSETID is smaller than the target stream top item")
 	case added >= 0 && added < int64(s.Len()):
-		return errorReply("The entries_added specified in XSETID is smaller than the target stream length")
+		return Error("The entries_added specified in XSETID is smaller than the target stream length")
 	}
 	s.Last = last
 	if added >= 0 {
@@ -539,6 +539,6 @@ func (c *Call) xsetid() error {
 	if deleted != (collection.ID{}) {
 		s.Deleted = deleted
 	}
-	c.ok()
+	c.OK()
 	return c.save(s, notify.XSetID)
 }

@@ -47,7 +47,7 @@ func (c *Call) claimed(all []collection.Entry, justIDs bool) {
 		c.entries(all)
 		return
 	}
-	c.array(len(all))
+	c.Array(len(all))
 	for _, e := range all {
 		c.id(e.ID)
 	}
@@ -61,13 +61,13 @@ func (c *Call) xclaim() error {
 		return err
 	}
 	now := c.now()
-	cl := claim{consumer: c.args[3], delivered: now, retryCount: -1}
+	cl := claim{consumer: c.Args[3], delivered: now, retryCount: -1}
 	var isNumber bool
-	if cl.minIdle, isNumber = integer(c.args[4]); !isNumber {
-		return errorReply("Invalid min-idle-time argument for XCLAIM")
+	if cl.minIdle, isNumber = ParseInt(c.Args[4]); !isNumber {
+		return Error("Invalid min-idle-time argument for XCLAIM")
 	}
 	var ids []collection.ID
-	rest := c.args[5:]
+	rest := c.Args[5:]
 	for ; len(rest) > 0; rest = rest[1:] {
 		id, err := parseID(rest[0], 0)
 		if err != nil {
@@ -119,30 +119,30 @@ func (cl *claim) options(rest [][]byte, now int64) (last collection.ID, err erro
 		isNumber := true
 		option := rest[0]
 		switch more := len(rest) > 1; {
-		case is(option, "FORCE"):
+		case ArgIs(option, "FORCE"):
 			cl.force = true
-		case is(option, "JUSTID"):
+		case ArgIs(option, "JUSTID"):
 			cl.justIDs = true
-		case more && is(option, "IDLE"):
+		case more && ArgIs(option, "IDLE"):
 			rest = rest[1:]
-			cl.delivered, isNumber = integer(rest[0])
+			cl.delivered, isNumber = ParseInt(rest[0])
 			cl.delivered = now - cl.delivered
-		case more && is(option, "TIME"):
+		case more && ArgIs(option, "TIME"):
 			rest = rest[1:]
-			cl.delivered, isNumber = integer(rest[0])
-		case more && is(option, "RETRYCOUNT"):
+			cl.delivered, isNumber = ParseInt(rest[0])
+		case more && ArgIs(option, "RETRYCOUNT"):
 			rest = rest[1:]
-			cl.retryCount, isNumber = integer(rest[0])
-		case more && is(option, "LASTID"):
+			cl.retryCount, isNumber = ParseInt(rest[0])
+		case more && ArgIs(option, "LASTID"):
 			rest = rest[1:]
 			if last, err = parseID(rest[0], 0); err != nil {
 				return last, err
 			}
 		default:
-			return last, errorReply("Unrecognized XCLAIM option '" + string(option) + "'")
+			return last, Error("Unrecognized XCLAIM option '" + string(option) + "'")
 		}
 		if !isNumber {
-			return last, errorReply("Invalid " + strings.ToUpper(string(option)) + " option argument for XCLAIM")
+			return last, Error("Invalid " + strings.ToUpper(string(option)) + " option argument for XCLAIM")
 		}
 	}
 	if cl.delivered < 0 || cl.delivered > now {
@@ -156,27 +156,27 @@ func (cl *claim) options(rest [][]byte, now int64) (last collection.ID, err erro
 // xautoclaim executes XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID].
 func (c *Call) xautoclaim() error {
 	now := c.now()
-	cl := claim{consumer: c.args[3], delivered: now, retryCount: -1}
+	cl := claim{consumer: c.Args[3], delivered: now, retryCount: -1}
 	var isNumber bool
-	if cl.minIdle, isNumber = integer(c.args[4]); !isNumber {
-		return errorReply("Invalid min-idle-time argument for XAUTOCLAIM")
+	if cl.minIdle, isNumber = ParseInt(c.Args[4]); !isNumber {
+		return Error("Invalid min-idle-time argument for XAUTOCLAIM")
 	}
-	from, err := parseStartID(c.args[5])
+	from, err := parseStartID(c.Args[5])
 	if err != nil {
 		return err
 	}
 	count := int64(100)
-	for rest := c.args[6:]; len(rest) > 0; rest = rest[1:] {
+	for rest := c.Args[6:]; len(rest) > 0; rest = rest[1:] {
 		switch {
-		case len(rest) > 1 && is(rest[0], "COUNT"):
+		case len(rest) > 1 && ArgIs(rest[0], "COUNT"):
 			rest = rest[1:]
-			if count, isNumber = integer(rest[0]); !isNumber || count < 1 || count > math.MaxInt64/16 {
-				return errorReply("COUNT must be > 0")
+			if count, isNumber = ParseInt(rest[0]); !isNumber || count < 1 || count > math.MaxInt64/16 {
+				return Error("COUNT must be > 0")
 			}
-		case is(rest[0], "JUSTID"):
+		case ArgIs(rest[0], "JUSTID"):
 			cl.justIDs = true
 		default:
-			return syntaxError
+			return SyntaxError
 		}
 	}
 	s, g, err := c.groupToClaim()
@@ -224,14 +224,14 @@ func (c *Call) claimFrom(s *openStream, g *collection.Group, cl *claim, from col
 			all = append(all, e)
 		}
 	}
-	c.array(3)
+	c.Array(3)
 	if next < len(pending) {
 		c.id(pending[next].ID)
 	} else {
 		c.id(collection.ID{})
 	}
 	c.claimed(all, cl.justIDs)
-	c.array(len(gone))
+	c.Array(len(gone))
 	for _, id := range gone {
 		c.id(id)
 	}

@@ -10,11 +10,11 @@ import (
 
 // xgroupSubcommands holds the subcommands of XGROUP.
 var xgroupSubcommands = []*Spec{
-	{name: "create", arity: -5, keys: subcommandKey, writes: true, Do: (*Call).createGroup},
-	{name: "setid", arity: -5, keys: subcommandKey, writes: true, frees: true, Do: (*Call).setGroupID},
-	{name: "destroy", arity: 4, keys: subcommandKey, writes: true, frees: true, Do: (*Call).destroyGroup},
-	{name: "createconsumer", arity: 5, keys: subcommandKey, writes: true, Do: (*Call).createConsumer},
-	{name: "delconsumer", arity: 5, keys: subcommandKey, writes: true, frees: true, Do: (*Call).deleteConsumer},
+	{Name: "create", Arity: -5, Keys: SubcommandKey, Writes: true, Do: (*Call).createGroup},
+	{Name: "setid", Arity: -5, Keys: SubcommandKey, Writes: true, Frees: true, Do: (*Call).setGroupID},
+	{Name: "destroy", Arity: 4, Keys: SubcommandKey, Writes: true, Frees: true, Do: (*Call).destroyGroup},
+	{Name: "createconsumer", Arity: 5, Keys: SubcommandKey, Writes: true, Do: (*Call).createConsumer},
+	{Name: "delconsumer", Arity: 5, Keys: SubcommandKey, Writes: true, Frees: true, Do: (*Call).deleteConsumer},
 }
 
 // xgroupHelp holds the lines of the reply to XGROUP HELP.
@@ -39,20 +39,20 @@ var xgroupHelp = []string{
 // whether the MKSTREAM option was given.
 func (c *Call) entriesRead() (read int64, makes bool, err error) {
 	read = collection.Unknown
-	for rest := c.args[5:]; len(rest) > 0; rest = rest[1:] {
+	for rest := c.Args[5:]; len(rest) > 0; rest = rest[1:] {
 		switch {
-		case c.is("xgroup|create") && is(rest[0], "MKSTREAM"):
+		case c.Is("xgroup|create") && ArgIs(rest[0], "MKSTREAM"):
 			makes = true
-		case is(rest[0], "ENTRIESREAD") && len(rest) > 1:
+		case ArgIs(rest[0], "ENTRIESREAD") && len(rest) > 1:
 			rest = rest[1:]
 			var isNumber bool
-			if read, isNumber = integer(rest[0]); !isNumber {
-				return 0, false, notInteger
+			if read, isNumber = ParseInt(rest[0]); !isNumber {
+				return 0, false, NotInteger
 			} else if read < collection.Unknown {
-				return 0, false, errorReply("value for ENTRIESREAD must be positive or -1")
+				return 0, false, Error("value for ENTRIESREAD must be positive or -1")
 			}
 		default:
-			return 0, false, badSubcommand(c.args)
+			return 0, false, BadSubcommand(c.Args)
 		}
 	}
 	return read, makes, nil
@@ -60,9 +60,9 @@ func (c *Call) entriesRead() (read int64, makes bool, err error) {
 
 // streamOfGroup returns the stream that an XGROUP subcommand names, or an error reply if the key does not exist.
 func (c *Call) streamOfGroup() (*openStream, error) {
-	s, err := c.stream(c.args[2])
+	s, err := c.stream(c.Args[2])
 	if err == nil && s.old == nil {
-		err = errorReply("The XGROUP subcommand requires the key to exist. " +
+		err = Error("The XGROUP subcommand requires the key to exist. " +
 			"Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.")
 	}
 	return s, err
@@ -70,11 +70,11 @@ func (c *Call) streamOfGroup() (*openStream, error) {
 
 // groupOf returns the consumer group of s that an XGROUP or XINFO subcommand names, or a NOGROUP error.
 func (c *Call) groupOf(s *openStream) (*collection.Group, error) {
-	if g := s.Group(c.args[3]); g != nil {
+	if g := s.Group(c.Args[3]); g != nil {
 		return g, nil
 	}
-	return nil, codedError("NOGROUP",
-		fmt.Sprintf("No such consumer group '%s' for key name '%s'", c.args[3], c.args[2]))
+	return nil, CodedError("NOGROUP",
+		fmt.Sprintf("No such consumer group '%s' for key name '%s'", c.Args[3], c.Args[2]))
 }
 
 // streamAndGroup returns the stream and the consumer group that an XGROUP subcommand names. Both must exist.
@@ -93,24 +93,24 @@ func (c *Call) createGroup() error {
 	if err != nil {
 		return err
 	}
-	s, err := c.stream(c.args[2])
+	s, err := c.stream(c.Args[2])
 	if err == nil && !makes {
 		s, err = c.streamOfGroup()
 	}
 	if err != nil {
 		return err
 	}
-	g := &collection.Group{Name: c.args[3], Last: s.Last, Read: read}
-	if string(c.args[4]) != "$" {
-		if g.Last, err = parseID(c.args[4], 0); err != nil {
+	g := &collection.Group{Name: c.Args[3], Last: s.Last, Read: read}
+	if string(c.Args[4]) != "$" {
+		if g.Last, err = parseID(c.Args[4], 0); err != nil {
 			return err
 		}
 	}
 	if s.Group(g.Name) != nil {
-		return codedError("BUSYGROUP", "Consumer Group name already exists")
+		return CodedError("BUSYGROUP", "Consumer Group name already exists")
 	}
 	s.AddGroup(g)
-	c.ok()
+	c.OK()
 	return c.save(s, notify.XGroupCreate)
 }
 
@@ -124,17 +124,17 @@ func (c *Call) setGroupID() error {
 	switch {
 	case err != nil:
 		return err
-	case len(c.args) > 7:
-		return badSubcommand(c.args)
+	case len(c.Args) > 7:
+		return BadSubcommand(c.Args)
 	}
 	last := s.Last
-	if string(c.args[4]) != "$" {
-		if last, err = parseBoundID(c.args[4], 0); err != nil {
+	if string(c.Args[4]) != "$" {
+		if last, err = parseBoundID(c.Args[4], 0); err != nil {
 			return err
 		}
 	}
 	g.Last, g.Read = last, read
-	c.ok()
+	c.OK()
 	return c.save(s, notify.XGroupSetID)
 }
 
@@ -143,8 +143,8 @@ func (c *Call) destroyGroup() error {
 	if err != nil {
 		return err
 	}
-	g := s.Group(c.args[3])
-	if c.boolean(g != nil); g == nil {
+	g := s.Group(c.Args[3])
+	if c.Boolean(g != nil); g == nil {
 		return nil
 	}
 	s.DeleteGroup(g)
@@ -156,8 +156,8 @@ func (c *Call) createConsumer() error {
 	if err != nil {
 		return err
 	}
-	consumer, added := g.Consumer(c.args[4], true)
-	if c.boolean(added); !added {
+	consumer, added := g.Consumer(c.Args[4], true)
+	if c.Boolean(added); !added {
 		return nil
 	}
 	consumer.Seen = c.now()
@@ -179,33 +179,33 @@ func (c *Call) deleteConsumer() error {
 	if err != nil {
 		return err
 	}
-	consumer, _ := g.Consumer(c.args[4], false)
+	consumer, _ := g.Consumer(c.Args[4], false)
 	if consumer == nil {
-		c.boolean(false)
+		c.Boolean(false)
 		return nil
 	}
 	// If the consumer has all pending entries of the group, they are dropped without being read.
 	if n := g.PendingCounts()[consumer]; s.IsPaged() && n < g.PendingLen() {
-		if err := c.reserve(2 * n * pagedEntryCost); err != nil {
+		if err := c.Reserve(2 * n * pagedEntryCost); err != nil {
 			return err
 		}
 	}
-	c.number(int64(g.DeleteConsumer(consumer)))
+	c.Number(int64(g.DeleteConsumer(consumer)))
 	return c.save(s, notify.XGroupDelConsumer)
 }
 
 // xack executes XACK key group id [id ...].
 func (c *Call) xack() error {
-	s, err := c.stream(c.args[1])
+	s, err := c.stream(c.Args[1])
 	if err != nil {
 		return err
 	}
-	g := s.Group(c.args[2])
+	g := s.Group(c.Args[2])
 	if g == nil { // A missing group yields 0 even if the IDs are invalid.
-		c.boolean(false)
+		c.Boolean(false)
 		return nil
 	}
-	ids, err := parseIDs(c.args[3:])
+	ids, err := parseIDs(c.Args[3:])
 	if err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func (c *Call) xack() error {
 			n++
 		}
 	}
-	if c.number(n); n == 0 {
+	if c.Number(n); n == 0 {
 		return nil
 	}
 	return c.save(s)
@@ -229,38 +229,38 @@ func (c *Call) xack() error {
 // groupToClaim returns the stream and the consumer group named by the first two arguments of XPENDING, XCLAIM or
 // XAUTOCLAIM.
 func (c *Call) groupToClaim() (*openStream, *collection.Group, error) {
-	s, err := c.stream(c.args[1])
+	s, err := c.stream(c.Args[1])
 	if err != nil {
 		return nil, nil, err
 	}
-	g := s.Group(c.args[2])
+	g := s.Group(c.Args[2])
 	if g == nil {
-		err = codedError("NOGROUP", fmt.Sprintf("No such key '%s' or consumer group '%s'", c.args[1], c.args[2]))
+		err = CodedError("NOGROUP", fmt.Sprintf("No such key '%s' or consumer group '%s'", c.Args[1], c.Args[2]))
 	}
 	return s, g, err
 }
 
 // xpending executes XPENDING key group [[IDLE ms] start end count [consumer]].
 func (c *Call) xpending() error {
-	args := c.args[3:]
+	args := c.Args[3:]
 	if len(args) == 0 {
 		return c.pendingSummary()
 	}
 	idle, isNumber := int64(0), true
 	if len(args) < 3 || len(args) > 6 {
-		return syntaxError
+		return SyntaxError
 	}
-	if is(args[0], "IDLE") {
-		if idle, isNumber = integer(args[1]); !isNumber {
-			return notInteger
+	if ArgIs(args[0], "IDLE") {
+		if idle, isNumber = ParseInt(args[1]); !isNumber {
+			return NotInteger
 		}
 		if args = args[2:]; len(args) < 3 {
-			return syntaxError
+			return SyntaxError
 		}
 	}
-	count, isNumber := integer(args[2])
+	count, isNumber := ParseInt(args[2])
 	if !isNumber {
-		return notInteger
+		return NotInteger
 	}
 	from, err := parseStartID(args[0])
 	if err != nil {
@@ -277,7 +277,7 @@ func (c *Call) xpending() error {
 	q := pendingQuery{from: from, to: to, idle: idle, limit: count}
 	if len(args) > 3 {
 		if q.only, _ = g.Consumer(args[3], false); q.only == nil {
-			c.array(0)
+			c.Array(0)
 			return nil
 		}
 	}
@@ -285,13 +285,13 @@ func (c *Call) xpending() error {
 	if err != nil {
 		return err
 	}
-	c.array(len(all))
+	c.Array(len(all))
 	for _, p := range all {
-		c.array(4)
+		c.Array(4)
 		c.id(p.ID)
-		c.bulk(p.Consumer.Name)
-		c.number(max(0, c.now()-p.Delivered))
-		c.number(p.Times)
+		c.Bulk(p.Consumer.Name)
+		c.Number(max(0, c.now()-p.Delivered))
+		c.Number(p.Times)
 	}
 	return nil
 }
@@ -323,7 +323,7 @@ func (c *Call) pendingRange(s *openStream, g *collection.Group, q pendingQuery) 
 		examined++
 		if need := len(all) + min(2*examined, collection.StreamChunk); s.IsPaged() && need > reserved {
 			more := max(need-reserved, min(need, firstChunk))
-			if err := c.reserve(more * pagedEntryCost); err != nil {
+			if err := c.Reserve(more * pagedEntryCost); err != nil {
 				return nil, err
 			}
 			reserved += more
@@ -355,23 +355,23 @@ func (c *Call) pendingSummary() error {
 		return err
 	}
 	total := g.PendingLen()
-	c.array(4)
-	if c.number(int64(total)); total == 0 {
-		c.null()
-		c.null()
-		c.nullArray()
+	c.Array(4)
+	if c.Number(int64(total)); total == 0 {
+		c.Null()
+		c.Null()
+		c.NullArray()
 		return nil
 	}
 	low, high := g.PendingBounds()
 	c.id(low)
 	c.id(high)
 	counts := g.PendingCounts()
-	c.array(len(counts))
+	c.Array(len(counts))
 	for _, consumer := range g.Consumers {
 		if n := counts[consumer]; n > 0 {
-			c.array(2)
-			c.bulk(consumer.Name)
-			c.text(strconv.Itoa(n))
+			c.Array(2)
+			c.Bulk(consumer.Name)
+			c.Text(strconv.Itoa(n))
 		}
 	}
 	return nil

@@ -9,9 +9,9 @@ import (
 
 // xinfoSubcommands holds the subcommands of XINFO.
 var xinfoSubcommands = []*Spec{
-	{name: "stream", arity: -3, keys: subcommandKey, Do: (*Call).streamInfo},
-	{name: "groups", arity: 3, keys: subcommandKey, Do: (*Call).groupsInfo},
-	{name: "consumers", arity: 4, keys: subcommandKey, Do: (*Call).consumersInfo},
+	{Name: "stream", Arity: -3, Keys: SubcommandKey, Do: (*Call).streamInfo},
+	{Name: "groups", Arity: 3, Keys: SubcommandKey, Do: (*Call).groupsInfo},
+	{Name: "consumers", Arity: 4, Keys: SubcommandKey, Do: (*Call).consumersInfo},
 }
 
 // xinfoHelp holds the lines of the reply to XINFO HELP.
@@ -26,7 +26,7 @@ var xinfoHelp = []string{
 
 // streamForInfo returns the stream that an XINFO subcommand names, or an error reply if the key does not exist.
 func (c *Call) streamForInfo() (*openStream, error) {
-	s, err := c.stream(c.args[2])
+	s, err := c.stream(c.Args[2])
 	if err == nil && s.old == nil {
 		err = noSuchKey
 	}
@@ -36,21 +36,21 @@ func (c *Call) streamForInfo() (*openStream, error) {
 // The following methods append one name-value pair to an XINFO reply.
 
 func (c *Call) field(name string, n int64) {
-	c.text(name)
-	c.number(n)
+	c.Text(name)
+	c.Number(n)
 }
 
 func (c *Call) idField(name string, id collection.ID) {
-	c.text(name)
+	c.Text(name)
 	c.id(id)
 }
 
 // optionalField appends name and the integer n to the reply. It appends null instead of n if known is false.
 func (c *Call) optionalField(name string, n int64, known bool) {
-	if c.text(name); known {
-		c.number(n)
+	if c.Text(name); known {
+		c.Number(n)
 	} else {
-		c.null()
+		c.Null()
 	}
 }
 
@@ -60,23 +60,24 @@ func (c *Call) streamInfo() error {
 	if err != nil {
 		return err
 	}
-	options, count := c.args[3:], int64(10)
+	options, count := c.Args[3:], int64(10)
 	switch {
 	case len(options) == 0:
-	case len(options) == 2, len(options) > 3, !is(options[0], "FULL"), len(options) == 3 && !is(options[1], "COUNT"):
-		return badSubcommand(c.args)
+	case len(options) == 2, len(options) > 3, !ArgIs(options[0], "FULL"), len(options) == 3 &&
+		!ArgIs(options[1], "COUNT"):
+		return BadSubcommand(c.Args)
 	case len(options) == 3:
 		var isNumber bool
-		if count, isNumber = integer(options[2]); !isNumber {
-			return notInteger
+		if count, isNumber = ParseInt(options[2]); !isNumber {
+			return NotInteger
 		} else if count < 0 {
 			count = 10
 		}
 	}
 	if len(options) > 0 {
-		c.mapHeader(9)
+		c.MapHeader(9)
 	} else {
-		c.mapHeader(10)
+		c.MapHeader(10)
 	}
 	nodes := int64(0) // number of radix tree nodes in which Redis would store the entries
 	if n := int64(s.Len()); n > 0 {
@@ -90,12 +91,12 @@ func (c *Call) streamInfo() error {
 	c.field("entries-added", int64(s.Added))
 	c.idField("recorded-first-entry-id", s.First())
 	if len(options) > 0 {
-		c.text("entries")
+		c.Text("entries")
 		if err := c.entryRange(s, collection.ID{}, collection.MaxID, count, false); err != nil {
 			return err
 		}
-		c.text("groups")
-		c.array(len(s.Groups))
+		c.Text("groups")
+		c.Array(len(s.Groups))
 		for _, g := range s.Groups {
 			if err := c.fullGroup(s, g, count); err != nil {
 				return err
@@ -105,11 +106,11 @@ func (c *Call) streamInfo() error {
 	}
 	c.field("groups", int64(len(s.Groups)))
 	for _, name := range []string{"first-entry", "last-entry"} {
-		c.text(name)
+		c.Text(name)
 		if all := s.Range(collection.ID{}, collection.MaxID, 1, name == "last-entry"); len(all) > 0 {
 			c.entry(all[0])
 		} else {
-			c.null()
+			c.Null()
 		}
 	}
 	return nil
@@ -127,15 +128,15 @@ func (c *Call) position(s *openStream, g *collection.Group) {
 // fullGroup appends the description of consumer group g for XINFO STREAM FULL. It lists up to count pending entries for
 // the group and for each consumer. A count of 0 means all.
 func (c *Call) fullGroup(s *openStream, g *collection.Group, count int64) error {
-	defer c.releaseScratch(c.scratch)
+	defer c.ReleaseScratch(c.Scratch)
 	q := pendingQuery{to: collection.MaxID, limit: cmp.Or(count, math.MaxInt64)}
 	pending, err := c.pendingRange(s, g, q)
 	if err != nil {
 		return err
 	}
-	c.mapHeader(7)
-	c.text("name")
-	c.bulk(g.Name)
+	c.MapHeader(7)
+	c.Text("name")
+	c.Bulk(g.Name)
 	c.position(s, g)
 	c.field("pel-count", int64(g.PendingLen()))
 	c.pending(pending, true)
@@ -150,8 +151,8 @@ func (c *Call) fullGroup(s *openStream, g *collection.Group, count int64) error 
 		}
 	}
 	counts := g.PendingCounts()
-	c.text("consumers")
-	c.array(len(g.Consumers))
+	c.Text("consumers")
+	c.Array(len(g.Consumers))
 	for _, consumer := range g.Consumers {
 		own := each[consumer]
 		if q.only = consumer; int64(len(own)) < min(q.limit, int64(counts[consumer])) {
@@ -159,9 +160,9 @@ func (c *Call) fullGroup(s *openStream, g *collection.Group, count int64) error 
 				return err
 			}
 		}
-		c.mapHeader(4)
-		c.text("name")
-		c.bulk(consumer.Name)
+		c.MapHeader(4)
+		c.Text("name")
+		c.Bulk(consumer.Name)
 		c.field("seen-time", consumer.Seen)
 		c.field("pel-count", int64(counts[consumer]))
 		c.pending(own, false)
@@ -172,19 +173,19 @@ func (c *Call) fullGroup(s *openStream, g *collection.Group, count int64) error 
 // pending appends the "pending" field of XINFO STREAM FULL, which lists the given entries. If the boolean parameter is
 // true, each entry includes its consumer's name.
 func (c *Call) pending(all []collection.Pending, whose bool) {
-	c.text("pending")
-	c.array(len(all))
+	c.Text("pending")
+	c.Array(len(all))
 	for _, p := range all {
 		if whose {
-			c.array(4)
+			c.Array(4)
 			c.id(p.ID)
-			c.bulk(p.Consumer.Name)
+			c.Bulk(p.Consumer.Name)
 		} else {
-			c.array(3)
+			c.Array(3)
 			c.id(p.ID)
 		}
-		c.number(p.Delivered)
-		c.number(p.Times)
+		c.Number(p.Delivered)
+		c.Number(p.Times)
 	}
 }
 
@@ -193,11 +194,11 @@ func (c *Call) groupsInfo() error {
 	if err != nil {
 		return err
 	}
-	c.array(len(s.Groups))
+	c.Array(len(s.Groups))
 	for _, g := range s.Groups {
-		c.mapHeader(6)
-		c.text("name")
-		c.bulk(g.Name)
+		c.MapHeader(6)
+		c.Text("name")
+		c.Bulk(g.Name)
 		c.field("consumers", int64(len(g.Consumers)))
 		c.field("pending", int64(g.PendingLen()))
 		c.position(s, g)
@@ -215,11 +216,11 @@ func (c *Call) consumersInfo() error {
 		return err
 	}
 	counts := g.PendingCounts()
-	c.array(len(g.Consumers))
+	c.Array(len(g.Consumers))
 	for _, consumer := range g.Consumers {
-		c.mapHeader(3)
-		c.text("name")
-		c.bulk(consumer.Name)
+		c.MapHeader(3)
+		c.Text("name")
+		c.Bulk(consumer.Name)
 		c.field("pending", int64(counts[consumer]))
 		c.field("idle", max(0, c.now()-consumer.Seen))
 	}

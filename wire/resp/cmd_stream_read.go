@@ -29,64 +29,64 @@ type xreadOptions struct {
 // parseXRead parses the arguments of XREAD or XREADGROUP: [GROUP group consumer] [COUNT count] [BLOCK ms] [NOACK]
 // STREAMS key [key ...] id [id ...].
 func parseXRead(args [][]byte) (r xreadOptions, err error) {
-	grouped, isNumber := is(args[0], "xreadgroup"), true
+	grouped, isNumber := ArgIs(args[0], "xreadgroup"), true
 	const only = "The %s option is only supported by XREADGROUP. You called XREAD instead."
 	for i := 1; i < len(args) && r.firstKey == 0; i++ {
 		switch more := len(args) - i - 1; {
-		case is(args[i], "BLOCK") && more > 0:
+		case ArgIs(args[i], "BLOCK") && more > 0:
 			i++
 			r.blocks = true
 			if r.timeout, err = parseBlockMillis(args[i]); err != nil {
 				return r, err
 			}
-		case is(args[i], "COUNT") && more > 0:
+		case ArgIs(args[i], "COUNT") && more > 0:
 			i++
-			if r.count, isNumber = integer(args[i]); !isNumber {
-				return r, notInteger
+			if r.count, isNumber = ParseInt(args[i]); !isNumber {
+				return r, NotInteger
 			}
 			r.count = max(r.count, 0)
-		case is(args[i], "STREAMS") && more > 0:
+		case ArgIs(args[i], "STREAMS") && more > 0:
 			if more%2 != 0 {
-				return r, errorReply("Unbalanced XREAD list of streams: for each stream key an ID or '$' must be " +
+				return r, Error("Unbalanced XREAD list of streams: for each stream key an ID or '$' must be " +
 					"specified.")
 			}
 			r.firstKey = i + 1
 			r.keys, r.ids = args[r.firstKey:r.firstKey+more/2], args[r.firstKey+more/2:]
-		case is(args[i], "GROUP") && more > 1:
+		case ArgIs(args[i], "GROUP") && more > 1:
 			if !grouped {
-				return r, errorReply(fmt.Sprintf(only, "GROUP"))
+				return r, Error(fmt.Sprintf(only, "GROUP"))
 			}
 			r.group, r.consumer = args[i+1], args[i+2]
 			i += 2
-		case is(args[i], "NOACK"):
+		case ArgIs(args[i], "NOACK"):
 			if !grouped {
-				return r, errorReply(fmt.Sprintf(only, "NOACK"))
+				return r, Error(fmt.Sprintf(only, "NOACK"))
 			}
 			r.noAck = true
 		default:
-			return r, syntaxError
+			return r, SyntaxError
 		}
 	}
 	switch {
 	case r.firstKey == 0:
-		return r, syntaxError
+		return r, SyntaxError
 	case grouped && r.group == nil:
-		return r, errorReply("Missing GROUP option for XREADGROUP")
+		return r, Error("Missing GROUP option for XREADGROUP")
 	}
 	return r, nil
 }
 
 // parseBlockMillis parses the value of a BLOCK option, a timeout in milliseconds. A value of 0 means to block forever.
 func parseBlockMillis(arg []byte) (time.Duration, error) {
-	switch n, isNumber := integer(arg); {
+	switch n, isNumber := ParseInt(arg); {
 	case !isNumber:
-		return 0, staticReply("-ERR timeout is not an integer or out of range\r\n")
+		return 0, Static("-ERR timeout is not an integer or out of range\r\n")
 	case n < 0:
-		return 0, staticReply("-ERR timeout is negative\r\n")
+		return 0, Static("-ERR timeout is negative\r\n")
 	case n == 0:
-		return forever, nil
+		return Forever, nil
 	default:
-		return time.Duration(min(n, forever.Milliseconds())) * time.Millisecond, nil
+		return time.Duration(min(n, Forever.Milliseconds())) * time.Millisecond, nil
 	}
 }
 
@@ -116,13 +116,13 @@ func ConsumerGroup(args [][]byte) []byte {
 
 // xread executes XREAD and XREADGROUP.
 func (c *Call) xread() error {
-	r, err := parseXRead(c.args)
+	r, err := parseXRead(c.Args)
 	switch {
 	case err != nil:
 		return err
 	case r.blocks && c.InScript:
-		return errorReply(string(c.args[0]) + " command is not allowed with BLOCK option from scripts")
-	case c.waited && r.count == 0:
+		return Error(string(c.Args[0]) + " command is not allowed with BLOCK option from scripts")
+	case c.Waited && r.count == 0:
 		r.count = 1000 // Like Redis, return at most 1,000 entries to a client that has been blocked and gave no COUNT.
 	}
 	streams, parts, again := make(map[string]*openStream), make([]streamCursor, len(r.keys)), 0
@@ -135,20 +135,20 @@ func (c *Call) xread() error {
 			streams[string(key)] = s
 		} else if again += len(valueOf(s.old)); again > maxReply {
 			// Reject a command that names large streams repeatedly. Reading them thousands of times would take minutes.
-			return staticReply("-LIMIT these streams are too large: name each only once\r\n")
+			return Static("-LIMIT these streams are too large: name each only once\r\n")
 		}
 		if parts[i], err = c.parseCursor(&r, i, s); err != nil {
 			return err
 		}
 	}
-	start, n := len(c.out), 0
+	start, n := len(c.Out), 0
 	r.bytesLeft = wire.MaxChange - len(parts)*wire.StateOverhead
-	for i := 0; i < len(parts) && !c.replyFull; i++ {
-		before := len(c.out)
+	for i := 0; i < len(parts) && !c.ReplyFull; i++ {
+		before := len(c.Out)
 		if err := c.readCursor(&r, &parts[i]); err != nil {
 			return err
 		}
-		if len(c.out) > before {
+		if len(c.Out) > before {
 			n++
 		}
 	}
@@ -157,12 +157,12 @@ func (c *Call) xread() error {
 		return nil
 	}
 	var head []byte
-	if c.resp3 {
-		head = c.appendMap(head, n)
+	if c.RESP3 {
+		head = c.AppendMap(head, n)
 	} else {
-		head = appendHeader(head, '*', n)
+		head = AppendHeader(head, '*', n)
 	}
-	c.out = slices.Insert(c.out, start, head...)
+	c.Out = slices.Insert(c.Out, start, head...)
 	for _, p := range parts {
 		if p.delivered {
 			p.delivered = false // Save each stream only once, even if the command names it twice.
@@ -171,7 +171,7 @@ func (c *Call) xread() error {
 			}
 		}
 	}
-	c.outcome = wire.OK // Count the command as a cache hit in the statistics, even if some of its streams do not exist.
+	c.Outcome = wire.OK // Count the command as a cache hit in the statistics, even if some of its streams do not exist.
 	return nil
 }
 
@@ -179,7 +179,7 @@ func (c *Call) xread() error {
 // command is being retried after blocking, such a key is treated as missing instead.
 func (c *Call) streamToRead(key []byte) (*openStream, error) {
 	s, err := c.stream(key)
-	if err == errType && c.waited {
+	if err == errType && c.Waited {
 		s, err = &openStream{Stream: new(collection.Stream), key: key}, nil
 	}
 	return s, err
@@ -192,18 +192,18 @@ func (c *Call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCurso
 		p.group = s.Group(r.group)
 		switch {
 		case p.group != nil:
-		case c.waited && s.old == nil:
-			return p, codedError("UNBLOCKED", "the stream key no longer exists")
-		case c.waited:
-			return p, codedError("NOGROUP", "the consumer group this client was blocked on no longer exists")
+		case c.Waited && s.old == nil:
+			return p, CodedError("UNBLOCKED", "the stream key no longer exists")
+		case c.Waited:
+			return p, CodedError("NOGROUP", "the consumer group this client was blocked on no longer exists")
 		default:
-			return p, codedError("NOGROUP", fmt.Sprintf("No such key '%s' or consumer group '%s' in XREADGROUP with "+
+			return p, CodedError("NOGROUP", fmt.Sprintf("No such key '%s' or consumer group '%s' in XREADGROUP with "+
 				"GROUP option", s.key, r.group))
 		}
 	}
 	switch id := string(r.ids[i]); {
 	case id == "$" && r.group != nil:
-		return p, errorReply("The $ ID is meaningless in the context of XREADGROUP: you want to read the history of " +
+		return p, Error("The $ ID is meaningless in the context of XREADGROUP: you want to read the history of " +
 			"this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just " +
 			"return an empty result set.")
 	case id == "$":
@@ -212,7 +212,7 @@ func (c *Call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCurso
 			r.ids[i] = []byte(s.Last.String())
 		}
 	case id == ">" && r.group == nil:
-		return p, errorReply("The > ID can be specified only when calling XREADGROUP using the " +
+		return p, Error("The > ID can be specified only when calling XREADGROUP using the " +
 			"GROUP <group> <consumer> option.")
 	case id == ">":
 	default:
@@ -263,10 +263,10 @@ func (c *Call) readCursor(r *xreadOptions, p *streamCursor) error {
 
 // streamKey starts the part of an XREAD or XREADGROUP reply that belongs to the stream of p.
 func (c *Call) streamKey(p *streamCursor) {
-	if !c.resp3 {
-		c.array(2)
+	if !c.RESP3 {
+		c.Array(2)
 	}
-	c.bulk(p.key)
+	c.Bulk(p.key)
 }
 
 // startDelivery starts the part of an XREADGROUP reply that belongs to the stream of p. It returns the consumer, which
@@ -296,7 +296,7 @@ func (c *Call) entriesToDeliver(r *xreadOptions, p *streamCursor) ([]collection.
 		}
 		n = max(n, 1)
 	}
-	if err := c.reserve(n * cost); err != nil {
+	if err := c.Reserve(n * cost); err != nil {
 		return nil, err
 	}
 	return r.limitToFit(p, p.Slice(i, i+n), c.now()), nil
@@ -309,8 +309,8 @@ func (c *Call) maxDelivery(r *xreadOptions, p *streamCursor) int {
 	const replyOverhead = 64 // typical bytes that RESP adds to an entry
 	size := p.Size()/max(p.Len(), 1) + replyOverhead
 	// An entry is in memory once in its page, and then in the copies of the reply.
-	memory := (c.memory.Limit()/2 - c.memory.Used()) / (pagedLookupCost + (1+replyCopies)*size)
-	n := min(memory, (maxReply/2-len(c.out))/size)
+	memory := (c.Memory.Limit()/2 - c.Memory.Used()) / (pagedLookupCost + (1+ReplyCopies)*size)
+	n := min(memory, (maxReply/2-len(c.Out))/size)
 	if !r.noAck {
 		n = min(n, r.bytesLeft/p.group.PendingSize(p.Top(), c.now()))
 	}
@@ -367,7 +367,7 @@ func (c *Call) history(r *xreadOptions, p *streamCursor, consumer *collection.Co
 	ids := idsOf(pending)
 	found := p.Find(ids)
 	p.group.Prefetch(ids)
-	c.array(len(ids))
+	c.Array(len(ids))
 	for _, id := range ids {
 		if e, there := found[id]; there {
 			again := p.group.Add(id, consumer) // This returns the existing pending entry.
@@ -376,9 +376,9 @@ func (c *Call) history(r *xreadOptions, p *streamCursor, consumer *collection.Co
 			c.entry(e)
 			continue
 		}
-		c.array(2)
+		c.Array(2)
 		c.id(id)
-		c.nullArray()
+		c.NullArray()
 	}
 	return nil
 }

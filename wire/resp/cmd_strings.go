@@ -17,33 +17,33 @@ import (
 // stringCommands returns the specs of the commands for strings.
 func stringCommands() []*Spec {
 	return []*Spec{
-		{name: "get", arity: 2, keys: oneKey, request: (*Call).load, Do: (*Call).getString},
-		{name: "mget", arity: -2, keys: allKeys, Do: (*Call).mget},
-		{name: "strlen", arity: 2, keys: oneKey, request: (*Call).load, Do: (*Call).strlen},
-		{name: "lcs", arity: -3, keys: twoKeys, Do: (*Call).lcs},
-		{name: "getrange", arity: 4, keys: oneKey, request: (*Call).load, Do: (*Call).getRange},
-		{name: "substr", arity: 4, keys: oneKey, request: (*Call).load, Do: (*Call).getRange},
+		{Name: "get", Arity: 2, Keys: OneKey, Request: (*Call).load, Do: (*Call).getString},
+		{Name: "mget", Arity: -2, Keys: AllKeys, Do: (*Call).mget},
+		{Name: "strlen", Arity: 2, Keys: OneKey, Request: (*Call).load, Do: (*Call).strlen},
+		{Name: "lcs", Arity: -3, Keys: TwoKeys, Do: (*Call).lcs},
+		{Name: "getrange", Arity: 4, Keys: OneKey, Request: (*Call).load, Do: (*Call).getRange},
+		{Name: "substr", Arity: 4, Keys: OneKey, Request: (*Call).load, Do: (*Call).getRange},
 
-		{name: "set", arity: -3, keys: oneKey, writes: true, blind: isBlindWrite, request: (*Call).plainSet,
-			stored: (*Call).replyStored, Do: (*Call).set},
-		{name: "setnx", arity: 3, keys: oneKey, writes: true, request: (*Call).plainSet, stored: (*Call).boolean,
+		{Name: "set", Arity: -3, Keys: OneKey, Writes: true, Blind: isBlindWrite, Request: (*Call).plainSet,
+			Stored: (*Call).replyStored, Do: (*Call).set},
+		{Name: "setnx", Arity: 3, Keys: OneKey, Writes: true, Request: (*Call).plainSet, Stored: (*Call).Boolean,
 			Do: (*Call).set},
-		{name: "setex", arity: 4, keys: oneKey, writes: true, blind: isBlindWrite, request: (*Call).plainSet,
-			stored: (*Call).replyStored, Do: (*Call).set},
-		{name: "psetex", arity: 4, keys: oneKey, writes: true, blind: isBlindWrite, request: (*Call).plainSet,
-			stored: (*Call).replyStored, Do: (*Call).set},
-		{name: "getset", arity: 3, keys: oneKey, writes: true, Do: (*Call).set},
-		{name: "getdel", arity: 2, keys: oneKey, writes: true, frees: true, Do: (*Call).getDel},
-		{name: "getex", arity: -2, keys: oneKey, writes: true, frees: true, Do: (*Call).getEX},
-		{name: "mset", arity: -3, keys: keyPairs, writes: true, blind: isBlindWrite, Do: (*Call).mset},
-		{name: "msetnx", arity: -3, keys: keyPairs, writes: true, metaOnly: true, Do: (*Call).mset},
-		{name: "append", arity: 3, keys: oneKey, writes: true, Do: (*Call).append},
-		{name: "setrange", arity: 4, keys: oneKey, writes: true, Do: (*Call).setRange},
-		{name: "incr", arity: 2, keys: oneKey, writes: true, Do: (*Call).incr},
-		{name: "decr", arity: 2, keys: oneKey, writes: true, Do: (*Call).incr},
-		{name: "incrby", arity: 3, keys: oneKey, writes: true, Do: (*Call).incr},
-		{name: "decrby", arity: 3, keys: oneKey, writes: true, Do: (*Call).incr},
-		{name: "incrbyfloat", arity: 3, keys: oneKey, writes: true, Do: (*Call).incrByFloat},
+		{Name: "setex", Arity: 4, Keys: OneKey, Writes: true, Blind: isBlindWrite, Request: (*Call).plainSet,
+			Stored: (*Call).replyStored, Do: (*Call).set},
+		{Name: "psetex", Arity: 4, Keys: OneKey, Writes: true, Blind: isBlindWrite, Request: (*Call).plainSet,
+			Stored: (*Call).replyStored, Do: (*Call).set},
+		{Name: "getset", Arity: 3, Keys: OneKey, Writes: true, Do: (*Call).set},
+		{Name: "getdel", Arity: 2, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).getDel},
+		{Name: "getex", Arity: -2, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).getEX},
+		{Name: "mset", Arity: -3, Keys: KeyPairs, Writes: true, Blind: isBlindWrite, Do: (*Call).mset},
+		{Name: "msetnx", Arity: -3, Keys: KeyPairs, Writes: true, MetaOnly: true, Do: (*Call).mset},
+		{Name: "append", Arity: 3, Keys: OneKey, Writes: true, Do: (*Call).append},
+		{Name: "setrange", Arity: 4, Keys: OneKey, Writes: true, Do: (*Call).setRange},
+		{Name: "incr", Arity: 2, Keys: OneKey, Writes: true, Do: (*Call).incr},
+		{Name: "decr", Arity: 2, Keys: OneKey, Writes: true, Do: (*Call).incr},
+		{Name: "incrby", Arity: 3, Keys: OneKey, Writes: true, Do: (*Call).incr},
+		{Name: "decrby", Arity: 3, Keys: OneKey, Writes: true, Do: (*Call).incr},
+		{Name: "incrbyfloat", Arity: 3, Keys: OneKey, Writes: true, Do: (*Call).incrByFloat},
 	}
 }
 
@@ -64,7 +64,7 @@ func (c *Call) str(key []byte) (value []byte, found bool, err error) {
 
 // getString executes GET.
 func (c *Call) getString() error {
-	r, err := c.get(c.args[1], wire.TypeString)
+	r, err := c.get(c.Args[1], wire.TypeString)
 	c.value(r)
 	return err
 }
@@ -72,15 +72,15 @@ func (c *Call) getString() error {
 // value appends r's value to the reply as a bulk string, or null if r is nil.
 func (c *Call) value(r *wire.Record) {
 	if r == nil {
-		c.null()
+		c.Null()
 	} else {
-		c.bulk(r.Value)
+		c.Bulk(r.Value)
 	}
 }
 
 func (c *Call) mget() error {
-	all, size := make([]*wire.Record, len(c.args)-1), 0
-	for i, key := range c.args[1:] {
+	all, size := make([]*wire.Record, len(c.Args)-1), 0
+	for i, key := range c.Args[1:] {
 		r, err := c.get(key)
 		if err != nil {
 			return err
@@ -90,32 +90,32 @@ func (c *Call) mget() error {
 			size += len(r.Value)
 		}
 	}
-	if !c.fits(size + 16*len(all)) { // Check the size of the whole reply before copying any value.
-		return replyTooLarge
+	if !c.Fits(size + 16*len(all)) { // Check the size of the whole reply before copying any value.
+		return TooLarge
 	}
-	c.out = slices.Grow(c.out, size+16*len(all))
-	c.array(len(all))
+	c.Out = slices.Grow(c.Out, size+16*len(all))
+	c.Array(len(all))
 	for _, r := range all {
 		c.value(r)
 	}
-	c.outcome = wire.OK
+	c.Outcome = wire.OK
 	return nil
 }
 
 func (c *Call) strlen() error {
-	value, _, err := c.str(c.args[1])
-	c.number(int64(len(value)))
+	value, _, err := c.str(c.Args[1])
+	c.Number(int64(len(value)))
 	return err
 }
 
 // getRange executes GETRANGE and SUBSTR, whose arguments are "key start end". Negative offsets count from the end, so
 // -1 is the last byte.
 func (c *Call) getRange() error {
-	first, last, err := integers(c.args[2], c.args[3])
+	first, last, err := integers(c.Args[2], c.Args[3])
 	if err != nil {
 		return err
 	}
-	value, _, err := c.str(c.args[1])
+	value, _, err := c.str(c.Args[1])
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (c *Call) getRange() error {
 	if from >= to || first < 0 && last < first {
 		from, to = 0, 0
 	}
-	c.bulk(value[from:to])
+	c.Bulk(value[from:to])
 	return nil
 }
 
@@ -150,24 +150,24 @@ type setOptions struct {
 //	SETNX|GETSET key value
 //	SETEX|PSETEX key ttl value
 func (c *Call) parseSet() (s setOptions, err error) {
-	s.value = c.args[2]
+	s.value = c.Args[2]
 	var t expiry
-	switch name := c.Spec.name; name {
+	switch name := c.Spec.Name; name {
 	case "set":
-		for rest := c.args[3:]; len(rest) > 0; {
+		for rest := c.Args[3:]; len(rest) > 0; {
 			switch arg := rest[0]; {
-			case is(arg, "NX") && s.cond != wire.IfPresent:
+			case ArgIs(arg, "NX") && s.cond != wire.IfPresent:
 				s.cond = wire.IfAbsent
-			case is(arg, "XX") && s.cond != wire.IfAbsent:
+			case ArgIs(arg, "XX") && s.cond != wire.IfAbsent:
 				s.cond = wire.IfPresent
-			case is(arg, "GET"):
+			case ArgIs(arg, "GET"):
 				s.get = true
-			case is(arg, "KEEPTTL") && t.unit == 0:
+			case ArgIs(arg, "KEEPTTL") && t.unit == 0:
 				s.keepTTL = true
 			case !s.keepTTL && t.parse(rest):
 				rest = rest[1:]
 			default:
-				return s, syntaxError
+				return s, SyntaxError
 			}
 			rest = rest[1:]
 		}
@@ -176,7 +176,7 @@ func (c *Call) parseSet() (s setOptions, err error) {
 	case "getset":
 		s.get = true
 	default:
-		s.value, t = c.args[3], expiry{unit: second, number: c.args[2]}
+		s.value, t = c.Args[3], expiry{unit: second, number: c.Args[2]}
 		if name[0] == 'p' {
 			t.unit = millisecond
 		}
@@ -190,7 +190,7 @@ func (c *Call) parseSet() (s setOptions, err error) {
 // it has none of the options NX, XX, GET and KEEPTTL.
 func isBlindWrite(args [][]byte) bool {
 	for _, arg := range args[min(len(args), 3):] {
-		if is(arg, "NX") || is(arg, "XX") || is(arg, "GET") || is(arg, "KEEPTTL") {
+		if ArgIs(arg, "NX") || ArgIs(arg, "XX") || ArgIs(arg, "GET") || ArgIs(arg, "KEEPTTL") {
 			return false
 		}
 	}
@@ -210,9 +210,9 @@ func (c *Call) plainSet(r *store.Request) bool {
 // XX condition did not hold.
 func (c *Call) replyStored(done bool) {
 	if done {
-		c.ok()
+		c.OK()
 	} else {
-		c.null()
+		c.Null()
 	}
 }
 
@@ -223,9 +223,9 @@ func (c *Call) set() error {
 	}
 	var old *wire.Record
 	if s.get {
-		old, err = c.get(c.args[1], wire.TypeString)
+		old, err = c.get(c.Args[1], wire.TypeString)
 	} else if s.keepTTL || s.cond != wire.Always {
-		old, err = c.getMeta(c.args[1])
+		old, err = c.getMeta(c.Args[1])
 	}
 	if err != nil {
 		return err
@@ -236,21 +236,21 @@ func (c *Call) set() error {
 			return err
 		}
 	}
-	switch c.outcome = wire.OK; {
+	switch c.Outcome = wire.OK; {
 	case s.get:
 		c.value(old)
-	case c.Spec.stored != nil:
-		c.Spec.stored(c, done)
+	case c.Spec.Stored != nil:
+		c.Spec.Stored(c, done)
 	}
 	if !done {
-		c.outcome = wire.MatchingSession
+		c.Outcome = wire.MatchingSession
 	}
 	return nil
 }
 
 // storeString performs the write of a SET-like command. old is the existing record if s.keepTTL is true.
 func (c *Call) storeString(s *setOptions, old *wire.Record) error {
-	key, next := c.args[1], &wire.Record{Value: s.value}
+	key, next := c.Args[1], &wire.Record{Value: s.value}
 	switch {
 	case s.timeout == alreadyExpired: // Redis stores the key, and then finds it expired.
 		return cmp.Or(c.put(key, &wire.Record{}, notify.Set, notify.Expire), c.put(key, nil, notify.Expired))
@@ -264,37 +264,37 @@ func (c *Call) storeString(s *setOptions, old *wire.Record) error {
 }
 
 func (c *Call) getDel() error {
-	r, err := c.get(c.args[1], wire.TypeString)
+	r, err := c.get(c.Args[1], wire.TypeString)
 	if err != nil {
 		return err
 	}
 	if c.value(r); r != nil {
-		return c.put(c.args[1], nil, notify.Del)
+		return c.put(c.Args[1], nil, notify.Del)
 	}
 	return nil
 }
 
 // mset executes MSET and MSETNX, whose arguments are "key value [key value ...]".
 func (c *Call) mset() error {
-	if len(c.args)%2 == 0 {
-		return wrongArity(c.Spec.name)
+	if len(c.Args)%2 == 0 {
+		return WrongArity(c.Spec.Name)
 	}
-	nx := c.is("msetnx")
-	for i := 1; nx && i < len(c.args); i += 2 {
-		if r, err := c.getMeta(c.args[i]); r != nil || err != nil {
-			c.boolean(false)
+	nx := c.Is("msetnx")
+	for i := 1; nx && i < len(c.Args); i += 2 {
+		if r, err := c.getMeta(c.Args[i]); r != nil || err != nil {
+			c.Boolean(false)
 			return err
 		}
 	}
-	for i := 1; i < len(c.args); i += 2 {
-		if err := c.put(c.args[i], &wire.Record{Value: c.args[i+1]}, notify.Set); err != nil {
+	for i := 1; i < len(c.Args); i += 2 {
+		if err := c.put(c.Args[i], &wire.Record{Value: c.Args[i+1]}, notify.Set); err != nil {
 			return err
 		}
 	}
 	if nx {
-		c.boolean(true)
+		c.Boolean(true)
 	} else {
-		c.ok()
+		c.OK()
 	}
 	return nil
 }
@@ -307,35 +307,35 @@ func (c *Call) updateString(old *wire.Record, value []byte, events ...notify.Cod
 		next = *old
 		next.Value = value
 	}
-	return c.put(c.args[1], &next, events...)
+	return c.put(c.Args[1], &next, events...)
 }
 
 func (c *Call) append() error {
-	old, err := c.get(c.args[1], wire.TypeString)
+	old, err := c.get(c.Args[1], wire.TypeString)
 	if err != nil {
 		return err
 	}
-	return c.overwrite(old, int64(len(valueOf(old))), c.args[2])
+	return c.overwrite(old, int64(len(valueOf(old))), c.Args[2])
 }
 
 // setRange executes SETRANGE key offset value.
 func (c *Call) setRange() error {
-	at, isNumber := integer(c.args[2])
+	at, isNumber := ParseInt(c.Args[2])
 	switch {
 	case !isNumber:
-		return notInteger
+		return NotInteger
 	case at < 0:
-		return staticReply("-ERR offset is out of range\r\n")
+		return Static("-ERR offset is out of range\r\n")
 	}
-	old, err := c.get(c.args[1], wire.TypeString)
+	old, err := c.get(c.Args[1], wire.TypeString)
 	if err != nil {
 		return err
 	}
-	if len(c.args[3]) == 0 { // An empty value changes nothing and does not create the key.
-		c.number(int64(len(valueOf(old))))
+	if len(c.Args[3]) == 0 { // An empty value changes nothing and does not create the key.
+		c.Number(int64(len(valueOf(old))))
 		return nil
 	}
-	return c.overwrite(old, at, c.args[3])
+	return c.overwrite(old, at, c.Args[3])
 }
 
 // overwrite copies the bytes of part into the string value of the record old, starting at the given byte offset. It
@@ -343,57 +343,57 @@ func (c *Call) setRange() error {
 func (c *Call) overwrite(old *wire.Record, at int64, part []byte) error {
 	const redisMaxString = 512 << 20
 	if at > int64(redisMaxString-len(part)) {
-		return errorReply("string exceeds maximum allowed size (proto-max-bulk-len)")
+		return Error("string exceeds maximum allowed size (proto-max-bulk-len)")
 	}
 	if at > int64(c.Settings.MaxValue-len(part)) {
-		return tooLarge
+		return ValueTooLarge
 	}
 	before := valueOf(old)
 	size := max(len(before), int(at)+len(part))
-	if err := c.reserve(size); err != nil {
+	if err := c.Reserve(size); err != nil {
 		return err
 	}
 	value := append(make([]byte, 0, size), before...)[:size]
 	copy(value[at:], part)
-	c.number(int64(size))
+	c.Number(int64(size))
 	return c.updateString(old, value, c.namesake())
 }
 
 // incr executes INCR, DECR, INCRBY and DECRBY.
 func (c *Call) incr() error {
 	delta, ok := int64(1), true
-	if len(c.args) > 2 {
-		delta, ok = integer(c.args[2])
+	if len(c.Args) > 2 {
+		delta, ok = ParseInt(c.Args[2])
 	}
 	if !ok {
-		return notInteger
+		return NotInteger
 	}
-	if c.Spec.name[0] == 'd' {
+	if c.Spec.Name[0] == 'd' {
 		if delta == math.MinInt64 {
-			return staticReply("-ERR decrement would overflow\r\n")
+			return Static("-ERR decrement would overflow\r\n")
 		}
 		delta = -delta
 	}
-	old, err := c.get(c.args[1], wire.TypeString)
+	old, err := c.get(c.Args[1], wire.TypeString)
 	if err != nil {
 		return err
 	}
 	n := int64(0)
 	if old != nil {
-		if n, ok = integer(old.Value); !ok {
-			return notInteger
+		if n, ok = ParseInt(old.Value); !ok {
+			return NotInteger
 		}
 	}
 	if n, err = addIntegers(n, delta); err != nil {
 		return err
 	}
-	c.number(n)
+	c.Number(n)
 	return c.updateString(old, strconv.AppendInt(nil, n, 10), notify.IncrBy)
 }
 
 func addIntegers(a, b int64) (int64, error) {
 	if b > 0 && a > math.MaxInt64-b || b < 0 && a < math.MinInt64-b {
-		return 0, staticReply("-ERR increment or decrement would overflow\r\n")
+		return 0, Static("-ERR increment or decrement would overflow\r\n")
 	}
 	return a + b, nil
 }
@@ -408,17 +408,17 @@ const (
 )
 
 const (
-	notFloat = staticReply("-ERR value is not a valid float\r\n")
-	infinite = staticReply("-ERR increment would produce NaN or Infinity\r\n")
+	notFloat = Static("-ERR value is not a valid float\r\n")
+	infinite = Static("-ERR increment would produce NaN or Infinity\r\n")
 )
 
 // incrByFloat executes INCRBYFLOAT key increment.
 func (c *Call) incrByFloat() error {
-	old, err := c.get(c.args[1], wire.TypeString)
+	old, err := c.get(c.Args[1], wire.TypeString)
 	if err != nil {
 		return err
 	}
-	texts := [][]byte{c.args[2]}
+	texts := [][]byte{c.Args[2]}
 	if old != nil {
 		texts = append(texts, old.Value)
 	}
@@ -426,7 +426,7 @@ func (c *Call) incrByFloat() error {
 	if err != nil {
 		return err
 	}
-	c.text(sum)
+	c.Text(sum)
 	return c.updateString(old, []byte(sum), notify.IncrByFloat)
 }
 

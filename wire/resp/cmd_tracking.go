@@ -18,45 +18,45 @@ type trackingOptions struct {
 }
 
 // clientTracking executes CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP].
-func (cc *clientConn) clientTracking(args [][]byte) staticReply {
+func (cc *clientConn) clientTracking(args [][]byte) Static {
 	var o trackingOptions
 	var prefixes []string
 	target := cc
 	for rest := args[3:]; len(rest) > 0; rest = rest[1:] {
 		switch option := rest[0]; {
-		case is(option, "REDIRECT") && len(rest) > 1:
+		case ArgIs(option, "REDIRECT") && len(rest) > 1:
 			if o.redirect != 0 {
 				return "-ERR A client can only redirect to a single other client\r\n"
 			}
-			id, isNumber := integer(rest[1])
+			id, isNumber := ParseInt(rest[1])
 			if !isNumber {
-				return notInteger
+				return NotInteger
 			}
 			if cc.s.clients.withLock(func() { target = cc.s.clients.byID[id] }); target == nil || !cc.maySee(target) {
 				return "-ERR The client ID you want redirect to does not exist\r\n"
 			}
 			o.redirect, rest = id, rest[1:]
-		case is(option, "PREFIX") && len(rest) > 1:
+		case ArgIs(option, "PREFIX") && len(rest) > 1:
 			prefixes, rest = append(prefixes, string(rest[1])), rest[1:]
-		case is(option, "BCAST"):
+		case ArgIs(option, "BCAST"):
 			o.broadcast = true
-		case is(option, "OPTIN"):
+		case ArgIs(option, "OPTIN"):
 			o.optIn = true
-		case is(option, "OPTOUT"):
+		case ArgIs(option, "OPTOUT"):
 			o.optOut = true
-		case is(option, "NOLOOP"):
+		case ArgIs(option, "NOLOOP"):
 			o.noLoop = true
 		default:
-			return syntaxError
+			return SyntaxError
 		}
 	}
 	switch {
-	case is(args[2], "OFF"):
+	case ArgIs(args[2], "OFF"):
 		cc.conn.Drain()
 		cc.stopTracking()
-		return ok
-	case !is(args[2], "ON"):
-		return syntaxError
+		return OK
+	case !ArgIs(args[2], "ON"):
+		return SyntaxError
 	}
 	tr := cc.tracker.Load()
 	if refused := o.check(tr, len(prefixes) > 0); refused != "" {
@@ -74,25 +74,25 @@ func (cc *clientConn) clientTracking(args [][]byte) staticReply {
 
 // check returns an error reply if the options contradict each other or those of the connection's tracker, which may be
 // nil. Otherwise it returns "".
-func (o *trackingOptions) check(current *tracker, hasPrefixes bool) staticReply {
+func (o *trackingOptions) check(current *tracker, hasPrefixes bool) Static {
 	const needsOff = " before disabling tracking for this client, and then re-enabling it with a different mode."
 	switch {
 	case hasPrefixes && !o.broadcast:
-		return errorReply("PREFIX option requires BCAST mode to be enabled")
+		return Error("PREFIX option requires BCAST mode to be enabled")
 	case current != nil && current.broadcast != o.broadcast:
-		return errorReply("You can't switch BCAST mode on/off" + needsOff)
+		return Error("You can't switch BCAST mode on/off" + needsOff)
 	case o.broadcast && (o.optIn || o.optOut):
-		return errorReply("OPTIN and OPTOUT are not compatible with BCAST")
+		return Error("OPTIN and OPTOUT are not compatible with BCAST")
 	case o.optIn && o.optOut:
-		return errorReply("You can't specify both OPTIN mode and OPTOUT mode")
+		return Error("You can't specify both OPTIN mode and OPTOUT mode")
 	case current != nil && (o.optIn && current.optOut || o.optOut && current.optIn):
-		return errorReply("You can't switch OPTIN/OPTOUT mode" + needsOff)
+		return Error("You can't switch OPTIN/OPTOUT mode" + needsOff)
 	}
 	return ""
 }
 
 // newScopes returns the scopes that CLIENT TRACKING ON adds to tr, or an error reply.
-func (tr *tracker) newScopes(broadcast bool, prefixes []string) (scopes []scope, refused staticReply) {
+func (tr *tracker) newScopes(broadcast bool, prefixes []string) (scopes []scope, refused Static) {
 	if len(prefixes) == 0 {
 		if all := (scope{broadcast: broadcast}); !slices.Contains(tr.scopes, all) {
 			scopes = append(scopes, all)
@@ -106,16 +106,16 @@ func (tr *tracker) newScopes(broadcast bool, prefixes []string) (scopes []scope,
 	const rule = "'. Prefixes for a single client must not overlap."
 	for i, prefix := range prefixes {
 		if len(prefix) > wire.MaxWideKey {
-			return nil, badKey
+			return nil, BadKey
 		}
 		for _, sc := range tr.scopes {
 			if overlap(prefix, sc.prefix) {
-				return nil, errorReply("Prefix '" + prefix + "' overlaps with an existing prefix '" + sc.prefix + rule)
+				return nil, Error("Prefix '" + prefix + "' overlaps with an existing prefix '" + sc.prefix + rule)
 			}
 		}
 		for _, other := range prefixes[i+1:] {
 			if overlap(prefix, other) {
-				return nil, errorReply("Prefix '" + prefix + "' overlaps with another provided prefix '" + other + rule)
+				return nil, Error("Prefix '" + prefix + "' overlaps with another provided prefix '" + other + rule)
 			}
 		}
 		scopes = append(scopes, scope{true, prefix})
@@ -133,7 +133,7 @@ func scopesSize(scopes []scope) (size int) {
 }
 
 // startTracking makes tr the connection's tracker, sets its options and target, and adds scopes to it.
-func (cc *clientConn) startTracking(tr *tracker, o trackingOptions, target *clientConn, scopes []scope) staticReply {
+func (cc *clientConn) startTracking(tr *tracker, o trackingOptions, target *clientConn, scopes []scope) Static {
 	// Use the quota of subscriptions, because tracked keys may have filled that of the table.
 	memory := &cc.s.pubsub.memory
 	if !memory.take(cc.conn.Budget(), scopesSize(scopes)) {
@@ -153,7 +153,7 @@ func (cc *clientConn) startTracking(tr *tracker, o trackingOptions, target *clie
 		memory.give(cc.conn.Budget(), scopesSize(scopes))
 		return feedRefusal(err)
 	}
-	return ok
+	return OK
 }
 
 // keepTargetOpen calls [serve.Conn.KeepOpen] on the connection named by REDIRECT, if there is one.
@@ -174,21 +174,21 @@ func (cc *clientConn) stopTracking() {
 }
 
 // clientCaching executes CLIENT CACHING YES|NO, which applies to the next command or transaction.
-func (cc *clientConn) clientCaching(args [][]byte) staticReply {
-	switch tr, yes := cc.tracker.Load(), is(args[2], "YES"); {
+func (cc *clientConn) clientCaching(args [][]byte) Static {
+	switch tr, yes := cc.tracker.Load(), ArgIs(args[2], "YES"); {
 	case tr == nil:
-		return errorReply("CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or " +
+		return Error("CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or " +
 			"OPTOUT mode enabled")
-	case !yes && !is(args[2], "NO"):
-		return syntaxError
+	case !yes && !ArgIs(args[2], "NO"):
+		return SyntaxError
 	case yes && !tr.optIn:
-		return errorReply("CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
+		return Error("CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
 	case !yes && !tr.optOut:
-		return errorReply("CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
+		return Error("CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
 	case yes || !cc.inExec(): // NO inside a transaction is ignored, because it would also affect the earlier reads.
 		cc.caching = true
 	}
-	return ok
+	return OK
 }
 
 // redirectID returns the ID of the client that receives the connection's invalidations. It returns 0 without REDIRECT,
@@ -201,7 +201,7 @@ func (cc *clientConn) redirectID() int64 {
 }
 
 // trackingInfo executes CLIENT TRACKINGINFO.
-func (cc *clientConn) trackingInfo([][]byte) staticReply {
+func (cc *clientConn) trackingInfo([][]byte) Static {
 	flags, prefixes := []string{"off"}, []string{}
 	if tr := cc.tracker.Load(); tr != nil {
 		cc.s.tracking.mu.Lock()
@@ -219,12 +219,12 @@ func (cc *clientConn) trackingInfo([][]byte) staticReply {
 		slices.Sort(prefixes)
 	}
 	set := arrayReply(flags)
-	if cc.resp3 {
+	if cc.RESP3 {
 		set = "~" + set[1:]
 	}
-	out := append(appendBulk(cc.appendMap(nil, 3), "flags"), set...)
-	out = appendHeader(appendBulk(out, "redirect"), ':', cc.redirectID())
-	return staticReply(appendBulk(out, "prefixes")) + arrayReply(prefixes)
+	out := append(AppendBulk(cc.AppendMap(nil, 3), "flags"), set...)
+	out = AppendHeader(AppendBulk(out, "redirect"), ':', cc.redirectID())
+	return Static(AppendBulk(out, "prefixes")) + arrayReply(prefixes)
 }
 
 // A choice is a flag's name, together with whether the flag is set.

@@ -44,7 +44,7 @@ type tableRow struct {
 	//
 	// A command may also have a store handler, in the field do. In that case run is called first, and the store handler
 	// is called only if run returns an empty reply. Inside a transaction or script, only the store handler is called.
-	run func(n *clientConn, args [][]byte) staticReply
+	run func(n *clientConn, args [][]byte) Static
 
 	// scratch, if not nil, returns how many bytes of temporary memory the handler tableRow.run needs for args. The
 	// result excludes a few copies of the arguments, which are always reserved.
@@ -87,9 +87,9 @@ func dataRow(spec *Spec) *tableRow {
 		parts = append(parts, dataRow(sub))
 	}
 	if spec.Help != nil {
-		parts = append(parts, helpSubcommand(strings.ToUpper(spec.name), spec.Help...))
+		parts = append(parts, helpSubcommand(strings.ToUpper(spec.Name), spec.Help...))
 	}
-	row.subcommands = newSubcommands(spec.name, parts...)
+	row.subcommands = newSubcommands(spec.Name, parts...)
 	return row
 }
 
@@ -98,7 +98,7 @@ func newCommandTable() map[string]*tableRow {
 	byName := make(map[string]*tableRow)
 	for category, list := range commandGroups() {
 		for _, c := range list {
-			byName[c.name] = c
+			byName[c.Name] = c
 			c.finish(category)
 			c.subcommands = maps.Clone(c.subcommands)
 			// Copy the subcommands, because their definitions are global but each server keeps its own statistics.
@@ -116,17 +116,17 @@ func newCommandTable() map[string]*tableRow {
 // categories. category is the ACL category that c shares with related commands, such as "hash", or "" for none.
 func (c *tableRow) finish(category string) {
 	c.stats = new(commandCounter)
-	c.singleRead = !c.writes && c.keys == oneKey && c.moreKeys == nil && !c.metaOnly && !c.undeclaredKeys
-	if c.categories = strings.Fields(c.acl); c.subcommands != nil && c.run == nil {
+	c.singleRead = !c.Writes && c.Keys == OneKey && c.MoreKeys == nil && !c.MetaOnly && !c.UndeclaredKeys
+	if c.categories = strings.Fields(c.ACL); c.subcommands != nil && c.run == nil {
 		return // A command such as CONFIG, which only groups subcommands, gets no ACL categories of its own.
 	}
 	c.categories = append(c.categories, category)
-	if c.blocks != 0 {
+	if c.Blocks != 0 {
 		c.categories = append(c.categories, "blocking")
 	}
 	about := category != "transaction" && category != "pubsub" && category != "" &&
-		(category != "scripting" || strings.Contains(c.name, "|"))
-	if about && c.writes {
+		(category != "scripting" || strings.Contains(c.Name, "|"))
+	if about && c.Writes {
 		c.categories = append(c.categories, "write")
 	} else if about && c.do != nil && category != "scripting" && category != "connection" {
 		c.categories = append(c.categories, "read")
@@ -135,53 +135,53 @@ func (c *tableRow) finish(category string) {
 
 func transactionCommands() []*tableRow {
 	return []*tableRow{
-		{Spec: Spec{name: "multi", arity: 1}, immediate: true, run: (*clientConn).multi},
-		{Spec: Spec{name: "exec", arity: 1, writes: true}, immediate: true, run: (*clientConn).prepareExec,
+		{Spec: Spec{Name: "multi", Arity: 1}, immediate: true, run: (*clientConn).multi},
+		{Spec: Spec{Name: "exec", Arity: 1, Writes: true}, immediate: true, run: (*clientConn).prepareExec,
 			do: (*call).exec},
-		{Spec: Spec{name: "discard", arity: 1}, immediate: true, run: (*clientConn).discard},
-		{Spec: Spec{name: "watch", arity: -2, keys: allKeys, metaOnly: true}, immediate: true,
+		{Spec: Spec{Name: "discard", Arity: 1}, immediate: true, run: (*clientConn).discard},
+		{Spec: Spec{Name: "watch", Arity: -2, Keys: AllKeys, MetaOnly: true}, immediate: true,
 			run: (*clientConn).prepareWatch, do: (*call).watch},
-		{Spec: Spec{name: "unwatch", arity: 1}, noScript: true, run: (*clientConn).unwatch},
+		{Spec: Spec{Name: "unwatch", Arity: 1}, noScript: true, run: (*clientConn).unwatch},
 	}
 }
 
 func connectionCommands() []*tableRow {
 	return []*tableRow{
-		{Spec: Spec{name: "ping", arity: -1}, allowedWhileSubscribed: true, run: (*clientConn).ping},
-		{Spec: Spec{name: "echo", arity: 2}, run: (*clientConn).echo},
-		{Spec: Spec{name: "select", arity: 2}, run: (*clientConn).selectDB, do: (*call).selectNested},
-		{Spec: Spec{name: "auth", arity: -2}, noScript: true, allowedBeforeAuth: true, run: (*clientConn).auth},
-		{Spec: Spec{name: "hello", arity: -1}, noScript: true, allowedBeforeAuth: true, run: (*clientConn).hello},
-		{Spec: Spec{name: "reset", arity: 1}, allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
+		{Spec: Spec{Name: "ping", Arity: -1}, allowedWhileSubscribed: true, run: (*clientConn).ping},
+		{Spec: Spec{Name: "echo", Arity: 2}, run: (*clientConn).echo},
+		{Spec: Spec{Name: "select", Arity: 2}, run: (*clientConn).selectDB, do: (*call).selectNested},
+		{Spec: Spec{Name: "auth", Arity: -2}, noScript: true, allowedBeforeAuth: true, run: (*clientConn).auth},
+		{Spec: Spec{Name: "hello", Arity: -1}, noScript: true, allowedBeforeAuth: true, run: (*clientConn).hello},
+		{Spec: Spec{Name: "reset", Arity: 1}, allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
 			run: (*clientConn).reset},
-		{Spec: Spec{name: "quit", arity: -1}, allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
+		{Spec: Spec{Name: "quit", Arity: -1}, allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
 			run: (*clientConn).quit},
-		{Spec: Spec{name: "client", arity: -2}, noScript: true, subcommands: clientSubcommands},
-		{Spec: Spec{name: "wait", arity: 3}, noScript: true, do: (*call).waitForReplicas},
-		{Spec: Spec{name: "waitaof", arity: 4}, noScript: true, do: (*call).waitForReplicas},
-		{Spec: Spec{name: "asking", arity: 1}, run: noCluster},
-		{Spec: Spec{name: "readonly", arity: 1}, run: noCluster},
-		{Spec: Spec{name: "readwrite", arity: 1}, run: noCluster},
-		{Spec: Spec{name: "command", arity: -1}, run: (*clientConn).command, subcommands: commandSubcommands},
+		{Spec: Spec{Name: "client", Arity: -2}, noScript: true, subcommands: clientSubcommands},
+		{Spec: Spec{Name: "wait", Arity: 3}, noScript: true, do: (*call).waitForReplicas},
+		{Spec: Spec{Name: "waitaof", Arity: 4}, noScript: true, do: (*call).waitForReplicas},
+		{Spec: Spec{Name: "asking", Arity: 1}, run: noCluster},
+		{Spec: Spec{Name: "readonly", Arity: 1}, run: noCluster},
+		{Spec: Spec{Name: "readwrite", Arity: 1}, run: noCluster},
+		{Spec: Spec{Name: "command", Arity: -1}, run: (*clientConn).command, subcommands: commandSubcommands},
 	}
 }
 
 // serverCommands returns the commands that concern the server itself.
 func serverCommands() []*tableRow {
 	return []*tableRow{
-		{Spec: Spec{name: "time", arity: 1}, run: serverTime},
-		{Spec: Spec{name: "role", arity: 1, acl: "admin dangerous"}, run: (*clientConn).role},
-		{Spec: Spec{name: "sentinel", arity: -2}, noScript: true, subcommands: sentinelSubcommands},
-		{Spec: Spec{name: "cluster", arity: -2}, run: noCluster},
-		{Spec: Spec{name: "config", arity: -2}, noScript: true, subcommands: configSubcommands},
-		{Spec: Spec{name: "info", arity: -1, acl: "dangerous"}, do: (*call).info},
-		{Spec: Spec{name: "acl", arity: -2}, noScript: true, subcommands: aclSubcommands},
-		{Spec: Spec{name: "memory", arity: -2}, subcommands: memorySubcommands},
-		{Spec: Spec{name: "slowlog", arity: -2}, subcommands: slowLogSubcommands},
-		{Spec: Spec{name: "latency", arity: -2}, subcommands: latencySubcommands},
-		{Spec: Spec{name: "module", arity: -2}, subcommands: moduleSubcommands},
-		{Spec: Spec{name: "lastsave", arity: 1, acl: "admin dangerous"}, run: (*clientConn).lastSave},
-		{Spec: Spec{name: "lolwut", arity: -1, acl: "read"}, run: (*clientConn).lolwut},
+		{Spec: Spec{Name: "time", Arity: 1}, run: serverTime},
+		{Spec: Spec{Name: "role", Arity: 1, ACL: "admin dangerous"}, run: (*clientConn).role},
+		{Spec: Spec{Name: "sentinel", Arity: -2}, noScript: true, subcommands: sentinelSubcommands},
+		{Spec: Spec{Name: "cluster", Arity: -2}, run: noCluster},
+		{Spec: Spec{Name: "config", Arity: -2}, noScript: true, subcommands: configSubcommands},
+		{Spec: Spec{Name: "info", Arity: -1, ACL: "dangerous"}, do: (*call).info},
+		{Spec: Spec{Name: "acl", Arity: -2}, noScript: true, subcommands: aclSubcommands},
+		{Spec: Spec{Name: "memory", Arity: -2}, subcommands: memorySubcommands},
+		{Spec: Spec{Name: "slowlog", Arity: -2}, subcommands: slowLogSubcommands},
+		{Spec: Spec{Name: "latency", Arity: -2}, subcommands: latencySubcommands},
+		{Spec: Spec{Name: "module", Arity: -2}, subcommands: moduleSubcommands},
+		{Spec: Spec{Name: "lastsave", Arity: 1, ACL: "admin dangerous"}, run: (*clientConn).lastSave},
+		{Spec: Spec{Name: "lolwut", Arity: -1, ACL: "read"}, run: (*clientConn).lolwut},
 	}
 }
 
@@ -191,14 +191,14 @@ func (c *tableRow) inCategory(category string) bool {
 }
 
 // acceptsArgs reports whether n arguments, including the command name, satisfy the command's arity.
-func (c *tableRow) acceptsArgs(n int) bool { return n == c.arity || c.arity < 0 && n >= -c.arity }
+func (c *tableRow) acceptsArgs(n int) bool { return n == c.Arity || c.Arity < 0 && n >= -c.Arity }
 
 // multiKeyCost estimates the bytes of memory needed to execute a command with a variable number of keys, such as MGET.
 // It returns 0 for other commands, and for a single key.
 func (c *tableRow) multiKeyCost(args [][]byte) (size int) {
-	if c.keys[1] < 0 && len(args) > 2 {
+	if c.Keys[1] < 0 && len(args) > 2 {
 		for _, arg := range args {
-			size += len(arg) + keyCost
+			size += len(arg) + KeyCost
 		}
 	}
 	return size
@@ -206,7 +206,7 @@ func (c *tableRow) multiKeyCost(args [][]byte) (size int) {
 
 // find returns the command or subcommand that args names. If the name is unknown, it returns nil and an error reply. If
 // the number of arguments is wrong, it returns the command and an error reply.
-func (s *Server) find(args [][]byte) (c *tableRow, refused staticReply) {
+func (s *Server) find(args [][]byte) (c *tableRow, refused Static) {
 	c = s.lookup(args[0])
 	if c == nil {
 		return nil, unknownCommand(args)
@@ -214,13 +214,13 @@ func (s *Server) find(args [][]byte) (c *tableRow, refused staticReply) {
 	if c.subcommands != nil && len(args) > 1 {
 		p := c.subcommands[strings.ToLower(string(args[1]))]
 		if p == nil {
-			return nil, codedError(unknownCode(c.name+"|", args[1]),
-				fmt.Sprintf("unknown subcommand '%.128s'. Try %s HELP.", args[1], strings.ToUpper(c.name)))
+			return nil, CodedError(unknownCode(c.Name+"|", args[1]),
+				fmt.Sprintf("unknown subcommand '%.128s'. Try %s HELP.", args[1], strings.ToUpper(c.Name)))
 		}
 		c = p
 	}
 	if !c.acceptsArgs(len(args)) {
-		return c, wrongArity(c.name)
+		return c, WrongArity(c.Name)
 	}
 	return c, ""
 }
@@ -242,13 +242,13 @@ func (s *Server) lookup(name []byte) *tableRow {
 
 // noCluster rejects the Redis Cluster commands. The server always presents itself as a standalone Redis, even if its
 // store is replicated.
-func noCluster(*clientConn, [][]byte) staticReply {
+func noCluster(*clientConn, [][]byte) Static {
 	return "-ERR This instance has cluster support disabled\r\n"
 }
 
 // unknownCommand returns the error reply for an unknown command. The reply quotes up to 128 bytes of the name and about
 // 128 bytes of the arguments.
-func unknownCommand(args [][]byte) staticReply {
+func unknownCommand(args [][]byte) Static {
 	shown := func(b []byte, limit int) []byte {
 		b, _, _ = bytes.Cut(b, []byte{0})
 		return b[:min(len(b), limit)]
@@ -260,7 +260,7 @@ func unknownCommand(args [][]byte) staticReply {
 		}
 		rest = fmt.Appendf(rest, "'%s' ", shown(arg, 128-len(rest)))
 	}
-	return codedError(unknownCode("", args[0]),
+	return CodedError(unknownCode("", args[0]),
 		fmt.Sprintf("unknown command '%s', with args beginning with: %s", shown(args[0], 128), rest))
 }
 
@@ -270,16 +270,16 @@ func newSubcommands(name string, parts ...*tableRow) map[string]*tableRow {
 	all := make(map[string]*tableRow, len(parts))
 	var names []string
 	for _, p := range parts {
-		names = append(names, strings.ToUpper(p.name))
+		names = append(names, strings.ToUpper(p.Name))
 	}
 	if !slices.Contains(names, "HELP") {
 		parts = append(parts, helpSubcommand(strings.ToUpper(name), slices.Sorted(slices.Values(names))...))
 	}
 	forScripts := slices.Contains(strings.Fields("object xgroup xinfo memory command slowlog pubsub"), name)
 	for _, p := range parts {
-		all[p.name] = p
-		p.noScript = !forScripts && p.name != "help"
-		p.name = name + "|" + p.name
+		all[p.Name] = p
+		p.noScript = !forScripts && p.Name != "help"
+		p.Name = name + "|" + p.Name
 	}
 	return all
 }
@@ -287,11 +287,11 @@ func newSubcommands(name string, parts ...*tableRow) map[string]*tableRow {
 // helpSubcommand returns the HELP subcommand of the command named by the first parameter. The subcommand replies with
 // the given lines, between Redis's standard header and footer.
 func helpSubcommand(of string, lines ...string) *tableRow {
-	all := appendHeader(nil, '*', len(lines)+3)
+	all := AppendHeader(nil, '*', len(lines)+3)
 	all = fmt.Appendf(all, "+%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n", of)
 	for _, line := range slices.Concat(lines, []string{"HELP", "    Prints this help."}) {
 		all = fmt.Appendf(all, "+%s\r\n", line)
 	}
-	return &tableRow{Spec: Spec{name: "help", arity: 2},
-		run: func(*clientConn, [][]byte) staticReply { return staticReply(all) }}
+	return &tableRow{Spec: Spec{Name: "help", Arity: 2},
+		run: func(*clientConn, [][]byte) Static { return Static(all) }}
 }

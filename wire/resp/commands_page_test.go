@@ -50,7 +50,7 @@ func commandsPage(t *testing.T) string {
 	for _, g := range groupTitles {
 		var names []string
 		for _, c := range withSubcommands(groups[g.group]) {
-			name := "`" + strings.ToUpper(strings.ReplaceAll(c.name, "|", " ")) + "`"
+			name := "`" + strings.ToUpper(strings.ReplaceAll(c.Name, "|", " ")) + "`"
 			if reason := refusalReason(c); reason != "" {
 				fmt.Fprintf(&refused, "| %s | %s |\n", name, reason)
 			} else {
@@ -92,7 +92,7 @@ func withSubcommands(commands []*tableRow) (all []*tableRow) {
 		}
 		all = slices.AppendSeq(all, maps.Values(c.subcommands))
 	}
-	slices.SortFunc(all, func(a, b *tableRow) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(all, func(a, b *tableRow) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 
@@ -103,7 +103,7 @@ func refusalReason(c *tableRow) string {
 		return "The server presents itself as a standalone Redis, not as a Redis Cluster."
 	case run == reflect.ValueOf(noDump).Pointer():
 		return "The payload format is not implemented. Use `FUNCTION LIST WITHCODE` and `FUNCTION LOAD`."
-	case c.name == "object|freq":
+	case c.Name == "object|freq":
 		return "The server does not track how often keys are accessed."
 	}
 	return ""

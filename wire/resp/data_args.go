@@ -7,8 +7,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// integer parses a decimal integer as strictly as Redis does: spaces, a plus sign and leading zeros are invalid.
-func integer(b []byte) (n int64, ok bool) {
+// ParseInt parses a decimal integer as strictly as Redis does: spaces, a plus sign and leading zeros are invalid.
+func ParseInt(b []byte) (n int64, ok bool) {
 	digits := bytes.TrimPrefix(b, []byte("-"))
 	if len(digits) == 0 || len(digits) > 19 || digits[0] == '0' {
 		return 0, len(b) == 1 && b[0] == '0'
@@ -26,27 +26,27 @@ func integer(b []byte) (n int64, ok bool) {
 	return int64(sum), sum < 1<<63
 }
 
-// is reports whether arg equals word, ignoring case.
-func is(arg []byte, word string) bool {
+// ArgIs reports whether arg equals word, ignoring case.
+func ArgIs(arg []byte, word string) bool {
 	return len(arg) == len(word) && strings.EqualFold(string(arg), word)
 }
 
-func sizeOf(args [][]byte) (size int) {
+func SizeOf(args [][]byte) (size int) {
 	for _, arg := range args {
 		size += len(arg)
 	}
 	return size
 }
 
-// databaseOf parses a database number, and returns an error reply if it is invalid or out of range.
-func databaseOf(arg []byte) (uint8, error) {
-	switch n, isNumber := integer(arg); {
+// ParseDB parses a database number, and returns an error reply if it is invalid or out of range.
+func ParseDB(arg []byte) (uint8, error) {
+	switch n, isNumber := ParseInt(arg); {
 	case !isNumber:
-		return 0, notInteger
+		return 0, NotInteger
 	case int64(int32(n)) != n:
-		return 0, staticReply("-ERR value is out of range, value must between -2147483648 and 2147483647\r\n")
+		return 0, Static("-ERR value is out of range, value must between -2147483648 and 2147483647\r\n")
 	case n < 0 || n >= wire.Databases:
-		return 0, staticReply("-ERR DB index is out of range\r\n")
+		return 0, Static("-ERR DB index is out of range\r\n")
 	default:
 		return uint8(n), nil
 	}

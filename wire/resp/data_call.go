@@ -21,39 +21,39 @@ type Call struct {
 	// The server sets these fields before it calls the handler.
 
 	Spec *Spec
-	// args holds the command name and its arguments. The slices may point into the connection's read buffer.
-	args     [][]byte
-	arrival  time.Time // when the command was received; a handler uses it instead of the clock
+	// Args holds the command name and its arguments. The slices may point into the connection's read buffer.
+	Args     [][]byte
+	Arrival  time.Time // when the command was received; a handler uses it instead of the clock
 	Settings *Settings
-	tx       *keyspace.Tx // nil if the command runs without a transaction; see found
-	// found is the record that the command has read without a transaction. Its Version is 0 if the key does not exist.
-	found wire.Record
-	// memory points to the memory reservation that this command is charged to. A command inside a transaction or script
+	Tx       *keyspace.Tx // nil if the command runs without a transaction; see Found
+	// Found is the record that the command has read without a transaction. Its Version is 0 if the key does not exist.
+	Found wire.Record
+	// Memory points to the memory reservation that this command is charged to. A command inside a transaction or script
 	// uses the reservation of the enclosing EXEC or script call.
-	memory *budget.Lease
+	Memory *budget.Lease
 	Queue  WaitQueue // nil unless the command may block, as BLPOP does
-	// maxRemoved, unless it is 0, limits the number of members that a piece of a ZREMRANGEBY command removes.
-	maxRemoved int
-	dialect
-	db uint8
-	// direct is set if the command takes the fast path: a single store request, without a transaction.
-	direct   bool
+	// MaxRemoved, unless it is 0, limits the number of members that a piece of a ZREMRANGEBY command removes.
+	MaxRemoved int
+	Dialect
+	DB uint8
+	// Direct is set if the command takes the fast path: a single store request, without a transaction.
+	Direct   bool
 	InMulti  bool // whether the command is part of a MULTI transaction
 	InScript bool // whether a script has called the command
-	waited   bool // whether this attempt is a retry after the command has blocked
-	// splitsElements is set if the command runs by itself and may be executed in pieces (pieces.go).
-	splitsElements bool
+	Waited   bool // whether this attempt is a retry after the command has blocked
+	// SplitsElements is set if the command runs by itself and may be executed in pieces (pieces.go).
+	SplitsElements bool
 	ListsWrites    bool // whether to fill Written
 
 	// The server reads these fields after the handler has returned.
 
-	outcome      wire.Status // the result for the statistics; a blocking command waits if it is wire.NotOK
-	replyFull    bool        // whether the reply exceeded its size limit or the memory budget
-	starved      bool        // whether the command must wait for memory that other commands hold
-	out          []byte      // the RESP-encoded reply built so far
+	Outcome      wire.Status // the result for the statistics; a blocking command waits if it is wire.NotOK
+	ReplyFull    bool        // whether the reply exceeded its size limit or the memory budget
+	Starved      bool        // whether the command must wait for memory that other commands hold
+	Out          []byte      // the RESP-encoded reply built so far
 	Written      []Write     // the handler's writes, for client-side caching
-	replyCharged int         // bytes of the reply that are charged to the memory budget
-	scratch      int         // bytes of scratch space that are charged to the memory budget
+	ReplyCharged int         // bytes of the reply that are charged to the memory budget
+	Scratch      int         // bytes of scratch space that are charged to the memory budget
 
 	// copied is the size in bytes of the largest value that this command has read in order to modify it. Memory for a
 	// modified copy of that size is already reserved.
@@ -66,7 +66,7 @@ type Call struct {
 type Settings struct {
 	MaxValue   int  // maximum size of a value in bytes
 	AllowFlush bool // whether clients may use FLUSHALL and FLUSHDB
-	Encodings  encodings
+	Encodings  Encodings
 }
 
 // A Write says that a handler has stored or deleted a key.
@@ -76,16 +76,16 @@ type Write struct {
 }
 
 // errType is the reply to a command whose key holds a value of the wrong type.
-const errType = staticReply("-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")
+const errType = Static("-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")
 
-const badKey = staticReply("-LIMIT a key has up to 4096 bytes here\r\n")
+const BadKey = Static("-LIMIT a key has up to 4096 bytes here\r\n")
 
-// checkKey returns an error reply if key is too long or reserved for distcache's internal use. It returns "" for
+// CheckKey returns an error reply if key is too long or reserved for distcache's internal use. It returns "" for
 // a valid key.
-func checkKey(key []byte) staticReply {
+func CheckKey(key []byte) Static {
 	switch {
 	case len(key) > wire.MaxWideKey:
-		return badKey
+		return BadKey
 	case store.IsOwn(key):
 		return "-FORBIDDEN this key is distcache's own\r\n"
 	}
@@ -95,10 +95,10 @@ func checkKey(key []byte) staticReply {
 // name returns the store name of key in the selected database. It returns an error reply if the key is invalid or
 // reserved.
 func (c *Call) name(key []byte) (store.Name, error) {
-	if refused := checkKey(key); refused != "" {
+	if refused := CheckKey(key); refused != "" {
 		return store.Name{}, refused
 	}
-	return store.Name{DB: c.db, Key: string(key)}, nil
+	return store.Name{DB: c.DB, Key: string(key)}, nil
 }
 
 // get returns the record for key, including its value, or nil if the key does not exist. The caller must not modify the
@@ -126,10 +126,10 @@ func (c *Call) Version(key []byte) (uint64, error) {
 
 func (c *Call) find(key []byte, value bool) (r *wire.Record, err error) {
 	switch {
-	case c.tx != nil:
+	case c.Tx != nil:
 		// One command may look up the same large value thousands of times. To stop it once its deadline has passed,
 		// check the deadline on every 16th lookup.
-		if c.lookups++; c.lookups%16 == 0 && c.tx.Context().Err() != nil {
+		if c.lookups++; c.lookups%16 == 0 && c.Tx.Context().Err() != nil {
 			return nil, wire.Disconnected
 		}
 		n, err := c.name(key)
@@ -137,22 +137,22 @@ func (c *Call) find(key []byte, value bool) (r *wire.Record, err error) {
 			return nil, err
 		}
 		if value {
-			r, err = c.tx.Get(n)
+			r, err = c.Tx.Get(n)
 		} else {
-			r, err = c.tx.Look(n)
+			r, err = c.Tx.Look(n)
 		}
 		if err != nil {
 			return nil, err
 		}
-	case c.found.Version != 0:
-		r = &c.found
+	case c.Found.Version != 0:
+		r = &c.Found
 	}
-	if c.outcome = wire.OK; r == nil {
-		c.outcome = wire.NotOK
-	} else if size := len(r.Value); value && c.Spec.writes && size > c.copied {
+	if c.Outcome = wire.OK; r == nil {
+		c.Outcome = wire.NotOK
+	} else if size := len(r.Value); value && c.Spec.Writes && size > c.copied {
 		// A write command copies the value in order to modify it. Reserve twice the value's size, minus what was
 		// already reserved for an earlier value.
-		if err := c.reserve(2 * (size - c.copied)); err != nil {
+		if err := c.Reserve(2 * (size - c.copied)); err != nil {
 			return nil, err
 		}
 		c.copied = size
@@ -164,7 +164,7 @@ func (c *Call) find(key []byte, value bool) (r *wire.Record, err error) {
 // modified copy of that record. events are the write's keyspace notifications.
 func (c *Call) put(key []byte, r *wire.Record, events ...notify.Code) error {
 	if r != nil && len(r.Value) > c.Settings.MaxValue {
-		return tooLarge
+		return ValueTooLarge
 	}
 	return c.putAnySize(key, r, events...)
 }
@@ -176,11 +176,11 @@ func (c *Call) putAnySize(key []byte, r *wire.Record, events ...notify.Code) err
 	if err != nil {
 		return err
 	}
-	c.outcome = wire.OK
-	if err := c.tx.Put(n, r); err != nil {
+	c.Outcome = wire.OK
+	if err := c.Tx.Put(n, r); err != nil {
 		return err
 	}
-	if c.tx.Notify(n, events...); c.ListsWrites {
+	if c.Tx.Notify(n, events...); c.ListsWrites {
 		c.Written = append(c.Written, Write{Key: n.Key, Deleted: r == nil})
 	}
 	return nil
@@ -189,7 +189,7 @@ func (c *Call) putAnySize(key []byte, r *wire.Record, events ...notify.Code) err
 // deleteKey deletes key if it exists, with the keyspace notification "del".
 func (c *Call) deleteKey(key []byte) error {
 	if old, err := c.getMeta(key); old == nil || err != nil {
-		c.outcome = wire.OK
+		c.Outcome = wire.OK
 		return err
 	}
 	return c.put(key, nil, notify.Del)
@@ -197,33 +197,33 @@ func (c *Call) deleteKey(key []byte) error {
 
 // notify sends keyspace notifications about key, which the command has read or written, when the command is committed.
 func (c *Call) notify(key []byte, events ...notify.Code) {
-	c.tx.Notify(store.Name{DB: c.db, Key: string(key)}, events...)
+	c.Tx.Notify(store.Name{DB: c.DB, Key: string(key)}, events...)
 }
 
 // namesake returns the keyspace notification that has the command's name.
-func (c *Call) namesake() notify.Code { return notify.OfCommand(c.Spec.name) }
+func (c *Call) namesake() notify.Code { return notify.OfCommand(c.Spec.Name) }
 
-// Execute calls handle, which runs the command's handler and appends the reply to c.out. If the handler rejects the
+// Execute calls handle, which runs the command's handler and appends the reply to c.Out. If the handler rejects the
 // command, Execute rolls back its writes and appends the error reply. It returns an error only if the store failed or
 // the command must wait for memory.
 func (c *Call) Execute(handle func() error) (rejected bool, err error) {
-	from, mark, taken := len(c.out), 0, c.replyCharged
-	if c.tx != nil {
-		mark = c.tx.Mark()
+	from, mark, taken := len(c.Out), 0, c.ReplyCharged
+	if c.Tx != nil {
+		mark = c.Tx.Mark()
 	}
-	c.replyFull, c.outcome, c.copied = false, wire.OK, 0
-	scratch := c.scratch
+	c.ReplyFull, c.Outcome, c.copied = false, wire.OK, 0
+	scratch := c.Scratch
 	err = handle()
-	c.releaseScratch(scratch)
-	if c.starved {
+	c.ReleaseScratch(scratch)
+	if c.Starved {
 		return false, budget.ErrBusy
 	}
-	if c.replyFull && err == nil {
-		err = replyTooLarge
+	if c.ReplyFull && err == nil {
+		err = TooLarge
 	}
 	if err == nil {
-		if c.tx != nil {
-			c.tx.Keep()
+		if c.Tx != nil {
+			c.Tx.Keep()
 		}
 		return false, nil
 	}
@@ -231,99 +231,99 @@ func (c *Call) Execute(handle func() error) (rejected bool, err error) {
 	if !is {
 		return false, err
 	}
-	if c.outcome = wire.DataRange; c.tx != nil {
-		c.tx.Undo(mark)
+	if c.Outcome = wire.DataRange; c.Tx != nil {
+		c.Tx.Undo(mark)
 	}
-	if c.replyCharged > taken {
-		c.releaseReply(taken)
-		c.out = slices.Clone(c.out[:from])
+	if c.ReplyCharged > taken {
+		c.ReleaseReply(taken)
+		c.Out = slices.Clone(c.Out[:from])
 	}
-	c.out = append(c.out[:from], refused...)
+	c.Out = append(c.Out[:from], refused...)
 	return true, nil
 }
 
 // replyForError converts an error from a command handler to an error reply. The boolean result is false if err does not
 // reject the command, but reports another problem, such as a store failure.
-func replyForError(err error) (refused staticReply, is bool) {
+func replyForError(err error) (refused Static, is bool) {
 	switch {
 	case errors.As(err, &refused):
 		return refused, true
 	case errors.Is(err, keyspace.ErrMemoryLimit):
-		return replyTooLarge, true
+		return TooLarge, true
 	case err == keyspace.ErrKeyLength:
-		return keyNotYet, true
+		return KeyNotYet, true
 	case err == collection.ErrCorrupt, err == collection.ErrMissingPage:
-		return corruptValue, true
+		return CorruptValue, true
 	case err == keyspace.ErrNoMessages:
-		return noFeed, true
+		return NoFeed, true
 	case err == collection.ErrTooLarge:
 		return collectionFull, true
 	case err == wire.DataRange:
-		return tooLarge, true
+		return ValueTooLarge, true
 	}
 	return "", false
 }
 
 // The following methods append to the reply, in the RESP version that the client has chosen.
 
-func (c *Call) ok()             { c.out = append(c.out, ok...) }
-func (c *Call) null()           { c.out = c.appendNull(c.out) }
-func (c *Call) nullArray()      { c.out = c.appendNullArray(c.out) }
-func (c *Call) text(s string)   { c.bulk([]byte(s)) }
-func (c *Call) status(s string) { c.out = append(append(append(c.out, '+'), s...), "\r\n"...) }
+func (c *Call) OK()             { c.Out = append(c.Out, OK...) }
+func (c *Call) Null()           { c.Out = c.AppendNull(c.Out) }
+func (c *Call) NullArray()      { c.Out = c.AppendNullArray(c.Out) }
+func (c *Call) Text(s string)   { c.Bulk([]byte(s)) }
+func (c *Call) Status(s string) { c.Out = append(append(append(c.Out, '+'), s...), "\r\n"...) }
 
-// array appends the header of an array to the reply. The caller must then append n elements.
-func (c *Call) array(n int) {
+// Array appends the header of an array to the reply. The caller must then append n elements.
+func (c *Call) Array(n int) {
 	c.prepareReply(n)
-	c.out = appendHeader(c.out, '*', n)
+	c.Out = AppendHeader(c.Out, '*', n)
 }
 
-// mapHeader appends the header of a map to the reply. The caller must then append n key-value pairs.
-func (c *Call) mapHeader(n int) { c.out = c.appendMap(c.out, n) }
+// MapHeader appends the header of a map to the reply. The caller must then append n key-value pairs.
+func (c *Call) MapHeader(n int) { c.Out = c.AppendMap(c.Out, n) }
 
-func (c *Call) number(n int64) {
-	if c.fits(0) {
-		c.out = appendHeader(c.out, ':', n)
+func (c *Call) Number(n int64) {
+	if c.Fits(0) {
+		c.Out = AppendHeader(c.Out, ':', n)
 	}
 }
 
-func (c *Call) bulk(b []byte) {
-	if c.fits(len(b)) {
-		c.out = appendBulk(c.out, b)
+func (c *Call) Bulk(b []byte) {
+	if c.Fits(len(b)) {
+		c.Out = AppendBulk(c.Out, b)
 	}
 }
 
-// boolean appends the integer 1 for true or 0 for false. A false reply is counted as a miss in the statistics.
-func (c *Call) boolean(b bool) {
+// Boolean appends the integer 1 for true or 0 for false. A false reply is counted as a miss in the statistics.
+func (c *Call) Boolean(b bool) {
 	if b {
-		c.out = append(c.out, one...)
+		c.Out = append(c.Out, One...)
 		return
 	}
-	c.out = append(c.out, zero...)
-	c.outcome = wire.NotOK
+	c.Out = append(c.Out, Zero...)
+	c.Outcome = wire.NotOK
 }
 
-// is reports whether the command being executed has the given lower-case name. Handlers that serve several commands use
+// Is reports whether the command being executed has the given lower-case name. Handlers that serve several commands use
 // it to tell them apart.
-func (c *Call) is(name string) bool { return c.Spec.name == name }
+func (c *Call) Is(name string) bool { return c.Spec.Name == name }
 
-// setHeader appends the header of a set of n elements. RESP2 has no sets, so RESP2 clients get an array.
-func (c *Call) setHeader(n int) {
+// SetHeader appends the header of a set of n elements. RESP2 has no sets, so RESP2 clients get an array.
+func (c *Call) SetHeader(n int) {
 	c.prepareReply(n)
 	kind := byte('*')
-	if c.resp3 {
+	if c.RESP3 {
 		kind = '~'
 	}
-	c.out = appendHeader(c.out, kind, n)
+	c.Out = AppendHeader(c.Out, kind, n)
 }
 
-// float appends f as a RESP3 double, or as a bulk string for RESP2 clients.
-func (c *Call) float(f float64) {
-	if !c.resp3 {
-		c.text(formatFloat(f))
+// Float appends f as a RESP3 double, or as a bulk string for RESP2 clients.
+func (c *Call) Float(f float64) {
+	if !c.RESP3 {
+		c.Text(formatFloat(f))
 		return
 	}
-	c.out = append(append(append(c.out, ','), formatFloat(f)...), "\r\n"...)
+	c.Out = append(append(append(c.Out, ','), formatFloat(f)...), "\r\n"...)
 }
 
 // formatFloat formats f as Redis does: with up to 17 significant digits, or as "inf" or "-inf".

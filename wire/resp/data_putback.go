@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// undoCommand returns the command that undoes a blocking pop: it puts the elements in c.out back where they came from.
-func (c *Call) undoCommand() [][]byte {
-	values := scalarsOf(c.out)
+// UndoCommand returns the command that undoes a blocking pop: it puts the elements in c.Out back where they came from.
+func (c *Call) UndoCommand() [][]byte {
+	values := scalarsOf(c.Out)
 	key, elements := values[0], values[1:]
 	slices.Reverse(elements) // The last element must be pushed first, and ZADD takes a score before its member.
 	head := [][]byte{[]byte("lpush"), key}
-	if strings.HasPrefix(c.Spec.name, "bz") {
+	if strings.HasPrefix(c.Spec.Name, "bz") {
 		head = [][]byte{[]byte("zadd"), key, []byte("NX")}
 	} else if c.poppedFromRight() {
 		head[0] = []byte("rpush")
@@ -21,10 +21,10 @@ func (c *Call) undoCommand() [][]byte {
 }
 
 func (c *Call) poppedFromRight() bool {
-	if !c.is("blmpop") {
-		return c.is("brpop")
+	if !c.Is("blmpop") {
+		return c.Is("brpop")
 	}
-	_, right, _, _ := parseMPop(c.args, 2, "LEFT", "RIGHT")
+	_, right, _, _ := parseMPop(c.Args, 2, "LEFT", "RIGHT")
 	return right
 }
 
@@ -36,7 +36,7 @@ func scalarsOf(reply []byte) (values [][]byte) {
 		case ',':
 			values = append(values, line[1:])
 		case '$':
-			n, _ := integer(line[1:])
+			n, _ := ParseInt(line[1:])
 			values, reply = append(values, rest[:n]), rest[n+int64(len("\r\n")):]
 		}
 	}

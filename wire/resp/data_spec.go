@@ -5,45 +5,45 @@ import "github.com/distcache/distcache/wire/store"
 // A Spec describes a Redis command or subcommand. The server uses it to check the number of arguments, to prefetch the
 // keys, and to reply to COMMAND.
 type Spec struct {
-	name  string // name is in lower case. The server renames a subcommand to the form "xgroup|create".
-	arity int    // arity is the number of arguments, including the command name. A negative value -n means at least n.
-	// keys locates the key arguments: the index of the first key, the index of the last key (negative values count from
+	Name  string // Name is in lower case. The server renames a subcommand to the form "xgroup|create".
+	Arity int    // Arity is the number of arguments, including the command name. A negative value -n means at least n.
+	// Keys locates the key arguments: the index of the first key, the index of the last key (negative values count from
 	// the end), and the step between keys.
-	keys [3]int
-	// moreKeys, if not nil, returns the indexes in args of keys whose position is not fixed, such as the keys that
+	Keys [3]int
+	// MoreKeys, if not nil, returns the indexes in args of keys whose position is not fixed, such as the keys that
 	// follow a numkeys argument.
-	moreKeys func(args [][]byte) []int
+	MoreKeys func(args [][]byte) []int
 
 	Do func(*Call) error // the handler
 
-	writes bool // whether the command may modify the store
-	frees  bool // whether the write is allowed even when maxmemory is exceeded
+	Writes bool // whether the command may modify the store
+	Frees  bool // whether the write is allowed even when maxmemory is exceeded
 
-	// acl lists extra ACL categories of the command, separated by spaces. Categories that follow from the command's
+	// ACL lists extra ACL categories of the command, separated by spaces. Categories that follow from the command's
 	// data type or other fields, such as "hash" and "blocking", are added automatically.
-	acl string
+	ACL string
 
-	metaOnly       bool // whether the command needs only the metadata of its keys, not the values
-	undeclaredKeys bool // whether the command reads keys that its arguments do not name, as SORT does
-	// splittable marks a command, such as DEL, that handles each key independently and replies with a total. It can be
+	MetaOnly       bool // whether the command needs only the metadata of its keys, not the values
+	UndeclaredKeys bool // whether the command reads keys that its arguments do not name, as SORT does
+	// Splittable marks a command, such as DEL, that handles each key independently and replies with a total. It can be
 	// executed in chunks.
-	splittable bool
-	// blind, if not nil, reports whether the command is a blind write with these arguments: it overwrites its keys
+	Splittable bool
+	// Blind, if not nil, reports whether the command is a blind write with these arguments: it overwrites its keys
 	// regardless of their current state. The keys of a blind write are not prefetched.
-	blind func(args [][]byte) bool
-	// amplifies marks a command whose reply can be larger than the stored value, such as HMGET with a repeated field.
-	amplifies bool
-	// blocks says where a blocking command has its timeout: timeoutFirst, timeoutLast or blockOption. It is 0 for other
+	Blind func(args [][]byte) bool
+	// Amplifies marks a command whose reply can be larger than the stored value, such as HMGET with a repeated field.
+	Amplifies bool
+	// Blocks says where a blocking command has its timeout: TimeoutFirst, TimeoutLast or BlockOption. It is 0 for other
 	// commands.
-	blocks int
+	Blocks int
 
-	// request is an optional fast path for a command on one string in database 0. It translates the command to a single
+	// Request is an optional fast path for a command on one string in database 0. It translates the command to a single
 	// store request, which avoids a transaction. It returns false if the arguments do not allow that.
 	//
 	// When the store has responded, a read builds its reply with the handler in the field Do. A write uses the handler
 	// in the field stored, whose boolean argument says whether the write's condition (such as NX) was met.
-	request func(*Call, *store.Request) bool
-	stored  func(*Call, bool)
+	Request func(*Call, *store.Request) bool
+	Stored  func(*Call, bool)
 
 	Subcommands []*Spec // nil unless the command only groups subcommands, as XGROUP does
 	// Help holds the lines of the reply to the subcommand HELP. If it is nil, HELP lists the names of the subcommands.
@@ -60,40 +60,40 @@ func Groups() map[string][]*Spec {
 	}
 }
 
-// These are the common values of Spec.keys, each in the form {first key, last key, step}.
+// These are the common values of Spec.Keys, each in the form {first key, last key, step}.
 var (
-	noKeys        = [3]int{}
-	oneKey        = [3]int{1, 1, 1}
-	twoKeys       = [3]int{1, 2, 1}
-	allKeys       = [3]int{1, -1, 1}
-	keyPairs      = [3]int{1, -1, 2} // alternating keys and values, as in MSET
-	allButLast    = [3]int{1, -2, 1}
-	subcommandKey = [3]int{2, 2, 1} // one key after a subcommand name, as in XGROUP CREATE
+	NoKeys        = [3]int{}
+	OneKey        = [3]int{1, 1, 1}
+	TwoKeys       = [3]int{1, 2, 1}
+	AllKeys       = [3]int{1, -1, 1}
+	KeyPairs      = [3]int{1, -1, 2} // alternating keys and values, as in MSET
+	AllButLast    = [3]int{1, -2, 1}
+	SubcommandKey = [3]int{2, 2, 1} // one key after a subcommand name, as in XGROUP CREATE
 )
 
-// keysOf returns the indexes of the arguments that are keys.
-func (c *Spec) keysOf(args [][]byte) (indexes []int) {
-	last := c.keys[1]
+// KeysOf returns the indexes of the arguments that are keys.
+func (c *Spec) KeysOf(args [][]byte) (indexes []int) {
+	last := c.Keys[1]
 	if last < 0 {
 		last += len(args)
 	}
-	for i := c.keys[0]; i > 0 && i <= last && i < len(args); i += c.keys[2] {
+	for i := c.Keys[0]; i > 0 && i <= last && i < len(args); i += c.Keys[2] {
 		indexes = append(indexes, i)
 	}
-	if c.moreKeys != nil {
-		indexes = append(indexes, c.moreKeys(args)...)
+	if c.MoreKeys != nil {
+		indexes = append(indexes, c.MoreKeys(args)...)
 	}
 	return indexes
 }
 
-// numKeysAt returns a Spec.moreKeys function for commands in which args[at] is a count of keys, and the keys follow
+// NumKeysAt returns a Spec.MoreKeys function for commands in which args[at] is a count of keys, and the keys follow
 // the count.
-func numKeysAt(at int) func(args [][]byte) []int {
+func NumKeysAt(at int) func(args [][]byte) []int {
 	return func(args [][]byte) (indexes []int) {
 		if at >= len(args) {
 			return nil
 		}
-		n, _ := integer(args[at])
+		n, _ := ParseInt(args[at])
 		for i := at + 1; i < len(args) && n > 0; i, n = i+1, n-1 {
 			indexes = append(indexes, i)
 		}

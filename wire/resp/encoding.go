@@ -7,14 +7,14 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// encodings holds the values of Redis settings such as hash-max-listpack-entries, by name. Redis uses these settings to
+// Encodings holds the values of Redis settings such as hash-max-listpack-entries, by name. Redis uses these settings to
 // choose how it stores a value. This server uses them only to imitate Redis, in OBJECT ENCODING and in approximate
 // stream trimming.
-type encodings map[string]*atomic.Int64
+type Encodings map[string]*atomic.Int64
 
-// newEncodings returns the settings with Redis's default values.
-func newEncodings() encodings {
-	e := make(encodings)
+// NewEncodings returns the settings with Redis's default values.
+func NewEncodings() Encodings {
+	e := make(Encodings)
 	for name, value := range map[string]int64{
 		"hash-max-listpack-entries": 512, "hash-max-listpack-value": 64, "set-max-intset-entries": 512,
 		"zset-max-listpack-entries": 128, "zset-max-listpack-value": 64,
@@ -32,10 +32,10 @@ func newEncodings() encodings {
 const maxEmbstr = 44
 
 // of returns the name of the encoding that Redis would use for r, as reported by OBJECT ENCODING. p holds r's pages.
-func (e encodings) of(r *wire.Record, p collection.Pages) string {
+func (e Encodings) of(r *wire.Record, p collection.Pages) string {
 	switch r.Type {
 	case wire.TypeString:
-		switch _, isInteger := integer(r.Value); {
+		switch _, isInteger := ParseInt(r.Value); {
 		case isInteger:
 			return "int"
 		case len(r.Value) <= maxEmbstr:
@@ -70,7 +70,7 @@ func (e encodings) of(r *wire.Record, p collection.Pages) string {
 }
 
 func isInteger(e collection.Element) bool {
-	_, is := integer(e.Key)
+	_, is := ParseInt(e.Key)
 	return is
 }
 
@@ -89,7 +89,7 @@ func (c *Call) collectionElements(r *wire.Record) ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.reserve(sliceCost * elements.Len()); err != nil {
+	if err := c.Reserve(SliceCost * elements.Len()); err != nil {
 		return nil, err
 	}
 	all := make([][]byte, 0, elements.Len())

@@ -2,39 +2,39 @@ package resp
 
 import "strings"
 
-// prefixOf returns the literal prefix of a glob pattern. Every string that matches the pattern starts with this prefix.
-func prefixOf(pattern string) string {
+// PrefixOf returns the literal prefix of a glob pattern. Every string that matches the pattern starts with this prefix.
+func PrefixOf(pattern string) string {
 	if i := strings.IndexAny(pattern, `*?[\`); i >= 0 {
 		return pattern[:i]
 	}
 	return pattern
 }
 
-// A matcher matches strings against a Redis glob pattern, and gives up after a fixed number of steps. Without that
+// A Matcher matches strings against a Redis glob pattern, and gives up after a fixed number of steps. Without that
 // limit, a long pattern that nearly matches a long string at every offset would take hours.
-type matcher struct {
+type Matcher struct {
 	pattern   string
 	stepsLeft int // remaining matching steps; negative once the matcher has given up
 }
 
-// newMatcher returns a matcher that gives up after about one second of CPU time.
-func newMatcher(pattern string) *matcher {
+// NewMatcher returns a matcher that gives up after about one second of CPU time.
+func NewMatcher(pattern string) *Matcher {
 	const maxSteps = 1 << 28
-	return newLimitedMatcher(pattern, maxSteps)
+	return NewLimitedMatcher(pattern, maxSteps)
 }
 
-// newLimitedMatcher returns a matcher that gives up after maxSteps steps, counted over all strings that it examines.
-func newLimitedMatcher(pattern string, maxSteps int) *matcher { return &matcher{pattern, maxSteps} }
+// NewLimitedMatcher returns a matcher that gives up after maxSteps steps, counted over all strings that it examines.
+func NewLimitedMatcher(pattern string, maxSteps int) *Matcher { return &Matcher{pattern, maxSteps} }
 
 // GaveUp reports whether m has used up its steps. It may then have rejected strings that match.
-func (m *matcher) GaveUp() bool { return m.stepsLeft < 0 }
+func (m *Matcher) GaveUp() bool { return m.stepsLeft < 0 }
 
-// matches reports whether s matches pattern, within the limit of [newMatcher].
-func matches(pattern, s string) bool { return newMatcher(pattern).matches(s) }
+// Matches reports whether s matches pattern, within the limit of [NewMatcher].
+func Matches(pattern, s string) bool { return NewMatcher(pattern).Matches(s) }
 
-// matches reports whether s matches the glob pattern. "*" matches any bytes, "?" matches one byte, "[a-c]" and "[^a-c]"
+// Matches reports whether s matches the glob pattern. "*" matches any bytes, "?" matches one byte, "[a-c]" and "[^a-c]"
 // match a byte class, and a backslash escapes the next byte.
-func (m *matcher) matches(s string) bool {
+func (m *Matcher) Matches(s string) bool {
 	pattern := m.pattern
 	// On a mismatch, backtrack only to the most recent "*". Retrying an earlier "*" cannot produce any other match.
 	star, from := -1, 0

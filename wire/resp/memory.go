@@ -12,13 +12,13 @@ const (
 	compileFactor = 128 // bytes needed to compile each byte of script source
 )
 
-const memoryBusy = staticReply("-OVERLOADED too many large commands are under way: try again, " +
+const memoryBusy = Static("-OVERLOADED too many large commands are under way: try again, " +
 	"or with fewer keys at a time\r\n")
 
 // memoryRefusal returns the error reply for a failure to reserve memory from the budget.
-func memoryRefusal(err error) staticReply {
+func memoryRefusal(err error) Static {
 	if err == budget.ErrTooLarge {
-		return overMemoryLimit
+		return OverMemoryLimit
 	}
 	return memoryBusy
 }
@@ -40,7 +40,7 @@ func (cc *clientConn) admit(pool *budget.Pool, size int) (taken int, ok bool) {
 // runCost returns how many bytes of memory to reserve before calling the handler c.run. The estimate includes copies of
 // the arguments, because the handler's reply may repeat them.
 func (c *tableRow) runCost(s *Server, args [][]byte) int {
-	size := 4*sizeOf(args) + argumentWork*len(args)
+	size := 4*SizeOf(args) + ArgumentWork*len(args)
 	if c.scratch != nil {
 		size += c.scratch(s, args)
 	}

@@ -23,7 +23,7 @@ func (c *call) executeNonAtomic(ctx context.Context) error {
 	switch {
 	case c.transaction != nil:
 		return c.execStepwise(ctx)
-	case !c.command.splittable || len(c.args) < 3:
+	case !c.command.Splittable || len(c.Args) < 3:
 		return keyspace.ErrNeedsUpgrade
 	}
 	return c.executeInChunks(ctx, 1)
@@ -34,7 +34,7 @@ func (c *call) executeNonAtomic(ctx context.Context) error {
 func (c *call) executeInChunks(ctx context.Context, size int) error {
 	var sum atomic.Int64
 	some := func(keys [][]byte) error {
-		sub := c.subcall(c.command, slices.Concat(c.args[:1], keys))
+		sub := c.subcall(c.command, slices.Concat(c.Args[:1], keys))
 		for _, key := range keys {
 			sub.inheritWatch(c.watched, key)
 		}
@@ -43,7 +43,7 @@ func (c *call) executeInChunks(ctx context.Context, size int) error {
 			err = sub.executeInChunks(ctx, 1)
 		}
 		if err == nil {
-			n, _ := integer(bytes.Trim(sub.out, ":\r\n"))
+			n, _ := ParseInt(bytes.Trim(sub.Out, ":\r\n"))
 			sum.Add(n)
 		}
 		sub.Free()
@@ -52,8 +52,8 @@ func (c *call) executeInChunks(ctx context.Context, size int) error {
 	var rest [][]byte
 	// Start with the keys on which the client has called WATCH. If another client has changed one of them, the command
 	// must fail before it modifies the remaining keys.
-	for _, key := range c.args[1:] {
-		if _, is := c.watched[store.Name{DB: c.db, Key: string(key)}]; !is {
+	for _, key := range c.Args[1:] {
+		if _, is := c.watched[store.Name{DB: c.DB, Key: string(key)}]; !is {
 			rest = append(rest, key)
 		} else if err := some([][]byte{key}); err != nil {
 			return err
@@ -62,8 +62,8 @@ func (c *call) executeInChunks(ctx context.Context, size int) error {
 	parts := slices.Collect(slices.Chunk(rest, size))
 	errs := make([]error, len(parts))
 	c.s.engine.Each(len(parts), func(i int) { errs[i] = some(parts[i]) })
-	c.out = c.out[:0]
-	c.sum(int(sum.Load()))
+	c.Out = c.Out[:0]
+	c.Sum(int(sum.Load()))
 	if err := errors.Join(errs...); !errors.Is(err, budget.ErrBusy) {
 		return err
 	}
@@ -73,7 +73,7 @@ func (c *call) executeInChunks(ctx context.Context, size int) error {
 // inheritWatch applies the client's WATCH on key to the call c, so that c fails if the key has changed. watched maps
 // each watched key to its version at the time of WATCH. inheritWatch does nothing if key is not watched.
 func (c *call) inheritWatch(watched map[store.Name]uint64, key []byte) {
-	n := store.Name{DB: c.db, Key: string(key)}
+	n := store.Name{DB: c.DB, Key: string(key)}
 	if version, is := watched[n]; is {
 		if c.watched == nil {
 			c.watched = make(map[store.Name]uint64)
@@ -86,7 +86,7 @@ func (c *call) inheritWatch(watched map[store.Name]uint64, key []byte) {
 func (c *call) subcall(cmd *tableRow, args [][]byte) *call {
 	sub := &call{s: c.s, client: c.client, user: c.user, lease: c.client.conn.Budget().Work.Lease()}
 	sub.setCommand(cmd, args)
-	sub.dialect, sub.db, sub.arrival, sub.Settings = c.dialect, c.db, c.arrival, c.Settings
+	sub.Dialect, sub.DB, sub.Arrival, sub.Settings = c.Dialect, c.DB, c.Arrival, c.Settings
 	return sub
 }
 
@@ -99,7 +99,7 @@ func (c *call) execStepwise(ctx context.Context) error {
 		return err
 	}
 	t, wrote := c.transaction, false
-	c.out = appendHeader(c.out[:0], '*', len(t.steps))
+	c.Out = AppendHeader(c.Out[:0], '*', len(t.steps))
 	for rest := t.steps; len(rest) > 0; {
 		if ctx.Err() != nil {
 			return wire.Disconnected // Stop: the request has timed out, and the client has already received an error.
@@ -111,12 +111,12 @@ func (c *call) execStepwise(ctx context.Context) error {
 			if sub.err == keyspace.ErrWatched && !wrote {
 				return sub.err
 			}
-			wrote = wrote || sub.command.writes
-			c.noteResult(nestedResult{tableRow: sub.command, outcome: sub.outcome}, sub.out)
-			c.db = sub.db
-			from := len(c.out)
-			if c.out = append(c.out, sub.out...); len(sub.out) > smallReply && !c.fits(0) {
-				c.out, c.replyFull = append(c.out[:from], replyTooLarge...), false
+			wrote = wrote || sub.command.Writes
+			c.noteResult(nestedResult{tableRow: sub.command, outcome: sub.Outcome}, sub.Out)
+			c.DB = sub.DB
+			from := len(c.Out)
+			if c.Out = append(c.Out, sub.Out...); len(sub.Out) > smallReply && !c.Fits(0) {
+				c.Out, c.ReplyFull = append(c.Out[:from], TooLarge...), false
 			}
 			sub.Free()
 		}
@@ -129,14 +129,14 @@ func (c *call) execStepwise(ctx context.Context) error {
 // which holds the command's reply.
 func (c *call) step(ctx context.Context, st *step) *call {
 	sub := c.subcall(st.tableRow, st.args)
-	sub.dialect = st.dialect
+	sub.Dialect = st.Dialect
 	if st.do == nil {
-		sub.out = []byte(st.staticReply)
+		sub.Out = []byte(st.Static)
 		return sub
 	}
 	names := sub.names(nil)
-	if st.writes {
-		for _, i := range st.keysOf(st.args) {
+	if st.Writes {
+		for _, i := range st.KeysOf(st.args) {
 			sub.inheritWatch(c.watched, st.args[i])
 		}
 		// This command's commit checks the watched keys that it writes, so later commands must not check them again. No
@@ -149,9 +149,9 @@ func (c *call) step(ctx context.Context, st *step) *call {
 	if errors.Is(err, keyspace.ErrNeedsUpgrade) {
 		err = sub.executeNonAtomic(ctx)
 	}
-	if sub.err = c.s.engine.Status(st.name, err); sub.err != nil {
-		sub.outcome = outcomeOf(sub.err)
-		sub.out = appendError(sub.out[:0], st.tableRow, sub.err)
+	if sub.err = c.s.engine.Status(st.Name, err); sub.err != nil {
+		sub.Outcome = outcomeOf(sub.err)
+		sub.Out = appendError(sub.Out[:0], st.tableRow, sub.err)
 	}
 	return sub
 }
@@ -165,12 +165,12 @@ func (c *call) concurrentSteps(steps []step) int {
 	const maxSteps = 64
 	keys := make(map[string]struct{})
 	for i, st := range steps[:min(len(steps), maxSteps)] {
-		if st.do == nil || st.tableRow != steps[0].tableRow || st.keys != oneKey || st.moreKeys != nil {
+		if st.do == nil || st.tableRow != steps[0].tableRow || st.Keys != OneKey || st.MoreKeys != nil {
 			return max(i, 1)
 		}
 		key := string(st.args[1])
 		_, twice := keys[key]
-		_, watched := c.watched[store.Name{DB: c.db, Key: key}]
+		_, watched := c.watched[store.Name{DB: c.DB, Key: key}]
 		if twice || watched {
 			return max(i, 1)
 		}

@@ -127,7 +127,7 @@ func (s *subscription) notificationTopic() (topic hub.Topic, wanted bool) {
 	}
 	literal, isPattern := s.name, s.class == patternClass
 	if isPattern {
-		literal = prefixOf(s.name)
+		literal = PrefixOf(s.name)
 	}
 	if !strings.HasPrefix(literal, notificationPrefix) && !strings.HasPrefix(notificationPrefix, literal) {
 		return topic, false

@@ -109,7 +109,7 @@ func (c *call) AwaitStore() bool {
 		}
 		return false
 	}
-	resumed, wasOutage := c.client.awaitStore(c.arrival.Add(w.limit))
+	resumed, wasOutage := c.client.awaitStore(c.Arrival.Add(w.limit))
 	if !resumed {
 		if !conn.Gone() { // A client that has only half-closed its connection still reads the error.
 			conn.HangUp()
@@ -122,14 +122,14 @@ func (c *call) AwaitStore() bool {
 	if w.unexplained == maxUnexplained {
 		return false
 	}
-	c.err, c.db = nil, w.db
+	c.err, c.DB = nil, w.db
 	return true
 }
 
 // KeepResending implements [keyspace.Postponable].
 func (c *call) KeepResending() bool {
 	conn := c.client.conn
-	if time.Since(c.arrival) >= c.wait.limit {
+	if time.Since(c.Arrival) >= c.wait.limit {
 		return false
 	}
 	c.s.monitor.noteResend()

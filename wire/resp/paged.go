@@ -22,7 +22,7 @@ func (c *Call) pages(r *wire.Record) collection.Pages {
 	if r == nil || r.Tree == 0 {
 		return nil
 	}
-	return c.tx.Pages(c.db, r.Tree)
+	return c.Tx.Pages(c.DB, r.Tree)
 }
 
 // decode returns a view of the hash, list, set or sorted set in r, which is a record of the selected database.
@@ -33,7 +33,7 @@ func (c *Call) decode(r *wire.Record) (view collection.Collection, err error) {
 		view, err = collection.OpenPaged(r.Type, r.Value, c.pages(r))
 	}
 	if err != nil {
-		return view, corruptValue
+		return view, CorruptValue
 	}
 	return view, nil
 }
@@ -47,7 +47,7 @@ func (c *Call) flat(r *wire.Record) (*wire.Record, error) {
 	if size > maxReply {
 		return nil, collectionFull
 	}
-	if err := c.reserve(size); err != nil {
+	if err := c.Reserve(size); err != nil {
 		return nil, err
 	}
 	next.Value, next.Tree = collection.Flat(r.Type, r.Value, c.pages(r), maxReply), 0
@@ -62,7 +62,7 @@ func (c *Call) putCollection(key []byte, r *wire.Record, allowed int, events ...
 	if collection.IsRoot(r.Value) {
 		size = collection.FlatSize(r.Type, r.Value, c.pages(r))
 		// A stream also drains when its consumer groups grow, because its entries could otherwise not be consumed.
-		drains = c.Spec.frees && (size <= allowed || r.Type == wire.TypeStream)
+		drains = c.Spec.Frees && (size <= allowed || r.Type == wire.TypeStream)
 	} else if size > collection.MaxFlatSize && size <= max(allowed, c.maxCollectionSize(r.Type, true)) {
 		if err := c.spread(r); err != nil {
 			return err
@@ -78,7 +78,7 @@ func (c *Call) putCollection(key []byte, r *wire.Record, allowed int, events ...
 // spread converts the flat collection r to pages. It leaves r unchanged if the store does not support pages, or if the
 // conversion would exceed the server's memory limit.
 func (c *Call) spread(r *wire.Record) error {
-	pages := c.tx.NewTree(c.db)
+	pages := c.Tx.NewTree(c.DB)
 	if pages == nil {
 		return nil
 	}
@@ -86,17 +86,17 @@ func (c *Call) spread(r *wire.Record) error {
 	if r.Type != wire.TypeStream {
 		flat, err := collection.Open(r.Type, r.Value)
 		if err != nil {
-			return corruptValue
+			return CorruptValue
 		}
 		if cost = pagedElementCost * flat.Len(); r.Type != wire.TypeList {
 			cost += orderKeyCost*flat.Len() + 2*len(r.Value)
 		}
 	}
-	defer c.releaseScratch(c.scratch)
-	switch err := c.reserve(cost); err {
+	defer c.ReleaseScratch(c.Scratch)
+	switch err := c.Reserve(cost); err {
 	case nil:
 		r.Value, r.Tree = collection.Spread(r.Type, r.Value, pages), pages.Tree()
-	case overMemoryLimit:
+	case OverMemoryLimit:
 	default:
 		return err
 	}
@@ -107,13 +107,13 @@ func (c *Call) spread(r *wire.Record) error {
 func (c *Call) putCopy(key []byte, r *wire.Record, allowed int, events ...notify.Code) error {
 	if r.Type != wire.TypeString {
 		if collection.IsRoot(r.Value) {
-			return corruptValue
+			return CorruptValue
 		}
 		next := *r
 		return c.putCollection(key, &next, allowed, events...)
 	}
 	if len(r.Value) > max(allowed, c.Settings.MaxValue) {
-		return tooLarge
+		return ValueTooLarge
 	}
 	return c.putAnySize(key, r, events...)
 }

@@ -166,7 +166,7 @@ func (p *parser) count(b []byte) (count, next int, err error) {
 	if next == 0 {
 		return 0, 0, nil
 	}
-	n, ok := integer(rest)
+	n, ok := ParseInt(rest)
 	switch {
 	case !ok || n > maxCount:
 		return 0, 0, protocolError{text: "invalid multibulk length"}
@@ -189,7 +189,7 @@ func (p *parser) bulk(b []byte, at int) (size, next int, err error) {
 	if b[at] != '$' {
 		return 0, 0, protocolError{text: "expected '$'", detail: fmt.Sprintf(", got '%s'", b[at:at+1])}
 	}
-	n, ok := integer(rest)
+	n, ok := ParseInt(rest)
 	switch {
 	case !ok || n < 0 || n > 512<<20:
 		return 0, 0, protocolError{text: "invalid bulk length"}

@@ -23,9 +23,9 @@ func mayFitInPieces(err error) bool {
 	return errors.Is(err, keyspace.ErrTooLarge) || errors.Is(err, keyspace.ErrNoStagingSpace)
 }
 
-// executeInPieces executes a command for which c.splitsElements is set, after it has turned out to be too large.
+// executeInPieces executes a command for which c.SplitsElements is set, after it has turned out to be too large.
 func (c *call) executeInPieces(ctx context.Context) error {
-	r, err := c.s.engine.Load(ctx, c.client.conn.Client(), store.Name{DB: c.db, Key: string(c.args[1])})
+	r, err := c.s.engine.Load(ctx, c.client.conn.Client(), store.Name{DB: c.DB, Key: string(c.Args[1])})
 	if err != nil {
 		return err
 	}
@@ -41,9 +41,9 @@ func (c *call) executeInPieces(ctx context.Context) error {
 			break
 		}
 		sub := c.subcall(c.command, args)
-		sub.maxRemoved = size
+		sub.MaxRemoved = size
 		err := sub.runTxn(ctx, sub.names(nil))
-		reply := bytes.Clone(sub.out)
+		reply := bytes.Clone(sub.Out)
 		sub.Free()
 		switch refused := err != nil || reply[0] == '-'; {
 		case mayFitInPieces(err) && size > 1:
@@ -52,16 +52,16 @@ func (c *call) executeInPieces(ctx context.Context) error {
 		case refused && done > 0:
 			return wire.Disconnected
 		case refused:
-			c.out, c.outcome = reply, wire.DataRange
+			c.Out, c.Outcome = reply, wire.DataRange
 			return err
 		}
-		n, _ := integer(bytes.Trim(reply, ":\r\n"))
-		if total, done = total+n, done+size; c.removesRange() && n < int64(size) {
+		n, _ := ParseInt(bytes.Trim(reply, ":\r\n"))
+		if total, done = total+n, done+size; c.RemovesRange() && n < int64(size) {
 			break
 		}
 	}
-	if c.out, c.outcome = appendHeader(nil, ':', total), wire.OK; c.is("hmset") {
-		c.out = []byte(ok)
+	if c.Out, c.Outcome = AppendHeader(nil, ':', total), wire.OK; c.Is("hmset") {
+		c.Out = []byte(OK)
 	}
 	return nil
 }

@@ -18,12 +18,12 @@ const maxOrphanWait = 10 * time.Minute
 
 // removesElements reports whether the command's reply is the only copy of the elements that it takes.
 func (w *blockedCall) removesElements() bool {
-	return w.command.blocks != blockOption && w.command.keys != twoKeys
+	return w.command.Blocks != BlockOption && w.command.Keys != TwoKeys
 }
 
-// putBack undoes the pop whose reply is in w.out. It waits through an outage like the pop itself.
+// putBack undoes the pop whose reply is in w.Out. It waits through an outage like the pop itself.
 func (w *blockedCall) putBack() {
-	args := w.undoCommand()
+	args := w.UndoCommand()
 	undo := w.subcall(w.s.table[string(args[0])], args)
 	defer undo.Free()
 	began, timeout := time.Now(), w.s.Limits().RequestTimeout
@@ -40,8 +40,8 @@ func (w *blockedCall) putBack() {
 		case <-time.After(maxOrphanWait - time.Since(began)):
 		}
 	}
-	if undo.err != nil || undo.outcome == wire.DataRange {
+	if undo.err != nil || undo.Outcome == wire.DataRange {
 		w.s.refusalLog.WarnOf("put back", "elements may be lost: they were popped for a client that has disconnected, "+
-			"and could not be put back", "command", w.command.name)
+			"and could not be put back", "command", w.command.Name)
 	}
 }

@@ -26,7 +26,7 @@ const slowPatternFarewell = "-LIMIT closing the connection: matching one of its 
 // connection itself may read the fields without locking.
 type receiver struct {
 	mu      sync.Mutex
-	dialect dialect // the protocol version of the next push
+	dialect Dialect // the protocol version of the next push
 	user    *user   // the user whose key rules apply to the next push
 	// subscriptions holds the connection's subscriptions by class and name.
 	subscriptions [classes]map[string]*subscription
@@ -52,15 +52,15 @@ type pushHeads struct{ resp2, resp3 string }
 
 // newPushHeads returns the heads of a push that has n elements and starts with the given strings.
 func newPushHeads(n int, first ...string) pushHeads {
-	b := appendHeader(nil, '*', n)
+	b := AppendHeader(nil, '*', n)
 	for _, s := range first {
-		b = appendBulk(b, s)
+		b = AppendBulk(b, s)
 	}
 	return pushHeads{string(b), ">" + string(b[1:])}
 }
 
-func (h *pushHeads) in(d dialect) string {
-	if d.resp3 {
+func (h *pushHeads) in(d Dialect) string {
+	if d.RESP3 {
 		return h.resp3
 	}
 	return h.resp2
@@ -70,14 +70,14 @@ func (h *pushHeads) in(d dialect) string {
 // replying to the command that made the change.
 func (cc *clientConn) updateReceiver() {
 	r := &cc.receiver
-	if r.dialect != cc.dialect {
+	if r.dialect != cc.Dialect {
 		cc.conn.Drain()
 	}
 	r.withLock(func() {
-		if r.dialect != cc.dialect {
+		if r.dialect != cc.Dialect {
 			cc.conn.HoldPushes() // The client must see the reply before the first push in the new protocol version.
 		}
-		r.dialect, r.user = cc.dialect, cc.user
+		r.dialect, r.user = cc.Dialect, cc.user
 	})
 }
 
@@ -103,9 +103,9 @@ func (cc *clientConn) awaitFeed(timeout time.Duration) error {
 }
 
 // feedRefusal returns the error reply for a failure to start following the change feed.
-func feedRefusal(err error) staticReply {
+func feedRefusal(err error) Static {
 	if errors.Is(err, wire.UnknownRequest) {
-		return noFeed
+		return NoFeed
 	}
 	if errors.Is(err, wire.Denied) {
 		return noAccess
@@ -136,5 +136,5 @@ func (q *quota) give(b *budget.Budget, n int) {
 func bulkPayload[T string | []byte](first string, second T) *serve.Payload {
 	const headers = 32
 	b := make([]byte, 0, len(first)+len(second)+headers)
-	return serve.NewPayload(appendBulk(appendBulk(b, first), second))
+	return serve.NewPayload(AppendBulk(AppendBulk(b, first), second))
 }

@@ -18,24 +18,24 @@ import (
 
 // These refusals come from the server itself, and not from a command's handler.
 const (
-	tooLong        = staticReply("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n")
-	notYet         = staticReply("-NOTYET this command is unavailable while " + notYetCauses + "\r\n")
+	tooLong        = Static("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n")
+	notYet         = Static("-NOTYET this command is unavailable while " + NotYetCauses + "\r\n")
 	storeFailed    = "-UNAVAILABLE no answer from the store\r\n"
 	notExecuted    = "-UNAVAILABLE no answer from the store: the command was not executed\r\n"
 	outcomeUnknown = "-INDOUBT no answer from the store: the change may still take effect\r\n"
-	txTooLarge     = staticReply("-LIMIT the transaction is too large\r\n")
+	txTooLarge     = Static("-LIMIT the transaction is too large\r\n")
 )
 
 // refusalReasons maps the error code of each kind of refusal to the explanation that is logged with it.
 var refusalReasons = map[string]string{
-	codeLimit:       "the command exceeds a limit on size, memory or time",
-	codeOverloaded:  "other clients are using the memory or the slots that the command needs",
-	codeForbidden:   "the server's settings forbid the command; flushing needs -allow-flush",
-	codeUnavailable: "the store did not respond, and the command had no effect",
-	codeInDoubt:     "the store did not respond to a write, which may still take effect",
-	codeUnsupported: "this Redis feature is not implemented",
-	codeDamaged:     "the stored value cannot be decoded",
-	codeNotYet:      notYetCauses,
+	CodeLimit:       "the command exceeds a limit on size, memory or time",
+	CodeOverloaded:  "other clients are using the memory or the slots that the command needs",
+	CodeForbidden:   "the server's settings forbid the command; flushing needs -allow-flush",
+	CodeUnavailable: "the store did not respond, and the command had no effect",
+	CodeInDoubt:     "the store did not respond to a write, which may still take effect",
+	CodeUnsupported: "this Redis feature is not implemented",
+	CodeDamaged:     "the stored value cannot be decoded",
+	CodeNotYet:      NotYetCauses,
 }
 
 // countError records an error reply with the given code to command c, and logs the reply if it is a refusal. c is nil
@@ -48,7 +48,7 @@ func (s *Server) countError(c *tableRow, code string) {
 	if reason, isRefusal := refusalReasons[code]; isRefusal {
 		name := "unknown"
 		if c != nil {
-			name = c.name
+			name = c.Name
 		}
 		s.refusalLog.WarnOf(code+" "+name, "Redis command refused", "code", code, "command", name, "reason", reason)
 	}
@@ -64,14 +64,14 @@ func (s *Stats) EachRefusal(f func(code string, n uint64)) {
 
 // scriptError returns the error reply for err, an error from compiling or running Lua code. suffix is appended to the
 // error's text.
-func scriptError(err error, suffix string) staticReply {
-	if errors.Is(err, overMemoryLimit) {
+func scriptError(err error, suffix string) Static {
+	if errors.Is(err, OverMemoryLimit) {
 		err = script.ErrMemory
 	}
 	if script.IsLimit(err) {
-		return codedError(codeLimit, err.Error()+suffix)
+		return CodedError(CodeLimit, err.Error()+suffix)
 	}
-	return errorReply(err.Error() + suffix)
+	return Error(err.Error() + suffix)
 }
 
 // unsupportedCommands lists the commands and subcommands of Redis 7.0 that this server does not implement, except for
@@ -91,9 +91,9 @@ var unsupportedCommands = strings.Fields(`
 func unknownCode(prefix string, name []byte) string {
 	if slices.ContainsFunc(unsupportedCommands, func(known string) bool {
 		rest, found := strings.CutPrefix(known, prefix)
-		return found && is(name, rest)
+		return found && ArgIs(name, rest)
 	}) {
-		return codeUnsupported
+		return CodeUnsupported
 	}
 	return "ERR"
 }
@@ -104,15 +104,15 @@ func appendError(dst []byte, c *tableRow, err error) []byte {
 	case err == keyspace.ErrNeedsUpgrade:
 		return append(dst, notYet...)
 	case err == keyspace.ErrNoMessages, err == wire.UnknownRequest && c.inCategory("pubsub"):
-		return append(dst, noFeed...)
+		return append(dst, NoFeed...)
 	case err == keyspace.ErrTooLarge:
-		return append(dst, codedError(codeLimit, err.Error())...)
+		return append(dst, CodedError(CodeLimit, err.Error())...)
 	case err == keyspace.ErrMemoryLimit:
-		return append(dst, replyTooLarge...)
+		return append(dst, TooLarge...)
 	case err == keyspace.ErrKeyLength:
-		return append(dst, keyNotYet...)
+		return append(dst, KeyNotYet...)
 	case err == collection.ErrCorrupt, err == collection.ErrMissingPage:
-		return append(dst, corruptValue...)
+		return append(dst, CorruptValue...)
 	case err == budget.ErrBusy:
 		return append(dst, memoryBusy...)
 	case err == wire.Denied:
@@ -120,12 +120,12 @@ func appendError(dst []byte, c *tableRow, err error) []byte {
 	case err == store.ErrFull:
 		return append(dst, outOfMemory...)
 	case err == wire.DataRange:
-		return append(dst, tooLarge...)
-	case err == wire.NotOK && c.writes && c.keys == noKeys: // The store has refused a FLUSHALL or FLUSHDB.
-		return append(dst, noFlush...)
-	case c.writes && err == keyspace.ErrNotExecuted:
+		return append(dst, ValueTooLarge...)
+	case err == wire.NotOK && c.Writes && c.Keys == NoKeys: // The store has refused a FLUSHALL or FLUSHDB.
+		return append(dst, NoFlush...)
+	case c.Writes && err == keyspace.ErrNotExecuted:
 		return append(dst, notExecuted...)
-	case c.writes:
+	case c.Writes:
 		return append(dst, outcomeUnknown...)
 	}
 	return append(dst, storeFailed...)

@@ -12,20 +12,20 @@ package resp
 
 // These are the error codes of refusals.
 const (
-	codeLimit       = "LIMIT"
-	codeOverloaded  = "OVERLOADED"
-	codeForbidden   = "FORBIDDEN"
-	codeUnavailable = "UNAVAILABLE"
-	codeInDoubt     = "INDOUBT"
-	codeUnsupported = "UNSUPPORTED"
-	codeDamaged     = "DAMAGED"
-	codeNotYet      = "NOTYET"
+	CodeLimit       = "LIMIT"
+	CodeOverloaded  = "OVERLOADED"
+	CodeForbidden   = "FORBIDDEN"
+	CodeUnavailable = "UNAVAILABLE"
+	CodeInDoubt     = "INDOUBT"
+	CodeUnsupported = "UNSUPPORTED"
+	CodeDamaged     = "DAMAGED"
+	CodeNotYet      = "NOTYET"
 )
 
-// notYetCauses lists the possible causes of a NOTYET reply. A store reports all of them with the same status.
-const notYetCauses = "a node or proxy runs an older version, a node runs with -hold-level, or a custom store lacks " +
+// NotYetCauses lists the possible causes of a NOTYET reply. A store reports all of them with the same status.
+const NotYetCauses = "a node or proxy runs an older version, a node runs with -hold-level, or a custom store lacks " +
 	"store.Wide or store.Feed"
 
-// noFeed is the reply to a command that needs the change feed or messages, if the store does not support them.
-const noFeed = staticReply("-NOTYET publish/subscribe and client tracking are unavailable while " + notYetCauses +
+// NoFeed is the reply to a command that needs the change feed or messages, if the store does not support them.
+const NoFeed = Static("-NOTYET publish/subscribe and client tracking are unavailable while " + NotYetCauses +
 	"\r\n")

@@ -146,7 +146,7 @@ func (c *call) noteResult(e nestedResult, answer []byte) {
 // commands inside it, each with an equal share of c's latency. If a script fails with the error of one of its commands,
 // that error is counted only once.
 func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
-	code, took, within := codeOf(answer), time.Since(c.arrival)-c.blockedFor, 0
+	code, took, within := codeOf(answer), time.Since(c.Arrival)-c.blockedFor, 0
 	for e, n := range c.results {
 		if !e.refused {
 			within += n
@@ -176,7 +176,7 @@ func (s *Server) countOne(c *tableRow, outcome wire.Status, took time.Duration) 
 	c.stats.Add(outcome)
 	c.stats.took.Add(int64(took))
 	if s.cfg.Observe != nil {
-		s.cfg.Observe(c.name, outcome, took)
+		s.cfg.Observe(c.Name, outcome, took)
 	}
 }
 
@@ -191,7 +191,7 @@ func (s *Server) Stats() Stats {
 	add := func(c *tableRow) {
 		now := commandStats{c.stats.Load(), c.stats.refused.Load(), time.Duration(c.stats.took.Load())}
 		if now != (commandStats{}) {
-			stats.commands[c.name] = now
+			stats.commands[c.Name] = now
 		}
 	}
 	for _, c := range s.table {

@@ -437,9 +437,9 @@ var (
 
 // keysPayload returns a payload that consists of an array of keys.
 func keysPayload(keys ...string) *serve.Payload {
-	b := appendHeader(nil, '*', len(keys))
+	b := AppendHeader(nil, '*', len(keys))
 	for _, key := range keys {
-		b = appendBulk(b, key)
+		b = AppendBulk(b, key)
 	}
 	return serve.NewPayload(b)
 }
@@ -458,9 +458,9 @@ func (tr *tracker) send(payload *serve.Payload) {
 	r := &tr.target.receiver
 	r.mu.Lock()
 	ended := r.ended
-	if !ended && (r.dialect.resp3 || tr.redirect != 0 && r.count() > 0) {
+	if !ended && (r.dialect.RESP3 || tr.redirect != 0 && r.count() > 0) {
 		if payload == nil {
-			payload = serve.NewPayload(r.dialect.appendNull(nil))
+			payload = serve.NewPayload(r.dialect.AppendNull(nil))
 		}
 		tr.target.conn.Push(invalidateHeads.in(r.dialect), payload)
 	}
@@ -470,8 +470,8 @@ func (tr *tracker) send(payload *serve.Payload) {
 	}
 	tr.broken, r = true, &tr.cc.receiver
 	r.withLock(func() {
-		if r.dialect.resp3 {
-			tr.cc.conn.Push(brokenHead, serve.NewPayload(appendHeader(nil, ':', tr.redirect)))
+		if r.dialect.RESP3 {
+			tr.cc.conn.Push(brokenHead, serve.NewPayload(AppendHeader(nil, ':', tr.redirect)))
 		}
 	})
 }

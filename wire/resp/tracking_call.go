@@ -48,12 +48,12 @@ type trackedCall struct {
 }
 
 // readsKeys reports whether clients may cache the result of c until one of its keys changes.
-func (c *tableRow) readsKeys() bool { return !c.writes && !c.noScript && !c.immediate }
+func (c *tableRow) readsKeys() bool { return !c.Writes && !c.noScript && !c.immediate }
 
 // track returns the trackedCall for a command that is about to be dispatched, or nil if it needs none.
 func (cc *clientConn) track(clock *changeClock, c *tableRow, args [][]byte) *trackedCall {
 	tr := cc.tracker.Load()
-	if tr == nil && !c.writes {
+	if tr == nil && !c.Writes {
 		return nil
 	}
 	t := &trackedCall{clock: clock, tracker: tr}
@@ -72,8 +72,8 @@ func (cc *clientConn) track(clock *changeClock, c *tableRow, args [][]byte) *tra
 // It reports each such write only once.
 func (cc *clientConn) readsLaggingKey(clock *changeClock, c *tableRow, args [][]byte) (found bool) {
 	check := func(c *tableRow, args [][]byte) {
-		for _, i := range c.keysOf(args) {
-			if lagging := &clock.slots[clock.slot(string(args[i]))].lagging; !c.writes && lagging.Load() {
+		for _, i := range c.KeysOf(args) {
+			if lagging := &clock.slots[clock.slot(string(args[i]))].lagging; !c.Writes && lagging.Load() {
 				lagging.Store(false)
 				found = true
 			}
@@ -102,8 +102,8 @@ func (c *call) noteReads() {
 		return
 	}
 	var keys [][]byte
-	for _, i := range c.command.keysOf(c.args) {
-		keys = append(keys, c.args[i])
+	for _, i := range c.command.KeysOf(c.Args) {
+		keys = append(keys, c.Args[i])
 	}
 	switch {
 	case c.command.noScript: // The only such commands with keys are those that run scripts.
@@ -117,8 +117,8 @@ func (c *call) noteReads() {
 	const recent = 16 // Skip the keys that were read recently, so that a loop over a few keys needs no further memory.
 	for _, key := range keys {
 		switch {
-		case checkKey(key) != "" || slices.Contains(t.reads[max(0, len(t.reads)-recent):], string(key)):
-		case c.direct || c.memory.Grow(2*sliceCost+len(key)) == nil:
+		case CheckKey(key) != "" || slices.Contains(t.reads[max(0, len(t.reads)-recent):], string(key)):
+		case c.Direct || c.Memory.Grow(2*SliceCost+len(key)) == nil:
 			t.reads = append(t.reads, string(key))
 		default:
 			t.incomplete = true
@@ -133,7 +133,7 @@ func (c *call) noteWrites() {
 			c.s.tracking.noteSharedWrite(c.tracked, w.Key)
 		}
 		// An unrecorded write is still invalidated through the feed.
-		if t := c.tracked; t != nil && len(t.writes) < maxWindowKeys && c.memory.Grow(2*sliceCost+len(w.Key)) == nil {
+		if t := c.tracked; t != nil && len(t.writes) < maxWindowKeys && c.Memory.Grow(2*SliceCost+len(w.Key)) == nil {
 			kinds := wire.Stored
 			if w.Deleted {
 				kinds = wire.Deleted | wire.Moved
@@ -163,8 +163,8 @@ func (t *trackedCall) rollBack(savepoint int) {
 // succeeded.
 func (c *call) finishTracking() {
 	t, table := c.tracked, c.s.tracking
-	if c.direct && c.command.writes && c.outcome == wire.OK {
-		t.writes = []keyEvent{{key: string(c.args[1]), kind: wire.Stored | wire.Deleted}}
+	if c.Direct && c.command.Writes && c.Outcome == wire.OK {
+		t.writes = []keyEvent{{key: string(c.Args[1]), kind: wire.Stored | wire.Deleted}}
 	}
 	for _, w := range t.writes {
 		if !t.clock.changedSince(w.key, t.start) {
@@ -249,7 +249,7 @@ func (cc *clientConn) trackWrite(call *trackedCall, dispatch func()) {
 		cc.withoutLoop(call, dispatch)
 		return
 	}
-	if cc.resp3 {
+	if cc.RESP3 {
 		// The write's event may arrive before its result. As in Redis, the invalidation must follow the reply.
 		cc.conn.HoldPushes()
 	}

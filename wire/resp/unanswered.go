@@ -50,7 +50,7 @@ func (u *unansweredWrites) hash(c *call) uint64 {
 			h.Write(arg)
 		}
 	}
-	if write(c.args); c.transaction != nil {
+	if write(c.Args); c.transaction != nil {
 		for i := range c.transaction.steps {
 			write(c.transaction.steps[i].args)
 		}

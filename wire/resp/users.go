@@ -146,7 +146,7 @@ func covers(rule string, c *tableRow) bool {
 	if category, is := strings.CutPrefix(name, "@"); is {
 		return c.inCategory(category)
 	}
-	rest, is := strings.CutPrefix(c.name, name)
+	rest, is := strings.CutPrefix(c.Name, name)
 	return is && (rest == "" || rest[0] == '|')
 }
 
@@ -168,14 +168,14 @@ func (perm *permissions) mayUse(c *tableRow, args [][]byte) bool {
 	if perm.unrestricted || slices.Contains(perm.keys, "*") {
 		return true
 	}
-	for _, i := range c.keysOf(args) {
+	for _, i := range c.KeysOf(args) {
 		key := string(args[i])
-		if !slices.ContainsFunc(perm.keys, func(pattern string) bool { return matches(pattern, key) }) {
+		if !slices.ContainsFunc(perm.keys, func(pattern string) bool { return Matches(pattern, key) }) {
 			return false
 		}
 	}
 	// A command such as SORT reads keys that cannot be checked in advance, so it requires access to all keys.
-	return !c.undeclaredKeys
+	return !c.UndeclaredKeys
 }
 
 // mayUseChannels reports whether the permissions allow all channels of command c with the given arguments.
@@ -198,7 +198,7 @@ func (perm *permissions) mayUseChannel(name string, isPattern bool) bool {
 		if isPattern || rule == "*" {
 			return rule == "*" || rule == name
 		}
-		return matches(rule, name)
+		return Matches(rule, name)
 	})
 }
 
@@ -223,21 +223,21 @@ func (u *user) mayRead(key string) bool {
 
 // check returns a NOPERM error reply if the permissions forbid command c or one of its keys or channels, and ""
 // otherwise.
-func (perm *permissions) check(c *tableRow, args [][]byte) staticReply {
+func (perm *permissions) check(c *tableRow, args [][]byte) Static {
 	switch {
 	case !perm.mayRun(c):
-		return codedError("NOPERM", "this user has no permissions to run the '"+c.name+"' command")
+		return CodedError("NOPERM", "this user has no permissions to run the '"+c.Name+"' command")
 	case !perm.mayUse(c, args):
-		return codedError("NOPERM", "this user has no permissions to access one of the keys used as arguments")
+		return CodedError("NOPERM", "this user has no permissions to access one of the keys used as arguments")
 	case c.channels != 0 && !perm.mayUseChannels(c, args):
-		return codedError("NOPERM", "this user has no permissions to access one of the channels used as arguments")
+		return CodedError("NOPERM", "this user has no permissions to access one of the channels used as arguments")
 	}
 	return ""
 }
 
 // check returns an error reply if the user's current permissions forbid command c, and "" otherwise. It rechecks queued
 // and blocked commands, because permissions may have changed since they arrived.
-func (u *user) check(c *tableRow, args [][]byte) staticReply {
+func (u *user) check(c *tableRow, args [][]byte) Static {
 	if r := u.perms.Load(); r != nil {
 		return r.check(c, args)
 	}
@@ -246,16 +246,16 @@ func (u *user) check(c *tableRow, args [][]byte) staticReply {
 
 // These errors describe invalid ACL rules. They use Redis's wording where Redis has an equivalent.
 const (
-	errACLLimit      = staticReply("there are up to 1000 users here, with 4 KiB of rules each")
-	errRule          = staticReply("Syntax error")
-	errAfterWildcard = staticReply("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid " +
+	errACLLimit      = Static("there are up to 1000 users here, with 4 KiB of rules each")
+	errRule          = Static("Syntax error")
+	errAfterWildcard = Static("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid " +
 		"and does not have any effect. Try 'resetkeys' to start with an empty list of patterns")
-	errAfterAllChannels = staticReply("Adding a pattern after the * pattern (or the 'allchannels' flag) is not " +
+	errAfterAllChannels = Static("Adding a pattern after the * pattern (or the 'allchannels' flag) is not " +
 		"valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels")
-	errCommand      = staticReply("Unknown command or category name in ACL")
-	errPasswordHash = staticReply("The password hash must be exactly 64 characters and contain only lowercase " +
+	errCommand      = Static("Unknown command or category name in ACL")
+	errPasswordHash = Static("The password hash must be exactly 64 characters and contain only lowercase " +
 		"hexadecimal characters")
-	errPassword = staticReply("The password you are trying to remove from the user does not exist")
+	errPassword = Static("The password you are trying to remove from the user does not exist")
 )
 
 // applyRule returns a copy of the permissions with one ACL SETUSER rule applied.
