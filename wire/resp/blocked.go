@@ -13,6 +13,8 @@ import (
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -37,13 +39,13 @@ const (
 )
 
 const (
-	tooManyBlocked = Static("-OVERLOADED too many clients wait already\r\n")
+	tooManyBlocked = reply.Static("-OVERLOADED too many clients wait already\r\n")
 	// hungUp stands for the reply to a command whose connection is being closed. It is never sent: Redis sends nothing
 	// either, and workers exit on an error reply.
-	hungUp = Static("-")
+	hungUp = reply.Static("-")
 	// unblockedByBacklog is the error reply that ends a blocking command when the client keeps sending commands and
 	// overflows the server's input buffer.
-	unblockedByBacklog = Static("-UNBLOCKED too much input is queued behind the blocking command\r\n")
+	unblockedByBacklog = reply.Static("-UNBLOCKED too much input is queued behind the blocking command\r\n")
 )
 
 // A blockedCall is a blocking command in progress. It is retried until data is available or its timeout expires.
@@ -56,8 +58,8 @@ type blockedCall struct {
 	interrupted <-chan struct{}
 	// unblock receives the reply to send when CLIENT UNBLOCK ends the wait. An empty reply means that the command
 	// behaves as if it had timed out. The channel has capacity 1.
-	unblock chan Static
-	refused Static // error reply that ended the wait, or "" for a timeout
+	unblock chan reply.Static
+	refused reply.Static // error reply that ended the wait, or "" for a timeout
 	// yielded is true if the latest attempt found data, but left it to clients that have waited longer.
 	yielded bool
 	overdue bool           // overdue is true during a final attempt after the timeout.
@@ -72,14 +74,14 @@ func (cc *clientConn) beginBlocking(c *call) {
 		c.recordResult(wire.DataRange, []byte(refused))
 		return
 	}
-	w := &blockedCall{call: *c, keys: c.names(nil), unblock: make(chan Static, 1)}
+	w := &blockedCall{call: *c, keys: c.names(nil), unblock: make(chan reply.Static, 1)}
 	w.ExtraTimeout, _ = c.command.BlockTimeout(c.Args) // Ignore an invalid timeout here; the first attempt reports it.
-	if len(w.keys) == 2 && c.command.Keys == TwoKeys {
+	if len(w.keys) == 2 && c.command.Keys == command.TwoKeys {
 		w.keys = w.keys[:1] // Wait only on the source key; the second key is the destination.
 	}
 	w.Overhead = w.call.Own(w.Keep)
 	w.blocked, w.Queue, w.Waits = w, w, true
-	w.Overtime, w.Renews = Forever, true // Do decides when to stop waiting.
+	w.Overtime, w.Renews = command.Forever, true // Do decides when to stop waiting.
 	cc.enableWaiting()
 	if cc.drainFirst = mutant.GoneWaiterPops; !cc.drainFirst {
 		w.interrupted = cc.conn.Suspend()
@@ -89,12 +91,12 @@ func (cc *clientConn) beginBlocking(c *call) {
 
 // chargeBlocked adds the memory that c needs while it is blocked to c.requestBytes. It returns an error reply if that
 // memory is not available.
-func (cc *clientConn) chargeBlocked(c *call) (refused Static) {
-	pool, size := cc.conn.Budget().Requests, 3*SizeOf(c.Args)+(argumentCost+hub.WaitCost)*len(c.Args)
+func (cc *clientConn) chargeBlocked(c *call) (refused reply.Static) {
+	pool, size := cc.conn.Budget().Requests, 3*command.SizeOf(c.Args)+(argumentCost+hub.WaitCost)*len(c.Args)
 	switch {
 	case size <= max(unchargedBlocked, c.requestBytes):
 	case size > pool.Limit()/blockedMemoryDivisor:
-		return OverMemoryLimit
+		return reply.OverMemoryLimit
 	case !pool.TryTake(size - c.requestBytes):
 		return memoryBusy
 	default:
@@ -109,8 +111,8 @@ func (w *blockedCall) demand() hub.Demand {
 	d := hub.Demand{Kinds: wire.Stored | wire.Emptied, Consumes: true, Class: "list"}
 	if strings.HasPrefix(w.command.Name, "bz") {
 		d.Class = "zset"
-	} else if w.command.Blocks == BlockOption {
-		group := ConsumerGroup(w.Args)
+	} else if w.command.Blocks == command.BlockOption {
+		group := command.ConsumerGroup(w.Args)
 		if d.Consumes, d.Class = group != nil, "group "+string(group); d.Consumes {
 			d.Kinds = wire.RecordKinds // XREADGROUP fails when its stream disappears.
 		}
@@ -147,7 +149,7 @@ func (w *blockedCall) Do(ctx context.Context) {
 			w.Out = w.AppendNullArray(w.Out)
 		}
 	}
-	w.Prepaid = w.lease.Detach(ReplyCopies * len(w.Out))
+	w.Prepaid = w.lease.Detach(command.ReplyCopies * len(w.Out))
 	keyspace.Finish(&w.Call, &w.call)
 	w.Free()
 }
@@ -334,15 +336,15 @@ func (b *blockedCalls) remove(w *blockedCall) {
 }
 
 // unblock executes CLIENT UNBLOCK client-id [TIMEOUT | ERROR], which ends another client's blocking command.
-func (cc *clientConn) unblock(args [][]byte) Static {
-	client, isNumber := ParseInt(args[2])
-	answer := Static("")
+func (cc *clientConn) unblock(args [][]byte) reply.Static {
+	client, isNumber := command.ParseInt(args[2])
+	answer := reply.Static("")
 	switch {
-	case len(args) > 4, len(args) == 4 && !ArgIs(args[3], "TIMEOUT") && !ArgIs(args[3], "ERROR"):
+	case len(args) > 4, len(args) == 4 && !command.ArgIs(args[3], "TIMEOUT") && !command.ArgIs(args[3], "ERROR"):
 		return "-ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR\r\n"
 	case !isNumber:
-		return NotInteger
-	case len(args) == 4 && ArgIs(args[3], "ERROR"):
+		return reply.NotInteger
+	case len(args) == 4 && command.ArgIs(args[3], "ERROR"):
 		answer = "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"
 	}
 	all := &cc.s.blockedCalls
@@ -350,11 +352,11 @@ func (cc *clientConn) unblock(args [][]byte) Static {
 	defer all.mu.Unlock()
 	w := all.byClient[client]
 	if w == nil {
-		return Zero
+		return reply.Zero
 	}
 	select {
 	case w.unblock <- answer:
 	default:
 	}
-	return One
+	return reply.One
 }

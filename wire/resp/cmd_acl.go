@@ -4,20 +4,23 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
 
 // aclSubcommands holds the subcommands of ACL. Clients may create and delete users only if Config.AllowFlush is set.
 // Users are kept in memory and are lost when the server exits.
 var aclSubcommands = newSubcommands("acl",
-	&tableRow{Spec: Spec{Name: "whoami", Arity: 2}, run: func(n *clientConn, _ [][]byte) Static {
-		return Static(AppendBulk(nil, n.user.name))
+	&tableRow{Spec: command.Spec{Name: "whoami", Arity: 2}, run: func(n *clientConn, _ [][]byte) reply.Static {
+		return reply.Static(reply.AppendBulk(nil, n.user.name))
 	}},
-	&tableRow{Spec: Spec{Name: "users", Arity: 2, ACL: "admin dangerous"}, scratch: usersCost,
-		run: func(n *clientConn, _ [][]byte) Static {
+	&tableRow{Spec: command.Spec{Name: "users", Arity: 2, ACL: "admin dangerous"}, scratch: usersCost,
+		run: func(n *clientConn, _ [][]byte) reply.Static {
 			return arrayReply(n.s.users.names())
 		}},
-	&tableRow{Spec: Spec{Name: "list", Arity: 2, ACL: "admin dangerous"}, scratch: usersCost,
-		run: func(n *clientConn, _ [][]byte) Static {
+	&tableRow{Spec: command.Spec{Name: "list", Arity: 2, ACL: "admin dangerous"}, scratch: usersCost,
+		run: func(n *clientConn, _ [][]byte) reply.Static {
 			all := n.s.users.names()
 			for i, name := range all {
 				if r := n.s.users.permissionsOf(name); r != nil {
@@ -26,10 +29,10 @@ var aclSubcommands = newSubcommands("acl",
 			}
 			return arrayReply(all)
 		}},
-	&tableRow{Spec: Spec{Name: "getuser", Arity: 3, ACL: "admin dangerous"}, run: (*clientConn).getUser},
-	&tableRow{Spec: Spec{Name: "setuser", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).setUser},
-	&tableRow{Spec: Spec{Name: "deluser", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).delUser},
-	&tableRow{Spec: Spec{Name: "cat", Arity: -2}, run: (*clientConn).categories},
+	&tableRow{Spec: command.Spec{Name: "getuser", Arity: 3, ACL: "admin dangerous"}, run: (*clientConn).getUser},
+	&tableRow{Spec: command.Spec{Name: "setuser", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).setUser},
+	&tableRow{Spec: command.Spec{Name: "deluser", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).delUser},
+	&tableRow{Spec: command.Spec{Name: "cat", Arity: -2}, run: (*clientConn).categories},
 	helpSubcommand("ACL",
 		"CAT [<category>]",
 		"    List all commands that belong to <category>, or all command categories",
@@ -51,19 +54,19 @@ var aclSubcommands = newSubcommands("acl",
 func usersCost(s *Server, _ [][]byte) int { return 4 * maxRules * len(s.users.names()) }
 
 // arrayReply encodes the strings as a RESP array of bulk strings.
-func arrayReply(all []string) Static {
-	out := AppendHeader(nil, '*', len(all))
+func arrayReply(all []string) reply.Static {
+	out := reply.AppendHeader(nil, '*', len(all))
 	for _, s := range all {
-		out = AppendBulk(out, s)
+		out = reply.AppendBulk(out, s)
 	}
-	return Static(out)
+	return reply.Static(out)
 }
 
 // getUser executes ACL GETUSER username.
-func (cc *clientConn) getUser(args [][]byte) Static {
+func (cc *clientConn) getUser(args [][]byte) reply.Static {
 	r := cc.s.users.permissionsOf(string(args[2]))
 	if r == nil {
-		return Static(cc.AppendNull(nil))
+		return reply.Static(cc.AppendNull(nil))
 	}
 	flags := r.rules()[:1]
 	if r.noPassword {
@@ -73,28 +76,30 @@ func (cc *clientConn) getUser(args [][]byte) Static {
 	if cc.RESP3 {
 		set = '~'
 	}
-	out := AppendHeader(AppendBulk(cc.AppendMap(nil, 6), "flags"), set, len(flags))
+	out := reply.AppendHeader(reply.AppendBulk(cc.AppendMap(nil, 6), "flags"), set, len(flags))
 	for _, f := range flags {
-		out = AppendBulk(out, f)
+		out = reply.AppendBulk(out, f)
 	}
-	out = append(AppendBulk(out, "passwords"), arrayReply(r.passwords)...)
-	field := func(name string, all []string) { out = AppendBulk(AppendBulk(out, name), strings.Join(all, " ")) }
+	out = append(reply.AppendBulk(out, "passwords"), arrayReply(r.passwords)...)
+	field := func(name string, all []string) {
+		out = reply.AppendBulk(reply.AppendBulk(out, name), strings.Join(all, " "))
+	}
 	field("commands", r.commands)
 	field("keys", prefixed("~", r.keys))
 	field("channels", prefixed("&", r.channels))
-	return Static(AppendHeader(AppendBulk(out, "selectors"), '*', 0))
+	return reply.Static(reply.AppendHeader(reply.AppendBulk(out, "selectors"), '*', 0))
 }
 
-const userReadOnly = Static("-FORBIDDEN this server does not let clients change this user\r\n")
+const userReadOnly = reply.Static("-FORBIDDEN this server does not let clients change this user\r\n")
 
 // setUser executes ACL SETUSER username [rule ...].
-func (cc *clientConn) setUser(args [][]byte) Static {
+func (cc *clientConn) setUser(args [][]byte) reply.Static {
 	name := string(args[2])
 	if !cc.s.cfg.AllowFlush || name == defaultUser {
 		return userReadOnly
 	}
 	if strings.ContainsAny(name, " \t\n\v\f\r\x00") {
-		return Error("Usernames can't contain spaces or null characters")
+		return reply.Error("Usernames can't contain spaces or null characters")
 	}
 	rules := make([]string, len(args)-3)
 	for i, arg := range args[3:] {
@@ -103,18 +108,18 @@ func (cc *clientConn) setUser(args [][]byte) Static {
 	if rule, err := cc.s.users.set(name, rules, cc.s.table); err != nil {
 		code := "ERR"
 		if err == errACLLimit {
-			code = CodeLimit
+			code = reply.CodeLimit
 		}
-		return CodedError(code, "Error in ACL SETUSER modifier '"+rule+"': "+err.Error())
+		return reply.CodedError(code, "Error in ACL SETUSER modifier '"+rule+"': "+err.Error())
 	}
 	cc.s.revokeSubscriptions()
-	return OK
+	return reply.OK
 }
 
 // delUser executes ACL DELUSER username [username ...].
-func (cc *clientConn) delUser(args [][]byte) Static {
+func (cc *clientConn) delUser(args [][]byte) reply.Static {
 	if slices.ContainsFunc(args[2:], func(arg []byte) bool { return string(arg) == defaultUser }) {
-		return Error("The 'default' user cannot be removed")
+		return reply.Error("The 'default' user cannot be removed")
 	}
 	if !cc.s.cfg.AllowFlush {
 		return userReadOnly
@@ -126,14 +131,14 @@ func (cc *clientConn) delUser(args [][]byte) Static {
 		}
 	}
 	cc.s.revokeSubscriptions()
-	return Static(AppendHeader(nil, ':', gone))
+	return reply.Static(reply.AppendHeader(nil, ':', gone))
 }
 
 // categories executes ACL CAT [category].
-func (cc *clientConn) categories(args [][]byte) Static {
+func (cc *clientConn) categories(args [][]byte) reply.Static {
 	all, some := make(map[string]struct{}), make(map[string]struct{})
 	if len(args) > 3 {
-		return BadSubcommand(args)
+		return reply.BadSubcommand(args)
 	}
 	wanted := strings.ToLower(string(args[len(args)-1]))
 	for _, c := range cc.s.table {
@@ -151,7 +156,7 @@ func (cc *clientConn) categories(args [][]byte) Static {
 	case len(args) == 2:
 		some = all
 	case len(some) == 0:
-		return Error("Unknown category '" + string(args[2]) + "'")
+		return reply.Error("Unknown category '" + string(args[2]) + "'")
 	}
 	return arrayReply(slices.Sorted(maps.Keys(some)))
 }

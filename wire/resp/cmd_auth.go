@@ -1,6 +1,11 @@
 package resp
 
-const wrongPassword = Static("-WRONGPASS invalid username-password pair or user is disabled.\r\n")
+import (
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
+)
+
+const wrongPassword = reply.Static("-WRONGPASS invalid username-password pair or user is disabled.\r\n")
 
 // login authenticates the connection as the named user, and reports whether the name and password were accepted.
 func (cc *clientConn) login(name, password []byte) bool {
@@ -15,11 +20,11 @@ func (cc *clientConn) login(name, password []byte) bool {
 }
 
 // auth executes AUTH [username] password.
-func (cc *clientConn) auth(args [][]byte) Static {
+func (cc *clientConn) auth(args [][]byte) reply.Static {
 	user, password := []byte(defaultUser), args[1]
 	switch {
 	case len(args) > 3:
-		return SyntaxError
+		return reply.SyntaxError
 	case len(args) == 3:
 		user, password = args[1], args[2]
 	case cc.s.cfg.Password == "":
@@ -29,15 +34,15 @@ func (cc *clientConn) auth(args [][]byte) Static {
 	if !cc.login(user, password) {
 		return wrongPassword
 	}
-	return OK
+	return reply.OK
 }
 
 // hello executes HELLO [protover [AUTH username password] [SETNAME name]].
-func (cc *clientConn) hello(args [][]byte) Static {
+func (cc *clientConn) hello(args [][]byte) reply.Static {
 	resp3 := cc.RESP3
 	var user, password, name []byte
 	if len(args) > 1 {
-		version, isNumber := ParseInt(args[1])
+		version, isNumber := command.ParseInt(args[1])
 		switch {
 		case !isNumber:
 			return "-ERR Protocol version is not an integer or out of range\r\n"
@@ -47,12 +52,12 @@ func (cc *clientConn) hello(args [][]byte) Static {
 		resp3 = version == 3
 		for rest := args[2:]; len(rest) > 0; {
 			switch {
-			case ArgIs(rest[0], "AUTH") && len(rest) > 2:
+			case command.ArgIs(rest[0], "AUTH") && len(rest) > 2:
 				user, password, rest = rest[1], rest[2], rest[3:]
-			case ArgIs(rest[0], "SETNAME") && len(rest) > 1:
+			case command.ArgIs(rest[0], "SETNAME") && len(rest) > 1:
 				name, rest = rest[1], rest[2:]
 			default:
-				return Error("Syntax error in HELLO option '" + string(rest[0]) + "'")
+				return reply.Error("Syntax error in HELLO option '" + string(rest[0]) + "'")
 			}
 		}
 	}
@@ -65,20 +70,20 @@ func (cc *clientConn) hello(args [][]byte) Static {
 			"version at the same time\r\n"
 	}
 	if name != nil {
-		if refused := cc.setAttribute(&cc.name, name); refused != OK {
+		if refused := cc.setAttribute(&cc.name, name); refused != reply.OK {
 			return refused
 		}
 	}
 	cc.s.clients.withLock(func() { cc.RESP3 = resp3 })
 	cc.updateReceiver()
 	all := cc.AppendMap(nil, 7)
-	text := func(name, value string) { all = AppendBulk(AppendBulk(all, name), value) }
-	number := func(name string, value int64) { all = AppendHeader(AppendBulk(all, name), ':', value) }
+	text := func(name, value string) { all = reply.AppendBulk(reply.AppendBulk(all, name), value) }
+	number := func(name string, value int64) { all = reply.AppendHeader(reply.AppendBulk(all, name), ':', value) }
 	text("server", "redis")
 	text("version", cc.s.cfg.Version)
 	number("proto", cc.Protocol())
 	number("id", cc.id)
 	text("mode", "standalone")
 	text("role", "master")
-	return Static(AppendHeader(AppendBulk(all, "modules"), '*', 0))
+	return reply.Static(reply.AppendHeader(reply.AppendBulk(all, "modules"), '*', 0))
 }

@@ -9,6 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
 
 // A clientInfo holds the details of a connection that other clients can see, for example with CLIENT LIST. The
@@ -17,7 +20,7 @@ import (
 type clientInfo struct {
 	id     int64
 	opened time.Time
-	Dialect
+	reply.Dialect
 	name, library, version string // set by CLIENT SETNAME and CLIENT SETINFO
 	db                     uint8
 	user                   *user
@@ -61,38 +64,38 @@ func (r *clientRegistry) withLock(f func()) {
 
 // clientSubcommands holds the subcommands of CLIENT.
 var clientSubcommands = newSubcommands("client",
-	&tableRow{Spec: Spec{Name: "setname", Arity: 3}, run: func(n *clientConn, args [][]byte) Static {
+	&tableRow{Spec: command.Spec{Name: "setname", Arity: 3}, run: func(n *clientConn, args [][]byte) reply.Static {
 		return n.setAttribute(&n.name, args[2])
 	}},
-	&tableRow{Spec: Spec{Name: "setinfo", Arity: 4}, run: (*clientConn).setInfo},
-	&tableRow{Spec: Spec{Name: "unblock", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).unblock},
-	&tableRow{Spec: Spec{Name: "kill", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).clientKill},
-	&tableRow{Spec: Spec{Name: "reply", Arity: 3}, run: (*clientConn).clientReply},
-	&tableRow{Spec: Spec{Name: "tracking", Arity: -3}, run: (*clientConn).clientTracking},
-	&tableRow{Spec: Spec{Name: "caching", Arity: 3}, run: (*clientConn).clientCaching},
-	&tableRow{Spec: Spec{Name: "trackinginfo", Arity: 2}, run: (*clientConn).trackingInfo},
-	&tableRow{Spec: Spec{Name: "getredir", Arity: 2}, run: func(n *clientConn, _ [][]byte) Static {
-		return Static(AppendHeader(nil, ':', n.redirectID()))
+	&tableRow{Spec: command.Spec{Name: "setinfo", Arity: 4}, run: (*clientConn).setInfo},
+	&tableRow{Spec: command.Spec{Name: "unblock", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).unblock},
+	&tableRow{Spec: command.Spec{Name: "kill", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).clientKill},
+	&tableRow{Spec: command.Spec{Name: "reply", Arity: 3}, run: (*clientConn).clientReply},
+	&tableRow{Spec: command.Spec{Name: "tracking", Arity: -3}, run: (*clientConn).clientTracking},
+	&tableRow{Spec: command.Spec{Name: "caching", Arity: 3}, run: (*clientConn).clientCaching},
+	&tableRow{Spec: command.Spec{Name: "trackinginfo", Arity: 2}, run: (*clientConn).trackingInfo},
+	&tableRow{Spec: command.Spec{Name: "getredir", Arity: 2}, run: func(n *clientConn, _ [][]byte) reply.Static {
+		return reply.Static(reply.AppendHeader(nil, ':', n.redirectID()))
 	}},
-	&tableRow{Spec: Spec{Name: "getname", Arity: 2}, run: func(n *clientConn, _ [][]byte) Static {
+	&tableRow{Spec: command.Spec{Name: "getname", Arity: 2}, run: func(n *clientConn, _ [][]byte) reply.Static {
 		if n.name == "" {
-			return Static(n.AppendNull(nil))
+			return reply.Static(n.AppendNull(nil))
 		}
-		return Static(AppendBulk(nil, n.name))
+		return reply.Static(reply.AppendBulk(nil, n.name))
 	}},
-	&tableRow{Spec: Spec{Name: "no-evict", Arity: 3, ACL: "admin dangerous"},
-		run: func(_ *clientConn, args [][]byte) Static {
-			if !ArgIs(args[2], "ON") && !ArgIs(args[2], "OFF") {
-				return SyntaxError
+	&tableRow{Spec: command.Spec{Name: "no-evict", Arity: 3, ACL: "admin dangerous"},
+		run: func(_ *clientConn, args [][]byte) reply.Static {
+			if !command.ArgIs(args[2], "ON") && !command.ArgIs(args[2], "OFF") {
+				return reply.SyntaxError
 			}
-			return OK // CLIENT NO-EVICT does nothing, because this server has no client eviction.
+			return reply.OK // CLIENT NO-EVICT does nothing, because this server has no client eviction.
 		}},
-	&tableRow{Spec: Spec{Name: "id", Arity: 2}, run: func(n *clientConn, _ [][]byte) Static {
-		return Static(AppendHeader(nil, ':', n.id))
+	&tableRow{Spec: command.Spec{Name: "id", Arity: 2}, run: func(n *clientConn, _ [][]byte) reply.Static {
+		return reply.Static(reply.AppendHeader(nil, ':', n.id))
 	}},
-	&tableRow{Spec: Spec{Name: "info", Arity: 2},
-		run: func(n *clientConn, _ [][]byte) Static { return n.describeClients(n) }},
-	&tableRow{Spec: Spec{Name: "list", Arity: -2, ACL: "admin dangerous"}, run: (*clientConn).clientList,
+	&tableRow{Spec: command.Spec{Name: "info", Arity: 2},
+		run: func(n *clientConn, _ [][]byte) reply.Static { return n.describeClients(n) }},
+	&tableRow{Spec: command.Spec{Name: "list", Arity: -2, ACL: "admin dangerous"}, run: (*clientConn).clientList,
 		scratch: func(s *Server, _ [][]byte) int { return clientLineCost * int(s.Server.Stats().Connections) }})
 
 // clientLineCost is the memory in bytes reserved for each line of a CLIENT LIST reply, including its copies.
@@ -102,50 +105,50 @@ const maxName = 250 // maximum bytes in a client name, library name or library v
 
 // setAttribute validates name and stores it in *to, which is the connection's client name, library name or library
 // version.
-func (cc *clientConn) setAttribute(to *string, name []byte) Static {
+func (cc *clientConn) setAttribute(to *string, name []byte) reply.Static {
 	for _, c := range name {
 		if c < '!' || c > '~' {
 			return "-ERR Client names cannot contain spaces, newlines or special characters.\r\n"
 		}
 	}
 	if len(name) > maxName {
-		return CodedError(CodeLimit, "a client's name has up to 250 bytes here")
+		return reply.CodedError(reply.CodeLimit, "a client's name has up to 250 bytes here")
 	}
 	cc.s.clients.withLock(func() { *to = string(name) })
-	return OK
+	return reply.OK
 }
 
 // setInfo executes CLIENT SETINFO LIB-NAME|LIB-VER value.
-func (cc *clientConn) setInfo(args [][]byte) Static {
+func (cc *clientConn) setInfo(args [][]byte) reply.Static {
 	var to *string
 	switch {
-	case ArgIs(args[2], "lib-name"):
+	case command.ArgIs(args[2], "lib-name"):
 		to = &cc.library
-	case ArgIs(args[2], "lib-ver"):
+	case command.ArgIs(args[2], "lib-ver"):
 		to = &cc.version
 	default:
-		return Error("Unrecognized option '" + string(args[2]) + "'")
+		return reply.Error("Unrecognized option '" + string(args[2]) + "'")
 	}
 	return cc.setAttribute(to, args[3])
 }
 
 // clientList executes CLIENT LIST [TYPE type | ID id ...].
-func (cc *clientConn) clientList(args [][]byte) Static {
+func (cc *clientConn) clientList(args [][]byte) reply.Static {
 	known := &cc.s.clients
 	switch {
-	case len(args) == 4 && ArgIs(args[2], "TYPE"):
+	case len(args) == 4 && command.ArgIs(args[2], "TYPE"):
 		wanted, refused := typeFilter(args[3])
 		if refused != "" {
 			return refused
 		}
 		return cc.describeClients(slices.DeleteFunc(known.all(), func(c *clientConn) bool { return !wanted(c) })...)
-	case len(args) > 3 && ArgIs(args[2], "ID"):
+	case len(args) > 3 && command.ArgIs(args[2], "ID"):
 		var some []*clientConn
 		// List each client only once, even if its ID is repeated. The reply is built under a global lock, so listing
 		// thousands of duplicates would stall all clients.
 		told := make(map[int64]bool)
 		for _, arg := range args[3:] {
-			id, isNumber := ParseInt(arg)
+			id, isNumber := command.ParseInt(arg)
 			if !isNumber {
 				return "-ERR Invalid client ID\r\n"
 			}
@@ -157,7 +160,7 @@ func (cc *clientConn) clientList(args [][]byte) Static {
 		}
 		return cc.describeClients(some...)
 	case len(args) > 2:
-		return SyntaxError
+		return reply.SyntaxError
 	}
 	return cc.describeClients(known.all()...)
 }
@@ -189,7 +192,7 @@ func (cc *clientConn) pushState() (p pushState) {
 
 // describeClients returns the CLIENT LIST reply for the given connections, one line each. Client libraries expect all
 // of Redis's fields, so the memory fields are present but always 0.
-func (cc *clientConn) describeClients(all ...*clientConn) Static {
+func (cc *clientConn) describeClients(all ...*clientConn) reply.Static {
 	var lines []byte
 	for _, c := range all {
 		if !cc.maySee(c) {
@@ -211,5 +214,5 @@ func (cc *clientConn) describeClients(all ...*clientConn) Static {
 				last, c.user.name, p.redirect, c.Protocol(), c.library, c.version)
 		})
 	}
-	return Static(cc.AppendVerbatim(nil, string(lines)))
+	return reply.Static(cc.AppendVerbatim(nil, string(lines)))
 }

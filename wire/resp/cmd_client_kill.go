@@ -1,6 +1,11 @@
 package resp
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
+)
 
 // clientType returns the type of the connection for CLIENT LIST and CLIENT KILL. Any connection may call it.
 func (cc *clientConn) clientType() string {
@@ -13,46 +18,46 @@ func (cc *clientConn) clientType() string {
 }
 
 // typeFilter returns a function that selects the clients of the named type, or an error reply if the type is unknown.
-func typeFilter(name []byte) (func(*clientConn) bool, Static) {
+func typeFilter(name []byte) (func(*clientConn) bool, reply.Static) {
 	switch wanted := strings.ToLower(string(name)); wanted {
 	case "normal", "pubsub", "master", "replica", "slave":
 		return func(c *clientConn) bool { return c.clientType() == wanted }, ""
 	}
-	return nil, Error("Unknown client type '" + string(name) + "'")
+	return nil, reply.Error("Unknown client type '" + string(name) + "'")
 }
 
 // killFilter returns a function that selects clients by one option of CLIENT KILL, or an error reply. The function
 // needs the lock of the client registry.
-func (s *Server) killFilter(option, value []byte) (func(*clientConn) bool, Static) {
+func (s *Server) killFilter(option, value []byte) (func(*clientConn) bool, reply.Static) {
 	switch {
-	case ArgIs(option, "ID"):
-		id, isNumber := ParseInt(value)
+	case command.ArgIs(option, "ID"):
+		id, isNumber := command.ParseInt(value)
 		if !isNumber || id < 1 {
 			return nil, "-ERR client-id should be greater than 0\r\n"
 		}
 		return func(c *clientConn) bool { return c.id == id }, ""
-	case ArgIs(option, "TYPE"):
+	case command.ArgIs(option, "TYPE"):
 		return typeFilter(value)
-	case ArgIs(option, "USER"):
+	case command.ArgIs(option, "USER"):
 		if s.users.permissionsOf(string(value)) == nil {
-			return nil, Error("No such user '" + string(value) + "'")
+			return nil, reply.Error("No such user '" + string(value) + "'")
 		}
 		return func(c *clientConn) bool { return c.user.name == string(value) }, ""
-	case ArgIs(option, "ADDR"), ArgIs(option, "LADDR"):
+	case command.ArgIs(option, "ADDR"), command.ArgIs(option, "LADDR"):
 		return func(c *clientConn) bool {
 			addr, local := c.conn.Addrs()
-			if ArgIs(option, "LADDR") {
+			if command.ArgIs(option, "LADDR") {
 				addr = local
 			}
 			return addr != nil && addr.String() == string(value)
 		}, ""
 	}
-	return nil, SyntaxError
+	return nil, reply.SyntaxError
 }
 
 // clientKill executes CLIENT KILL addr and CLIENT KILL option value [option value ...]. It affects only the clients of
 // this server, which still get the replies to their commands in flight.
-func (cc *clientConn) clientKill(args [][]byte) Static {
+func (cc *clientConn) clientKill(args [][]byte) reply.Static {
 	options, skipSelf, byAddr := args[2:], true, len(args) == 3
 	if byAddr {
 		options, skipSelf = [][]byte{[]byte("ADDR"), args[2]}, false
@@ -61,9 +66,10 @@ func (cc *clientConn) clientKill(args [][]byte) Static {
 	for ; len(options) > 0; options = options[2:] {
 		switch {
 		case len(options) == 1:
-			return SyntaxError
-		case ArgIs(options[0], "SKIPME") && (ArgIs(options[1], "YES") || ArgIs(options[1], "NO")):
-			skipSelf = ArgIs(options[1], "YES")
+			return reply.SyntaxError
+		case command.ArgIs(options[0], "SKIPME") &&
+			(command.ArgIs(options[1], "YES") || command.ArgIs(options[1], "NO")):
+			skipSelf = command.ArgIs(options[1], "YES")
 		default:
 			filter, refused := cc.s.killFilter(options[0], options[1])
 			if refused != "" {
@@ -90,9 +96,9 @@ func (cc *clientConn) clientKill(args [][]byte) Static {
 	})
 	switch {
 	case !byAddr:
-		return Static(AppendHeader(nil, ':', killed))
+		return reply.Static(reply.AppendHeader(nil, ':', killed))
 	case killed == 0:
 		return "-ERR No such client\r\n"
 	}
-	return OK
+	return reply.OK
 }

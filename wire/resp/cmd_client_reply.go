@@ -1,5 +1,10 @@
 package resp
 
+import (
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
+)
+
 // This file implements CLIENT REPLY, with which a client turns off the replies to its commands. Pushes are still sent.
 // The confirmations of SUBSCRIBE and UNSUBSCRIBE count as pushes, even in RESP2.
 
@@ -13,21 +18,21 @@ const (
 )
 
 // clientReply executes CLIENT REPLY ON|OFF|SKIP.
-func (cc *clientConn) clientReply(args [][]byte) Static {
+func (cc *clientConn) clientReply(args [][]byte) reply.Static {
 	mode := replyOn
 	switch {
-	case ArgIs(args[2], "OFF"), ArgIs(args[2], "SKIP") && cc.replyMode == replyOff:
+	case command.ArgIs(args[2], "OFF"), command.ArgIs(args[2], "SKIP") && cc.replyMode == replyOff:
 		mode = replyOff
-	case ArgIs(args[2], "SKIP"):
+	case command.ArgIs(args[2], "SKIP"):
 		mode = replySkip
-	case !ArgIs(args[2], "ON"):
-		return SyntaxError
+	case !command.ArgIs(args[2], "ON"):
+		return reply.SyntaxError
 	}
 	if cc.inExec() { // Redis would omit elements of the reply to EXEC, which the client then cannot parse.
-		return Error("Command not allowed inside a transaction")
+		return reply.Error("Command not allowed inside a transaction")
 	}
 	cc.replyMode, cc.silent = mode, mode != replyOn
-	return OK
+	return reply.OK
 }
 
 // applyReplyMode decides whether the command that has just been parsed gets a reply.
@@ -39,11 +44,11 @@ func (cc *clientConn) applyReplyMode() {
 
 // confirmed returns confirmations as the reply to the current command, which has changed subscriptions. That reply is
 // sent even if replies are turned off.
-func (cc *clientConn) confirmed(confirmations []byte) Static {
+func (cc *clientConn) confirmed(confirmations []byte) reply.Static {
 	if !cc.inExec() {
 		cc.silent = false
 	}
-	return Static(confirmations)
+	return reply.Static(confirmations)
 }
 
 // appendConfirmations appends the confirmations of the subscriptions that t has changed. They replace the reply to EXEC

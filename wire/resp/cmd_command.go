@@ -4,36 +4,40 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/glob"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
 
 // This file implements COMMAND and its subcommands, which describe the command table to clients.
 
 // command executes COMMAND without arguments, which describes every command.
-func (cc *clientConn) command([][]byte) Static {
+func (cc *clientConn) command([][]byte) reply.Static {
 	return cc.describe(slices.Sorted(maps.Keys(cc.s.table)))
 }
 
 // describe returns the COMMAND INFO reply for the named commands.
-func (cc *clientConn) describe(names []string) Static {
-	all := AppendHeader(nil, '*', len(names))
+func (cc *clientConn) describe(names []string) reply.Static {
+	all := reply.AppendHeader(nil, '*', len(names))
 	for _, name := range names {
 		all = cc.appendCommand(all, cc.s.lookup([]byte(name)))
 	}
-	return Static(all)
+	return reply.Static(all)
 }
 
 var commandSubcommands = newSubcommands("command",
-	&tableRow{Spec: Spec{Name: "count", Arity: 2}, run: func(n *clientConn, _ [][]byte) Static {
-		return Static(AppendHeader(nil, ':', len(n.s.table)))
+	&tableRow{Spec: command.Spec{Name: "count", Arity: 2}, run: func(n *clientConn, _ [][]byte) reply.Static {
+		return reply.Static(reply.AppendHeader(nil, ':', len(n.s.table)))
 	}},
-	&tableRow{Spec: Spec{Name: "docs", Arity: -2}, run: func(n *clientConn, _ [][]byte) Static {
-		return Static(n.AppendMap(nil, 0))
+	&tableRow{Spec: command.Spec{Name: "docs", Arity: -2}, run: func(n *clientConn, _ [][]byte) reply.Static {
+		return reply.Static(n.AppendMap(nil, 0))
 	}},
-	&tableRow{Spec: Spec{Name: "getkeys", Arity: -4}, run: (*clientConn).getKeys},
-	&tableRow{Spec: Spec{Name: "getkeysandflags", Arity: -4}, run: (*clientConn).getKeys,
+	&tableRow{Spec: command.Spec{Name: "getkeys", Arity: -4}, run: (*clientConn).getKeys},
+	&tableRow{Spec: command.Spec{Name: "getkeysandflags", Arity: -4}, run: (*clientConn).getKeys,
 		scratch: func(_ *Server, args [][]byte) int { return keyFlagsCost * len(args) }},
-	&tableRow{Spec: Spec{Name: "list", Arity: -2}, run: (*clientConn).listCommands},
-	&tableRow{Spec: Spec{Name: "info", Arity: -2}, run: func(n *clientConn, args [][]byte) Static {
+	&tableRow{Spec: command.Spec{Name: "list", Arity: -2}, run: (*clientConn).listCommands},
+	&tableRow{Spec: command.Spec{Name: "info", Arity: -2}, run: func(n *clientConn, args [][]byte) reply.Static {
 		if len(args) == 2 {
 			return n.command(nil)
 		}
@@ -45,24 +49,24 @@ var commandSubcommands = newSubcommands("command",
 	}})
 
 // listCommands executes COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern].
-func (cc *clientConn) listCommands(args [][]byte) Static {
+func (cc *clientConn) listCommands(args [][]byte) reply.Static {
 	keep := func(*tableRow) bool { return true }
 	switch {
 	case len(args) == 2:
-	case len(args) != 5 || !ArgIs(args[2], "FILTERBY"):
-		return SyntaxError
-	case ArgIs(args[3], "MODULE"):
+	case len(args) != 5 || !command.ArgIs(args[2], "FILTERBY"):
+		return reply.SyntaxError
+	case command.ArgIs(args[3], "MODULE"):
 		return emptyArray
 	case len(args[4]) > 1024:
-		return CodedError(CodeLimit, "a filter has up to 1024 bytes here")
-	case ArgIs(args[3], "ACLCAT"):
+		return reply.CodedError(reply.CodeLimit, "a filter has up to 1024 bytes here")
+	case command.ArgIs(args[3], "ACLCAT"):
 		category := strings.ToLower(string(args[4]))
 		keep = func(c *tableRow) bool { return c.inCategory(category) }
-	case ArgIs(args[3], "PATTERN"):
-		pattern := NewMatcher(strings.ToLower(string(args[4])))
+	case command.ArgIs(args[3], "PATTERN"):
+		pattern := glob.NewMatcher(strings.ToLower(string(args[4])))
 		keep = func(c *tableRow) bool { return pattern.Matches(c.Name) }
 	default:
-		return SyntaxError
+		return reply.SyntaxError
 	}
 	var names []string
 	for _, c := range cc.s.table {
@@ -77,8 +81,8 @@ func (cc *clientConn) listCommands(args [][]byte) Static {
 }
 
 // getKeys executes COMMAND GETKEYS and GETKEYSANDFLAGS, which return the key arguments of a given command line.
-func (cc *clientConn) getKeys(args [][]byte) Static {
-	withFlags := ArgIs(args[1], "GETKEYSANDFLAGS")
+func (cc *clientConn) getKeys(args [][]byte) reply.Static {
+	withFlags := command.ArgIs(args[1], "GETKEYSANDFLAGS")
 	args = args[2:]
 	c, refused := cc.s.find(args)
 	switch {
@@ -91,22 +95,22 @@ func (cc *clientConn) getKeys(args [][]byte) Static {
 	if len(indexes) == 0 {
 		return "-ERR The command has no key arguments\r\n"
 	}
-	all, flags, set := AppendHeader(nil, '*', len(indexes)), keyFlags(c, args), byte('*')
+	all, flags, set := reply.AppendHeader(nil, '*', len(indexes)), keyFlags(c, args), byte('*')
 	if cc.RESP3 {
 		set = '~'
 	}
 	for n, i := range indexes {
 		if !withFlags {
-			all = AppendBulk(all, args[i])
+			all = reply.AppendBulk(all, args[i])
 			continue
 		}
 		words := strings.Fields(flags[min(n, len(flags)-1)])
-		all = AppendHeader(AppendBulk(AppendHeader(all, '*', 2), args[i]), set, len(words))
+		all = reply.AppendHeader(reply.AppendBulk(reply.AppendHeader(all, '*', 2), args[i]), set, len(words))
 		for _, word := range words {
 			all = append(append(append(all, '+'), word...), "\r\n"...)
 		}
 	}
-	return Static(all)
+	return reply.Static(all)
 }
 
 // keyFlagsCost is the temporary memory, in bytes, that COMMAND GETKEYSANDFLAGS needs for the flags of one key.
@@ -143,7 +147,7 @@ var commandsByKeyFlags = map[string]string{
 // last element applies to all remaining keys.
 func keyFlags(c *tableRow, args [][]byte) []string {
 	has := func(from int, word string) bool {
-		return slices.ContainsFunc(args[from:], func(arg []byte) bool { return ArgIs(arg, word) })
+		return slices.ContainsFunc(args[from:], func(arg []byte) bool { return command.ArgIs(arg, word) })
 	}
 	switch {
 	case c.Name == "set" && has(3, "GET"):
@@ -164,11 +168,11 @@ func keyFlags(c *tableRow, args [][]byte) []string {
 
 // appendCommand appends the first six fields of c's COMMAND INFO entry: name, arity, flags, first key, last key and key
 // step. It appends a null if c is nil.
-func (d Dialect) appendCommand(dst []byte, c *tableRow) []byte {
+func (cc *clientConn) appendCommand(dst []byte, c *tableRow) []byte {
 	if c == nil {
-		return d.AppendNull(dst)
+		return cc.AppendNull(dst)
 	}
-	dst = AppendHeader(AppendBulk(AppendHeader(dst, '*', 6), c.Name), ':', c.Arity)
+	dst = reply.AppendHeader(reply.AppendBulk(reply.AppendHeader(dst, '*', 6), c.Name), ':', c.Arity)
 	if c.inCategory("pubsub") {
 		dst = append(dst, "*1\r\n+pubsub\r\n"...)
 	} else if c.Writes {
@@ -177,7 +181,7 @@ func (d Dialect) appendCommand(dst []byte, c *tableRow) []byte {
 		dst = append(dst, "*1\r\n+readonly\r\n"...)
 	}
 	for _, k := range c.Keys {
-		dst = AppendHeader(dst, ':', k)
+		dst = reply.AppendHeader(dst, ':', k)
 	}
 	return dst
 }

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
 
 // configSubcommands holds the subcommands of CONFIG. They cover only the few settings that client programs commonly
@@ -16,21 +18,21 @@ import (
 var configSubcommands = newSubcommands("config",
 	configCommand("get", -3, (*clientConn).configGet),
 	configCommand("set", -4, (*clientConn).configSet),
-	&tableRow{Spec: Spec{Name: "resetstat", Arity: 2, ACL: "admin dangerous"},
-		run: func(n *clientConn, _ [][]byte) Static {
+	&tableRow{Spec: command.Spec{Name: "resetstat", Arity: 2, ACL: "admin dangerous"},
+		run: func(n *clientConn, _ [][]byte) reply.Static {
 			now := n.s.Stats()
 			n.s.statsBaseline.Store(&now)
-			return OK
+			return reply.OK
 		}})
 
 // configCommand returns the CONFIG subcommand that has the handler run. The subcommand first asks the store for its
 // eviction policy if an argument matches the name of that setting.
-func configCommand(name string, arity int, run func(*clientConn, [][]byte) Static) *tableRow {
+func configCommand(name string, arity int, run func(*clientConn, [][]byte) reply.Static) *tableRow {
 	needsStore := func(args [][]byte) bool {
 		return slices.ContainsFunc(args[2:], func(arg []byte) bool { return matchesSetting(arg, policySetting) })
 	}
-	return &tableRow{Spec: Spec{Name: name, Arity: arity, ACL: "admin dangerous"},
-		run: func(cc *clientConn, args [][]byte) Static {
+	return &tableRow{Spec: command.Spec{Name: name, Arity: arity, ACL: "admin dangerous"},
+		run: func(cc *clientConn, args [][]byte) reply.Static {
 			if needsStore(args) {
 				return ""
 			}
@@ -96,7 +98,7 @@ func (s *Server) settings() map[string]string {
 }
 
 // configGet executes CONFIG GET pattern [pattern ...].
-func (cc *clientConn) configGet(args [][]byte) Static {
+func (cc *clientConn) configGet(args [][]byte) reply.Static {
 	settings := cc.s.settings()
 	var all []byte
 	found := 0
@@ -106,17 +108,17 @@ func (cc *clientConn) configGet(args [][]byte) Static {
 			continue
 		}
 		value := settings[name]
-		if ArgIs(args[2+i], name) {
+		if command.ArgIs(args[2+i], name) {
 			name = string(args[2+i]) // Echo the name in the client's own capitalization.
 		}
-		all = AppendBulk(AppendBulk(all, name), value)
+		all = reply.AppendBulk(reply.AppendBulk(all, name), value)
 		found++
 	}
-	return Static(append(cc.AppendMap(nil, found), all...))
+	return reply.Static(append(cc.AppendMap(nil, found), all...))
 }
 
 // newTunables returns the integer settings that any client may change, by name. It shares the values of e.
-func newTunables(e Encodings) map[string]*atomic.Int64 {
+func newTunables(e command.Encodings) map[string]*atomic.Int64 {
 	limit := new(atomic.Int64)
 	limit.Store(defaultBusyMillis)
 	all := maps.Clone(e)
@@ -127,9 +129,9 @@ func newTunables(e Encodings) map[string]*atomic.Int64 {
 // configSet executes CONFIG SET name value [name value ...]. Clients can always change the settings in
 // Server.tunables, and notify-keyspace-events. If Config.AllowFlush is set, they can also change maxmemory,
 // min-replicas-to-write and tracking-table-max-keys. Any other setting can only be set to its current value.
-func (cc *clientConn) configSet(args [][]byte) Static {
+func (cc *clientConn) configSet(args [][]byte) reply.Static {
 	if len(args)%2 != 0 {
-		return WrongArity("config|set")
+		return reply.WrongArity("config|set")
 	}
 	settings, changes := cc.s.settings(), make(map[string]int64)
 	var notifyFlags *notifySelection
@@ -137,7 +139,7 @@ func (cc *clientConn) configSet(args [][]byte) Static {
 		name, value := strings.ToLower(string(args[i])), string(args[i+1])
 		now, known := settings[name]
 		name = strings.Replace(name, "ziplist", "listpack", 1)
-		number, isNumber := ParseInt(args[i+1])
+		number, isNumber := command.ParseInt(args[i+1])
 		switch failed := "CONFIG SET failed (possibly related to argument '" + string(args[i]) + "') - "; {
 		case (name == "maxmemory" || name == trackedKeysSetting || name == minReplicas && known) &&
 			cc.s.cfg.AllowFlush && isNumber && number >= 0:
@@ -145,16 +147,16 @@ func (cc *clientConn) configSet(args [][]byte) Static {
 		case name == notifySetting:
 			flags, valid := parseNotifyFlags(value)
 			if !valid {
-				return Error(failed + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+				return reply.Error(failed + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
 			}
 			notifyFlags = &flags
 		case !known:
-			return Error("Unknown option or number of arguments for CONFIG SET - '" +
+			return reply.Error("Unknown option or number of arguments for CONFIG SET - '" +
 				string(args[i][:min(len(args[i]), 1024)]) + "'")
 		case cc.s.tunables[name] == nil && value != now:
-			return CodedError(CodeForbidden, failed+"clients can't set this here")
+			return reply.CodedError(reply.CodeForbidden, failed+"clients can't set this here")
 		case cc.s.tunables[name] != nil && !isNumber:
-			return Error(failed + "argument couldn't be parsed into an integer")
+			return reply.Error(failed + "argument couldn't be parsed into an integer")
 		case cc.s.tunables[name] != nil:
 			changes[name] = number
 		}
@@ -174,12 +176,12 @@ func (cc *clientConn) configSet(args [][]byte) Static {
 			cc.s.tunables[name].Store(value)
 		}
 	}
-	return OK
+	return reply.OK
 }
 
 // outOfMemory is the error reply to a write when the store is full or exceeds the limit set with CONFIG SET maxmemory.
 // That limit is separate from the size at which the store evicts entries.
-const outOfMemory = Static("-OOM command not allowed when used memory > 'maxmemory'.\r\n")
+const outOfMemory = reply.Static("-OOM command not allowed when used memory > 'maxmemory'.\r\n")
 
 // emptyMemory is the approximate memory use in bytes of a server with no records.
 const emptyMemory = 1 << 20
@@ -197,11 +199,11 @@ func (s *Server) isFull() bool {
 // minReplicas names the Redis setting that applications use to test how they cope with a server that rejects writes.
 const minReplicas = "min-replicas-to-write"
 
-const noReplicas = Static("-NOREPLICAS Not enough good replicas to write.\r\n")
+const noReplicas = reply.Static("-NOREPLICAS Not enough good replicas to write.\r\n")
 
 // checkWritable returns an error reply if c is a write that the maxmemory or min-replicas-to-write setting forbids.
 // Otherwise it returns "".
-func (s *Server) checkWritable(c *tableRow) Static {
+func (s *Server) checkWritable(c *tableRow) reply.Static {
 	switch {
 	case !c.Writes || c.publishes || c.noScript || c.immediate:
 	case s.maxMemory.Load() > 0 && !c.Frees && s.isFull():

@@ -7,6 +7,9 @@ import (
 
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/glob"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 	"github.com/distcache/distcache/wire/resp/internal/script"
 )
 
@@ -45,7 +48,7 @@ func (f *functions) find(name string) (i int, found bool) {
 // functions returns the current function libraries. It reads their source from the store, and compiles only the
 // libraries that are not cached.
 func (c *call) functions() (*functions, error) {
-	r, err := c.Tx.Get(FunctionsName)
+	r, err := c.Tx.Get(command.FunctionsName)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +65,7 @@ func (c *call) functions() (*functions, error) {
 	}
 	texts, err := collection.Open(r.Type, r.Value)
 	if err != nil {
-		return nil, CorruptValue
+		return nil, reply.CorruptValue
 	}
 	var libraries []*script.Library
 	for _, e := range texts.All() {
@@ -111,7 +114,7 @@ func (c *call) compileLibrary(l *script.Library) error {
 // storeFunctions replaces all stored function libraries with libraries.
 func (c *call) storeFunctions(libraries []*script.Library) error {
 	if len(libraries) == 0 {
-		return c.Tx.Put(FunctionsName, nil)
+		return c.Tx.Put(command.FunctionsName, nil)
 	}
 	texts := make([]collection.Element, len(libraries))
 	for i, l := range libraries {
@@ -119,9 +122,9 @@ func (c *call) storeFunctions(libraries []*script.Library) error {
 	}
 	value := collection.Make(wire.TypeHash, texts)
 	if len(value) > maxLibraries {
-		return CodedError(CodeLimit, "all libraries together have up to 262144 bytes here")
+		return reply.CodedError(reply.CodeLimit, "all libraries together have up to 262144 bytes here")
 	}
-	return c.Tx.Put(FunctionsName, &wire.Record{Type: wire.TypeHash, Value: value})
+	return c.Tx.Put(command.FunctionsName, &wire.Record{Type: wire.TypeHash, Value: value})
 }
 
 // fcall executes FCALL and FCALL_RO, whose arguments are "function numkeys [key ...] [arg ...]".
@@ -132,9 +135,9 @@ func (c *call) fcall() error {
 	}
 	f := all.byName[strings.ToLower(string(c.Args[1]))]
 	if f == nil {
-		return Error("Function not found")
+		return reply.Error("Function not found")
 	}
-	keys, err := c.keyCount(Error("Bad number of keys provided"))
+	keys, err := c.keyCount(reply.Error("Bad number of keys provided"))
 	if err != nil {
 		return err
 	}
@@ -146,24 +149,24 @@ func (c *call) fcall() error {
 
 // functionSubcommands holds the subcommands of FUNCTION.
 var functionSubcommands = newSubcommands("function",
-	&tableRow{Spec: Spec{Name: "load", Arity: -3, Writes: true}, do: (*call).functionLoad},
-	&tableRow{Spec: Spec{Name: "delete", Arity: 3, Writes: true}, do: (*call).functionDelete},
-	&tableRow{Spec: Spec{Name: "flush", Arity: -2, Writes: true}, do: func(c *call) error {
+	&tableRow{Spec: command.Spec{Name: "load", Arity: -3, Writes: true}, do: (*call).functionLoad},
+	&tableRow{Spec: command.Spec{Name: "delete", Arity: 3, Writes: true}, do: (*call).functionDelete},
+	&tableRow{Spec: command.Spec{Name: "flush", Arity: -2, Writes: true}, do: func(c *call) error {
 		switch {
 		case len(c.Args) > 3:
-			return BadSubcommand(c.Args)
+			return reply.BadSubcommand(c.Args)
 		case !validFlushArgs(c.Args):
-			return Error("FUNCTION FLUSH only supports SYNC|ASYNC option")
+			return reply.Error("FUNCTION FLUSH only supports SYNC|ASYNC option")
 		}
 		c.OK()
-		return c.Tx.Put(FunctionsName, nil)
+		return c.Tx.Put(command.FunctionsName, nil)
 	}},
-	&tableRow{Spec: Spec{Name: "list", Arity: -2}, do: (*call).functionList},
-	&tableRow{Spec: Spec{Name: "stats", Arity: 2}, do: (*call).functionStats},
-	&tableRow{Spec: Spec{Name: "kill", Arity: 2},
-		run: func(n *clientConn, _ [][]byte) Static { return n.s.kill(true) }},
-	&tableRow{Spec: Spec{Name: "dump", Arity: 2}, run: noDump},
-	&tableRow{Spec: Spec{Name: "restore", Arity: -3, ACL: "write"}, run: noDump},
+	&tableRow{Spec: command.Spec{Name: "list", Arity: -2}, do: (*call).functionList},
+	&tableRow{Spec: command.Spec{Name: "stats", Arity: 2}, do: (*call).functionStats},
+	&tableRow{Spec: command.Spec{Name: "kill", Arity: 2},
+		run: func(n *clientConn, _ [][]byte) reply.Static { return n.s.kill(true) }},
+	&tableRow{Spec: command.Spec{Name: "dump", Arity: 2}, run: noDump},
+	&tableRow{Spec: command.Spec{Name: "restore", Arity: -3, ACL: "write"}, run: noDump},
 	helpSubcommand("FUNCTION",
 		"LOAD [REPLACE] <FUNCTION CODE>",
 		"    Create a new library with the given library name and code.",
@@ -179,8 +182,8 @@ var functionSubcommands = newSubcommands("function",
 		"    Delete all the libraries."))
 
 // noDump rejects FUNCTION DUMP and FUNCTION RESTORE, because their Redis-specific payload format is not implemented.
-func noDump(*clientConn, [][]byte) Static {
-	return CodedError(CodeUnsupported,
+func noDump(*clientConn, [][]byte) reply.Static {
+	return reply.CodedError(reply.CodeUnsupported,
 		"there is no FUNCTION DUMP and RESTORE here: use FUNCTION LIST WITHCODE and FUNCTION LOAD")
 }
 
@@ -188,8 +191,8 @@ func noDump(*clientConn, [][]byte) Static {
 func (c *call) functionLoad() error {
 	options, text := c.Args[2:len(c.Args)-1], c.Args[len(c.Args)-1]
 	for _, option := range options {
-		if !ArgIs(option, "REPLACE") {
-			return Error("Unknown option given: " + string(option))
+		if !command.ArgIs(option, "REPLACE") {
+			return reply.Error("Unknown option given: " + string(option))
 		}
 	}
 	if c.s.isFull() {
@@ -205,7 +208,7 @@ func (c *call) functionLoad() error {
 	}
 	i, found := all.find(l.Name)
 	if found && len(options) == 0 {
-		return Error("Library '" + l.Name + "' already exists")
+		return reply.Error("Library '" + l.Name + "' already exists")
 	}
 	if found && all.libraries[i].Text == l.Text {
 		c.Text(l.Name)
@@ -222,7 +225,7 @@ func (c *call) functionLoad() error {
 	}
 	for _, f := range l.Functions {
 		if other := all.byName[strings.ToLower(f.Name)]; other != nil && other.Library().Name != l.Name {
-			return Error("Function " + f.Name + " already exists")
+			return reply.Error("Function " + f.Name + " already exists")
 		}
 	}
 	c.Text(l.Name)
@@ -237,7 +240,7 @@ func (c *call) functionDelete() error {
 	}
 	i, found := all.find(string(c.Args[2]))
 	if !found {
-		return Error("Library not found")
+		return reply.Error("Library not found")
 	}
 	c.OK()
 	return c.storeFunctions(slices.Delete(slices.Clone(all.libraries), i, i+1))
@@ -249,15 +252,15 @@ func (c *call) functionList() error {
 	withCode := false
 	for i := 2; i < len(c.Args); i++ {
 		switch {
-		case !withCode && ArgIs(c.Args[i], "WITHCODE"):
+		case !withCode && command.ArgIs(c.Args[i], "WITHCODE"):
 			withCode = true
-		case pattern == nil && ArgIs(c.Args[i], "LIBRARYNAME"):
+		case pattern == nil && command.ArgIs(c.Args[i], "LIBRARYNAME"):
 			if i++; i == len(c.Args) {
-				return Error("library name argument was not given")
+				return reply.Error("library name argument was not given")
 			}
 			pattern = c.Args[i]
 		default:
-			return Error("Unknown argument " + string(c.Args[i]))
+			return reply.Error("Unknown argument " + string(c.Args[i]))
 		}
 	}
 	all, err := c.functions()
@@ -266,12 +269,12 @@ func (c *call) functionList() error {
 	}
 	libraries := all.libraries
 	if pattern != nil {
-		m := NewMatcher(strings.ToLower(string(pattern)))
+		m := glob.NewMatcher(strings.ToLower(string(pattern)))
 		libraries = slices.DeleteFunc(slices.Clone(libraries), func(l *script.Library) bool {
 			return !m.Matches(strings.ToLower(l.Name))
 		})
 		if m.GaveUp() {
-			return SlowPattern
+			return reply.SlowPattern
 		}
 	}
 	c.Array(len(libraries))

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 	"github.com/distcache/distcache/wire/resp/internal/script"
 )
 
@@ -12,17 +14,20 @@ import (
 // the script's transaction, so they take effect atomically or not at all.
 func scriptCommands() []*tableRow {
 	all := []*tableRow{
-		{Spec: Spec{Name: "script", Arity: -2, Keys: NoKeys}, noScript: true, subcommands: scriptSubcommands},
-		{Spec: Spec{Name: "function", Arity: -2, Keys: NoKeys}, noScript: true, subcommands: functionSubcommands},
+		{Spec: command.Spec{Name: "script", Arity: -2, Keys: command.NoKeys}, noScript: true,
+			subcommands: scriptSubcommands},
+		{Spec: command.Spec{Name: "function", Arity: -2, Keys: command.NoKeys}, noScript: true,
+			subcommands: functionSubcommands},
 	}
 	for _, name := range []string{"eval", "evalsha", "eval_ro", "evalsha_ro"} {
 		all = append(all,
-			&tableRow{Spec: Spec{Name: name, Arity: -3, Keys: NoKeys, MoreKeys: NumKeysAt(2),
+			&tableRow{Spec: command.Spec{Name: name, Arity: -3, Keys: command.NoKeys, MoreKeys: command.NumKeysAt(2),
 				Writes: !strings.HasSuffix(name, "_ro")}, noScript: true, do: (*call).eval})
 	}
 	for _, name := range []string{"fcall", "fcall_ro"} {
 		all = append(all,
-			&tableRow{Spec: Spec{Name: name, Arity: -3, Keys: NoKeys, MoreKeys: NumKeysAt(2), Writes: name == "fcall"},
+			&tableRow{Spec: command.Spec{Name: name, Arity: -3, Keys: command.NoKeys, MoreKeys: command.NumKeysAt(2),
+				Writes: name == "fcall"},
 				noScript: true, functions: true, do: (*call).fcall})
 	}
 	return all
@@ -70,7 +75,7 @@ func (s *scripts) find(sum []byte) *script.Script {
 	return s.release[strings.ToLower(string(sum))]
 }
 
-const noSuchScript = Static("-NOSCRIPT No matching script. Please use EVAL.\r\n")
+const noSuchScript = reply.Static("-NOSCRIPT No matching script. Please use EVAL.\r\n")
 
 // script returns the compiled script for an EVAL or EVALSHA command. For EVAL, it compiles and caches the source if
 // necessary.
@@ -107,15 +112,15 @@ func (cc *clientConn) loadScript(text []byte) (*script.Script, error) {
 
 // keyCount parses and validates the numkeys argument of EVAL or FCALL. If the argument is not an integer, it returns
 // the given error reply.
-func (c *call) keyCount(noNumber Static) (int, error) {
-	keys, isNumber := ParseInt(c.Args[2])
+func (c *call) keyCount(noNumber reply.Static) (int, error) {
+	keys, isNumber := command.ParseInt(c.Args[2])
 	switch {
 	case !isNumber:
 		return 0, noNumber
 	case keys > int64(len(c.Args)-3):
-		return 0, Static("-ERR Number of keys can't be greater than number of args\r\n")
+		return 0, reply.Static("-ERR Number of keys can't be greater than number of args\r\n")
 	case keys < 0:
-		return 0, Static("-ERR Number of keys can't be negative\r\n")
+		return 0, reply.Static("-ERR Number of keys can't be negative\r\n")
 	}
 	return int(keys), nil
 }
@@ -125,7 +130,7 @@ func (c *call) eval() error {
 	if strings.HasPrefix(c.command.Name, "evalsha") && len(c.Args[1]) != script.SumSize {
 		return noSuchScript
 	}
-	keys, err := c.keyCount(NotInteger)
+	keys, err := c.keyCount(reply.NotInteger)
 	if err != nil {
 		return err
 	}
@@ -143,11 +148,11 @@ func (c *call) eval() error {
 // error messages.
 func (c *call) runScript(name string, flags script.Flags, keys int, run func(*script.Call) ([]byte, error)) error {
 	if !c.command.Writes && flags&(script.Declared|script.NoWrites) == script.Declared {
-		return Error("Can not execute a script with write flag using *_ro command.")
+		return reply.Error("Can not execute a script with write flag using *_ro command.")
 	}
 	c.allowOOM = flags&script.AllowOOM != 0
 	if flags&(script.Declared|script.AllowOOM|script.NoWrites) == script.Declared && c.s.isFull() {
-		return Static("-OOM allow-oom flag is not set on the script, " +
+		return reply.Static("-OOM allow-oom flag is not set on the script, " +
 			"can not run it when used memory > 'maxmemory'\r\n")
 	}
 	if flags&(script.Declared|script.NoWrites) == script.Declared && c.s.minReplicas.Load() > 0 {
@@ -166,7 +171,8 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		return noAuth
 	}
 	readOnly := !c.command.Writes || flags&script.NoWrites != 0
-	if err := c.Reserve(SizeOf(c.Args)); err != nil { // Reserve memory for the script's copies of KEYS and ARGV.
+	// Reserve memory for the script's copies of KEYS and ARGV.
+	if err := c.Reserve(command.SizeOf(c.Args)); err != nil {
 		return err
 	}
 	var failed error
@@ -175,7 +181,7 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		Keys: c.Args[3 : 3+keys], Args: c.Args[3+keys:], Command: c.Args, RESP3: c.RESP3,
 		Reserve: c.reserveForScript,
 		Do: func(args [][]byte, resp3 bool) (answer []byte, err error) {
-			answer, failed = c.fromScript(args, Dialect{RESP3: resp3}, readOnly, rights)
+			answer, failed = c.fromScript(args, reply.Dialect{RESP3: resp3}, readOnly, rights)
 			return answer, failed
 		},
 		Permitted: func(args [][]byte) (may, known bool) {
@@ -201,7 +207,7 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 // interpreter then tries to continue with the memory that it already has.
 func (c *call) reserveForScript(n int) error {
 	err := c.Reserve(n)
-	if err == OverMemoryLimit {
+	if err == reply.OverMemoryLimit {
 		return script.ErrMemory
 	}
 	return err
@@ -210,17 +216,18 @@ func (c *call) reserveForScript(n int) error {
 // allowedInScript reports whether Redis 7.0 lets scripts call the command with args. Of the blocking commands, it
 // allows only BLMPOP, BZMPOP, XREAD and XREADGROUP, which do not block in a script.
 func (c *tableRow) allowedInScript(args [][]byte) bool {
-	return !c.noScript && !c.immediate && c.Blocks != TimeoutLast && !(c.Name == "cluster" && ArgIs(args[1], "RESET"))
+	return !c.noScript && !c.immediate && c.Blocks != command.TimeoutLast &&
+		!(c.Name == "cluster" && command.ArgIs(args[1], "RESET"))
 }
 
 // fromScript executes a command that a Lua script issues with redis.call or redis.pcall. It returns the reply, encoded
 // in the RESP version d. It rejects the command if scripts may not call it, or if the permissions r forbid it. If
 // readOnly is true, it also rejects writes.
-func (c *call) fromScript(args [][]byte, d Dialect, readOnly bool, r *permissions) ([]byte, error) {
+func (c *call) fromScript(args [][]byte, d reply.Dialect, readOnly bool, r *permissions) ([]byte, error) {
 	cmd, refused := c.s.find(args)
 	switch {
 	case cmd == nil:
-		refused = CodedError(codeOf([]byte(refused)), "Unknown Redis command called from script")
+		refused = reply.CodedError(codeOf([]byte(refused)), "Unknown Redis command called from script")
 	case refused != "":
 		refused = "-ERR Wrong number of args calling Redis command from script\r\n"
 	case !cmd.allowedInScript(args):
@@ -276,36 +283,36 @@ func loadCost(_ *Server, args [][]byte) int { return compileCost(len(args[2])) }
 
 // scriptSubcommands holds the subcommands of SCRIPT.
 var scriptSubcommands = newSubcommands("script",
-	&tableRow{Spec: Spec{Name: "load", Arity: 3}, scratch: loadCost,
-		run: func(n *clientConn, args [][]byte) Static {
+	&tableRow{Spec: command.Spec{Name: "load", Arity: 3}, scratch: loadCost,
+		run: func(n *clientConn, args [][]byte) reply.Static {
 			s, err := n.loadScript(args[2])
 			if err != nil {
 				return scriptError(err, "")
 			}
-			return Static(AppendBulk(nil, s.Sum))
+			return reply.Static(reply.AppendBulk(nil, s.Sum))
 		}},
-	&tableRow{Spec: Spec{Name: "exists", Arity: -3}, run: func(n *clientConn, args [][]byte) Static {
-		all := AppendHeader(nil, '*', len(args)-2)
+	&tableRow{Spec: command.Spec{Name: "exists", Arity: -3}, run: func(n *clientConn, args [][]byte) reply.Static {
+		all := reply.AppendHeader(nil, '*', len(args)-2)
 		for _, sum := range args[2:] {
 			if n.s.scripts.find(sum) != nil {
-				all = append(all, One...)
+				all = append(all, reply.One...)
 			} else {
-				all = append(all, Zero...)
+				all = append(all, reply.Zero...)
 			}
 		}
-		return Static(all)
+		return reply.Static(all)
 	}},
-	&tableRow{Spec: Spec{Name: "flush", Arity: -2}, run: func(n *clientConn, args [][]byte) Static {
+	&tableRow{Spec: command.Spec{Name: "flush", Arity: -2}, run: func(n *clientConn, args [][]byte) reply.Static {
 		if !validFlushArgs(args) {
-			return Error("SCRIPT FLUSH only support SYNC|ASYNC option")
+			return reply.Error("SCRIPT FLUSH only support SYNC|ASYNC option")
 		}
 		n.s.scripts.Flush()
-		return OK
+		return reply.OK
 	}},
-	&tableRow{Spec: Spec{Name: "kill", Arity: 2},
-		run: func(n *clientConn, _ [][]byte) Static { return n.s.kill(false) }})
+	&tableRow{Spec: command.Spec{Name: "kill", Arity: 2},
+		run: func(n *clientConn, _ [][]byte) reply.Static { return n.s.kill(false) }})
 
 // validFlushArgs reports whether SCRIPT FLUSH or FUNCTION FLUSH has valid arguments: none, ASYNC or SYNC.
 func validFlushArgs(args [][]byte) bool {
-	return len(args) == 2 || len(args) == 3 && (ArgIs(args[2], "ASYNC") || ArgIs(args[2], "SYNC"))
+	return len(args) == 2 || len(args) == 3 && (command.ArgIs(args[2], "ASYNC") || command.ArgIs(args[2], "SYNC"))
 }

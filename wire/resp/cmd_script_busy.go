@@ -1,15 +1,19 @@
 package resp
 
-import "time"
+import (
+	"time"
+
+	"github.com/distcache/distcache/wire/resp/internal/reply"
+)
 
 // This file emulates Redis's BUSY reply. Redis serves no other client while a script runs, and replies BUSY once the
 // script has run too long. This server keeps serving other clients, and replies BUSY only if a client has lowered
 // lua-time-limit.
 
 const (
-	busyScript = Static("-BUSY Redis is busy running a script. You can only call SCRIPT KILL or " +
+	busyScript = reply.Static("-BUSY Redis is busy running a script. You can only call SCRIPT KILL or " +
 		"SHUTDOWN NOSAVE.\r\n")
-	busyFunction = Static("-BUSY Redis is busy running a script. You can only call FUNCTION KILL or " +
+	busyFunction = reply.Static("-BUSY Redis is busy running a script. You can only call FUNCTION KILL or " +
 		"SHUTDOWN NOSAVE.\r\n")
 )
 
@@ -32,7 +36,7 @@ func (s *Server) busyAfter() time.Duration {
 
 // busy returns a BUSY error reply if a script has been running longer than the configured limit and command c is not
 // exempt. Otherwise it returns "".
-func (s *Server) busy(c *tableRow) Static {
+func (s *Server) busy(c *tableRow) reply.Static {
 	limit := s.busyAfter()
 	if limit == 0 || c == nil || c.allowedBeforeAuth {
 		return ""
@@ -52,10 +56,10 @@ func (s *Server) busy(c *tableRow) Static {
 
 // kill executes SCRIPT KILL, or FUNCTION KILL if the parameter function is true. The killed script's writes are rolled
 // back.
-func (s *Server) kill(function bool) Static {
+func (s *Server) kill(function bool) reply.Static {
 	switch {
 	case s.scripts.Kill(function):
-		return OK
+		return reply.OK
 	case !s.scripts.Busy(!function, 0):
 		return "-NOTBUSY No scripts in execution right now.\r\n"
 	case function:

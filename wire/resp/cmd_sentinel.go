@@ -14,28 +14,30 @@ import (
 
 	"github.com/distcache/distcache/internal/core/topology"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 	"github.com/distcache/distcache/wire/store"
 )
 
 // This file implements the SENTINEL command. sentinel.go explains which node is the master.
 
 var sentinelSubcommands = newSubcommands("sentinel",
-	&tableRow{Spec: Spec{Name: "get-master-addr-by-name", Arity: 3},
+	&tableRow{Spec: command.Spec{Name: "get-master-addr-by-name", Arity: 3},
 		run: describing((*clientConn).sentinelMasterAddress)},
-	&tableRow{Spec: Spec{Name: "masters", Arity: 2}, run: describing((*clientConn).sentinelMasters)},
-	&tableRow{Spec: Spec{Name: "master", Arity: 3}, run: describing((*clientConn).sentinelMaster)},
-	&tableRow{Spec: Spec{Name: "replicas", Arity: 3}, run: describing((*clientConn).sentinelReplicas)},
-	&tableRow{Spec: Spec{Name: "slaves", Arity: 3}, run: describing((*clientConn).sentinelReplicas)},
-	&tableRow{Spec: Spec{Name: "sentinels", Arity: 3}, run: describing((*clientConn).sentinelSentinels)},
-	&tableRow{Spec: Spec{Name: "ckquorum", Arity: 3}, run: describing((*clientConn).sentinelCheckQuorum)},
-	&tableRow{Spec: Spec{Name: "myid", Arity: 2}, run: (*clientConn).sentinelMyID},
-	&tableRow{Spec: Spec{Name: "failover", Arity: 3, ACL: "admin dangerous"},
+	&tableRow{Spec: command.Spec{Name: "masters", Arity: 2}, run: describing((*clientConn).sentinelMasters)},
+	&tableRow{Spec: command.Spec{Name: "master", Arity: 3}, run: describing((*clientConn).sentinelMaster)},
+	&tableRow{Spec: command.Spec{Name: "replicas", Arity: 3}, run: describing((*clientConn).sentinelReplicas)},
+	&tableRow{Spec: command.Spec{Name: "slaves", Arity: 3}, run: describing((*clientConn).sentinelReplicas)},
+	&tableRow{Spec: command.Spec{Name: "sentinels", Arity: 3}, run: describing((*clientConn).sentinelSentinels)},
+	&tableRow{Spec: command.Spec{Name: "ckquorum", Arity: 3}, run: describing((*clientConn).sentinelCheckQuorum)},
+	&tableRow{Spec: command.Spec{Name: "myid", Arity: 2}, run: (*clientConn).sentinelMyID},
+	&tableRow{Spec: command.Spec{Name: "failover", Arity: 3, ACL: "admin dangerous"},
 		run: describing((*clientConn).sentinelFailover)})
 
-// describing returns the handler of a SENTINEL subcommand. The handler passes the current deployment to reply, together
+// describing returns the handler of a SENTINEL subcommand. The handler passes the current deployment to do, together
 // with the master name in the command, if there is one.
-func describing(reply func(*clientConn, deployment, string) Static) func(*clientConn, [][]byte) Static {
-	return func(cc *clientConn, args [][]byte) Static {
+func describing(do func(*clientConn, deployment, string) reply.Static) func(*clientConn, [][]byte) reply.Static {
+	return func(cc *clientConn, args [][]byte) reply.Static {
 		st, name, timeout := &cc.s.sentinel, "", min(maxElectionWait, cc.s.Limits().RequestTimeout)
 		if len(args) > 2 {
 			if len(args[2]) > topology.MaxMasterName {
@@ -54,12 +56,12 @@ func describing(reply func(*clientConn, deployment, string) Static) func(*client
 			tcp, isTCP := local.(*net.TCPAddr)
 			at, err := wire.ParseAddress("IP:" + tcp.String())
 			if !isTCP || err != nil {
-				return CodedError(CodeUnsupported, "this server advertises no address for Sentinel clients; "+
-					"connect to it over TCP")
+				return reply.CodedError(reply.CodeUnsupported,
+					"this server advertises no address for Sentinel clients; connect to it over TCP")
 			}
 			d = st.aloneAt(at)
 		}
-		return reply(cc, d, name)
+		return do(cc, d, name)
 	}
 }
 
@@ -69,9 +71,9 @@ func describing(reply func(*clientConn, deployment, string) Static) func(*client
 const masterAnswerDelay = 250 * time.Millisecond
 
 // sentinelMasterAddress executes SENTINEL GET-MASTER-ADDR-BY-NAME name.
-func (cc *clientConn) sentinelMasterAddress(d deployment, _ string) Static {
+func (cc *clientConn) sentinelMasterAddress(d deployment, _ string) reply.Static {
 	if !d.hasMaster() {
-		return Static(cc.AppendNullArray(nil))
+		return reply.Static(cc.AppendNullArray(nil))
 	}
 	if !cc.askedForMaster && d.master.id == d.self.id && d.voters > 1 && strings.HasPrefix(cc.library, "go-redis") {
 		time.Sleep(masterAnswerDelay)
@@ -82,8 +84,8 @@ func (cc *clientConn) sentinelMasterAddress(d deployment, _ string) Static {
 
 // sentinelMasters executes SENTINEL MASTERS. It omits the names that clients have merely asked for. A client that
 // relied on such a name would lose its master when it turned to another node.
-func (cc *clientConn) sentinelMasters(d deployment, _ string) Static {
-	reply := Static(AppendHeader(nil, '*', len(cc.s.sentinel.names)))
+func (cc *clientConn) sentinelMasters(d deployment, _ string) reply.Static {
+	reply := reply.Static(reply.AppendHeader(nil, '*', len(cc.s.sentinel.names)))
 	for _, name := range cc.s.sentinel.names {
 		reply += cc.sentinelMaster(d, name)
 	}
@@ -92,23 +94,23 @@ func (cc *clientConn) sentinelMasters(d deployment, _ string) Static {
 
 // sentinelMaster executes SENTINEL MASTER name. The reply must have an address, so a node that knows no master
 // describes itself as a master that is down.
-func (cc *clientConn) sentinelMaster(d deployment, name string) Static {
+func (cc *clientConn) sentinelMaster(d deployment, name string) reply.Static {
 	master := d.master
 	if !d.hasMaster() {
 		master = instance{id: d.self.id, at: d.self.at}
 	}
-	return Static(cc.appendInstance(nil, name, "master", master, "role-reported", "master",
+	return reply.Static(cc.appendInstance(nil, name, "master", master, "role-reported", "master",
 		"config-epoch", fmt.Sprint(d.epoch), "num-slaves", fmt.Sprint(len(d.except(master))),
 		"num-other-sentinels", fmt.Sprint(len(d.except(d.self))), "quorum", fmt.Sprint(d.quorum())))
 }
 
 // sentinelReplicas executes SENTINEL REPLICAS name. The list is empty while the node knows no master.
-func (cc *clientConn) sentinelReplicas(d deployment, _ string) Static {
+func (cc *clientConn) sentinelReplicas(d deployment, _ string) reply.Static {
 	if !d.hasMaster() {
 		return emptyArray
 	}
 	replicas := d.except(d.master)
-	out := AppendHeader(nil, '*', len(replicas))
+	out := reply.AppendHeader(nil, '*', len(replicas))
 	for _, in := range replicas {
 		link := "ok"
 		if !in.up {
@@ -117,31 +119,31 @@ func (cc *clientConn) sentinelReplicas(d deployment, _ string) Static {
 		out = cc.appendInstance(out, in.hostPort(), "slave", in, "role-reported", "slave", "master-link-status", link,
 			"master-host", d.master.at.Host(), "master-port", d.master.port(), "slave-priority", "100")
 	}
-	return Static(out)
+	return reply.Static(out)
 }
 
 // sentinelSentinels executes SENTINEL SENTINELS name, which lists the other nodes.
-func (cc *clientConn) sentinelSentinels(d deployment, _ string) Static {
+func (cc *clientConn) sentinelSentinels(d deployment, _ string) reply.Static {
 	others := d.except(d.self)
-	out := AppendHeader(nil, '*', len(others))
+	out := reply.AppendHeader(nil, '*', len(others))
 	for _, in := range others {
 		out = cc.appendInstance(out, runID(in.id), "sentinel", in)
 	}
-	return Static(out)
+	return reply.Static(out)
 }
 
 // appendInstance appends the map that describes the instance in, whose role is "master", "slave" or "sentinel". more
 // holds the names and values of the fields that depend on the role.
-func (d Dialect) appendInstance(dst []byte, name, role string, in instance, more ...string) []byte {
+func (cc *clientConn) appendInstance(dst []byte, name, role string, in instance, more ...string) []byte {
 	if !in.up {
 		// rueidis looks for the field s-down-time instead of the flag. The time itself is not tracked.
 		role, more = "s_down,"+role+",disconnected", append(more, "s-down-time", "0")
 	}
 	fields := append([]string{"name", name, "ip", in.at.Host(), "port", in.port(), "runid", runID(in.id),
 		"flags", role}, more...)
-	dst = d.AppendMap(dst, len(fields)/2)
+	dst = cc.AppendMap(dst, len(fields)/2)
 	for _, field := range fields {
-		dst = AppendBulk(dst, field)
+		dst = reply.AppendBulk(dst, field)
 	}
 	return dst
 }
@@ -157,23 +159,23 @@ func runID(id string) string {
 }
 
 // sentinelMyID executes SENTINEL MYID.
-func (cc *clientConn) sentinelMyID([][]byte) Static {
-	return Static(AppendBulk(nil, runID(cc.s.sentinel.ownID())))
+func (cc *clientConn) sentinelMyID([][]byte) reply.Static {
+	return reply.Static(reply.AppendBulk(nil, runID(cc.s.sentinel.ownID())))
 }
 
 // sentinelCheckQuorum executes SENTINEL CKQUORUM name, which reports whether enough voters are up to elect a leader.
-func (cc *clientConn) sentinelCheckQuorum(d deployment, _ string) Static {
+func (cc *clientConn) sentinelCheckQuorum(d deployment, _ string) reply.Static {
 	if d.votersUp < d.quorum() {
-		return CodedError("NOQUORUM", fmt.Sprintf("%d usable Sentinels. Not enough available Sentinels to reach the "+
-			"majority and authorize a failover", d.votersUp))
+		return reply.CodedError("NOQUORUM", fmt.Sprintf("%d usable Sentinels. Not enough available Sentinels to "+
+			"reach the majority and authorize a failover", d.votersUp))
 	}
-	return Static(fmt.Sprintf("+OK %d usable Sentinels. Quorum and failover authorization can be reached\r\n",
+	return reply.Static(fmt.Sprintf("+OK %d usable Sentinels. Quorum and failover authorization can be reached\r\n",
 		d.votersUp))
 }
 
 // sentinelFailover executes SENTINEL FAILOVER name, which transfers leadership to another voter. Unlike Redis Sentinel,
 // it replies only when the transfer has finished.
-func (cc *clientConn) sentinelFailover(d deployment, _ string) Static {
+func (cc *clientConn) sentinelFailover(d deployment, _ string) reply.Static {
 	switch {
 	case !cc.s.cfg.AllowFlush:
 		return "-FORBIDDEN this server does not let clients transfer leadership; use dc_admin transfer\r\n"
@@ -185,15 +187,16 @@ func (cc *clientConn) sentinelFailover(d deployment, _ string) Static {
 	ctx, cancel := context.WithTimeout(cc.s.sentinel.ctx, cc.s.Limits().RequestTimeout)
 	defer cancel()
 	if err := cc.s.sentinel.source.Transfer(ctx, ""); err != nil {
-		return CodedError(CodeInDoubt, "the failover did not finish: "+err.Error())
+		return reply.CodedError(reply.CodeInDoubt, "the failover did not finish: "+err.Error())
 	}
-	return OK
+	return reply.OK
 }
 
 // replicaRole returns the reply to ROLE of a replica whose master is at the given address.
-func replicaRole(master wire.Address) Static {
-	out := AppendBulk(AppendBulk(AppendHeader(nil, '*', 5), "slave"), master.Host())
-	return Static(AppendHeader(AppendBulk(AppendHeader(out, ':', int(master.Port())), "connected"), ':', 0))
+func replicaRole(master wire.Address) reply.Static {
+	out := reply.AppendBulk(reply.AppendBulk(reply.AppendHeader(nil, '*', 5), "slave"), master.Host())
+	out = reply.AppendBulk(reply.AppendHeader(out, ':', int(master.Port())), "connected")
+	return reply.Static(reply.AppendHeader(out, ':', 0))
 }
 
 // replicaInfo returns the section "Replication" of INFO for a replica whose master is at the given address.

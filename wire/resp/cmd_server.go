@@ -3,6 +3,8 @@ package resp
 import (
 	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -24,15 +26,15 @@ func (c *call) readVirtual(key string) (wire.Record, error) {
 func (c *call) waitForReplicas() error {
 	last := len(c.Args) - 1
 	for _, arg := range c.Args[1:last] {
-		if _, isNumber := ParseInt(arg); !isNumber {
-			return NotInteger
+		if _, isNumber := command.ParseInt(arg); !isNumber {
+			return reply.NotInteger
 		}
 	}
-	switch timeout, isNumber := ParseInt(c.Args[last]); {
+	switch timeout, isNumber := command.ParseInt(c.Args[last]); {
 	case !isNumber:
-		return Error("timeout is not an integer or out of range")
+		return reply.Error("timeout is not an integer or out of range")
 	case timeout < 0:
-		return Error("timeout is negative")
+		return reply.Error("timeout is negative")
 	}
 	r, err := c.readVirtual(virtualkey.Copies)
 	copies := int64(r.Flags)
@@ -67,14 +69,14 @@ func (s *Server) evictionPolicy() string {
 
 // memorySubcommands holds the subcommands of MEMORY.
 var memorySubcommands = newSubcommands("memory",
-	&tableRow{Spec: Spec{Name: "stats", Arity: 2}, do: (*call).memoryStats},
+	&tableRow{Spec: command.Spec{Name: "stats", Arity: 2}, do: (*call).memoryStats},
 	// Redis also does nothing on PURGE, unless it uses jemalloc.
-	&tableRow{Spec: Spec{Name: "purge", Arity: 2}, run: constant(OK)},
-	&tableRow{Spec: Spec{Name: "malloc-stats", Arity: 2},
+	&tableRow{Spec: command.Spec{Name: "purge", Arity: 2}, run: constant(reply.OK)},
+	&tableRow{Spec: command.Spec{Name: "malloc-stats", Arity: 2},
 		run: constantText("Stats not supported for the current allocator")},
-	&tableRow{Spec: Spec{Name: "doctor", Arity: 2},
+	&tableRow{Spec: command.Spec{Name: "doctor", Arity: 2},
 		run: constantText("Run dc_admin status to see the size of the data.\n")},
-	dataRow(MemoryUsage()))
+	dataRow(command.MemoryUsage()))
 
 // memoryStats executes MEMORY STATS. It returns only the fields that apply to distcache. Like INFO, it omits the size
 // of the data if the store is on another server.
@@ -101,35 +103,35 @@ func (c *call) memoryStats() error {
 }
 
 // lastSave executes LASTSAVE. Like a Redis server that has never written an RDB file, it returns the start time.
-func (cc *clientConn) lastSave([][]byte) Static {
-	return Static(AppendHeader(nil, ':', cc.s.started.Unix()))
+func (cc *clientConn) lastSave([][]byte) reply.Static {
+	return reply.Static(reply.AppendHeader(nil, ':', cc.s.started.Unix()))
 }
 
-const emptyArray = Static("*0\r\n")
+const emptyArray = reply.Static("*0\r\n")
 
 // The server replies like a Redis server without modules, whose slow log and latency monitor are turned off.
 var (
 	slowLogSubcommands = newSubcommands("slowlog",
-		&tableRow{Spec: Spec{Name: "get", Arity: -2, ACL: "admin dangerous"}, run: constant(emptyArray)},
-		&tableRow{Spec: Spec{Name: "len", Arity: 2, ACL: "admin dangerous"}, run: constant(Zero)},
-		&tableRow{Spec: Spec{Name: "reset", Arity: 2, ACL: "admin dangerous"}, run: constant(OK)})
+		&tableRow{Spec: command.Spec{Name: "get", Arity: -2, ACL: "admin dangerous"}, run: constant(emptyArray)},
+		&tableRow{Spec: command.Spec{Name: "len", Arity: 2, ACL: "admin dangerous"}, run: constant(reply.Zero)},
+		&tableRow{Spec: command.Spec{Name: "reset", Arity: 2, ACL: "admin dangerous"}, run: constant(reply.OK)})
 	latencySubcommands = newSubcommands("latency",
-		&tableRow{Spec: Spec{Name: "latest", Arity: 2, ACL: "admin dangerous"}, run: constant(emptyArray)})
+		&tableRow{Spec: command.Spec{Name: "latest", Arity: 2, ACL: "admin dangerous"}, run: constant(emptyArray)})
 	moduleSubcommands = newSubcommands("module",
-		&tableRow{Spec: Spec{Name: "list", Arity: 2, ACL: "admin dangerous"}, run: constant(emptyArray)})
+		&tableRow{Spec: command.Spec{Name: "list", Arity: 2, ACL: "admin dangerous"}, run: constant(emptyArray)})
 )
 
 // constant returns a handler that always gives the same reply.
-func constant(reply Static) func(*clientConn, [][]byte) Static {
-	return func(*clientConn, [][]byte) Static { return reply }
+func constant(answer reply.Static) func(*clientConn, [][]byte) reply.Static {
+	return func(*clientConn, [][]byte) reply.Static { return answer }
 }
 
 // constantText returns a handler that always replies with the same text for people to read.
-func constantText(text string) func(*clientConn, [][]byte) Static {
-	return func(cc *clientConn, _ [][]byte) Static { return Static(cc.AppendVerbatim(nil, text)) }
+func constantText(text string) func(*clientConn, [][]byte) reply.Static {
+	return func(cc *clientConn, _ [][]byte) reply.Static { return reply.Static(cc.AppendVerbatim(nil, text)) }
 }
 
 // lolwut executes LOLWUT, which only reports the version here.
-func (cc *clientConn) lolwut([][]byte) Static {
-	return Static(cc.AppendVerbatim(nil, "Redis ver. "+cc.s.cfg.Version+"\n"))
+func (cc *clientConn) lolwut([][]byte) reply.Static {
+	return reply.Static(cc.AppendVerbatim(nil, "Redis ver. "+cc.s.cfg.Version+"\n"))
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/distcache/distcache/internal/core/hub"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
 
 // This file implements the CLIENT subcommands for client-side caching. See tracking.go for the mechanism.
@@ -18,45 +20,45 @@ type trackingOptions struct {
 }
 
 // clientTracking executes CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP].
-func (cc *clientConn) clientTracking(args [][]byte) Static {
+func (cc *clientConn) clientTracking(args [][]byte) reply.Static {
 	var o trackingOptions
 	var prefixes []string
 	target := cc
 	for rest := args[3:]; len(rest) > 0; rest = rest[1:] {
 		switch option := rest[0]; {
-		case ArgIs(option, "REDIRECT") && len(rest) > 1:
+		case command.ArgIs(option, "REDIRECT") && len(rest) > 1:
 			if o.redirect != 0 {
 				return "-ERR A client can only redirect to a single other client\r\n"
 			}
-			id, isNumber := ParseInt(rest[1])
+			id, isNumber := command.ParseInt(rest[1])
 			if !isNumber {
-				return NotInteger
+				return reply.NotInteger
 			}
 			if cc.s.clients.withLock(func() { target = cc.s.clients.byID[id] }); target == nil || !cc.maySee(target) {
 				return "-ERR The client ID you want redirect to does not exist\r\n"
 			}
 			o.redirect, rest = id, rest[1:]
-		case ArgIs(option, "PREFIX") && len(rest) > 1:
+		case command.ArgIs(option, "PREFIX") && len(rest) > 1:
 			prefixes, rest = append(prefixes, string(rest[1])), rest[1:]
-		case ArgIs(option, "BCAST"):
+		case command.ArgIs(option, "BCAST"):
 			o.broadcast = true
-		case ArgIs(option, "OPTIN"):
+		case command.ArgIs(option, "OPTIN"):
 			o.optIn = true
-		case ArgIs(option, "OPTOUT"):
+		case command.ArgIs(option, "OPTOUT"):
 			o.optOut = true
-		case ArgIs(option, "NOLOOP"):
+		case command.ArgIs(option, "NOLOOP"):
 			o.noLoop = true
 		default:
-			return SyntaxError
+			return reply.SyntaxError
 		}
 	}
 	switch {
-	case ArgIs(args[2], "OFF"):
+	case command.ArgIs(args[2], "OFF"):
 		cc.conn.Drain()
 		cc.stopTracking()
-		return OK
-	case !ArgIs(args[2], "ON"):
-		return SyntaxError
+		return reply.OK
+	case !command.ArgIs(args[2], "ON"):
+		return reply.SyntaxError
 	}
 	tr := cc.tracker.Load()
 	if refused := o.check(tr, len(prefixes) > 0); refused != "" {
@@ -74,25 +76,25 @@ func (cc *clientConn) clientTracking(args [][]byte) Static {
 
 // check returns an error reply if the options contradict each other or those of the connection's tracker, which may be
 // nil. Otherwise it returns "".
-func (o *trackingOptions) check(current *tracker, hasPrefixes bool) Static {
+func (o *trackingOptions) check(current *tracker, hasPrefixes bool) reply.Static {
 	const needsOff = " before disabling tracking for this client, and then re-enabling it with a different mode."
 	switch {
 	case hasPrefixes && !o.broadcast:
-		return Error("PREFIX option requires BCAST mode to be enabled")
+		return reply.Error("PREFIX option requires BCAST mode to be enabled")
 	case current != nil && current.broadcast != o.broadcast:
-		return Error("You can't switch BCAST mode on/off" + needsOff)
+		return reply.Error("You can't switch BCAST mode on/off" + needsOff)
 	case o.broadcast && (o.optIn || o.optOut):
-		return Error("OPTIN and OPTOUT are not compatible with BCAST")
+		return reply.Error("OPTIN and OPTOUT are not compatible with BCAST")
 	case o.optIn && o.optOut:
-		return Error("You can't specify both OPTIN mode and OPTOUT mode")
+		return reply.Error("You can't specify both OPTIN mode and OPTOUT mode")
 	case current != nil && (o.optIn && current.optOut || o.optOut && current.optIn):
-		return Error("You can't switch OPTIN/OPTOUT mode" + needsOff)
+		return reply.Error("You can't switch OPTIN/OPTOUT mode" + needsOff)
 	}
 	return ""
 }
 
 // newScopes returns the scopes that CLIENT TRACKING ON adds to tr, or an error reply.
-func (tr *tracker) newScopes(broadcast bool, prefixes []string) (scopes []scope, refused Static) {
+func (tr *tracker) newScopes(broadcast bool, prefixes []string) (scopes []scope, refused reply.Static) {
 	if len(prefixes) == 0 {
 		if all := (scope{broadcast: broadcast}); !slices.Contains(tr.scopes, all) {
 			scopes = append(scopes, all)
@@ -106,16 +108,17 @@ func (tr *tracker) newScopes(broadcast bool, prefixes []string) (scopes []scope,
 	const rule = "'. Prefixes for a single client must not overlap."
 	for i, prefix := range prefixes {
 		if len(prefix) > wire.MaxWideKey {
-			return nil, BadKey
+			return nil, command.BadKey
 		}
 		for _, sc := range tr.scopes {
 			if overlap(prefix, sc.prefix) {
-				return nil, Error("Prefix '" + prefix + "' overlaps with an existing prefix '" + sc.prefix + rule)
+				return nil, reply.Error("Prefix '" + prefix + "' overlaps with an existing prefix '" + sc.prefix + rule)
 			}
 		}
 		for _, other := range prefixes[i+1:] {
 			if overlap(prefix, other) {
-				return nil, Error("Prefix '" + prefix + "' overlaps with another provided prefix '" + other + rule)
+				return nil, reply.Error("Prefix '" + prefix + "' overlaps with another provided prefix '" +
+					other + rule)
 			}
 		}
 		scopes = append(scopes, scope{true, prefix})
@@ -133,7 +136,7 @@ func scopesSize(scopes []scope) (size int) {
 }
 
 // startTracking makes tr the connection's tracker, sets its options and target, and adds scopes to it.
-func (cc *clientConn) startTracking(tr *tracker, o trackingOptions, target *clientConn, scopes []scope) Static {
+func (cc *clientConn) startTracking(tr *tracker, o trackingOptions, target *clientConn, scopes []scope) reply.Static {
 	// Use the quota of subscriptions, because tracked keys may have filled that of the table.
 	memory := &cc.s.pubsub.memory
 	if !memory.take(cc.conn.Budget(), scopesSize(scopes)) {
@@ -153,7 +156,7 @@ func (cc *clientConn) startTracking(tr *tracker, o trackingOptions, target *clie
 		memory.give(cc.conn.Budget(), scopesSize(scopes))
 		return feedRefusal(err)
 	}
-	return OK
+	return reply.OK
 }
 
 // keepTargetOpen calls [serve.Conn.KeepOpen] on the connection named by REDIRECT, if there is one.
@@ -174,21 +177,21 @@ func (cc *clientConn) stopTracking() {
 }
 
 // clientCaching executes CLIENT CACHING YES|NO, which applies to the next command or transaction.
-func (cc *clientConn) clientCaching(args [][]byte) Static {
-	switch tr, yes := cc.tracker.Load(), ArgIs(args[2], "YES"); {
+func (cc *clientConn) clientCaching(args [][]byte) reply.Static {
+	switch tr, yes := cc.tracker.Load(), command.ArgIs(args[2], "YES"); {
 	case tr == nil:
-		return Error("CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or " +
+		return reply.Error("CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or " +
 			"OPTOUT mode enabled")
-	case !yes && !ArgIs(args[2], "NO"):
-		return SyntaxError
+	case !yes && !command.ArgIs(args[2], "NO"):
+		return reply.SyntaxError
 	case yes && !tr.optIn:
-		return Error("CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
+		return reply.Error("CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
 	case !yes && !tr.optOut:
-		return Error("CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
+		return reply.Error("CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
 	case yes || !cc.inExec(): // NO inside a transaction is ignored, because it would also affect the earlier reads.
 		cc.caching = true
 	}
-	return OK
+	return reply.OK
 }
 
 // redirectID returns the ID of the client that receives the connection's invalidations. It returns 0 without REDIRECT,
@@ -201,7 +204,7 @@ func (cc *clientConn) redirectID() int64 {
 }
 
 // trackingInfo executes CLIENT TRACKINGINFO.
-func (cc *clientConn) trackingInfo([][]byte) Static {
+func (cc *clientConn) trackingInfo([][]byte) reply.Static {
 	flags, prefixes := []string{"off"}, []string{}
 	if tr := cc.tracker.Load(); tr != nil {
 		cc.s.tracking.mu.Lock()
@@ -222,9 +225,9 @@ func (cc *clientConn) trackingInfo([][]byte) Static {
 	if cc.RESP3 {
 		set = "~" + set[1:]
 	}
-	out := append(AppendBulk(cc.AppendMap(nil, 3), "flags"), set...)
-	out = AppendHeader(AppendBulk(out, "redirect"), ':', cc.redirectID())
-	return Static(AppendBulk(out, "prefixes")) + arrayReply(prefixes)
+	out := append(reply.AppendBulk(cc.AppendMap(nil, 3), "flags"), set...)
+	out = reply.AppendHeader(reply.AppendBulk(out, "redirect"), ':', cc.redirectID())
+	return reply.Static(reply.AppendBulk(out, "prefixes")) + arrayReply(prefixes)
 }
 
 // A choice is a flag's name, together with whether the flag is set.

@@ -6,6 +6,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
 
 // A tableRow is a row of the command table. It describes a Redis command such as GET, or a subcommand such as CLIENT
@@ -15,7 +18,7 @@ import (
 // command. Write a row here only for a command that needs the connection or the server. Add it to the list for its
 // group, such as connectionCommands, and give it a handler in the field run or do.
 type tableRow struct {
-	Spec
+	command.Spec
 
 	// do is the handler for a command that accesses the store. It runs in a transaction, and must follow the rules for
 	// handlers in package [command]. It changes the connection only through call.afterReply.
@@ -44,7 +47,7 @@ type tableRow struct {
 	//
 	// A command may also have a store handler, in the field do. In that case run is called first, and the store handler
 	// is called only if run returns an empty reply. Inside a transaction or script, only the store handler is called.
-	run func(n *clientConn, args [][]byte) Static
+	run func(n *clientConn, args [][]byte) reply.Static
 
 	// scratch, if not nil, returns how many bytes of temporary memory the handler tableRow.run needs for args. The
 	// result excludes a few copies of the arguments, which are always reserved.
@@ -67,7 +70,7 @@ func commandGroups() map[string][]*tableRow {
 		"scripting": scriptCommands(), "transaction": transactionCommands(), "pubsub": pubsubCommands(),
 		"connection": connectionCommands(), "": serverCommands(),
 	}
-	for category, specs := range Groups() {
+	for category, specs := range command.Groups() {
 		for _, spec := range specs {
 			groups[category] = append(groups[category], dataRow(spec))
 		}
@@ -76,7 +79,7 @@ func commandGroups() map[string][]*tableRow {
 }
 
 // dataRow returns the row for a command of package [command]. The command's handler gets only the [command.Call].
-func dataRow(spec *Spec) *tableRow {
+func dataRow(spec *command.Spec) *tableRow {
 	row := &tableRow{Spec: *spec}
 	if spec.Subcommands == nil {
 		row.do = func(c *call) error { return spec.Do(&c.Call) }
@@ -116,7 +119,7 @@ func newCommandTable() map[string]*tableRow {
 // categories. category is the ACL category that c shares with related commands, such as "hash", or "" for none.
 func (c *tableRow) finish(category string) {
 	c.stats = new(commandCounter)
-	c.singleRead = !c.Writes && c.Keys == OneKey && c.MoreKeys == nil && !c.MetaOnly && !c.UndeclaredKeys
+	c.singleRead = !c.Writes && c.Keys == command.OneKey && c.MoreKeys == nil && !c.MetaOnly && !c.UndeclaredKeys
 	if c.categories = strings.Fields(c.ACL); c.subcommands != nil && c.run == nil {
 		return // A command such as CONFIG, which only groups subcommands, gets no ACL categories of its own.
 	}
@@ -135,53 +138,56 @@ func (c *tableRow) finish(category string) {
 
 func transactionCommands() []*tableRow {
 	return []*tableRow{
-		{Spec: Spec{Name: "multi", Arity: 1}, immediate: true, run: (*clientConn).multi},
-		{Spec: Spec{Name: "exec", Arity: 1, Writes: true}, immediate: true, run: (*clientConn).prepareExec,
+		{Spec: command.Spec{Name: "multi", Arity: 1}, immediate: true, run: (*clientConn).multi},
+		{Spec: command.Spec{Name: "exec", Arity: 1, Writes: true}, immediate: true, run: (*clientConn).prepareExec,
 			do: (*call).exec},
-		{Spec: Spec{Name: "discard", Arity: 1}, immediate: true, run: (*clientConn).discard},
-		{Spec: Spec{Name: "watch", Arity: -2, Keys: AllKeys, MetaOnly: true}, immediate: true,
+		{Spec: command.Spec{Name: "discard", Arity: 1}, immediate: true, run: (*clientConn).discard},
+		{Spec: command.Spec{Name: "watch", Arity: -2, Keys: command.AllKeys, MetaOnly: true}, immediate: true,
 			run: (*clientConn).prepareWatch, do: (*call).watch},
-		{Spec: Spec{Name: "unwatch", Arity: 1}, noScript: true, run: (*clientConn).unwatch},
+		{Spec: command.Spec{Name: "unwatch", Arity: 1}, noScript: true, run: (*clientConn).unwatch},
 	}
 }
 
 func connectionCommands() []*tableRow {
 	return []*tableRow{
-		{Spec: Spec{Name: "ping", Arity: -1}, allowedWhileSubscribed: true, run: (*clientConn).ping},
-		{Spec: Spec{Name: "echo", Arity: 2}, run: (*clientConn).echo},
-		{Spec: Spec{Name: "select", Arity: 2}, run: (*clientConn).selectDB, do: (*call).selectNested},
-		{Spec: Spec{Name: "auth", Arity: -2}, noScript: true, allowedBeforeAuth: true, run: (*clientConn).auth},
-		{Spec: Spec{Name: "hello", Arity: -1}, noScript: true, allowedBeforeAuth: true, run: (*clientConn).hello},
-		{Spec: Spec{Name: "reset", Arity: 1}, allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
-			run: (*clientConn).reset},
-		{Spec: Spec{Name: "quit", Arity: -1}, allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
-			run: (*clientConn).quit},
-		{Spec: Spec{Name: "client", Arity: -2}, noScript: true, subcommands: clientSubcommands},
-		{Spec: Spec{Name: "wait", Arity: 3}, noScript: true, do: (*call).waitForReplicas},
-		{Spec: Spec{Name: "waitaof", Arity: 4}, noScript: true, do: (*call).waitForReplicas},
-		{Spec: Spec{Name: "asking", Arity: 1}, run: noCluster},
-		{Spec: Spec{Name: "readonly", Arity: 1}, run: noCluster},
-		{Spec: Spec{Name: "readwrite", Arity: 1}, run: noCluster},
-		{Spec: Spec{Name: "command", Arity: -1}, run: (*clientConn).command, subcommands: commandSubcommands},
+		{Spec: command.Spec{Name: "ping", Arity: -1}, allowedWhileSubscribed: true, run: (*clientConn).ping},
+		{Spec: command.Spec{Name: "echo", Arity: 2}, run: (*clientConn).echo},
+		{Spec: command.Spec{Name: "select", Arity: 2}, run: (*clientConn).selectDB, do: (*call).selectNested},
+		{Spec: command.Spec{Name: "auth", Arity: -2}, noScript: true, allowedBeforeAuth: true, run: (*clientConn).auth},
+		{Spec: command.Spec{Name: "hello", Arity: -1}, noScript: true, allowedBeforeAuth: true,
+			run: (*clientConn).hello},
+		{Spec: command.Spec{Name: "reset", Arity: 1}, allowedBeforeAuth: true, allowedWhileSubscribed: true,
+			immediate: true,
+			run:       (*clientConn).reset},
+		{Spec: command.Spec{Name: "quit", Arity: -1}, allowedBeforeAuth: true, allowedWhileSubscribed: true,
+			immediate: true,
+			run:       (*clientConn).quit},
+		{Spec: command.Spec{Name: "client", Arity: -2}, noScript: true, subcommands: clientSubcommands},
+		{Spec: command.Spec{Name: "wait", Arity: 3}, noScript: true, do: (*call).waitForReplicas},
+		{Spec: command.Spec{Name: "waitaof", Arity: 4}, noScript: true, do: (*call).waitForReplicas},
+		{Spec: command.Spec{Name: "asking", Arity: 1}, run: noCluster},
+		{Spec: command.Spec{Name: "readonly", Arity: 1}, run: noCluster},
+		{Spec: command.Spec{Name: "readwrite", Arity: 1}, run: noCluster},
+		{Spec: command.Spec{Name: "command", Arity: -1}, run: (*clientConn).command, subcommands: commandSubcommands},
 	}
 }
 
 // serverCommands returns the commands that concern the server itself.
 func serverCommands() []*tableRow {
 	return []*tableRow{
-		{Spec: Spec{Name: "time", Arity: 1}, run: serverTime},
-		{Spec: Spec{Name: "role", Arity: 1, ACL: "admin dangerous"}, run: (*clientConn).role},
-		{Spec: Spec{Name: "sentinel", Arity: -2}, noScript: true, subcommands: sentinelSubcommands},
-		{Spec: Spec{Name: "cluster", Arity: -2}, run: noCluster},
-		{Spec: Spec{Name: "config", Arity: -2}, noScript: true, subcommands: configSubcommands},
-		{Spec: Spec{Name: "info", Arity: -1, ACL: "dangerous"}, do: (*call).info},
-		{Spec: Spec{Name: "acl", Arity: -2}, noScript: true, subcommands: aclSubcommands},
-		{Spec: Spec{Name: "memory", Arity: -2}, subcommands: memorySubcommands},
-		{Spec: Spec{Name: "slowlog", Arity: -2}, subcommands: slowLogSubcommands},
-		{Spec: Spec{Name: "latency", Arity: -2}, subcommands: latencySubcommands},
-		{Spec: Spec{Name: "module", Arity: -2}, subcommands: moduleSubcommands},
-		{Spec: Spec{Name: "lastsave", Arity: 1, ACL: "admin dangerous"}, run: (*clientConn).lastSave},
-		{Spec: Spec{Name: "lolwut", Arity: -1, ACL: "read"}, run: (*clientConn).lolwut},
+		{Spec: command.Spec{Name: "time", Arity: 1}, run: serverTime},
+		{Spec: command.Spec{Name: "role", Arity: 1, ACL: "admin dangerous"}, run: (*clientConn).role},
+		{Spec: command.Spec{Name: "sentinel", Arity: -2}, noScript: true, subcommands: sentinelSubcommands},
+		{Spec: command.Spec{Name: "cluster", Arity: -2}, run: noCluster},
+		{Spec: command.Spec{Name: "config", Arity: -2}, noScript: true, subcommands: configSubcommands},
+		{Spec: command.Spec{Name: "info", Arity: -1, ACL: "dangerous"}, do: (*call).info},
+		{Spec: command.Spec{Name: "acl", Arity: -2}, noScript: true, subcommands: aclSubcommands},
+		{Spec: command.Spec{Name: "memory", Arity: -2}, subcommands: memorySubcommands},
+		{Spec: command.Spec{Name: "slowlog", Arity: -2}, subcommands: slowLogSubcommands},
+		{Spec: command.Spec{Name: "latency", Arity: -2}, subcommands: latencySubcommands},
+		{Spec: command.Spec{Name: "module", Arity: -2}, subcommands: moduleSubcommands},
+		{Spec: command.Spec{Name: "lastsave", Arity: 1, ACL: "admin dangerous"}, run: (*clientConn).lastSave},
+		{Spec: command.Spec{Name: "lolwut", Arity: -1, ACL: "read"}, run: (*clientConn).lolwut},
 	}
 }
 
@@ -198,7 +204,7 @@ func (c *tableRow) acceptsArgs(n int) bool { return n == c.Arity || c.Arity < 0 
 func (c *tableRow) multiKeyCost(args [][]byte) (size int) {
 	if c.Keys[1] < 0 && len(args) > 2 {
 		for _, arg := range args {
-			size += len(arg) + KeyCost
+			size += len(arg) + command.KeyCost
 		}
 	}
 	return size
@@ -206,7 +212,7 @@ func (c *tableRow) multiKeyCost(args [][]byte) (size int) {
 
 // find returns the command or subcommand that args names. If the name is unknown, it returns nil and an error reply. If
 // the number of arguments is wrong, it returns the command and an error reply.
-func (s *Server) find(args [][]byte) (c *tableRow, refused Static) {
+func (s *Server) find(args [][]byte) (c *tableRow, refused reply.Static) {
 	c = s.lookup(args[0])
 	if c == nil {
 		return nil, unknownCommand(args)
@@ -214,13 +220,13 @@ func (s *Server) find(args [][]byte) (c *tableRow, refused Static) {
 	if c.subcommands != nil && len(args) > 1 {
 		p := c.subcommands[strings.ToLower(string(args[1]))]
 		if p == nil {
-			return nil, CodedError(unknownCode(c.Name+"|", args[1]),
+			return nil, reply.CodedError(unknownCode(c.Name+"|", args[1]),
 				fmt.Sprintf("unknown subcommand '%.128s'. Try %s HELP.", args[1], strings.ToUpper(c.Name)))
 		}
 		c = p
 	}
 	if !c.acceptsArgs(len(args)) {
-		return c, WrongArity(c.Name)
+		return c, reply.WrongArity(c.Name)
 	}
 	return c, ""
 }
@@ -242,13 +248,13 @@ func (s *Server) lookup(name []byte) *tableRow {
 
 // noCluster rejects the Redis Cluster commands. The server always presents itself as a standalone Redis, even if its
 // store is replicated.
-func noCluster(*clientConn, [][]byte) Static {
+func noCluster(*clientConn, [][]byte) reply.Static {
 	return "-ERR This instance has cluster support disabled\r\n"
 }
 
 // unknownCommand returns the error reply for an unknown command. The reply quotes up to 128 bytes of the name and about
 // 128 bytes of the arguments.
-func unknownCommand(args [][]byte) Static {
+func unknownCommand(args [][]byte) reply.Static {
 	shown := func(b []byte, limit int) []byte {
 		b, _, _ = bytes.Cut(b, []byte{0})
 		return b[:min(len(b), limit)]
@@ -260,7 +266,7 @@ func unknownCommand(args [][]byte) Static {
 		}
 		rest = fmt.Appendf(rest, "'%s' ", shown(arg, 128-len(rest)))
 	}
-	return CodedError(unknownCode("", args[0]),
+	return reply.CodedError(unknownCode("", args[0]),
 		fmt.Sprintf("unknown command '%s', with args beginning with: %s", shown(args[0], 128), rest))
 }
 
@@ -287,11 +293,11 @@ func newSubcommands(name string, parts ...*tableRow) map[string]*tableRow {
 // helpSubcommand returns the HELP subcommand of the command named by the first parameter. The subcommand replies with
 // the given lines, between Redis's standard header and footer.
 func helpSubcommand(of string, lines ...string) *tableRow {
-	all := AppendHeader(nil, '*', len(lines)+3)
+	all := reply.AppendHeader(nil, '*', len(lines)+3)
 	all = fmt.Appendf(all, "+%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n", of)
 	for _, line := range slices.Concat(lines, []string{"HELP", "    Prints this help."}) {
 		all = fmt.Appendf(all, "+%s\r\n", line)
 	}
-	return &tableRow{Spec: Spec{Name: "help", Arity: 2},
-		run: func(*clientConn, [][]byte) Static { return Static(all) }}
+	return &tableRow{Spec: command.Spec{Name: "help", Arity: 2},
+		run: func(*clientConn, [][]byte) reply.Static { return reply.Static(all) }}
 }

@@ -1,6 +1,10 @@
 package resp
 
-import "github.com/distcache/distcache/internal/base/budget"
+import (
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
+)
 
 // This file charges commands to the memory budget before their handlers run. See memory.go in package command for the
 // rules of memory accounting.
@@ -12,13 +16,13 @@ const (
 	compileFactor = 128 // bytes needed to compile each byte of script source
 )
 
-const memoryBusy = Static("-OVERLOADED too many large commands are under way: try again, " +
+const memoryBusy = reply.Static("-OVERLOADED too many large commands are under way: try again, " +
 	"or with fewer keys at a time\r\n")
 
 // memoryRefusal returns the error reply for a failure to reserve memory from the budget.
-func memoryRefusal(err error) Static {
+func memoryRefusal(err error) reply.Static {
 	if err == budget.ErrTooLarge {
-		return OverMemoryLimit
+		return reply.OverMemoryLimit
 	}
 	return memoryBusy
 }
@@ -40,7 +44,7 @@ func (cc *clientConn) admit(pool *budget.Pool, size int) (taken int, ok bool) {
 // runCost returns how many bytes of memory to reserve before calling the handler c.run. The estimate includes copies of
 // the arguments, because the handler's reply may repeat them.
 func (c *tableRow) runCost(s *Server, args [][]byte) int {
-	size := 4*SizeOf(args) + ArgumentWork*len(args)
+	size := 4*command.SizeOf(args) + command.ArgumentWork*len(args)
 	if c.scratch != nil {
 		size += c.scratch(s, args)
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -43,7 +45,7 @@ func (c *call) executeInChunks(ctx context.Context, size int) error {
 			err = sub.executeInChunks(ctx, 1)
 		}
 		if err == nil {
-			n, _ := ParseInt(bytes.Trim(sub.Out, ":\r\n"))
+			n, _ := command.ParseInt(bytes.Trim(sub.Out, ":\r\n"))
 			sum.Add(n)
 		}
 		sub.Free()
@@ -99,7 +101,7 @@ func (c *call) execStepwise(ctx context.Context) error {
 		return err
 	}
 	t, wrote := c.transaction, false
-	c.Out = AppendHeader(c.Out[:0], '*', len(t.steps))
+	c.Out = reply.AppendHeader(c.Out[:0], '*', len(t.steps))
 	for rest := t.steps; len(rest) > 0; {
 		if ctx.Err() != nil {
 			return wire.Disconnected // Stop: the request has timed out, and the client has already received an error.
@@ -116,7 +118,7 @@ func (c *call) execStepwise(ctx context.Context) error {
 			c.DB = sub.DB
 			from := len(c.Out)
 			if c.Out = append(c.Out, sub.Out...); len(sub.Out) > smallReply && !c.Fits(0) {
-				c.Out, c.ReplyFull = append(c.Out[:from], TooLarge...), false
+				c.Out, c.ReplyFull = append(c.Out[:from], reply.TooLarge...), false
 			}
 			sub.Free()
 		}
@@ -165,7 +167,7 @@ func (c *call) concurrentSteps(steps []step) int {
 	const maxSteps = 64
 	keys := make(map[string]struct{})
 	for i, st := range steps[:min(len(steps), maxSteps)] {
-		if st.do == nil || st.tableRow != steps[0].tableRow || st.Keys != OneKey || st.MoreKeys != nil {
+		if st.do == nil || st.tableRow != steps[0].tableRow || st.Keys != command.OneKey || st.MoreKeys != nil {
 			return max(i, 1)
 		}
 		key := string(st.args[1])

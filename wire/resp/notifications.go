@@ -7,6 +7,7 @@ import (
 	"github.com/distcache/distcache/internal/core/hub"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/glob"
 )
 
 // This file implements keyspace notifications. They are not published through the store: the subscriber's server
@@ -127,7 +128,7 @@ func (s *subscription) notificationTopic() (topic hub.Topic, wanted bool) {
 	}
 	literal, isPattern := s.name, s.class == patternClass
 	if isPattern {
-		literal = PrefixOf(s.name)
+		literal = glob.PrefixOf(s.name)
 	}
 	if !strings.HasPrefix(literal, notificationPrefix) && !strings.HasPrefix(notificationPrefix, literal) {
 		return topic, false

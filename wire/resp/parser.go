@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/wire/resp/internal/command"
 )
 
 const (
@@ -166,7 +167,7 @@ func (p *parser) count(b []byte) (count, next int, err error) {
 	if next == 0 {
 		return 0, 0, nil
 	}
-	n, ok := ParseInt(rest)
+	n, ok := command.ParseInt(rest)
 	switch {
 	case !ok || n > maxCount:
 		return 0, 0, protocolError{text: "invalid multibulk length"}
@@ -189,7 +190,7 @@ func (p *parser) bulk(b []byte, at int) (size, next int, err error) {
 	if b[at] != '$' {
 		return 0, 0, protocolError{text: "expected '$'", detail: fmt.Sprintf(", got '%s'", b[at:at+1])}
 	}
-	n, ok := ParseInt(rest)
+	n, ok := command.ParseInt(rest)
 	switch {
 	case !ok || n < 0 || n > 512<<20:
 		return 0, 0, protocolError{text: "invalid bulk length"}

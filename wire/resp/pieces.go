@@ -8,6 +8,8 @@ import (
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -55,13 +57,13 @@ func (c *call) executeInPieces(ctx context.Context) error {
 			c.Out, c.Outcome = reply, wire.DataRange
 			return err
 		}
-		n, _ := ParseInt(bytes.Trim(reply, ":\r\n"))
+		n, _ := command.ParseInt(bytes.Trim(reply, ":\r\n"))
 		if total, done = total+n, done+size; c.RemovesRange() && n < int64(size) {
 			break
 		}
 	}
-	if c.Out, c.Outcome = AppendHeader(nil, ':', total), wire.OK; c.Is("hmset") {
-		c.Out = []byte(OK)
+	if c.Out, c.Outcome = reply.AppendHeader(nil, ':', total), wire.OK; c.Is("hmset") {
+		c.Out = []byte(reply.OK)
 	}
 	return nil
 }

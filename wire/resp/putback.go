@@ -6,6 +6,7 @@ import (
 
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/command"
 )
 
 // This file returns popped elements whose client has disconnected while the pop was being committed. That is likely in
@@ -18,7 +19,7 @@ const maxOrphanWait = 10 * time.Minute
 
 // removesElements reports whether the command's reply is the only copy of the elements that it takes.
 func (w *blockedCall) removesElements() bool {
-	return w.command.Blocks != BlockOption && w.command.Keys != TwoKeys
+	return w.command.Blocks != command.BlockOption && w.command.Keys != command.TwoKeys
 }
 
 // putBack undoes the pop whose reply is in w.Out. It waits through an outage like the pop itself.

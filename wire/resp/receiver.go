@@ -10,6 +10,7 @@ import (
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
 
 // This file holds what publish/subscribe and client-side caching have in common: sending pushes to a connection from
@@ -26,8 +27,8 @@ const slowPatternFarewell = "-LIMIT closing the connection: matching one of its 
 // connection itself may read the fields without locking.
 type receiver struct {
 	mu      sync.Mutex
-	dialect Dialect // the protocol version of the next push
-	user    *user   // the user whose key rules apply to the next push
+	dialect reply.Dialect // the protocol version of the next push
+	user    *user         // the user whose key rules apply to the next push
 	// subscriptions holds the connection's subscriptions by class and name.
 	subscriptions [classes]map[string]*subscription
 	ended         bool // whether the connection has closed
@@ -52,14 +53,14 @@ type pushHeads struct{ resp2, resp3 string }
 
 // newPushHeads returns the heads of a push that has n elements and starts with the given strings.
 func newPushHeads(n int, first ...string) pushHeads {
-	b := AppendHeader(nil, '*', n)
+	b := reply.AppendHeader(nil, '*', n)
 	for _, s := range first {
-		b = AppendBulk(b, s)
+		b = reply.AppendBulk(b, s)
 	}
 	return pushHeads{string(b), ">" + string(b[1:])}
 }
 
-func (h *pushHeads) in(d Dialect) string {
+func (h *pushHeads) in(d reply.Dialect) string {
 	if d.RESP3 {
 		return h.resp3
 	}
@@ -103,9 +104,9 @@ func (cc *clientConn) awaitFeed(timeout time.Duration) error {
 }
 
 // feedRefusal returns the error reply for a failure to start following the change feed.
-func feedRefusal(err error) Static {
+func feedRefusal(err error) reply.Static {
 	if errors.Is(err, wire.UnknownRequest) {
-		return NoFeed
+		return reply.NoFeed
 	}
 	if errors.Is(err, wire.Denied) {
 		return noAccess
@@ -136,5 +137,5 @@ func (q *quota) give(b *budget.Budget, n int) {
 func bulkPayload[T string | []byte](first string, second T) *serve.Payload {
 	const headers = 32
 	b := make([]byte, 0, len(first)+len(second)+headers)
-	return serve.NewPayload(AppendBulk(AppendBulk(b, first), second))
+	return serve.NewPayload(reply.AppendBulk(reply.AppendBulk(b, first), second))
 }

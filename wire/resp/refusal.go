@@ -9,6 +9,8 @@ import (
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/command"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 	"github.com/distcache/distcache/wire/resp/internal/script"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -18,24 +20,24 @@ import (
 
 // These refusals come from the server itself, and not from a command's handler.
 const (
-	tooLong        = Static("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n")
-	notYet         = Static("-NOTYET this command is unavailable while " + NotYetCauses + "\r\n")
+	tooLong        = reply.Static("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n")
+	notYet         = reply.Static("-NOTYET this command is unavailable while " + reply.NotYetCauses + "\r\n")
 	storeFailed    = "-UNAVAILABLE no answer from the store\r\n"
 	notExecuted    = "-UNAVAILABLE no answer from the store: the command was not executed\r\n"
 	outcomeUnknown = "-INDOUBT no answer from the store: the change may still take effect\r\n"
-	txTooLarge     = Static("-LIMIT the transaction is too large\r\n")
+	txTooLarge     = reply.Static("-LIMIT the transaction is too large\r\n")
 )
 
 // refusalReasons maps the error code of each kind of refusal to the explanation that is logged with it.
 var refusalReasons = map[string]string{
-	CodeLimit:       "the command exceeds a limit on size, memory or time",
-	CodeOverloaded:  "other clients are using the memory or the slots that the command needs",
-	CodeForbidden:   "the server's settings forbid the command; flushing needs -allow-flush",
-	CodeUnavailable: "the store did not respond, and the command had no effect",
-	CodeInDoubt:     "the store did not respond to a write, which may still take effect",
-	CodeUnsupported: "this Redis feature is not implemented",
-	CodeDamaged:     "the stored value cannot be decoded",
-	CodeNotYet:      NotYetCauses,
+	reply.CodeLimit:       "the command exceeds a limit on size, memory or time",
+	reply.CodeOverloaded:  "other clients are using the memory or the slots that the command needs",
+	reply.CodeForbidden:   "the server's settings forbid the command; flushing needs -allow-flush",
+	reply.CodeUnavailable: "the store did not respond, and the command had no effect",
+	reply.CodeInDoubt:     "the store did not respond to a write, which may still take effect",
+	reply.CodeUnsupported: "this Redis feature is not implemented",
+	reply.CodeDamaged:     "the stored value cannot be decoded",
+	reply.CodeNotYet:      reply.NotYetCauses,
 }
 
 // countError records an error reply with the given code to command c, and logs the reply if it is a refusal. c is nil
@@ -64,14 +66,14 @@ func (s *Stats) EachRefusal(f func(code string, n uint64)) {
 
 // scriptError returns the error reply for err, an error from compiling or running Lua code. suffix is appended to the
 // error's text.
-func scriptError(err error, suffix string) Static {
-	if errors.Is(err, OverMemoryLimit) {
+func scriptError(err error, suffix string) reply.Static {
+	if errors.Is(err, reply.OverMemoryLimit) {
 		err = script.ErrMemory
 	}
 	if script.IsLimit(err) {
-		return CodedError(CodeLimit, err.Error()+suffix)
+		return reply.CodedError(reply.CodeLimit, err.Error()+suffix)
 	}
-	return Error(err.Error() + suffix)
+	return reply.Error(err.Error() + suffix)
 }
 
 // unsupportedCommands lists the commands and subcommands of Redis 7.0 that this server does not implement, except for
@@ -91,9 +93,9 @@ var unsupportedCommands = strings.Fields(`
 func unknownCode(prefix string, name []byte) string {
 	if slices.ContainsFunc(unsupportedCommands, func(known string) bool {
 		rest, found := strings.CutPrefix(known, prefix)
-		return found && ArgIs(name, rest)
+		return found && command.ArgIs(name, rest)
 	}) {
-		return CodeUnsupported
+		return reply.CodeUnsupported
 	}
 	return "ERR"
 }
@@ -104,15 +106,15 @@ func appendError(dst []byte, c *tableRow, err error) []byte {
 	case err == keyspace.ErrNeedsUpgrade:
 		return append(dst, notYet...)
 	case err == keyspace.ErrNoMessages, err == wire.UnknownRequest && c.inCategory("pubsub"):
-		return append(dst, NoFeed...)
+		return append(dst, reply.NoFeed...)
 	case err == keyspace.ErrTooLarge:
-		return append(dst, CodedError(CodeLimit, err.Error())...)
+		return append(dst, reply.CodedError(reply.CodeLimit, err.Error())...)
 	case err == keyspace.ErrMemoryLimit:
-		return append(dst, TooLarge...)
+		return append(dst, reply.TooLarge...)
 	case err == keyspace.ErrKeyLength:
-		return append(dst, KeyNotYet...)
+		return append(dst, reply.KeyNotYet...)
 	case err == collection.ErrCorrupt, err == collection.ErrMissingPage:
-		return append(dst, CorruptValue...)
+		return append(dst, reply.CorruptValue...)
 	case err == budget.ErrBusy:
 		return append(dst, memoryBusy...)
 	case err == wire.Denied:
@@ -120,9 +122,9 @@ func appendError(dst []byte, c *tableRow, err error) []byte {
 	case err == store.ErrFull:
 		return append(dst, outOfMemory...)
 	case err == wire.DataRange:
-		return append(dst, ValueTooLarge...)
-	case err == wire.NotOK && c.Writes && c.Keys == NoKeys: // The store has refused a FLUSHALL or FLUSHDB.
-		return append(dst, NoFlush...)
+		return append(dst, reply.ValueTooLarge...)
+	case err == wire.NotOK && c.Writes && c.Keys == command.NoKeys: // The store has refused a FLUSHALL or FLUSHDB.
+		return append(dst, reply.NoFlush...)
 	case c.Writes && err == keyspace.ErrNotExecuted:
 		return append(dst, notExecuted...)
 	case c.Writes:

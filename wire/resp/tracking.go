@@ -13,6 +13,7 @@ import (
 	"github.com/distcache/distcache/internal/core/hub"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
 
 // This file implements server-assisted client-side caching (CLIENT TRACKING). The table follows the change feed while
@@ -437,9 +438,9 @@ var (
 
 // keysPayload returns a payload that consists of an array of keys.
 func keysPayload(keys ...string) *serve.Payload {
-	b := AppendHeader(nil, '*', len(keys))
+	b := reply.AppendHeader(nil, '*', len(keys))
 	for _, key := range keys {
-		b = AppendBulk(b, key)
+		b = reply.AppendBulk(b, key)
 	}
 	return serve.NewPayload(b)
 }
@@ -471,7 +472,7 @@ func (tr *tracker) send(payload *serve.Payload) {
 	tr.broken, r = true, &tr.cc.receiver
 	r.withLock(func() {
 		if r.dialect.RESP3 {
-			tr.cc.conn.Push(brokenHead, serve.NewPayload(AppendHeader(nil, ':', tr.redirect)))
+			tr.cc.conn.Push(brokenHead, serve.NewPayload(reply.AppendHeader(nil, ':', tr.redirect)))
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/command"
 )
 
 // This file connects commands to the tracking table (tracking.go). It collects the keys that a command reads and
@@ -117,8 +118,8 @@ func (c *call) noteReads() {
 	const recent = 16 // Skip the keys that were read recently, so that a loop over a few keys needs no further memory.
 	for _, key := range keys {
 		switch {
-		case CheckKey(key) != "" || slices.Contains(t.reads[max(0, len(t.reads)-recent):], string(key)):
-		case c.Direct || c.Memory.Grow(2*SliceCost+len(key)) == nil:
+		case command.CheckKey(key) != "" || slices.Contains(t.reads[max(0, len(t.reads)-recent):], string(key)):
+		case c.Direct || c.Memory.Grow(2*command.SliceCost+len(key)) == nil:
 			t.reads = append(t.reads, string(key))
 		default:
 			t.incomplete = true
@@ -133,7 +134,8 @@ func (c *call) noteWrites() {
 			c.s.tracking.noteSharedWrite(c.tracked, w.Key)
 		}
 		// An unrecorded write is still invalidated through the feed.
-		if t := c.tracked; t != nil && len(t.writes) < maxWindowKeys && c.Memory.Grow(2*SliceCost+len(w.Key)) == nil {
+		if t := c.tracked; t != nil && len(t.writes) < maxWindowKeys &&
+			c.Memory.Grow(2*command.SliceCost+len(w.Key)) == nil {
 			kinds := wire.Stored
 			if w.Deleted {
 				kinds = wire.Deleted | wire.Moved

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/distcache/distcache/wire/resp/internal/glob"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
 
 // A user is an ACL account that clients can log in as. As in Redis, users belong to one server and are not replicated.
@@ -170,7 +173,7 @@ func (perm *permissions) mayUse(c *tableRow, args [][]byte) bool {
 	}
 	for _, i := range c.KeysOf(args) {
 		key := string(args[i])
-		if !slices.ContainsFunc(perm.keys, func(pattern string) bool { return Matches(pattern, key) }) {
+		if !slices.ContainsFunc(perm.keys, func(pattern string) bool { return glob.Matches(pattern, key) }) {
 			return false
 		}
 	}
@@ -198,7 +201,7 @@ func (perm *permissions) mayUseChannel(name string, isPattern bool) bool {
 		if isPattern || rule == "*" {
 			return rule == "*" || rule == name
 		}
-		return Matches(rule, name)
+		return glob.Matches(rule, name)
 	})
 }
 
@@ -223,21 +226,22 @@ func (u *user) mayRead(key string) bool {
 
 // check returns a NOPERM error reply if the permissions forbid command c or one of its keys or channels, and ""
 // otherwise.
-func (perm *permissions) check(c *tableRow, args [][]byte) Static {
+func (perm *permissions) check(c *tableRow, args [][]byte) reply.Static {
 	switch {
 	case !perm.mayRun(c):
-		return CodedError("NOPERM", "this user has no permissions to run the '"+c.Name+"' command")
+		return reply.CodedError("NOPERM", "this user has no permissions to run the '"+c.Name+"' command")
 	case !perm.mayUse(c, args):
-		return CodedError("NOPERM", "this user has no permissions to access one of the keys used as arguments")
+		return reply.CodedError("NOPERM", "this user has no permissions to access one of the keys used as arguments")
 	case c.channels != 0 && !perm.mayUseChannels(c, args):
-		return CodedError("NOPERM", "this user has no permissions to access one of the channels used as arguments")
+		return reply.CodedError("NOPERM",
+			"this user has no permissions to access one of the channels used as arguments")
 	}
 	return ""
 }
 
 // check returns an error reply if the user's current permissions forbid command c, and "" otherwise. It rechecks queued
 // and blocked commands, because permissions may have changed since they arrived.
-func (u *user) check(c *tableRow, args [][]byte) Static {
+func (u *user) check(c *tableRow, args [][]byte) reply.Static {
 	if r := u.perms.Load(); r != nil {
 		return r.check(c, args)
 	}
@@ -246,16 +250,16 @@ func (u *user) check(c *tableRow, args [][]byte) Static {
 
 // These errors describe invalid ACL rules. They use Redis's wording where Redis has an equivalent.
 const (
-	errACLLimit      = Static("there are up to 1000 users here, with 4 KiB of rules each")
-	errRule          = Static("Syntax error")
-	errAfterWildcard = Static("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid " +
+	errACLLimit      = reply.Static("there are up to 1000 users here, with 4 KiB of rules each")
+	errRule          = reply.Static("Syntax error")
+	errAfterWildcard = reply.Static("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid " +
 		"and does not have any effect. Try 'resetkeys' to start with an empty list of patterns")
-	errAfterAllChannels = Static("Adding a pattern after the * pattern (or the 'allchannels' flag) is not " +
+	errAfterAllChannels = reply.Static("Adding a pattern after the * pattern (or the 'allchannels' flag) is not " +
 		"valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels")
-	errCommand      = Static("Unknown command or category name in ACL")
-	errPasswordHash = Static("The password hash must be exactly 64 characters and contain only lowercase " +
+	errCommand      = reply.Static("Unknown command or category name in ACL")
+	errPasswordHash = reply.Static("The password hash must be exactly 64 characters and contain only lowercase " +
 		"hexadecimal characters")
-	errPassword = Static("The password you are trying to remove from the user does not exist")
+	errPassword = reply.Static("The password you are trying to remove from the user does not exist")
 )
 
 // applyRule returns a copy of the permissions with one ACL SETUSER rule applied.

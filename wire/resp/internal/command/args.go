@@ -1,0 +1,54 @@
+package command
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/reply"
+)
+
+// ParseInt parses a decimal integer as strictly as Redis does: spaces, a plus sign and leading zeros are invalid.
+func ParseInt(b []byte) (n int64, ok bool) {
+	digits := bytes.TrimPrefix(b, []byte("-"))
+	if len(digits) == 0 || len(digits) > 19 || digits[0] == '0' {
+		return 0, len(b) == 1 && b[0] == '0'
+	}
+	var sum uint64 // 19 decimal digits cannot overflow a uint64
+	for _, c := range digits {
+		if c < '0' || c > '9' {
+			return 0, false
+		}
+		sum = sum*10 + uint64(c-'0')
+	}
+	if len(digits) < len(b) {
+		return -int64(sum), sum <= 1<<63
+	}
+	return int64(sum), sum < 1<<63
+}
+
+// ArgIs reports whether arg equals word, ignoring case.
+func ArgIs(arg []byte, word string) bool {
+	return len(arg) == len(word) && strings.EqualFold(string(arg), word)
+}
+
+func SizeOf(args [][]byte) (size int) {
+	for _, arg := range args {
+		size += len(arg)
+	}
+	return size
+}
+
+// ParseDB parses a database number, and returns an error reply if it is invalid or out of range.
+func ParseDB(arg []byte) (uint8, error) {
+	switch n, isNumber := ParseInt(arg); {
+	case !isNumber:
+		return 0, reply.NotInteger
+	case int64(int32(n)) != n:
+		return 0, reply.Static("-ERR value is out of range, value must between -2147483648 and 2147483647\r\n")
+	case n < 0 || n >= wire.Databases:
+		return 0, reply.Static("-ERR DB index is out of range\r\n")
+	default:
+		return uint8(n), nil
+	}
+}

@@ -1,0 +1,31 @@
+package reply
+
+// A refusal is an error reply that Redis would not give to the same command, such as the reply to a command that
+// exceeds one of this server's limits. Applications do not expect refusals, so refusals must be hard to overlook:
+//
+//  1. A refusal never has the error code ERR. php-redis returns false for ERR, which frameworks such as Laravel ignore,
+//     but it throws an exception for the codes below.
+//  2. No code below starts with a code that client libraries retry or treat specially, such as BUSY, LOADING, TRYAGAIN
+//     or READONLY. A retry could apply a write twice.
+//  3. Every refusal is counted, and logged at a limited rate. The log message has only the code and the command's name,
+//     because the text of an error reply can contain keys and values.
+
+// These are the error codes of refusals.
+const (
+	CodeLimit       = "LIMIT"
+	CodeOverloaded  = "OVERLOADED"
+	CodeForbidden   = "FORBIDDEN"
+	CodeUnavailable = "UNAVAILABLE"
+	CodeInDoubt     = "INDOUBT"
+	CodeUnsupported = "UNSUPPORTED"
+	CodeDamaged     = "DAMAGED"
+	CodeNotYet      = "NOTYET"
+)
+
+// NotYetCauses lists the possible causes of a NOTYET reply. A store reports all of them with the same status.
+const NotYetCauses = "a node or proxy runs an older version, a node runs with -hold-level, or a custom store lacks " +
+	"store.Wide or store.Feed"
+
+// NoFeed is the reply to a command that needs the change feed or messages, if the store does not support them.
+const NoFeed = Static("-NOTYET publish/subscribe and client tracking are unavailable while " + NotYetCauses +
+	"\r\n")
