@@ -20,10 +20,11 @@
 //
 //   - parser.go splits the received bytes into arguments.
 //   - conn.go looks the command up, checks permissions, and queues the command if a MULTI is open.
-//   - commands.go holds the command table, and explains how to add a command.
+//   - commands.go holds the command table.
 //   - dispatch.go hands the command to package internal/core/keyspace, which executes each command, transaction or
 //     script atomically. Simple reads and writes of a string in database 0 take a fast path of one store request.
-//   - The cmd_*.go files hold the handlers, which use the methods in call.go to access records and build replies.
+//   - call.go calls the command's handler. The handlers of the data commands are in package internal/command, which
+//     explains how to add a command. The cmd_*.go files hold the handlers that need the connection or the server.
 //
 // outage.go lets commands wait while the store does not respond.
 //

@@ -32,6 +32,7 @@ func ArgIs(arg []byte, word string) bool {
 	return len(arg) == len(word) && strings.EqualFold(string(arg), word)
 }
 
+// SizeOf returns the total size of args in bytes.
 func SizeOf(args [][]byte) (size int) {
 	for _, arg := range args {
 		size += len(arg)

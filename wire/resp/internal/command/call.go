@@ -79,6 +79,7 @@ type Write struct {
 // errType is the reply to a command whose key holds a value of the wrong type.
 const errType = reply.Static("-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")
 
+// BadKey is the reply to a command whose key is too long.
 const BadKey = reply.Static("-LIMIT a key has up to 4096 bytes here\r\n")
 
 // CheckKey returns an error reply if key is too long or reserved for distcache's internal use. It returns "" for
@@ -170,8 +171,8 @@ func (c *Call) put(key []byte, r *wire.Record, events ...notify.Code) error {
 	return c.putAnySize(key, r, events...)
 }
 
-// putAnySize is like put but does not enforce Config.MaxValue. Use it if the size has been checked already, or to store
-// an existing value again.
+// putAnySize is like put but does not enforce Settings.MaxValue. Use it if the size has been checked already, or to
+// store an existing value again.
 func (c *Call) putAnySize(key []byte, r *wire.Record, events ...notify.Code) error {
 	n, err := c.name(key)
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 //     again. A handler cannot turn this condition into a reply. An individual command is rejected only if it needs more
 //     than the budget can ever provide.
 
+// These are the limits on a reply, and the estimates with which commands reserve memory.
 const (
 	maxReply       = 32 << 20 // maximum bytes in a reply
 	unchargedReply = 64 << 10 // replies up to this many bytes are not charged to the memory budget
@@ -83,7 +84,7 @@ const ReplyCopies = 2
 
 // Fits reports whether n more bytes may be appended to the command's reply, and reserves memory for them.
 //
-// If the bytes do not fit, fits sets c.ReplyFull, and the client will get an error instead of the reply. A handler that
+// If the bytes do not fit, Fits sets c.ReplyFull, and the client will get an error instead of the reply. A handler that
 // appends in an unbounded loop must stop once c.ReplyFull is set.
 func (c *Call) Fits(n int) bool {
 	if c.Direct || c.ReplyFull {

@@ -12,7 +12,7 @@ import (
 // entries. LMOVE, SMOVE and queue scripts write a second collection in the same commit.
 const drainHeadroom = 128 << 10
 
-// maxCollectionSize returns the maximum size in bytes of a flat or paged collection. Config.MaxValue limits a paged
+// maxCollectionSize returns the maximum size in bytes of a flat or paged collection. Settings.MaxValue limits a paged
 // collection only if it is below its default.
 func (c *Call) maxCollectionSize(kind wire.Type, paged bool) int {
 	switch limit := c.Settings.MaxValue; {

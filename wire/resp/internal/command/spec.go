@@ -41,7 +41,7 @@ type Spec struct {
 	// store request, which avoids a transaction. It returns false if the arguments do not allow that.
 	//
 	// When the store has responded, a read builds its reply with the handler in the field Do. A write uses the handler
-	// in the field stored, whose boolean argument says whether the write's condition (such as NX) was met.
+	// in the field Stored, whose boolean argument says whether the write's condition (such as NX) was met.
 	Request func(*Call, *store.Request) bool
 	Stored  func(*Call, bool)
 

@@ -29,8 +29,7 @@ func streamCommands() []*Spec {
 		{Name: "xreadgroup", Arity: -7, Keys: NoKeys, MoreKeys: readKeys, Blocks: BlockOption, Writes: true,
 			Frees: true, Do: (*Call).xread},
 
-		// The handlers of the following commands are in stream_group.go, stream_claim.go and
-		// stream_info.go.
+		// The handlers of the following commands are in stream_group.go, stream_claim.go and stream_info.go.
 		{Name: "xgroup", Arity: -2, Subcommands: xgroupSubcommands, Help: xgroupHelp},
 		{Name: "xack", Arity: -4, Keys: OneKey, Writes: true, Frees: true, Do: (*Call).xack},
 		{Name: "xpending", Arity: -3, Keys: OneKey, Do: (*Call).xpending},

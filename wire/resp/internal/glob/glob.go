@@ -1,3 +1,4 @@
+// Package glob matches strings against the patterns of Redis commands such as KEYS and PSUBSCRIBE, in bounded time.
 package glob
 
 import "strings"

@@ -27,5 +27,4 @@ const NotYetCauses = "a node or proxy runs an older version, a node runs with -h
 	"store.Wide or store.Feed"
 
 // NoFeed is the reply to a command that needs the change feed or messages, if the store does not support them.
-const NoFeed = Static("-NOTYET publish/subscribe and client tracking are unavailable while " + NotYetCauses +
-	"\r\n")
+const NoFeed = Static("-NOTYET publish/subscribe and client tracking are unavailable while " + NotYetCauses + "\r\n")

@@ -1,3 +1,5 @@
+// Package reply encodes Redis replies in RESP2 and RESP3. It also holds the error replies and error codes that the
+// server and the data commands share.
 package reply
 
 import (
@@ -34,6 +36,7 @@ const (
 	SlowPattern     = Static("-LIMIT it takes too long to look for this pattern\r\n")
 )
 
+// AppendBulk appends s as a bulk string.
 func AppendBulk[T string | []byte](dst []byte, s T) []byte {
 	dst = AppendHeader(dst, '$', len(s))
 	return append(append(dst, s...), "\r\n"...)
@@ -54,6 +57,7 @@ func AppendHeader[T int | int64](dst []byte, kind byte, n T) []byte {
 // A Dialect is the protocol version, RESP2 or RESP3, that a client has chosen.
 type Dialect struct{ RESP3 bool }
 
+// Protocol returns the version number, 2 or 3.
 func (d Dialect) Protocol() int64 {
 	if d.RESP3 {
 		return 3
@@ -61,6 +65,7 @@ func (d Dialect) Protocol() int64 {
 	return 2
 }
 
+// AppendNull appends a null, which is the reply for a missing value.
 func (d Dialect) AppendNull(dst []byte) []byte {
 	if d.RESP3 {
 		return append(dst, "_\r\n"...)
@@ -104,6 +109,7 @@ func CodedError(code, text string) Static {
 	return Static("-" + code + " " + strings.NewReplacer("\r", " ", "\n", " ").Replace(text) + "\r\n")
 }
 
+// WrongArity returns the error reply for a call of the named command with the wrong number of arguments.
 func WrongArity(name string) Static {
 	return Static("-ERR wrong number of arguments for '" + name + "' command\r\n")
 }
