@@ -48,19 +48,20 @@ type Call struct {
 
 	// The server reads these fields after the handler has returned.
 
-	Outcome      wire.Status // the result for the statistics; a blocking command waits if it is wire.NotOK
-	ReplyFull    bool        // whether the reply exceeded its size limit or the memory budget
-	Starved      bool        // whether the command must wait for memory that other commands hold
 	Out          []byte      // the RESP-encoded reply built so far
 	Written      []Write     // the handler's writes, for client-side caching
 	ReplyCharged int         // bytes of the reply that are charged to the memory budget
 	Scratch      int         // bytes of scratch space that are charged to the memory budget
+	Outcome      wire.Status // the result for the statistics; a blocking command waits if it is wire.NotOK
+	ReplyFull    bool        // whether the reply exceeded its size limit or the memory budget
+	Starved      bool        // whether the command must wait for memory that other commands hold
 
+	// lookups counts the keys that the command has looked up, and wraps around. The request's deadline is checked on
+	// every 16th lookup.
+	lookups uint8
 	// copied is the size in bytes of the largest value that this command has read in order to modify it. Memory for a
 	// modified copy of that size is already reserved.
-	copied int
-	// lookups counts the keys that the command has looked up. The request's deadline is checked on every 16th lookup.
-	lookups int
+	copied int32
 }
 
 // Settings holds the settings of a server that handlers need. Handlers must not modify it.
@@ -151,10 +152,10 @@ func (c *Call) find(key []byte, value bool) (r *wire.Record, err error) {
 	}
 	if c.Outcome = wire.OK; r == nil {
 		c.Outcome = wire.NotOK
-	} else if size := len(r.Value); value && c.Spec.Writes && size > c.copied {
+	} else if size := int32(len(r.Value)); value && c.Spec.Writes && size > c.copied {
 		// A write command copies the value in order to modify it. Reserve twice the value's size, minus what was
 		// already reserved for an earlier value.
-		if err := c.Reserve(2 * (size - c.copied)); err != nil {
+		if err := c.Reserve(2 * int(size-c.copied)); err != nil {
 			return nil, err
 		}
 		c.copied = size
