@@ -177,10 +177,7 @@ func (f *deployment) start(c *container) {
 // restart stops container c and starts it again at a new IP address.
 func (f *deployment) restart(c *container) {
 	f.t.Helper()
-	testutil.OK(f.t, c.process.Process.Signal(syscall.SIGTERM))
-	if err := c.process.Wait(); err != nil {
-		f.t.Errorf("%s: %v", c.names[0], err)
-	}
+	f.stop(c)
 	f.assignAddress(c)
 	f.start(c)
 }
@@ -262,6 +259,7 @@ func TestCompose(t *testing.T) {
 		f.certify(c, "/certs", role, name, name)
 	}
 	f.checkRollingRestart()
+	f.checkRepair("docker compose run --rm --entrypoint dc_admin cache2", nil)
 }
 
 func TestStatefulSet(t *testing.T) {
@@ -306,4 +304,11 @@ func TestStatefulSet(t *testing.T) {
 	f.add(web)
 	f.certify(web, "/certs", "client", "web")
 	f.checkRollingRestart()
+
+	var repair struct {
+		Spec struct{ Containers []struct{ Args []string } }
+	}
+	read(t, "kubernetes-repair.yaml", &repair)
+	idle := slices.Concat(f.image.entrypoint, repair.Spec.Containers[0].Args)
+	f.checkRepair("kubectl exec distcache-repair -- dc_admin", idle)
 }
