@@ -239,8 +239,6 @@ func (c *call) fromScript(args [][]byte, d reply.Dialect, readOnly bool, r *perm
 	case !r.mayUse(cmd, args):
 		refused = "-ERR The user executing the script can't access at least one of the keys mentioned in the " +
 			"command arguments\r\n"
-	case serverWide[cmd.Name] && c.Tx.Rights().All("send "+cmd.Name) != nil:
-		refused = noAccess
 	case !r.mayUseChannels(cmd, args):
 		refused = "-ERR The user executing the script can't publish to the channel mentioned in the command\r\n"
 	default:

@@ -166,7 +166,7 @@ func (t *trackingTable) join(ctx context.Context, since time.Time, tr *tracker, 
 		if t.clock.Load() == nil {
 			t.clock.Store(&changeClock{seed: maphash.MakeSeed()})
 		}
-		t.trackers[tr] = struct{}{}
+		t.trackers[tr], tr.readable = struct{}{}, tr.readable|tr.cc.rights().Readable()
 		for _, a := range joined {
 			t.audiences[a.scope], a.trackers[tr] = a, struct{}{}
 		}
@@ -376,6 +376,22 @@ func (t *trackingTable) OnGap() {
 	t.invalidateAll(anyDB)
 }
 
+// OnRefusal closes the tracking connections, because the proxy has lost all access.
+func (t *trackingTable) OnRefusal() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for tr := range t.trackers {
+		tr.disconnect()
+	}
+	return false // The subscriptions end with their last tracker.
+}
+
+// disconnect makes the client drop its cache, and closes its connection.
+func (tr *tracker) disconnect() {
+	tr.send(nil)
+	tr.cc.conn.End("")
+}
+
 // OnFailure invalidates all caches, because changes are not reported until the feed works again. The hub keeps calling
 // OnFailure until then.
 func (t *trackingTable) OnFailure() {
@@ -419,6 +435,8 @@ type tracker struct {
 	window *loopWindow // not nil while a write of a NOLOOP connection is in progress
 	// lastFlush is the value of trackingTable.lastFlush when a flush last invalidated the whole cache.
 	lastFlush uint64
+	// readable holds the databases whose changes the access rules have let the tracker follow since their last change.
+	readable uint32
 }
 
 func (tr *tracker) budget() *budget.Budget { return tr.cc.conn.Budget() }

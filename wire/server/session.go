@@ -29,6 +29,7 @@ type session struct {
 	lastKey uint64
 
 	watches atomic.Int32 // number of WATCH requests that are executing
+	losses  losses
 
 	// farewellUID is 0 unless the client has asked to be notified of a shutdown. Otherwise it is the UID of that
 	// request plus 1. The server sends the notice as a second response to that request.

@@ -104,7 +104,7 @@ func (r *watchRequest) events(ctx context.Context, wait time.Duration) ([]wire.E
 	defer cancel()
 	defer context.AfterFunc(s.stopping, cancel)()
 
-	events, next, err := s.eventsAs(ctx, r.sess.conn.Client(), &r.Watch)
+	events, next, err := r.sess.events(ctx, &r.Watch)
 	if s.cfg.PrivateRecords {
 		events = slices.DeleteFunc(events, func(e wire.Event) bool { return internalkey.IsReserved(e.Key) })
 	}

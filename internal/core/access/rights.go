@@ -76,8 +76,8 @@ func newRights(c *Client, p *Policy) *Rights {
 // Unrestricted reports whether the client may do everything.
 func (r *Rights) Unrestricted() bool { return r == nil || r.all }
 
-// hasAny reports whether the client may do anything at all.
-func (r *Rights) hasAny() bool {
+// HasAny reports whether the client may do anything at all.
+func (r *Rights) HasAny() bool {
 	if r.Unrestricted() {
 		return true
 	}
@@ -98,7 +98,7 @@ func (r *Rights) refuse(format string, args ...any) error {
 
 // Any refuses a client that is blocked or has no rights. It is the check for requests that concern no data.
 func (r *Rights) Any() error {
-	if r.hasAny() {
+	if r.HasAny() {
 		return nil
 	}
 	return r.refuse("a rule that allows it anything")
@@ -126,6 +126,14 @@ func (r *Rights) Sessions(m Mode) error {
 // MayUseDatabase reports whether the client may access the database db, or the pages in it.
 func (r *Rights) MayUseDatabase(db uint8, m Mode) bool {
 	return r.Unrestricted() || r.grants[m].databases&(1<<(db%wire.Databases)) != 0
+}
+
+// Readable returns the databases that the client may read. Bit n stands for database n.
+func (r *Rights) Readable() uint32 {
+	if r.Unrestricted() {
+		return 1<<wire.Databases - 1
+	}
+	return uint32(r.grants[Read].databases)
 }
 
 // Database checks an access to the database db as a whole, such as a scan.
@@ -168,9 +176,9 @@ func (r *Rights) MayUseRecord(db uint8, key string, m Mode) bool {
 	case key == internalkey.Functions:
 		return m == Read && r.grants[Read].databases != 0
 	case virtualkey.Is(key), reservation.IsMarker(key):
-		return m == Read && r.hasAny()
+		return m == Read && r.HasAny()
 	case strings.HasPrefix(key, internalkey.ScopedSubscribersPrefix):
-		return r.hasAny() && strings.HasPrefix(key[len(internalkey.ScopedSubscribersPrefix):], r.scope)
+		return r.HasAny() && strings.HasPrefix(key[len(internalkey.ScopedSubscribersPrefix):], r.scope)
 	}
 	if set, ok := strings.CutPrefix(key, internalkey.TicketsPrefix); ok {
 		return slices.Contains(r.grants[m].tickets, set)
@@ -277,15 +285,15 @@ func (r *Rights) Channel(channel string, m Mode) error {
 	return r.refuse("%v access to a channel", m)
 }
 
-// Sees reports whether the client may learn of the event e.
-func (r *Rights) Sees(e *wire.Event) bool {
+// Sees reports whether the client may learn of an event with the given kind, database and key.
+func (r *Rights) Sees(kind wire.Kinds, db uint8, key string) bool {
 	switch {
-	case e.Kind&wire.SessionKinds != 0:
+	case kind&wire.SessionKinds != 0:
 		return r.MayUseSessions(Read)
-	case e.Kind == wire.Published:
-		return r.MayUseChannel(e.Key, Read)
+	case kind == wire.Published:
+		return r.MayUseChannel(key, Read)
 	}
-	return r.MayUseRecord(e.DB, e.Key, Read)
+	return r.MayUseRecord(db, key, Read)
 }
 
 // Filter refuses a filter that asks only for events that the client may not see. A filter that it accepts may still
@@ -293,27 +301,17 @@ func (r *Rights) Sees(e *wire.Event) bool {
 func (r *Rights) Filter(f *wire.Filter) error {
 	records := f.Kinds&^(wire.SessionKinds|wire.Published) != 0
 	switch {
-	case r.MayFollow(f):
-		return nil
-	case !r.hasAny():
+	case r.Unrestricted(), !r.HasAny():
 		return r.Any()
+	case f.Kinds == 0, f.Kinds&wire.SessionKinds != 0 && r.MayUseSessions(Read), records && f.DB == wire.AnyDB,
+		f.Kinds&wire.Published != 0 && r.mayHear(f):
+		return nil
 	case records:
 		return r.Record(f.DB, f.Prefix, Read)
 	case f.Kinds&wire.Published != 0:
 		return r.refuse("read access to a channel")
 	}
 	return r.Sessions(Read)
-}
-
-// MayFollow reports whether Filter accepts f.
-func (r *Rights) MayFollow(f *wire.Filter) bool {
-	if r.Unrestricted() || !r.hasAny() {
-		return r.Unrestricted()
-	}
-	records := f.Kinds&^(wire.SessionKinds|wire.Published) != 0
-	return f.Kinds == 0 || f.Kinds&wire.SessionKinds != 0 && r.MayUseSessions(Read) ||
-		records && (f.DB == wire.AnyDB || r.MayUseRecord(f.DB, f.Prefix, Read)) ||
-		f.Kinds&wire.Published != 0 && r.mayHear(f)
 }
 
 // serverChannels holds the prefixes of the channels on which a Redis server sends its own messages, such as keyspace

@@ -100,12 +100,33 @@ func SmallOnly(ctx context.Context) context.Context {
 // IsSmallOnly reports whether ctx was derived from a result of [SmallOnly].
 func IsSmallOnly(ctx context.Context) bool { return ctx.Value(smallOnlyKey{}) != nil }
 
+// A Selector reports whether a watcher may learn of an event. It must be fast. A nil Selector selects all events.
+type Selector func(kind wire.Kinds, db uint8, key string) bool
+
+type selectorKey struct{}
+
+// Select returns a context with which a request for events ignores the events that s does not select. Such an event
+// affects neither the response nor its timing.
+func Select(ctx context.Context, s Selector) context.Context {
+	return context.WithValue(ctx, selectorKey{}, s)
+}
+
+func selectorOf(ctx context.Context) Selector {
+	s, _ := ctx.Value(selectorKey{}).(Selector)
+	return s
+}
+
+// matches reports whether s and one of the filters select e.
+func (s Selector) matches(filters []wire.Filter, e *event) bool {
+	return wire.MatchesAny(filters, e.kind, e.db, e.key) && (s == nil || s(e.kind, e.db, string(e.key)))
+}
+
 // An Opener decrypts the sealed data of a message. It must not modify data.
 type Opener func(db uint8, channel, data []byte) ([]byte, error)
 
 // Read returns the events after the position after that match any of the filters, and the position to continue from. It
 // ignores entries whose index exceeds upTo, and keeps within the limits of a WATCH response. It does not wait,
-// and uses ctx only for [SmallOnly].
+// and uses ctx only for [SmallOnly] and [Select].
 //
 // upTo must be the index of the store's latest change at some time during the request, and the ring must have been
 // given all entries up to that index. Read returns wire.Missed if after is beyond upTo, is before the floor, or comes
@@ -135,6 +156,7 @@ func (r *Ring) scan(ctx context.Context, after wire.Position, upTo uint64, filte
 		return nil, after, false, wire.Missed
 	}
 	kinds, smallOnly, size, comparisons := wire.KindsOf(filters), IsSmallOnly(ctx), 0, 0
+	selector := selectorOf(ctx)
 	for next = after; c.advance(); next = c.at {
 		if c.at.Number == 0 || c.kind&kinds == 0 {
 			continue
@@ -142,7 +164,7 @@ func (r *Ring) scan(ctx context.Context, after wire.Position, upTo uint64, filte
 		if comparisons += len(filters); comparisons > maxComparisons {
 			return events, next, true, nil
 		}
-		if !wire.MatchesAny(filters, c.kind, c.db, c.key) {
+		if !selector.matches(filters, &c.event) {
 			continue
 		}
 		if c.kind != wire.Published && kinds&wire.Notified == 0 {

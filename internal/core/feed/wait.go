@@ -18,9 +18,10 @@ const (
 
 // A waiter is a watcher that waits for a matching event.
 type waiter struct {
-	filters []wire.Filter
-	kinds   wire.Kinds    // all kinds that the filters select
-	woken   chan struct{} // closed when the waiter is removed from Ring.waiters
+	filters  []wire.Filter
+	selector Selector
+	kinds    wire.Kinds    // all kinds that the filters select
+	woken    chan struct{} // closed when the waiter is removed from Ring.waiters
 
 	ilist.Links[waiter]
 }
@@ -56,7 +57,7 @@ func (r *Ring) Wait(ctx context.Context, after wire.Position, filters []wire.Fil
 		return false
 	}
 	// Register before the scan, so that no event can arrive unnoticed between the scan and the wait.
-	w := &waiter{filters: filters, kinds: wire.KindsOf(filters), woken: make(chan struct{})}
+	w := &waiter{filters: filters, selector: selectorOf(ctx), kinds: wire.KindsOf(filters), woken: make(chan struct{})}
 	newest, ok := r.register(w)
 	if !ok {
 		return false
@@ -127,7 +128,7 @@ func (w *waiter) mayWant(events []byte, comparisons *int) bool {
 	for len(events) > 0 {
 		events = events[e.decode(events):]
 		*comparisons += len(w.filters)
-		if *comparisons > maxWakeComparisons || wire.MatchesAny(w.filters, e.kind, e.db, e.key) {
+		if *comparisons > maxWakeComparisons || w.selector.matches(w.filters, &e) {
 			return true
 		}
 	}

@@ -80,7 +80,7 @@ func coveringFilters(subs []*Subscription) []wire.Filter {
 	return f.filters
 }
 
-// handleRefusal is called when the store has refused the hub's filter. It reports a gap to the clients whose
+// handleRefusal is called when the store has refused the hub's filter. It tells the clients whose
 // subscriptions are refused, lets the waiters find out for themselves, and then drops the subscriptions that have ended
 // from the filter.
 func (h *Hub) handleRefusal() {
@@ -101,7 +101,7 @@ func (h *Hub) handleRefusal() {
 	h.narrow()
 }
 
-// blame reports a gap to those of clients whose subscriptions the store refuses. It finds them by bisection.
+// blame calls OnRefusal for those of clients whose subscriptions the store refuses. It finds them by bisection.
 func (h *Hub) blame(clients []*Client) {
 	var subs []*Subscription
 	h.mu.Lock()
@@ -124,7 +124,9 @@ func (h *Hub) blame(clients []*Client) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !clients[0].closed {
-		clients[0].listener.OnGap()
+	if c := clients[0]; !c.closed && c.listener.OnRefusal() {
+		for s := range c.active {
+			c.deactivate(s)
+		}
 	}
 }

@@ -49,6 +49,9 @@ type Listener interface {
 	OnDelivered()
 	// OnGap is called if events may have been lost. The subscriptions stay active.
 	OnGap()
+	// OnRefusal is called if the access rules no longer allow one of the client's subscriptions. If it returns true,
+	// all of the client's subscriptions end.
+	OnRefusal() (end bool)
 	// OnFailure is called after each failed request for events. No event has been lost yet, but events are late.
 	OnFailure()
 }

@@ -54,10 +54,11 @@ func (f *filter) insert(next wire.Filter) (widened bool) {
 	return true
 }
 
-// covers reports whether a selects every event that b selects.
+// covers reports whether a makes b unnecessary. A filter for all databases does not replace a filter for one database,
+// which a node must be able to refuse; see access.go.
 func covers(a, b *wire.Filter) bool {
 	switch {
-	case b.Kinds&^a.Kinds != 0, a.DB != b.DB && a.DB != AnyDB:
+	case b.Kinds&^a.Kinds != 0, a.DB != b.DB:
 		return false
 	case a.Exact:
 		return b.Exact && a.Prefix == b.Prefix

@@ -134,6 +134,8 @@ func (r *recorder) OnGap() {
 	r.OnDelivered()
 }
 
+func (r *recorder) OnRefusal() bool { return true }
+
 func (r *recorder) OnFailure() { r.failures.Add(1) }
 
 // take returns and forgets the notes so far.

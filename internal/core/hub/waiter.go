@@ -271,6 +271,9 @@ func (l queueListener) OnGap() {
 
 func (queueListener) OnDelivered() {}
 
+// OnRefusal does nothing, because the hub then wakes all waiters.
+func (queueListener) OnRefusal() bool { return false }
+
 // OnFailure does nothing, because the hub then polls the keys.
 func (queueListener) OnFailure() {}
 

@@ -111,7 +111,7 @@ func (b *batch) isFull() bool {
 // transactions. If txn fails, its changes are rolled back. The commit still checks the records that txn read, because
 // they may have caused the failure.
 func (b *batch) run(txn *Txn) {
-	t := &Tx{b: b, txn: txn, firstNotification: len(b.notifications), rights: txn.Client.Latest()}
+	t := &Tx{b: b, txn: txn, firstNotification: len(b.notifications)}
 	b.payer = txn.Memory
 	if txn.isAbandoned() {
 		txn.err = ErrAbandoned

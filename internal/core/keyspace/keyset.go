@@ -26,7 +26,7 @@ func keySetName(db uint8) store.Name { return store.Name{DB: db, Key: virtualkey
 // Scan returns one step of a scan of database db, like the Scan method of [store.Keyspace]. It omits distcache's
 // internal keys (see [store.IsOwn]). The transaction is retried if a key is created or deleted before it commits.
 func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
-	if err := t.rights.Database(db, access.Read); err != nil {
+	if err := t.Rights().Database(db, access.Read); err != nil {
 		return nil, 0, err
 	}
 	b := t.b
@@ -59,7 +59,7 @@ func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []st
 // calls without forcing a retry of the transaction. If the batch has already accessed other records, ScanAlone is the
 // same as Scan.
 func (t *Tx) ScanAlone(db uint8, cursor uint64, count int, prefix string) ([]store.Found, uint64, error) {
-	if len(t.b.entries) > 0 || slices.Contains(t.b.emptied[:], true) || !t.rights.MayUseDatabase(db, access.Read) {
+	if len(t.b.entries) > 0 || slices.Contains(t.b.emptied[:], true) || !t.Rights().MayUseDatabase(db, access.Read) {
 		return t.Scan(db, cursor, count, prefix)
 	}
 	return t.b.scan(db, cursor, count, prefix)
@@ -99,7 +99,7 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 // Size returns the number of records in database db, not counting the record named by the parameter hidden. If another
 // client creates or deletes a key before the commit, the transaction is retried.
 func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
-	if err := t.rights.Database(db, access.Read); err != nil {
+	if err := t.Rights().Database(db, access.Read); err != nil {
 		return 0, err
 	}
 	b := t.b
@@ -147,10 +147,10 @@ func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 // Count returns key statistics for all databases. Concurrent writes do not force a retry of the transaction, so the
 // numbers may be inexact while other clients write. The databases that the client may not read count as empty.
 func (t *Tx) Count() (all [wire.Databases]store.Count, err error) {
-	if err := t.rights.Any(); err != nil {
+	if err := t.Rights().Any(); err != nil {
 		return all, err
 	}
-	defer t.rights.HideCounts(&all)
+	defer t.Rights().HideCounts(&all)
 	b := t.b
 	if all, err = b.countStored(); err != nil {
 		return all, err

@@ -39,7 +39,7 @@ func (t *Tx) Publish(db uint8, channel, data []byte) error {
 	if err := p.CheckWide(); err != nil {
 		return err
 	}
-	if err := t.rights.Channel(string(channel), access.Write); err != nil {
+	if err := t.Rights().Channel(string(channel), access.Write); err != nil {
 		return err
 	}
 	if !b.supports(wideRequests) {

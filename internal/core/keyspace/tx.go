@@ -17,9 +17,9 @@ import (
 type Tx struct {
 	b      *batch
 	txn    *Txn
-	rights *access.Rights
-	undo   []entry     // the undo log: the state of entries before this Tx changed them
-	marks  []savepoint // the open savepoints
+	rights *access.Rights // nil until Rights is called
+	undo   []entry        // the undo log: the state of entries before this Tx changed them
+	marks  []savepoint    // the open savepoints
 	// firstNotification is the number of the batch's notifications that earlier transactions have made.
 	firstNotification int
 	// pageUndo holds the undo logs for pages: first for the whole transaction, then for each open savepoint.
@@ -43,7 +43,7 @@ func (t *Tx) Get(n store.Name) (*wire.Record, error) { return t.get(n, true) }
 func (t *Tx) Look(n store.Name) (*wire.Record, error) { return t.get(n, false) }
 
 func (t *Tx) get(n store.Name, value bool) (*wire.Record, error) {
-	if err := t.rights.Record(n.DB, n.Key, access.Read); err != nil {
+	if err := t.Rights().Record(n.DB, n.Key, access.Read); err != nil {
 		return nil, err
 	}
 	return t.b.get(n, value)
@@ -52,7 +52,7 @@ func (t *Tx) get(n store.Name, value bool) (*wire.Record, error) {
 // Fetch prefetches the named records in one read, so that later calls of Get and Look need no round trip. It reads
 // their values too if values is true. Fetch is only an optimization.
 func (t *Tx) Fetch(names []store.Name, values bool) error {
-	if err := mayRead(t.rights, names); err != nil {
+	if err := mayRead(t.Rights(), names); err != nil {
 		return err
 	}
 	how := store.How(0)
@@ -66,7 +66,7 @@ func (t *Tx) Fetch(names []store.Name, values bool) error {
 // keeps its exact expiry time. The Tx retains r and its value until the transaction finishes. Put fails, without
 // effect, with an error of [wire.Part.CheckWide], ErrKeyLength, ErrTooLarge or [budget.ErrBusy].
 func (t *Tx) Put(n store.Name, r *wire.Record) error {
-	if err := t.rights.Record(n.DB, n.Key, access.Write); err != nil {
+	if err := t.Rights().Record(n.DB, n.Key, access.Write); err != nil {
 		return err
 	}
 	if err := t.b.checkName(n); err != nil {
@@ -136,7 +136,7 @@ func (t *Tx) reserveWrite(size int) error {
 
 // Empty deletes all records of database db. It fails only with wire.Denied.
 func (t *Tx) Empty(db uint8) error {
-	err := t.rights.Database(db, access.Write)
+	err := t.Rights().Database(db, access.Write)
 	if err == nil {
 		t.b.empty(db, t)
 	}
