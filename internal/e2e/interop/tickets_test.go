@@ -106,7 +106,7 @@ func rotate(ctx context.Context, at endpoints) error {
 		return err
 	}
 	_, script, _ := strings.Cut(string(docs), "    #!/bin/sh\n")
-	script, _, found := strings.Cut(script, "\n\n")
+	script, _, found := strings.Cut(script+"\n", "\n\n")
 	if !found {
 		return fmt.Errorf("docs/tls-sessions.md has no script")
 	}
