@@ -132,7 +132,7 @@ func (sess *session) handle(m *wire.Message) (err error) {
 		return err
 	}
 	key := maphash.Bytes(s.seed, r.ID)
-	if client := sess.conn.Client(); !client.MaySend(&r) || sess.current.authorizeID(client.Latest()) != nil {
+	if client := sess.conn.Client(); !sess.isAllowed(client, &r, key) {
 		sess.begin(r, key, client)
 		return nil
 	}

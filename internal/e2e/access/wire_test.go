@@ -313,6 +313,26 @@ func TestPipelinedWireRequestsAfterAChange(t *testing.T) {
 	})
 }
 
+// TestPipelineOnAnIdleNodeIsJoined sends writes of one session to a node that must first confirm its rules.
+func TestPipelineOnAnIdleNodeIsJoined(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		const writes = 200
+		s := newSite(t, 3)
+		c := s.direct("", s.Followers()[0]).raw()
+		time.Sleep(time.Second)
+		before := s.Leader().Status().Applied
+		c.send(slices.Repeat([]request{add("k"), {"k", wire.OpRemove, []byte("k")}}, writes/2)...)
+		for range writes {
+			if status, _ := c.receive(); status != wire.OK {
+				t.Fatalf("status %d", status)
+			}
+		}
+		if entries := s.Leader().Status().Applied - before; entries > writes/10 {
+			t.Errorf("%d log entries for %d writes", entries, writes)
+		}
+	})
+}
+
 func TestReadOnlyRightsRefuseEveryWireWrite(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newRuledSite(t, 1)
