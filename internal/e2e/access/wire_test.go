@@ -94,7 +94,8 @@ func load(key string) request {
 }
 
 func put(key string) request {
-	return request{key, wire.OpStore, append(wire.AppendStore(nil, []byte(key), new(wire.Record), wire.Condition{}), 'v')}
+	head := wire.AppendStore(nil, []byte(key), new(wire.Record), wire.Condition{})
+	return request{key, wire.OpStore, append(head, 'v')}
 }
 
 func erase(key string) request {
@@ -170,7 +171,8 @@ func writesOf(n store.Name) (all []request) {
 
 // addPagedList stores a large list in database db, and returns its root and the name of one of its pages.
 func (s *site) addPagedList(db uint8) (root wire.Record, page store.Name) {
-	s.direct("root").connect(fmt.Sprint("SELECT ", db), "RPUSH paged"+strings.Repeat(" "+strings.Repeat(secret, 250), 300))
+	element := strings.Repeat(secret, 250)
+	s.direct("root").connect(fmt.Sprint("SELECT ", db), "RPUSH paged"+strings.Repeat(" "+element, 300))
 	pages, err := s.Leader().ListPages(s.context(), db)
 	testutil.OK(s.t, err)
 	roots, err := s.Leader().Read(s.context(), []store.Name{{DB: db, Key: "paged"}}, store.Values|store.Roots)
@@ -198,7 +200,8 @@ func forbiddenRequests(page store.Name) []request {
 		{DB: 0, Key: virtualkey.KeySet}, {DB: 1, Key: virtualkey.KeySet},
 		{DB: 0, Key: internalkey.Access}, {DB: 3, Key: internalkey.Access},
 		{DB: 0, Key: internalkey.TicketsPrefix + "shop"}, {DB: 0, Key: internalkey.TicketsPrefix + "blog2"},
-		{DB: 3, Key: internalkey.TicketsPrefix + "blog"}, {DB: 0, Key: internalkey.TicketReportsPrefix + "shop\x00blog"},
+		{DB: 3, Key: internalkey.TicketsPrefix + "blog"},
+		{DB: 0, Key: internalkey.TicketReportsPrefix + "shop\x00blog"},
 		{DB: 0, Key: internalkey.ScopedSubscribersPrefix + strings.Repeat("s", 16)},
 		{DB: 0, Key: internalkey.Prefix + "of a later release"}, {DB: 0, Key: internalkey.Prefix + "blog"},
 	} {
@@ -221,7 +224,8 @@ func forbiddenRequests(page store.Name) []request {
 		{Kinds: wire.RecordKinds, DB: 1}, {Kinds: wire.Emptied, DB: 0}, {Kinds: wire.Notified, DB: 1},
 		{Kinds: wire.Stored, DB: 1, Prefix: secret, Exact: true}, {Kinds: wire.SessionKinds, DB: wire.AnyDB},
 		{Kinds: wire.SessionAdded, DB: 3}, {Kinds: wire.Published, Prefix: "shop:"},
-		{Kinds: wire.Published, DB: 3, Prefix: "blog", Exact: true}, {Kinds: wire.Published, DB: wire.AnyDB, Prefix: "s"},
+		{Kinds: wire.Published, DB: 3, Prefix: "blog", Exact: true},
+		{Kinds: wire.Published, DB: wire.AnyDB, Prefix: "s"},
 		{Kinds: wire.Stored, Prefix: internalkey.Access}, {Kinds: wire.Stored, Prefix: internalkey.TicketsPrefix},
 	} {
 		all = append(all, watch(wire.Position{}, f), watch(wire.Position{}, wire.Filter{Kinds: wire.Stored, DB: 3}, f))
@@ -374,8 +378,9 @@ func TestClientWithoutRightsOnTheWire(t *testing.T) {
 		for _, name := range []string{"nobody", "", "root"} {
 			c := s.direct(name).raw()
 			for _, r := range []request{{op: wire.OpRegister}, {op: wire.OpCount}, change(), watch(wire.Position{}),
-				read(0, store.Name{Key: virtualkey.Copies}), load(virtualkey.Copies), load(internalkey.SubscribersPrefix),
-				read(0, store.Name{DB: wire.PageDB(0), Key: virtualkey.MissingPage})} {
+				read(0, store.Name{Key: virtualkey.Copies}), load(virtualkey.Copies),
+				read(0, store.Name{DB: wire.PageDB(0), Key: virtualkey.MissingPage}),
+				load(internalkey.SubscribersPrefix)} {
 				c.want(r, wire.Denied)
 			}
 			if rest := c.want(scan(0, internalkey.TicketsPrefix), wire.OK); !bytes.Equal(rest, make([]byte, 8)) {
