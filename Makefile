@@ -204,7 +204,10 @@ fuzz: ## run each fuzz target for FUZZTIME (10s)
 bench: ## run all Go benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-bench-peers: build ## compare with Valkey, etcd and Redis in ROUNDS (5) alternating rounds of DURATION (2s)
+bin/etcd: $(wildcard loadtest/peers/etcd/*)
+	cd loadtest/peers/etcd && $(GO) build -o ../../../bin/etcd .
+
+bench-peers: build bin/etcd ## compare with Valkey, etcd and Redis in ROUNDS (5) alternating rounds of DURATION (2s)
 	@cd loadtest/peers && $(GO) build -o ../../bin/peers .
 	@$(if $(PEERFLAGS),,./bin/peers -rounds $(ROUNDS) -duration $(DURATION) -web && echo)
 	@exec ./bin/peers -rounds $(ROUNDS) -duration $(DURATION) $(PEERFLAGS)

@@ -51,10 +51,10 @@ const (
 	webSuite                       // the suite of the flag -web
 )
 
-// These are the packages that provide the other servers.
+// These say how to get the other servers. Each completes a sentence that starts with "install".
 const (
 	redisPackage  = "the Debian package redis-server"
-	etcdPackage   = "the Debian package etcd-server"
+	etcdPackage   = "it with \"make bin/etcd\""
 	valkeyPackage = "the conda-forge or Debian package valkey-server"
 )
 

@@ -15,7 +15,7 @@ const program = "peers"
 const intro = `usage: peers [flags]
 
 Runs the same workloads against distcache and other servers in turn, all on this machine, and prints a
-comparison. Progress goes to standard error. dc_server is taken from this program's directory or from $PATH.
+comparison. Progress goes to standard error. The servers are taken from this program's directory or from $PATH.
 etcd, redis-server, valkey-server and memcached are skipped if they are not installed.`
 
 // options holds the values of the command-line flags.

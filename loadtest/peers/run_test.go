@@ -62,9 +62,9 @@ func TestFindPrograms(t *testing.T) {
 	for _, c := range []struct{ only, installed, want, said string }{
 		{"", "etcd redis-server", "bolt wal own3 etcd etcd-each redis", ""},
 		{"", "etcd", "bolt wal own3 etcd etcd-each", "redis-server"},
-		{"", "", "bolt wal own3", "etcd-server etcd-server redis-server"},
+		{"", "", "bolt wal own3", "bin/etcd bin/etcd redis-server"},
 		{"resp3,valkey", "redis-server", "resp3", "valkey-server"},
-		{"etcd", "redis-server", "", "etcd-server"},
+		{"etcd", "redis-server", "", "bin/etcd"},
 		{"bolt,wal", "", "bolt wal", ""},
 		{"redis,bolt", "etcd redis-server", "bolt redis", ""},
 	} {
@@ -86,7 +86,7 @@ func TestFindPrograms(t *testing.T) {
 			t.Errorf("-only %q, installed %q: got %q, want %q", c.only, c.installed, got, c.want)
 		}
 		for i, p := range strings.Fields(c.said) {
-			if i >= len(said) || !strings.Contains(said[i], "package "+p) {
+			if i >= len(said) || !strings.Contains(said[i], p) {
 				t.Errorf("-only %q, installed %q: unexpected messages %q", c.only, c.installed, said)
 			}
 		}
@@ -102,7 +102,7 @@ func TestSkipped(t *testing.T) {
 	var out, errs bytes.Buffer
 	err := run(t.Context(), []string{"-only", "etcd"}, &out, &errs)
 	if config.Exit(program, err, &errs) != 0 || !strings.HasPrefix(out.String(), "skipped: ") ||
-		!strings.Contains(errs.String(), "package etcd-server") {
+		!strings.Contains(errs.String(), "make bin/etcd") {
 		t.Errorf("%v\n%s%s", err, out.String(), errs.String())
 	}
 }
