@@ -14,6 +14,11 @@ SESSIONS ?= 1000000
 PARTS    ?=
 SIZES    ?= 100,10000,1000000
 FAILOVERS ?= 100
+STEADY   ?= 5m
+CHART    ?= bin/steady.svg
+QUEUE_TIME ?= 10s
+BACKLOG  ?= 100000
+# The path of another build's dc_server, for the benchmarks to compare with. Its dc_client must be in the same directory.
 OTHER    ?=
 LOGS     ?=
 TIMEOUT  ?= 20m
@@ -38,8 +43,10 @@ CONFIG   := github.com/distcache/distcache/internal/app/config
 LDFLAGS   = -X $(CONFIG).$(if $(VERSION),release=$(strip $(VERSION)),revision=$(REVISION))
 $(if $(word 2,$(VERSION)),$(error VERSION must not contain spaces))
 
-# Flags for "make bench-peers". "bin/peers -h" lists them. Without flags, it runs with -web and then with the defaults.
+# Flags for "make bench-peers" and "make bench-steady". "bin/peers -h" lists them. Without flags, "make bench-peers" runs
+# with -web and then with the defaults. PEERFLAGS='-only resp3,valkey' adds Valkey to "make bench-steady".
 PEERFLAGS ?=
+PEERS     = ./bin/peers $(if $(OTHER),-baseline $(dir $(OTHER)))
 
 # The files that "make install" installs, and their directories below DESTDIR. It rewrites /usr/local/bin in the systemd
 # units to BINDIR.
@@ -54,8 +61,8 @@ UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 .DEFAULT_GOAL := help
 .PHONY: help build demo cluster test lint check run demo-secure install uninstall dist caddy clean record \
 	race sim sim-mutants soak upgrade interop docs-check limits attack fuzz cross dist-check \
-	bench bench-peers bench-short bench-scale bench-collections bench-messages bench-failover \
-	test-programs test-skipped
+	bench bench-peers bench-steady bench-queues bench-short bench-scale bench-collections bench-messages bench-failover \
+	bench-programs test-programs test-skipped
 
 # A line that starts with "##@" is a heading, and the text after "##" describes a target.
 help:
@@ -207,13 +214,23 @@ bench: ## run all Go benchmarks
 bin/etcd: $(wildcard loadtest/peers/etcd/*)
 	cd loadtest/peers/etcd && $(GO) build -o ../../../bin/etcd .
 
-bench-peers: build bin/etcd ## compare with Valkey, etcd and Redis in ROUNDS (5) alternating rounds of DURATION (2s)
+bench-programs: build
 	@cd loadtest/peers && $(GO) build -o ../../bin/peers .
-	@$(if $(PEERFLAGS),,./bin/peers -rounds $(ROUNDS) -duration $(DURATION) -web && echo)
-	@exec ./bin/peers -rounds $(ROUNDS) -duration $(DURATION) $(PEERFLAGS)
 
-bench-short: build ## measure one connection per request through dc_client, for CALLERS (1 16 64)
-	@exec loadtest/short/run.sh bin $(CALLERS)
+bench-peers: bench-programs bin/etcd ## compare with Valkey, etcd, Redis and OTHER in ROUNDS (5) rounds of DURATION (2s)
+	@$(if $(PEERFLAGS),,$(PEERS) -rounds $(ROUNDS) -duration $(DURATION) -web && echo)
+	@exec $(PEERS) -rounds $(ROUNDS) -duration $(DURATION) $(PEERFLAGS)
+
+bench-steady: bench-programs ## rewrite sessions for STEADY (5m), and draw rate and p99 in CHART (bin/steady.svg); OTHER
+	@exec $(PEERS) -steady -duration $(STEADY) -chart $(CHART) $(PEERFLAGS)
+
+bench-queues: ## compare Sidekiq and BullMQ with Redis and OTHER in ROUNDS (5) rounds of QUEUE_TIME (10s); BACKLOG
+	DISTCACHE_INTEROP=1 DISTCACHE_QUEUES=$(ROUNDS) DISTCACHE_QUEUES_TIME=$(QUEUE_TIME) \
+		DISTCACHE_QUEUES_BACKLOG=$(BACKLOG) DISTCACHE_QUEUES_OTHER=$(abspath $(OTHER)) \
+		$(GO) test -v -count 1 -run '^TestQueueRates$$' -timeout 4h ./internal/e2e/interop
+
+bench-short: build ## measure one connection per request through dc_client, for CALLERS (1 16 64); ROUNDS, OTHER
+	@ROUNDS=$(ROUNDS) OTHER=$(abspath $(OTHER)) exec loadtest/short/run.sh bin $(CALLERS)
 
 bench-scale: ## measure with SESSIONS (1000000); PARTS=idle,get,add,restart,join,backup,compact; NODES, REPEATS, OTHER
 	DISTCACHE_SCALE=$(SESSIONS) DISTCACHE_SCALE_PARTS=$(PARTS) DISTCACHE_SCALE_NODES=$(NODES) \

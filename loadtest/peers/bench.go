@@ -23,9 +23,10 @@ const (
 // results holds everything that a benchmark run has measured.
 type results struct {
 	samples  samples
-	syncs    samples  // samples from the pass that counts fsync calls
-	noSyncs  string   // why fsync calls could not be counted; empty if they were counted
-	failures []string // errors other than failed requests
+	steady   []*steadyRun // the results of -steady, which has no samples
+	syncs    samples      // samples from the pass that counts fsync calls
+	noSyncs  string       // why fsync calls could not be counted; empty if they were counted
+	failures []string     // errors other than failed requests
 }
 
 // A bench runs all rounds of the benchmark and collects the results.
@@ -45,9 +46,13 @@ func newBench(o *options, entrants []entrant, dir string, logf func(string, ...a
 // run executes all rounds of the benchmark, and then counts fsync calls. If one server configuration fails in a round,
 // run logs the failure and continues. It then returns an error at the end.
 func (b *bench) run(ctx context.Context) error {
-	if b.o.interleave {
+	if b.o.interleave || b.o.steady {
 		b.noSyncs = "not counted: the servers run interleaved"
-		err := b.runInterleaved(ctx)
+		run := b.runInterleaved
+		if b.o.steady {
+			run = b.runSteady
+		}
+		err := run(ctx)
 		if ctx.Err() != nil {
 			return config.ErrInterrupted
 		}
@@ -82,25 +87,41 @@ func (b *bench) fail(format string, args ...any) {
 	b.logf("%s", what)
 }
 
-// runEntrant benchmarks one server configuration, e. It starts the servers and runs the workloads against them in
-// order. If the parameter strace is not empty, it is the path of the strace binary to run the servers under.
-func (b *bench) runEntrant(ctx context.Context, round int, e entrant, workloads []workload,
-	strace string) (done samples, err error) {
+// withServers starts the servers of e, calls use, and then stops the servers and deletes their files. If the parameter
+// strace is not empty, it is the path of the strace binary to run the servers under.
+func (b *bench) withServers(ctx context.Context, e entrant, strace string, use func(*participant) error) error {
 	dir := filepath.Join(b.dir, e.name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
-		return nil, err
+		return err
 	}
 	defer os.RemoveAll(dir)
 	f, err := startServers(ctx, e, dir, strace)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer f.stop()
 	t, err := newParticipant(ctx, e, f, make(map[dataset]*loadtest.Bench))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer t.stopProxy()
+	return use(t)
+}
+
+// runEntrant starts the servers of e as withServers does, and runs the workloads against them.
+func (b *bench) runEntrant(ctx context.Context, round int, e entrant, workloads []workload,
+	strace string) (done samples, err error) {
+	err = b.withServers(ctx, e, strace, func(t *participant) (err error) {
+		done, err = b.runWorkloads(ctx, round, t, workloads)
+		return err
+	})
+	return done, err
+}
+
+// runWorkloads runs the workloads that t supports, in order, and logs each result.
+func (b *bench) runWorkloads(ctx context.Context, round int, t *participant,
+	workloads []workload) (done samples, err error) {
+	e := t.entrant
 	for _, w := range workloads {
 		if !e.runs(w) {
 			continue
@@ -114,7 +135,7 @@ func (b *bench) runEntrant(ctx context.Context, round int, e entrant, workloads 
 		}
 		s := sample{round, e.name, w, newMetrics(m)}
 		done = append(done, s)
-		if strace != "" {
+		if t.strace != "" {
 			b.logf("  %-8s %s per request%s", w, formatNumber(3, s.syncs), errorNote(s.errors))
 		} else {
 			b.logf("  %-8s %8s/s, median %s ms%s", w, formatNumber(0, s.rate), formatNumber(3, s.p50),
@@ -129,7 +150,20 @@ func (b *bench) runWorkload(ctx context.Context, t *participant, w workload) (*m
 	if err := b.prepare(ctx, t, w); err != nil {
 		return nil, err
 	}
-	return b.measure(ctx, t.serverGroup, w, t.loads[w.dataset()])
+	large, err := startLargeWriters(ctx, t.serverGroup, int(b.o.large))
+	if err != nil {
+		return nil, err
+	}
+	m, err := b.measure(ctx, t.serverGroup, w, t.loads[w.dataset()])
+	largeRate, largeErrors := large.stop()
+	if err != nil {
+		return nil, err
+	}
+	m.large, m.errors = largeRate, m.errors.plus(largeErrors)
+	if b.o.restart && t.entrant.ours() {
+		m.restart, err = t.timeRestart(ctx)
+	}
+	return m, err
 }
 
 // prepare creates the load generator for the dataset of w, unless t already has one. It preloads sessions if any
@@ -186,8 +220,10 @@ func (b *bench) load(ctx context.Context, f *serverGroup, w workload, sessions i
 type measurement struct {
 	*loadtest.Result
 	errors   errorCounts
-	used     *usage // the resource usage during the measurement; nil if unknown
-	usageErr error  // the reason why the resource usage is unknown
+	used     *usage        // the resource usage during the measurement; nil if unknown
+	usageErr error         // the reason why the resource usage is unknown
+	large    float64       // large writes per second beside the workload, including its warm-up
+	restart  time.Duration // how long a node took to restart after the workload; 0 if not measured
 }
 
 // measure runs workload w against the servers in f twice: first to warm up, and then to measure. It also records the

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/raftstore"
 )
 
 // nodes is the number of servers in each benchmarked cluster.
@@ -40,6 +41,8 @@ type kind struct {
 	// connect, if not nil, replaces the contestant's own connect function. It receives the servers' addresses.
 	connect func(servers []string) func(workers int) ([]client, error)
 	proxied bool // whether workers reach the servers through one dc_client
+	// role, if set, makes workers connect only to the leader, or only to the followers.
+	role raftstore.Role
 }
 
 // A suite is a set of server configurations that are benchmarked together. Suites can be combined as bit flags.
@@ -49,6 +52,7 @@ const (
 	clusterSuite suite = 1 << iota // the default suite
 	frontSuite                     // the suite of the flag -fronts
 	webSuite                       // the suite of the flag -web
+	steadySuite                    // the suite of the flag -steady
 )
 
 // These say how to get the other servers. Each completes a sentence that starts with "install".
@@ -79,8 +83,14 @@ var kinds = []kind{
 		new: newNodes(nodes), suites: frontSuite, group: "three", speaks: memcachedText,
 		comparedWith: []string{"own3", "redis-sync", "etcd"}},
 	{name: "resp3", about: "three dc_server, Redis protocol", program: "dc_server", version: "-version",
-		new: newNodes(nodes), suites: frontSuite | webSuite, group: "three", speaks: redisProtocol,
+		new: newNodes(nodes), suites: frontSuite | webSuite | steadySuite, group: "three", speaks: redisProtocol,
 		comparedWith: []string{"own3", "redis-mem", "redis-sync", "valkey", "etcd"}},
+	{name: "leader3", about: "three dc_server, Redis protocol, all workers at the leader", program: "dc_server",
+		version: "-version", new: newNodes(nodes), group: "three", speaks: redisProtocol, role: raftstore.RoleLeader,
+		comparedWith: []string{"redis-mem", "valkey"}},
+	{name: "followers3", about: "three dc_server, Redis protocol, all workers at the followers", program: "dc_server",
+		version: "-version", new: newNodes(nodes), group: "three", speaks: redisProtocol, role: raftstore.RoleFollower,
+		comparedWith: []string{"redis-mem", "valkey"}},
 	{name: "proxy3", about: "three dc_server behind one dc_client, Redis protocol", program: "dc_server",
 		version: "-version", new: newNodes(nodes), suites: webSuite, group: "three", speaks: redisProtocol,
 		proxied: true, comparedWith: []string{"redis-mem", "valkey"}},
@@ -125,6 +135,8 @@ func (k kind) runs(w workload) bool {
 type contestant struct {
 	// servers holds the server processes. Each stores its data in a directory named after the process.
 	servers []*procs.Process
+	// cluster holds the same processes if they are dc_server nodes, and is otherwise nil.
+	cluster procs.Cluster
 	// ready is polled until it returns nil, which means that all servers can be benchmarked. If the field is nil, the
 	// benchmark instead waits until every node responds "not found" to a lookup, which requires a leader.
 	ready func(ctx context.Context) error

@@ -18,6 +18,7 @@ func newDistcache(log string) func(program, dir string) (contestant, error) {
 	return func(program, dir string) (c contestant, err error) {
 		cfg := procs.Config{Program: []string{program}, Dir: dir}
 		cluster, err := procs.NewCluster(cfg, nodes, "-raft-log", log, "-sessions", "0")
+		c.cluster = cluster
 		for _, s := range cluster {
 			c.servers = append(c.servers, &s.Process)
 		}

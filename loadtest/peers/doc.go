@@ -21,6 +21,9 @@
 //   - valkey: a master and two replicas that fsync every write. Each write is followed by WAITAOF 1 1, so it is on two
 //     disks when it completes, like a write to distcache (valkey.go).
 //
+// Two more contestants use the same nodes as resp3, and must be selected with -only: leader3 connects all workers to
+// the leader, and followers3 connects them to the two followers.
+//
 // With -fronts, the benchmark measures the memcached and Redis front ends instead. The contestants are then:
 //
 //   - one and three dc_server nodes, using the distcache protocol (own1, own3), the memcached text protocol (mc1, mc3)
@@ -31,8 +34,8 @@
 // The flag -only selects any of these contestants. "make bench-peers" builds etcd from the module in the directory
 // etcd. redis-server, valkey-server and memcached must be in $PATH. A missing contestant is skipped with a message.
 //
-// Two flags add a variant of each distcache contestant, and compare the original with it. -baseline runs another build
-// of distcache, and -few preloads fewer sessions.
+// Three flags add a variant of each distcache contestant, and compare the original with it. -baseline runs another
+// build of distcache, -few preloads fewer sessions, and -rules sets access rules (rules.go).
 //
 // # Workloads
 //
@@ -51,6 +54,9 @@
 //   - page sends the five commands of a PHP page with session locking: lock, read, check the lock, rewrite, and unlock
 //     with a script. The five commands count as one operation. It needs the Redis protocol.
 //   - hset and hget rewrite and read a random preloaded hash of ten fields. They need the Redis protocol.
+//
+// With -large, additional clients write values of 1 MiB during each workload (large.go). With -restart, a follower is
+// killed right after each workload, and the benchmark measures how long its restart takes (roles.go).
 //
 // Workers are spread evenly over the three nodes, and each worker stays with its node. If there are fewer workers than
 // nodes, they use the nodes round-robin, so that it does not matter which node is the leader. With Redis, all requests
@@ -83,4 +89,11 @@
 //
 // After the rounds, an untimed pass counts the servers' fsync calls. In this pass the servers run under strace
 // (syncs.go), which stops them only at sync system calls.
+//
+// # Steady runs
+//
+// Short rounds miss the background work that follows many rewrites, such as deleting old values and trimming the Raft
+// log. With -steady ("make bench-steady"), each contestant runs one workload for the whole duration, without a warm-up
+// or a pause (steady.go). By default, 64 workers rewrite 200,000 sessions on resp3. A request counts for the two
+// seconds in which it completes. After every two seconds, the benchmark also reads the sizes of the nodes' files.
 package main

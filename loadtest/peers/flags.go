@@ -3,6 +3,8 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -28,6 +30,11 @@ type options struct {
 	only       []string
 	fronts     bool
 	web        bool
+	steady     bool
+	chart      string
+	large      uint64
+	restart    bool
+	rules      uint64
 	interleave bool
 	baseline   string
 	few        uint64
@@ -39,11 +46,13 @@ type options struct {
 const (
 	maxRounds   = 1000
 	maxSessions = 10_000_000
+	maxRules    = 10_000
+	maxLarge    = 100
 	// maxSize is the largest allowed session data size in bytes. It is close to distcache's own limit.
 	maxSize = 30_000
 )
 
-// These are the default numbers of preloaded sessions, without and with -web.
+// These are the default numbers of preloaded sessions, without and with -web or -steady.
 const (
 	defaultSessions = 10_000
 	webSessions     = 200_000
@@ -57,27 +66,36 @@ func newOptions() (*options, *config.Set) {
 		"one node and on three, with memcached, redis-server and etcd")
 	set.Bool(&o.web, "web", "compare what web sites do, rewriting sessions and serving PHP pages, with Valkey at "+
 		"equal durability")
+	set.Bool(&o.steady, "steady", fmt.Sprintf("run one workload that rewrites sessions, once per server and without "+
+		"a pause, and report its rate, its p99 latency and the size of the files for every %v", window))
 	set.List("works", "WORK,…",
 		"add, get, set, page, hset or hget followed by a number of workers and an optional size, such as add64 or "+
 			"add64:200, or a comma-separated list of these",
 		"workloads to run, in order; the default is "+defaultWorkloads+", or with -web "+webWorkloads+
-			", or with -fronts "+frontWorkloads,
+			", or with -fronts "+frontWorkloads+", or with -steady "+steadyWorkload,
 		o.addWorkload)
 	set.List("only", "NAME,…", kindNames()+", or a comma-separated list of these",
 		"servers to measure; the default is "+members(clusterSuite)+", or with -web "+members(webSuite)+
-			", or with -fronts "+members(frontSuite), o.addKind)
+			", or with -fronts "+members(frontSuite)+", or with -steady "+members(steadySuite), o.addKind)
 	set.Uint64(&o.size, maxSize, "size", "bytes of data per session, for workloads without a size")
 	set.Uint64(&o.sessions, maxSessions, "sessions", fmt.Sprintf("number of sessions to preload for reads and "+
-		"rewrites; 0 means %d, or with -web %d", defaultSessions, webSessions))
+		"rewrites; 0 means %d, or with -web or -steady %d", defaultSessions, webSessions))
+	set.Uint64(&o.large, maxLarge, "large", "number of additional clients that write values of 1 MiB during each "+
+		"workload; they need the Redis protocol")
 	set.Group("Variants of distcache")
 	set.String(&o.baseline, "baseline", "DIR", "the path of a directory",
 		"also measure the dc_server and dc_client in DIR, and compare the two builds")
 	set.Uint64(&o.few, maxSessions, "few", "also measure distcache with only this number of preloaded sessions, and "+
 		"compare the two sizes")
+	set.Uint64(&o.rules, maxRules, "rules", "also measure distcache with this number of access rules, one of which "+
+		"restricts the workers, and compare it with distcache without rules")
 	set.Group("Measurement")
+	set.Bool(&o.restart, "restart", "after each workload, kill a dc_server follower with SIGKILL, restart it, and "+
+		"measure the time until it responds")
+	set.String(&o.chart, "chart", "FILE", "the path of a file", "draw the results of -steady as an SVG image in FILE")
 	set.Bool(&o.interleave, "interleave", "keep all servers running and let them take turns at each workload, "+
 		"instead of restarting them in each round; -web and -fronts imply it")
-	set.Uint64(&o.rounds, maxRounds, "rounds", "number of rounds")
+	set.Uint64(&o.rounds, maxRounds, "rounds", "number of rounds; -steady has only one")
 	set.Duration(&o.duration, "duration", "measurement time per workload and round")
 	set.Bool(&o.syncs, "syncs", "count the servers' fsync calls in a separate pass under strace; "+
 		"-syncs=false skips this pass (default true)")
@@ -126,6 +144,14 @@ func (o *options) finish() error {
 		return config.Usagef("-size takes a number above 0: a session is never empty")
 	case o.web && o.fronts:
 		return config.Usagef("-web cannot be used with -fronts")
+	case o.chart != "" && !o.steady:
+		return config.Usagef("-chart needs -steady")
+	}
+	for _, k := range o.wanted() {
+		if (o.large > 0 || o.steady) && k.speaks.flag != redisProtocol.flag {
+			return config.Usagef("-large and -steady need a Redis connection per worker, which %s does not have; "+
+				"select servers such as resp3 and valkey with -only", k.name)
+		}
 	}
 	workloads, sessions := defaultWorkloads, uint64(defaultSessions)
 	switch o.suite() {
@@ -133,6 +159,8 @@ func (o *options) finish() error {
 		workloads, o.interleave = frontWorkloads, true
 	case webSuite:
 		workloads, sessions, o.interleave = webWorkloads, webSessions, true
+	case steadySuite:
+		workloads, sessions = steadyWorkload, webSessions
 	}
 	o.sessions = cmp.Or(o.sessions, sessions)
 	if len(o.workloads) == 0 {
@@ -147,12 +175,35 @@ func (o *options) finish() error {
 			return config.Usagef("%s needs at least one preloaded session per worker", w)
 		}
 	}
+	if o.steady {
+		return o.checkSteady()
+	}
+	return nil
+}
+
+// checkSteady validates the flags that are given with -steady.
+func (o *options) checkSteady() error {
+	switch {
+	case o.web || o.fronts || o.interleave || o.restart || o.large > 0:
+		return config.Usagef("-steady cannot be used with -web, -fronts, -interleave, -restart or -large")
+	case len(o.workloads) != 1 || o.workloads[0].reads() || o.workloads[0].op == opAdd:
+		return config.Usagef("-steady takes one workload that rewrites sessions: set, page or hset")
+	case o.duration%window != 0:
+		return config.Usagef("with -steady, -duration takes a multiple of %v", window)
+	}
+	if o.chart != "" { // find out before the long run
+		if _, err := os.ReadDir(filepath.Dir(o.chart)); err != nil {
+			return config.Usagef("-chart: %w", err)
+		}
+	}
 	return nil
 }
 
 // suite returns the suite that the flags select.
 func (o *options) suite() suite {
 	switch {
+	case o.steady:
+		return steadySuite
 	case o.fronts:
 		return frontSuite
 	case o.web:

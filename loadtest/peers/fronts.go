@@ -21,6 +21,7 @@ func newNodes(count int, flags ...string) func(program, dir string) (contestant,
 		if err != nil {
 			return c, err
 		}
+		c.cluster = cluster
 		c.addresses = map[string][]string{memcachedText.flag: free[:count], redisProtocol.flag: free[count:]}
 		for i, s := range cluster {
 			c.addresses[nativeProtocol.flag] = append(c.addresses[nativeProtocol.flag],

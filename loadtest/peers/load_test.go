@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"net"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -83,6 +85,27 @@ func TestWork(t *testing.T) {
 	m, err := b.measure(t.Context(), on, workload{op: opGet, workers: 3}, lb)
 	if err != nil || m.Total.Good != 0 || m.errors[errMissing.Error()] == 0 || m.used != nil || m.usageErr == nil {
 		t.Errorf("reading lost sessions: got %+v, %v, want only errors", m, err)
+	}
+}
+
+// TestFewWorkersDoNotShareConnections checks that two workers that rotate through the nodes never wait for each other's
+// connection.
+func TestFewWorkersDoNotShareConnections(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	testutil.OK(t, err)
+	defer l.Close()
+	clients, err := plainConnector(redisProtocol, slices.Repeat([]string{l.Addr().String()}, nodes))(2)
+	testutil.OK(t, err)
+	defer closeAll(clients)
+	used := map[client]bool{}
+	for i := range 2 {
+		w, _ := workersOf(clients, workload{workers: 2}, nil)(i)
+		for range nodes {
+			used[w.(*worker).next()] = true
+		}
+	}
+	if len(used) != 2*nodes {
+		t.Errorf("two workers used %d connections, want %d", len(used), 2*nodes)
 	}
 }
 

@@ -6,21 +6,40 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 )
 
 // describeMachine returns the report lines that describe the CPU, the disk and the version of each contestant.
-func describeMachine(ctx context.Context, dir string, entrants []entrant) []string {
+func describeMachine(dir string, entrants []entrant) []string {
 	lines := []string{processors(), disk(dir)}
 	for _, e := range entrants {
-		version := "unknown version"
-		if out, err := exec.CommandContext(ctx, e.path, e.version).Output(); err == nil {
-			version, _, _ = strings.Cut(strings.TrimSpace(string(out)), "\n")
-		}
-		lines = append(lines, fmt.Sprintf("%s: %s (%s)", e.name, e.about, version))
+		lines = append(lines, fmt.Sprintf("%s: %s (%s)", e.name, e.about, e.release))
 	}
 	return lines
+}
+
+// askVersion returns the first line that the entrant's program prints about its version.
+func (e entrant) askVersion(ctx context.Context) string {
+	out, err := exec.CommandContext(ctx, e.path, e.version).Output()
+	if err != nil {
+		return "unknown version"
+	}
+	line, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
+	return line
+}
+
+// versionNumber matches a version number without its build metadata, or a commit.
+var versionNumber = regexp.MustCompile(`\w*\d[\w.-]*`)
+
+// product returns the name and the version number of the entrant's software, such as "Valkey 9.1.0".
+func (e entrant) product() string {
+	name, rest, _ := strings.Cut(e.release, " ")
+	if e.ours() {
+		name = "distcache"
+	}
+	return strings.TrimSpace(name + " " + versionNumber.FindString(rest))
 }
 
 func processors() string {

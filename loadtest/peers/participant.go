@@ -29,6 +29,8 @@ func newParticipant(ctx context.Context, e entrant, f *serverGroup,
 			t.stopProxy()
 			return nil, err
 		}
+	case e.role != "":
+		own.connect = f.roleConnector(ctx, e.speaks, e.role)
 	case e.connect != nil:
 		own.connect = e.connect(servers)
 	case e.ours() && servers != nil:

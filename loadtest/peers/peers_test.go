@@ -3,9 +3,11 @@ package main
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -13,10 +15,11 @@ import (
 
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
 )
 
-// buildServer builds dc_server and dc_client, and adds their directory to $PATH.
-func buildServer(t *testing.T) {
+// buildServer builds dc_server and dc_client, adds their directory to $PATH, and returns the directory.
+func buildServer(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	build := exec.Command("go", "build", "-o", dir, "./cmd/dc_server", "./cmd/dc_client")
@@ -26,6 +29,7 @@ func buildServer(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	return dir
 }
 
 // TestEndToEnd benchmarks each installed contestant briefly, and checks that every response is correct, that every
@@ -71,20 +75,71 @@ func TestEndToEnd(t *testing.T) {
 	}
 }
 
-// TestVariants checks that -baseline and -few each add a contestant, and that the report compares it with the original.
-func TestVariants(t *testing.T) {
-	buildServer(t)
-	server, err := exec.LookPath("dc_server")
-	testutil.OK(t, err)
+// runBench runs the benchmark with the given flags, and returns its report with single spaces between the words.
+func runBench(t *testing.T, flags string) string {
+	t.Helper()
 	var out, errs bytes.Buffer
-	args := "-interleave -only resp1 -rounds 1 -duration 100ms -sessions 100 -few 10 -works set2,add2 -baseline " +
-		filepath.Dir(server) + " -dir " + testutil.ShortDir(t)
-	testutil.OK(t, run(t.Context(), strings.Fields(args), &out, &errs))
-	report := strings.Join(strings.Fields(out.String()), " ")
-	for _, want := range []string{"set2 resp1 resp1-base", "set2 resp1 resp1-few", "set2/add2 resp1", "none: every"} {
-		if !strings.Contains(report, want) {
-			t.Errorf("%q is missing from the report:\n%s", want, out.String())
+	if err := run(t.Context(), strings.Fields(flags+" -dir "+testutil.ShortDir(t)), &out, &errs); err != nil {
+		t.Fatalf("%v\n%s", err, errs.String())
+	}
+	return strings.Join(strings.Fields(out.String()), " ")
+}
+
+// matchAll checks that each of the regular expressions matches a part of text.
+func matchAll(t *testing.T, text string, patterns ...string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		if !regexp.MustCompile(pattern).MatchString(text) {
+			t.Errorf("%q is missing from:\n%s", pattern, text)
 		}
+	}
+}
+
+// TestVariants checks that -baseline, -few and -rules each add a contestant, and that the report compares it with the
+// original.
+func TestVariants(t *testing.T) {
+	report := runBench(t, "-interleave -only resp1 -rounds 1 -duration 100ms -sessions 100 -few 10 -rules 3 "+
+		"-works set2,add2 -baseline "+buildServer(t))
+	matchAll(t, report, "set2 resp1 resp1-base", "set2 resp1 resp1-few", "set2 resp1 resp1-rules", "set2/add2 resp1",
+		"none: every")
+}
+
+// TestLargeAndRestart checks that -large and -restart each add a column with a figure above 0.
+func TestLargeAndRestart(t *testing.T) {
+	buildServer(t)
+	report := runBench(t, "-interleave -only resp3 -rounds 1 -duration 300ms -sessions 10 -works set2 -large 1 -restart")
+	matchAll(t, report, `errors large writes/s restart s resp3 .* 0( [0.]*[1-9][\d.]* \(\S+\)){2} Fsync`, "none: every")
+}
+
+// TestRolesAndRules checks that workers reach only the nodes with the selected role, and that the access rules restrict
+// them.
+func TestRolesAndRules(t *testing.T) {
+	e := entrant{kind: kind{new: newNodes(nodes, "-heartbeat", "10s")}, rules: 5,
+		path: filepath.Join(buildServer(t), "dc_server")}
+	f, err := startServers(t.Context(), e, testutil.ShortDir(t), "")
+	testutil.OK(t, err)
+	defer f.stop()
+	for role, want := range map[raftstore.Role]int{raftstore.RoleLeader: 1, raftstore.RoleFollower: nodes - 1} {
+		clients, err := f.roleConnector(t.Context(), redisProtocol, role)(nodes)
+		testutil.OK(t, err)
+		defer closeAll(clients)
+		reached := map[int]bool{}
+		for _, c := range clients {
+			i := slices.Index(f.addresses[redisProtocol.flag], c.(*plain).conn.RemoteAddr().String())
+			reached[i] = true
+			if status, err := f.cluster[i].Status(t.Context()); err != nil || status.Role != role {
+				t.Errorf("a worker for the role %s reaches a %s: %v", role, status.Role, err)
+			}
+		}
+		if len(reached) != want {
+			t.Errorf("the workers for the role %s reach %d nodes, want %d", role, len(reached), want)
+		}
+	}
+	conn := newRedisClient(f.addresses[redisProtocol.flag][0], 1)
+	defer conn.Close()
+	testutil.OK(t, conn.Set(t.Context(), "key", "value", 0).Err())
+	if err := conn.Move(t.Context(), "key", 1).Err(); !strings.Contains(fmt.Sprint(err), "NOPERM") {
+		t.Errorf("a write to database 1: got %v, want NOPERM", err)
 	}
 }
 

@@ -31,17 +31,22 @@ type protocol struct {
 // keeps comparisons fair.
 type plain struct {
 	protocol
-	// mu allows only one request at a time, because several benchmark workers may share this connection.
+	// mu allows only one request at a time, as the interface client requires.
 	mu   sync.Mutex
 	conn net.Conn
 	in   *bufio.Reader
 	out  []byte
 }
 
-// plainConnector returns a function that opens one connection per worker, and at least one per server.
+// plainConnector returns a function that opens one connection per worker, spread over the servers. If there are
+// fewer workers than nodes, it opens one connection per worker and server, so that no workers share a connection.
 func plainConnector(p protocol, servers []string) func(workers int) ([]client, error) {
 	return func(workers int) (list []client, err error) {
-		for i := range max(workers, len(servers)) {
+		count := workers
+		if workers < nodes {
+			count *= len(servers)
+		}
+		for i := range count {
 			conn, err := net.DialTimeout("tcp", servers[i%len(servers)], requestTimeout)
 			if err != nil {
 				closeAll(list)

@@ -18,6 +18,9 @@ type report struct {
 
 // blocks returns the sections of the report, in order.
 func (r *report) blocks() []block {
+	if r.options.steady {
+		return r.steadyBlocks()
+	}
 	list := []block{r.head()}
 	for _, w := range r.options.workloads {
 		list = append(list, r.workload(w))
@@ -39,6 +42,10 @@ func (r *report) head() block {
 			o.rounds, o.duration, o.duration/warmUpDivisor, o.size, o.sessions),
 		"values are the median (minimum–maximum) of the rounds; "+
 			"disk bytes include all writes to that disk by any process")
+	if o.large > 0 {
+		lines = append(lines, fmt.Sprintf("%d more clients write values of %s MiB; CPU time and disk bytes include them",
+			o.large, formatMiB(largeSize)))
+	}
 	b := block{lines: lines, title: "distcache compared: same workloads, one machine, in turns"}
 
 	return b
@@ -48,6 +55,9 @@ func (r *report) head() block {
 func (r *report) workload(w workload) block {
 	t := [][]string{{"", "ops/s", "p50 ms", "p99 ms", "servers' CPU µs/op", "load's CPU µs/op",
 		"disk bytes/op/node", "errors"}}
+	for _, c := range r.extraColumns() {
+		t[0] = append(t[0], c.title)
+	}
 	for _, e := range r.entrants {
 		if !e.runs(w) {
 			continue
@@ -60,14 +70,35 @@ func (r *report) workload(w workload) block {
 		figure := func(f func(metrics) float64, digits int) string {
 			return formatNumber(digits, list.spread(f).median)
 		}
-		t = append(t, []string{e.name,
+		row := []string{e.name,
 			formatSpread(0, list.spread(rate)), formatSpread(3, list.spread(p50)), formatSpread(3, list.spread(p99)),
 			figure(cpu, 1),
 			figure(func(f metrics) float64 { return f.load }, 1),
 			figure(func(f metrics) float64 { return f.disk }, 0),
-			fmt.Sprint(errors)})
+			fmt.Sprint(errors)}
+		for _, c := range r.extraColumns() {
+			row = append(row, formatSpread(3, list.spread(c.figure)))
+		}
+		t = append(t, row)
 	}
 	return block{title: w.String() + ": " + w.about(), table: t}
+}
+
+// A column is a metric with its title in the report's tables.
+type column struct {
+	title  string
+	figure func(metrics) float64
+}
+
+// extraColumns returns the metrics that only the flags -large and -restart measure.
+func (r *report) extraColumns() (list []column) {
+	if r.options.large > 0 {
+		list = append(list, column{"large writes/s", func(f metrics) float64 { return f.large }})
+	}
+	if r.options.restart {
+		list = append(list, column{"restart s", func(f metrics) float64 { return f.restart }})
+	}
+	return list
 }
 
 func rate(f metrics) float64 { return f.rate }
@@ -78,18 +109,23 @@ func cpu(f metrics) float64  { return f.servers }
 // compared returns the report section that shows distcache's throughput and latency relative to the other servers. The
 // section is empty if there is nothing to compare.
 func (r *report) compared() block {
-	t := [][]string{{"", "ours", "theirs", "rate", "p50", "p99", "servers' CPU per op"}}
+	t := [][]string{{"", "ours", "theirs"}}
+	columns := append([]column{{"rate", rate}, {"p50", p50}, {"p99", p99}, {"servers' CPU per op", cpu}},
+		r.extraColumns()...)
+	for _, c := range columns {
+		t[0] = append(t[0], c.title)
+	}
 	for _, w := range r.options.workloads {
 		for _, theirs := range r.entrants {
 			for _, ours := range r.entrants {
 				if !slices.Contains(ours.comparedWith, theirs.name) || !ours.runs(w) || !theirs.runs(w) {
 					continue
 				}
-				ratio := func(f func(metrics) float64) string {
-					return formatSpread(3, r.samples.ratio(ours.name, theirs.name, w, f))
+				row := []string{w.String(), ours.name, theirs.name}
+				for _, c := range columns {
+					row = append(row, formatSpread(3, r.samples.ratio(ours.name, theirs.name, w, c.figure)))
 				}
-				t = append(t, []string{w.String(), ours.name, theirs.name,
-					ratio(rate), ratio(p50), ratio(p99), ratio(cpu)})
+				t = append(t, row)
 			}
 		}
 	}
@@ -164,6 +200,9 @@ func (r *report) errors() block {
 	}
 	for _, s := range r.samples {
 		note(s.kind, s.workload, fmt.Sprintf("round %d", s.round+1), s.errors)
+	}
+	for _, run := range r.steady {
+		note(run.entrant.name, r.options.workloads[0], "steady run", run.errors)
 	}
 	for _, s := range r.syncs {
 		note(s.kind, s.workload, "syncs", s.errors)

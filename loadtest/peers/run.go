@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 
 	"github.com/distcache/distcache/internal/app/config"
 )
@@ -38,17 +39,24 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return fmt.Errorf("-dir: %w", err)
 	}
 	defer os.RemoveAll(dir)
-	r := &report{options: opts, entrants: entrants, machine: describeMachine(ctx, dir, entrants)}
+	for i, e := range entrants {
+		entrants[i].release = e.askVersion(ctx)
+	}
+	r := &report{options: opts, entrants: entrants, machine: describeMachine(dir, entrants)}
 	for _, line := range r.machine {
 		logf("%s", line)
 	}
 	b := newBench(opts, entrants, dir, logf)
 	err = b.run(ctx)
 	r.results = b.results
-	if len(b.samples) > 0 {
+	r.steady = slices.DeleteFunc(r.steady, func(run *steadyRun) bool { return len(run.points) == 0 })
+	if len(r.samples)+len(r.steady) > 0 {
 		if err := render(stdout, r.blocks()); err != nil {
 			return err
 		}
+	}
+	if err == nil && opts.chart != "" {
+		err = os.WriteFile(opts.chart, []byte(drawChart(r.steady)), 0o666)
 	}
 	return err
 }
@@ -58,6 +66,8 @@ type entrant struct {
 	kind
 	path     string // path of the server binary
 	sessions int    // the number of sessions to preload; 0 means the value of -sessions
+	rules    int    // the number of access rules to set
+	release  string // the first line of the program's version information
 }
 
 // findPrograms locates the server binary for each configuration in list. It logs and skips third-party servers that are

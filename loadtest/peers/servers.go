@@ -28,6 +28,9 @@ func startServers(ctx context.Context, e entrant, dir, strace string) (*serverGr
 	}
 	f := &serverGroup{contestant: c, name: e.name, dir: dir, strace: strace, usage: readUsage}
 	for _, p := range f.servers {
+		if e.rules > 0 {
+			p.Command = append(p.Command, "-listener-name", clientName)
+		}
 		if strace != "" {
 			p.Command = append(f.tracer(p.Name), p.Command...)
 		}
@@ -40,6 +43,9 @@ func startServers(ctx context.Context, e entrant, dir, strace string) (*serverGr
 	}
 	if err == nil {
 		err = f.await(ctx)
+	}
+	if err == nil && e.rules > 0 {
+		err = f.setRules(ctx, e.rules)
 	}
 	if err != nil {
 		f.stop()
@@ -54,8 +60,13 @@ func (f *serverGroup) await(ctx context.Context) error {
 	if ready == nil {
 		ready = f.askAll
 	}
+	return f.poll(ctx, 50*time.Millisecond, ready)
+}
+
+// poll calls ready once per period until it returns nil. It fails if a server exits, or after readyTimeout.
+func (f *serverGroup) poll(ctx context.Context, period time.Duration, ready func(context.Context) error) error {
 	late := time.After(readyTimeout)
-	again := time.NewTicker(50 * time.Millisecond)
+	again := time.NewTicker(period)
 	defer again.Stop()
 	for {
 		try, cancel := context.WithTimeout(ctx, requestTimeout)

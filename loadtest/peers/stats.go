@@ -17,6 +17,8 @@ type metrics struct {
 	disk     float64 // bytes written to disk per request, averaged over the nodes
 	syncs    float64 // fsync calls per request, summed over all nodes
 	busiest  float64 // fsync calls per request on the node that made the most
+	large    float64 // large writes per second beside the workload, with -large
+	restart  float64 // seconds that a node took to restart after the workload, with -restart
 	errors   errorCounts
 }
 
@@ -32,7 +34,10 @@ type sample struct {
 func newMetrics(m *measurement) metrics {
 	n := float64(m.Total.Good)
 	f := metrics{rate: m.Total.PerSecond, p50: unknown, p99: unknown, servers: unknown, load: unknown, disk: unknown,
-		syncs: unknown, busiest: unknown, errors: m.errors}
+		syncs: unknown, busiest: unknown, large: m.large, restart: unknown, errors: m.errors}
+	if m.restart > 0 {
+		f.restart = m.restart.Seconds()
+	}
 	if n == 0 {
 		return f
 	}

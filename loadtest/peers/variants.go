@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// withVariants returns entrants with the variants of distcache that the flags -baseline and -few ask for. A variant has
-// its own server processes, and the report compares the original with it.
+// withVariants returns entrants with the variants of distcache that the flags -baseline, -few and -rules ask for. A
+// variant has its own server processes, and the report compares the original with it.
 func (o *options) withVariants(entrants []entrant) ([]entrant, error) {
 	var list []entrant
 	for _, e := range entrants {
@@ -25,6 +25,11 @@ func (o *options) withVariants(entrants []entrant) ([]entrant, error) {
 		if e.ours() && o.few > 0 {
 			v := e.variant("few", fmt.Sprintf("%d sessions preloaded", o.few))
 			v.sessions = int(o.few)
+			variants = append(variants, v)
+		}
+		if e.ours() && o.rules > 0 {
+			v := e.variant("rules", fmt.Sprintf("%d access rules, one of which restricts the workers", o.rules))
+			v.rules = int(o.rules)
 			variants = append(variants, v)
 		}
 		for _, v := range variants {

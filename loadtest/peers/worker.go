@@ -20,7 +20,7 @@ const stampLen = 8
 type worker struct {
 	clients []client
 	at      int // index of the next client to use, modulo len(clients)
-	step    int // 1 to rotate through the clients on each request, or 0 to always use the same client
+	step    int // added to at after each request; 0 to always use the same client
 	index   int // the worker's number, from 0
 	work    workload
 	load    *loadtest.Bench // the source of the preloaded sessions; nil during preloading
@@ -28,11 +28,11 @@ type worker struct {
 }
 
 // workersOf returns a function that creates the benchmark's workers and assigns a client connection to each. If there
-// are fewer workers than nodes, each worker rotates through all the clients, so that every node gets requests.
+// are fewer workers than nodes, each worker rotates through the clients, so that every node gets requests.
 func workersOf(clients []client, w workload, load *loadtest.Bench) func(int) (loadtest.Store, error) {
 	step := 0
 	if w.workers < nodes {
-		step = 1
+		step = w.workers
 	}
 	return func(i int) (loadtest.Store, error) {
 		return &worker{clients: clients, at: i, step: step, index: i, work: w, load: load}, nil

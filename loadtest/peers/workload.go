@@ -51,6 +51,9 @@ const frontWorkloads = "get1:200,get64:200,get256:200,get1:1024,get64:1024,get25
 // webWorkloads is the default value of -works when -web is set.
 const webWorkloads = "set64,set256,add64,page64"
 
+// steadyWorkload is the default value of -works when -steady is set.
+const steadyWorkload = "set64"
+
 // parseWorkload parses a workload name, such as add64 or add64:200.
 func parseWorkload(name string) (workload, error) {
 	for op := range operations {

@@ -70,6 +70,12 @@ type testCluster struct {
 // ends. The settings are passed as flags to every process.
 func newTestCluster(t *testing.T, nodes, machines int, settings ...string) *testCluster {
 	t.Helper()
+	return newTestClusterFrom(t, bin, nodes, machines, settings...)
+}
+
+// newTestClusterFrom is like newTestCluster, but runs the programs in the directory bin.
+func newTestClusterFrom(t *testing.T, bin string, nodes, machines int, settings ...string) *testCluster {
+	t.Helper()
 	f := &testCluster{}
 	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
 	var err error
