@@ -206,3 +206,6 @@ func (s *Store) DialRaft(id, address string) error {
 	}
 	return c.Close()
 }
+
+// Campaign makes the node start an election at once, as if the leader had transferred leadership to it.
+func (s *Store) Campaign() error { return s.node.Load().Raft.TakeOver() }

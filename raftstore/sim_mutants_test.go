@@ -37,6 +37,7 @@ var mutants = []struct {
 	{"tombstones are ignored", &mutant.IgnoreTombstones, "kill", "", "start"},
 
 	{"old reads are trusted", &mutant.TrustOldReads, "delay", "noop", workload.StaleResponse},
+	{"tentative reads are trusted", &mutant.TrustTentativeReads, "lease", "handover", workload.StaleResponse},
 	{"a shared read is reused", &mutant.ReuseSharedRead, "delay", "reads", workload.StaleResponse},
 	{"a joining node trusts its own level", &mutant.OwnLevel, "wipe,join", "append,flush", workload.OldLevel},
 	{"unknown outcomes are forgotten", &mutant.ForgetUnknown, "resend", "append", workload.WrongOutcome},

@@ -54,6 +54,7 @@ func simTiming(ms time.Duration) timing {
 			ClockTimeout: 200 * ms,
 			Flush:        60 * ms,
 			QuorumCheck:  100 * ms,
+			RecentCommit: 500 * ms, // longer than an election, so that deposed leaders answer tentative reads
 			Raft: raftnode.Timing{
 				Stagger:     10 * ms,
 				LeaderProbe: 10 * ms,

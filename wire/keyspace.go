@@ -10,7 +10,8 @@ import (
 //	op      request                                  response, after the status OK
 //	READ    u8 mode (bit 1: return the values,       per key: u8 0 absent, 1 present, 2 present but value
 //	        bit 2: a CHANGE will follow, bit 4:      omitted; unless absent: u8 type, u64 version, u64 TTL
-//	        return roots as they are stored);        in ms (2^64-1: no expiry), u32 flags, u32 length, value
+//	        return roots as they are stored,         in ms (2^64-1: no expiry), u32 flags, u32 length, value
+//	        bit 8: the read is tentative);
 //	        per key: u8 database, u8 length, key
 //	CHANGE  a sequence of parts; see Part            u64 version
 //	SCAN    u8 database, u64 cursor, u32 count,      u64 next cursor; per key: u8 type, u8 length, key

@@ -32,6 +32,8 @@ type batch struct {
 	// late is true if a transaction joined the batch after the batch first read from the store. The data already read
 	// may then lack writes that this transaction must see.
 	late bool
+	// expectsWrite is true if this attempt may read tentatively, and tentative is true once it has; see tentative.go.
+	expectsWrite, tentative bool
 
 	pages batchPages
 	scout *scout // the scouting state of the running transaction, or nil if the transaction may not scout
@@ -53,6 +55,7 @@ type batch struct {
 	failed error
 	// running holds the transactions of the attempt that is being committed.
 	running []*Txn
+	sent    bool // whether the attempt has sent a commit
 	inDoubt bool // whether the store may have applied all or a part of a commit that has failed
 
 	readBytes int // total size in bytes of the values read from the store
@@ -132,7 +135,7 @@ func (b *batch) entry(n store.Name) *entry {
 
 // prefetch reads the records that txns declare in Names, Reads and Watched, in as few store requests as possible.
 func (b *batch) prefetch(txns []*Txn) {
-	how := store.How(0)
+	how := b.readMode(false)
 	var names, others []store.Name
 	b.payer = txns[0].Memory
 	if r := txns[0].Loaded; r != nil {
@@ -142,7 +145,7 @@ func (b *batch) prefetch(txns []*Txn) {
 	}
 	for i, txn := range txns {
 		if !txn.Brief {
-			how = store.Values
+			how |= store.Values
 		}
 		others = append(others, txn.Reads...)
 		if i == 0 && len(txn.Watched) == 0 {
@@ -179,17 +182,14 @@ func (b *batch) get(n store.Name, value bool) (*wire.Record, error) {
 	}
 	if !e.changed {
 		if !e.known || value && !e.hasValue {
-			how := store.How(0)
-			if value {
-				how = store.Values
-			}
-			if err := b.read([]store.Name{n}, how); err != nil {
+			if err := b.read([]store.Name{n}, b.readMode(value)); err != nil {
 				return nil, err
 			}
 			if b.scout.isScouting() {
 				return nil, b.scout.countLookup()
 			}
 			if value && !e.hasValue {
+				e.inReadSet = e.inReadSet || b.tentative // The error depends on the size of the value.
 				return nil, cmp.Or(b.dropped, ErrMemoryLimit)
 			}
 		}
@@ -255,6 +255,7 @@ func (b *batch) read(names []store.Name, how store.How) error {
 			b.failed = err
 			break
 		}
+		b.tentative = b.tentative || how&store.Tentative != 0 && b.supports(transactions)
 		// readCount shows whether the batch's records were read at different times, and so may be inconsistent with
 		// each other. A read that only fetches values for versions already known does not count.
 		if hasNew {

@@ -3,6 +3,7 @@ package keyspace
 import (
 	"math/rand/v2"
 
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -98,7 +99,11 @@ func (b *batch) commit() error {
 func (b *batch) commitChanges(c *commit) error {
 	switch trees := b.changedTrees(c); {
 	case c.changes == 0 && b.needsValidation(c):
-		return b.validate(c.entries)
+		err := b.validate(c.entries)
+		if err == errConflict && b.tentative {
+			return errUnconfirmed
+		}
+		return err
 	case c.changes == 0:
 		return nil
 	case len(trees) > 0:
@@ -127,7 +132,7 @@ func (b *batch) send(c *commit) error {
 	if err == nil && version != 0 {
 		c.setVersions(version)
 	}
-	b.inDoubt = resend.NoResponse(err) && !write.Unsent()
+	b.sent, b.inDoubt = true, resend.NoResponse(err) && !write.Unsent()
 	return err
 }
 
@@ -146,11 +151,12 @@ func (c *commit) encodedSize() (size int) {
 }
 
 // needsValidation reports whether a read-only batch of transactions must check that its records are still current. The
-// check is needed in two cases (invariant 4 in doc.go):
+// check is needed in three cases (invariant 4 in doc.go):
+//   - A read was tentative.
 //   - A transaction joined after the first read, and could miss a newer write.
 //   - The records came from several reads, and could be inconsistent with each other.
 func (b *batch) needsValidation(c *commit) bool {
-	if b.late {
+	if b.late || b.tentative && !mutant.TrustTentativeReads {
 		return true
 	}
 	return b.readCount > 1 && len(c.parts) > 1 && (len(c.parts) <= wire.MaxParts || b.shared)

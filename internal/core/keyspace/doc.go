@@ -23,8 +23,8 @@
 //     linearization point. A record that was only prefetched is not in the read set, and no result may depend on it.
 //  3. If the batch writes, the linearization point is its commit, which has the read set as conditions.
 //  4. If the batch does not write, the linearization point is a read. The read that supplied the data qualifies only if
-//     it was the only read and began after all transactions had arrived. Otherwise the versions are read again to
-//     validate the read set (batch.validate).
+//     it was the only read, was not tentative, and began after all transactions had arrived. Otherwise the versions are
+//     read again to validate the read set (batch.validate).
 //  5. No result is returned before the linearization point. If the commit or the validation fails, every transaction of
 //     the batch is retried or gets the error, because its result may depend on changes that were never stored.
 //  6. A transaction is retried only if its changes were certainly not applied. An unknown outcome is reported as
@@ -45,6 +45,8 @@
 //     Keyspace notifications are like messages: each is kept, in order (notifications.go).
 //  14. A change of only the expiry is a write like any other, although it may be committed without the value
 //     (touch.go).
+//  15. A tentative read may return outdated records. No result, not even an error, rests on it until a commit or a
+//     validation has confirmed the read set (tentative.go).
 //
 // # Exceptions
 //

@@ -89,8 +89,9 @@ type Engine struct {
 	combiner *combiner.Combiner[*Txn]
 	seed     maphash.Seed
 
-	sizes     sizeHints
-	pageCache *pageCache
+	sizes      sizeHints
+	pageCache  *pageCache
+	writeHints writeHints
 
 	// contested tracks the keys that recently had write conflicts. It is indexed by key hash. Each element is the time,
 	// in Unix nanoseconds, until which other nodes are assumed to be writing that key too.

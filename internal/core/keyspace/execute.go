@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/combiner"
@@ -26,6 +27,11 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 	txns := waiting()
 	b := e.newBatch(txns[0].ctx)
 	b.retry.takeTurn = txns[0].Writes && e.isContested(txns)
+	var wroteNothing *atomic.Bool
+	if txns[0].Writes && !e.store.inMemory {
+		wroteNothing = e.wroteNothing(txns[0])
+		b.expectsWrite = !wroteNothing.Load()
+	}
 	defer b.free()
 	defer b.releaseReservation(txns[0].ctx)
 	for alone := false; ; b.free() {
@@ -41,8 +47,11 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		n, err := b.attempt(txns, early)
 		switch err = b.store.fallBack(err); {
 		case err == nil:
+			if wroteNothing != nil {
+				wroteNothing.Store(!b.sent)
+			}
 			return n
-		case err == errConflict, err == errFallBack:
+		case err == errConflict, err == errUnconfirmed, err == errFallBack, b.tentative && isRefusal(err):
 		case len(txns) > 1 && mayFitAlone(err):
 			alone, txns = true, txns[:1]
 		case b.pages.newTree && !txns[0].group && mayFitAlone(err):

@@ -72,7 +72,8 @@ func testTurnIsRequestedOnce(t *testing.T) {
 			}
 			return tx.Put(name("a"), &wire.Record{Value: []byte("3")})
 		}}))
-	if want := []store.How{0, store.Values, store.ToChange, store.Values}; !slices.Equal(s.modes, want) {
+	want := []store.How{store.Tentative, store.Tentative | store.Values, store.ToChange, store.Values}
+	if !slices.Equal(s.modes, want) {
 		t.Errorf("reads %v, want %v", s.modes, want)
 	}
 }

@@ -58,9 +58,9 @@ func (b *batch) runScouting(t *Tx) error {
 				names[0] = append(names[0], n)
 			}
 		}
-		for i, how := range [...]store.How{0, store.Values} {
+		for i, values := range [...]bool{false, true} {
 			// At the memory limit, the next run reads the remaining records itself, if it needs them.
-			if err := b.read(names[i], how); b.failed != nil || err == budget.ErrBusy {
+			if err := b.read(names[i], b.readMode(values)); b.failed != nil || err == budget.ErrBusy {
 				return err
 			}
 		}

@@ -55,11 +55,7 @@ func (t *Tx) Fetch(names []store.Name, values bool) error {
 	if err := mayRead(t.Rights(), names); err != nil {
 		return err
 	}
-	how := store.How(0)
-	if values {
-		how = store.Values
-	}
-	return t.b.read(names, how)
+	return t.b.read(names, t.b.readMode(values))
 }
 
 // Put writes r under the name n, or deletes the record if r is nil. If r.Timeout is unchanged from Get, the record

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -48,6 +49,35 @@ func noopRound(c *client) bool {
 			x.write, writer.Name, x.probe, c.home.Name, got.text, x.want)
 	}
 	return err == nil
+}
+
+// handoverRound checks that a write command does not trust the tentative read of a deposed leader. Each server has a
+// client that creates keys, which must then be found by a GETDEL at any server. A deposed leader blocks its clients, so
+// the clients do not wait for each other, or for their GETDEL commands.
+func handoverRound(c *client) bool {
+	const steps = 50
+	var checked atomic.Bool
+	c.spawn(len(c.Endpoints), func(c *client, i int) {
+		writer := c.Endpoints[i]
+		for step := 0; step < steps && (step == 0 || c.ctx.Err() == nil); step++ {
+			key := fmt.Sprint(c.key, ":", i, ":", step)
+			if _, err := c.do(writer, command{"SET", key, "v"}); err == nil {
+				wait := c.spawn(1, func(c *client, _ int) {
+					at := c.anywhere()
+					got, err := c.do(at, command{"GETDEL", key})
+					if err != nil {
+						return
+					}
+					if checked.Store(true); got.text != "v" {
+						c.Fail(StaleResponse, "GETDEL %s at %s missed the SET at %s", key, at.Name, writer.Name)
+					}
+				})
+				defer wait()
+			}
+			c.pause()
+		}
+	})()
+	return checked.Load()
 }
 
 // flushRound checks that an acknowledged FLUSHDB really empties Redis database 4. It catches a node that wrongly

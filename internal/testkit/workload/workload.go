@@ -47,6 +47,7 @@ const Backlog = "backlog"
 // enough responses to check anything.
 var rounds = map[string]func(*client) bool{
 	"noop":     noopRound,
+	"handover": handoverRound,
 	"reads":    readsRound,
 	"flush":    flushRound,
 	"append":   appendRound,

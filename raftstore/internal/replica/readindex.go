@@ -8,6 +8,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/replica/batch"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // The read index protocol (Raft thesis, section 6.4)
@@ -19,6 +20,7 @@ import (
 //  3. After a read arrives, a quorum of voters must confirm that it is still in the leader's term. No newer leader can
 //     then have acknowledged a write before the read arrived. A follower's TermProof counts as its confirmation.
 //  4. Concurrent reads share a quorum check, but only a check that began after they arrived; see readBatch.
+//  5. A tentative read is not linearizable, and may skip the quorum check; see MaySkipQuorumCheck.
 
 // A ReadIndex describes the state that a linearizable read must see. The Raft log must be applied up to Index, and
 // items that have expired by Time must be treated as missing. Time is the leader's clock in Unix milliseconds.
@@ -65,6 +67,23 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) error {
 	}
 	_, err := r.reads.wait(ctx)
 	return err
+}
+
+// recentCommit is the default of Timing.RecentCommit.
+const recentCommit = 100 * time.Millisecond
+
+// MaySkipQuorumCheck reports whether the leader may serve a read with the flags how without confirming its leadership.
+// That requires a tentative read, whose caller confirms the result itself.
+//
+// It also requires a recent commit, although consistency does not depend on that. After a tentative read, a leader that
+// has lost its quorum would be sent a write, whose outcome would be unknown. A failed read keeps the write from being
+// sent, so that the client can safely try another node.
+func (r *Replica) MaySkipQuorumCheck(how store.How) bool {
+	if how&store.Tentative == 0 {
+		return false
+	}
+	stamp, _ := r.State.Clock()
+	return r.Clock.Read() < stamp+uint64(r.settings.Timing.RecentCommit.Milliseconds()) && r.Leads()
 }
 
 // verifyLeadership runs one quorum check. It returns nil if a majority of the voters, including this node, is still in

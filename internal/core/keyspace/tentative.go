@@ -1,0 +1,57 @@
+package keyspace
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"github.com/distcache/distcache/internal/core/resend"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file saves the leader a quorum check per read. A batch that is expected to write marks its reads as tentative
+// (store.Tentative), and may then get records that are out of date. No result rests on such a read alone, because an
+// attempt can end in only these ways:
+//
+//  1. It commits. The commit has the whole read set as conditions, so the records were current (invariant 3 in doc.go).
+//  2. It writes nothing, as after an error reply, a failed script, a failed WATCH, a refusal by the access rules, or a
+//     blocking command that finds no data. The read set is then validated with an ordinary read (invariant 4).
+//  3. It has a conflict, or one of its requests is refused, which an outdated record may have caused. Neither has an
+//     effect, and the batch is retried. Only the first attempt of a batch reads tentatively.
+//  4. The store fails or does not respond. That error says nothing about the records.
+//
+// Pages and scans are never read tentatively. An outdated root whose pages are gone is a conflict (invariant 10).
+
+// errUnconfirmed means that an attempt with tentative reads has failed without effect. Unlike errConflict, it is no
+// sign that other writers compete for the records.
+var errUnconfirmed = errors.New("a tentative read was not confirmed")
+
+// writeHints predicts whether a transaction that may write will do so. Validation costs a second read, so a transaction
+// that writes nothing, such as a script that only reads, is faster without tentative reads. Each element is true if the
+// latest batch wrote nothing. The index is the hash of the batch's first key.
+type writeHints [1024]atomic.Bool
+
+// wroteNothing returns the element of e.writeHints for a batch that begins with txn.
+func (e *Engine) wroteNothing(txn *Txn) *atomic.Bool {
+	if len(txn.Names) == 0 {
+		return &e.writeHints[0]
+	}
+	return &e.writeHints[e.hash(&txn.Names[0])%uint64(len(e.writeHints))]
+}
+
+// readMode returns the flags for a read of records that enter the read set when a transaction examines them.
+func (b *batch) readMode(values bool) (how store.How) {
+	if values {
+		how = store.Values
+	}
+	if b.expectsWrite {
+		how |= store.Tentative
+	}
+	return how
+}
+
+// isRefusal reports whether err means that a request was refused because of its contents, and so had no effect.
+func isRefusal(err error) bool {
+	return mayFitAlone(err) || !resend.NoResponse(err) && (errors.Is(err, wire.NotOK) || errors.Is(err, wire.IDRange) ||
+		errors.Is(err, wire.DataRange) || errors.Is(err, wire.TimeoutRange))
+}
