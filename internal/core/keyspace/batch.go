@@ -25,7 +25,9 @@ type batch struct {
 	index   map[store.Name]*entry // entries by name; nil while there are few entries
 
 	started time.Time // when the first transaction of this attempt started
-	shared  bool      // shared is true if the batch has more than one command. Its commit must then be atomic.
+	// waited is how long the transactions of this attempt have waited for reads.
+	waited time.Duration
+	shared bool // shared is true if the batch has more than one command. Its commit must then be atomic.
 	// conditional is true if a transaction has read a stored record. The writes may depend on that record, so they must
 	// not be split into several commits.
 	conditional bool
@@ -270,7 +272,9 @@ func (b *batch) read(names []store.Name, how store.How) error {
 
 // fetch returns the named records as the store has them. It neither uses nor changes the batch's entries.
 func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) {
+	began := time.Now()
 	records, err := b.store.read(b.ctx, names, how, b.shared)
+	b.waited += time.Since(began)
 	for i := range records {
 		if err == nil && how&store.Values != 0 && !records[i].LeftOut {
 			b.e.noteSize(names[i], len(records[i].Value))

@@ -17,7 +17,10 @@ import (
 const (
 	maxBatchBytes   = 1 << 20 // the maximum total size of the values that one batch writes
 	maxBatchRecords = wire.MaxParts / 2
+	// maxBatchRunTime excludes the time spent waiting for reads, and maxBatchTime includes it. With only the short
+	// limit, a slow store would get one commit per script just when it most needs fewer commits.
 	maxBatchRunTime = 10 * time.Millisecond
+	maxBatchTime    = 100 * time.Millisecond
 )
 
 // execute runs a batch of transactions, and retries it after write conflicts. It returns how many transactions it has
@@ -79,7 +82,7 @@ func mayFitAlone(err error) bool {
 func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 	ctx, cancel := sharedContext(txns)
 	defer cancel()
-	b.ctx, b.started = ctx, time.Now()
+	b.ctx, b.started, b.waited = ctx, time.Now(), 0
 	for n < len(txns) && b.failed == nil && (n == 0 || !b.isFull()) {
 		b.last = n == len(txns)-1
 		b.run(txns[n])
@@ -113,7 +116,8 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 // runs.
 func (b *batch) isFull() bool {
 	return b.producedBytes > maxBatchBytes || len(b.entries)+len(b.messages) >= maxBatchRecords ||
-		b.notificationBytes() > maxNotificationBytes/2 || time.Since(b.started) > maxBatchRunTime
+		b.notificationBytes() > maxNotificationBytes/2 ||
+		time.Since(b.started) > min(maxBatchRunTime+b.waited, maxBatchTime)
 }
 
 // run runs the transaction txn and stores its error in txn.err. txn sees the changes of the batch's earlier
