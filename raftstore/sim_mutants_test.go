@@ -38,6 +38,7 @@ var mutants = []struct {
 
 	{"old reads are trusted", &mutant.TrustOldReads, "delay", "noop", workload.StaleResponse},
 	{"tentative reads are trusted", &mutant.TrustTentativeReads, "lease", "handover", workload.StaleResponse},
+	{"guesses are trusted", &mutant.TrustGuesses, "delay", "probe", workload.StaleResponse},
 	{"a shared read is reused", &mutant.ReuseSharedRead, "delay", "reads", workload.StaleResponse},
 	{"a joining node trusts its own level", &mutant.OwnLevel, "wipe,join", "append,flush", workload.OldLevel},
 	{"unknown outcomes are forgotten", &mutant.ForgetUnknown, "resend", "append", workload.WrongOutcome},

@@ -241,7 +241,7 @@ func (b *batch) read(names []store.Name, how store.How) error {
 	} else {
 		hasNew = true
 	}
-	if b.scout.skipRead(missing, how) {
+	if b.guessAbsent(missing, how) || b.scout.skipRead(missing, how) {
 		return b.failed
 	}
 	for b.failed == nil && len(missing) > 0 {
@@ -264,6 +264,7 @@ func (b *batch) read(names []store.Name, how store.How) error {
 			b.readCount++
 		}
 		for i := range records {
+			b.countAbsence(chunk[i], how, &records[i])
 			b.recordRead(b.entry(chunk[i]), &records[i], how&store.Values != 0)
 		}
 	}

@@ -92,6 +92,7 @@ type Engine struct {
 	sizes      sizeHints
 	pageCache  *pageCache
 	writeHints writeHints
+	absences   absences
 
 	// contested tracks the keys that recently had write conflicts. It is indexed by key hash. Each element is the time,
 	// in Unix nanoseconds, until which other nodes are assumed to be writing that key too.

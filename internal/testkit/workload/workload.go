@@ -48,6 +48,7 @@ const Backlog = "backlog"
 var rounds = map[string]func(*client) bool{
 	"noop":     noopRound,
 	"handover": handoverRound,
+	"probe":    probeRound,
 	"reads":    readsRound,
 	"flush":    flushRound,
 	"append":   appendRound,
