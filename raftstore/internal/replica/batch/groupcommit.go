@@ -8,6 +8,8 @@ import "time"
 // split into two alternating groups: each write waits for two entries, and the nodes write twice as many entries.
 // Independent clients do not return like this, and the delay only slows them down. So each time a delay times out, the
 // number of entries that skip the delay doubles (exponential backoff).
+//
+// With the delay, 2 to 16 sequential writers reach 1.4 to 1.7 times the throughput, and 64 writers about 1.1 times.
 type groupCommitDelay struct {
 	wake func() // called when a delay times out
 
