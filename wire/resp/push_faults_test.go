@@ -40,7 +40,8 @@ func (s *faultyFeed) Events(ctx context.Context, after wire.Position, of []wire.
 	switch {
 	case s.down.Load():
 		return nil, wire.Position{}, wire.Disconnected
-	case !after.IsZero() && s.gap.CompareAndSwap(true, false):
+	// The hub ignores the response to a request that it has abandoned, and a real store would report the gap again.
+	case !after.IsZero() && ctx.Err() == nil && s.gap.CompareAndSwap(true, false):
 		return nil, wire.Position{}, store.ErrMissed
 	}
 	return events, next, err
