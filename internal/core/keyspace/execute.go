@@ -54,7 +54,7 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 				wroteNothing.Store(!b.sent)
 			}
 			return n
-		case err == errConflict, err == errUnconfirmed, err == errFallBack, b.tentative && isRefusal(err):
+		case err == errConflict, err == errUnconfirmed, err == errFallBack:
 		case len(txns) > 1 && mayFitAlone(err):
 			alone, txns = true, txns[:1]
 		case b.pages.newTree && !txns[0].group && mayFitAlone(err):
@@ -97,12 +97,12 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 			return n, errConflict // A client has disconnected, so retry the batch without its transaction.
 		}
 		if n == 1 && txns[0].err == ErrTooLarge && b.pages.newTree {
-			return n, ErrTooLarge // The transaction may fit if it stores flat values.
+			return n, b.confirmRefusal(ErrTooLarge) // The transaction may fit if it stores flat values.
 		}
 		b.running = txns[:n]
 		err = b.commit()
 	}
-	switch {
+	switch err = b.confirmRefusal(err); {
 	case err != errConflict:
 	case ctx.Err() != nil:
 		err = wire.Disconnected

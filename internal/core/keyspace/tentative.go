@@ -1,7 +1,9 @@
 package keyspace
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"sync/atomic"
 
 	"github.com/distcache/distcache/internal/core/resend"
@@ -16,9 +18,9 @@ import (
 //  1. It commits. The commit has the whole read set as conditions, so the records were current (invariant 3 in doc.go).
 //  2. It writes nothing, as after an error reply, a failed script, a failed WATCH, a refusal by the access rules, or a
 //     blocking command that finds no data. The read set is then validated with an ordinary read (invariant 4).
-//  3. It has a conflict, or one of its requests is refused, which an outdated record may have caused. Neither has an
-//     effect, and the batch is retried. Only the first attempt of a batch reads tentatively.
-//  4. The store fails or does not respond. That error says nothing about the records.
+//  3. One of its requests is refused, which an outdated record may have caused. The read set is then validated too.
+//  4. It has a conflict, and is retried. Only the first attempt of a batch reads tentatively.
+//  5. The store fails or does not respond. That error says nothing about the records.
 //
 // Pages and scans are never read tentatively. An outdated root whose pages are gone is a conflict (invariant 10).
 //
@@ -50,6 +52,19 @@ func (b *batch) readMode(values bool) (how store.How) {
 		how |= store.Tentative
 	}
 	return how
+}
+
+// confirmRefusal returns err, the result of an attempt, unless err is a refusal that an outdated record may have
+// caused. It then returns errUnconfirmed, or the error that kept it from finding out.
+func (b *batch) confirmRefusal(err error) error {
+	if !b.tentative || !isRefusal(err) {
+		return err
+	}
+	readSet := slices.DeleteFunc(slices.Clone(b.entries), func(e *entry) bool { return !e.inReadSet })
+	if invalid := b.validate(readSet); invalid != errConflict {
+		return cmp.Or(invalid, err)
+	}
+	return errUnconfirmed
 }
 
 // isRefusal reports whether err means that a request was refused because of its contents, and so had no effect.
