@@ -38,6 +38,7 @@ func (s *Store) start() error {
 	}
 	n := &node{Replica: r, member: cluster.New(s.clusterOptions(r))}
 	n.catchUp.Store(&catchUpStatus{catchingUp: true})
+	s.guard.Forget() // The node may have switched clusters.
 	s.node.Store(n)
 	if s.mux == nil && len(n.Raft.Members()) > 1 {
 		return &ConfigError{Setting: "Peer", Problem: fmt.Sprintf("this node is a member of a cluster, with %s: it "+

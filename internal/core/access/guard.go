@@ -86,16 +86,33 @@ type reading struct {
 	policy  *Policy // shared by all readings of one version
 	version uint64  // the version of the record, or 0 if there is none
 	began   time.Time
+	void    bool // whether this is no result, but only discards the readings that began earlier
+}
+
+// leasedAt returns when the reading's lease began.
+func (r *reading) leasedAt() time.Time {
+	if r.void {
+		return time.Time{}
+	}
+	return r.began
 }
 
 // NewGuard returns a Guard, which works until ctx is done. The caller must call [Guard.Close].
 func NewGuard(ctx context.Context, cfg Config) *Guard {
 	g := &Guard{cfg: cfg, log: ratelog.New(cfg.Logger), progress: make(chan struct{})}
 	g.ctx, g.cancel = context.WithCancel(ctx)
-	none := &reading{policy: new(Policy)}
+	g.Forget()
+	return g
+}
+
+// Forget discards the policy and its lease. Call it before the node serves another cluster's data.
+func (g *Guard) Forget() {
+	none := &reading{policy: new(Policy), began: time.Now(), void: true}
 	g.confirmed.Store(none)
 	g.local.Store(none)
-	return g
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.trying = time.Time{}
 }
 
 // Close cancels the reads in flight and waits for them. It may be called more than once.
@@ -109,7 +126,7 @@ func (g *Guard) Close() {
 // current returns the policy, or nil if its lease has expired.
 func (g *Guard) current() *Policy {
 	r := g.confirmed.Load()
-	age := time.Since(r.began)
+	age := time.Since(r.leasedAt())
 	if age >= renewAfter {
 		g.renew()
 	}
@@ -127,7 +144,7 @@ func (g *Guard) Await(ctx context.Context) (*Policy, error) {
 	}
 	for oldest := time.Now().Add(-Lease); ; {
 		progress := g.renew()
-		if r := g.confirmed.Load(); r.began.After(oldest) {
+		if r := g.confirmed.Load(); r.leasedAt().After(oldest) {
 			return r.policy, nil
 		}
 		select {
@@ -145,7 +162,7 @@ func (g *Guard) Await(ctx context.Context) (*Policy, error) {
 func (g *Guard) renew() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	confirmed := g.confirmed.Load().began
+	confirmed := g.confirmed.Load().leasedAt()
 	if time.Since(confirmed) >= renewAfter && g.ctx.Err() == nil &&
 		(g.inFlight == 0 || time.Since(g.started) >= Lease) {
 		if g.inFlight, g.started = g.inFlight+1, time.Now(); !g.trying.After(confirmed) {
