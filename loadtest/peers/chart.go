@@ -96,8 +96,9 @@ func drawChart(runs []*steadyRun) string {
 	for _, tick := range c.time.ticks {
 		c.text(c.x(tick), c.bottom+18, "middle", fmt.Sprintf("%.0f s", tick))
 	}
-	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]g" viewBox="0 0 %[1]d %[2]g" `+
-		`font-family="sans-serif" font-size="13" fill="%s">`+"\n<title>Rate and p99 latency for every %v</title>\n%s</svg>\n",
+	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]g" `+
+		`viewBox="0 0 %[1]d %[2]g" font-family="sans-serif" font-size="13" fill="%s">`+
+		"\n<title>Rate and p99 latency for every %v</title>\n%s</svg>\n",
 		chartWidth, c.bottom+26, textColor, window, c.String())
 }
 

@@ -107,7 +107,8 @@ func TestVariants(t *testing.T) {
 // TestLargeAndRestart checks that -large and -restart each add a column with a figure above 0.
 func TestLargeAndRestart(t *testing.T) {
 	buildServer(t)
-	report := runBench(t, "-interleave -only resp3 -rounds 1 -duration 300ms -sessions 10 -works set2 -large 1 -restart")
+	report := runBench(t,
+		"-interleave -only resp3 -rounds 1 -duration 300ms -sessions 10 -works set2 -large 1 -restart")
 	matchAll(t, report, `errors large writes/s restart s resp3 .* 0( [0.]*[1-9][\d.]* \(\S+\)){2} Fsync`, "none: every")
 }
 
