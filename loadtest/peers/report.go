@@ -44,7 +44,8 @@ func (r *report) head() block {
 			"disk bytes include all writes to that disk by any process")
 	if o.large > 0 {
 		lines = append(lines, fmt.Sprintf(
-			"%d more clients write values of %s MiB; CPU time and disk bytes include them", o.large, formatMiB(largeSize)))
+			"%d more clients write values of %s MiB; CPU time and disk bytes include them",
+			o.large, formatMiB(largeSize)))
 	}
 	b := block{lines: lines, title: "distcache compared: same workloads, one machine, in turns"}
 

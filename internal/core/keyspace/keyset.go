@@ -147,9 +147,6 @@ func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 // Count returns key statistics for all databases. Concurrent writes do not force a retry of the transaction, so the
 // numbers may be inexact while other clients write. The databases that the client may not read count as empty.
 func (t *Tx) Count() (all [wire.Databases]store.Count, err error) {
-	if err := t.Rights().Any(); err != nil {
-		return all, err
-	}
 	defer t.Rights().HideCounts(&all)
 	b := t.b
 	if all, err = b.countStored(); err != nil {

@@ -495,6 +495,20 @@ func TestReservationsDelayOnlyWritableRecords(t *testing.T) {
 	})
 }
 
+// TestRefusalDoesNotWaitForAKey checks that the time of a refusal does not reveal which keys are in use.
+func TestRefusalDoesNotWaitForAKey(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := newRuledSite(t, 1)
+		marker := store.Name(reservation.NewMarker(reservation.MaxLease).Name())
+		s.direct("shop").raw().want(read(store.ToChange, store.Name{DB: 1, Key: secret}, marker), wire.OK)
+		for _, c := range []struct{ name, want string }{{"shop", silence}, {"blog", noPerm}} {
+			conn := s.direct(c.name).connect("SELECT 1")
+			conn.send("INCR " + secret)
+			expect(t, "INCR by "+c.name, conn.arrived(), c.want)
+		}
+	})
+}
+
 func TestSubscriberRecordsAreScoped(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newRuledSite(t, 1)
