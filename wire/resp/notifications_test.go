@@ -90,8 +90,8 @@ func startWith(t *testing.T, s store.Records) (addr string) {
 	return addr
 }
 
-// TestNotificationsLikeRedis checks that a subscriber gets the keyspace notifications recorded from redis-server: from
-// store.Memory, and from another node of a cluster. Pipelined commands share commits there.
+// TestNotificationsLikeRedis checks that a subscriber gets the keyspace notifications recorded from redis-server, from
+// store.Memory and from a store that blocks. Pipelined commands share commits in the latter.
 func TestNotificationsLikeRedis(t *testing.T) {
 	fronttest.Recorded(t, func(t *testing.T) {
 		var theirs fronttest.Partner
@@ -100,15 +100,23 @@ func TestNotificationsLikeRedis(t *testing.T) {
 				theirs = notified(addr, addr, false)
 			}
 		}
+		memory, blocking := startWith(t, nil), startWith(t, newSlowFeed(t))
+		fronttest.Compare(t, notificationsFile, "", theirs, notified(memory, memory, false),
+			notified(blocking, blocking, true))
+	})
+}
+
+// TestNotificationsFromAnotherNode is like TestNotificationsLikeRedis, for a subscriber on another node of a cluster.
+func TestNotificationsFromAnotherNode(t *testing.T) {
+	if testutil.Large(t); fronttest.Recording() {
+		t.Skip("TestNotificationsLikeRedis records the notifications")
+	}
+	fronttest.Recorded(t, func(t *testing.T) {
 		c := testcluster.Start(t, 2)
 		c.Newest()
-		memory, blocking := startWith(t, nil), startWith(t, newSlowFeed(t))
 		n1, n2 := startWith(t, c.Nodes["n1"].Store), startWith(t, c.Nodes["n2"].Store)
-		ours := []fronttest.Partner{notified(memory, memory, false), notified(blocking, blocking, true)}
-		if !testing.Short() {
-			ours = append(ours, notified(n1, n2, false), notified(n2, n1, true))
-		}
-		fronttest.Compare(t, notificationsFile, "", theirs, ours...)
+		var unrecorded fronttest.Partner
+		fronttest.Compare(t, notificationsFile, "", unrecorded, notified(n1, n2, false), notified(n2, n1, true))
 	})
 }
 

@@ -246,6 +246,7 @@ func TestReadOnlyRightsRefuseEveryRedisWrite(t *testing.T) {
 
 // TestRedisCommandsWorkOnOwnDatabase compares the replies to a restricted client with those to an unrestricted client.
 func TestRedisCommandsWorkOnOwnDatabase(t *testing.T) {
+	testutil.Large(t)
 	eachRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		s.allow("blog*", databases(3, 4))
@@ -255,10 +256,7 @@ func TestRedisCommandsWorkOnOwnDatabase(t *testing.T) {
 		varies := []string{"RANDOMKEY", "HRANDFIELD", "ZRANDMEMBER", "XINFO"}
 		for i, example := range slices.Concat(readCommands, writeCommands) {
 			writes := i >= len(readCommands)
-			for j, f := range forms {
-				if writes && testing.Short() && j != i%len(forms) { // Each write needs several fsyncs.
-					continue
-				}
+			for _, f := range forms {
 				var replies []string
 				for _, w := range []walker{root, blog} {
 					if reply, ok := w.run(f, example); ok {
@@ -427,6 +425,7 @@ func TestFlushOfDatabase0KeepsFunctions(t *testing.T) {
 }
 
 func TestLargeDataInOwnDatabase(t *testing.T) {
+	testutil.Large(t)
 	eachRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)
 		c := via(s, "blog").connect("SELECT 3")
@@ -434,13 +433,11 @@ func TestLargeDataInOwnDatabase(t *testing.T) {
 		c.must("SET "+long+" v", "RPUSH paged"+strings.Repeat(" "+element, 300), "LSET paged 150 middle")
 		c.want("GET "+long, "v")
 		via(s, "reader").connect("SELECT 3").want("LINDEX paged 150", "middle")
-		if !testing.Short() { // A change of more than 4 MiB is staged.
-			for range 2 {
-				c.must("RPUSH paged" + strings.Repeat(" "+element, 2500))
-			}
-			c.want("COPY paged copy", "1")
-			c.want("LLEN copy", "5300")
+		for range 2 {
+			c.must("RPUSH paged" + strings.Repeat(" "+element, 2500))
 		}
+		c.want("COPY paged copy", "1") // A change of more than 4 MiB is staged.
+		c.want("LLEN copy", "5300")
 		c.want("RENAME paged "+long, "OK")
 		c.want("WAIT 0 0", "0")
 		s.wantNoRefusals()

@@ -80,23 +80,23 @@ func handoverRound(c *client) bool {
 	return checked.Load()
 }
 
-// probeScript returns 1 if the key ARGV[1] .. ":0" exists, which it does not declare. It first probes ARGV[2] absent
-// keys of the same shape, and writes KEYS[1] if ARGV[3] is 1.
+// probeScript returns 1 if the key ARGV[1] .. ":0" exists. It first probes ARGV[2] absent keys of the same shape, and
+// writes a key if ARGV[3] is 1. It declares no keys, so that it may need no read at all.
 const probeScript = `for i = 1, tonumber(ARGV[2]) do redis.call('EXISTS', ARGV[1] .. ':' .. i) end
-	if ARGV[3] == '1' then redis.call('INCR', KEYS[1]) end
+	if ARGV[3] == '1' then redis.call('INCR', ARGV[1]) end
 	return redis.call('EXISTS', ARGV[1] .. ':0')`
 
 // probeRound checks that a script finds a key although the engine has learned to guess that such keys are absent.
 func probeRound(c *client) bool {
 	const absences = 40 // enough for the engine to start guessing
 	writer := c.anywhere()
-	if _, err := c.do(c.home, command{"EVAL", probeScript, 1, c.key, c.key, absences, 1}); err != nil {
+	if _, err := c.do(c.home, command{"EVAL", probeScript, 0, c.key, absences, 1}); err != nil {
 		return false
 	}
 	if _, err := c.do(writer, command{"SET", c.key + ":0", "v"}); err != nil {
 		return false
 	}
-	got, err := c.do(c.home, command{"EVAL", probeScript, 1, c.key, c.key, 0, c.rng.IntN(2)})
+	got, err := c.do(c.home, command{"EVAL", probeScript, 0, c.key, 0, c.rng.IntN(2)})
 	if err == nil && got.text != "1" {
 		c.Fail(StaleResponse, "a script at %s missed the SET of %s:0 at %s", c.home.Name, c.key, writer.Name)
 	}
