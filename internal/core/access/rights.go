@@ -269,7 +269,7 @@ func (r *Rights) Scoped(key string) string {
 	return key
 }
 
-// MayUseChannel reports whether the client may hear the messages that are published on channel (Read), or publish them
+// MayUseChannel reports whether the client may receive the messages published on channel (Read), or publish them
 // (Write). No prefix covers the channels of keyspace notifications, whose names contain keys.
 func (r *Rights) MayUseChannel(channel string, m Mode) bool {
 	covers := func(prefix string) bool { return strings.HasPrefix(channel, prefix) }
