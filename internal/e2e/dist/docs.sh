@@ -23,7 +23,7 @@ for page in "$from"/docs/*.md; do
 	sed -E -e "$unlink_source" -e "s,\]\(\.\./([A-Z]+\.md),]($up\1,g" "$page" >"$top/$guides/$name"
 done
 cp "$from/LICENSE" "$top"
-cp "$from/docs/alerts.yml" "$from/docs/live-page.png" "$from/docs/grafana-dashboard.json" "$top/$guides"
+cp "$from/docs/alerts.yml" "$from/docs/grafana-dashboard.json" "$from"/docs/*.png "$from"/docs/*.svg "$top/$guides"
 cp "$from"/docs/man/*.[18] "$top/$guides/man"
 cp "$from"/docs/systemd/*.service "$from"/docs/systemd/*.socket "$top/$guides/systemd"
 cp "$from/docs/wireshark/distcache.lua" "$top/$guides/wireshark"
