@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
@@ -175,6 +178,35 @@ func (s *sim) removeOne() {
 			n.wipe()
 			n.join()
 		})
+	}
+}
+
+// A node that was removed while it was down stops after its restart, even if too few of the voters that it knows are
+// left to confirm the removal.
+func TestRemovalWithoutConfirmation(t *testing.T) {
+	testutil.LargeButRaced(t)
+	t.Parallel()
+	opts := newSimOptions(t, "remove", "")
+	opts.script = func(s *sim) {
+		s.waitUntil(s.recoveryTimeout, "all nodes vote", s.allVoting)
+		leader := s.leader()
+		others := slices.DeleteFunc(s.members(), func(n *simNode) bool { return n == leader })
+		for _, n := range others {
+			n.kill(false)
+			n.removalRequested = true
+			err := s.runAdmin(leader, func(ctx context.Context, p *process) error { return p.RemoveNode(ctx, n.name) })
+			if err != nil {
+				s.fail("simulation", "remove %s: %v", n.name, err)
+			}
+		}
+		// The simulation restarts the first node, and waits until it responds or stops. The others stay down.
+		for _, n := range others[1:] {
+			n.gone.Store(true)
+		}
+	}
+	s := runSim(t, 1, opts, new(simCount))
+	if s.broken() != "" || len(s.members()) != 1 {
+		t.Errorf("%d members are left, want 1. %s", len(s.members()), s.broken())
 	}
 }
 

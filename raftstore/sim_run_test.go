@@ -209,6 +209,9 @@ func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *s
 	s.watch, s.accounts.DB, s.counter.seen = newWatch(s.fail), 1, map[uint64]bool{}
 	s.history = newHistory(s)
 	s.plan(opts.kinds, opts.maxFaults)
+	if opts.script != nil {
+		s.queue = []action{{0, func() { opts.script(s) }}}
+	}
 	s.planWorkloads(opts.workloads)
 	s.run()
 	for _, n := range slices.Concat(s.nodes, s.foreigners) {
@@ -270,9 +273,10 @@ func (s *sim) broken() string {
 // recover.
 const simStuck = 90 * time.Second
 
-// simRecoveryTimeout is how long a cluster may take to respond after all faults have ended. It must exceed 5s, which is
-// how long package peernet caches a node's address. The simulation does not shorten that interval.
-const simRecoveryTimeout = 150 * simHeartbeat
+// simRecoveryTimeout is how long a cluster may take to respond after all faults have ended. It must exceed two waits.
+// Package peernet caches a node's address for 5s, which the simulation does not shorten. A removed node waits 20 times
+// Timing.Leaderless, or 6s, for voters that could confirm its removal.
+const simRecoveryTimeout = 200 * simHeartbeat
 
 // run runs the clients while it injects the planned faults. It then repairs all faults, waits for the cluster to
 // recover, and checks the results.

@@ -77,6 +77,7 @@ type simOptions struct {
 	workloads []string // names of the Redis workloads to choose from
 	maxFaults int      // maximum number of faults per simulation; 0 means no limit
 	verbose   bool
+	script    func(*sim) // if it is not nil, runs instead of the random faults
 	// pulse measures the machine's load, for simulations on the real clock. If it is nil, the fake clock of synctest is
 	// used.
 	pulse *pulse
