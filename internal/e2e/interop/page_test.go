@@ -55,8 +55,8 @@ func TestPage(t *testing.T) {
 	}
 	b.resize(1280, 900)
 	f.nodes[0].Kill()
-	see("as seen by n[23]", `id="headline"[^>]*>n1 is down\. The cluster is serving with 2 of 3 nodes\.`,
-		"<li>n1: unreachable", `class="problem"><th [^>]*>n1</th>`)
+	see("as seen by n[23]", `id="headline"[^>]*>! n1 is down\. The cluster is serving with 2 of 3 nodes\.`,
+		`<li class="problem">n1: unreachable`, `class="problem"><th [^>]*>n1</th>`)
 	if after := b.eval(layout); after != before {
 		t.Errorf("the table has moved from\n%s\nto\n%s", before, after)
 	}
