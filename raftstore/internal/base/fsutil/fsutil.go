@@ -1,5 +1,5 @@
-// Package fsutil provides file system helpers: atomic, crash-safe file replacement, free space queries and
-// preallocation.
+// Package fsutil provides file system helpers: atomic, crash-safe file replacement, free space queries,
+// preallocation and the release of locks.
 package fsutil
 
 import (

@@ -165,7 +165,7 @@ func resyncIfUnlocked(path string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer fsutil.Flocked{File: f}.Close()
 	if fi, err := f.Stat(); err != nil || fi.Size() == 0 {
 		return err
 	}

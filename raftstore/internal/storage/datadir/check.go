@@ -61,7 +61,7 @@ func isNodeFile(name string) bool {
 
 // LockNode locks the data directory of a stopped node, like Lock. It returns raftlog.ErrForeign if dir has no
 // node.json.
-func LockNode(dir string) (*os.File, error) {
+func LockNode(dir string) (*fsutil.Flocked, error) {
 	if ok, err := fsutil.Exists(filepath.Join(dir, IdentityFile)); err != nil {
 		return nil, err
 	} else if !ok {

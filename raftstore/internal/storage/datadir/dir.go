@@ -18,7 +18,7 @@ import (
 // A Dir is the exclusively locked data directory of a running node. It is safe for concurrent use.
 type Dir struct {
 	path string
-	lock *os.File
+	lock *fsutil.Flocked
 
 	saving sync.Mutex // saving serializes writes of node.json.
 	mu     sync.Mutex // mu guards id. It is never held during disk I/O.
@@ -123,6 +123,6 @@ func InUse(dir string) bool {
 	if err != nil {
 		return false
 	}
-	defer f.Close()
+	defer fsutil.Flocked{File: f}.Close()
 	return errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB), unix.EWOULDBLOCK)
 }

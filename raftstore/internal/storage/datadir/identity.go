@@ -110,7 +110,7 @@ func NewIdentity(name string) Identity {
 }
 
 // Lock creates dir if necessary and locks it exclusively. Closing the returned file releases the lock.
-func Lock(dir string) (*os.File, error) {
+func Lock(dir string) (*fsutil.Flocked, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
@@ -125,7 +125,7 @@ func Lock(dir string) (*os.File, error) {
 		}
 		return nil, fmt.Errorf("cannot lock data directory %s: %w", dir, err)
 	}
-	return f, nil
+	return &fsutil.Flocked{File: f}, nil
 }
 
 // load reads and validates node.json in dir, or creates it if it is missing.
