@@ -1,8 +1,10 @@
 package collection
 
 import (
+	"cmp"
 	"iter"
 	"math"
+	"slices"
 
 	"github.com/distcache/distcache/wire"
 )
@@ -14,7 +16,8 @@ type Source struct {
 	Weight float64
 }
 
-// members returns an iterator over the set's members, with their scores multiplied by the weight.
+// members returns an iterator over the set's members, with their scores multiplied by the weight. Such a score may be
+// NaN.
 func (s *Source) members() iter.Seq[Element] {
 	return func(yield func(Element) bool) {
 		for _, e := range s.All() {
@@ -29,7 +32,7 @@ func (s *Source) weighted(e Element) Element {
 	if s.kind != wire.TypeSortedSet {
 		e.Score = 1
 	}
-	e.Score = nanToZero(e.Score * s.Weight)
+	e.Score *= s.Weight
 	return e
 }
 
@@ -68,6 +71,17 @@ func nanToZero(score float64) float64 {
 // Sum returns a+b, or 0 if the sum is NaN. It is an aggregate function for [Union] and [Intersect].
 func Sum(a, b float64) float64 { return nanToZero(a + b) }
 
+// Min returns the smaller of a and b, or a if b is NaN. It is an aggregate function for [Union] and [Intersect].
+func Min(a, b float64) float64 {
+	if b < a {
+		return b
+	}
+	return a
+}
+
+// Max is like [Min], but returns the larger score.
+func Max(a, b float64) float64 { return -Min(-a, -b) }
+
 // Union returns the members that occur in any of the sets. aggregate combines the scores of a member that occurs in
 // several sets.
 func Union(sets []Source, aggregate func(a, b float64) float64) []Element {
@@ -78,6 +92,7 @@ func Union(sets []Source, aggregate func(a, b float64) float64) []Element {
 	all, places := make([]Element, 0, largest), make(map[string]int)
 	for i := range sets {
 		for e := range sets[i].members() {
+			e.Score = nanToZero(e.Score)
 			if at, twice := places[string(e.Key)]; twice {
 				all[at].Score = aggregate(all[at].Score, e.Score)
 				continue
@@ -95,31 +110,29 @@ func Union(sets []Source, aggregate func(a, b float64) float64) []Element {
 
 // Intersect returns the members that occur in all of the sets, with their scores combined by aggregate. If limit is not
 // 0, it returns at most limit members.
+//
+// As in Redis, scores are combined from the smallest set to the largest, which affects their rounding. A NaN counts as
+// 0 in the smallest set, and is otherwise passed to aggregate as its second argument.
 func Intersect(sets []Source, aggregate func(a, b float64) float64, limit int) []Element {
-	small := 0
-	for i := range sets {
-		if sets[i].Len() < sets[small].Len() {
-			small = i
-		}
-	}
-	if sets[small].Len() == 0 {
+	sets = slices.SortedStableFunc(slices.Values(sets), func(a, b Source) int { return cmp.Compare(a.Len(), b.Len()) })
+	small := &sets[0]
+	if small.Len() == 0 {
 		return nil
 	}
 	type found struct {
 		sets  int
 		score float64
 	}
-	// Only members of the smallest set can be in the result, so put those in a map. The loop below still visits the
-	// sets in their given order, because the order in which scores are added affects their rounding.
-	members, states := make(map[string]*found, sets[small].Len()), make([]found, sets[small].Len())
-	for i, e := range sets[small].All() {
+	// Only members of the smallest set can be in the result, so put those in a map.
+	members, states := make(map[string]*found, small.Len()), make([]found, small.Len())
+	for i, e := range small.All() {
 		members[string(e.Key)] = &states[i]
 	}
 	for i := range sets {
-		for e := range sets[i].membersIn(&sets[small]) {
+		for e := range sets[i].membersIn(small) {
 			if f := members[string(e.Key)]; f != nil && f.sets == i {
 				if f.sets++; i == 0 {
-					f.score = e.Score
+					f.score = nanToZero(e.Score)
 				} else {
 					f.score = aggregate(f.score, e.Score)
 				}
@@ -127,7 +140,7 @@ func Intersect(sets []Source, aggregate func(a, b float64) float64, limit int) [
 		}
 	}
 	all := make([]Element, 0, len(states))
-	for _, e := range sets[small].All() {
+	for _, e := range small.All() {
 		if f := members[string(e.Key)]; f.sets == len(sets) {
 			if all = append(all, Element{Key: e.Key, Score: f.score}); len(all) == limit {
 				break

@@ -88,9 +88,9 @@ func (c *Call) combineOptions(sets []collection.Source, rest [][]byte) (aggregat
 			case ArgIs(rest[0], "SUM"):
 				aggregate = collection.Sum
 			case ArgIs(rest[0], "MIN"):
-				aggregate = func(a, b float64) float64 { return min(a, b) }
+				aggregate = collection.Min
 			case ArgIs(rest[0], "MAX"):
-				aggregate = func(a, b float64) float64 { return max(a, b) }
+				aggregate = collection.Max
 			default:
 				return nil, false, reply.SyntaxError
 			}
