@@ -367,8 +367,9 @@ func TestPagedLikeRedis(t *testing.T) {
 	testutil.Large(t)
 	_, their := startWithRedis(t)
 	s := newSpyStore(t)
-	redis, ours := dialSync(t, their), []*syncClient{s.dial(), s.dial()}
 	for seed := range uint64(testutil.Times(12, 300)) {
+		// Use new connections for each seed, because a connection's deadline would end a long run.
+		redis, ours := dialSync(t, their), []*syncClient{s.dial(), s.dial()}
 		r := rand.New(rand.NewPCG(seed, 5))
 		compare := func(mode int, commands ...[]string) {
 			got, want := ours[r.IntN(2)].doIn(mode, commands), redis.doIn(mode, commands)
@@ -386,6 +387,9 @@ func TestPagedLikeRedis(t *testing.T) {
 			same[i], same[i+1] = "0", "abc"[i%3:][:1]+same[i+1]
 		}
 		compare(alone, same)
+		if len(s.pages()) == 0 {
+			t.Errorf("seed %d: no collection is paged", seed)
+		}
 		for range 60 {
 			compare(r.IntN(3), pagedCommand(r), pagedCommand(r), pagedCommand(r))
 		}
@@ -393,9 +397,6 @@ func TestPagedLikeRedis(t *testing.T) {
 		for _, key := range vocabulary["K"] {
 			compare(alone, []string{"HGETALL", key}, []string{"SMEMBERS", key}, []string{"LRANGE", key, "0", "-1"},
 				[]string{"ZRANGE", key, "0", "-1", "WITHSCORES"})
-		}
-		if len(s.pages()) == 0 {
-			t.Errorf("seed %d: no collection is paged", seed)
 		}
 	}
 }
