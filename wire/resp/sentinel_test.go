@@ -209,10 +209,12 @@ func TestSentinelWaitsForAnElection(t *testing.T) {
 		client := c.dial("n2")
 		c.Nodes["n3"].Isolate()
 		c.Nodes["n1"].Isolate()
-		testutil.Eventually(t, "n2 has no leader", func() bool { return c.Nodes["n2"].Status().Leader == "" })
+		for name, n := range c.Nodes {
+			testutil.Eventually(t, name+" has no leader", func() bool { return n.Status().Leader == "" })
+		}
 		client.Send(command(strings.Fields(askMaster)...))
+		// Leave n1 isolated, because its delayed heartbeats would make n2 follow it again for a moment.
 		c.Nodes["n3"].Heal()
-		c.Nodes["n1"].Heal()
 		if got, want := client.next(), c.Leader().Config.Name+".test 6379"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
