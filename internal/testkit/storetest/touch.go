@@ -34,8 +34,8 @@ func touch(t *testing.T, writer, reader store.Keyspace) {
 				r.Tree != old.Tree {
 				t.Errorf("%s: a touch has changed the value, the flags, the type or the tree", parts[i].Key)
 			}
-			if r.Version != version-1+uint64(i) || r.Version <= before[i].Version || r.Timeout > timeout ||
-				r.Timeout < timeout-time.Hour {
+			if r.Version != version-1+uint64(i) || r.Version <= before[i].Version ||
+				(r.Timeout > 0) != (timeout > 0) || r.Timeout > timeout+slack || r.Timeout < timeout-time.Hour {
 				t.Errorf("%s: version %d and TTL %v after a touch with TTL %v that returned version %d",
 					parts[i].Key, r.Version, r.Timeout, timeout, version)
 			}

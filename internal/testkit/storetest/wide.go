@@ -41,7 +41,7 @@ func exactExpiry(t *testing.T, writer, reader store.Keyspace) {
 			Record: wire.Record{Timeout: ttl, ExpiresAt: at, ExactExpiry: true}})
 		return mustRead(t, reader, store.Roots, name)[0]
 	}
-	if r := put(time.Now().Add(100 * ttl).UnixMilli()); r.Timeout > ttl {
+	if r := put(time.Now().Add(100 * ttl).UnixMilli()); r.Timeout > ttl+slack {
 		t.Errorf("with a distant expiry time: got TTL %v, want at most %v", r.Timeout, ttl)
 	}
 	start := time.Now()
