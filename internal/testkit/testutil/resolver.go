@@ -64,9 +64,15 @@ func (r *Resolver) LookupNetIP(ctx context.Context, network, host string) (found
 	r.lookups++
 	all, fault := r.hosts[host], r.fault
 	r.mu.Unlock()
-	select {
-	case <-time.After(fault.Delay):
-	case <-ctx.Done():
+	// Use no timer without a delay. The race detector can crash if two goroutines in a bubble read expired timers at
+	// the same time; see golang/go#78156.
+	if fault.Delay > 0 {
+		select {
+		case <-time.After(fault.Delay):
+		case <-ctx.Done():
+		}
+	}
+	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
 	if fault.Err != nil {
