@@ -398,6 +398,7 @@ func TestPagedLikeRedis(t *testing.T) {
 			compare(alone, []string{"HGETALL", key}, []string{"SMEMBERS", key}, []string{"LRANGE", key, "0", "-1"},
 				[]string{"ZRANGE", key, "0", "-1", "WITHSCORES"})
 		}
+		testutil.OK(t, storetest.CheckPages(t.Context(), s.memory))
 	}
 }
 
