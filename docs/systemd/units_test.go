@@ -198,14 +198,14 @@ func TestChownIsAllowed(t *testing.T) {
 	}
 }
 
-// TestSealKeySurvivesRestart checks that dc_server can write to the directory that security.md recommends for the
+// TestSealKeySurvivesRestart checks that dc_server can write to the directory that encryption.md recommends for the
 // at-rest encryption key (-seal), and that stopping a service does not delete the directory.
 func TestSealKeySurvivesRestart(t *testing.T) {
-	guide, err := os.ReadFile("../security.md")
+	guide, err := os.ReadFile("../encryption.md")
 	testutil.OK(t, err)
 	dir := regexp.MustCompile("`seal /run/(\\w+)/").FindSubmatch(guide)
 	if dir == nil {
-		t.Fatal("security.md names no place for the seal key")
+		t.Fatal("encryption.md names no place for the seal key")
 	}
 	made := strings.Fields(strings.Join(settings(t, "dc_server.service", "RuntimeDirectory"), " "))
 	if !slices.Contains(made, string(dir[1])) ||
