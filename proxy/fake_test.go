@@ -364,7 +364,6 @@ func withProxy(t *testing.T, n int, test func(t *testing.T, w *testEnv)) {
 		if !w.Settle(t.Context()) {
 			t.Fatal("the proxy has no active server")
 		}
-		synctest.Wait()
 		test(t, w)
 	})
 }
@@ -394,6 +393,8 @@ func newTestEnv(t *testing.T, n int) *testEnv {
 	return w
 }
 
+// open starts the proxy, and waits until it has connected to every server that responds. Without that wait, a request
+// could go to whichever server happened to respond first.
 func (w *testEnv) open(cfg proxy.Config) {
 	w.t.Helper()
 	for _, f := range w.servers {
@@ -410,6 +411,7 @@ func (w *testEnv) open(cfg proxy.Config) {
 			w.t.Log(w.log.String())
 		}
 	})
+	synctest.Wait()
 }
 
 // used returns the name of the proxy's active server, or "" if there is none.

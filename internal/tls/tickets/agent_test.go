@@ -232,7 +232,13 @@ func TestCommands(t *testing.T) {
 	}
 }
 
+// TestFailedCommandIsReportedAndSurvivesRestart runs on a fake clock, so that Create, Rotate and the agents all see the
+// same time. An agent whose clock is behind the start of a new key would use random keys of its own.
 func TestFailedCommandIsReportedAndSurvivesRestart(t *testing.T) {
+	synctest.Test(t, testFailedCommandIsReportedAndSurvivesRestart)
+}
+
+func testFailedCommandIsReportedAndSurvivesRestart(t *testing.T) {
 	s := store.NewMemory(0)
 	defer s.Close()
 	now := time.Now()
