@@ -84,6 +84,10 @@ func New(o Options) (*Sealer, error) {
 	if err := keys.Exposed(); err != nil {
 		s.Logger.Warn("the seal key may get into swap or a core dump", "error", err)
 	}
+	if keys.ReadOnly() {
+		s.Logger.Warn("the seal key file is read-only, so expired keys can still be derived from it: there is no "+
+			"forward secrecy against someone who obtains the file", "file", s.KeyFile)
+	}
 	for _, r := range keys.Rings() {
 		s.Logger.Info("seal key", "ring", r.ID, "fingerprint", r.Fingerprint, "epoch", r.Epoch)
 	}

@@ -186,7 +186,7 @@ func decodeKey(k *key, s string) bool {
 // newSuffix is appended to a key file's path to name the temporary file that will replace it.
 const newSuffix = ".new"
 
-// load reads the key file at path, which must be accessible only to its owner. If reading fails, load tries the
+// load reads the key file at path, which must be private; see checkMode. If reading fails, load tries the
 // temporary file path+newSuffix. That file holds the keys if a crash interrupted the replacement of the key file.
 func load(path string) ([]*ring, error) {
 	rings, err := loadOne(path)
@@ -216,9 +216,8 @@ func loadOne(path string) ([]*ring, error) {
 	if err != nil {
 		return nil, err
 	}
-	if mode := fi.Mode().Perm(); mode&0o077 != 0 {
-		return nil, fmt.Errorf("%s can be read or changed by others (mode %04o): a seal key needs mode 0600", path,
-			mode)
+	if err := checkMode(path, fi); err != nil {
+		return nil, err
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -238,6 +237,18 @@ func loadOne(path string) ([]*ring, error) {
 		return nil, textfile.WithPath(path, err)
 	}
 	return rings, nil
+}
+
+// checkMode returns an error if the permissions of the key file fi at path give other users access to it.
+func checkMode(path string, fi os.FileInfo) error {
+	forbidden, want := os.FileMode(0o077), "a seal key needs mode 0600"
+	if isReadOnly(fi) {
+		forbidden, want = 0o037, want+", or 0440 if it is a read-only file that belongs to root"
+	}
+	if mode := fi.Mode().Perm(); mode&forbidden != 0 {
+		return fmt.Errorf("%s can be read or changed by others (mode %04o): %s", path, mode, want)
+	}
+	return nil
 }
 
 // store replaces the key file at path, preserving its owner. It writes a temporary file, zeroes the old file, and then

@@ -24,6 +24,13 @@ func copyOwner(f, as *os.File) error {
 	return f.Chown(int(st.Uid), int(st.Gid))
 }
 
+// isReadOnly reports whether the key file fi belongs to root while this process does not. That is how Kubernetes mounts
+// a Secret. The process reads such a file through its group, and never rewrites it.
+func isReadOnly(fi os.FileInfo) bool {
+	st, ok := fi.Sys().(*syscall.Stat_t)
+	return ok && st.Uid == 0 && os.Geteuid() != 0
+}
+
 // lock takes an exclusive lock that keeps other processes from changing the key file at path. It locks the directory,
 // because the file itself gets replaced.
 func lock(path string) (unlock func(), err error) {

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -62,7 +63,8 @@ var (
 
 // Keys encrypts and decrypts data with the key rings of one key file. It is safe for concurrent use.
 type Keys struct {
-	path string
+	path     string
+	readOnly bool // see ReadOnly
 
 	fileMu sync.Mutex // held while the key file is read or written
 	mu     sync.RWMutex
@@ -96,18 +98,26 @@ func newRingKeys(r *ring) *ringKeys {
 }
 
 // Open loads the key file at path. It also rewrites the file, so that a file that cannot be replaced is detected at
-// startup.
+// startup. The exception is a read-only key file; see [Keys.ReadOnly].
 func Open(path string) (*Keys, error) {
 	real, err := filepath.EvalSymlinks(path) // replace the symlink's target, not the symlink
 	if err != nil {
 		return nil, err
 	}
 	k := &Keys{path: real}
+	if fi, err := os.Stat(real); err == nil && isReadOnly(fi) {
+		// Follow the symlink at every reload, because Kubernetes updates a Secret by changing the link's target.
+		k.path, k.readOnly = path, true
+	}
 	if err := k.Reload(); err != nil {
 		return nil, err
 	}
 	return k, nil
 }
+
+// ReadOnly reports whether the key file belongs to root while this process does not, as a Kubernetes Secret does. Such
+// a file is never rewritten. Expired keys are then destroyed only in memory, and can be derived again from the file.
+func (k *Keys) ReadOnly() bool { return k.readOnly }
 
 // Reload rereads the key file to pick up added or dropped key rings, and then rewrites the file. Reloading an older
 // copy of the file does not bring back destroyed keys. If the disk is full, the rewrite is left to a later
@@ -125,6 +135,14 @@ func (k *Keys) Reload() error {
 
 // refresh reloads the key file and writes it back without the keys that have expired. The caller must hold k.fileMu.
 func (k *Keys) refresh() error {
+	if k.readOnly {
+		rings, err := loadOne(k.path)
+		if err != nil {
+			return err
+		}
+		k.stale = false
+		return k.adopt(rings)
+	}
 	unlock, err := lock(k.path)
 	if err != nil {
 		return err
