@@ -28,6 +28,12 @@ type contents struct {
 	} `json:"absent"`
 	// Keyspace describes the recorded Redis data. It is nil for the first release.
 	Keyspace *keyspace `json:"keyspace,omitempty"`
+
+	// The following fields are empty for the releases below accessLevel.
+
+	Access        map[string]any `json:"access,omitempty"` // the access rules, as "dc_admin access list" prints them
+	ClusterID     string         `json:"cluster_id,omitempty"`
+	RecoveredFrom string         `json:"recovered_from,omitempty"`
 }
 
 type session struct {
@@ -216,6 +222,9 @@ func (c *contents) items() int {
 	n := len(c.Sessions) + len(c.Records)
 	if c.Keyspace != nil {
 		n += c.Keyspace.Records
+	}
+	if c.Access != nil {
+		n++ // All rules are in one record.
 	}
 	return n
 }

@@ -82,13 +82,20 @@ func (c *contents) mustBeIn(t *testing.T, s *raftstore.Store, restored bool) {
 	if c.Keyspace != nil {
 		testutil.OK(t, c.Keyspace.checkPaged(ctx, s))
 	}
+	if c.Access != nil {
+		testutil.OK(t, c.checkAccess(ctx, s))
+	}
 }
 
 func TestDataDirectories(t *testing.T) {
 	t.Parallel()
 	forEachArchive(t, "one-", func(t *testing.T, archive string) {
 		n := nodeIn(t, unpackRecorded(t, archive), "one")
-		n.held.mustBeIn(t, n.open(t), false)
+		s := n.open(t)
+		n.held.mustBeIn(t, s, false)
+		if got, want := s.Status().ClusterID, n.held.ClusterID; want != "" && got != want {
+			t.Errorf("the cluster ID is %q, want %q", got, want)
+		}
 		if _, err := os.Stat(filepath.Join(n.Dir, "snapshots", "meta.json")); err == nil {
 			return
 		}

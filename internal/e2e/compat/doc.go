@@ -3,7 +3,8 @@
 //
 // testdata has one directory per recorded release, named after its commit:
 //
-//	*.tar.bz2  data directories and backups, filled by contents_test.go, keyspace_test.go and wide_test.go
+//	*.tar.bz2  data directories and backups, filled by contents_test.go, keyspace_test.go, wide_test.go and
+//	           access_test.go
 //	names      flags, settings, routes, JSON fields, metrics and exit statuses
 //	api        the exported Go API
 //

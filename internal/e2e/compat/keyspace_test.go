@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/internal/tls/tickets"
@@ -146,6 +147,9 @@ func (k *keyspace) check(ctx context.Context, s store.Records) (err error) {
 		return err
 	}
 	defer server.Close()
+	if guard := access.GuardOf(s); guard != nil {
+		guard.NameListener(nil, trustedClient) // ServeConn has no listener.
+	}
 	near, far := net.Pipe()
 	defer near.Close()
 	go server.ServeConn(far)

@@ -169,7 +169,8 @@ func dialRedis(t *testing.T, address string) *workload.Conn {
 }
 
 // finish leaves dead items in the state files of the running servers, if their release has tombstones. It then verifies
-// the data, and writes *held to dir. The parameter redis is the address of a Redis listener.
+// the data, sets access rules if the release has them, and writes *held to dir. The parameter redis is the address of a
+// Redis listener.
 func (r recorder) finish(held *contents, dir string, running procs.Cluster, redis string) {
 	r.t.Helper()
 	ctx, c := r.t.Context(), r.connect(running[0])
@@ -181,6 +182,10 @@ func (r recorder) finish(held *contents, dir string, running procs.Cluster, redi
 		testutil.OK(r.t, held.add(ctx, c, "last", 32, 100))
 	}
 	testutil.OK(r.t, held.verify(ctx, c, false))
+	if r.newestLevel(running[0]) >= accessLevel {
+		held.ClusterID = r.clusterID(running[0])
+		r.restrict(held, running[0])
+	}
 	testutil.OK(r.t, held.write(filepath.Join(dir, contentsFile)))
 }
 
@@ -242,7 +247,8 @@ func (r recorder) recordStandalone(log, seal string) {
 }
 
 // recordCluster archives a three-node cluster. Node n2 uses the wal log and the others use bolt. Node n3 is killed
-// early, so it misses most writes.
+// early, so it misses most writes. If the release has cluster IDs, the encrypted cluster is also archived after a
+// recovery.
 func (r recorder) recordCluster(seal string) {
 	ctx, dir := r.t.Context(), r.t.TempDir()
 	servers, err := procs.NewCluster(r.config(dir), 3)
@@ -263,6 +269,9 @@ func (r recorder) recordCluster(seal string) {
 	r.finish(&held, dir, servers[:2], redis)
 	r.kill(&held, servers[:2]...)
 	r.pack(dir, "three-"+seal, "key")
+	if held.ClusterID != "" && seal == "sealed" {
+		r.recordRecovered(held, dir, seal, servers)
+	}
 }
 
 // recordCertificates archives a CA and a node certificate created by "dc_admin certs".

@@ -24,6 +24,7 @@ const (
 	first  = "6861b53"
 	second = "e655d4b5"
 	third  = "5bf64413"
+	fourth = "88d1bfd1"
 )
 
 // TestUpgrades checks that a rolling upgrade loses no data and fails no request while clients write through dc_client.
@@ -37,7 +38,6 @@ func TestUpgrades(t *testing.T) {
 		t.Skip("make upgrade runs clusters of several versions")
 	}
 	now := build(t, testutil.SourcePath("."), "now")
-	next := build(t, testutil.SourcePath("."), "next", "-tags", "next")
 	// Upgrade from the first release to the current source. This is skipped in a Git clone without history.
 	t.Run("first to now", func(t *testing.T) {
 		before := build(t, sourceOf(t, first), first)
@@ -45,7 +45,8 @@ func TestUpgrades(t *testing.T) {
 		t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
 	})
 	// The later releases recognize newer formats, so also check that they refuse a downgrade.
-	for _, release := range []struct{ name, commit string }{{"second", second}, {"third", third}} {
+	releases := []struct{ name, commit string }{{"second", second}, {"third", third}, {"fourth", fourth}}
+	for _, release := range releases {
 		t.Run(release.name+" to now", func(t *testing.T) {
 			before := build(t, sourceOf(t, release.commit), release.commit)
 			t.Run("bolt", func(t *testing.T) {
@@ -57,6 +58,7 @@ func TestUpgrades(t *testing.T) {
 		})
 	}
 	t.Run("now to next", func(t *testing.T) {
+		next := build(t, testutil.SourcePath("."), "next", "-tags", "next")
 		t.Run("bolt, sealed, with certificates", func(t *testing.T) {
 			checkDowngradeRefused(t, now, upgrade(t, now, next, "bolt", true))
 		})
@@ -205,9 +207,13 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	l := f.startLoad(after, proxyFlags)
 	n1, n2, n3 := f.servers[0], f.servers[1], f.servers[2]
 	checkNotifications := func(event string) {
-		if w := l.waiting; w != nil && f.olderLevel == messagesLevel {
-			w.checkNotification(w.newer, event)
-			w.checkNotification(w.older, "set")
+		switch w := l.waiting; {
+		case f.olderLevel == messagesLevel:
+			w.checkNotification(w.newer, "set", event)
+			w.checkNotification(w.older, "set", "set")
+		case f.olderLevel > messagesLevel: // Both versions have Redis's event names.
+			w.checkNotification(w.newer, "hset", "hset")
+			w.checkNotification(w.older, "hset", "hset")
 		}
 	}
 	checkNotifications("set")

@@ -74,9 +74,8 @@ func (w *waitingClients) checkPublishRefused() {
 }
 
 // checkNotification sends HSET to the proxy at the address writer. It checks that a subscriber at the older proxy gets
-// the keyspace notification "set", and a subscriber at the newer proxy the given event. The older proxy must run the
-// release of messagesLevel.
-func (w *waitingClients) checkNotification(writer, event string) {
+// the keyspace notification olderEvent, and a subscriber at the newer proxy newerEvent.
+func (w *waitingClients) checkNotification(writer, olderEvent, newerEvent string) {
 	w.t.Helper()
 	const channel = "__keyspace@0__:notified"
 	conn, subscribers := dialRedis(w.t, writer), make(map[string]*workload.Conn)
@@ -90,7 +89,7 @@ func (w *waitingClients) checkNotification(writer, event string) {
 	testutil.Until(w.t, func() (wrong error) {
 		_, err := conn.Do("HSET", "notified", "field", "value")
 		testutil.OK(w.t, err)
-		for at, want := range map[string]string{w.older: "set", w.newer: event} {
+		for at, want := range map[string]string{w.older: olderEvent, w.newer: newerEvent} {
 			got, err := subscribers[at].Receive()
 			if testutil.OK(w.t, err); got != fmt.Sprintf("[message %s %s]", channel, want) {
 				wrong = fmt.Errorf("the subscriber (older proxy: %v) got %q, want %q", at == w.older, got, want)
