@@ -64,7 +64,7 @@ func (cc *clientConn) hello(args [][]byte) reply.Static {
 	if user != nil && !cc.login(user, password) {
 		return wrongPassword
 	}
-	if cc.in.needsAuth {
+	if cc.in.needsAuth && !cc.s.sentinel.configured { // Sentinel clients send HELLO too; see allowedAnonymously.
 		return "-NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO " +
 			"AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol " +
 			"version at the same time\r\n"
@@ -83,7 +83,7 @@ func (cc *clientConn) hello(args [][]byte) reply.Static {
 	text("version", cc.s.cfg.Version)
 	number("proto", cc.Protocol())
 	number("id", cc.id)
-	text("mode", "standalone")
+	text("mode", cc.mode.String())
 	text("role", "master")
 	return reply.Static(reply.AppendHeader(reply.AppendBulk(all, "modules"), '*', 0))
 }

@@ -9,8 +9,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
 
 	"github.com/distcache/distcache/internal/core/topology"
 	"github.com/distcache/distcache/wire"
@@ -43,8 +41,10 @@ func describing(do func(*clientConn, deployment, string) reply.Static) func(*cli
 			if len(args[2]) > topology.MaxMasterName {
 				return "-LIMIT a master name has up to 256 bytes here\r\n"
 			}
-			name = string(args[2])
-			st.remember(name)
+			// Only a client that has authenticated may add a name, because that can displace another client's name.
+			if name = string(args[2]); !cc.in.needsAuth {
+				st.remember(name)
+			}
 		}
 		if cc.inExec() || errors.Is(store.Ready(cc.s.cfg.Store), store.ErrDown) {
 			timeout = 0
@@ -65,20 +65,11 @@ func describing(do func(*clientConn, deployment, string) reply.Static) func(*cli
 	}
 }
 
-// masterAnswerDelay is how long the master delays its first answer on a connection of go-redis. go-redis
-// asks all Sentinels at once, and keeps the first one that answers. If that Sentinel fails together with the master,
-// go-redis redials it for 3.4 s before it asks another. With a follower as its Sentinel, it writes again after 0.2 s.
-const masterAnswerDelay = 250 * time.Millisecond
-
 // sentinelMasterAddress executes SENTINEL GET-MASTER-ADDR-BY-NAME name.
 func (cc *clientConn) sentinelMasterAddress(d deployment, _ string) reply.Static {
 	if !d.hasMaster() {
 		return reply.Static(cc.AppendNullArray(nil))
 	}
-	if !cc.askedForMaster && d.master.id == d.self.id && d.voters > 1 && strings.HasPrefix(cc.library, "go-redis") {
-		time.Sleep(masterAnswerDelay)
-	}
-	cc.askedForMaster = true
 	return arrayReply([]string{d.master.at.Host(), d.master.port()})
 }
 

@@ -16,6 +16,7 @@ import (
 //
 // A server is both a Sentinel and the Redis server that the Sentinel monitors. This file decides which node is the
 // master, cmd_sentinel.go tells the clients that ask, and sentinel_events.go tells the subscribers.
+// sentinel_conn.go says what a client may do without the password, and which redis_mode it is told.
 //
 //  1. Every node accepts writes, so no guarantee depends on which node is called the master. A wrong answer costs only
 //     time.

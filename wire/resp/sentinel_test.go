@@ -7,7 +7,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/core/topology"
@@ -24,8 +23,9 @@ import (
 // and so on. The leader is n1 at first.
 type sentinelCluster struct {
 	*testcluster.Cluster
-	t       *testing.T
-	dialers map[string]func() fronttest.Client
+	t        *testing.T
+	dialers  map[string]func() fronttest.Client
+	password string
 }
 
 // startSentinels starts a sentinelCluster whose servers have the settings in cfg. The node withoutRedis, if any,
@@ -44,6 +44,7 @@ func startSentinels(t *testing.T, cfg resp.Config, withoutRedis string) *sentine
 		testutil.OK(t, err)
 		c.dialers[name] = fronttest.Host(t, s)
 	}
+	c.password = cfg.Password
 	for name := range c.Nodes {
 		if name != withoutRedis {
 			c.await(name, "SENTINEL CKQUORUM mymaster", "+OK 3 usable Sentinels")
@@ -62,6 +63,9 @@ func (c *sentinelCluster) await(node, line, want string) {
 	testutil.Until(c.t, func() error {
 		client := c.dial(node)
 		defer client.Close()
+		if c.password != "" {
+			client.prepare("AUTH " + c.password)
+		}
 		if got := client.ask(line); !strings.Contains(got, want) {
 			return fmt.Errorf("%s: %s: got %q, want %q in it", node, line, got, want)
 		}
@@ -251,22 +255,6 @@ func TestSentinelWithoutACluster(t *testing.T) {
 	if got := dialPush(t, socket).ask(askMaster); !strings.HasPrefix(got, "-UNSUPPORTED") {
 		t.Errorf("over a Unix socket: got %q, want an UNSUPPORTED error", got)
 	}
-}
-
-// TestSentinelSteersGoRedis checks that a follower wins when go-redis asks all Sentinels at once.
-func TestSentinelSteersGoRedis(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
-		c := startSentinels(t, resp.Config{}, "")
-		answered := make(chan string, 2)
-		for _, node := range []string{"n1", "n2"} {
-			client := c.dial(node, "CLIENT SETINFO LIB-NAME go-redis(,go1.26)")
-			go func() { answered <- node + ": " + client.ask(askMaster) }()
-			synctest.Wait()
-		}
-		if got, want := <-answered+", "+<-answered, "n2: n1.test 6379, n1: n1.test 6379"; got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	})
 }
 
 // A pretendTLS is a connection that the server takes for a TLS connection.
