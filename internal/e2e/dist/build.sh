@@ -23,7 +23,7 @@ mkdir -p "$DIST"
 DIST=$(cd "$DIST" && pwd)
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
-rm -f "$DIST"/distcache[-_]*.tar.gz "$DIST"/distcache_*.deb "$DIST/SHA256SUMS"
+rm -f "$DIST"/distcache[-_]*.tar.gz "$DIST"/distcache-*.image.tar "$DIST"/distcache_*.deb "$DIST/SHA256SUMS"
 
 build() { # ARCH DIRECTORY
 	CGO_ENABLED=0 GOOS=linux GOARCH=$1 "$GO" build -trimpath -buildvcs=false -o "$2/" \
