@@ -101,6 +101,18 @@ func (s *sim) wipeOne() {
 	n.wipe()
 	s.dataLosses++
 	s.later(s.randomDuration()/4, func() { s.logf("start %s", n.name); n.restart() })
+	s.maybeCatchUpSlowly(n)
+}
+
+// maybeCatchUpSlowly makes the empty node n apply its first log entries slowly, in half of the calls. Clients then
+// reach a node that already knows the leader, but whose state is still that of a new cluster.
+func (s *sim) maybeCatchUpSlowly(n *simNode) {
+	if s.rng.IntN(2) == 0 {
+		return
+	}
+	s.logf("%s catches up slowly", n.name)
+	n.applyDelay.Store(int64(s.slowdown * simHeartbeat))
+	s.later(s.slowdown*5*simHeartbeat+s.randomDuration(), func() { n.applyDelay.Store(0) })
 }
 
 // restoreOne copies a follower's files, and later restarts the follower from that outdated copy.
@@ -234,6 +246,7 @@ func (s *sim) leaveOne() {
 func (s *sim) joinOne() {
 	if n := s.spareNode(); n != nil {
 		s.logf("%s joins", n.name)
+		s.maybeCatchUpSlowly(n)
 		n.join()
 	}
 }
