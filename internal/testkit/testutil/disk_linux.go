@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SmallDisk mounts a tmpfs of size bytes until the test ends, and returns its directory. It skips the test if the user
-// may not mount file systems.
+// SmallDisk mounts a tmpfs of size bytes until the test ends, and returns its directory. It calls [Missing] if the
+// user may not mount file systems.
 func SmallDisk(t testing.TB, size int) string {
 	t.Helper()
 	dir := t.TempDir()
 	err := unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("mode=700,size=", size))
 	if errors.Is(err, unix.EPERM) {
-		t.Skip("this test needs a small file system, and only root can mount one")
+		Missing(t, "this test needs a small file system, and only root can mount one")
 	}
 	OK(t, err)
 	t.Cleanup(func() {

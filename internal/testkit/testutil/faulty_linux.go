@@ -36,12 +36,12 @@ const (
 	faultyMount = "loop,errors=remount-ro"
 )
 
-// NewFaultyDisk mounts a FaultyDisk of 96 MiB until the test ends. It skips the test without root, loop devices or
+// NewFaultyDisk mounts a FaultyDisk of 96 MiB until the test ends. It calls [Missing] without root, loop devices or
 // mkfs.ext4.
 func NewFaultyDisk(t testing.TB) *FaultyDisk {
 	t.Helper()
 	if _, err := os.Stat("/dev/loop-control"); err != nil || os.Geteuid() != 0 {
-		t.Skip("this test needs a loop device, which requires root")
+		Missing(t, "this test needs a loop device, which requires root")
 	}
 	Needs(t, "mkfs.ext4")
 	outer := SmallDisk(t, faultySize+faultyOverhead)
@@ -51,7 +51,7 @@ func NewFaultyDisk(t testing.TB) *FaultyDisk {
 		"nodiscard,lazy_itable_init=0,lazy_journal_init=0", d.image)
 	d.allocate() // Allocate the whole disk image again, because mkfs has punched holes in it.
 	if out, err := exec.Command("mount", "-o", faultyMount, d.image, d.Dir).CombinedOutput(); err != nil {
-		t.Skipf("this test needs a loop device: %s", out)
+		Missing(t, "this test needs a loop device: %s", out)
 	}
 	t.Cleanup(func() { d.run("umount", "-l", d.Dir) })
 	return d

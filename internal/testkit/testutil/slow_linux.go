@@ -20,7 +20,7 @@ const (
 
 // SlowDisk mounts a file system of size bytes until the test ends. It returns the mount point and a switch. While the
 // switch is true, the file system is frozen repeatedly, each time blocking writes for up to the given duration.
-// SlowDisk skips the test if it cannot mount the file system.
+// SlowDisk calls [Missing] if it cannot mount the file system.
 func SlowDisk(t testing.TB, size int64, wait time.Duration) (dir string, slow *atomic.Bool) {
 	t.Helper()
 	Needs(t, "mkfs.ext4", "mount")
@@ -30,7 +30,7 @@ func SlowDisk(t testing.TB, size int64, wait time.Duration) (dir string, slow *a
 	OK(t, os.Truncate(image, size))
 	for _, command := range [][]string{{"mkfs.ext4", "-q", image}, {"mount", "-o", "loop", image, dir}} {
 		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("this test needs a file system that it can freeze: %q: %v\n%s", command, err, out)
+			Missing(t, "this test needs a file system that it can freeze: %q: %v\n%s", command, err, out)
 		}
 	}
 	f, err := os.Open(dir)
