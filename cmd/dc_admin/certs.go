@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
@@ -35,7 +34,7 @@ address that others use to connect to the holder. ROLE is one of:
 the new files automatically.
 
 "certs show DIR" shows the identity and the expiry date of DIR/cert.pem.`,
-		flags: []string{"name", "days", "force"},
+		flags: []string{"name", "days", "force", "out"},
 		run:   certs,
 	}
 }
@@ -76,9 +75,9 @@ func (c *call) initCerts(dir string) error {
 }
 
 func (c *call) newCert(dir string, r tlsconf.Request) error {
-	r.Life, r.Force = time.Duration(c.days)*24*time.Hour, c.force
+	r.Life, r.Force, r.Out = time.Duration(c.days)*24*time.Hour, c.force, c.outDir
 	// previous is the certificate about to be replaced, or the zero value if there is none.
-	previous, _ := tlsconf.Show(filepath.Join(dir, r.Name))
+	previous, _ := tlsconf.Show(r.Dir(dir))
 	if len(r.Hosts) == 0 {
 		r.Hosts = previous.Hosts
 	}

@@ -33,8 +33,16 @@ problem and exits with status 1. It detects:
 
 With -alive or -ready it checks only this process, for container health checks.
 
+With -can-stop it waits up to -timeout until this node can stop without costing the quorum. Run it
+before you restart a node. It succeeds if the other voters that are ready form a quorum, if this
+node does not vote, or if the cluster has had no quorum for five seconds.
+
+Add -terminating if the node will be stopped in any case, as in a Kubernetes preStop hook. The node
+then tells the other members so until it restarts. Terminating nodes stop in turn, or together if
+all running voters are terminating.
+
 To check a dc_client, pass its -admin address to -connect.`,
-		flags:   []string{"alive", "ready"},
+		flags:   []string{"alive", "ready", "can-stop", "terminating"},
 		timeout: readTimeout,
 		run:     check,
 	}
@@ -42,8 +50,9 @@ To check a dc_client, pass its -admin address to -connect.`,
 
 // These constants are the kinds of problem that only "dc_admin check" reports. Package admin defines the other kinds.
 const (
-	kindError    = "error"     // the node is unreachable or returned an error
-	kindNotAlive = "not-alive" // the liveness check (-alive) failed
+	kindError      = "error"       // the node is unreachable or returned an error
+	kindNotAlive   = "not-alive"   // the liveness check (-alive) failed
+	kindCannotStop = "cannot-stop" // stopping the node would cost the quorum (-can-stop)
 )
 
 func check(ctx context.Context, c *call) error {
@@ -51,7 +60,14 @@ func check(ctx context.Context, c *call) error {
 		return err
 	}
 	ask := c.checkCluster
-	if c.alive || c.ready {
+	switch {
+	case c.terminating && !c.canStop:
+		return config.Usagef("-terminating needs -can-stop")
+	case c.canStop && (c.alive || c.ready):
+		return config.Usagef("-can-stop cannot be combined with -alive or -ready")
+	case c.canStop:
+		ask = c.waitUntilCanStop
+	case c.alive || c.ready:
 		ask = c.checkProcess
 	}
 	found, err := ask(ctx)

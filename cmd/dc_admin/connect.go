@@ -32,7 +32,7 @@ func (o *options) checkConnect(cmd *command) error {
 	}
 	// Refuse a list of addresses if the command is about one particular node. Falling back to the second address could
 	// remove the wrong node from the cluster, or report the wrong process as healthy.
-	if len(o.connect) > 1 && (cmd.oneNode || o.alive || o.ready) {
+	if len(o.connect) > 1 && (cmd.oneNode || o.alive || o.ready || o.canStop) {
 		return config.Usagef("this command applies to one particular node, but -connect has %d addresses: give only "+
 			"that node's address", len(o.connect))
 	}

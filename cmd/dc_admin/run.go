@@ -100,6 +100,7 @@ type options struct {
 	json    bool
 	timeout time.Duration
 	given   func(flag string) bool // given reports whether the named flag was set explicitly.
+	stopOptions
 	certOptions
 	ringOptions
 	sessionOptions
@@ -118,9 +119,15 @@ type options struct {
 	members []raftstore.Node
 }
 
+type stopOptions struct {
+	canStop     bool
+	terminating bool
+}
+
 type certOptions struct {
-	name string
-	days uint64
+	name   string
+	days   uint64
+	outDir string
 }
 
 type ringOptions struct {
@@ -271,7 +278,7 @@ func commandsByFlag() map[string][]string {
 }
 
 func newOptions() (*options, *config.Set) {
-	opts := &options{data: config.DataDir(), certOptions: certOptions{"distcache", 365},
+	opts := &options{data: config.DataDir(), certOptions: certOptions{name: "distcache", days: 365},
 		ringOptions: ringOptions{epoch: time.Hour}, sessionOptions: sessionOptions{limit: 100, db: []int{0}},
 		ticketOptions: ticketOptions{every: 8 * time.Hour, life: 24 * time.Hour}}
 	set := config.New(program, intro())
@@ -292,6 +299,8 @@ func newOptions() (*options, *config.Set) {
 	set.Group("Flags for check")
 	set.Bool(&opts.alive, "alive", "check only liveness: fail if this process should be restarted")
 	set.Bool(&opts.ready, "ready", "check only readiness: fail if this process cannot serve clients")
+	set.Bool(&opts.canStop, "can-stop", "wait until this node can stop without costing the quorum")
+	set.Bool(&opts.terminating, "terminating", "with -can-stop, tell the other members that this node will stop")
 	set.Group("Flags for join and restore")
 	set.Bool(&opts.discard, "discard", "delete the existing sessions and records: this node's for join, the whole "+
 		"cluster's for restore")
@@ -316,6 +325,8 @@ func newOptions() (*options, *config.Set) {
 	set.Group("Flags for certs")
 	set.String(&opts.name, "name", "CLUSTER", "the name of a cluster", "the cluster name to put in the certificates")
 	set.Count(&opts.days, 825, "days", "the certificate's lifetime in days")
+	set.String(&opts.outDir, "out", "DIR", "the path of a directory",
+		"the directory for a new certificate (default: NAME in the CA's directory)")
 	set.Group("Flags for convert-log, recover and rejoin")
 	set.String(&opts.data, "data", "DIR", "the path of a directory", "the node's data directory")
 	set.Choice(&opts.to, []string{"bolt", "wal"}, "to", "the kind of log to convert to")

@@ -12,6 +12,7 @@
 //	POST /v1/remove    {"name", "force"}         {}
 //	POST /v1/transfer  {"name"}                  {}
 //	POST /v1/grant     {"name"}                  {}
+//	POST /v1/terminating  {}                     {}
 //	POST /v1/compact   {}                        raftstore.Compacted
 //	POST /v1/verify    {}                        raftstore.Verification
 //	POST /v1/flush     {"records"}               {"dropped"}

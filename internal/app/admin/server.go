@@ -60,6 +60,7 @@ func NewServer(node Node, log *slog.Logger) *Server {
 	s.mux.HandleFunc("POST /v1/remove", changeHandler(s, s.remove))
 	s.mux.HandleFunc("POST /v1/transfer", changeHandler(s, s.transfer))
 	s.mux.HandleFunc("POST /v1/grant", changeHandler(s, s.grant))
+	s.mux.HandleFunc("POST /v1/terminating", operationHandler(s, s.readCtx, readTimeout, s.markTerminating))
 	s.mux.HandleFunc("POST /v1/compact", operationHandler(s, s.readCtx, compactTimeout, s.compact))
 	s.mux.HandleFunc("POST /v1/verify", s.verify)
 	s.handleSessions()

@@ -2,6 +2,7 @@ package tlsconf
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -81,10 +82,14 @@ type Request struct {
 	Hosts []string      // Hosts lists the DNS names and IP addresses that clients connect to.
 	Life  time.Duration // Life is the validity period. Zero means DefaultLife.
 	Force bool          // Force allows existing files to be replaced.
+	Out   string        // Out is the directory for the files. If it is empty, they go to the CA's subdirectory Name.
 }
 
+// Dir returns the directory to which the CA in caDir writes the requested certificate.
+func (r Request) Dir(caDir string) string { return cmp.Or(r.Out, filepath.Join(caDir, r.Name)) }
+
 // NewCert issues a certificate signed by the CA in dir. It writes the certificate, its private key and the CA
-// certificate to the subdirectory r.Name of dir, and returns the path of that subdirectory.
+// certificate to the directory r.Dir(dir), and returns the path of that directory.
 func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 	if !nodename.Valid(r.Name) {
 		return "", fmt.Errorf("the name must be %s, not %q", nodename.Rule, r.Name)
@@ -97,6 +102,10 @@ func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 	}
 	if r.Life < time.Hour || r.Life > MaxLife {
 		return "", fmt.Errorf("the validity period must be 1 hour to %d days, not %v", int(MaxLife.Hours()/24), r.Life)
+	}
+	// A certificate's directory gets its own ca.pem, which must not replace the CA's.
+	if _, err := os.Stat(filepath.Join(r.Dir(dir), caKey)); err == nil {
+		return "", fmt.Errorf("%s holds a CA: write the certificate to another directory", r.Dir(dir))
 	}
 	caCertificate, signer, err := readCA(dir)
 	if err != nil {
@@ -143,7 +152,7 @@ func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return writeCert(filepath.Join(dir, r.Name), r.Force, der, key, caCertificate.Raw)
+	return writeCert(r.Dir(dir), r.Force, der, key, caCertificate.Raw)
 }
 
 // writeCert writes the private key, the CA certificate and the certificate der to dir, and returns dir. The files are
@@ -187,18 +196,31 @@ func readCA(dir string) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	if !c.IsCA || !nodename.Valid(c.Subject.CommonName) {
 		return nil, nil, fmt.Errorf("%s is not a CA certificate with a cluster name as its subject", f.Cert)
 	}
-	if der, err = readPEM(f.Key, "PRIVATE KEY"); err != nil {
-		return nil, nil, err
-	}
-	key, err := x509.ParsePKCS8PrivateKey(der)
+	key, err := readCAKey(f.Key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", f.Key, err)
+		return nil, nil, err
 	}
 	k, ok := key.(*ecdsa.PrivateKey)
 	if !ok || !k.PublicKey.Equal(c.PublicKey) {
 		return nil, nil, fmt.Errorf("%s is not the key of the CA certificate %s", f.Key, f.Cert)
 	}
 	return c, k, nil
+}
+
+// readCAKey reads a private key in PKCS #8 form, as [InitCA] writes it, or in SEC 1 form, as Helm generates it.
+func readCAKey(path string) (key any, err error) {
+	der, err := readPEM(path, "EC PRIVATE KEY")
+	if err == nil {
+		key, err = x509.ParseECPrivateKey(der)
+	} else if der, err = readPEM(path, "PRIVATE KEY"); err != nil {
+		return nil, err
+	} else {
+		key, err = x509.ParsePKCS8PrivateKey(der)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return key, nil
 }
 
 // Info describes a certificate.

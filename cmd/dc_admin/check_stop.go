@@ -1,0 +1,144 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/base/wait"
+	"github.com/distcache/distcache/raftstore"
+)
+
+// "dc_admin check -can-stop" polls the members until one of these conditions holds:
+//
+//  1. The node is not a voter.
+//  2. The other voters that are ready form a quorum without it.
+//  3. The quorum has been lost for quorumLossDelay. Waiting would then only block the restart that may repair it.
+//  4. The node is terminating, and so is every voter that responds: the whole cluster is being stopped.
+//
+// A node is terminating once "check -can-stop -terminating" has marked it. Terminating nodes stop in the order of their
+// marks, so condition 2 counts only those that were marked later. Each node is marked before it polls. Of two nodes
+// that check concurrently, the later one therefore sees the earlier mark, unless clock skew reverses their order.
+
+const stopPollInterval = 500 * time.Millisecond
+
+// quorumLossDelay keeps a brief stall of a voter from counting as a lost quorum. It is a variable for tests.
+var quorumLossDelay = 5 * time.Second
+
+// A stopVerdict says whether a node can stop at one moment.
+type stopVerdict struct {
+	obstacle   string // obstacle is why the node must keep running, or "" if it can stop.
+	quorumLost bool   // quorumLost is set if the node is not serving and fewer voters than a quorum respond.
+}
+
+// waitUntilCanStop waits until the connected node can stop without costing its cluster the quorum. If -timeout expires
+// first, it returns the latest obstacle as a problem.
+func (c *call) waitUntilCanStop(ctx context.Context) ([]loadstats.Problem, error) {
+	if c.terminating {
+		markCtx, cancel := context.WithTimeout(ctx, readTimeout)
+		defer cancel()
+		if err := c.node.MarkTerminating(markCtx); err != nil {
+			return nil, err
+		}
+	}
+	var last stopVerdict
+	for hadQuorum := time.Now(); ; {
+		verdict, err := c.askCanStop(ctx)
+		if err != nil && ctx.Err() == context.DeadlineExceeded && last.obstacle != "" {
+			return []loadstats.Problem{{Kind: kindCannotStop, Text: last.obstacle}}, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !verdict.quorumLost {
+			hadQuorum = time.Now()
+		}
+		if verdict.obstacle == "" || verdict.quorumLost && time.Since(hadQuorum) >= quorumLossDelay {
+			return nil, nil
+		}
+		if verdict.obstacle != last.obstacle && c.terminal {
+			fmt.Fprintf(c.stderr, "%s: waiting: %s\n", program, sanitize(verdict.obstacle))
+		}
+		last = verdict
+		c.activity.steps.Add(1)
+		wait.For(ctx, stopPollInterval) // If ctx is done, the next request fails.
+	}
+}
+
+// askCanStop polls the node once. The requests have their own timeout, so that a hung node does not hold up its own
+// restart for the whole -timeout.
+func (c *call) askCanStop(ctx context.Context) (stopVerdict, error) {
+	pollCtx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	s, err := c.node.Status(pollCtx)
+	var members []raftstore.Member
+	if err == nil && s.Role != admin.RoleMemory {
+		members, err = c.node.Members(pollCtx)
+	}
+	if err != nil && pollCtx.Err() != nil && ctx.Err() == nil {
+		err = fmt.Errorf("the node did not respond within %v", readTimeout)
+	}
+	return judgeStop(s.Node, members), err
+}
+
+// judgeStop decides whether the member called name can stop now.
+func judgeStop(name string, members []raftstore.Member) stopVerdict {
+	voters := slices.DeleteFunc(slices.Clone(members), func(m raftstore.Member) bool { return !m.Voter })
+	i := slices.IndexFunc(voters, func(m raftstore.Member) bool { return m.Name == name })
+	if i < 0 {
+		return stopVerdict{}
+	}
+	self, quorum := voters[i], len(voters)/2+1
+	var responding, terminating int
+	var unavailable []string
+	for _, m := range voters {
+		if m.Role != raftstore.RoleUnreachable {
+			responding++
+		}
+		if !m.TerminatingSince.IsZero() {
+			terminating++
+		}
+		if why := whyUnavailable(m, self); why != "" && m.Name != name {
+			unavailable = append(unavailable, "; "+m.Name+" "+why)
+		}
+	}
+	left := len(voters) - 1 - len(unavailable)
+	if left >= quorum || responding >= quorum && terminating == responding {
+		return stopVerdict{}
+	}
+	return stopVerdict{
+		obstacle: fmt.Sprintf("stopping %s would leave %d of %d voters ready, but a quorum is %d%s", name, left,
+			len(voters), quorum, strings.Join(unavailable, "")),
+		quorumLost: responding < quorum && whyNotServing(self) != "",
+	}
+}
+
+// whyUnavailable says why the cluster cannot count on the voter m once the voter self has stopped. It returns "" if the
+// cluster can count on m.
+func whyUnavailable(m, self raftstore.Member) string {
+	if !m.TerminatingSince.IsZero() && (self.TerminatingSince.IsZero() ||
+		cmp.Or(m.TerminatingSince.Compare(self.TerminatingSince), strings.Compare(m.Name, self.Name)) < 0) {
+		return "is about to stop"
+	}
+	return whyNotServing(m)
+}
+
+// whyNotServing says why the voter m is not a ready leader or follower. It returns "" if m is one.
+func whyNotServing(m raftstore.Member) string {
+	switch {
+	case m.Role == raftstore.RoleCandidate:
+		return "has no leader"
+	case m.Role != raftstore.RoleLeader && m.Role != raftstore.RoleFollower:
+		return "is " + string(m.Role)
+	case m.Reason != "":
+		return "is not ready"
+	case m.Lag > admin.MaxLag: // Older versions do not report their lag as a reason.
+		return "is catching up"
+	}
+	return ""
+}

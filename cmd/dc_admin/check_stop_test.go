@@ -1,0 +1,154 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+)
+
+// membersIn returns the members n1, n2 and so on, with one member per word of states. A digit stands for a ready voter
+// that has been terminating since that second.
+func membersIn(states string) (members []raftstore.Member) {
+	for i, state := range strings.Fields(states) {
+		m := raftstore.Member{Name: "n" + string(rune('1'+i)), Voter: true, Role: raftstore.RoleFollower}
+		switch state {
+		case "ready":
+		case "down":
+			m.Role = raftstore.RoleUnreachable
+		case "candidate", "joining", "stopped":
+			m.Role = raftstore.Role(state)
+		case "unready":
+			m.Reason = "catching up"
+		case "lagging":
+			m.Lag = admin.MaxLag + 1
+		case "nonvoter":
+			m.Voter = false
+		default:
+			m.TerminatingSince = time.Unix(int64(state[0]-'0'), 0)
+		}
+		members = append(members, m)
+	}
+	return members
+}
+
+func TestJudgeStop(t *testing.T) {
+	const stop, wait, lost = "stop", "wait", "lost"
+	for states, want := range map[string]string{ // The node that wants to stop is n1.
+		"":                              stop,
+		"ready":                         wait,
+		"ready ready":                   wait,
+		"ready ready ready":             stop,
+		"unready ready ready":           stop,
+		"ready ready down":              wait,
+		"ready ready unready":           wait,
+		"ready ready lagging":           wait,
+		"ready ready joining":           wait,
+		"ready ready stopped":           wait,
+		"ready ready nonvoter":          wait,
+		"nonvoter ready ready down":     stop,
+		"ready ready ready down":        wait,
+		"ready ready ready ready down":  stop,
+		"ready ready ready down down":   wait,
+		"candidate candidate down":      wait, // an election
+		"candidate candidate candidate": wait,
+		"ready down down":               wait, // A voter was slow to report its status.
+		"1 down down":                   wait,
+		"candidate down down":           lost,
+		"unready down down":             lost,
+		"ready 1 ready":                 wait,
+		"1 2 ready":                     stop,
+		"2 1 ready":                     wait,
+		"1 1 ready":                     stop,
+		"1 ready down":                  wait,
+		"ready 1 2":                     wait,
+		"3 2 1":                         stop,
+		"2 1 down":                      stop,
+		"1":                             stop,
+		"2 1 ready ready ready":         stop,
+		"3 2 1 ready ready":             wait,
+	} {
+		verdict, got := judgeStop("n1", membersIn(states)), wait
+		if verdict.obstacle == "" {
+			got = stop
+		} else if verdict.quorumLost {
+			got = lost
+		}
+		if got != want {
+			t.Errorf("%q: got %s (%s), want %s", states, got, verdict.obstacle, want)
+		}
+	}
+	if judgeStop("n2", membersIn("1 1 ready")).obstacle == "" {
+		t.Error("both nodes that were marked at the same time may stop")
+	}
+}
+
+func TestCheckCanStop(t *testing.T) {
+	serve(t, healthyNode())
+	if out, status := runCheck(t, "-can-stop"); out != "" || status != 0 {
+		t.Errorf("a healthy cluster: status %d, %s", status, out)
+	}
+	serve(t, admin.Memory{Name: "n1", Sessions: func() int { return 0 }})
+	if out, status := runCheck(t, "-can-stop", "-terminating"); out != "" || status != 0 {
+		t.Errorf("a server without a cluster: status %d, %s", status, out)
+	}
+	defer func(delay time.Duration) { quorumLossDelay = delay }(quorumLossDelay)
+	quorumLossDelay = 0
+	serve(t, &fakeNode{status: followerStatus, members: membersIn("down candidate down")})
+	if out, status := runCheck(t, "-can-stop"); out != "" || status != 0 {
+		t.Errorf("a cluster without a quorum: status %d, %s", status, out)
+	}
+	checkUsageErrors(t, map[string]string{
+		"check -terminating":     "-terminating needs -can-stop",
+		"check -can-stop -ready": "-can-stop cannot be combined with -alive or -ready",
+		"check -can-stop -connect UNIX:a,UNIX:b": "this command applies to one particular node, but -connect has 2 " +
+			"addresses: give only that node's address",
+	})
+}
+
+// A storeNode adapts a raftstore.Store to the admin API.
+type storeNode struct{ *raftstore.Store }
+
+func (n storeNode) Leave(ctx context.Context) error { return n.Store.Leave(ctx, nil) }
+
+func TestCheckCanStopWaitsForADownNode(t *testing.T) {
+	testutil.Large(t)
+	c := testcluster.Start(t, 3)
+	n1, n2, n3 := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]
+	n3.Stop()
+	c.Leader()
+	serve(t, storeNode{n1.Store})
+	testutil.Eventually(t, "the check names the node that is down", func() bool {
+		out, status := runCheck(t, "-can-stop", "-timeout", "2s")
+		if status != 1 {
+			t.Fatalf("with a node down: status %d, %s", status, out)
+		}
+		return out == "stopping n1 would leave 1 of 3 voters ready, but a quorum is 2; n3 is unreachable\n"
+	})
+
+	result := make(chan int, 1)
+	go func() {
+		_, status := runCheck(t, "-can-stop", "-terminating", "-timeout", "5m")
+		result <- status
+	}()
+	testutil.Eventually(t, "n2 sees that n1 is terminating", func() bool {
+		members, err := n2.Members(t.Context())
+		return err == nil && !members[0].TerminatingSince.IsZero()
+	})
+	if len(result) > 0 {
+		t.Error("the check returned while n3 was down")
+	}
+	n3.Start()
+	if status := <-result; status != 0 {
+		t.Errorf("after n3 came back: status %d", status)
+	}
+	serve(t, storeNode{n2.Store})
+	if out, status := runCheck(t, "-can-stop", "-timeout", "1s"); status != 1 {
+		t.Errorf("n2 may stop although n1 is about to: status %d, %s", status, out)
+	}
+}
