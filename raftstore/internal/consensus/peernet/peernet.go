@@ -130,12 +130,8 @@ func (m *Mux) handshake(c *accepted) bool {
 		return false
 	}
 	secured, name, err := m.Security.Server(ctx, c.raw)
-	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) { // probably a health check or a port scan
-		m.Logger.Debug("peer port: connection closed in the handshake", "remote", c.RemoteAddr().String())
-		return false
-	}
 	if err != nil {
-		m.refused(c, err)
+		m.logFailedHandshake(c, err)
 		return false
 	}
 	c.Conn = secured
@@ -148,11 +144,8 @@ func (m *Mux) handshake(c *accepted) bool {
 		return false
 	}
 	g, err := readHeader(c, kind[0])
-	if errors.Is(err, net.ErrClosed) && !m.conns.isClosed() {
-		err = errors.New("too many connections waiting to identify themselves")
-	}
 	if err != nil {
-		m.log.Warn("peer port: connection refused", "remote", c.RemoteAddr().String(), "error", err)
+		m.logFailedHandshake(c, err)
 		return false
 	}
 	if !speaksFor(name, g.from.ID) {
@@ -182,16 +175,30 @@ func (m *Mux) handshake(c *accepted) bool {
 	return layer.hand(c, m.scanned(c, layer))
 }
 
-// refused logs a failed handshake. Warnings about a node on the deny list are rate-limited separately, because such a
-// node keeps retrying.
-func (m *Mux) refused(c *accepted, err error) {
+// logFailedHandshake logs why the TLS handshake or the header of the connection c failed. It warns only if this node
+// has refused the connection. Warnings about a node on the deny list are rate-limited separately, because such a node
+// keeps retrying.
+func (m *Mux) logFailedHandshake(c *accepted, err error) {
 	const msg = "peer port: connection refused"
+	remote := c.RemoteAddr().String()
 	var shut interface{ Denied() string }
-	if errors.As(err, &shut) {
-		m.log.WarnOf(shut.Denied(), msg, "remote", c.RemoteAddr().String(), "error", err)
-	} else {
-		m.log.Warn(msg, "remote", c.RemoteAddr().String(), "error", err)
+	switch {
+	case errors.As(err, &shut):
+		m.log.WarnOf(shut.Denied(), msg, "remote", remote, "error", err)
+	case closedByPeer(err), errors.Is(err, net.ErrClosed) && m.conns.isClosed():
+		// One of the two nodes is shutting down, or the connection was a health check or a port scan.
+		m.Logger.Debug("peer port: connection closed in the handshake", "remote", remote)
+	case errors.Is(err, net.ErrClosed):
+		m.log.Warn(msg, "remote", remote, "error", "too many connections waiting to identify themselves")
+	default:
+		m.log.Warn(msg, "remote", remote, "error", err)
 	}
+}
+
+// closedByPeer reports whether err, from a read or a write, means that the other end has closed the connection.
+func closedByPeer(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) ||
+		errors.Is(err, syscall.EPIPE)
 }
 
 // scanned wraps the connection c so that each incoming Raft request is validated, and its size limited, before Raft

@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -426,6 +427,65 @@ func TestRejectedConnectionLogging(t *testing.T) {
 		if !strings.Contains(log.String(), c.want) {
 			t.Errorf("%q is logged as %s", c.first, log)
 		}
+	}
+}
+
+// failsWith is a Security whose handshakes fail with err.
+type failsWith struct {
+	plain
+	err error
+}
+
+func (s failsWith) Server(context.Context, net.Conn) (net.Conn, string, error) { return nil, "", s.err }
+
+// TestPeerThatStopsIsNoWarning checks that a connection is not reported as refused if the other node closes it, at
+// whatever point of the handshake. A node that shuts down does so with the connections that it has just opened.
+func TestPeerThatStopsIsNoWarning(t *testing.T) {
+	check := func(security Security, sent []byte) {
+		t.Helper()
+		log := new(testutil.Buffer)
+		m, err := Listen("127.0.0.1:0", Options{Network: rawconn.TCP{}, Security: security,
+			Logger: slog.New(slog.NewTextHandler(log, nil))})
+		testutil.OK(t, err)
+		nc := dialTo(t, m, sent...)
+		_ = nc.(*net.TCPConn).CloseWrite() // fails only if the connection is already closed
+		expectClosed(t, nc)
+		m.Close()
+		if log.String() != "" {
+			t.Errorf("after %q, with %v: %s", sent, security, log)
+		}
+	}
+	for _, err := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE} {
+		check(failsWith{err: &net.OpError{Op: "write", Err: err}}, nil)
+	}
+	for n := range len(headerForSelf) {
+		check(nil, headerForSelf[:n])
+	}
+}
+
+// awaitsClose is a Security whose handshakes announce themselves on a channel, and then wait for the peer.
+type awaitsClose struct {
+	plain
+	begun chan struct{}
+}
+
+func (s awaitsClose) Server(_ context.Context, c net.Conn) (net.Conn, string, error) {
+	s.begun <- struct{}{}
+	_, err := c.Read(make([]byte, 1))
+	return nil, "", err
+}
+
+// TestShutdownIsNoWarning checks that a node that shuts down does not report its unfinished handshakes as refused.
+func TestShutdownIsNoWarning(t *testing.T) {
+	log, security := new(testutil.Buffer), awaitsClose{begun: make(chan struct{})}
+	m, err := Listen("127.0.0.1:0", Options{Network: rawconn.TCP{}, Security: security,
+		Logger: slog.New(slog.NewTextHandler(log, nil))})
+	testutil.OK(t, err)
+	dialTo(t, m)
+	<-security.begun
+	m.Close()
+	if log.String() != "" {
+		t.Error(log)
 	}
 }
 
