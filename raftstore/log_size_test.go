@@ -54,3 +54,39 @@ func TestLogSizeFollowsLiveData(t *testing.T) {
 		}
 	})
 }
+
+// TestLogSizeUnderLightLoad checks that a node with few writes keeps little more of its Raft log than it has to, even
+// if it restarts often. It has to keep LogBytes, or half the size of its live data if that is more.
+func TestLogSizeUnderLightLoad(t *testing.T) {
+	testutil.Large(t)
+	const value, step = 32 << 10, 512 << 10
+	for name, c := range map[string]struct{ keys, restartEvery int }{
+		"little data":              {1, 1000},
+		"little data and restarts": {1, 5},
+		"more data and restarts":   {3 * step / value, 20},
+	} {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			cluster := testcluster.Start(t, 1, func(cfg *raftstore.Config) {
+				cfg.LogBytes, cfg.BatchBytes = step, 64<<10
+			})
+			cluster.Newest()
+			least := max(step/value, c.keys/2) // the number of values that the log has to keep
+			var indexes []uint64               // the log index of each value
+			for i := range c.keys + 2*least {
+				if (i+1)%c.restartEvery == 0 {
+					cluster.Running()[0].Restart()
+				}
+				n := cluster.Leader()
+				_, err := n.Put(ctxFor(t, requestTimeout), fmt.Append(nil, i%c.keys),
+					wire.Record{Value: make([]byte, value)}, wire.Condition{})
+				testutil.OK(t, err)
+				indexes = append(indexes, n.Status().LastIndex)
+				time.Sleep(6 * time.Second)
+				deleted, _ := slices.BinarySearch(indexes, n.Status().LogFirst)
+				if kept := len(indexes) - deleted; i >= c.keys && (kept < min(least, i+1) || kept > least+7) {
+					t.Fatalf("after %d writes the log keeps %d values, want %d or a few more", i+1, kept, least)
+				}
+			}
+		})
+	}
+}

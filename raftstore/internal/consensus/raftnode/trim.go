@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"errors"
+	"iter"
 	"math"
 	"slices"
 	"time"
@@ -20,6 +21,10 @@ import (
 //  2. The leader also keeps what its slowest follower lacks, up to the size of the state file. A snapshot is that file,
 //     so the log outlasts the transfer of a snapshot unless clients write faster than the follower receives.
 //  3. A nearly full disk overrides both rules; see Options.KeepLess.
+//
+// The log also holds the entries since the last trim. Under heavy load that is up to Options.LogBytes, and under light
+// load an eighth of it. A bbolt file takes twice the size of small entries and never shrinks while it is open, so rare
+// trims would make it large even on a quiet node.
 
 const (
 	trimTick = time.Second
@@ -28,19 +33,22 @@ const (
 	logEntries = 1 << 16
 	// marksPerSnapshot is how many log positions are noted between two snapshots, as places to which a trim can cut.
 	marksPerSnapshot = 8
+	// lightTrimPeriods is after how many periods of Timing.Trim the distance between two such positions is enough to
+	// trigger a snapshot.
+	lightTrimPeriods = 10
 	// tightTrimFactor is the factor by which the log's size is checked more often while the disk is nearly full.
 	tightTrimFactor = 10
 )
 
-// trim takes a snapshot whenever the log has grown by LogBytes, after which Raft deletes the oldest entries. A snapshot
-// costs only a flush and a small file, and limits how much of the log a restart must read. newest is the index of the
-// latest existing snapshot.
+// trim takes a snapshot whenever the log has grown by LogBytes, or sooner if the log grows slowly. Raft then deletes
+// the oldest entries. A snapshot costs only a flush and a small file, and limits how much of the log a restart must
+// read. newest is the index of the latest existing snapshot.
 func (n *Node) trim(newest uint64) {
 	log := newTail(newest)
 	// The variable spared is the total number of bytes written to the log as of the most recent trim on a nearly full
 	// disk. It is -1 before the first such trim.
 	spared := int64(-1)
-	period := n.opts.Timing.Trim
+	period, trimmed, measured := n.opts.Timing.Trim, time.Now(), false
 	for {
 		var asked trimRequest
 		select {
@@ -59,12 +67,17 @@ func (n *Node) trim(newest uint64) {
 		}
 		log.mark(last, grown, n.opts.LogBytes)
 		spare := less > 0 && last > log.snapshot.index && (spared < 0 || grown-spared >= less)
-		if asked.done == nil && !spare && !log.due(last, grown, n.opts.LogBytes) {
+		light := time.Since(trimmed) >= lightTrimPeriods*n.opts.Timing.Trim
+		if asked.done == nil && !spare && !log.due(last, grown, n.opts.LogBytes, light) {
 			continue
 		}
 		_, size := n.opts.Machine.Flushed()
 		keep := max(n.opts.LogBytes, int64(n.opts.Machine.Bytes()/2))
 		most := max(keep, size)
+		if !measured { // The entries from before the node started have no positions yet.
+			log.measure(n.ctx, mark{last, grown}, n.opts.LogBytes, keep, n.logs.SizesBackward(last))
+			measured = true
+		}
 		if less > 0 {
 			keep, most = less, less
 		}
@@ -84,6 +97,7 @@ func (n *Node) trim(newest uint64) {
 		}
 		if err == nil {
 			log.noteSnapshot(last, grown, behind)
+			trimmed = time.Now()
 		}
 		if asked.done != nil {
 			asked.done <- err
@@ -182,9 +196,32 @@ func (t *tail) mark(last uint64, grown, step int64) {
 	}
 }
 
+// measure replaces the positions in t with positions that it computes from sizes, the sizes of the entries from end
+// backward. It goes back far enough for a cut that keeps the given number of bytes. step is the number of bytes between
+// two snapshots.
+func (t *tail) measure(ctx context.Context, end mark, step, bytes int64, sizes iter.Seq2[uint64, int64]) {
+	t.marks = []mark{end}
+	at := end
+	for index, size := range sizes {
+		at = mark{index - 1, at.grown - size}
+		enough := at.isBehind(end.index, end.grown, bytes, logEntries) || ctx.Err() != nil
+		if next := t.marks[len(t.marks)-1]; enough ||
+			at.isBehind(next.index, next.grown, step/marksPerSnapshot, logEntries/marksPerSnapshot) {
+			t.marks = append(t.marks, at)
+		}
+		if enough {
+			break
+		}
+	}
+	slices.Reverse(t.marks)
+}
+
 // due reports whether it is time for a snapshot, because the log has grown by step bytes or logEntries entries since
-// the previous snapshot.
-func (t *tail) due(last uint64, grown, step int64) bool {
+// the previous snapshot. If the load is light, the distance between two positions is enough.
+func (t *tail) due(last uint64, grown, step int64, light bool) bool {
+	if light {
+		return t.snapshot.isBehind(last, grown, step/marksPerSnapshot, logEntries/marksPerSnapshot)
+	}
 	return t.snapshot.isBehind(last, grown, step, logEntries)
 }
 

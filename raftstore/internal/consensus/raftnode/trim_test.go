@@ -14,7 +14,7 @@ func TestTail(t *testing.T) {
 		last, grown = last+3, grown+17
 		at[last] = grown
 		log.mark(last, grown, step)
-		if !log.due(last, grown, step) {
+		if !log.due(last, grown, step, false) {
 			continue
 		}
 		behind := log.cut(last, grown, bytes)
@@ -37,7 +37,7 @@ func TestTail(t *testing.T) {
 func TestTailOfSmallEntries(t *testing.T) {
 	log, taken := newTail(0), 0
 	for last := uint64(1); last < 5*logEntries; last++ {
-		if log.mark(last, int64(last), 1<<40); !log.due(last, int64(last), 1<<40) {
+		if log.mark(last, int64(last), 1<<40); !log.due(last, int64(last), 1<<40, false) {
 			continue
 		}
 		behind := log.cut(last, int64(last), 1<<40)

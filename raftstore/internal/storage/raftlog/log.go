@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -244,16 +245,30 @@ func (l *Log) IndexKeepingBytes(last uint64, bytes int64) uint64 {
 	if size, free := l.Size(); size-free < bytes && !l.disk.opts.custom {
 		return 0
 	}
-	for i := last; i > 0; i-- {
-		var e raft.Log
-		if l.disk.read(i, &e) != nil {
-			break
-		}
-		if bytes -= int64(len(e.Data)); bytes <= 0 {
-			return i - 1
+	for index, size := range l.SizesBackward(last) {
+		if bytes -= size; bytes <= 0 {
+			return index - 1
 		}
 	}
 	return 0
+}
+
+// SizesBackward yields the index and the size in bytes of each entry, from the index last down to the oldest entry. It
+// ends early if an entry is unreadable; unlike in Log.GetLog, that does not stop the node.
+func (l *Log) SizesBackward(last uint64) iter.Seq2[uint64, int64] {
+	return func(yield func(uint64, int64) bool) {
+		for index := last; index > 0; index-- {
+			e := l.inMemory(index)
+			if e == nil {
+				if e = new(raft.Log); l.disk.read(index, e) != nil {
+					return
+				}
+			}
+			if !yield(index, int64(len(e.Data))) {
+				return
+			}
+		}
+	}
 }
 
 // Term returns the node's current Raft term, or 0 if none has been stored.
