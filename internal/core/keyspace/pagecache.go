@@ -5,8 +5,6 @@ import (
 	"sync"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
-
-	"github.com/distcache/distcache/internal/core/collection"
 )
 
 const (
@@ -16,25 +14,25 @@ const (
 	cachedPageCost = 160
 )
 
-// A pageCache is an LRU cache of decrypted pages. It needs no invalidation, because a secret stands for the same page
+// A pageCache is an LRU cache of decrypted pages. It needs no invalidation, because a pageID stands for the same page
 // forever. It is safe for concurrent use.
 type pageCache struct {
 	mu    sync.Mutex
-	lru   *simplelru.LRU[collection.Secret, []byte]
+	lru   *simplelru.LRU[pageID, []byte]
 	bytes int
 }
 
 func newPageCache() *pageCache {
 	c := new(pageCache)
 	// NewLRU fails only if the number of entries is not positive.
-	c.lru, _ = simplelru.NewLRU(math.MaxInt, func(_ collection.Secret, page []byte) {
+	c.lru, _ = simplelru.NewLRU(math.MaxInt, func(_ pageID, page []byte) {
 		c.bytes -= cap(page) + cachedPageCost
 	})
 	return c
 }
 
 // get returns the page s, or nil if it is not cached.
-func (c *pageCache) get(s collection.Secret) []byte {
+func (c *pageCache) get(s pageID) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	page, _ := c.lru.Get(s)
@@ -42,7 +40,7 @@ func (c *pageCache) get(s collection.Secret) []byte {
 }
 
 // add caches page. If page is nil, add removes the page s from the cache.
-func (c *pageCache) add(s collection.Secret, page []byte) {
+func (c *pageCache) add(s pageID, page []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.lru.Remove(s); page == nil || len(page) > maxCachedPage {

@@ -63,7 +63,7 @@ func (b *batch) changedTrees(c *commit) []*changedTree {
 	}
 	for s, change := range b.pages.changes {
 		if t := trees[change.tree]; t != nil {
-			t.secrets, t.size = append(t.secrets, s), t.size+pagePartSize+len(change.data)
+			t.secrets, t.size = append(t.secrets, s.secret), t.size+pagePartSize+len(change.data)
 		}
 	}
 	maps.DeleteFunc(trees, func(_ treeID, t *changedTree) bool { return len(t.secrets) == 0 })
@@ -125,7 +125,7 @@ func (b *batch) commitWithPages(c *commit, trees []*changedTree) (err error) {
 	}
 	for _, t := range trees[staged:] {
 		for _, s := range t.secrets {
-			c.add(pagePart(t.id, s, b.pages.changes[s].data), nil)
+			c.add(pagePart(t.id, s, b.pages.changes[t.id.page(s)].data), nil)
 		}
 	}
 	b.claimReservation(c)
@@ -134,7 +134,7 @@ func (b *batch) commitWithPages(c *commit, trees []*changedTree) (err error) {
 	}
 	for _, t := range trees {
 		for _, s := range t.secrets {
-			b.e.pageCache.add(s, b.pages.changes[s].data)
+			b.e.pageCache.add(t.id.page(s), b.pages.changes[t.id.page(s)].data)
 		}
 	}
 	return nil

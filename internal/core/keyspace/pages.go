@@ -25,6 +25,15 @@ type treeID struct {
 	number uint32
 }
 
+// A pageID identifies a page in memory. The secret alone would not do: a client that may read one database can store
+// other contents with the same secret in its own database.
+type pageID struct {
+	db     uint8
+	secret collection.Secret
+}
+
+func (id treeID) page(s collection.Secret) pageID { return pageID{id.db, s} }
+
 func (id treeID) pageName(s collection.Secret) store.Name {
 	return store.Name{DB: wire.PageDB(id.db), Key: s.Key(id.number)}
 }
@@ -39,8 +48,8 @@ type pageChange struct {
 
 // batchPages holds the pages that a batch has read or changed. Its maps are nil until they are needed.
 type batchPages struct {
-	read    map[collection.Secret][]byte
-	changes map[collection.Secret]pageChange
+	read    map[pageID][]byte
+	changes map[pageID]pageChange
 	// newTree is true if the batch has converted a flat value to pages, so that a retry without pages may succeed.
 	newTree bool
 	missed  bool // missed is true if the batch failed because a concurrent commit had deleted a page.
@@ -49,7 +58,7 @@ type batchPages struct {
 // A pageUndo is the undo log for the pages changed since one savepoint. It maps each changed page to its previous
 // uncommitted contents, or to nil if it had none. It omits a page that was both put and dropped since the savepoint, so
 // that a long transaction retains no intermediate pages.
-type pageUndo map[collection.Secret]pageChange
+type pageUndo map[pageID]pageChange
 
 // Pages implements [collection.Pages] for one collection within a transaction. Its methods panic with a
 // [collection.Failure], whose error the transaction must treat like an error returned by a method of [Tx].
@@ -96,13 +105,13 @@ func (p *Pages) Put(page []byte) (s collection.Secret) {
 	check(p.t.reserveWrite(len(page)))
 	rand.Read(s[:])
 	p.t.b.producedBytes += len(page)
-	p.change(s, page)
+	p.change(p.tree.page(s), page)
 	return s
 }
 
 // Drop implements [collection.Pages].
-func (p *Pages) Drop(s collection.Secret) {
-	b := p.t.b
+func (p *Pages) Drop(secret collection.Secret) {
+	b, s := p.t.b, p.tree.page(secret)
 	switch was, changed := b.pages.changes[s]; {
 	case !changed:
 		check(p.t.reserveWrite(0))
@@ -116,10 +125,10 @@ func (p *Pages) Drop(s collection.Secret) {
 }
 
 // change records the first change to the page s: its creation, or its deletion from the store if data is nil.
-func (p *Pages) change(s collection.Secret, data []byte) {
+func (p *Pages) change(s pageID, data []byte) {
 	b := p.t.b
 	if b.pages.changes == nil {
-		b.pages.changes = make(map[collection.Secret]pageChange)
+		b.pages.changes = make(map[pageID]pageChange)
 	}
 	b.pages.changes[s] = pageChange{p.tree, data}
 	b.overhead += pageCost
@@ -128,7 +137,7 @@ func (p *Pages) change(s collection.Secret, data []byte) {
 
 // logPage records the previous state of the page s in the undo log of the savepoint at the given nesting depth. If the
 // page was put since that savepoint and has now been dropped, logPage frees it instead.
-func (t *Tx) logPage(depth int, s collection.Secret, was pageChange) {
+func (t *Tx) logPage(depth int, s pageID, was pageChange) {
 	for len(t.pageUndo) <= depth {
 		t.pageUndo = append(t.pageUndo, nil)
 	}
@@ -187,7 +196,8 @@ func (b *batch) getPages(tree treeID, secrets []collection.Secret) ([][]byte, er
 	}
 	pages := make([][]byte, len(secrets))
 	var missing []int // indexes into secrets
-	for i, s := range secrets {
+	for i, secret := range secrets {
+		s := tree.page(secret)
 		if pages[i] = b.pages.changes[s].data; pages[i] != nil {
 			continue
 		}
@@ -241,8 +251,8 @@ func (b *batch) readPages(tree treeID, secrets []collection.Secret, indexes []in
 			continue
 		}
 		if pages[i], err = secrets[i].Open(records[k].Value); err == nil {
-			b.e.pageCache.add(secrets[i], pages[i])
-			err = b.retainPage(secrets[i], pages[i])
+			b.e.pageCache.add(tree.page(secrets[i]), pages[i])
+			err = b.retainPage(tree.page(secrets[i]), pages[i])
 		}
 		if errors.Is(err, collection.ErrMissingPage) {
 			return nil, b.explainMissingPage()
@@ -254,7 +264,7 @@ func (b *batch) readPages(tree treeID, secrets []collection.Secret, indexes []in
 }
 
 // retainPage keeps a stored page for the rest of the batch, and charges its memory.
-func (b *batch) retainPage(s collection.Secret, page []byte) error {
+func (b *batch) retainPage(s pageID, page []byte) error {
 	if b.readBytes+len(page) > maxReadBytes {
 		return ErrMemoryLimit
 	}
@@ -262,7 +272,7 @@ func (b *batch) retainPage(s collection.Secret, page []byte) error {
 		return err
 	}
 	if b.pages.read == nil {
-		b.pages.read = make(map[collection.Secret][]byte)
+		b.pages.read = make(map[pageID][]byte)
 	}
 	b.pages.read[s] = page
 	b.readBytes += len(page)
