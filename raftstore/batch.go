@@ -80,7 +80,8 @@ func (s *Store) readBatch(ctx context.Context, rs []*store.Request, results []st
 		},
 		forwardToLeader: func(context.Context, *node, peernet.Peer) error { return store.ErrAlone },
 	}
-	if ctx.Err() != nil || s.cfg.Reads == ReadLocal || s.tryRead(ctx, s.node.Load(), q) != nil {
+	if ctx.Err() != nil || s.cfg.Reads == ReadLocal || s.guard.CheckServer(ctx) != nil ||
+		s.tryRead(ctx, s.node.Load(), q) != nil {
 		return
 	}
 	for i := range rs {

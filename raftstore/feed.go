@@ -40,7 +40,12 @@ func (s *Store) Events(ctx context.Context, after wire.Position, filters []wire.
 	if err := s.requireLevel(ctx, level.Feed); err != nil {
 		return nil, after, err
 	}
-	if n := s.node.Load(); !after.IsZero() && n.State.Feed().Wait(ctx, after, filters) {
+	n := s.node.Load()
+	arrived := !after.IsZero() && n.State.Feed().Wait(ctx, after, filters)
+	if err := s.guard.CheckServer(ctx); err != nil {
+		return nil, after, err
+	}
+	if arrived {
 		if applied, _ := n.State.Applied(); n.Leads() || mutant.EventsWithoutReadIndex {
 			events, next, err = n.State.Feed().Read(ctx, after, applied, filters, s.sealing.OpenMessage)
 			if len(events) > 0 || err == wire.DataRange {

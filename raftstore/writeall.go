@@ -112,6 +112,9 @@ func (r *writeRequest) handleNoResponse(w *resend.Write, err error) error {
 
 // try sends the operations to the leader once. It returns errRetry if another attempt is needed.
 func (r *writeRequest) try(ctx context.Context, n *node) (err error) {
+	if err := r.guard.CheckServer(ctx); err != nil {
+		return err
+	}
 	if r.ops == nil {
 		if r.ops, err = r.sealedOps(ctx); err != nil {
 			return err

@@ -48,6 +48,9 @@ func (s loggedStore) Commit(ctx context.Context, parts []wire.Part) (uint64, err
 // Ready passes the backend's health on to PING.
 func (s loggedStore) Ready() error { return store.Ready(s.backend) }
 
+// Unwrap lets the server find a node's access rules, cluster ID and members.
+func (s loggedStore) Unwrap() store.Store { return s.backend }
+
 // This example wraps a store to log its writes. The wrapper keeps the store's transactions, so both writes of the
 // MULTI reach the store in one atomic commit.
 func Example_wrapStore() {

@@ -208,6 +208,7 @@ func (s *Server) callStore(ctx context.Context, client *access.Client, d *datagr
 	if d.command() == get {
 		mode = access.Read
 	}
+	ctx = access.WithClients(ctx, client)
 	rights, err := client.Rights(ctx)
 	switch {
 	case err != nil:

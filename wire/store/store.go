@@ -53,6 +53,10 @@ import (
 //
 // To wrap a store, use [Func] instead of embedding the store in a struct. Embedding also promotes the methods of
 // optional interfaces, such as [AsyncStore.Start], and the server would call those and bypass your overrides.
+//
+// Give a wrapper the method "Unwrap() Store", which returns the wrapped store. The server then finds a node's access
+// rules, cluster ID and members, and still sends all requests to the wrapper. Without that method, a node that has
+// access rules refuses the server's requests. It recognizes them by their context, so a wrapper must pass that on.
 type Store interface {
 	// Add stores a session that expires after timeout. If an unexpired session with the same ID exists, Add leaves it
 	// unchanged and returns MatchingSession. It returns NotOK if the store is out of capacity. The caller must have

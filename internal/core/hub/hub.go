@@ -108,7 +108,9 @@ func New(cfg Config) *Hub {
 	if h.feed = optional.Of(cfg.Store).Feed; h.feed == nil {
 		h.feed = noFeed{}
 	}
-	h.ctx, h.cancel = context.WithCancel(context.Background())
+	if h.ctx, h.cancel = context.WithCancel(context.Background()); cfg.Guard == nil {
+		h.ctx = access.WithClients(h.ctx, nil) // A node with access rules then refuses its events.
+	}
 	h.waiting = h.NewClient(queueListener{h})
 	h.Counts = newCounts(cfg)
 	return h

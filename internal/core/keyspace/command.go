@@ -190,7 +190,7 @@ func (j *job[T, O]) Done(result store.Result) {
 // ordinary read has failed because the value was too large or memory was short. If the argument is true, it first waits
 // for memory.
 func (j *job[T, O]) readLargeValue(wait bool) {
-	ctx, cancel := context.WithDeadline(context.Background(), j.Deadline())
+	ctx, cancel := context.WithDeadline(access.WithClients(context.Background(), j.client), j.Deadline())
 	defer cancel()
 	if cmd := O(&j.cmd); wait && cmd.Lease().Wait(ctx) != nil {
 		j.handleResult(store.Result{Err: budget.ErrBusy})

@@ -56,10 +56,19 @@ func Of(s any) (i Interfaces) {
 	i.Counter, _ = s.(store.Counter)
 	i.Expiring, _ = s.(ExpiringCounter)
 	i.Guide, _ = s.(store.Guide)
-	i.Cluster, _ = s.(clusterid.Source)
-	i.Topology, _ = s.(topology.Source)
-	i.Guard = access.GuardOf(s)
+	i.Cluster, i.Topology = find[clusterid.Source](s), find[topology.Source](s)
+	i.Guard = access.GuardOf(find[access.Source](s))
 	return i
+}
+
+// find returns the outermost store that implements T, among s and the stores that s wraps, or nil if there is none. It
+// is only for interfaces that carry no data requests, because those must not bypass a wrapper.
+func find[T any](s any) T {
+	found, ok := s.(T)
+	if wrapper, wraps := s.(interface{ Unwrap() store.Store }); wraps && !ok {
+		return find[T](wrapper.Unwrap())
+	}
+	return found
 }
 
 // IsNonBlocking reports whether the store would now execute op from memory, without blocking.

@@ -157,7 +157,7 @@ func (call *Call) Deadline() time.Time { return call.ctx.deadline }
 func (c *Conn) Begin(r Request, key uint64) {
 	s, k := c.s, r.call()
 	k.c, k.request, k.key = c, r, key
-	k.ctx, k.first.watched = &k.first, true
+	k.ctx, k.first.watched, k.first.client = &k.first, true, c.Client()
 	if k.kept == nil {
 		k.Keep()
 	}

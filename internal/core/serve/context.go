@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/distcache/distcache/internal/core/access"
 )
 
 // A Context is the context.Context of one request. It is done when its deadline passes, the server is closed, or the
@@ -14,6 +16,7 @@ type Context struct {
 	// watched is true if the connection's shared timer cancels this context at its deadline. If watched is false, the
 	// Done method starts a separate timer.
 	watched bool
+	client  *access.Client // the connection's client; nil if the server has no Guard
 
 	mu    sync.Mutex
 	done  chan struct{}
@@ -36,7 +39,7 @@ func (c *Context) setDeadline(t time.Time) {
 	c.deadline = t
 }
 
-func (c *Context) Value(any) any { return nil }
+func (c *Context) Value(key any) any { return c.client.ContextValue(key) }
 
 func (c *Context) Done() <-chan struct{} {
 	c.mu.Lock()

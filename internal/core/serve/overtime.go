@@ -30,7 +30,8 @@ func (call *Call) renew() bool {
 		return false
 	}
 	call.ctx.Cancel()
-	call.ctx = &Context{deadline: time.Now().Add(c.s.cfg.RequestTimeout + call.ExtraTimeout), watched: true}
+	call.ctx = &Context{deadline: time.Now().Add(c.s.cfg.RequestTimeout + call.ExtraTimeout), watched: true,
+		client: c.Client()}
 	c.armTimer(call.ctx.deadline)
 	return true
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/distcache/distcache/internal/core/access"
 )
 
 // Shared batches of reads
@@ -126,7 +128,8 @@ func (b sharedBatch) run() {
 	if len(live) == 0 {
 		return
 	}
-	ctx, cancel := context.WithDeadline(b.owner.ctx, latest)
+	// A node needs a read's client only to see whether the server has a Guard, so any client will do.
+	ctx, cancel := context.WithDeadline(access.WithClients(b.owner.ctx, live[0].call().c.Client()), latest)
 	defer cancel()
 	for _, r := range live[0].(Batched).DoBatch(ctx, live) {
 		b.owner.workers.run(r.call())

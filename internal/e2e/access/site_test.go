@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/optional"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -192,7 +193,7 @@ func eachRoute(t *testing.T, test func(t *testing.T, via route)) {
 func (e *endpoint) listen(s fronttest.Server) string {
 	l, err := testutil.NetworkOf(e.s.t).Listen("127.0.0.1:0")
 	testutil.OK(e.s.t, err)
-	if g := access.GuardOf(e.store); g != nil {
+	if g := optional.Of(e.store).Guard; g != nil {
 		g.NameListener(l, e.name)
 	}
 	testutil.Serve(e.s.t, l, s)
