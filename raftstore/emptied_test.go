@@ -160,6 +160,20 @@ func TestEmptiedMemberWithWritesStops(t *testing.T) {
 		wantRejoined(t, c, n1)
 		wantNoSession(t, n1.Store, 2)
 	})
+	// The node would ignore the claim if the other cluster had never stored anything.
+	inBubble(t, "restarted with the cluster's list", func(t *testing.T) {
+		c, n1 := emptyMember(t)
+		startUnclaimed(t, n1)
+		add(t, n1.Store, 2)
+		n1.Config.Cluster = c.Nodes["n2"].Config.Cluster
+		n1.Restart()
+		testutil.Until(t, n1.Ready)
+		n1.Heal()
+		testutil.Eventually(t, "n1 has stopped", func() bool { return n1.Err() != nil })
+		if err := n1.Err(); !errors.Is(err, raftstore.ErrDiverged) {
+			t.Errorf("n1 stopped with %v, want ErrDiverged", err)
+		}
+	})
 	inBubble(t, "recover", func(t *testing.T) {
 		_, n1 := strayMember(t)
 		mustRecover(t, n1)

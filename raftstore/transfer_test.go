@@ -1,6 +1,9 @@
 package raftstore_test
 
 import (
+	"context"
+	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,6 +77,56 @@ func TestTransferThroughOutdatedFollower(t *testing.T) {
 		if seen, now := follower.Status().Leader, c.Leader(); now == second || seen != now.Config.Name {
 			t.Errorf("after a transfer from %s, %s leads, and the follower names %q", second.Config.Name,
 				now.Config.Name, seen)
+		}
+	})
+}
+
+// A lateLeaderNetwork delays Raft's requests to one address. The node at that address learns of an election only after
+// it has ended, and learns the result later still.
+type lateLeaderNetwork struct {
+	raftstore.Network
+	address *atomic.Value
+}
+
+func (n lateLeaderNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	c, err := n.Network.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return lateLeaderConn{c, func() bool { return n.address.Load() == address }}, nil
+}
+
+type lateLeaderConn struct {
+	net.Conn
+	isLate func() bool
+}
+
+func (c lateLeaderConn) Write(b []byte) (int, error) {
+	const appendEntries, requestVote = 0, 1 // the first byte of a request in hashicorp/raft's transport
+	switch {
+	case len(b) == 0 || !c.isLate():
+	case b[0] == requestVote:
+		time.Sleep(20 * time.Millisecond)
+	case b[0] == appendEntries:
+		time.Sleep(100 * time.Millisecond)
+	}
+	return c.Conn.Write(b)
+}
+
+// TestTransferReturnsWithTheNewLeaderKnown checks that Transfer without a target does not return while the follower on
+// which it is called has forgotten the old leader, but has not heard from the new one.
+func TestTransferReturnsWithTheNewLeaderKnown(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		var late atomic.Value
+		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
+			cfg.Network = lateLeaderNetwork{cfg.Network, &late}
+		})
+		c.Agree()
+		follower := c.Followers()[1] // Of two equally good successors, the leader chooses the first.
+		late.Store(follower.Config.Peer)
+		testutil.OK(t, follower.Transfer(ctxFor(t, requestTimeout), ""))
+		if seen, now := follower.Status().Leader, c.Leader(); seen != now.Config.Name {
+			t.Errorf("%s leads, but the follower named %q", now.Config.Name, seen)
 		}
 	})
 }
