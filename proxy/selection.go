@@ -14,7 +14,7 @@ import (
 // under Proxy.mu after every state change and on every tick. The invariants are:
 //
 //  1. At most one server is active. Proxy.current is written only under Proxy.mu, and requests read it without locking.
-//  2. A server that is down, or is outside the proxy's cluster (see cluster.go), is never active. A waiting server is
+//  2. A server that is down, or is outside the proxy's cluster (see home.go), is never active. A waiting server is
 //     active only while no ready server qualifies, and only until no server has been ready for timing.failFastAfter.
 //     From then on, requests fail immediately.
 //  3. The proxy leaves a waiting server only for a server that has served a request or health check since the problem
@@ -275,7 +275,7 @@ func (p *Proxy) selectServer() (moved []*call) {
 	}
 	defer p.wakeSettle()
 	cur, now := p.current.Load(), time.Now()
-	if p.chooseHome(now); !p.home.chosen && !mutant.AnyCluster {
+	if p.updateHome(now); !p.home.chosen && !mutant.AnyCluster {
 		return nil
 	}
 	p.reportForeign(now)
