@@ -22,6 +22,18 @@ var layers = map[string][]string{
 	"raftstore/internal/": {"cluster", "replica", "consensus", "state", "storage", "format", "base"},
 }
 
+// The layers of internal lie both above and below the public packages. sharedLayers are those below, and topLibraries
+// are the public packages that they may not import. They may import the protocol and the store interface in wire.
+var (
+	sharedLayers = []string{"internal/core", "internal/tls", "internal/base"}
+	topLibraries = []string{"raftstore", "proxy", "snoop", "loadtest"}
+)
+
+// isWithin reports whether dir is one of the directories in roots, or lies below one of them.
+func isWithin(dir string, roots []string) bool {
+	return slices.ContainsFunc(roots, func(root string) bool { return strings.HasPrefix(dir+"/", root+"/") })
+}
+
 // layerOf returns the architectural layer of the package in dir. root is the matching directory prefix in the layers
 // map, or "" if none matches. index is the position in that prefix's list of layers, or -1 if dir is not listed.
 func layerOf(dir string) (root string, index int) {
@@ -49,6 +61,8 @@ func violation(from, to string) string {
 		return "product code does not import test code"
 	case strings.HasPrefix(to, "internal/app/") && !isProgram:
 		return "libraries do not import the application layer"
+	case isWithin(from, sharedLayers) && isWithin(to, topLibraries):
+		return "the shared layers do not import the libraries that are built on them"
 	}
 	return ""
 }
@@ -107,6 +121,11 @@ func TestRules(t *testing.T) {
 		{"proxy", "internal/app/daemon", false},
 		{"raftstore/internal/state", "internal/app/config", false},
 		{"cmd/dc_server", "internal/testkit/procs", false},
+		{"internal/app/admin", "raftstore", true},
+		{"internal/core/keyspace", "wire/store", true},
+		{"internal/core/keyspace", "raftstore", false},
+		{"internal/tls/tickets", "proxy", false},
+		{"internal/base/wait", "proxy", false},
 	} {
 		if rule := violation(c.from, c.to); (rule == "") != c.allowed {
 			t.Errorf("%s imports %s: got %q, want allowed = %v", c.from, c.to, rule, c.allowed)
