@@ -24,6 +24,8 @@ LOGS     ?=
 TIMEOUT  ?= 20m
 WAIT     ?= 12s
 INTEROP_SKIP ?=
+PKGS     ?= ./...
+RUNS     ?= 30
 LISTEN   ?= IP:127.0.0.1:9001
 DATA     ?= ./distcache-data
 PREFIX   ?= /usr/local
@@ -60,7 +62,7 @@ UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 
 .DEFAULT_GOAL := help
 .PHONY: help build demo cluster test lint check run demo-secure install uninstall dist caddy clean record \
-	race sim sim-mutants soak upgrade interop docs-check limits attack fuzz cross dist-check \
+	race stress sim sim-mutants soak upgrade interop docs-check limits attack fuzz cross dist-check \
 	bench bench-peers bench-steady bench-queues bench-short bench-scale bench-collections bench-messages bench-failover \
 	bench-programs test-programs test-skipped
 
@@ -93,10 +95,10 @@ SKIPPED   = $(DISTCACHE_BIN)/skipped
 
 # The programs are built once for all tests. GORACE removes the second that the race detector waits at every exit.
 # Compilers, linkers and tests are short-lived, so collecting garbage less often saves a tenth of the time.
-test test-skipped race: export DISTCACHE_BIN = $(CURDIR)/bin/test
-test test-skipped race: export GOGC ?= 400
-test test-skipped race: export GORACE ?= atexit_sleep_ms=20
-test test-skipped race: export TMPDIR ?= $(shell .ci/tmpdir)
+test test-skipped race stress: export DISTCACHE_BIN = $(CURDIR)/bin/test
+test test-skipped race stress: export GOGC ?= 400
+test test-skipped race stress: export GORACE ?= atexit_sleep_ms=20
+test test-skipped race stress: export TMPDIR ?= $(shell .ci/tmpdir)
 
 test-programs:
 	@$(GO) build -ldflags=-w -o $(DISTCACHE_BIN)/ ./cmd/... ./internal/testkit/testrun
@@ -170,16 +172,27 @@ sim-mutants: ## check that the simulation notices each safety mechanism that is 
 soak: ## kill, freeze and wipe real nodes: SOAK_COUNT (200) schedules, then SOAK (10m) of kills
 	SOAK_COUNT=$(SOAK_COUNT) SOAK_SEED=$(SOAK_SEED) $(GO) test -v -count 1 -run '^TestSchedules' -timeout 24h ./cmd/dc_server
 	DISTCACHE_SOAK=$(SOAK) $(GO) test -race -v -count 1 -run '^TestSoak$$' -timeout 24h ./cmd/dc_server
-	SOAK_COUNT= DISTCACHE_LONG=1 $(GO) test -race -count $(COUNT) -timeout 2h ./...
+	SOAK_COUNT= DISTCACHE_LONG=1 $(GO) test $(RACE) -parallel 8 -count $(COUNT) -timeout 2h ./...
 
 # "make race" covers every package but these, in which no goroutines share memory. The tests in docs and internal/e2e
 # only read files or drive other processes.
 UNRACED = ./docs/... $(addprefix ./internal/,e2e/... app/admin/web app/config core/collection core/rdb testkit/testrun \
 	base/bytesize base/ilist base/nodename base/textfile)
 
+# Before Go 1.27, the race detector can crash if two threads run timers of one testing/synctest bubble at the same time
+# (golang/go#78156). With -cpu 1 they cannot, and the detector still reports accesses that are not synchronized.
+RACE = -race $(if $(filter go1.27,$(shell $(GO) list -f '{{join context.ReleaseTags " "}}' runtime)),,-cpu 1)
+
 race: test-programs ## run the quick tests with the race detector
 	@$(TESTRUN) -name 'race detector tests' $(filter-out $(shell $(GO) list $(UNRACED)),$(shell $(GO) list ./...)) -- \
-		-race -short $(TESTFLAGS)
+		$(RACE) -short $(TESTFLAGS)
+
+# "make stress PKGS=./proxy RUN=^TestFailover RUNS=1000" repeats one test. JOBS test processes run concurrently, beside
+# HOGS goroutines that keep the CPUs busy. Both default to the number of CPUs, and HOGS=0 adds no load.
+stress: test-programs ## find tests that fail by chance: RUNS (30) shuffled runs of the quick tests of PKGS; RUN, JOBS, HOGS
+	@$(GO) build -o $(DISTCACHE_BIN)/ ./internal/testkit/stress
+	@exec $(DISTCACHE_BIN)/stress -go '$(GO)' -timeout $(TIMEOUT) -runs $(RUNS) -run '$(value RUN)' \
+		$(if $(JOBS),-jobs $(JOBS)) $(if $(HOGS),-hogs $(HOGS)) $(PKGS)
 
 upgrade: ## upgrade clusters under load, from each release and to a future format
 	DISTCACHE_UPGRADE=1 $(GO) test -v -count 1 -run '^TestUpgrades$$' -timeout 30m ./internal/e2e/compat

@@ -1,20 +1,31 @@
+# Runs the targets of .ci/run for every change. Each job has a machine of its own, so that the race detector does not
+# take CPU time from tests with real timeouts.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
-  schedule:
-    - cron: "17 3 * * *"
 
 permissions:
   contents: read
 
 jobs:
   check:
-    if: github.event_name != 'schedule'
+    name: ${{ matrix.name }}
     runs-on: ubuntu-latest
     timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {name: test, run: make test}
+          - {name: test-skipped, run: make test test-skipped} # "make test" lists the tests that it skips
+          - {name: race, run: make race, go: 1.27.x} # with Go 1.26, the race detector may use only one CPU
+          - {name: lint, run: make lint}
+          - {name: upgrade, run: make upgrade}
+          - {name: interop, run: make interop INTEROP_SKIP=TestJobQueues}
+          - {name: docs-check, run: make docs-check}
     # The runner is neither root nor Debian. The tests need Debian's versions of Redis and other programs, and they
     # create namespaces and mount file systems.
     container:
@@ -26,22 +37,10 @@ jobs:
           fetch-depth: 0 # the upgrade tests build the earlier releases
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: ${{ matrix.go || '1.26.x' }}
+          check-latest: true
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Create loop devices, because a container does not see new ones
+        run: for i in $(seq 0 63); do [ -e "/dev/loop$i" ] || mknod "/dev/loop$i" b 7 "$i"; done
       - run: .ci/install
-      - run: .ci/run
-
-  nightly:
-    if: github.event_name == 'schedule'
-    runs-on: ubuntu-latest
-    timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        target: [sim, fuzz]
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with:
-          go-version-file: go.mod
-      - run: make ${{ matrix.target }}
+      - run: ${{ matrix.run }}

@@ -1,0 +1,55 @@
+# Runs the tests that take too long for every change.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  long:
+    name: ${{ matrix.name }}
+    runs-on: ubuntu-latest
+    timeout-minutes: ${{ matrix.minutes || 90 }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {name: sim, run: make sim}
+          - {name: sim-mutants, run: make sim-mutants}
+          - {name: soak, run: make soak, go: 1.27.x, minutes: 360} # uses the race detector
+          - {name: stress, run: make stress, minutes: 360}
+          - {name: fuzz, run: make fuzz}
+          - {name: attack, run: make attack}
+          - {name: limits, run: make limits}
+          - {name: job-queues, run: make interop} # includes TestJobQueues
+          - {name: dist-check, run: make dist-check}
+          - {name: cross, run: make cross}
+          - {name: caddy, run: make caddy}
+          - {name: peers, run: go -C loadtest/peers test -count 1 -timeout 30m ./...}
+    # The runner is neither root nor Debian. The tests need Debian's versions of Redis and other programs, and they
+    # create namespaces and mount file systems.
+    container:
+      image: buildpack-deps:bookworm
+      options: --privileged --init --shm-size 8g
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the upgrade tests build the earlier releases
+      - uses: actions/setup-go@v5
+        with:
+          go-version: ${{ matrix.go || '1.26.x' }}
+          check-latest: true
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Create loop devices, because a container does not see new ones
+        run: for i in $(seq 0 63); do [ -e "/dev/loop$i" ] || mknod "/dev/loop$i" b 7 "$i"; done
+      - run: .ci/install
+      - run: ${{ matrix.run }}
+      - if: failure() && matrix.name == 'stress'
+        uses: actions/upload-artifact@v4
+        with:
+          name: failed-runs
+          path: bin/stress/*.log
