@@ -28,12 +28,12 @@ import (
 // attempt without executing it, so an earlier attempt may still have taken effect.
 func isRecorded(op wire.Op, err error) bool {
 	switch err {
-	case nil, wire.MatchingSession, wire.OtherVersion:
+	case nil, wire.MatchingSession, wire.OtherVersion, wire.OtherType:
 		return true
-	// For REMOVE and ERASE, NotOK means "not found", so the write was executed. For other writes, it may mean that the
-	// server rejected the write without executing it, for example because the store is full.
+	// For REMOVE, ERASE and STORE, NotOK means "not found", so the write was executed. For other writes, it may mean
+	// that the server rejected the write without executing it, for example because the store is full.
 	case wire.NotOK:
-		return op == wire.OpRemove || op == wire.OpErase
+		return op == wire.OpRemove || op == wire.OpErase || op == wire.OpStore
 	}
 	return false
 }

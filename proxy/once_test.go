@@ -117,6 +117,9 @@ func setWriteAction(f *fakeServer, v action) {
 func TestRefusalAfterUnknownOutcome(t *testing.T) {
 	for name, write := range writes {
 		for _, status := range []wire.Status{wire.UnknownRequest, wire.Full, wire.NotOK, wire.DataRange, wire.Corrupt} {
+			if name == "STORE" && status == wire.NotOK {
+				continue // This is no refusal, but the cluster's answer that the key does not exist.
+			}
 			t.Run(name+" "+status.Name(), func(t *testing.T) {
 				withProxy(t, 2, func(t *testing.T, w *testEnv) {
 					setWriteAction(w.servers[0], closeConn)

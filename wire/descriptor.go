@@ -246,6 +246,9 @@ func (c *notifyingConn) Close() error {
 	return c.Conn.Close()
 }
 
+// NetConn returns the wrapped connection.
+func (c *notifyingConn) NetConn() net.Conn { return c.Conn }
+
 func (c *notifyingConn) CloseWrite() error {
 	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return w.CloseWrite()

@@ -25,7 +25,7 @@ import (
 //  2. A command that finds more data than it needs also executes the commands behind it, in the same commit.
 //  3. A blocked client holds no execution memory, and pops nothing once it is known to have disconnected.
 //  4. An attempt that the store does not respond to counts as one that found nothing, unless its commit was sent. That
-//     commit is resent until its outcome is known, even after the command's timeout (see outage.go).
+//     commit is resent until its outcome is known, even after the command's timeout (package resend).
 //  5. Elements that were popped for a client that has disconnected meanwhile are put back (putback.go).
 
 // A command such as BLPOP may stay blocked forever. These limits stop blocked commands from using up the request
@@ -61,10 +61,11 @@ type blockedCall struct {
 	unblock chan reply.Static
 	refused reply.Static // error reply that ended the wait, or "" for a timeout
 	// yielded is true if the latest attempt found data, but left it to clients that have waited longer.
-	yielded bool
-	overdue bool           // overdue is true during a final attempt after the timeout.
-	stalled bool           // stalled is true if the store did not respond to the latest attempt.
-	company []*blockedCall // the commands that the current attempt serves, including this command
+	yielded   bool
+	overdue   bool           // overdue is true during a final attempt after the timeout.
+	stalled   bool           // stalled is true if the store did not respond to the latest attempt.
+	attempted time.Time      // when the current attempt began
+	company   []*blockedCall // the commands that the current attempt serves, including this command
 }
 
 // beginBlocking starts a command that may block, and suspends the connection's later commands until it finishes.
@@ -81,8 +82,9 @@ func (cc *clientConn) beginBlocking(c *call) {
 	}
 	w.Overhead = w.call.Own(w.Keep)
 	w.blocked, w.Queue, w.Waits = w, w, true
-	w.Overtime, w.Renews = command.Forever, true // Do decides when to stop waiting.
-	cc.enableWaiting()
+	w.MaxWait, w.Call.Writes = command.Forever, c.command.Writes // Do decides when to stop waiting.
+	w.wait.resend = cc.s.resendWhile(w.awaitsOutcome)
+	cc.noteWorker()
 	if cc.drainFirst = mutant.GoneWaiterPops; !cc.drainFirst {
 		w.interrupted = cc.conn.Suspend()
 	}
@@ -216,10 +218,9 @@ func (w *blockedCall) await(ctx context.Context, timeout <-chan time.Time) bool 
 
 // attempt executes the command once.
 func (w *blockedCall) attempt(ctx context.Context) {
-	began, timeout := time.Now(), w.s.Limits().RequestTimeout
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, w.s.Limits().RequestTimeout)
 	defer cancel()
-	ctx = keyspace.ResendWhile(ctx, timeout, func() bool { return w.awaitsOutcome(began) })
+	w.attempted = time.Now()
 	w.yielded, w.company = false, append(w.company[:0], w)
 	if !w.command.Writes || !w.waiter.HasCompany() || !w.serveQueue(ctx) {
 		w.call.Do(ctx)
@@ -229,13 +230,12 @@ func (w *blockedCall) attempt(ctx context.Context) {
 	}
 }
 
-// awaitsOutcome reports whether the commit of the attempt that started at began should be resent.
-func (w *blockedCall) awaitsOutcome(began time.Time) bool {
-	w.s.monitor.noteResend()
+// awaitsOutcome reports whether the commit of the current attempt should be resent.
+func (w *blockedCall) awaitsOutcome() bool {
 	if isClosed(w.client.conn.Stopping()) || mutant.PopTimesOut {
 		return false
 	}
-	return time.Since(began) < maxOrphanWait ||
+	return time.Since(w.attempted) < maxOrphanWait ||
 		slices.ContainsFunc(w.company, func(member *blockedCall) bool { return !member.client.conn.Gone() })
 }
 

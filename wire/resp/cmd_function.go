@@ -91,7 +91,7 @@ func (c *call) compile(text string) (*script.Library, error) {
 		err = c.compileLibrary(l)
 	}
 	if err != nil {
-		return nil, scriptError(err, "")
+		return nil, scriptFailure(err, "")
 	}
 	return l, nil
 }
@@ -215,7 +215,7 @@ func (c *call) functionLoad() error {
 		return nil
 	}
 	if err := c.compileLibrary(l); err != nil {
-		return scriptError(err, "")
+		return scriptFailure(err, "")
 	}
 	libraries := slices.Clone(all.libraries)
 	if found {

@@ -179,7 +179,7 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	scratch := c.Scratch
 	out, err := run(&script.Call{
 		Keys: c.Args[3 : 3+keys], Args: c.Args[3+keys:], Command: c.Args, RESP3: c.RESP3,
-		Reserve: c.reserveForScript,
+		Reserve: c.reserveForScript, MaxRunTime: c.s.Limits().RequestTimeout * 3 / 4, // This leaves time to commit.
 		Do: func(args [][]byte, resp3 bool) (answer []byte, err error) {
 			answer, failed = c.fromScript(args, reply.Dialect{RESP3: resp3}, readOnly, rights)
 			return answer, failed
@@ -193,7 +193,7 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	case failed != nil: // A command that the script called has failed in the store, or must wait for memory.
 		return failed
 	case err != nil:
-		return scriptError(err, " script: "+name)
+		return scriptFailure(err, " script: "+name)
 	}
 	c.Out = out
 	// The script's result has been counted as temporary memory so far. Release that reservation, and reserve the memory

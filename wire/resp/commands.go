@@ -37,6 +37,8 @@ type tableRow struct {
 	channels int
 
 	categories []string // all ACL categories of the command
+	// onStrings and onKeys mark the commands on strings, such as SET and SETBIT, and on whole keys, such as DEL.
+	onStrings, onKeys bool
 
 	functions   bool                 // whether the command reads the record that stores the FUNCTION libraries
 	singleRead  bool                 // whether the command only reads the key in its first argument
@@ -124,6 +126,8 @@ func (c *tableRow) finish(category string) {
 		return // A command such as CONFIG, which only groups subcommands, gets no ACL categories of its own.
 	}
 	c.categories = append(c.categories, category)
+	c.onStrings = category == "string" || category == "bitmap" || category == "hyperloglog"
+	c.onKeys = category == "keyspace"
 	if c.Blocks != 0 {
 		c.categories = append(c.categories, "blocking")
 	}

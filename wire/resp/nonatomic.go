@@ -88,7 +88,8 @@ func (c *call) inheritWatch(watched map[store.Name]uint64, key []byte) {
 func (c *call) subcall(cmd *tableRow, args [][]byte) *call {
 	sub := &call{s: c.s, client: c.client, user: c.user, lease: c.client.conn.Budget().Work.Lease()}
 	sub.setCommand(cmd, args)
-	sub.Dialect, sub.DB, sub.Arrival, sub.Settings = c.Dialect, c.DB, c.Arrival, c.Settings
+	sub.Dialect, sub.DB, sub.arrival, sub.Settings = c.Dialect, c.DB, c.arrival, c.Settings
+	sub.wait = waitState{db: c.wait.db, resend: c.wait.resend}
 	return sub
 }
 
@@ -153,7 +154,7 @@ func (c *call) step(ctx context.Context, st *step) *call {
 	}
 	if sub.err = c.s.engine.Status(st.Name, err); sub.err != nil {
 		sub.Outcome = outcomeOf(sub.err)
-		sub.Out = appendError(sub.Out[:0], st.tableRow, sub.err)
+		sub.Out = sub.appendError(sub.Out[:0], sub.err)
 	}
 	return sub
 }

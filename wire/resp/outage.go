@@ -2,7 +2,6 @@ package resp
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,114 +9,113 @@ import (
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/internal/core/reservation"
+	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire/store"
 )
 
-// This file decides what commands do while the store does not respond. Applications survive a Redis that is frozen or
-// down, but many exit on an error reply that they do not know. So an outage looks like a frozen Redis where possible:
-// replies are late. call implements [keyspace.Postponable] to that end. The invariants are:
+// This file decides which commands wait while the store does not respond. A web site must carry on without its cache,
+// so its commands fail quickly. Job workers and subscribers exit on an error, or lose an element, so theirs wait:
 //
-//  1. A command that has had no effect waits until the store responds, and is then executed again. It is dropped if its
-//     client has disconnected.
-//  2. A write that was sent is never executed again. The store resends it with its request ID until the outcome is
-//     known. If the wait ends first, the reply is INDOUBT. The connection is not closed instead, because clients send
-//     unanswered commands again.
-//  3. If the wait ends for a command that has had no effect, the connection is closed, as when Redis stops. Clients
-//     then reconnect, and wait for INFO or PING to report that the server is no longer loading.
-//  4. Later commands of the connection wait behind the command, so their order is kept.
-//  5. Ordinary commands wait for at most Config.OutageWait. Commands on new connections do not wait (see waitMode).
+//  1. Blocking commands and SUBSCRIBE wait (blocked.go and cmd_pubsub.go).
+//  2. Other commands wait for Config.QueueWait, but only in a database where a client of this server has blocked or
+//     subscribed. Commands on strings or whole keys, which sessions and caches use, do not.
+//  3. Config.OutageWait makes all commands wait on a connection that the store has served before.
 //
-// blocked.go and cmd_pubsub.go use the same means for blocking commands and SUBSCRIBE, which always wait.
+// internal/core/serve/waiting.go describes the states of a waiting command. call implements [keyspace.Postponable].
 
-// A waitMode says whether the ordinary commands of a connection wait through an outage.
-//
-// Web workers such as PHP's connect for each request, and can do without their cache. They must fail quickly, or an
-// outage would tie up all of them. So a connection does not wait if it was opened during an outage, or if it begins
-// with a string command such as GET, until the store has served it once.
-type waitMode = uint32
-
-const (
-	undecided waitMode = iota // the connection has sent no command to the store yet
-	failsFast
-	waits
-)
-
-// initialWaitMode returns the waitMode of a connection that has just been opened.
-func (s *Server) initialWaitMode() waitMode {
-	if s.cfg.OutageWait > 0 && store.Ready(s.cfg.Store) != nil {
-		return failsFast
-	}
-	return undecided
-}
-
-// maxWaitFor returns for how long the connection's next command, c, may wait for the store.
-func (cc *clientConn) maxWaitFor(c *tableRow) time.Duration {
-	if cc.waitMode.Load() == undecided {
-		if c.inCategory("string") && time.Since(cc.opened) < cc.s.Limits().RequestTimeout {
-			cc.waitMode.Store(failsFast)
-		} else {
-			cc.waitMode.Store(waits)
-		}
-	}
-	if cc.waitMode.Load() == failsFast {
+// maxWaitFor returns for how long c, the connection's next command, may wait for the store.
+func (cc *clientConn) maxWaitFor(c *call) (limit time.Duration) {
+	if c.Is("info") { // INFO reports the outage.
 		return 0
 	}
-	return cc.s.cfg.OutageWait
+	if cc.s.hasWorkers[cc.db].Load() && c.mayServeQueue() {
+		limit = cc.s.cfg.QueueWait
+	}
+	if cc.established.Load() {
+		limit = max(limit, cc.s.cfg.OutageWait)
+	}
+	return limit
 }
 
-// enableWaiting makes the connection's later commands wait through an outage.
-func (cc *clientConn) enableWaiting() {
-	if cc.waitMode.Load() != waits {
-		cc.waitMode.Store(waits)
+// mayServeQueue reports whether c is anything but a command on strings or whole keys. A transaction qualifies if one of
+// its commands does, and none writes a string.
+func (c *call) mayServeQueue() (may bool) {
+	if c.transaction == nil {
+		return !c.command.onStrings && !c.command.onKeys
 	}
+	for i := range c.transaction.steps {
+		st := &c.transaction.steps[i]
+		if st.onStrings && st.Writes {
+			return false
+		}
+		may = may || st.do != nil && !st.onStrings && !st.onKeys && st.Name != "select"
+	}
+	return may
+}
+
+// noteWorker records that the client has blocked or subscribed.
+func (cc *clientConn) noteWorker() {
+	cc.s.hasWorkers[cc.db].Store(true)
+	cc.established.Store(true)
 }
 
 // A waitState is the part of a call that concerns waiting for the store.
 type waitState struct {
-	limit time.Duration // how long after its arrival the command may wait
-	db    uint8         // the database that was selected when the command arrived
-	// closes is true if the client's library survives a closed connection, but not an UNAVAILABLE error.
-	closes bool
+	limit   time.Duration // how long after its arrival the command may wait
+	db      uint8         // the database that was selected when the command arrived
+	request *serve.Call   // the request that executes the command, or nil if limit is 0
+	resend  *resend.Write // has the command's write resent while it is in doubt; nil if the command does not wait
 	// unexplained counts the consecutive attempts that have failed although there was no sign of an outage.
 	unexplained int
-	unanswered  *unansweredWrite // the command's entry in Server.unanswered; guarded by that table's lock
 }
 
 // maxUnexplained is how often a command may fail while the store responds to others. The command itself is then
 // probably too slow, or its data are unreadable, and waiting would not help.
 const maxUnexplained = 3
 
-// newWaitState returns the waitState for the connection's next command, c.
-func (cc *clientConn) newWaitState(c *tableRow) waitState {
-	// The workers of RQ and Celery use redis-py, which names itself from version 5 on.
-	closes := cc.s.cfg.OutageWait > 0 && strings.HasPrefix(cc.library, "redis-py")
-	return waitState{limit: cc.maxWaitFor(c), db: cc.db, closes: closes}
+// Bind implements [keyspace.Postponable].
+func (c *call) Bind(request *serve.Call) {
+	if request.MaxWait = c.wait.limit; c.wait.limit > 0 {
+		c.wait.request, c.wait.resend = request, c.s.resendWhile(request.KeepWaiting)
+	}
 }
 
-// MaxWait implements [keyspace.Postponable].
-func (c *call) MaxWait() time.Duration { return c.wait.limit }
+// resendWhile returns a resend.Write that has a write resent while wanted returns true.
+func (s *Server) resendWhile(wanted func() bool) *resend.Write {
+	return &resend.Write{Timeout: s.Limits().RequestTimeout, While: func() bool {
+		s.monitor.resentAt.Store(time.Now().UnixNano())
+		return wanted()
+	}}
+}
+
+// Resend implements [keyspace.Postponable].
+func (c *call) Resend() *resend.Write { return c.wait.resend }
 
 // NotExecuted implements [keyspace.Postponable].
-func (c *call) NotExecuted() bool { return c.err == keyspace.ErrNotExecuted }
+func (c *call) NotExecuted() bool {
+	return c.err == keyspace.ErrNotExecuted || c.err == keyspace.ErrAbandoned && c.blocked == nil
+}
 
 // AwaitStore implements [keyspace.Postponable].
 func (c *call) AwaitStore() bool {
-	w, conn := &c.wait, c.client.conn
-	if w.limit == 0 {
-		if w.closes && store.Ready(c.s.cfg.Store) != nil || c.s.monitor.outageExceeds(c.s.cfg.OutageWait) {
-			conn.HangUp()
+	w, failed := &c.wait, c.err == keyspace.ErrNotExecuted
+	if c.err = keyspace.ErrNotExecuted; w.request == nil {
+		return false
+	}
+	var r *recovery
+	if failed && !w.request.KeepWaiting() || !w.request.Await(func() <-chan struct{} {
+		r = c.s.monitor.watch()
+		return r.done
+	}) {
+		if c.client.conn.Closing() { // As when Redis stops, the client reconnects and repeats the command.
+			c.client.conn.HangUp()
 		}
 		return false
 	}
-	resumed, wasOutage := c.client.awaitStore(c.Arrival.Add(w.limit))
-	if !resumed {
-		if !conn.Gone() { // A client that has only half-closed its connection still reads the error.
-			conn.HangUp()
-		}
-		return false
-	}
-	if w.unexplained++; wasOutage {
+	if r != nil && r.wasOutage.Load() {
 		w.unexplained = 0
+	} else if failed {
+		w.unexplained++
 	}
 	if w.unexplained == maxUnexplained {
 		return false
@@ -126,36 +124,23 @@ func (c *call) AwaitStore() bool {
 	return true
 }
 
-// KeepResending implements [keyspace.Postponable].
-func (c *call) KeepResending() bool {
-	conn := c.client.conn
-	if time.Since(c.Arrival) >= c.wait.limit {
-		return false
-	}
-	c.s.monitor.noteResend()
-	c.s.unanswered.add(c)
-	return !conn.Closing() && !conn.Gone()
-}
-
-// closePoll is how often a command that waits for the store checks whether its connection is being closed.
+// closePoll is how often SUBSCRIBE checks, while it waits for the store, whether its connection is being closed.
 const closePoll = 250 * time.Millisecond
 
-// awaitStore blocks until the store responds. resumed is false if the deadline has passed first, or either side is
-// closing the connection. wasOutage reports whether other requests have failed too.
-func (cc *clientConn) awaitStore(deadline time.Time) (resumed, wasOutage bool) {
-	r := cc.s.monitor.watch()
-	for recovered := false; !cc.conn.Gone() && !cc.conn.Closing() && time.Now().Before(deadline); {
-		if recovered {
-			return true, r.wasOutage.Load()
+// awaitStore blocks until the store responds, and then returns true. It returns false if the deadline passes first, or
+// if either side is closing the connection.
+func (cc *clientConn) awaitStore(deadline time.Time) bool {
+	for r := cc.s.monitor.watch(); !cc.conn.Gone() && !cc.conn.Closing() && time.Now().Before(deadline); {
+		if isClosed(r.done) {
+			return true
 		}
 		select {
 		case <-r.done:
-			recovered = true
 		case <-cc.conn.Stopping():
 		case <-time.After(min(closePoll, time.Until(deadline))):
 		}
 	}
-	return false, true
+	return false
 }
 
 func isClosed(c <-chan struct{}) bool {
@@ -185,7 +170,6 @@ type storeMonitor struct {
 
 // A recovery is one wait for the store.
 type recovery struct {
-	began     time.Time
 	done      chan struct{} // closed when the store has responded, or the server has been closed
 	wasOutage atomic.Bool   // whether the store has failed other requests since the wait began
 }
@@ -203,7 +187,7 @@ func (m *storeMonitor) watch() *recovery {
 	if m.current != nil {
 		return m.current
 	}
-	r := &recovery{began: time.Now(), done: make(chan struct{})}
+	r := &recovery{done: make(chan struct{})}
 	if m.ctx.Err() != nil {
 		close(r.done)
 		return r
@@ -243,15 +227,6 @@ func (m *storeMonitor) probe() bool {
 	defer cancel()
 	_, err := m.s.engine.Versions(ctx, []store.Name{store.Name(reservation.NewMarker(0).Release().Name())})
 	return !resend.NoResponse(err) || m.ctx.Err() != nil
-}
-
-func (m *storeMonitor) noteResend() { m.resentAt.Store(time.Now().UnixNano()) }
-
-// outageExceeds reports whether commands have been waiting for longer than limit. It returns false if limit is 0.
-func (m *storeMonitor) outageExceeds(limit time.Duration) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return limit > 0 && m.current != nil && time.Since(m.current.began) > limit
 }
 
 // close stops probing. It may be called more than once.

@@ -36,18 +36,22 @@ type outageRig struct {
 }
 
 // onEveryServer runs test in a bubble with a server on a proxy, on the leader and on a follower.
-func onEveryServer(t *testing.T, test func(*testing.T, *outageRig)) {
+func onEveryServer(t *testing.T, test func(*testing.T, *outageRig), configure ...func(*resp.Config)) {
 	for _, where := range []string{"proxy", "leader", "follower"} {
 		testutil.RunBubble(t, where, func(t *testing.T) {
 			if where != "proxy" && testing.Short() {
 				t.Skip("simulating the elections is slow")
 			}
-			test(t, newOutageRig(t, where))
+			test(t, newOutageRig(t, where, configure...))
 		})
 	}
 }
 
-func newOutageRig(t *testing.T, where string) *outageRig {
+// likeDaemons gives a server the default settings of dc_server and dc_client, apart from the length of the wait.
+func likeDaemons(cfg *resp.Config) { cfg.OutageWait, cfg.QueueWait = 0, outageWait }
+
+// newOutageRig starts a cluster and a Redis server. Unless configure changes that, all commands wait.
+func newOutageRig(t *testing.T, where string, configure ...func(*resp.Config)) *outageRig {
 	r := &outageRig{t: t}
 	r.cluster = testcluster.Start(t, 3, func(cfg *raftstore.Config) {
 		if cfg.Heartbeat = time.Second; where != "proxy" { // Behind a proxy, the cluster keeps applying its writes.
@@ -64,8 +68,12 @@ func newOutageRig(t *testing.T, where string) *outageRig {
 	default:
 		r.store = hookedNode{r.cluster.Followers()[0].Store, r}
 	}
+	cfg := resp.Config{Store: r.store, OutageWait: outageWait, AllowFlush: true}
+	for _, change := range configure {
+		change(&cfg)
+	}
 	var err error
-	r.server, err = resp.New(resp.Config{Store: r.store, OutageWait: outageWait, AllowFlush: true})
+	r.server, err = resp.New(cfg)
 	testutil.OK(t, err)
 	r.connect = fronttest.Host(t, r.server)
 	r.awaitReady()
@@ -149,6 +157,16 @@ func (h hookedNode) Commit(ctx context.Context, parts []wire.Part) (uint64, erro
 	return h.Store.Commit(ctx, parts)
 }
 
+func (h hookedProxy) Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (uint64, error) {
+	h.r.beforeCommit()
+	return h.Proxy.Put(ctx, key, r, c)
+}
+
+func (h hookedNode) Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (uint64, error) {
+	h.r.beforeCommit()
+	return h.Store.Put(ctx, key, r, c)
+}
+
 func (h hookedProxy) Erase(ctx context.Context, key []byte, c wire.Condition) error {
 	h.r.beforeCommit()
 	return h.Proxy.Erase(ctx, key, c)
@@ -190,6 +208,13 @@ func (r *outageRig) awaitReady() {
 		defer cancel()
 		return r.store.Have(ctx, []byte("absent")) == wire.NotOK && store.Ready(r.store) == nil
 	})
+}
+
+// direct returns a client of the leader, which an outage of a proxy does not affect.
+func (r *outageRig) direct() pushClient {
+	c := pushClient{serveInBubble(r.t, r.cluster.Leader().Store)()}
+	c.SetDeadline(time.Now().Add(time.Hour))
+	return c
 }
 
 // dial connects to the server and sends the setup commands, whose replies it ignores.

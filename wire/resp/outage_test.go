@@ -50,7 +50,7 @@ func TestSharedPopOutlastsOutage(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		r.armed.Store(true)
-		pushClient{serveInBubble(t, r.cluster.Leader().Store)()}.do("RPUSH q a b", ":2")
+		r.direct().do("RPUSH q a b", ":2")
 		r.endAfter(outageWait + shortOutage)
 		first.do("", "q a")
 		second.do("LLEN q", "q b", ":0")
@@ -95,8 +95,7 @@ func TestPopAfterClientSessionExpires(t *testing.T) {
 	}
 	testutil.Bubble(t, func(t *testing.T) {
 		r := newOutageRig(t, "proxy")
-		worker, other := r.dial("RPUSH q a b"), pushClient{serveInBubble(t, r.cluster.Leader().Store)()}
-		other.SetDeadline(time.Time{})
+		worker, other := r.dial("RPUSH q a b"), r.direct()
 		r.armed.Store(true)
 		worker.do("BLPOP q 0")
 		for range 11 * 12 { // Client sessions expire only while the Raft log grows.
@@ -147,9 +146,9 @@ func TestNewConnectionsInOutage(t *testing.T) {
 		poller := r.dial()
 		poller.do("BRPOP q 1", "")
 		poller.do("XREAD BLOCK 1000 STREAMS s $", "")
-		library := r.dial("CLIENT SETINFO LIB-NAME redis-py")
-		library.do("INCR n")
-		library.wantEnd("")
+		poller = r.dial()
+		poller.do("INCR n")
+		poller.Want(loading)
 
 		worker, subscriber := r.dial(), r.dial()
 		worker.do("BRPOP q 0")
@@ -167,10 +166,11 @@ func TestStartOfOutage(t *testing.T) {
 	onEveryServer(t, func(t *testing.T, r *outageRig) {
 		r.begin()
 		web, job, library := r.dial(), r.dial(), r.dial()
+		job.do("BRPOP q 1", "")
 		job.do("HINCRBY h f 1")
 		library.do("INFO persistence")
 		web.do("GET session")
-		web.Want(storeFailed)
+		web.Want(loading)
 		library.do("", "# Persistence\r\nloading:1\r\n")
 		r.endAfter(shortOutage)
 		job.do("", ":1")
@@ -192,17 +192,18 @@ func TestEndOfWait(t *testing.T) {
 			if time.Sleep(time.Second); stop {
 				testutil.OK(t, r.server.Shutdown(t.Context()))
 			}
-			inDoubt.Want(outcomeUnknown + notExecuted)
-			unsent.wantEnd("$6\r\nbefore\r\n")
-			if !stop {
-				time.Sleep(time.Second)
+			inDoubt.Want(outcomeUnknown + loading)
+			if stop {
+				unsent.wantEnd("$6\r\nbefore\r\n")
+			} else {
+				unsent.Want("$6\r\nbefore\r\n" + loading + "$5\r\nafter\r\n" + loading)
 				reconnected := r.dial()
 				reconnected.do("INCR n")
-				reconnected.wantEnd("")
+				reconnected.Want(loading)
 			}
 			subscriber.wantEnd("")
 			r.endAfter(0)
-			pushClient{serveInBubble(t, r.cluster.Leader().Store)()}.do("EXISTS n", ":0")
+			r.direct().do("EXISTS n", ":0")
 		})
 	}
 }
@@ -220,35 +221,6 @@ func TestClosingEndsWait(t *testing.T) {
 		r.endAfter(shortOutage / 2)
 		c.wantEnd("")
 		r.dial().do("EXISTS n", ":0")
-	})
-}
-
-// TestClientRetriesAfterItsTimeout imitates go-redis, which closes a silent connection and repeats the command on
-// another connection of its pool.
-func TestClientRetriesAfterItsTimeout(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
-		r := newOutageRig(t, "proxy")
-		pool := []pushClient{r.dial("DEL l"), r.dial("DEL l"), r.dial("DEL l"), r.dial("DEL l")}
-		r.armed.Store(true)
-		pool[0].do("RPUSH l sent")
-		time.Sleep(5 * time.Second)
-		pool[3].do("RPUSH l sent") // This is another client, because the first is still connected.
-		synctest.Wait()
-		pool[0].Close()
-		synctest.Wait()
-		pool[1].do("RPUSH l sent")
-		pool[1].Want(outcomeUnknown)
-
-		pool[1].do("RPUSH l unsent")
-		time.Sleep(time.Second)
-		pool[1].Close()
-		pool[2].do("RPUSH l unsent")
-		r.endAfter(0)
-		pool[2].next()
-		pool[3].next()
-		time.Sleep(5 * time.Second)
-		pool[2].do("RPUSH l sent", ":4")
-		pool[2].do("SORT l ALPHA", "sent sent sent unsent")
 	})
 }
 

@@ -75,10 +75,10 @@ func TestPipelineSharesRequests(t *testing.T) {
 // TestNothingOvertakesAWriteInDoubt checks that if the outcome of a write is unknown, the later commands in its
 // pipeline are not executed. Otherwise the write could take effect after them.
 func TestNothingOvertakesAWriteInDoubt(t *testing.T) {
-	for _, write := range []struct{ send, want string }{
-		{"SET session new\r\n", ""},
-		{"MULTI\r\nSET session new\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n"},
-		{"BRPOP jobs 0\r\n", ""},
+	for _, write := range []struct{ send, want, later string }{
+		{"SET session new\r\n", "", notExecuted},
+		{"MULTI\r\nSET session new\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n", notExecuted},
+		{"BRPOP jobs 0\r\n", "", loading},
 	} {
 		testutil.RunBubble(t, strings.Fields(write.send)[0], func(t *testing.T) {
 			s := fronttest.NewRemote(t)
@@ -96,7 +96,7 @@ func TestNothingOvertakesAWriteInDoubt(t *testing.T) {
 			c.Send(write.send)
 			synctest.Wait()
 			c.Send("SET done 1\r\nINCR done\r\n")
-			c.Want(write.want + outcomeUnknown + notExecuted + notExecuted)
+			c.Want(write.want + outcomeUnknown + write.later + write.later)
 			c.Send("GET done\r\n")
 			c.Want("$-1\r\n")
 		})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/command"
 )
@@ -29,9 +28,10 @@ func (w *blockedCall) putBack() {
 	defer undo.Free()
 	began, timeout := time.Now(), w.s.Limits().RequestTimeout
 	keepTrying := func() bool { return time.Since(began) < maxOrphanWait && !isClosed(w.client.conn.Stopping()) }
+	undo.wait.resend = w.s.resendWhile(keepTrying)
 	for {
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
-		undo.Do(keyspace.ResendWhile(ctx, timeout, keepTrying))
+		undo.Do(ctx)
 		if cancel(); !undo.NotExecuted() || !keepTrying() {
 			break
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/command"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
@@ -26,6 +27,9 @@ const (
 	notExecuted    = "-UNAVAILABLE no answer from the store: the command was not executed\r\n"
 	outcomeUnknown = "-INDOUBT no answer from the store: the change may still take effect\r\n"
 	txTooLarge     = reply.Static("-LIMIT the transaction is too large\r\n")
+	// loading takes the place of UNAVAILABLE in a database with workers or subscribers. Their libraries know the code
+	// from restarts of Redis, and exit on a code that they do not know.
+	loading = "-LOADING no answer from the store: the command was not executed\r\n"
 )
 
 // refusalReasons maps the error code of each kind of refusal to the explanation that is logged with it.
@@ -45,6 +49,9 @@ var refusalReasons = map[string]string{
 func (s *Server) countError(c *tableRow, code string) {
 	if code == "" {
 		return
+	}
+	if code == "LOADING" && c != nil && c.do != nil { // Monitoring has one code for an outage; see loading.
+		code = reply.CodeUnavailable
 	}
 	s.errors.add(code)
 	if reason, isRefusal := refusalReasons[code]; isRefusal {
@@ -76,6 +83,15 @@ func scriptError(err error, suffix string) reply.Static {
 	return reply.Error(err.Error() + suffix)
 }
 
+// scriptFailure is like scriptError, but returns err itself if the request has timed out. The script is not to blame
+// then, and may be executed again.
+func scriptFailure(err error, suffix string) error {
+	if resend.NoResponse(err) {
+		return err
+	}
+	return scriptError(err, suffix)
+}
+
 // unsupportedCommands lists the commands and subcommands of Redis 7.0 that this server does not implement, except for
 // the HELP subcommands.
 var unsupportedCommands = strings.Fields(`
@@ -100,12 +116,12 @@ func unknownCode(prefix string, name []byte) string {
 	return "ERR"
 }
 
-// appendError appends to dst the error reply for command c, which has failed with err.
-func appendError(dst []byte, c *tableRow, err error) []byte {
+// appendError appends to dst the error reply for the command, which has failed with err.
+func (c *call) appendError(dst []byte, err error) []byte {
 	switch {
 	case err == keyspace.ErrNeedsUpgrade:
 		return append(dst, notYet...)
-	case err == keyspace.ErrNoMessages, err == wire.UnknownRequest && c.inCategory("pubsub"):
+	case err == keyspace.ErrNoMessages, err == wire.UnknownRequest && c.command.inCategory("pubsub"):
 		return append(dst, reply.NoFeed...)
 	case err == keyspace.ErrTooLarge:
 		return append(dst, reply.CodedError(reply.CodeLimit, err.Error())...)
@@ -123,12 +139,14 @@ func appendError(dst []byte, c *tableRow, err error) []byte {
 		return append(dst, outOfMemory...)
 	case err == wire.DataRange:
 		return append(dst, reply.ValueTooLarge...)
-	case err == wire.NotOK && c.Writes && c.Keys == command.NoKeys: // The store has refused a FLUSHALL or FLUSHDB.
-		return append(dst, reply.NoFlush...)
-	case c.Writes && err == keyspace.ErrNotExecuted:
-		return append(dst, notExecuted...)
-	case c.Writes:
+	case err == wire.NotOK && c.command.Writes && c.command.Keys == command.NoKeys:
+		return append(dst, reply.NoFlush...) // The store has refused a FLUSHALL or FLUSHDB.
+	case c.command.Writes && err != keyspace.ErrNotExecuted:
 		return append(dst, outcomeUnknown...)
+	case c.s.hasWorkers[c.wait.db].Load():
+		return append(dst, loading...)
+	case c.command.Writes:
+		return append(dst, notExecuted...)
 	}
 	return append(dst, storeFailed...)
 }

@@ -87,6 +87,7 @@ func TestTransactionInOrder(t *testing.T) {
 
 const (
 	storeFailed    = "-UNAVAILABLE no answer from the store\r\n"
+	loading        = "-LOADING no answer from the store: the command was not executed\r\n"
 	notExecuted    = "-UNAVAILABLE no answer from the store: the command was not executed\r\n"
 	outcomeUnknown = "-INDOUBT no answer from the store: the change may still take effect\r\n"
 )

@@ -146,7 +146,7 @@ func (c *call) noteResult(e nestedResult, answer []byte) {
 // commands inside it, each with an equal share of c's latency. If a script fails with the error of one of its commands,
 // that error is counted only once.
 func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
-	code, took, within := codeOf(answer), time.Since(c.Arrival)-c.blockedFor, 0
+	code, took, within := codeOf(answer), time.Since(c.arrival)-c.blockedFor, 0
 	for e, n := range c.results {
 		if !e.refused {
 			within += n

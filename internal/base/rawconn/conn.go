@@ -119,15 +119,15 @@ func (s *stream) ReadNow(b []byte) (n int, err error) {
 	return n, err
 }
 
-// PeerClosed reports whether the next read would find the end of the stream or an error. It consumes nothing, does not
-// wait, and may be called concurrently with Read.
-func (s *stream) PeerClosed() (closed bool) {
-	failed := s.raw.Control(func(fd uintptr) {
-		var b [1]byte
-		n, _, err := syscall.Recvfrom(int(fd), b[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
-		closed = err == nil && n == 0 || err == syscall.ECONNRESET
-	})
-	return closed || failed != nil
+// PeerClosed reports whether the peer has closed its side of nc, or the connection has failed. On Linux it does so even
+// if bytes are unread. It looks through wrappers that have a method NetConn, such as TLS, and returns false if nc is no
+// socket. It does not wait, and may be called concurrently with Read.
+func PeerClosed(nc net.Conn) (closed bool) {
+	if wrapper, ok := nc.(interface{ NetConn() net.Conn }); ok {
+		return PeerClosed(wrapper.NetConn())
+	}
+	c := Of(nc)
+	return c != nil && (c.raw.Control(func(fd uintptr) { closed = peerClosed(fd) }) != nil || closed)
 }
 
 func readNow(fd uintptr, b []byte) (int, error) {

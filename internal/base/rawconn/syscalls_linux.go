@@ -61,3 +61,13 @@ func setUserTimeout(fd uintptr, d time.Duration) error {
 	err := unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds()))
 	return os.NewSyscallError("setsockopt", err)
 }
+
+func peerClosed(fd uintptr) bool {
+	for {
+		// The kernel also reports POLLHUP and POLLERR, without being asked.
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
+		if err != unix.EINTR {
+			return n > 0
+		}
+	}
+}

@@ -36,3 +36,9 @@ func retryOnEINTR(call func() (int, error)) (int, syscall.Errno) {
 func RefuseDescriptors(net.Listener) {}
 
 func setUserTimeout(uintptr, time.Duration) error { return nil }
+
+func peerClosed(fd uintptr) bool {
+	var b [1]byte
+	n, _, err := syscall.Recvfrom(int(fd), b[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+	return err == nil && n == 0 || err == syscall.ECONNRESET
+}

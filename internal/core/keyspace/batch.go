@@ -57,8 +57,10 @@ type batch struct {
 	failed error
 	// running holds the transactions of the attempt that is being committed.
 	running []*Txn
-	sent    bool // whether the attempt has sent a commit
-	inDoubt bool // whether the store may have applied all or a part of a commit that has failed
+	// corrections holds the functions that transactions have passed to Tx.IfLate.
+	corrections []func(*Tx) error
+	sent        bool // whether the attempt has sent a commit
+	inDoubt     bool // whether the store may have applied all or a part of a commit that has failed
 
 	readBytes int // total size in bytes of the values read from the store
 	// written is the total size in bytes of the uncommitted values, including older values kept for rollback.

@@ -20,7 +20,7 @@ import (
 func (e *Engine) DoChain(ctx context.Context, first *Txn, next func(tx *Tx, i int) *Txn) (results []error) {
 	var ran []*Txn
 	whole := &Txn{group: true, Names: first.Names, Reads: first.Reads, Writes: true, Brief: first.Brief,
-		Speculative: first.Speculative, Memory: first.Memory, Client: first.Client}
+		Speculative: first.Speculative, Memory: first.Memory, Client: first.Client, Resend: first.Resend}
 	whole.Abandoned = func() bool {
 		return slices.ContainsFunc(ran, func(txn *Txn) bool { return txn.err == nil && txn.isAbandoned() })
 	}

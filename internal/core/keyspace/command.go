@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
-	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/base/mutant"
@@ -79,7 +78,11 @@ func Dispatch[T any, O interface {
 	}
 	j.Overhead = O(&j.cmd).Own(j.Keep)
 	j.Waits, j.Leads = !single, e.store.Keyspace != nil && !e.store.inMemory
-	j.allowOvertime(c)
+	j.Call.Writes = cmd.Writes()
+	if p := j.postponable(); p != nil {
+		j.Grace = c.Timeout() / 10 // In this time the store can report whether the command's write was sent.
+		p.Bind(&j.Call)
+	}
 	c.Begin(j, queue)
 }
 
@@ -126,7 +129,6 @@ type job[T any, O interface {
 	cmd          T
 	storeRequest store.Request
 	write        *resend.Write // accompanies storeRequest if that is a write
-	timeout      time.Duration // the timeout of one attempt; 0 unless cmd is a Postponable
 
 	// running serializes calls of Do. A job that is postponed for lack of output buffer space is run again later,
 	// possibly before its first call of Do has returned.
@@ -150,15 +152,14 @@ func (j *job[T, O]) Do(ctx context.Context) {
 	}
 	cmd, single := O(&j.cmd), false
 	j.storeRequest, single = cmd.Request()
-	switch {
-	case !cmd.Writes() || j.timeout == 0:
-	case single:
-		j.write = &resend.Write{While: keepResending(j), Timeout: j.timeout}
+	if p := j.postponable(); p != nil && single && cmd.Writes() {
+		j.write = p.Resend().Fresh()
 		ctx = resend.With(ctx, j.write)
-	default:
-		ctx = ResendWhile(ctx, j.timeout, keepResending(j))
 	}
 	switch {
+	case j.MaxWait > 0 && j.MustYield():
+		cmd.OnTxnDone(ErrAbandoned)
+		j.postpone()
 	case !single:
 		if cmd.Do(ctx); j.postpone() {
 			return
@@ -237,13 +238,14 @@ func (j *job[T, O]) prepay() {
 
 func (j *job[T, O]) finish() { Finish(&j.Call, O(&j.cmd)) }
 
-// Finish completes call, which has executed cmd. If cmd is a write with an unknown outcome, Finish also fails the
-// commands queued behind it. The write may still be applied later, and those commands must not overtake it.
+// Finish completes call, which has executed cmd. If cmd is a write with an unknown outcome, the commands queued behind
+// it fail; see [serve.Call.Fail].
 func Finish(call *serve.Call, cmd Command) {
-	if cmd.Writes() && cmd.InDoubt() {
-		call.FailFollowers()
+	if cmd.InDoubt() {
+		call.Fail()
+	} else {
+		call.Finish()
 	}
-	call.Finish()
 }
 
 // AppendAnswer implements [serve.Answer].

@@ -122,6 +122,9 @@ func (b *batch) commitChanges(c *commit) error {
 
 // send submits c to the store. It returns errConflict if one of c's version conditions failed.
 func (b *batch) send(c *commit) error {
+	if err := b.ctx.Err(); err != nil && !b.sent { // A store may send even a write whose deadline has passed.
+		return err
+	}
 	for _, e := range c.entries {
 		if e != nil && e.changed && !e.touched {
 			b.e.noteSize(e.name, e.writtenSize())

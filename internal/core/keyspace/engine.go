@@ -11,6 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/base/combiner"
 	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -28,7 +29,7 @@ var (
 	// ErrNeedsUpgrade means that the operation needs a newer store. A store of the first release supports only
 	// single-key operations on strings in database 0.
 	ErrNeedsUpgrade = errors.New("a node or server of an older version can't do that yet")
-	// ErrAbandoned means that the client disconnected, as reported by Txn.Abandoned. The transaction had no effect.
+	// ErrAbandoned means that Txn.Abandoned returned true. The transaction had no effect.
 	ErrAbandoned = errors.New("the client has disconnected")
 )
 
@@ -65,6 +66,10 @@ type Txn struct {
 	// disconnected. It is called before Run and again just before the commit. An abandoned transaction fails with
 	// ErrAbandoned.
 	Abandoned func() bool
+
+	// Resend, if not nil, has a commit of unknown outcome resent while Resend.While returns true, even after the
+	// transaction's context is done. Such a transaction shares a commit only with others that set Resend.
+	Resend *resend.Write
 
 	// Memory is the account to which the memory of the transaction's records is charged. If it is nil, the engine's own
 	// memory pool is used.
@@ -113,7 +118,7 @@ func (e *Engine) InMemory() bool { return e.store.inMemory }
 // error of this package, or a store error. After a store error the outcome is unknown, except for [store.ErrFull] and
 // [budget.ErrBusy], which mean that nothing changed.
 //
-// Do may return long after ctx is done if it shares a commit that is being resent; see [ResendWhile].
+// Do may return long after ctx is done if it shares a commit that is being resent; see Txn.Resend.
 func (e *Engine) Do(ctx context.Context, txn *Txn) error {
 	if err := txn.authorize(ctx); err != nil {
 		return err

@@ -83,7 +83,8 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 	ctx, cancel := sharedContext(txns)
 	defer cancel()
 	b.ctx, b.started, b.waited = ctx, time.Now(), 0
-	for n < len(txns) && b.failed == nil && (n == 0 || !b.isFull()) {
+	resends := txns[0].Resend.Enabled()
+	for n < len(txns) && b.failed == nil && (n == 0 || !b.isFull() && txns[n].Resend.Enabled() == resends) {
 		b.last = n == len(txns)-1
 		b.run(txns[n])
 		n++
@@ -100,7 +101,10 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 			return n, b.confirmRefusal(ErrTooLarge) // The transaction may fit if it stores flat values.
 		}
 		b.running = txns[:n]
-		err = b.commit()
+		began := time.Now()
+		if err = b.commit(); err == nil && resends && b.sent && time.Since(began) > txns[0].Resend.Timeout {
+			b.correctTimes(began)
+		}
 	}
 	switch err = b.confirmRefusal(err); {
 	case err != errConflict:
@@ -133,6 +137,7 @@ func (b *batch) run(txn *Txn) {
 	}
 	if txn.err != nil {
 		t.rollBack()
+		txn.err = b.failure(txn.err)
 	}
 	t.keepPages(0)
 }

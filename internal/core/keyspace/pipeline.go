@@ -65,10 +65,10 @@ func (j *job[T, O]) doGroup(ctx context.Context) bool {
 	j.group = nil
 	n, err := 0, error(nil)
 	if len(jobs) > 1 {
-		err = j.e.Do(ResendWhile(ctx, j.timeout, keepResending(jobs...)), combine(jobs, &n))
+		err = j.e.Do(ctx, combine(jobs, &n))
 	}
 	switch {
-	case err == ErrNotExecuted && j.timeout > 0: // The first command waits for the store, and the others wait for it.
+	case err == ErrNotExecuted && j.postponable() != nil: // The first command waits for the store, the others for it.
 		j.Split()
 		for _, member := range jobs[1:] {
 			O(&member.cmd).Free()
@@ -79,6 +79,8 @@ func (j *job[T, O]) doGroup(ctx context.Context) bool {
 		for _, member := range jobs {
 			member.alone = true
 		}
+		n = 0
+	case err == ErrAbandoned:
 		n = 0
 	case err != nil:
 		n = len(jobs)
@@ -92,14 +94,21 @@ func (j *job[T, O]) doGroup(ctx context.Context) bool {
 }
 
 // combine merges the pipelined commands in jobs into one transaction that runs them in order. The transaction stops
-// early if its writes or its responses grow too large, or if a command runs out of memory. On each run it sets *n to
-// the number of commands completed.
+// early if its writes or its responses grow too large, or if a command runs out of memory or is abandoned. On each run
+// it sets *n to the number of commands completed.
 func combine[T any, O interface {
 	*T
 	Command
 }](jobs []*job[T, O], n *int) *Txn {
-	whole := &Txn{group: true, Brief: true, Memory: jobs[0].txn.Memory, Client: jobs[0].txn.Client}
+	whole := &Txn{group: true, Brief: true, Memory: jobs[0].txn.Memory, Client: jobs[0].txn.Client,
+		Resend: jobs[0].txn.Resend}
+	if whole.Resend != nil { // If any command that has run must yield, then so must the youngest.
+		whole.Abandoned = func() bool { return *n > 0 && jobs[*n-1].txn.isAbandoned() }
+	}
 	for _, j := range jobs {
+		if j.txn.Resend == nil { // The write of a command that does not wait must never be sent late.
+			whole.Resend = nil
+		}
 		if j.txn.Writes {
 			whole.Names = append(whole.Names, j.txn.Names...)
 		} else {
@@ -117,7 +126,8 @@ func combine[T any, O interface {
 		b.last = false
 		*n = 0
 		for _, j := range jobs {
-			if b.run(j.txn); b.failed != nil || errors.Is(j.txn.err, ErrMemoryLimit) || j.txn.err == budget.ErrBusy {
+			if b.run(j.txn); b.failed != nil || errors.Is(j.txn.err, ErrMemoryLimit) || j.txn.err == budget.ErrBusy ||
+				j.txn.err == ErrAbandoned {
 				break
 			}
 			*n++

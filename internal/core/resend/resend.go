@@ -20,7 +20,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Write accompanies one write to a store. The methods of a nil Write do nothing and return false.
+// A Write accompanies one write to a store. Its methods may be called on a nil Write.
 type Write struct {
 	// While reports whether the caller still waits for the outcome. The store calls it before each resend, from any
 	// goroutine, and never after the write has returned. If While is nil, the write ends at its deadline.
@@ -29,6 +29,14 @@ type Write struct {
 	Timeout time.Duration
 
 	unsent atomic.Bool
+}
+
+// Fresh returns a Write with the same settings as w, for another write. If w is nil, the result is never resent.
+func (w *Write) Fresh() *Write {
+	if w == nil {
+		return new(Write)
+	}
+	return &Write{While: w.While, Timeout: w.Timeout}
 }
 
 // Enabled reports whether the write may be resent after its deadline.

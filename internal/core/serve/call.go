@@ -55,12 +55,15 @@ type Call struct {
 	// ExtraTimeout is added to RequestTimeout for a blocking request, which waits for another client's write. Set it
 	// before Begin.
 	ExtraTimeout time.Duration
-	// Overtime delays the failure response of a request that has started, without extending its context. Set it before
-	// Begin, and only with Config.Ordered. See overtime.go.
-	Overtime time.Duration
-	// Renews gives the request a new timeout if its deadline passes before it has started. Overtime then applies to the
-	// waiting request too. Set Renews before Begin.
-	Renews bool
+	// MaxWait is for how long after its arrival the request may wait for a store that does not respond; see
+	// waiting.go. Set it before Begin, and only with Config.Ordered.
+	MaxWait time.Duration
+	// Grace delays the failure response of a request that has started, without extending its context. Set it before
+	// Begin, and only with Config.Ordered.
+	Grace time.Duration
+	// Writes indicates that the requests pipelined after this request may depend on its effect. If it fails, they fail
+	// too. Set it before Begin, and only with Config.Ordered.
+	Writes bool
 	// Batch selects which of the connection's batches a [Batched] request joins, from 1 to BatchKinds. Zero disables
 	// batching. Set Batch before calling Conn.Begin.
 	Batch uint8
@@ -84,6 +87,7 @@ type Call struct {
 	key     uint64   // key is the ordering key. Requests with the same key execute one after another.
 	ctx     *Context // points to first, unless the request has been given a new timeout
 	first   Context
+	arrival time.Time
 	burst   uint64      // the value of Conn.burst when the request arrived
 	started atomic.Bool // see Started
 	// inSharedBatch is true if the request has joined a batch with the reads of other connections. The goroutine that
@@ -156,7 +160,7 @@ func (call *Call) Deadline() time.Time { return call.ctx.deadline }
 // Limits.MaxRequests are already in flight, r gets its failure response instead.
 func (c *Conn) Begin(r Request, key uint64) {
 	s, k := c.s, r.call()
-	k.c, k.request, k.key = c, r, key
+	k.c, k.request, k.key, k.arrival = c, r, key, c.in.arrival
 	k.ctx, k.first.watched, k.first.client = &k.first, true, c.Client()
 	if k.kept == nil {
 		k.Keep()
@@ -165,6 +169,9 @@ func (c *Conn) Begin(r Request, key uint64) {
 		s.counters.inFlight.Add(-1)
 		s.counters.overloaded.Add(1)
 		s.overloadLog.Warn("request refused: too many are in flight", "limit", s.cfg.MaxRequests)
+		if k.Writes {
+			k.failFollowers()
+		}
 		c.Answer(failure{r})
 		putBuffer(k.kept)
 		return
@@ -191,6 +198,8 @@ func (c *Conn) Begin(r Request, key uint64) {
 	calls.tails[key] = k
 	if tail != nil {
 		tail.follower, k.deadlinePaused = k, s.cfg.Ordered && !tail.responded
+	} else {
+		c.advance()
 	}
 	c.mu.Unlock()
 	switch {
@@ -248,9 +257,9 @@ func (call *Call) run() { call.execute(true) }
 func (call *Call) execute(onWorker bool) {
 	switch {
 	case !call.start():
-		call.finish(failure{call.request})
+		call.fail(failure{call.request})
 	case onWorker:
-		call.request.Do(call.joinFollowers().ctx)
+		call.request.Do(call.joinFollowers())
 	default:
 		call.request.Do(call.ctx)
 	}
@@ -261,24 +270,29 @@ func (call *Call) execute(onWorker bool) {
 func (call *Call) Started() bool { return call.started.Load() }
 
 // joinFollowers groups the request with the requests queued behind it, so that they execute together. It offers them in
-// order to [Joiner.Join], and stops at the first refusal. It returns the final request of the group, which has the
-// latest deadline.
-func (call *Call) joinFollowers() (last *Call) {
+// order to [Joiner.Join], and stops at the first refusal. It returns the context for the group, which is that of its
+// final request. With Config.Ordered it is that of the first, so that no write is sent after its own deadline.
+func (call *Call) joinFollowers() *Context {
 	j, ok := call.request.(Joiner)
 	if !ok {
-		return call
+		return call.ctx
 	}
-	call.c.mu.Lock()
-	defer call.c.mu.Unlock()
-	for last = call; last.follower != nil; last = last.follower {
-		if next := last.follower; next.responded || next.isOverdue() && !next.renew() || !j.Join(next.request) {
+	c, last := call.c, call
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for next := call.follower; next != nil; last, next = next, next.follower {
+		next.extendDeadline(last.ctx.deadline)
+		// During an outage, call may have been given a new timeout, which next must not share unless it may wait.
+		if next.responded || next.MaxWait == 0 && c.place.waiting.Load() || !next.prepare() || !j.Join(next.request) {
 			break
 		}
-		last.joined = true
-		last.follower.started.Store(true)
-		last.follower.resumeDeadline(last.ctx.deadline)
+		last.joined, next.deadlinePaused = true, false
+		next.started.Store(true)
 	}
-	return last
+	if c.s.cfg.Ordered {
+		return call.ctx
+	}
+	return last.ctx
 }
 
 // Split makes call the final request of its group of jointly executed requests (see [Joiner]). The group's later
@@ -298,13 +312,12 @@ func (call *Call) split() {
 	}
 }
 
-// FailFollowers fails the requests that the client has pipelined after call, including requests that are not parsed
-// yet. They are not executed. Call it before Finish if call is a write with an unknown outcome: the write may still
-// take effect, and later requests must not overtake it.
+// failFollowers fails the requests that the client has pipelined after call, including requests that are not parsed
+// yet. They are not executed.
 //
 // If call has already timed out, the requests that arrived after its timeout response are spared. The client sent them
 // knowing that the outcome is unknown.
-func (call *Call) FailFollowers() {
+func (call *Call) failFollowers() {
 	call.c.mu.Lock()
 	defer call.c.mu.Unlock()
 	last := call.c.burst.Load()
@@ -317,13 +330,19 @@ func (call *Call) FailFollowers() {
 	}
 }
 
-// resumeDeadline lets a queued request time out again, and extends its deadline to at least the given deadline. The
-// caller holds the connection's mu.
-func (call *Call) resumeDeadline(deadline time.Time) {
-	call.deadlinePaused = false
-	if deadline.After(call.ctx.deadline) {
+// extendDeadline moves the deadline of a queued request to at least the given deadline. Waiting through an outage gives
+// a request no extra time. The caller holds the connection's mu.
+func (call *Call) extendDeadline(deadline time.Time) {
+	if deadline.After(call.ctx.deadline) && !call.c.place.waiting.Load() {
 		call.ctx.setDeadline(deadline)
 	}
+}
+
+// resumeDeadline lets a queued request time out again, after extending its deadline. The caller holds the connection's
+// mu.
+func (call *Call) resumeDeadline(deadline time.Time) {
+	call.deadlinePaused = false
+	call.extendDeadline(deadline)
 }
 
 // HasRoom reports whether there is output buffer space for a response of n bytes.
@@ -439,9 +458,21 @@ func (c *Conn) retryDeferred() {
 
 // Finish marks the request as executed and queues its response. If the request has already received a timeout response,
 // the result is discarded. With Config.Inline, Finish never blocks on a slow client.
-func (call *Call) Finish() { call.finish(call.request) }
+func (call *Call) Finish() { call.finish(call.request, true) }
 
-func (call *Call) finish(a Answer) {
+// Fail is like Finish, for a request to which the store has not responded. If Call.Writes is set, the requests
+// pipelined after it fail too. They may depend on the write, or overtake it if it takes effect later.
+func (call *Call) Fail() { call.fail(call.request) }
+
+func (call *Call) fail(a Answer) {
+	if call.Writes {
+		call.failFollowers()
+	}
+	call.finish(a, false)
+}
+
+// finish queues the response a, and starts the next request. served is true if the store has responded to the request.
+func (call *Call) finish(a Answer, served bool) {
 	c, s := call.c, call.c.s
 	call.ctx.Cancel()
 	c.mu.Lock()
@@ -455,7 +486,11 @@ func (call *Call) finish(a Answer) {
 		delete(c.calls.tails, call.key)
 	}
 	deadline := call.ctx.deadline
-	if now := time.Now(); s.cfg.Ordered && (now.Before(deadline) || call.Renews && !call.responded) {
+	switch now := time.Now(); {
+	case !served || !s.cfg.Ordered:
+	case c.place.waiting.Load():
+		s.waiting.noteSuccess()
+	case now.Before(deadline):
 		c.calls.lastProgress = now
 		deadline = now.Add(s.cfg.RequestTimeout)
 	}
@@ -464,6 +499,7 @@ func (call *Call) finish(a Answer) {
 		c.armTimer(after.ctx.deadline)
 	}
 	c.respond(call, a, call.Prepaid)
+	c.advance()
 	call.Prepaid = 0
 	if call.reserved > 0 { // The response was discarded, so release its reserved buffer space.
 		s.counters.untaken.Add(-int64(c.unreserve(call)))

@@ -26,7 +26,7 @@
 // If a large response does not fit the output buffer limit, its request is deferred until clients have read earlier
 // responses ([Call.HasRoom]). The response is not kept in the meantime: the request is executed again.
 //
-// A request may also outlast its timeout, to wait for a store that does not respond (overtime.go).
+// A request may also outlast its timeout, to wait for a store that does not respond (waiting.go).
 //
 // A server may also send pushes: messages that no request asked for, such as those of a subscription ([Conn.Push]).
 //

@@ -51,7 +51,14 @@ func (in *inbox) read(c *Conn) error {
 	} else if err != nil {
 		return err
 	}
+	if c.watch.size > 0 {
+		n, arrival := c.takeBacklog(in.buf[in.to:])
+		in.to, in.arrival = in.to+n, later(in.arrival, arrival)
+		return nil
+	}
+	c.setIdle(true)
 	n, err := c.nc.Read(in.buf[in.to:])
+	c.setIdle(false)
 	if errors.Is(err, os.ErrDeadlineExceeded) && c.s.stopping.Load() && in.shutdownReads < maxShutdownReads {
 		if now, ok := c.nc.(nonBlockingReader); ok {
 			in.shutdownReads++
@@ -74,7 +81,8 @@ func (in *inbox) read(c *Conn) error {
 // does not grow the buffer for a large request, because that may block waiting for memory.
 func (in *inbox) readRest(c *Conn) bool {
 	now, ok := c.nc.(nonBlockingReader)
-	if !ok || in.to < len(in.buf) || in.from == 0 && in.to >= budget.Allowance || in.ensureSpace(c) != nil {
+	if !ok || c.watch.size > 0 || in.to < len(in.buf) || in.from == 0 && in.to >= budget.Allowance ||
+		in.ensureSpace(c) != nil {
 		return false
 	}
 	n, _ := now.ReadNow(in.buf[in.to:]) // Any error is reported again by the next blocking read.
@@ -90,7 +98,7 @@ func (c *Conn) ReadAhead() bool {
 	in, n := &c.in, 0
 	// Any error is reported again by the next blocking read.
 	switch now, ok := c.nc.(nonBlockingReader); {
-	case in.to == len(in.buf):
+	case in.to == len(in.buf), c.watch.size > 0:
 	case ok:
 		n, _ = now.ReadNow(in.buf[in.to:])
 	default:

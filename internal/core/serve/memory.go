@@ -67,9 +67,7 @@ var errStarved = errors.New("not enough memory to receive the request")
 // returns errReadBufferLimit.
 func (in *inbox) awaitInput(c *Conn) error {
 	s := c.s
-	// Do not wait if there is no memory budget. Also do not wait during a blocking command such as BLPOP, which could
-	// hold the borrowed memory indefinitely.
-	if s.budget == nil || c.watch.reading {
+	if s.budget == nil {
 		return errReadBufferLimit
 	}
 	wait := s.cfg.MessageTimeout

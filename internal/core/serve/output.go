@@ -126,8 +126,7 @@ func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 			c.out.add(next.queuedResponse)
 		}
 	}
-	c.wakeWatcher()
-	c.progress.Signal()
+	c.wakeReader()
 }
 
 // encode appends the response a to buf and updates the memory accounting. The parameter reserved is the output buffer
@@ -279,7 +278,7 @@ func (c outputSource) Wrote(n int, err error) {
 		c.fail(err)
 	}
 	c.retryDeferred()
-	c.progress.Signal()
+	c.wakeReader()
 }
 
 // fail marks the connection as broken by err. It discards the queued responses, closes the socket and wakes the reading
@@ -307,5 +306,5 @@ func (c *Conn) fail(err error) {
 	}
 	c.retryDeferred()
 	fair.CloseAbruptly(c.nc)
-	c.progress.Signal()
+	c.wakeReader()
 }

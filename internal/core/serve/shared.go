@@ -117,7 +117,7 @@ func (b sharedBatch) run() {
 	for _, r := range b.requests {
 		k := r.call()
 		if !k.start() {
-			k.finish(failure{r})
+			k.fail(failure{r})
 			continue
 		}
 		live = append(live, r)

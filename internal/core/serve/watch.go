@@ -1,38 +1,71 @@
 package serve
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"sync/atomic"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/base/rawconn"
 )
 
-// This file detects disconnects during a blocking request, such as BLPOP. While that request waits, the reading
-// goroutine must not execute the requests behind it, but it must notice when the client disconnects. EOF becomes
-// visible only after all earlier bytes have been read, so the goroutine buffers those bytes without parsing them.
+// This file detects disconnects while a request blocks, as BLPOP does, or waits through an outage. The reading
+// goroutine may then be unable to parse further requests, but EOF becomes visible only after all earlier bytes have
+// been read. So the goroutine reads those bytes into a backlog, from which the read buffer is filled later.
 
-// A watch is the state of a connection that is suspended by a blocking request.
+// A watch is the state with which a connection detects a disconnect. Only the goroutine that reads the connection
+// accesses its fields, unless they are atomic or their comment says otherwise.
 type watch struct {
-	// wanted is true if the protocol handler has asked, with Conn.Suspend, to stop parsing requests. Only the goroutine
-	// that reads the connection accesses this field.
-	wanted bool
-	// reading is true while the suspended connection is being read to detect a disconnect. It is guarded by Conn.mu.
-	reading    bool
-	backlogged atomic.Bool // whether the read buffer filled up while the connection was suspended
-	// interrupted is the channel that Conn.Suspend last returned, or nil once it is closed. Only the goroutine that
-	// reads the connection accesses this field.
+	suspended bool // whether Conn.Suspend has stopped the parsing of requests
+	// interrupted is the channel that Conn.Suspend last returned, or nil once it is closed.
 	interrupted chan struct{}
+	// reading is true while the connection is being read into the backlog. It is guarded by Conn.mu.
+	reading bool
+	idle    atomic.Bool // whether all input that has been read is parsed, apart from an incomplete request
+
+	backlog    []chunk
+	size       int         // the memory in bytes that the backlog holds
+	backlogged atomic.Bool // whether the backlog is full
+	err        error       // the read error that follows the backlog, or nil
 }
+
+// A chunk holds the bytes of one read from the connection.
+type chunk struct {
+	data    []byte
+	arrival time.Time
+}
+
+// chunkCost is the memory in bytes that a chunk needs besides its data.
+const chunkCost = 64
 
 // Suspend stops the parsing of further requests until all requests in flight have their responses. The protocol handler
 // (Session.Next) calls it when it starts a request that may block for a long time, such as BLPOP.
 //
-// Unlike [Conn.Drain], Suspend returns immediately, and the server still notices if the client disconnects. In that
-// case the unparsed requests are dropped. The returned channel is closed when the request must stop waiting, because
-// [Conn.Over] or [Conn.Backlogged] has become true.
+// Unlike [Conn.Drain], Suspend returns immediately. If the client disconnects, the unparsed requests are dropped. The
+// returned channel is closed when the request must stop waiting, because [Conn.Over] or [Conn.Backlogged] has become
+// true.
 func (c *Conn) Suspend() (interrupted <-chan struct{}) {
-	c.watch.wanted, c.watch.interrupted = true, make(chan struct{})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.place.waiting.Load() {
+		c.s.waiting.put(c, time.Time{}) // A blocking request must not hold back other connections.
+	}
+	c.watch.suspended, c.watch.interrupted = true, make(chan struct{})
 	return c.watch.interrupted
+}
+
+// awaitResumption blocks until a suspended connection may parse requests again. It returns an error if the client
+// disconnects or the connection fails.
+func (c *Conn) awaitResumption() error {
+	c.Drain()
+	c.watch.suspended = false
+	c.in.arrival = time.Now() // The timeouts of the buffered requests start now.
+	if c.watch.err == errStopping {
+		return nil // During shutdown, the requests that have already arrived still get responses.
+	}
+	return c.watch.err
 }
 
 // interrupt tells the blocking request, if there is one, to stop waiting.
@@ -46,65 +79,88 @@ func (w *watch) interrupt() {
 // Over reports whether the client has closed its side of the connection, or the server has stopped reading from it.
 func (c *Conn) Over() bool { return c.readDone.Load() || c.Gone() }
 
-// Gone reports whether the client has closed its side of the connection, or the connection is lost.
-func (c *Conn) Gone() bool {
-	if c.gone.Load() {
-		return true
-	}
-	// Ask the kernel too: the reading goroutine may not have been scheduled since the client closed the connection.
-	socket, ok := c.nc.(interface{ PeerClosed() bool })
-	return ok && socket.PeerClosed()
-}
+// Gone reports whether the client has closed its side of the connection, or the connection is lost. It asks the kernel
+// too, because the reading goroutine may not have been scheduled since the client closed the connection.
+func (c *Conn) Gone() bool { return c.gone.Load() || rawconn.PeerClosed(c.nc) }
 
-// Backlogged reports whether the read buffer has filled up while the connection is suspended by a blocking request. The
-// server can no longer detect a disconnect then, so the blocking request must stop waiting.
+// Backlogged reports whether the backlog of unparsed input is full. The server can no longer detect a disconnect then,
+// so requests must stop waiting.
 func (c *Conn) Backlogged() bool { return c.watch.backlogged.Load() }
 
-// watchClient buffers the client's input, without parsing it, until all requests in flight have their responses. It
-// returns an error if the client disconnects or the connection fails.
-func (c *Conn) watchClient() error {
-	c.watch.wanted = false
-	err := c.flush()
-	for err == nil && c.keepWatching() {
-		if err = c.readError(c.in.read(c)); errors.Is(err, os.ErrDeadlineExceeded) {
-			err = nil // This timeout is not an error: wakeWatcher uses a deadline to interrupt the read.
-		}
-	}
-	c.mu.Lock()
-	c.watch.reading = false
-	c.mu.Unlock()
-	c.setReadDeadline(time.Time{})
-	switch {
-	case err == errStopping: // During shutdown, the requests that have already arrived still get responses.
+// mayBeGone reports whether the server cannot be sure that the client is connected.
+func (c *Conn) mayBeGone() bool { return (c.Backlogged() || c.Gone()) && !mutant.GoneClientWrites }
+
+// awaitProgress blocks the reading goroutine until wakeReader is called, or at least until the connection's state may
+// have changed. The caller holds c.mu.
+func (c *Conn) awaitProgress() {
+	w := &c.watch
+	if w.err != nil && w.suspended {
 		c.readDone.Store(true)
-	case err == errReadBufferLimit || errors.Is(err, errTooLong):
-		c.watch.backlogged.Store(true)
-		defer c.watch.backlogged.Store(false)
-	case err != nil:
-		return err
 	}
-	if err != nil {
-		c.watch.interrupt()
+	if ended := w.err != nil || c.Backlogged() || c.readDone.Load(); ended || !w.suspended && !c.place.waiting.Load() {
+		if ended {
+			w.interrupt()
+		}
+		c.progress.Wait()
+		return
 	}
-	c.Drain()
-	c.in.arrival = time.Now() // The timeouts of the buffered requests start now.
-	return nil
-}
-
-// keepWatching reports whether a suspended connection still has requests in flight, and so must still be read to detect
-// a disconnect. It also clears the read deadline, so that the next read blocks until Conn.wakeWatcher interrupts it.
-func (c *Conn) keepWatching() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.setReadDeadline(time.Time{})
-	c.watch.reading = c.calls.open > 0 && c.broken == nil
-	return c.watch.reading
+	w.reading = true
+	c.mu.Unlock()
+	c.readBacklog()
+	c.mu.Lock()
+	w.reading = false
+	c.setReadDeadline(time.Time{})
 }
 
-// wakeWatcher interrupts the blocked read in watchClient once the connection's last request has its response. The
-// caller holds c.mu.
-func (c *Conn) wakeWatcher() {
-	if c.watch.reading && c.calls.open == 0 {
+// wakeReader ends a call of awaitProgress. The caller holds c.mu.
+func (c *Conn) wakeReader() {
+	if c.watch.reading {
 		c.nc.SetReadDeadline(longAgo)
+	}
+	c.progress.Signal()
+}
+
+// readBacklog reads from the connection once, and appends the bytes to the backlog. The backlog has the same limits as
+// a read buffer.
+func (c *Conn) readBacklog() {
+	s, w, buf := c.s, &c.watch, readBuffers.Get().(*[readBuffer]byte)
+	defer readBuffers.Put(buf)
+	n, err := c.nc.Read(buf[:])
+	if n == 0 {
+		if err = c.readError(err); !errors.Is(err, os.ErrDeadlineExceeded) {
+			w.err = err
+		}
+		return
+	}
+	s.counters.bytesIn.Add(uint64(n))
+	w.backlog, w.size = append(w.backlog, chunk{bytes.Clone(buf[:n]), time.Now()}), w.size+n+chunkCost
+	all := s.counters.unfinished.Add(int64(n + chunkCost))
+	w.backlogged.Store(w.size >= s.cfg.MaxMessage || all > int64(s.cfg.MaxHeld) && w.size > s.fairShare(s.cfg.MaxHeld))
+}
+
+// takeBacklog moves bytes of the backlog's oldest chunk to dst, and returns their number and their time of arrival.
+func (c *Conn) takeBacklog(dst []byte) (n int, arrival time.Time) {
+	w := &c.watch
+	oldest := &w.backlog[0]
+	n, arrival = copy(dst, oldest.data), oldest.arrival
+	freed := n
+	if oldest.data = oldest.data[n:]; len(oldest.data) == 0 {
+		oldest.data, w.backlog, freed = nil, w.backlog[1:], n+chunkCost
+	}
+	c.s.counters.unfinished.Add(int64(-freed))
+	if w.size -= freed; w.size == 0 {
+		w.backlog = nil
+		w.backlogged.Store(false)
+	}
+	return n, arrival
+}
+
+// setIdle records whether the reading goroutine has run out of input to parse.
+func (c *Conn) setIdle(idle bool) {
+	if c.watch.idle.Store(idle); idle && c.place.waiting.Load() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.advance()
 	}
 }

@@ -113,7 +113,7 @@ func (c *client) classify(e Endpoint, sent command, message string) error {
 	switch {
 	case strings.HasPrefix(message, "OOM"):
 		return errFull
-	case strings.HasPrefix(message, "UNAVAILABLE"):
+	case strings.HasPrefix(message, "UNAVAILABLE"), strings.HasPrefix(message, "LOADING"):
 		return errUnavailable
 	case strings.HasPrefix(message, "INDOUBT"):
 		return errInDoubt

@@ -34,6 +34,9 @@ const (
 	LostMessage     = "lost message"     // a connected subscriber missed a message, or got messages in another order
 	EarlyMessage    = "early message"    // a message arrived before its writes, or was older than the subscription
 	StaleCache      = "stale cache"      // a client that tracks a key was not told that the key had changed
+	ClientHadGone   = "client had gone"  // a command that had waited through an outage started after its client had gone
+	Overtaken       = "overtaken"        // a command overtook an older command that was waiting through an outage
+	WrongTime       = "wrong time"       // a command saw a time from before its execution
 	UnexpectedError = "unexpected error" // an error response that no fault explains
 )
 
@@ -61,6 +64,7 @@ var rounds = map[string]func(*client) bool{
 	"pipeline": pipelineRound,
 	"messages": messagesRound,
 	"tracking": trackingRound,
+	"waiting":  waitingRound,
 	Starvation: starvationRound,
 }
 
@@ -83,7 +87,7 @@ type Endpoint struct {
 type Config struct {
 	Seed      uint64
 	Endpoints []Endpoint    // Endpoints lists the servers to test; at least two are required.
-	Timeout   time.Duration // how long a client waits for a response
+	Timeout   time.Duration // how long a client waits for a response; at least twice the servers' timeout
 	Pause     time.Duration // the mean time that a client sleeps between two requests
 	Gate      sync.Locker   // Gate, if not nil, is locked for the duration of each request.
 	Results   *Results

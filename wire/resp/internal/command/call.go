@@ -24,7 +24,7 @@ type Call struct {
 	Spec *Spec
 	// Args holds the command name and its arguments. The slices may point into the connection's read buffer.
 	Args     [][]byte
-	Arrival  time.Time // when the command was received; a handler uses it instead of the clock
+	Now      time.Time // when this attempt to execute the command began; a handler uses it instead of the clock
 	Settings *Settings
 	Tx       *keyspace.Tx // nil if the command runs without a transaction; see Found
 	// Found is the record that the command has read without a transaction. Its Version is 0 if the key does not exist.

@@ -23,7 +23,7 @@
 // handler runs in an optimistic transaction and must follow these rules:
 //
 //  1. All of its effects are applied atomically. After a conflict with another client it is run again, so it must not
-//     keep state outside the Call, block, or read the clock (use c.Arrival).
+//     keep state outside the Call, block, or read the clock (use c.Now).
 //  2. To reject the command, it returns a [reply.Static], such as reply.SyntaxError or the result of [reply.Error]. The
 //     client then receives only that error, and the handler's writes are rolled back.
 //  3. It returns errors from c.get, c.put and similar methods unchanged.

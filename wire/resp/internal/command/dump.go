@@ -88,7 +88,7 @@ func (c *Call) restore() error {
 		}
 	}
 	next := &wire.Record{}
-	left, isNumber, inRange := t.ttl(c.Arrival)
+	left, isNumber, inRange := t.ttl(c.Now)
 	switch {
 	case !isNumber:
 		return reply.NotInteger

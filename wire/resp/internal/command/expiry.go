@@ -2,6 +2,7 @@ package command
 
 import (
 	"math"
+	"strconv"
 	"time"
 
 	"github.com/distcache/distcache/internal/core/notify"
@@ -98,7 +99,7 @@ func (c *Call) timeout(t expiry) (time.Duration, error) {
 	if t.unit == 0 {
 		return 0, nil
 	}
-	left, isNumber, inRange := t.ttl(c.Arrival)
+	left, isNumber, inRange := t.ttl(c.Now)
 	switch {
 	case !isNumber:
 		return 0, reply.NotInteger
@@ -146,7 +147,7 @@ func (c *Call) expire() error {
 	if name[0] == 'p' {
 		t.unit = millisecond
 	}
-	left, isNumber, inRange := t.ttl(c.Arrival)
+	left, isNumber, inRange := t.ttl(c.Now)
 	switch {
 	case !isNumber:
 		return reply.NotInteger
@@ -158,25 +159,30 @@ func (c *Call) expire() error {
 		c.Boolean(false)
 		return err
 	}
-	has, order := old.Timeout > 0, c.compareExpiry(t, left, old)
+	has, order := old.Timeout > 0, compareExpiry(t, left, old)
 	if on&ifNoTTL != 0 && has || on&ifHasTTL != 0 && !has || on&ifLater != 0 && (!has || order <= 0) ||
 		on&ifEarlier != 0 && has && order >= 0 {
 		c.Boolean(false)
 		return nil
 	}
 	c.Boolean(true)
+	if on&ifEarlier != 0 && !t.absolute && old.ExpiresAt != 0 && left > 0 {
+		// A TTL would count from the commit, and could then end after the old expiry time.
+		t = expiry{unit: millisecond, absolute: true,
+			number: strconv.AppendInt(nil, old.ExpiresAt-(old.Timeout-left).Milliseconds(), 10)}
+	}
 	return c.setTTL(t, left)
 }
 
 // compareExpiry returns a positive number if t is later than the expiry time of old, a negative number if t is earlier,
 // and otherwise 0. left is the TTL that was computed from t.
-func (c *Call) compareExpiry(t expiry, left time.Duration, old *wire.Record) int64 {
+func compareExpiry(t expiry, left time.Duration, old *wire.Record) int64 {
 	var next wire.Record
 	if t.apply(&next, left); next.ExactExpiry && old.ExpiresAt != 0 {
 		return next.ExpiresAt - old.ExpiresAt
 	}
 	// The two TTLs were measured at slightly different moments, so a difference of less than 2 ms counts as none.
-	return int64((left - time.Since(c.Arrival) - old.Timeout) / (2 * time.Millisecond))
+	return int64((left - old.Timeout) / (2 * time.Millisecond))
 }
 
 // setTTL changes the TTL of the command's key, which exists. The parameter left is the new TTL, computed from t: 0

@@ -5,7 +5,6 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/internal/core/notify"
@@ -129,14 +128,8 @@ func (c *Call) save(h *openStream, events ...notify.Code) error {
 	return c.putCollection(h.key, &next, allowed, events...)
 }
 
-// now returns the command's time in Unix milliseconds: its arrival time, or the current time if the command has been
-// blocked.
-func (c *Call) now() int64 {
-	if c.Waited {
-		return time.Now().UnixMilli()
-	}
-	return c.Arrival.UnixMilli()
-}
+// now returns the command's time in Unix milliseconds.
+func (c *Call) now() int64 { return c.Now.UnixMilli() }
 
 const badID = reply.Static("-ERR Invalid stream ID specified as stream command argument\r\n")
 

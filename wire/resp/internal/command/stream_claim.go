@@ -108,6 +108,7 @@ func (c *Call) xclaim() error {
 			}
 		}
 	}
+	c.restampIfLate(s.key, g, all)
 	if c.claimed(all, cl.justIDs); !changed {
 		return nil
 	}
@@ -231,6 +232,7 @@ func (c *Call) claimFrom(s *openStream, g *collection.Group, cl *claim, from col
 	} else {
 		c.id(collection.ID{})
 	}
+	c.restampIfLate(s.key, g, all)
 	c.claimed(all, cl.justIDs)
 	c.Array(len(gone))
 	for _, id := range gone {

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"math"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
@@ -259,6 +261,7 @@ func (c *Call) readCursor(r *xreadOptions, p *streamCursor) error {
 		}
 	}
 	c.entries(all)
+	c.restampIfLate(p.key, p.group, all)
 	return nil
 }
 
@@ -369,17 +372,56 @@ func (c *Call) history(r *xreadOptions, p *streamCursor, consumer *collection.Co
 	found := p.Find(ids)
 	p.group.Prefetch(ids)
 	c.Array(len(ids))
+	var delivered []collection.Entry
 	for _, id := range ids {
 		if e, there := found[id]; there {
 			again := p.group.Add(id, consumer) // This returns the existing pending entry.
 			again.Delivered = c.now()
 			again.Times++
 			c.entry(e)
+			delivered = append(delivered, e)
 			continue
 		}
 		c.Array(2)
 		c.id(id)
 		c.NullArray()
 	}
+	c.restampIfLate(p.key, p.group, delivered)
 	return nil
+}
+
+// restampIfLate keeps entries, which the command delivers to a consumer of g, from being idle when a late reply reaches
+// that consumer. Another consumer could otherwise claim them at once. See keyspace.Tx.IfLate.
+func (c *Call) restampIfLate(key []byte, g *collection.Group, entries []collection.Entry) {
+	if !c.Tx.MayBeLate() || len(entries) == 0 {
+		return
+	}
+	ids := make([]collection.ID, len(entries))
+	for i, e := range entries {
+		ids[i] = e.ID
+	}
+	later := &Call{Spec: c.Spec, Settings: c.Settings, Memory: c.Memory, DB: c.DB}
+	key, group, stamp := bytes.Clone(key), bytes.Clone(g.Name), c.now()
+	c.Tx.IfLate(func(tx *keyspace.Tx) error {
+		later.Tx, later.Now = tx, time.Now()
+		_, err := later.Execute(func() error { return later.restamp(key, group, ids, stamp) })
+		return err
+	})
+}
+
+// restamp sets the delivery time of the given pending entries to now, if it is still stamp.
+func (c *Call) restamp(key, group []byte, ids []collection.ID, stamp int64) (err error) {
+	defer collection.Catch(&err)
+	s, err := c.stream(key)
+	if err != nil || s.Group(group) == nil {
+		return err
+	}
+	g := s.Group(group)
+	g.Prefetch(ids)
+	for _, id := range ids {
+		if p := g.Find(id); p != nil && p.Delivered == stamp {
+			p.Delivered = c.now()
+		}
+	}
+	return c.save(s)
 }

@@ -188,10 +188,12 @@ func (c *Call) parseSet() (s setOptions, err error) {
 }
 
 // isBlindWrite reports whether a SET-like command can overwrite its key without reading it first. That is the case if
-// it has none of the options NX, XX, GET and KEEPTTL.
+// it has none of the options NX, XX, GET and KEEPTTL. With EXAT or PXAT it reads too: the deadline is sent as a TTL,
+// which would start late if the write went to a frozen cluster.
 func isBlindWrite(args [][]byte) bool {
 	for _, arg := range args[min(len(args), 3):] {
-		if ArgIs(arg, "NX") || ArgIs(arg, "XX") || ArgIs(arg, "GET") || ArgIs(arg, "KEEPTTL") {
+		if ArgIs(arg, "NX") || ArgIs(arg, "XX") || ArgIs(arg, "GET") || ArgIs(arg, "KEEPTTL") || ArgIs(arg, "EXAT") ||
+			ArgIs(arg, "PXAT") {
 			return false
 		}
 	}

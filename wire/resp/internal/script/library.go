@@ -113,9 +113,7 @@ func (r *Runner) Compile(ctx context.Context, l *Library, reserve func(bytes int
 	if err != nil {
 		return refusal("Error compiling function: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
-	defer cancel()
-	host := &run{Call: &Call{Reserve: reserve}, registering: true}
+	host := &run{Call: &Call{Reserve: reserve, MaxRunTime: loadTimeout}, registering: true}
 	err = r.execute(ctx, program, host, func(*lua.Thread, lua.Value) {})
 	var thrown *lua.Error
 	switch {

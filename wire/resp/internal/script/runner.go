@@ -1,6 +1,7 @@
 package script
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -64,6 +65,9 @@ type Call struct {
 	Keys, Args [][]byte
 	RESP3      bool // whether the client uses RESP3
 
+	// MaxRunTime, unless it is 0, limits the script's run time. That time leaves out long waits; see maxStepTime.
+	MaxRunTime time.Duration
+
 	Function string   // function name, or "" for a script
 	Command  [][]byte // the client's command, reported by [Runner.Running]
 
@@ -90,11 +94,12 @@ type run struct {
 	registering bool // true while a library's top-level code runs and may register functions
 	functions   []*Function
 
-	ctx      context.Context
-	began    time.Time
-	deadline time.Time
-	slot     slot
-	killed   atomic.Bool
+	ctx     context.Context
+	began   time.Time
+	checked time.Time    // when check was last called
+	runTime atomic.Int64 // the run time up to then, as a time.Duration
+	slot    slot
+	killed  atomic.Bool
 }
 
 // tick is called by the interpreter every thousand steps. It yields to other scripts when the time slice is used up,
@@ -106,15 +111,24 @@ func (r *run) tick() error {
 		r.r.longRuns[r] = struct{}{}
 		r.r.mu.Unlock()
 	}
-	switch {
-	case err != nil:
-		return err
+	return cmp.Or(r.check(), err)
+}
+
+// maxStepTime is the most run time that is counted between two calls of check. A script does not compute for so long
+// without a tick or a Redis command, so after a longer gap it has waited for the store, or the machine was paused.
+const maxStepTime = 100 * time.Millisecond
+
+// check updates the script's run time, and returns an error if the script must stop.
+func (r *run) check() error {
+	now := time.Now()
+	total := time.Duration(r.runTime.Add(int64(min(now.Sub(r.checked), maxStepTime))))
+	switch r.checked = now; {
 	case r.killed.Load():
 		return ErrKilled
-	case !r.deadline.IsZero() && time.Now().After(r.deadline), r.ctx.Err() != nil:
+	case r.MaxRunTime > 0 && total > r.MaxRunTime:
 		return ErrTime
 	}
-	return nil
+	return r.ctx.Err()
 }
 
 // unregister removes the finished script execution r from the Runner's set of long-running scripts.
@@ -157,7 +171,7 @@ func (r *Runner) Busy(function bool, threshold time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	one := r.oldest(function)
-	return one != nil && time.Since(one.began) > threshold
+	return one != nil && time.Duration(one.runTime.Load()) > threshold
 }
 
 // Running describes the FCALL call that has been running longest. It returns the function's name, the client's command
@@ -176,11 +190,10 @@ func (r *Runner) Running() (name string, command []string, took time.Duration) {
 	return one.Function, command, time.Since(one.began)
 }
 
-// Run runs s and appends the RESP encoding of its result, or of its uncaught Lua error, to dst. The script gets three
-// quarters of the time until ctx's deadline, which leaves time to commit its writes.
+// Run runs s and appends the RESP encoding of its result, or of its uncaught Lua error, to dst.
 //
-// Run returns an error if a command could not be executed, or if the script exceeded a limit or timed out. The caller
-// must then discard all of the script's writes.
+// Run returns an error if a command could not be executed, or if the script exceeded a limit, or if ctx is done. The
+// caller must then discard all of the script's writes.
 func (r *Runner) Run(ctx context.Context, s *Script, c *Call, dst []byte) ([]byte, error) {
 	host := &run{Call: c}
 	err := r.execute(ctx, s.program, host, func(t *lua.Thread, v lua.Value) { dst = host.appendReply(t, v, dst) },
@@ -215,9 +228,7 @@ func (r *Runner) execute(ctx context.Context, p *lua.Program, host *run, done fu
 
 	host.r, host.json, host.ctx, host.began = r, jsonDefaults, ctx, time.Now()
 	defer host.unregister()
-	if deadline, is := ctx.Deadline(); is {
-		host.deadline = host.began.Add(deadline.Sub(host.began) * 3 / 4)
-	}
+	host.checked = host.began
 	limits := r.limits
 	limits.Reserve, limits.Interrupt = host.Reserve, host.tick
 	return p.Run(limits, host, done, variables...)
@@ -240,5 +251,6 @@ func (r *run) do(args [][]byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return reply, r.slot.acquire(r.ctx)
+	err = r.slot.acquire(r.ctx)
+	return reply, cmp.Or(r.check(), err)
 }

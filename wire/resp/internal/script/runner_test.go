@@ -204,9 +204,8 @@ func TestKilled(t *testing.T) {
 		if !errors.Is(err, script.ErrKilled) {
 			t.Errorf("%s: got %v, want ErrKilled", text, err)
 		}
-		soon, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-		_, err = r.Run(soon, s, &script.Call{Do: emptyReply}, nil)
-		if cancel(); !errors.Is(err, script.ErrTime) {
+		_, err = r.Run(t.Context(), s, &script.Call{Do: emptyReply, MaxRunTime: 10 * time.Millisecond}, nil)
+		if !errors.Is(err, script.ErrTime) {
 			t.Errorf("%s: got %v, want ErrTime", text, err)
 		}
 	}

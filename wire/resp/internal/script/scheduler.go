@@ -41,7 +41,7 @@ type slot struct {
 	heldFrom  chan struct{} // semaphore that the script currently holds, or nil
 }
 
-// acquire blocks until the scheduler allows the script to run. It returns ErrTime if ctx is done first.
+// acquire blocks until the scheduler allows the script to run. It returns ctx's error if ctx is done first.
 func (s *slot) acquire(ctx context.Context) error {
 	level := s.scheduler.short
 	if s.ticks >= ticksPerSlice {
@@ -52,7 +52,7 @@ func (s *slot) acquire(ctx context.Context) error {
 		s.heldFrom = level
 		return nil
 	case <-ctx.Done():
-		return ErrTime
+		return ctx.Err()
 	}
 }
 

@@ -30,8 +30,8 @@ func TestLongScriptsYield(t *testing.T) {
 				started.Done()
 				return nil, nil
 			}}, nil)
-			if !errors.Is(err, script.ErrTime) {
-				t.Errorf("an endless script ended with %v, want %v", err, script.ErrTime)
+			if !errors.Is(err, context.Canceled) {
+				t.Errorf("an endless script ended with %v, want %v", err, context.Canceled)
 			}
 		})
 	}
