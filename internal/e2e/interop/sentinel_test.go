@@ -3,6 +3,7 @@ package interop
 import (
 	"bufio"
 	"context"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,11 +13,13 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
 // The script of a Sentinel client takes a key and the Redis ports of the nodes, which it uses as its Sentinels with
-// default settings. It adds the numbers 0, 1, 2 and so on to the set at that key until it is killed, and prints each
-// number whose write was acknowledged. After an error it continues with the next number.
+// default settings. It sends the password in $REDIS_PASSWORD to the master, but none to the Sentinels.
+// It adds the numbers 0, 1, 2 and so on to the set at that key until it is killed, and prints each number whose write
+// was acknowledged. After an error it continues with the next number.
 
 // TestSentinel checks that Sentinel clients write again after the leader is killed, without a proxy, and that no
 // acknowledged write is lost. It logs the longest time for which each client could not write.
@@ -38,6 +41,7 @@ func TestSentinel(t *testing.T) {
 		"ioredis":  ioredis,
 		"redis-py": script("sentinel.py", "/usr/bin/python3", "/usr/share/doc/python3-redis"),
 		"redis-rb": script("sentinel.rb", "/usr/bin/ruby", "/usr/share/doc/ruby-redis"),
+		"Predis":   script("sentinel.php", "php", "/usr/share/php/Predis"),
 		"go-redis": {command: []string{goClients(), "sentinel"}, needs: []string{goClients()}},
 	} {
 		t.Run(name, func(t2 *testing.T) {
@@ -57,25 +61,36 @@ func TestSentinel(t *testing.T) {
 			w.awaitWrites(t)
 			w.stop()
 			t.Logf("%s: %d writes acknowledged, longest pause %v", name, len(w.acked), w.longestPause(killed))
+			conn, err := workload.Dial(survivor, testutil.Timeout)
+			testutil.OK(t, err)
+			defer conn.Close()
+			_, err = conn.Do("AUTH", sentinelPassword)
+			testutil.OK(t, err)
 			for _, a := range w.acked {
-				if reply := redisCommand(survivor, "SISMEMBER", name, a.number); reply != "1" {
-					t.Fatalf("the acknowledged write %s is lost: SISMEMBER returns %s", a.number, reply)
+				if reply, err := conn.Do("SISMEMBER", name, a.number); reply != "1" {
+					t.Fatalf("the acknowledged write %s is lost: SISMEMBER returns %q, %v", a.number, reply, err)
 				}
 			}
 		})
 	}
 }
 
+// sentinelPassword is the password of the nodes' Redis ports.
+const sentinelPassword = "only-for-this-test"
+
 // newSentinelCluster starts three nodes that have Redis ports, and returns the address of each node's Redis port.
 func newSentinelCluster(t *testing.T) (*testCluster, map[*procs.Server]string) {
 	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
+	passwordFile := filepath.Join(t.TempDir(), "password")
+	testutil.OK(t, os.WriteFile(passwordFile, []byte(sentinelPassword), 0o600))
 	nodes, err := procs.NewCluster(cfg, 3)
 	testutil.OK(t, err)
 	nodes.KillOnCleanup(t)
 	addresses := make(map[*procs.Server]string)
 	for _, n := range nodes {
 		addresses[n] = freeEndpoints(t).redis
-		n.Command = append(n.Command, "-redis", "IP:"+addresses[n])
+		n.Command = append(n.Command, "-redis", "IP:"+addresses[n], "-sentinel", "mymaster",
+			"-redis-password-file", passwordFile)
 	}
 	f := &testCluster{nodes: nodes}
 	f.ensureRunning(t)
@@ -101,7 +116,7 @@ func (w *framework) startSentinelWriter(t *testing.T, key string, ports []string
 	ctx, kill := context.WithCancel(t.Context())
 	cmd := w.cmd(ctx, append([]string{key}, ports...)...)
 	var stderr strings.Builder
-	cmd.Stderr = &stderr
+	cmd.Stderr, cmd.Env = &stderr, append(cmd.Env, "REDIS_PASSWORD="+sentinelPassword)
 	stdout, err := cmd.StdoutPipe()
 	testutil.OK(t, err)
 	var reading sync.WaitGroup

@@ -12,7 +12,7 @@ import (
 // writeThroughSentinel adds the numbers 0, 1, 2 and so on to a set until the process is killed, and prints each number
 // whose write was acknowledged. ports lists the loopback ports of the Sentinels.
 func writeThroughSentinel(ctx context.Context, key string, ports []string) error {
-	options := &redis.FailoverOptions{MasterName: "mymaster"}
+	options := &redis.FailoverOptions{MasterName: "mymaster", Password: os.Getenv("REDIS_PASSWORD")}
 	for _, port := range ports {
 		options.SentinelAddrs = append(options.SentinelAddrs, "127.0.0.1:"+port)
 	}

@@ -1,5 +1,6 @@
 """Writes through redis-py's Sentinel client. sentinel_test.go describes the arguments and the output."""
 import itertools
+import os
 import sys
 import time
 
@@ -8,7 +9,8 @@ from redis.sentinel import Sentinel
 
 
 def main(key: str, ports: list[str]) -> None:
-    client = Sentinel([("127.0.0.1", int(port)) for port in ports]).master_for("mymaster")
+    sentinel = Sentinel([("127.0.0.1", int(port)) for port in ports])
+    client = sentinel.master_for("mymaster", password=os.environ["REDIS_PASSWORD"])
     for n in itertools.count():
         try:
             client.sadd(key, n)

@@ -3,7 +3,8 @@ require "redis"
 
 $stdout.sync = true
 key, *ports = ARGV
-client = Redis.new(url: "redis://mymaster", sentinels: ports.map { |port| { host: "127.0.0.1", port: port.to_i } })
+sentinels = ports.map { |port| { host: "127.0.0.1", port: port.to_i } }
+client = Redis.new(url: "redis://mymaster", sentinels: sentinels, password: ENV.fetch("REDIS_PASSWORD"))
 (0..).each do |n|
   begin
     client.sadd(key, [n])
