@@ -38,12 +38,14 @@ func outageScript(name, interpreter, file string, needs ...string) framework {
 	return framework{name: name, command: command, needs: append(needs, interpreter)}
 }
 
+var celeryApp = outageApp{queue: true, framework: outageScript("Celery", "/usr/bin/python3", "celery_app.py",
+	"/usr/share/doc/python3-celery", "/usr/share/doc/python3-redis")}
+
 // outageApps returns the applications that are installed, and skips a subtest for each of the others.
 func outageApps(t *testing.T) (installed []outageApp) {
 	const python, doc = "/usr/bin/python3", "/usr/share/doc/"
 	for _, a := range []outageApp{
-		{framework: outageScript("Celery", python, "celery_app.py", doc+"python3-celery", doc+"python3-redis"),
-			queue: true},
+		celeryApp,
 		{framework: outageScript("RQ", python, "rq_app.py", doc+"python3-rq"), queue: true, idleIn: "blpop"},
 		{framework: outageScript("Sidekiq", "/usr/bin/ruby", "sidekiq_app.rb", doc+"ruby-sidekiq"), queue: true,
 			timesOut: true},
