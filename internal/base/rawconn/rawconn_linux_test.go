@@ -2,6 +2,7 @@ package rawconn
 
 import (
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -138,5 +139,28 @@ func TestNoDescriptors(t *testing.T) {
 	client := dial(t, l)
 	if _, _, err := client.WriteMsgUnix([]byte("x"), unix.UnixRights(0), nil); !errors.Is(err, syscall.EPERM) {
 		t.Errorf("sending a descriptor: got %v, want EPERM", err)
+	}
+}
+
+// TestPeerClosed checks that the end of a connection is seen behind unread bytes, and through TLS.
+func TestPeerClosed(t *testing.T) {
+	unixListener := listen(t)
+	tcpListener, err := net.Listen("tcp", "127.0.0.1:0")
+	testutil.OK(t, err)
+	defer tcpListener.Close()
+	for _, l := range []net.Listener{unixListener, tcpListener} {
+		client, err := net.Dial(l.Addr().Network(), l.Addr().String())
+		testutil.OK(t, err)
+		plain, err := l.Accept()
+		testutil.OK(t, err)
+		defer plain.Close()
+		_, err = client.Write([]byte("unread"))
+		testutil.OK(t, err)
+		secure := tls.Server(plain, new(tls.Config))
+		if PeerClosed(plain) || PeerClosed(secure) {
+			t.Errorf("%s: an open connection is reported as closed", l.Addr().Network())
+		}
+		client.Close()
+		testutil.Eventually(t, "the end is seen", func() bool { return PeerClosed(plain) && PeerClosed(secure) })
 	}
 }
