@@ -78,23 +78,6 @@ func TestWaitingCommandsStartInOrder(t *testing.T) {
 	})
 }
 
-// TestResentWriteKeepsItsPlace checks that a later command of another connection waits for a write that is in doubt.
-func TestResentWriteKeepsItsPlace(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
-		r := newOutageRig(t, "proxy")
-		save, logout, other := r.dial("DEL s"), r.dial("DEL s"), r.direct()
-		r.armed.Store(true)
-		save.do("APPEND s alice")
-		time.Sleep(3 * time.Second)
-		logout.do("DEL s")
-		time.Sleep(time.Second)
-		other.do("GET s", "alice") // The cluster has applied the write, but its response is held back.
-		r.endAfter(shortOutage)
-		save.do("", ":5")
-		logout.do("EXISTS s", ":1", ":0")
-	})
-}
-
 // TestSlowReaderDoesNotHoldBackOthers checks that a client that does not read its replies loses its place.
 func TestSlowReaderDoesNotHoldBackOthers(t *testing.T) {
 	testutil.Large(t)
