@@ -75,7 +75,7 @@ const maxUnexplained = 3
 
 // Bind implements [keyspace.Postponable].
 func (c *call) Bind(request *serve.Call) {
-	if request.MaxWait = c.wait.limit; c.wait.limit > 0 {
+	if request.MaxWait, request.WaitQueue = c.wait.limit, c.wait.db; c.wait.limit > 0 {
 		c.wait.request, c.wait.resend = request, c.s.resendWhile(request.KeepWaiting)
 	}
 }

@@ -4,11 +4,15 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp"
 )
 
 // This file tests that a command that has waited through an outage is still right.
@@ -75,6 +79,33 @@ func TestWaitingCommandsStartInOrder(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		late.do("RPUSH l late", ":23")
 		late.do("LRANGE l 0 -2", strings.Join(want, " "))
+	})
+}
+
+// TestFailingCommandHoldsBackOnlyItsDatabase checks that a command that fails while the store is healthy does not delay
+// the clients of another database.
+func TestFailingCommandHoldsBackOnlyItsDatabase(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := fronttest.NewRemote(t)
+		var failsOnce atomic.Bool
+		s.Before = func(bool) error {
+			if failsOnce.Swap(false) {
+				return wire.Disconnected
+			}
+			return nil
+		}
+		srv, err := resp.New(resp.Config{Store: s, OutageWait: time.Hour})
+		testutil.OK(t, err)
+		connect := fronttest.Host(t, srv)
+		failing, other := pushClient{connect()}.prepare("DEL n"), pushClient{connect()}.prepare("SELECT 1", "DEL n")
+		failsOnce.Store(true)
+		failing.do("STRLEN n")
+		time.Sleep(10 * time.Millisecond)
+		other.do("INCR n")
+		if got, _ := other.repliesWithin(50 * time.Millisecond); got != ":1\r\n" { // A probe takes longer.
+			t.Errorf("got %q, want :1 without a wait", got)
+		}
+		failing.do("", ":0")
 	})
 }
 

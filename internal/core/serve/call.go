@@ -58,6 +58,9 @@ type Call struct {
 	// MaxWait is for how long after its arrival the request may wait for a store that does not respond; see
 	// waiting.go. Set it before Begin, and only with Config.Ordered.
 	MaxWait time.Duration
+	// WaitQueue selects the requests of other connections with which this request keeps its order in an outage; see
+	// waitqueue.go. It is less than WaitQueues. Set it before Begin.
+	WaitQueue uint8
 	// Grace delays the failure response of a request that has started, without extending its context. Set it before
 	// Begin, and only with Config.Ordered.
 	Grace time.Duration
@@ -489,7 +492,7 @@ func (call *Call) finish(a Answer, served bool) {
 	switch now := time.Now(); {
 	case !served || !s.cfg.Ordered:
 	case c.place.waiting.Load():
-		s.waiting.noteSuccess()
+		c.place.queue.noteSuccess()
 	case now.Before(deadline):
 		c.calls.lastProgress = now
 		deadline = now.Add(s.cfg.RequestTimeout)

@@ -95,13 +95,13 @@ func (call *Call) renew() bool {
 // connection is waiting, or because the request has waited and its client has gone.
 func (call *Call) MustYield() bool {
 	c := call.c
-	return c.s.waiting.hasOlder(c, call.arrival) || c.place.waiting.Load() && c.mayBeGone()
+	return call.hasOlder() || c.place.waiting.Load() && c.mayBeGone()
 }
 
 // KeepWaiting records that the store has not responded to the request, and reports whether the request may go on
 // waiting.
 func (call *Call) KeepWaiting() bool {
-	call.c.s.waiting.noteOutage()
+	call.waitQueue().noteOutage()
 	return call.timeLeft() > 0
 }
 
@@ -113,9 +113,7 @@ func (call *Call) timeLeft() time.Duration {
 	if call.responded || c.broken != nil {
 		return 0
 	}
-	if c.s.waiting.put(c, call.arrival) {
-		c.wakeReader()
-	}
+	call.joinWaitQueue()
 	if c.Closing() || c.mayBeGone() {
 		return 0
 	}
@@ -127,11 +125,11 @@ func (call *Call) timeLeft() time.Duration {
 func (call *Call) Await(recovery func() <-chan struct{}) bool {
 	c := call.c
 	var recovered <-chan struct{}
-	if c.s.waiting.outageEnd().IsZero() {
+	if call.waitQueue().outageEnd().IsZero() {
 		recovered = recovery()
 	}
 	for left := call.timeLeft(); left > 0; left = call.timeLeft() {
-		if recovered == nil && !c.s.waiting.hasOlder(c, call.arrival) {
+		if recovered == nil && !call.hasOlder() {
 			return true
 		}
 		select {

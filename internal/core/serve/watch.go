@@ -49,9 +49,7 @@ const chunkCost = 64
 func (c *Conn) Suspend() (interrupted <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.place.waiting.Load() {
-		c.s.waiting.put(c, time.Time{}) // A blocking request must not hold back other connections.
-	}
+	c.leaveWaitQueue() // A blocking request must not hold back other connections.
 	c.watch.suspended, c.watch.interrupted = true, make(chan struct{})
 	return c.watch.interrupted
 }
