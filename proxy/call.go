@@ -65,13 +65,18 @@ func (c *call) finish(r store.Result) {
 }
 
 // refuse fails the request with the status Disconnected, and counts the failure in the proxy's statistics. It is used
-// when no server can serve the request, or when the outcome of a write is unknown.
+// when no server can serve the request, or when the outcome of a write is unknown. A blocked proxy has no
+// servers, and fails the request with Denied instead.
 func (c *call) refuse() {
 	if c.outcomeUnknown {
 		c.p.unknown.Add(1)
 	} else {
 		c.p.refused.Add(1)
 		c.resend.MarkUnsent()
+		if c.p.blocked.Load() {
+			c.fail(wire.Denied)
+			return
+		}
 	}
 	c.fail(wire.Disconnected)
 }

@@ -36,6 +36,8 @@ type Config struct {
 	// MaxInFlight is the maximum number of requests in flight to one server. Further requests fail immediately with
 	// Disconnected.
 	MaxInFlight int
+	// Version is the program's version, which "dc_admin clients" shows.
+	Version string
 	// Logger receives messages about changes in the servers' states. By default nothing is logged.
 	Logger *slog.Logger
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -16,6 +17,8 @@ type Status struct {
 	// ClusterID identifies the cluster that the proxy stays with. It is empty while the proxy uses standalone nodes or
 	// servers without a cluster ID.
 	ClusterID string `json:"cluster_id,omitempty"`
+	// Denied reports whether the cluster's access rules refuse all requests of the proxy.
+	Denied bool `json:"denied,omitempty"`
 }
 
 // A ServerStatus is the state of one server.
@@ -36,6 +39,7 @@ func (p *Proxy) Status() Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	current := p.current.Load()
+	s.Denied = current != nil && access.Standing(current.standing.Load()) == access.Refused
 	s.ClusterID = p.home.group.String()
 	for _, u := range p.upstreams {
 		one := ServerStatus{Name: u.server.Name, State: u.state, Since: u.since, ClusterID: u.cluster.ID.String()}

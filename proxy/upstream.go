@@ -47,6 +47,9 @@ type upstream struct {
 // failure, because the first failure is retried immediately.
 const initialBackoff = 50 * time.Millisecond
 
+// blockedFailures selects the backoff of a blocked proxy, so that it notices the end of the block within a second.
+const blockedFailures = 5
+
 var (
 	errSilent   = errors.New("no response to requests or pings")
 	errReplaced = errors.New("connection closed because it is no longer in use")
@@ -65,6 +68,9 @@ func (u *upstream) run() {
 				_ = l.conn.Close()
 			}
 			return
+		case err == errBlocked:
+			u.p.markConnectFailed(u, err)
+			failures = blockedFailures
 		case err != nil:
 			if u.server.Explain != nil {
 				err = u.server.Explain(u.ctx, err)
@@ -124,6 +130,9 @@ func (u *upstream) connect(ctx context.Context, within time.Duration) (*link, er
 	}
 	l := newLink(u, conn)
 	l.cluster, _ = l.noteHint(hint)
+	if err := l.introduce(); err != nil {
+		return nil, err
+	}
 	return l, nil
 }
 

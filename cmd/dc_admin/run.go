@@ -73,7 +73,7 @@ func commands() []*command {
 		transferCommand(), compactCommand(), verifyCommand(), backupCommand(), restoreCommand(), flushCommand(),
 		listCommand(), getCommand(), haveCommand(), removeSessionCommand(), recordsCommand(), watchCommand(),
 		convertCommand(), recoverCommand(), rejoinCommand(), certsCommand(), sealKeyCommand(), ticketsCommand(),
-		accessCommand(), completionCommand(), versionCommand()}
+		accessCommand(), clientsCommand(), completionCommand(), versionCommand()}
 }
 
 // A call holds the state of one dc_admin invocation: its flags, arguments, output streams and admin client.

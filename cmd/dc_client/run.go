@@ -179,7 +179,7 @@ func (s *service) open(ctx context.Context) (err error) {
 	looked, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	cfg := proxy.Config{Servers: s.names.Servers(looked), KeepOrder: s.opts.keepOrder, Timeout: s.opts.timeout,
-		Retry: s.opts.retry, Logger: s.log}
+		Retry: s.opts.retry, Version: config.Release(), Logger: s.log}
 	if s.proxy, err = proxy.New(cfg); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/fair"
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/core/hub"
 	"github.com/distcache/distcache/internal/core/keyspace"
@@ -306,22 +307,26 @@ func (w *blockedCall) AppendFailure(dst []byte) []byte { return w.call.AppendTim
 type blockedCalls struct {
 	mu       sync.Mutex
 	byClient map[int64]*blockedCall
-	bytes    int // the total memory that the commands hold of the budget's pool for requests
+	// count has one unit per command, and bytes the memory that the commands hold of the budget's pool for requests.
+	count, bytes fair.Quota
 }
 
 // add registers w. It returns false if that would exceed the limits for blocked commands.
 func (b *blockedCalls) add(w *blockedCall) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.byClient) >= w.s.Limits().MaxRequests/blockedDivisor ||
-		b.bytes+w.requestBytes > w.client.conn.Budget().Requests.Limit()/blockedMemoryDivisor {
+	memory := w.client.conn.Budget()
+	if !b.count.Claim(memory.Holder, 1, w.s.Limits().MaxRequests/blockedDivisor) {
 		return false
 	}
+	if !b.bytes.Claim(memory.Holder, w.requestBytes, memory.Requests.Limit()/blockedMemoryDivisor) {
+		b.count.Give(memory.Holder, 1)
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	if b.byClient == nil {
 		b.byClient = make(map[int64]*blockedCall)
 	}
 	b.byClient[w.client.id] = w
-	b.bytes += w.requestBytes
 	return true
 }
 
@@ -332,7 +337,8 @@ func (b *blockedCalls) remove(w *blockedCall) {
 	if b.byClient[w.client.id] == w {
 		delete(b.byClient, w.client.id)
 	}
-	b.bytes -= w.requestBytes
+	b.count.Give(w.client.conn.Budget().Holder, 1)
+	b.bytes.Give(w.client.conn.Budget().Holder, w.requestBytes)
 }
 
 // unblock executes CLIENT UNBLOCK client-id [TIMEOUT | ERROR], which ends another client's blocking command.

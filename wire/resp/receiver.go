@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/base/fair"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
@@ -116,20 +116,30 @@ func feedRefusal(err error) reply.Static {
 
 // A quota limits long-lived state, such as subscriptions, to a quarter of the memory budget's Requests pool. The rest
 // remains for commands.
-type quota struct{ used atomic.Int64 }
+type quota struct{ fair.Quota }
 
-// take charges n bytes to the budget b, without waiting. It reports whether the memory was available.
+// take charges n bytes to the connection's budget b, without waiting. It reports whether the memory was available, or
+// could be taken from a name that holds more.
 func (q *quota) take(b *budget.Budget, n int) bool {
-	if q.used.Add(int64(n)) <= int64(b.Requests.Limit()/4) && b.Requests.TryTake(n) {
-		return true
+	return q.Claim(b.Holder, n, b.Requests.Limit()/4) && q.charge(b, n)
+}
+
+// takeFree is like take, but disconnects nobody if the quota is used up.
+func (q *quota) takeFree(b *budget.Budget, n int) bool {
+	return q.Take(b.Holder, n, b.Requests.Limit()/4) && q.charge(b, n)
+}
+
+func (q *quota) charge(b *budget.Budget, n int) bool {
+	ok := b.Requests.TryTake(n)
+	if !ok {
+		q.Give(b.Holder, n)
 	}
-	q.used.Add(-int64(n))
-	return false
+	return ok
 }
 
 // give returns n bytes to the budget b.
 func (q *quota) give(b *budget.Budget, n int) {
-	q.used.Add(-int64(n))
+	q.Give(b.Holder, n)
 	b.Requests.Give(n)
 }
 

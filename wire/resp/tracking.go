@@ -209,7 +209,7 @@ func (t *trackingTable) remember(tr *tracker, key string) {
 		return
 	}
 	const maxEvictions = 32 // enough to make room for the longest key
-	for evictions := 0; !t.memory.take(tr.budget(), trackedKeyCost+len(key)); evictions++ {
+	for evictions := 0; !t.memory.takeFree(tr.budget(), trackedKeyCost+len(key)); evictions++ {
 		if evictions == maxEvictions || !t.evict() {
 			tr.invalidate(key)
 			return

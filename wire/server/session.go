@@ -31,6 +31,9 @@ type session struct {
 	watches atomic.Int32 // number of WATCH requests that are executing
 	losses  losses
 
+	handshakeStep int         // the index of the next request in proxyHandshake
+	oldProxy      atomic.Bool // whether the client is a proxy with the version access.OldProxy
+
 	// farewellUID is 0 unless the client has asked to be notified of a shutdown. Otherwise it is the UID of that
 	// request plus 1. The server sends the notice as a second response to that request.
 	farewellUID atomic.Uint64
@@ -85,6 +88,7 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 		return 0, err
 	}
 	s := sess.s
+	sess.followHandshake(&m)
 	sess.current.uid, sess.current.op = m.UID, m.Op
 	sess.current.id, sess.current.arrival = wire.Identity{}, sess.conn.Arrival()
 	if m.Op == wire.OpHave && string(m.Payload) == wire.Farewell {
@@ -97,7 +101,9 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 		return taken, nil
 	}
 	if m.Op == wire.OpHave && s.store.Guide != nil && string(m.Payload) == wire.WhomToAsk {
-		sess.conn.Answer(s.leaderHintFor(m.UID))
+		hint := s.leaderHintFor(m.UID)
+		hint.standing = sess.conn.Client().Standing()
+		sess.conn.Answer(hint)
 		return taken, nil
 	}
 	if err = sess.handle(&m); err == nil {

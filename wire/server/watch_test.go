@@ -20,10 +20,13 @@ import (
 )
 
 // startPiped starts a server for cfg, and returns it with a client that is connected through an in-memory pipe.
-func startPiped(t *testing.T, cfg server.Config) (*server.Server, *wireclient.Client) {
+func startPiped(t *testing.T, cfg server.Config, memory ...*budget.Budget) (*server.Server, *wireclient.Client) {
 	s, err := server.New(cfg)
 	testutil.OK(t, err)
 	t.Cleanup(func() { s.Close() })
+	for _, b := range memory {
+		serve.SetBudget(s.Server, b)
+	}
 	c, err := wireclient.Dial("", wireclient.WithDialer(func(context.Context) (net.Conn, error) {
 		a, b := net.Pipe()
 		go s.ServeConn(b)
@@ -97,9 +100,7 @@ func TestWaitingWatches(t *testing.T) {
 func TestLargeWatchResponseNeedsBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, b, all := newMemory(t), budget.New(32<<20), []wire.Filter{storetest.AllEvents}
-		s, c := startPiped(t, server.Config{Store: m})
-		synctest.Wait()
-		serve.SetBudget(s.Server, b)
+		_, c := startPiped(t, server.Config{Store: m}, b)
 		testutil.OK(t, b.Work.Take(t.Context(), b.Work.Limit()))
 		start, large := storetest.Now(t, c), strings.Repeat("x", wire.MaxSmallEventBytes)
 		testutil.OK(t, store.Publish(t.Context(), m, "small", nil))

@@ -23,7 +23,6 @@ func authorize(r *http.Request) *Error {
 	if local != nil && local.Network() == "unix" {
 		return nil
 	}
-	reading := r.Method == http.MethodGet || r.Method == http.MethodHead
 	// Refuse cross-origin requests, to prevent cross-site request forgery. A browser presents the admin's certificate
 	// even when another site's page makes the request.
 	if err := http.NewCrossOriginProtection().Check(r); err != nil {
@@ -34,7 +33,7 @@ func authorize(r *http.Request) *Error {
 		switch {
 		case err != nil:
 			return &Error{Code: http.StatusForbidden, Message: err.Error()}
-		case reading, id.Role == tlsconf.Admin, id.Role == tlsconf.Node:
+		case isReading(r), id.Role == tlsconf.Admin, id.Role == tlsconf.Node:
 			return nil
 		}
 		return &Error{
@@ -43,7 +42,7 @@ func authorize(r *http.Request) *Error {
 			Hint:    "Changes require an admin certificate. Create one with \"dc_admin certs new DIR admin NAME\".",
 		}
 	}
-	if reading {
+	if isReading(r) {
 		return nil
 	}
 	return &Error{
@@ -52,6 +51,10 @@ func authorize(r *http.Request) *Error {
 		Hint: "On the node itself, connect to its admin socket: UNIX:<its data directory>/admin.sock. From " +
 			"elsewhere, connect to TLS:HOST:PORT with an admin certificate.",
 	}
+}
+
+func isReading(r *http.Request) bool {
+	return r.Method == http.MethodGet || r.Method == http.MethodHead
 }
 
 // clientIdentity describes the sender of r for the audit log: the identity in its TLS certificate, or its UID and PID

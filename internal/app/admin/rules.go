@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/app/httpd"
-	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
@@ -18,7 +18,7 @@ const accessPath = "/v1/access"
 
 // An AccessRequest is the body of POST /v1/access, which shows or changes the cluster's access rules.
 type AccessRequest struct {
-	// Do is "list", "allow", "remove", "block", "unblock", "default" or "reset".
+	// Do is "list", "allow", "remove", "block", "unblock", "default", "reset" or "clients".
 	Do string `json:"do"`
 	// Name is the name in a certificate, or a pattern such as "shop-*". For "default", it is "all" or "none".
 	Name string      `json:"name,omitempty"`
@@ -38,6 +38,9 @@ type Access struct {
 	Replaced *access.Rule `json:"replaced,omitempty"`
 	// Unnamed lists this node's client listeners that have neither certificates nor a name.
 	Unnamed []string `json:"unnamed_listeners,omitempty"`
+	// Clients lists the cluster's clients, except those of the nodes in Missing. Only "clients" sets these fields.
+	Clients []access.Usage `json:"clients,omitempty"`
+	Missing []string       `json:"missing_nodes,omitempty"`
 }
 
 // HandleAccess registers the route for the access rules, and makes the server refuse blocked certificates. The list
@@ -67,6 +70,9 @@ func (req *AccessRequest) execute(ctx context.Context, g *access.Guard, by strin
 	case g == nil:
 		return nil, errors.New("a server with -memory has no access rules")
 	case req.Do == "list":
+		return g.Policy(ctx)
+	case req.Do == "clients":
+		result.Clients, result.Missing = g.Usage(ctx)
 		return g.Policy(ctx)
 	case req.Do == "reset":
 		return g.Reset(ctx)
@@ -138,28 +144,29 @@ func certificateName(r *http.Request) string {
 	return id.Name
 }
 
-// refuseBlocked returns the error to respond with if the certificate with the given name is blocked, or may be.
-func (s *Server) refuseBlocked(name string) *Error {
-	switch blocked, err := s.guard.Blocks(name); {
+// refuseBlocked returns the error to respond with if the certificate of client, which has sent r, is blocked or may be.
+//
+// A node that cannot confirm the rules may have missed a block. So that an outage can be observed, it still serves
+// health checks and metrics, and also its status if the cluster had no rules before the outage.
+func (s *Server) refuseBlocked(r *http.Request, client *access.Client) *Error {
+	var unconfirmed error
+	if !httpd.IsMonitoringPath(r.URL.Path) && !(isReading(r) && s.guard.HasNoRules()) {
+		ctx, cancel := context.WithTimeout(r.Context(), confirmTimeout)
+		defer cancel()
+		if _, err := s.guard.Await(ctx); err != nil {
+			unconfirmed = errors.New("this node has no leader, so it cannot confirm that your certificate is not blocked")
+		}
+	}
+	blocked, err := client.Blocked()
+	switch err = cmp.Or(err, unconfirmed); {
 	case err != nil:
 		return &Error{Code: http.StatusServiceUnavailable, Message: err.Error(),
 			Hint: "Connect to the node's admin socket, which needs no certificate."}
 	case blocked:
-		return &Error{Code: http.StatusForbidden, Message: "the certificate " + name + " is blocked",
+		return &Error{Code: http.StatusForbidden, Message: "the certificate " + client.Name() + " is blocked",
 			Hint: "An administrator can lift the block with \"dc_admin access unblock\"."}
 	}
 	return nil
-}
-
-// disconnectIfBlocked closes the connection of r if its certificate is blocked while the request runs, as a backup or a
-// watch may for a long time. It returns when ctx is done.
-func (s *Server) disconnectIfBlocked(ctx context.Context, r *http.Request) {
-	for wait.For(ctx, access.Lease/2) {
-		if blocked, _ := s.guard.Blocks(certificateName(r)); blocked && ctx.Err() == nil {
-			httpd.Conn(ctx).Close()
-			return
-		}
-	}
 }
 
 // Access sends req, and returns the cluster's access rules as they are afterwards.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/httpd"
+	"github.com/distcache/distcache/internal/base/fair"
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
@@ -24,6 +25,7 @@ const (
 	readTimeout     = 10 * time.Second // timeout of a read-only request
 	changeTimeout   = time.Minute      // timeout of a change to the cluster
 	compactTimeout  = time.Hour        // timeout of a compaction, backup or restore
+	confirmTimeout  = 5 * time.Second  // how long a request waits for the node to confirm the access rules
 	responseTimeout = 5 * time.Second  // timeout for sending a response
 )
 
@@ -92,16 +94,15 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		respondError(w, e)
 		return
 	}
-	if name := certificateName(r); name != "" && s.guard != nil {
-		if e := s.refuseBlocked(name); e != nil {
+	if nc := httpd.Conn(r.Context()); certificateName(r) != "" && s.guard != nil {
+		client := s.guard.Client(nc, nil)
+		defer client.Close()
+		if e := s.refuseBlocked(r, client); e != nil {
+			w.Header().Set("Connection", "close")
 			respondError(w, e)
 			return
 		}
-		ctx, cancel := context.WithCancel(r.Context())
-		var watcher sync.WaitGroup
-		watcher.Go(func() { s.disconnectIfBlocked(ctx, r) })
-		defer watcher.Wait()
-		defer cancel()
+		client.OnBlock(func() { fair.CloseAbruptly(nc) }) // A backup or a watch may run for a long time.
 	}
 	if r.URL.Path != restorePath {
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/distcache/distcache/internal/base/fair"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
 // maxConns is the maximum number of open connections per Server. At the limit, a new connection evicts an existing one
@@ -22,7 +23,7 @@ type connTracker struct {
 	mu    sync.Mutex
 	conns map[net.Conn]*trackedConn
 	idle  fair.Conns[*trackedConn] // connections with no request in flight, which may be evicted
-	busy  int
+	busy  fair.Quota               // the requests in flight, by the name in the client's certificate
 }
 
 // A trackedConn is an open connection in a connTracker.
@@ -83,28 +84,37 @@ func Conn(ctx context.Context) net.Conn {
 }
 
 // begin marks r as in flight until the returned end function is called. It returns false if too many requests are in
-// flight.
+// flight, and no other name has more of them. A monitoring request is served even then, but may be evicted.
 func (p *connTracker) begin(r *http.Request) (end func(), ok bool) {
 	c, _ := r.Context().Value(connKey{}).(*trackedConn)
+	h := &fair.Holder{Evict: func() {}}
+	if c != nil {
+		h.Evict = func() { fair.CloseAbruptly(c.nc) }
+	}
+	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
+		id, _ := tlsconf.IdentityOf(r.TLS.PeerCertificates[0])
+		h.Name, h.Privileged = id.Name, id.Role == tlsconf.Admin || id.Role == tlsconf.Node
+	} else if c != nil && c.nc.LocalAddr().Network() == "unix" {
+		h.Name, h.Privileged = "(local)", true
+	}
+	if !p.busy.Claim(h, 1, maxBusy) {
+		return func() {}, IsMonitoringPath(r.URL.Path)
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.busy >= maxBusy && !isMonitoringPath(r.URL.Path) {
-		return nil, false
-	}
-	p.busy++
 	p.idle.Remove(c)
 	return func() {
+		p.busy.Give(h, 1)
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.busy--
 		if c != nil && p.conns[c.nc] == c {
 			p.idle.Add(c, c.nc.RemoteAddr())
 		}
 	}, true
 }
 
-// isMonitoringPath reports whether path is a health check or metrics endpoint. These are exempt from the request limit.
-func isMonitoringPath(path string) bool {
+// IsMonitoringPath reports whether path is a health check or metrics endpoint. These are exempt from the request limit.
+func IsMonitoringPath(path string) bool {
 	return path == "/healthz" || path == "/readyz" || path == "/metrics"
 }
 

@@ -81,15 +81,16 @@ func TestManyIdleConnections(t *testing.T) {
 }
 
 // TestManyRequests checks that at the limit of concurrent requests, the server rejects new requests but still serves
-// health checks and metrics.
+// health checks, metrics and the local socket.
 func TestManyRequests(t *testing.T) {
 	begun, end := make(chan struct{}, 2*maxConns), make(chan struct{})
-	at := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	all := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/long" {
 			begun <- struct{}{}
 			<-end
 		}
-	}))["tcp"]
+	}))
+	at := all["tcp"]
 	ended := make(chan string, maxBusy)
 	for range maxBusy {
 		go func() {
@@ -107,8 +108,14 @@ func TestManyRequests(t *testing.T) {
 			t.Errorf("%s: %d, %v; want %d", path, code, err, want)
 		}
 	}
+	if code, err := get(t, "unix", all["unix"], "/v1/status"); err != nil || code != http.StatusOK {
+		t.Fatalf("on the local socket: %d, %v", code, err)
+	}
+	if got := <-ended; strings.HasPrefix(got, "200") {
+		t.Errorf("the request that made room for the local request got %s", got)
+	}
 	close(end)
-	for range maxBusy {
+	for range maxBusy - 1 {
 		if got := <-ended; !strings.HasPrefix(got, "200") {
 			t.Errorf("in-flight request: got %s, want 200", got)
 		}

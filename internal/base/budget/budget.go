@@ -15,9 +15,15 @@
 //     state.
 //  5. A wait lasts at most half of the time until the request's deadline. This leaves time to execute or refuse the
 //     request.
+//  6. Memory is accounted to the client's name. A request that would otherwise fail overtakes the others, and takes the
+//     memory from a name that holds more ([fair.Quota.Claim]). The limit is exceeded until that name has let go of it.
 package budget
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/distcache/distcache/internal/base/fair"
+)
 
 // Allowance is how many bytes of memory each request may use even if the budget is exhausted.
 const Allowance = 64 << 10
@@ -37,13 +43,21 @@ type Budget struct {
 	// Requests is the pool for the arguments of received requests, including requests queued in a transaction.
 	Requests *Pool
 	// Work is the pool for executing requests: values read and written, scratch space, scripts and replies.
-	Work *Pool
+	Work   *Pool
+	Holder *fair.Holder // Holder is the connection to which the pools account their memory, or nil.
 }
 
 // New returns a budget of size bytes.
 func New(size int) *Budget {
 	input, requests := size/10, size/4
-	return &Budget{Input: NewPool(input), Requests: NewPool(requests), Work: NewPool(size - input - requests)}
+	b := &Budget{Input: NewPool(input), Requests: NewPool(requests), Work: NewPool(size - input - requests)}
+	b.Requests.leasesClaim = true
+	return b
+}
+
+// For returns the same budget as seen by the connection h. Memory must be returned through the Budget that gave it.
+func (b *Budget) For(h *fair.Holder) *Budget {
+	return &Budget{&Pool{b.Input.sharedPool, h}, &Pool{b.Requests.sharedPool, h}, &Pool{b.Work.sharedPool, h}, h}
 }
 
 // Used returns the number of bytes in use in all three pools.

@@ -33,7 +33,7 @@ func (l *Lease) growPool(n int) error {
 	total := l.used + n
 	// Take some extra memory, so that a series of small charges rarely locks the pool.
 	held := total + min(Allowance, l.pool.limit-total)
-	if !l.pool.try(held-l.held, held, &l.ticket) {
+	if !l.pool.try(held-l.held, held, &l.ticket) && !(l.pool.leasesClaim && l.pool.claim(held-l.held)) {
 		l.wanted = max(l.wanted, total)
 		return ErrBusy
 	}

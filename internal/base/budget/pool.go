@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/fair"
 )
 
 // overtakingShare sets which requests may skip the queue for memory: those that need at most 1/overtakingShare of the
@@ -14,32 +16,35 @@ const overtakingShare = 64
 
 // A Pool is a number of bytes that concurrent requests share. All methods may be called concurrently.
 type Pool struct {
-	limit int
+	*sharedPool
+	holder *fair.Holder // the connection to which this Pool accounts the bytes, or nil; see Budget.For
+}
+
+type sharedPool struct {
+	limit       int
+	leasesClaim bool // whether Lease.Grow is like TryTake, because the leases on this pool never wait
+	taken       fair.Quota
 
 	mu      sync.Mutex
-	used    int
 	tickets uint64    // the last sequence number given to a request; orders requests by age
 	waiters []*waiter // the requests that are waiting for memory, oldest first
 }
 
 type waiter struct {
+	holder  *fair.Holder
 	ticket  uint64
 	size    int
 	granted chan struct{}
 }
 
 // NewPool returns a pool of limit bytes.
-func NewPool(limit int) *Pool { return &Pool{limit: limit} }
+func NewPool(limit int) *Pool { return &Pool{sharedPool: &sharedPool{limit: limit}} }
 
 // Limit returns the size of the pool.
 func (p *Pool) Limit() int { return p.limit }
 
 // Used returns the number of bytes that are taken.
-func (p *Pool) Used() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.used
-}
+func (p *Pool) Used() int { return p.taken.Used() }
 
 // Waiting returns the number of requests that wait for memory.
 func (p *Pool) Waiting() int {
@@ -64,11 +69,11 @@ func (p *Pool) Take(ctx context.Context, n int) error {
 	return p.wait(ctx, n, ticket)
 }
 
-// TryTake takes n bytes from the pool if they are free now, and reports whether it did. It never blocks, so the caller
-// may already hold memory of this pool. The caller must return the bytes with [Pool.Give].
+// TryTake takes n bytes that are free now or belong to a name that holds more, and reports whether it did. It never
+// blocks, so the caller may already hold memory of this pool. The caller must return the bytes with [Pool.Give].
 func (p *Pool) TryTake(n int) bool {
 	var ticket uint64
-	return p.try(n, n, &ticket)
+	return p.try(n, n, &ticket) || p.claim(n)
 }
 
 // Give returns to the pool n bytes that were obtained from [Pool.Take], [Pool.TryTake] or [Lease.Detach].
@@ -78,7 +83,7 @@ func (p *Pool) Give(n int) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.used -= n
+	p.taken.Give(p.holder, n)
 	p.grant()
 }
 
@@ -93,15 +98,14 @@ func (p *Pool) try(n, total int, ticket *uint64) bool {
 		*ticket = p.tickets
 	}
 	behind := len(p.waiters) > 0 && p.waiters[0].ticket < *ticket && total > p.limit/overtakingShare
-	if behind || n > p.limit-p.used {
-		return false
-	}
-	p.used += n
-	return true
+	return !behind && p.taken.Take(p.holder, n, p.limit)
 }
 
+// claim takes n bytes ahead of all waiters, if necessary from a name that holds more. It reports whether it succeeded.
+func (p *Pool) claim(n int) bool { return p.holder != nil && p.taken.Claim(p.holder, n, p.limit) }
+
 // wait blocks until all older waiters have been served and n bytes are free, and takes those bytes. It returns ErrBusy
-// if ctx is canceled or half of the time until ctx's deadline has passed.
+// if ctx is canceled or half of the time until ctx's deadline has passed, and the bytes cannot be claimed then.
 func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -111,7 +115,7 @@ func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
 	if ctx.Err() != nil {
 		return ErrBusy
 	}
-	w := &waiter{ticket: ticket, size: n, granted: make(chan struct{})}
+	w := &waiter{holder: p.holder, ticket: ticket, size: n, granted: make(chan struct{})}
 	p.mu.Lock()
 	at, _ := slices.BinarySearchFunc(p.waiters, w, func(a, b *waiter) int { return cmp.Compare(a.ticket, b.ticket) })
 	p.waiters = slices.Insert(p.waiters, at, w)
@@ -129,14 +133,16 @@ func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
 		return nil
 	}
 	p.waiters = slices.Delete(p.waiters, at, at+1)
-	p.grant()
+	defer p.grant()
+	if ctx.Err() == context.DeadlineExceeded && p.claim(n) {
+		return nil
+	}
 	return ErrBusy
 }
 
 // grant serves the oldest waiters for which there is memory. The caller holds mu.
 func (p *Pool) grant() {
-	for len(p.waiters) > 0 && p.waiters[0].size <= p.limit-p.used {
-		p.used += p.waiters[0].size
+	for len(p.waiters) > 0 && p.taken.Take(p.waiters[0].holder, p.waiters[0].size, p.limit) {
 		close(p.waiters[0].granted)
 		p.waiters = slices.Delete(p.waiters, 0, 1)
 	}

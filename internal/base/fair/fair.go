@@ -1,7 +1,7 @@
 // Package fair shares limited resources fairly among clients. When there are too many connections, [Conns] chooses the
 // connection to close: the oldest one from the address that has the most. So a machine that floods the server with
-// connections cannot lock out other machines. The package also defines [Large], the size above which requests are
-// queued separately.
+// connections cannot lock out other machines. Once a client is authenticated, a [Quota] does the same by its name. The
+// package also defines [Large], the size above which requests are queued separately.
 package fair
 
 import (

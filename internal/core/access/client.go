@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"
@@ -14,18 +15,24 @@ import (
 // A Client is the client on one connection. It is safe for concurrent use. A nil *Client, as on a proxy, may do
 // everything.
 type Client struct {
-	guard   *Guard
-	name    string // empty if the client has no certificate, and its listener has no name
-	trusted bool   // whether the certificate's role is node or admin, to which only blocks apply
-	rights  atomic.Pointer[Rights]
-	session atomic.Uint64 // the ID of the client session that the client was last found to own
+	guard    *Guard
+	identity // the name is empty if the client has no certificate, and its listener has no name
+	account  *account
+	rights   atomic.Pointer[Rights]
+	session  atomic.Uint64 // the ID of the client session that the client was last found to own
+
+	// Guard.accountsMu guards these fields.
+	opened     time.Time
+	version    string
+	disconnect func()
 }
 
 // NameListener gives a name to the clients that reach listener, a net.Listener or a UDP socket, without a certificate.
 func (g *Guard) NameListener(listener any, name string) { g.listenerNames.Store(listener, name) }
 
 // Client returns the Client on nc, whose TLS handshake, if any, is complete. The client has the name in its
-// certificate, or else the name of listener, if that has one. Client returns nil if g is nil.
+// certificate, or else the name of listener, if that has one. Client returns nil if g is nil. Call
+// [Client.Close] when the connection has closed.
 func (g *Guard) Client(nc net.Conn, listener any) *Client {
 	if g == nil {
 		return nil
@@ -37,11 +44,17 @@ func (g *Guard) Client(nc net.Conn, listener any) *Client {
 	if secure, ok := nc.(interface{ ConnectionState() tls.ConnectionState }); ok {
 		if chain := secure.ConnectionState().PeerCertificates; len(chain) > 0 {
 			if id, err := tlsconf.IdentityOf(chain[0]); err == nil {
-				c.name, c.trusted = id.Name, id.Role == tlsconf.Node || id.Role == tlsconf.Admin
+				c.name, c.role = id.Name, id.Role
 			}
 		}
 	}
+	g.open(c)
 	return c
+}
+
+// Trusted reports whether the client is a node or an administrator, to which only blocks apply.
+func (c *Client) Trusted() bool {
+	return c != nil && (c.role == tlsconf.Node || c.role == tlsconf.Admin)
 }
 
 // Name returns the client's name, which may be empty.

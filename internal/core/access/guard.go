@@ -58,7 +58,9 @@ type Config struct {
 	Local Loader        // Local reads this node's own state, without blocking.
 	// CheckLevel returns an error unless all nodes of the cluster enforce access rules.
 	CheckLevel func(context.Context) error
-	Logger     *slog.Logger
+	// OthersUsage returns the LocalUsage of the other nodes, and the names of the nodes that did not report theirs.
+	OthersUsage func(context.Context) (all []Usage, missing []string)
+	Logger      *slog.Logger
 }
 
 // A Guard keeps a node's copy of the policy current, and logs and counts refusals. It is safe for concurrent use.
@@ -79,6 +81,10 @@ type Guard struct {
 	started  time.Time     // when the latest read began
 	trying   time.Time     // when the first read since the last successful read began
 	progress chan struct{} // closed and replaced when a read ends
+
+	accountsMu sync.Mutex
+	accounts   map[identity]*account // the table of clients; see accounts.go
+	sweeping   bool                  // whether a goroutine calls sweep periodically
 }
 
 // A reading is the result of one read of the policy.
@@ -99,7 +105,8 @@ func (r *reading) leasedAt() time.Time {
 
 // NewGuard returns a Guard, which works until ctx is done. The caller must call [Guard.Close].
 func NewGuard(ctx context.Context, cfg Config) *Guard {
-	g := &Guard{cfg: cfg, log: ratelog.New(cfg.Logger), progress: make(chan struct{})}
+	g := &Guard{cfg: cfg, log: ratelog.New(cfg.Logger), progress: make(chan struct{}),
+		accounts: make(map[identity]*account)}
 	g.ctx, g.cancel = context.WithCancel(ctx)
 	g.Forget()
 	return g
@@ -118,7 +125,9 @@ func (g *Guard) Forget() {
 // Close cancels the reads in flight and waits for them. It may be called more than once.
 func (g *Guard) Close() {
 	g.mu.Lock()
+	g.accountsMu.Lock()
 	g.cancel()
+	g.accountsMu.Unlock()
 	g.mu.Unlock()
 	g.done.Wait()
 }
@@ -251,14 +260,22 @@ func (g *Guard) latest() *Policy {
 	return confirmed.policy
 }
 
-// Blocks reports whether the certificate with the given name is blocked, and if so reports a refusal. It works without
-// a leader.
-func (g *Guard) Blocks(name string) (bool, error) {
-	p, err := g.recent()
-	if err != nil || p.BlockFor(name) == "" {
+// HasNoRules reports whether the leader has confirmed, however long ago, that there are no rules, and the node has seen
+// none since. A node's own state proves nothing: after a restart, it may lack the end of the Raft log.
+func (g *Guard) HasNoRules() bool {
+	local, err := g.LocalPolicy()
+	confirmed := g.confirmed.Load()
+	return err == nil && local.IsZero() && !confirmed.void && confirmed.policy.IsZero()
+}
+
+// Blocked reports whether the client's name is blocked, and if so reports a refusal. Like [Client.Recent], it works
+// without a leader.
+func (c *Client) Blocked() (bool, error) {
+	p, err := c.guard.recent()
+	if err != nil || p.BlockFor(c.name) == "" {
 		return false, err
 	}
-	g.report(name, lacksWhenBlocked)
+	c.report(lacksWhenBlocked)
 	return true, nil
 }
 
@@ -301,10 +318,11 @@ func (g *Guard) Reset(ctx context.Context) (*Policy, error) {
 
 const lacksWhenBlocked = "any access, because it is blocked"
 
-// report counts and logs a refusal of the named client, which lacks the described access.
-func (g *Guard) report(name, lacks string) {
+// report counts and logs a refusal of the client, which lacks the described access.
+func (c *Client) report(lacks string) {
+	g, name := c.guard, cmp.Or(c.name, "(no name)")
 	g.refusals.Add(1)
-	name = cmp.Or(name, "(no name)")
+	c.account.refusals.Add(1)
 	g.log.WarnOf(name+" "+lacks, "request refused by the access rules", "client", name, "lacks", lacks)
 }
 

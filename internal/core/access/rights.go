@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/reservation"
@@ -25,7 +26,7 @@ const (
 
 func (m Mode) String() string { return [...]string{"read", "write"}[m] }
 
-// Rights are what one client may do under one policy. They are immutable. A nil *Rights allows everything.
+// Rights are what one client may do under one policy. They never change. A nil *Rights allows everything.
 //
 // The methods that return an error return nil or [wire.Denied], and report a refusal to the Guard. The methods that
 // return a boolean report nothing.
@@ -37,6 +38,9 @@ type Rights struct {
 	grants  [2]grant // by Mode
 	// scope identifies what the client may read. It is empty if the client is unrestricted.
 	scope string
+	// used and refused record the outcomes of the checks, for Client.Standing. used is like account.used.
+	used    atomic.Uint32
+	refused atomic.Bool
 }
 
 // A grant is a Grant in the form that is quick to check.
@@ -61,7 +65,7 @@ func newRights(c *Client, p *Policy) *Rights {
 		return r
 	}
 	_, rule := p.RuleFor(c.name)
-	if r.all = rule.All || c.trusted; r.all {
+	if r.all = rule.All || c.Trusted(); r.all {
 		return r
 	}
 	r.grants[Write].add(&rule.Write)
@@ -92,7 +96,8 @@ func (r *Rights) refuse(format string, args ...any) error {
 	if !r.blocked {
 		lacks = fmt.Sprintf(format, args...)
 	}
-	r.client.guard.report(r.client.name, lacks)
+	r.refused.Store(true)
+	r.client.report(lacks)
 	return wire.Denied
 }
 
@@ -118,6 +123,7 @@ func (r *Rights) MayUseSessions(m Mode) bool { return r.Unrestricted() || r.gran
 // Sessions checks an access to sessions.
 func (r *Rights) Sessions(m Mode) error {
 	if r.MayUseSessions(m) {
+		r.noteUse(usedSessions)
 		return nil
 	}
 	return r.refuse("%v access to sessions", m)
@@ -139,6 +145,7 @@ func (r *Rights) Readable() uint32 {
 // Database checks an access to the database db as a whole, such as a scan.
 func (r *Rights) Database(db uint8, m Mode) error {
 	if r.MayUseDatabase(db, m) {
+		r.noteUse(1 << (db % wire.Databases))
 		return nil
 	}
 	return r.refuse("%v access to database %d", m, db%wire.Databases)
@@ -193,6 +200,11 @@ func (r *Rights) MayUseRecord(db uint8, key string, m Mode) bool {
 func (r *Rights) Record(db uint8, key string, m Mode) error {
 	switch {
 	case r.MayUseRecord(db, key, m):
+		if db < wire.Databases && isOrdinary(db, key) {
+			r.noteUse(1 << db)
+		} else if strings.HasPrefix(key, internalkey.TicketsPrefix) {
+			r.noteUse(usedTickets)
+		}
 		return nil
 	case isOrdinary(db, key):
 		return r.Database(db, m)
@@ -217,10 +229,12 @@ func modeOf(op store.Op) Mode {
 // maySend reports whether request is allowed, as far as that can be told without reading the store.
 func (r *Rights) maySend(request *store.Request) bool {
 	switch m := modeOf(request.Op); request.Op {
-	case store.Add, store.Get, store.Remove, store.Have:
+	case store.Have: // Proxies check the health of their servers with HAVE, so it does not count as a use.
 		return r.MayUseSessions(m)
+	case store.Add, store.Get, store.Remove:
+		return r.MayUseSessions(m) && r.Sessions(m) == nil
 	case store.Load, store.Put, store.Erase:
-		return !internalkey.Is(request.ID) && r.MayUseDatabase(0, m)
+		return !internalkey.Is(request.ID) && r.MayUseDatabase(0, m) && r.Database(0, m) == nil
 	}
 	return r.Unrestricted()
 }
@@ -280,6 +294,7 @@ func (r *Rights) MayUseChannel(channel string, m Mode) bool {
 // Channel checks an access to channel.
 func (r *Rights) Channel(channel string, m Mode) error {
 	if r.MayUseChannel(channel, m) {
+		r.noteUse(usedChannels)
 		return nil
 	}
 	return r.refuse("%v access to a channel", m)
@@ -300,6 +315,9 @@ func (r *Rights) Sees(kind wire.Kinds, db uint8, key string) bool {
 // match such events, so the caller must select the events with Sees.
 func (r *Rights) Filter(f *wire.Filter) error {
 	records := f.Kinds&^(wire.SessionKinds|wire.Published) != 0
+	if f.Kinds == wire.Published && (r.Unrestricted() || r.mayHear(f)) {
+		r.noteUse(usedChannels)
+	}
 	switch {
 	case r.Unrestricted(), !r.HasAny():
 		return r.Any()

@@ -96,6 +96,7 @@ type Call struct {
 	// inSharedBatch is true if the request has joined a batch with the reads of other connections. The goroutine that
 	// finishes the request must then not wait for its client.
 	inSharedBatch bool
+	overflows     bool // whether the request holds a unit of Server.overflow
 
 	responded      bool
 	timedOutIn     uint64  // the value of Conn.burst when the request got its timeout response
@@ -168,7 +169,7 @@ func (c *Conn) Begin(r Request, key uint64) {
 	if k.kept == nil {
 		k.Keep()
 	}
-	if s.counters.inFlight.Add(1) > int64(s.cfg.MaxRequests) {
+	if s.counters.inFlight.Add(1) > int64(s.cfg.MaxRequests) && !c.takeOverflow(k) {
 		s.counters.inFlight.Add(-1)
 		s.counters.overloaded.Add(1)
 		s.overloadLog.Warn("request refused: too many are in flight", "limit", s.cfg.MaxRequests)
@@ -369,7 +370,7 @@ func (call *Call) HasRoom(n int) bool {
 		return true
 	}
 	call.prepays = call.Prepaid > 0
-	c.s.refund(&call.Prepaid)
+	c.refund(&call.Prepaid)
 	c.calls.deferred = slices.Insert(c.calls.deferred, at, call)
 	call.deadlinePaused = c.s.cfg.Ordered
 	call.split()
@@ -391,7 +392,7 @@ func (c *Conn) reserve(k *Call) bool {
 	}
 	for all := &c.s.counters.untaken; ; {
 		now := all.Load()
-		if now+int64(k.size) > int64(limit) && size+k.size > c.s.fairShare(limit) {
+		if now+int64(k.size) > int64(limit) && size+k.size > c.fairShare(limit) {
 			return false
 		}
 		if all.CompareAndSwap(now, now+int64(k.size)) {
@@ -511,6 +512,9 @@ func (call *Call) finish(a Answer, served bool) {
 	c.mu.Unlock()
 	putBuffer(call.kept)
 	s.counters.inFlight.Add(-1)
+	if call.overflows {
+		s.overflow.Give(&c.holder, 1)
+	}
 	if after != nil {
 		after.begin()
 	}

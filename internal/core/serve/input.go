@@ -149,7 +149,7 @@ func (in *inbox) grow(c *Conn) error {
 	for {
 		before := s.counters.unfinished.Load()
 		after := before + int64(size-in.large)
-		if after > int64(s.cfg.MaxHeld) && size > s.fairShare(s.cfg.MaxHeld) {
+		if after > int64(s.cfg.MaxHeld) && size > c.fairShare(s.cfg.MaxHeld) {
 			return in.awaitInput(c)
 		}
 		if s.counters.unfinished.CompareAndSwap(before, after) {
@@ -185,7 +185,7 @@ func (in *inbox) release(c *Conn) {
 	}
 	c.s.counters.unfinished.Add(-int64(in.large))
 	if in.borrowed > 0 {
-		c.s.budget.Input.Give(in.borrowed)
+		c.budget.Input.Give(in.borrowed)
 		in.borrowed = 0
 	}
 	in.small, in.buf, in.from, in.to, in.large = nil, nil, 0, 0, 0

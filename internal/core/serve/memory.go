@@ -39,8 +39,8 @@ func NewBudget(l Limits) *budget.Budget {
 // function and not a method, because public types embed Server and would expose the method.
 func SetBudget(s *Server, b *budget.Budget) { s.budget = b }
 
-// Budget returns the server's budget, or nil if it has none.
-func (c *Conn) Budget() *budget.Budget { return c.s.budget }
+// Budget returns the server's budget, which accounts memory to this connection, or nil if the server has none.
+func (c *Conn) Budget() *budget.Budget { return c.budget }
 
 // Admit takes n bytes of memory from pool for the request that Session.Next is parsing. It blocks until the memory is
 // free or the wait times out, and returns the error of [budget.Pool.Take].
@@ -84,8 +84,8 @@ func (in *inbox) awaitInput(c *Conn) error {
 		case <-ctx.Done():
 		}
 	}()
-	began, n := time.Now(), min(s.cfg.MaxMessage, s.budget.Input.Limit())
-	err := s.budget.Input.Take(ctx, n)
+	began, n := time.Now(), min(s.cfg.MaxMessage, c.budget.Input.Limit())
+	err := c.budget.Input.Take(ctx, n)
 	// The wait for memory does not count toward the client's MessageTimeout.
 	c.setReadDeadline(time.Now().Add(in.timeLeft))
 	in.timeLeft += time.Since(began)
@@ -120,7 +120,7 @@ func (c *Conn) AnswerPrepaid(a Answer, prepaid int) {
 	switch {
 	case c.broken != nil, c.hungUp:
 		a.AppendAnswer(nil) // Encode the response and discard it, because encoding may update statistics.
-		c.s.refund(&prepaid)
+		c.refund(&prepaid)
 	case c.s.cfg.Ordered && c.calls.list.First() != nil:
 		k := &Call{c: c}
 		c.calls.list.Push(k)
@@ -137,9 +137,9 @@ func (c *Conn) AnswerPrepaid(a Answer, prepaid int) {
 
 // refund returns *prepaid bytes, which were taken in advance for a response, to the server's memory budget. It then
 // sets *prepaid to 0.
-func (s *Server) refund(prepaid *int) {
+func (c *Conn) refund(prepaid *int) {
 	if *prepaid > 0 {
-		s.budget.Work.Give(*prepaid)
+		c.budget.Work.Give(*prepaid)
 		*prepaid = 0
 	}
 }
@@ -148,7 +148,7 @@ func (s *Server) refund(prepaid *int) {
 // to the server's memory budget. It returns false if n is 0, or if the connection would hold too much of that budget.
 // The caller holds c.mu.
 func (c *Conn) keepPaid(n int) bool {
-	if n == 0 || c.out.paid > 0 && c.out.paid+n > min(maxPaid, c.s.budget.Work.Limit()/4) {
+	if n == 0 || c.out.paid > 0 && c.out.paid+n > min(maxPaid, c.budget.Work.Limit()/4) {
 		return false
 	}
 	c.out.paid += n
@@ -162,6 +162,6 @@ func (c *Conn) releaseOutput(out *[]byte) {
 	paid := min(c.out.paid, len(*out))
 	c.out.paid -= paid
 	c.s.counters.untaken.Add(int64(paid - len(*out)))
-	c.s.refund(&paid)
+	c.refund(&paid)
 	putResponseBuffer(out)
 }

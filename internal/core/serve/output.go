@@ -100,7 +100,7 @@ func (c *Conn) Answer(a Answer) { c.AnswerPrepaid(a, 0) }
 // response back until all earlier requests have their responses. The caller holds c.mu.
 func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 	if k.responded || c.broken != nil || c.hungUp {
-		c.s.refund(&prepaid)
+		c.refund(&prepaid)
 	}
 	if k.responded {
 		return
@@ -146,16 +146,16 @@ func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) {
 	c.out.size += n
 	limit := c.s.cfg.MaxUntaken
 	all := c.s.counters.untaken.Add(int64(n - reserved))
-	if reserved == 0 && all > int64(limit) && c.out.size > c.s.fairShare(limit) {
+	if reserved == 0 && all > int64(limit) && c.out.size > c.fairShare(limit) {
 		if paid := min(prepaid, n); c.keepPaid(paid) {
 			prepaid -= paid
-		} else if c.out.paid == 0 || c.out.size-c.out.paid > c.s.fairShare(limit) {
+		} else if c.out.paid == 0 || c.out.size-c.out.paid > c.fairShare(limit) {
 			c.s.counters.stalled.Add(1)
 			c.logClosed(errOutputBufferLimit, "bytes", c.out.size)
 			c.fail(errOutputBufferLimit)
 		}
 	}
-	c.s.refund(&prepaid)
+	c.refund(&prepaid)
 }
 
 // softOutputLimit returns the total bytes of buffered responses above which the server applies backpressure: three
@@ -164,12 +164,6 @@ func (s *Server) softOutputLimit() int { return s.cfg.MaxUntaken / 4 * 3 }
 
 // overSoftLimit reports whether the server's buffered responses exceed softOutputLimit.
 func (s *Server) overSoftLimit() bool { return s.counters.untaken.Load() > int64(s.softOutputLimit()) }
-
-// fairShare returns the bytes that one connection may use when the server exceeds limit: an equal share of limit, but
-// at least 64 KiB.
-func (s *Server) fairShare(limit int) int {
-	return max(flushSize, limit/int(max(1, s.counters.connections.Load())))
-}
 
 // flush writes the queued responses, or hands them to another goroutine to write. The goroutine that reads the
 // connection calls flush after each read.

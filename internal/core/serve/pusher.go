@@ -94,17 +94,21 @@ func (p *pusher) charge() bool {
 	return true
 }
 
-// shed ends the connections with the largest backlogs, until the remaining pushes fit into the memory budget.
+// shed ends the connections with the largest backlogs, first those of the name that has the most, until the remaining
+// pushes fit into the memory budget.
 func (p *pusher) shed() {
-	backlogs := make(map[*Conn]int64)
+	backlogs, byName := make(map[*Conn]int64), make(map[string]int64)
 	p.s.mu.Lock()
 	for c := range p.s.conns {
 		if n := c.pushes.backlog.Load(); n > 0 {
 			backlogs[c] = n
+			byName[c.holder.Name] += n
 		}
 	}
 	p.s.mu.Unlock()
-	largestFirst := func(a, b *Conn) int { return cmp.Compare(backlogs[b], backlogs[a]) }
+	largestFirst := func(a, b *Conn) int {
+		return cmp.Or(cmp.Compare(byName[b.holder.Name], byName[a.holder.Name]), cmp.Compare(backlogs[b], backlogs[a]))
+	}
 	for _, c := range slices.SortedFunc(maps.Keys(backlogs), largestFirst) {
 		if p.charge() {
 			return

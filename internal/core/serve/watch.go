@@ -134,7 +134,7 @@ func (c *Conn) readBacklog() {
 	s.counters.bytesIn.Add(uint64(n))
 	w.backlog, w.size = append(w.backlog, chunk{bytes.Clone(buf[:n]), time.Now()}), w.size+n+chunkCost
 	all := s.counters.unfinished.Add(int64(n + chunkCost))
-	w.backlogged.Store(w.size >= s.cfg.MaxMessage || all > int64(s.cfg.MaxHeld) && w.size > s.fairShare(s.cfg.MaxHeld))
+	w.backlogged.Store(w.size >= s.cfg.MaxMessage || all > int64(s.cfg.MaxHeld) && w.size > c.fairShare(s.cfg.MaxHeld))
 }
 
 // takeBacklog moves bytes of the backlog's oldest chunk to dst, and returns their number and their time of arrival.

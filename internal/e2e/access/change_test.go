@@ -65,9 +65,15 @@ func TestBlockTakesEffectWithinASecond(t *testing.T) {
 		e := via(s, "blog", follower)
 		blog, shop, raw := openApp(e, "3", "blog:a"), openApp(via(s, "shop", follower), "1", "shop:a"), e.raw()
 		s.block("blog")
-		expect(t, "BRPOP", blog.worker.arrived(), noPerm)
+		if got := blog.worker.arrived(); got != closed || e.proxy != nil {
+			expect(t, "BRPOP", got, noPerm)
+		}
 		expect(t, "SUBSCRIBE", blog.subscriber.arrived(), closed)
 		blog.wantCachesDropped()
+		if e.proxy == nil { // A node closes the connections, and refuses the requests on new connections.
+			expect(t, "idle connection", blog.plain.arrived(), closed)
+			blog.plain, raw = e.connect(), e.raw()
+		}
 		blog.plain.want("GET k3", noPerm)
 		raw.want(scan(3, ""), wire.Denied)
 		for _, command := range []string{"SUBSCRIBE blog:a", "CLIENT TRACKING ON", "BRPOP jobs 0", "PUBLISH blog:a m"} {
@@ -79,8 +85,8 @@ func TestBlockTakesEffectWithinASecond(t *testing.T) {
 		}
 
 		s.block()
-		blog.plain.want("GET k3", "1")
-		raw.want(scan(3, ""), wire.OK)
+		e.connect("SELECT 3").want("GET k3", "1")
+		e.raw().want(scan(3, ""), wire.OK)
 		openApp(e, "3", "blog:a").wantUndisturbed()
 	})
 }

@@ -261,9 +261,9 @@ func TestUnreadableRulesServeNoClient(t *testing.T) {
 		root.want("GET k", "-UNAVAILABLE")
 		root.want("CLIENT LIST", noPerm)
 		s.direct("root").raw().want(load("k"), wire.Disconnected)
-		if _, err := n.AccessGuard().Blocks("admin"); !errors.Is(err, access.ErrUnreadable) ||
+		if _, err := n.AccessGuard().Client(nil, nil).Blocked(); !errors.Is(err, access.ErrUnreadable) ||
 			!strings.Contains(s.log.String(), "dc_admin access reset") {
-			t.Errorf("Blocks: %v; log:\n%s", err, s.log)
+			t.Errorf("Blocked: %v; log:\n%s", err, s.log)
 		}
 		_, err = n.AccessGuard().Reset(s.context())
 		testutil.OK(t, err)

@@ -179,6 +179,7 @@ func TestAdminRoutes(t *testing.T) {
 		}
 	}
 
+	ops := n.connect(n.redis, "ops", "GET k")
 	watch, err := n.request("ops", "POST /v1/watch")
 	testutil.OK(t, err)
 	defer watch.Body.Close()
@@ -199,7 +200,7 @@ func TestAdminRoutes(t *testing.T) {
 			}
 		}
 	}
-	n.connect(n.redis, "ops").want("GET k", noPerm)
+	expect(t, "a blocked administrator's connection", ops.receive(), closed)
 	n.mustRun("access block *")
 	n.want("access unblock *", 0, "no longer blocked") // The socket always works.
 }
@@ -232,7 +233,7 @@ func TestAccessCommand(t *testing.T) {
 	n.want("access allow blog-local -all", 0, "The previous rule allowed: -read-db 3.")
 	n.want("access remove blog-local", 0, "(from blog*)")
 	n.want("access block blog", 0, "blog is blocked.")
-	blog.want("GET k", noPerm)
+	expect(t, "a blocked client's connection", blog.receive(), closed)
 	named.want("GET k", "v")
 	n.want("access list -json", 0, `"blog*"`)
 
@@ -247,7 +248,7 @@ func TestAccessCommand(t *testing.T) {
 	n.want("access remove x", 1, "there is no rule for x")
 	n.want("access unblock x", 1, "there is no block for x")
 	n.want("access reset -yes", 0, "no access rules")
-	blog.want("GET k", "v")
+	n.connect(n.redis, "blog", "SELECT 3").want("GET k", "v")
 }
 
 func TestAccessCommandNeedsLevel12(t *testing.T) {

@@ -196,6 +196,9 @@ func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 			a.opts.Logger.Info("sent new ticket keys to haproxy", "set", t.Set, "keys", pushed)
 		}
 	}
+	if err == nil {
+		err = f.accessError(now)
+	}
 	// Run the reload commands for the new keys immediately, even if they are backing off after an earlier failure.
 	if changed {
 		a.commandsPending, a.retryDelay, a.retryAt = true, 0, time.Time{}

@@ -32,6 +32,7 @@ type Follower struct {
 	// known is true once the store has responded to a poll, so that the Follower knows whether the key set exists.
 	known         bool
 	lastErr       error // lastErr is the error of the last poll, or nil.
+	readOnly      bool  // readOnly is true if the access rules refused the rotation that the last poll attempted.
 	nextPoll      time.Time
 	retryDelay    time.Duration // retryDelay is the current backoff after failed polls.
 	missingLogged bool          // missingLogged is true once the Follower has logged that the key set does not exist.
@@ -75,7 +76,7 @@ func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (ne
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	set, version, err := f.read(ctx, s, now)
-	if err == nil && set != nil && set.Rotate(now) != set {
+	if f.readOnly = false; err == nil && set != nil && set.Rotate(now) != set {
 		read := set
 		set, err = Change(ctx, s, f.name, func(old *Set, _ bool) (*Set, error) {
 			if old == nil {
@@ -84,7 +85,7 @@ func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (ne
 			return old.Rotate(now), nil
 		})
 		if errors.Is(err, wire.Denied) { // this machine may only read the set, and leaves the rotation to others
-			set, err = read, nil
+			set, err, f.readOnly = read, nil, true
 		}
 		version = 0 // force the next poll to fetch the whole set
 	}
@@ -113,6 +114,19 @@ func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (ne
 	look := f.pollInterval()
 	f.nextPoll = now.Add(look - rand.N(look/10+1)) // add jitter, so that agents do not all poll at once
 	return f.nextPoll
+}
+
+// accessError returns an error if the access rules keep the Follower from getting or keeping the shared keys.
+func (f *Follower) accessError(now time.Time) error {
+	switch {
+	case errors.Is(f.lastErr, wire.Denied):
+		return errors.New("the access rules do not let this machine fetch the ticket keys; add -tickets to its rule")
+	// A machine that may rotate the keys adds the next key soon after the last key has begun to encrypt.
+	case f.readOnly && len(f.set.Keys) > 0 && now.Sub(f.set.Keys[len(f.set.Keys)-1].From) > f.set.PropagationTime():
+		return errors.New("the ticket keys are running out, because no machine rotates them and this machine may " +
+			"only read them; use -tickets instead of -read-tickets in the rule of a running proxy")
+	}
+	return nil
 }
 
 // pollInterval returns how often the Follower polls the store.

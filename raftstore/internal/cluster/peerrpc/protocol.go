@@ -26,6 +26,7 @@ import (
 //	OpClock     a clock request, or nothing              the node's clocks, see package replica
 //	OpReadAll   term proof, query for several records    see appendFoundAll
 //	OpCompare   JSON                                     JSON, see package divergence
+//	OpClients   ignored                                  JSON, a list of access.Usage
 //
 // The status code is a wire.Status or one of the Code constants.
 //
@@ -50,6 +51,7 @@ const (
 	OpGranted
 	OpReadAll // OpReadAll reads several records atomically. It requires the cluster format level level.KeyspaceFirst.
 	OpCompare // OpCompare asks a member for hashes of its data. It requires format level level.RunningHash.
+	OpClients // OpClients asks a member for its clients. It requires format level level.Fifth.
 
 	opCount = iota
 )

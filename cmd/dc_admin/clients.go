@@ -1,0 +1,118 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
+)
+
+func clientsCommand() *command {
+	return &command{
+		name:    "clients",
+		summary: "list the clients of the cluster by name, and what they use",
+		about: `Lists each name that is connected to any node, or was during the last minute. VERSION is known for
+proxies. USED shows what the name has used, as the flags of "access allow" that it needs.`,
+		timeout: readTimeout,
+		run:     clients,
+	}
+}
+
+const noName = "(no name)"
+
+func clients(ctx context.Context, c *call) error {
+	if err := c.checkNoOperands("clients"); err != nil {
+		return err
+	}
+	all, err := c.node.Access(ctx, admin.AccessRequest{Do: "clients"})
+	if err != nil {
+		return err
+	}
+	defer c.warnIncomplete(&all)
+	type row struct {
+		access.Usage
+		MayUse string `json:"may_use"`
+	}
+	rows := []row{}
+	for _, u := range all.Clients {
+		pattern, rule := all.RuleFor(u.Name)
+		may := fmt.Sprintf("%s (from %s)", describeRule(rule), cmp.Or(pattern, "the default"))
+		if all.BlockFor(u.Name) != "" {
+			may = "nothing (blocked)"
+		} else if !hasRule(u) {
+			may = "the role " + string(u.Role)
+		}
+		rows = append(rows, row{u, may})
+	}
+	if c.json {
+		return c.printJSON(rows)
+	}
+	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(tw, "NAME\tVERSION\tCONNECTIONS\tREFUSALS\tUSED\tMAY USE")
+	for _, r := range rows {
+		used := append([]string{strings.Join(grantFlags("-", access.Grant{Databases: r.Databases}), " ")}, r.Uses...)
+		fmt.Fprintf(tw, "%s\t%s\t%d\t%d\t%s\t%s\n", sanitize(cmp.Or(r.Name, noName)),
+			orDash(strings.Join(r.Versions, ", ")), r.Connections, r.Refusals,
+			orDash(strings.TrimSpace(strings.Join(used, " -"))), sanitize(r.MayUse))
+	}
+	return tw.Flush()
+}
+
+// hasRule reports whether rules and the default apply to u. Only blocks apply to the other roles.
+func hasRule(u access.Usage) bool { return u.Role == "" || u.Role == tlsconf.Client }
+
+// warnf prints a warning on standard error.
+func (c *call) warnf(format string, args ...any) {
+	fmt.Fprintf(c.stderr, "%s: warning: %s\n", program, sanitize(fmt.Sprintf(format, args...)))
+}
+
+func (c *call) warnIncomplete(all *admin.Access) {
+	if len(all.Missing) > 0 {
+		c.warnf("the clients of %s are unknown: a node does not respond, or the cluster is below level 13.",
+			strings.Join(all.Missing, ", "))
+	}
+}
+
+// warnAboutClients compares req, which has succeeded, with the connected clients, and warns of likely mistakes.
+func (c *call) warnAboutClients(ctx context.Context, req admin.AccessRequest) {
+	all, err := c.node.Access(ctx, admin.AccessRequest{Do: "clients"})
+	if err != nil { // The node is older, or has lost its leader. The change has been made all the same.
+		return
+	}
+	var names, lowerNames, shutOut, old []string
+	for _, u := range all.Clients {
+		names, lowerNames = append(names, u.Name), append(lowerNames, strings.ToLower(u.Name))
+		if pattern, rule := all.RuleFor(u.Name); !hasRule(u) || rule.All || all.BlockFor(u.Name) != "" {
+			continue
+		} else if pattern == "" {
+			shutOut = append(shutOut, cmp.Or(u.Name, noName))
+		}
+		if slices.Contains(u.Versions, access.OldProxy) {
+			old = append(old, cmp.Or(u.Name, noName))
+		}
+	}
+	if len(shutOut) > 0 && (req.Do == "default" || req.Do == "remove") {
+		c.warnf("these connected clients have no rule, and are now shut out: %s.", strings.Join(shutOut, ", "))
+	}
+	pattern := access.Policy{Blocked: []string{req.Name}}
+	matches := func(name string) bool { return pattern.BlockFor(name) != "" }
+	if (req.Do == "allow" || req.Do == "block") && !slices.ContainsFunc(names, matches) {
+		hint := fmt.Sprintf("\"%s clients\" lists their names.", program)
+		if near := config.Nearest(strings.TrimSuffix(req.Name, "*"), lowerNames); near != "" {
+			hint = fmt.Sprintf("Did you mean %s?", names[slices.Index(lowerNames, near)])
+		}
+		c.warnf("%s matches no connected client. %s", req.Name, hint)
+	}
+	if len(old) > 0 {
+		c.warnf("upgrade the proxies of %s: version %s reports a refusal as an outage.", strings.Join(old, ", "),
+			access.OldProxy)
+	}
+	c.warnIncomplete(&all)
+}

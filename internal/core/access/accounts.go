@@ -1,0 +1,175 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/wait"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
+	"github.com/distcache/distcache/wire"
+)
+
+// This file keeps a node's table of the clients that use it. The table serves "dc_admin clients", and lets a block
+// close the connections of a name.
+
+// keepAccount is how long a name stays in the table without a connection. Some clients connect for each request.
+const keepAccount = time.Minute
+
+// An identity is the name and role in a client's certificate. The role is empty if the client has no certificate.
+type identity struct {
+	name string
+	role tlsconf.Role
+}
+
+// An account is the entry of one identity in the table. Guard.accountsMu guards the fields that are not atomic.
+type account struct {
+	clients  map[*Client]struct{} // the open connections
+	left     time.Time            // when a connection last closed
+	used     atomic.Uint32        // bit n stands for database n, followed by the constants below
+	refusals atomic.Uint64
+}
+
+const usedSessions, usedChannels, usedTickets = 1 << wire.Databases, 2 << wire.Databases, 4 << wire.Databases
+
+// Usage describes the clients that have one name and role.
+type Usage struct {
+	Name        string       `json:"name"`
+	Role        tlsconf.Role `json:"role,omitempty"`
+	Versions    []string     `json:"versions,omitempty"` // the versions of the connected proxies
+	Connections int          `json:"connections"`
+	Databases   []int        `json:"databases,omitempty"` // the databases that the clients have used
+	Uses        []string     `json:"uses,omitempty"`      // any of "channels", "sessions" and "tickets"
+	Refusals    uint64       `json:"refusals"`
+}
+
+// open enters c into the table.
+func (g *Guard) open(c *Client) {
+	g.accountsMu.Lock()
+	defer g.accountsMu.Unlock()
+	if c.account = g.accounts[c.identity]; c.account == nil {
+		c.account = &account{clients: make(map[*Client]struct{})}
+		g.accounts[c.identity] = c.account
+	}
+	c.account.clients[c], c.opened = struct{}{}, time.Now()
+	if c.name != "" && !g.sweeping && g.ctx.Err() == nil {
+		g.sweeping = true
+		g.done.Go(func() {
+			for wait.For(g.ctx, Lease) && g.sweep() {
+			}
+		})
+	}
+}
+
+// update calls change with the table's lock held, unless c is nil.
+func (c *Client) update(change func()) {
+	if c != nil {
+		c.guard.accountsMu.Lock()
+		defer c.guard.accountsMu.Unlock()
+		change()
+	}
+}
+
+// OnBlock sets the function that closes the client's connection if its name is blocked.
+func (c *Client) OnBlock(disconnect func()) { c.update(func() { c.disconnect = disconnect }) }
+
+// SetVersion records that the client is a proxy with the given version.
+func (c *Client) SetVersion(version string) { c.update(func() { c.version = version }) }
+
+// Close records that the client's connection has closed.
+func (c *Client) Close() {
+	c.update(func() {
+		delete(c.account.clients, c)
+		c.account.left = time.Now()
+	})
+}
+
+// sweep closes the connections of blocked names, and drops unused accounts. It spares a connection that is younger than
+// Lease, so that the client can learn why it is refused. It reports whether any named client is still connected.
+func (g *Guard) sweep() (again bool) {
+	local, err := g.LocalPolicy() // Asking the leader would keep an idle cluster busy.
+	var blocked []*Client
+	g.accountsMu.Lock()
+	for id, a := range g.accounts {
+		again = again || id.name != "" && len(a.clients) > 0
+		if a.isExpired() {
+			delete(g.accounts, id)
+		} else if err == nil && local.BlockFor(id.name) != "" {
+			blocked = slices.AppendSeq(blocked, maps.Keys(a.clients))
+		}
+	}
+	blocked = slices.DeleteFunc(blocked, func(c *Client) bool {
+		return c.disconnect == nil || time.Since(c.opened) < Lease
+	})
+	g.sweeping = again
+	g.accountsMu.Unlock()
+	for _, c := range blocked {
+		if still, _ := c.Blocked(); still { // The leader may know that the block has been lifted.
+			c.disconnect()
+		}
+	}
+	return again
+}
+
+func (a *account) isExpired() bool { return len(a.clients) == 0 && time.Since(a.left) >= keepAccount }
+
+// noteUse records that the client was allowed to use what the given bit of account.used stands for.
+func (r *Rights) noteUse(bit uint32) {
+	if r != nil && r.used.Load()&bit == 0 {
+		r.used.Or(bit)
+		r.client.account.used.Or(bit)
+	}
+}
+
+// LocalUsage lists the clients of this node.
+func (g *Guard) LocalUsage() (list []Usage) {
+	g.accountsMu.Lock()
+	defer g.accountsMu.Unlock()
+	for id, a := range g.accounts {
+		u := Usage{Name: id.name, Role: id.role, Connections: len(a.clients), Refusals: a.refusals.Load()}
+		for c := range a.clients {
+			if c.version != "" {
+				u.Versions = union(u.Versions, c.version)
+			}
+		}
+		for bit := range wire.Databases + 3 {
+			if used := a.used.Load()&(1<<bit) != 0; used && bit < wire.Databases {
+				u.Databases = append(u.Databases, bit)
+			} else if used {
+				u.Uses = union(u.Uses, []string{"sessions", "channels", "tickets"}[bit-wire.Databases])
+			}
+		}
+		if !a.isExpired() {
+			list = append(list, u)
+		}
+	}
+	return list
+}
+
+// Usage lists the clients of all nodes, sorted by name. It also names the nodes whose clients are missing.
+func (g *Guard) Usage(ctx context.Context) (list []Usage, missing []string) {
+	all, missing := g.cfg.OthersUsage(ctx)
+	all = append(all, g.LocalUsage()...)
+	order := func(a, b Usage) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Role, b.Role)) }
+	slices.SortFunc(all, order)
+	for _, u := range all {
+		if len(list) == 0 || order(list[len(list)-1], u) != 0 {
+			list = append(list, u)
+			continue
+		}
+		sum := &list[len(list)-1]
+		sum.Connections, sum.Refusals = sum.Connections+u.Connections, sum.Refusals+u.Refusals
+		sum.Versions, sum.Uses = union(sum.Versions, u.Versions...), union(sum.Uses, u.Uses...)
+		sum.Databases = union(sum.Databases, u.Databases...)
+	}
+	return list, missing
+}
+
+// union adds elements to a sorted set. It keeps no more elements than there are databases.
+func union[T cmp.Ordered](set []T, more ...T) []T {
+	set = slices.Compact(slices.Sorted(slices.Values(append(set, more...))))
+	return set[:min(len(set), wire.Databases)]
+}

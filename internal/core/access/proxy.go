@@ -1,0 +1,32 @@
+package access
+
+// Introduction is a reserved session ID with which a proxy reports its version, which it appends. It sends the ID in a
+// HAVE request, and only to a server that has reported a [Standing].
+const Introduction = "distcache: this connection belongs to a proxy, and the version of that proxy is "
+
+// OldProxy is the version of the proxies that take a refusal for an outage.
+const OldProxy = "0.3.0 or older"
+
+// A Standing tells a proxy what the access rules mean for it. It is the byte that follows the clusterid.Info in the
+// response to wire.WhomToAsk.
+type Standing byte
+
+// The standings.
+const (
+	Served  Standing = iota + 1
+	Refused          // the client has no rights, or all its requests since the last change of the rules were refused
+	Blocked
+)
+
+// Standing returns the client's standing, or 0 if c is nil. It may wait briefly, but only if the client is blocked.
+func (c *Client) Standing() Standing {
+	switch r := c.Latest(); {
+	case r == nil:
+		return 0
+	case r.blocked && c.Recent().blocked:
+		return Blocked
+	case !r.blocked && !r.HasAny(), r.refused.Load() && r.used.Load() == 0:
+		return Refused
+	}
+	return Served
+}
