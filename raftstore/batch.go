@@ -42,7 +42,7 @@ func (s *Store) changeBatch(ctx context.Context, rs []*store.Request, results []
 		return
 	}
 	done, err := s.writeAll(ctx, ops)
-	if errors.Is(err, errFull) { // The disks are nearly full, so each write must be tried alone.
+	if errors.Is(err, errFull) || err == wire.Denied { // Some writes may be accepted, so each must be tried alone.
 		return
 	}
 	for i := range ops {

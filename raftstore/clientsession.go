@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -9,9 +10,11 @@ import (
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/clientsession"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -92,25 +95,34 @@ func (c *clientSessions) markExpired(session *clientsession.Session) {
 	c.current.CompareAndSwap(session, nil)
 }
 
-// newRegistrationLimiter returns the rate limiter for [Store.Register]. The leader limits how many clients each node
-// may register per second, and the node must also register itself in order to write. The limiter therefore leaves half
-// of the leader's limit for the node itself.
-func newRegistrationLimiter() *rate.Limiter {
-	return rate.NewLimiter(rate.Every(2*peerrpc.SessionEvery), peerrpc.SessionBurst/2)
+// maxRegistrationLimiters is the number of client names for which a node remembers the rate of registrations.
+const maxRegistrationLimiters = 4096
+
+// mayRegister reports whether the client of ctx is within its rate of registrations. The client sessions without an
+// owner share one limiter. They also count towards the leader's limit for this node, which must register itself in
+// order to write. A limiter therefore allows only half of the leader's limit.
+func (s *Store) mayRegister(ctx context.Context) bool {
+	owner := access.ClientsOf(ctx).Owner()
+	if s.node.Load().State.Level() < level.Fifth {
+		owner = ""
+	}
+	fresh := rate.NewLimiter(rate.Every(2*peerrpc.SessionEvery), peerrpc.SessionBurst/2)
+	limiter, _, _ := s.registrations.PeekOrAdd(owner, fresh)
+	return cmp.Or(limiter, fresh).Allow()
 }
 
 // Register opens a client session for a client that assigns its own request IDs to its writes, so that retried writes
 // are applied only once; see [store.Registrar]. It returns [wire.Full] if this node has received too many registrations
-// recently.
+// from the client recently.
 func (s *Store) Register(ctx context.Context) (client uint64, err error) {
-	if !s.registrations.Allow() {
+	if !s.mayRegister(ctx) {
 		return 0, wire.Full
 	}
 	err = s.retry(ctx, func(n *node) error {
 		session := newClientSession() // Each attempt needs a new session ID; see clientSessions.get.
 		session.ID = clientsession.DeriveID(ctx, session.ID)
 		client = session.ID
-		return s.openSession(ctx, n, session)
+		return s.openSession(ctx, n, access.ClientsOf(ctx), session)
 	})
 	return client, err
 }
@@ -144,10 +156,10 @@ func useResealCounter(op *entry.Op) bool {
 	return first
 }
 
-// openSession makes one attempt to register session in the Raft log.
-func (s *Store) openSession(ctx context.Context, n *node, session *clientsession.Session) error {
+// openSession makes one attempt to register session in the Raft log, for the clients in by or else for this node.
+func (s *Store) openSession(ctx context.Context, n *node, by access.Clients, session *clientsession.Session) error {
 	op := entry.Op{Kind: entry.Session, Identity: entry.Identity{Origin: session.ID}}
-	results, err := s.sendToLeader(ctx, n, []entry.Op{op})
+	results, err := s.sendChecked(ctx, n, by, []entry.Op{op})
 	if err == nil && results[0].Status != wire.OK {
 		return errRetry // The session ID is taken, so the caller must retry with a new ID.
 	}

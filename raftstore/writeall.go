@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/wait"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/clientsession"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
@@ -57,7 +58,11 @@ func errorOf(s wire.Status) error {
 //
 // ops must hold plaintext data. writeAll encrypts the data if the cluster uses encryption at rest.
 func (s *Store) writeAll(ctx context.Context, ops []entry.Op) (done []entry.Result, err error) {
-	r := writeRequest{Store: s, plain: ops}
+	if err := s.guard.CheckServer(ctx); err != nil {
+		resend.From(ctx).MarkUnsent()
+		return nil, err
+	}
+	r := writeRequest{Store: s, plain: ops, clients: access.ClientsOf(ctx)}
 	if r.hasClientIdentity, err = applyClientIdentities(ctx, ops); err != nil {
 		return nil, err
 	}
@@ -83,6 +88,8 @@ type writeRequest struct {
 	session           *clientsession.Session // the client session that assigned the operations' request IDs, or nil
 	resealing         bool                   // whether the data must be encrypted again, with a longer-lived key
 	mayHaveApplied    bool                   // whether an earlier attempt had an unknown outcome
+	clients           access.Clients         // the clients whose rights the operations need
+	denied            bool                   // whether the access rules forbid further attempts
 	done              []entry.Result
 }
 
@@ -102,7 +109,7 @@ func (r *writeRequest) handleNoResponse(w *resend.Write, err error) error {
 	}
 	// The request IDs mean nothing in another cluster, so stop if this node replaces its replica.
 	n := r.node.Load()
-	for resend.NoResponse(err) && w.Wanted() && wait.For(n.Context, retryPause) {
+	for resend.NoResponse(err) && !r.denied && w.Wanted() && wait.For(n.Context, retryPause) {
 		attempt, cancel := context.WithTimeout(n.Context, w.Timeout)
 		err = r.tryUntilDone(attempt)
 		cancel()
@@ -112,9 +119,6 @@ func (r *writeRequest) handleNoResponse(w *resend.Write, err error) error {
 
 // try sends the operations to the leader once. It returns errRetry if another attempt is needed.
 func (r *writeRequest) try(ctx context.Context, n *node) (err error) {
-	if err := r.guard.CheckServer(ctx); err != nil {
-		return err
-	}
 	if r.ops == nil {
 		if r.ops, err = r.sealedOps(ctx); err != nil {
 			return err
@@ -125,7 +129,7 @@ func (r *writeRequest) try(ctx context.Context, n *node) (err error) {
 			return err
 		}
 	}
-	results, err := r.sendToLeader(ctx, n, r.ops)
+	results, err := r.sendChecked(ctx, n, r.clients, r.ops)
 	if err != nil {
 		return r.attemptError(ctx, err)
 	}
@@ -145,7 +149,8 @@ func (r *writeRequest) try(ctx context.Context, n *node) (err error) {
 // without checking for duplicates, so a refusal does not prove that the write failed.
 func (r *writeRequest) attemptError(ctx context.Context, err error) error {
 	wasUnknown := r.mayHaveApplied
-	refused := errors.Is(err, errFull) || errors.Is(err, errRetry) && !errors.Is(err, errOutcomeUnknown)
+	r.denied = err == wire.Denied
+	refused := r.denied || errors.Is(err, errFull) || errors.Is(err, errRetry) && !errors.Is(err, errOutcomeUnknown)
 	r.mayHaveApplied = wasUnknown || !refused
 	switch {
 	case errors.Is(err, errFull):
@@ -160,7 +165,7 @@ func (r *writeRequest) attemptError(ctx context.Context, err error) error {
 // numbers.
 func (r *writeRequest) assignRequestIDs(ctx context.Context, n *node) (err error) {
 	if r.session == nil {
-		open := func(o *clientsession.Session) error { return r.openSession(ctx, n, o) }
+		open := func(o *clientsession.Session) error { return r.openSession(ctx, n, nil, o) }
 		if r.session, err = r.sessions.get(ctx, open); err != nil {
 			return err
 		}

@@ -80,7 +80,7 @@ func (req *AccessRequest) execute(ctx context.Context, g *access.Guard, by strin
 	if err := req.Check(); err != nil {
 		return nil, badRequest(err.Error())
 	}
-	return g.Change(ctx, func(p *access.Policy) error {
+	p, err := g.Change(ctx, func(p *access.Policy) error {
 		if old, ok := p.Rules[req.Name]; ok && req.Do == "allow" {
 			result.Replaced = &old
 		}
@@ -90,6 +90,10 @@ func (req *AccessRequest) execute(ctx context.Context, g *access.Guard, by strin
 		return &Error{Code: http.StatusConflict, Message: "this would block your own certificate, " + by,
 			Hint: "Use another admin certificate, or run the command on a node through its admin socket."}
 	})
+	if err == nil && req.Do == "block" {
+		err = g.Release(ctx, req.Name)
+	}
+	return p, err
 }
 
 // Check returns an error unless req is a valid change of a single rule, block or default.

@@ -212,7 +212,11 @@ func (s *Server) explainNoLeader(ctx context.Context, err error) error {
 		Hint: "Changes need a leader, and electing one needs a majority of the voters. Start the voters that are " +
 			"down, or check the network between them.",
 	}
-	if st := s.node.Status(); st.Leader != "" && st.Leader != st.Node {
+	if st := s.node.Status(); st.Leader != "" && st.Leader == st.Node {
+		e.Message = "this node is the leader, but could not complete the request in time"
+		e.Hint = "A change may still take effect. Run \"dc_admin check\", and repeat the command."
+		return e
+	} else if st.Leader != "" {
 		e.Message = fmt.Sprintf("the leader, %s, did not respond to this node in time", st.Leader)
 		e.Hint = "Check the network from this node to the leader, or run the command on the leader."
 		return e

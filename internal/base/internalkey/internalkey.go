@@ -24,6 +24,9 @@ const (
 	StagingPrefix = Prefix + "staged-tree\x00"
 	// Access is the key of the record that holds the cluster's access rules.
 	Access = Prefix + "access"
+	// ReleasePrefix and a pattern of client names make a key that is never stored. When a node erases the key, the
+	// cluster frees what those clients hold.
+	ReleasePrefix = Prefix + "release\x00"
 	// TicketsPrefix and the name of a set of TLS ticket keys make the key of that set.
 	TicketsPrefix = Prefix + "tickets\x00"
 	// TicketReportsPrefix starts the key of a machine's report on a set of ticket keys. The set's name and a zero byte

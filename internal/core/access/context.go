@@ -3,15 +3,13 @@ package access
 import (
 	"context"
 
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/wire"
 )
 
-// This file lets a node find out, from the context of a store call, which clients the call serves. The context is in
-// one of three states:
-//
-//   - It has no clients. The call comes from the program itself, and the rules do not apply.
-//   - It has clients. The server has checked their request, and the node checks a write again before each attempt.
-//   - It has a nil client. The call comes from a server that has no Guard, because a wrapper hides the node from it.
+// Clients lists the clients that a store call serves. Servers attach it to the call's context. It is empty if the call
+// comes from the program itself. It holds nil if the server has no Guard, because a wrapper hides the node.
+type Clients []*Client
 
 type clientsKey struct{}
 
@@ -20,11 +18,10 @@ func WithClients(ctx context.Context, clients ...*Client) context.Context {
 	if len(clients) == 0 {
 		return ctx
 	}
-	return context.WithValue(ctx, clientsKey{}, clients)
+	return context.WithValue(ctx, clientsKey{}, Clients(clients))
 }
 
-// ContextValue implements the Value method of a context that has the client c. Unlike [WithClients], it does not
-// allocate.
+// ContextValue implements the Value method of a context that has the client c, without an allocation.
 func (c *Client) ContextValue(key any) any {
 	if key != (clientsKey{}) {
 		return nil
@@ -32,19 +29,27 @@ func (c *Client) ContextValue(key any) any {
 	return c
 }
 
-// clientsOf returns the clients of ctx.
-func clientsOf(ctx context.Context) []*Client {
+// ClientsOf returns the clients of ctx.
+func ClientsOf(ctx context.Context) Clients {
 	value := ctx.Value(clientsKey{})
 	if c, ok := value.(*Client); ok {
-		return []*Client{c}
+		return Clients{c}
 	}
-	clients, _ := value.([]*Client)
+	clients, _ := value.(Clients)
 	return clients
+}
+
+// Owner returns the name that is charged for what the call holds. It is empty for nodes and administrators.
+func (cs Clients) Owner() string {
+	if len(cs) == 0 || cs[0] == nil || cs[0].trusted {
+		return ""
+	}
+	return cs[0].name
 }
 
 // CheckServer returns wire.Denied if the cluster has rules, and ctx comes from a server that cannot enforce them.
 func (g *Guard) CheckServer(ctx context.Context) error {
-	if clients := clientsOf(ctx); len(clients) == 0 || clients[0] != nil {
+	if clients := ClientsOf(ctx); len(clients) == 0 || clients[0] != nil {
 		return nil
 	}
 	if p, err := g.Await(ctx); err != nil || p.IsZero() {
@@ -54,4 +59,32 @@ func (g *Guard) CheckServer(ctx context.Context) error {
 	g.log.WarnOf("", "refusing all requests of a server that cannot enforce the access rules, because its store "+
 		"wraps this node; give the wrapper the method Unwrap() store.Store")
 	return wire.Denied
+}
+
+// CheckWrite returns wire.Denied unless allows accepts the rights of each restricted client. The token is 1 plus the
+// version of the policy that it has used, which may be outdated, or 0 if there is no client to check.
+func (g *Guard) CheckWrite(clients Clients, allows func(*Rights) bool) (token uint64, err error) {
+	confirmed := g.confirmed.Load()
+	for _, c := range clients {
+		if c == nil {
+			return 0, nil
+		}
+		switch r := c.under(confirmed.policy); {
+		case r.Unrestricted() || !r.blocked && allows(r):
+			token = confirmed.version + 1
+		case len(clients) > 1: // The transactions of a shared commit are now retried one at a time.
+			return 0, wire.Denied
+		default:
+			return 0, r.refuse("write access to the data of a write that was waiting")
+		}
+	}
+	return token, nil
+}
+
+// Release frees what the names that match pattern hold in the replicated state. Call it after blocking pattern.
+func (g *Guard) Release(ctx context.Context, pattern string) error {
+	if err := g.cfg.Store.Erase(ctx, []byte(internalkey.ReleasePrefix+pattern), wire.Condition{}); err != wire.NotOK {
+		return err
+	}
+	return nil
 }

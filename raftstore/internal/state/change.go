@@ -72,7 +72,7 @@ func (m *Machine) eraseOrNotify(p *entry.Part) {
 	s, r := m.recordOf(p)
 	if codes := notify.Resolve(p.Notifications, r != 0); r != 0 && p.Do == wire.DoErase {
 		m.drop(s, r, feed.KindOf(&p.Part), codes...)
-		m.keySetChanged(Database(p.DB))
+		m.keySetChanged(Database(p.DB), p.Key)
 	} else if len(codes) > 0 {
 		m.emit(wire.Notified, Database(p.DB), p.Key, codes...)
 	}
@@ -184,7 +184,7 @@ func (m *Machine) storePart(s *space, p *entry.Part) (version uint64) {
 	version = versionOf(m.store(s, old, x, expiry))
 	m.emit(wire.Stored, s.at, p.Key, notify.Resolve(p.Notifications, old != 0)...)
 	if old == 0 {
-		m.keySetChanged(Database(p.DB))
+		m.keySetChanged(Database(p.DB), p.Key)
 	}
 	return version
 }

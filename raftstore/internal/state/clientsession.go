@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -52,7 +53,8 @@ type clientSession struct {
 	low uint64 // low is the number of the oldest request whose result is retained, which is window[0].
 	// lastSeen is when the client session's most recent request was applied, in milliseconds on clientSessions.clock.
 	lastSeen uint64
-	dirty    bool // dirty is true if the client session has changed since the last flush.
+	owner    string // owner is the name of the client, if any; see owners.go.
+	dirty    bool   // dirty is true if the client session has changed since the last flush.
 	// window holds the results of consecutive requests, one byte each; window[0] belongs to request number s.low. A
 	// byte is 0 until its request is applied, and then the request's status plus 1.
 	window []byte
@@ -153,17 +155,22 @@ func newClientSessions() *clientSessions {
 	return &clientSessions{byID: make(map[uint64]*clientSession)}
 }
 
-// open creates the client session id. It returns NotOK if id already exists or the table is full.
-func (cs *clientSessions) open(id uint64) wire.Status {
+// open creates the client session id. It returns NotOK if id already exists, or if the table is full and the cluster's
+// level is too low for evicting a client session.
+func (cs *clientSessions) open(id uint64, owner string, clusterLevel int) wire.Status {
 	if cs.find(id) != nil {
 		return wire.NotOK
 	}
 	if len(cs.byID) >= maxClientSessions {
-		if cs.sweep(); len(cs.byID) >= maxClientSessions {
+		cs.sweep()
+	}
+	if len(cs.byID) >= maxClientSessions {
+		if clusterLevel < level.Fifth {
 			return wire.NotOK
 		}
+		cs.evict()
 	}
-	cs.byID[id] = &clientSession{low: 1, lastSeen: cs.clock, dirty: true}
+	cs.byID[id] = &clientSession{low: 1, lastSeen: cs.clock, owner: owner, dirty: true}
 	return wire.OK
 }
 
@@ -207,16 +214,21 @@ func (cs *clientSessions) sweep() {
 	cs.swept = cs.clock
 	for id, o := range cs.byID {
 		if cs.expired(o) {
-			delete(cs.byID, id)
-			cs.removed = append(cs.removed, id)
+			cs.remove(id)
 		}
 	}
+}
+
+func (cs *clientSessions) remove(id uint64) {
+	delete(cs.byID, id)
+	cs.removed = append(cs.removed, id)
 }
 
 // clientSessionKeySize is the length of a client session's key in the meta bucket: the byte 'o' and the 8-byte ID. The
 // value has this layout, with big-endian integers:
 //
 //	size  field
+//	2+n   the owner, if any, as in a record (value.go)
 //	8     lastSeen, with the hasVersions bit set if versions follow
 //	8     low
 //	8     number of versions n (only with hasVersions)
@@ -232,7 +244,7 @@ func clientSessionKey(id uint64) []byte {
 
 func (s *clientSession) encode() []byte {
 	versions := s.liveVersions()
-	b := make([]byte, 0, 24+16*len(versions)+len(s.window))
+	b := appendOwner(make([]byte, 0, 26+len(s.owner)+16*len(versions)+len(s.window)), s.owner)
 	if len(versions) == 0 {
 		return append(appendIntegers(b, s.lastSeen, s.low), s.window...)
 	}
@@ -244,10 +256,11 @@ func (s *clientSession) encode() []byte {
 }
 
 func decodeClientSession(b []byte) (*clientSession, bool) {
+	owner, b := cutOwner(b) // lastSeen cannot start with ownerMark, because it is at most entry.LastStamp.
 	if len(b) < 16 {
 		return nil, false
 	}
-	o := &clientSession{lastSeen: binary.BigEndian.Uint64(b), low: binary.BigEndian.Uint64(b[8:])}
+	o := &clientSession{lastSeen: binary.BigEndian.Uint64(b), low: binary.BigEndian.Uint64(b[8:]), owner: owner}
 	b = b[16:]
 	if o.lastSeen&hasVersions != 0 {
 		o.lastSeen &^= hasVersions

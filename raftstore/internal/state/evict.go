@@ -157,8 +157,8 @@ func (m *Machine) fits(h entry.Header, n *demand) bool {
 			x.bytes -= size
 		}
 	}
-	if n.internal.Records > 0 && !n.rules && !m.c.protectedUsage().Allows(internal) ||
-		n.stages() && !m.c.stagingUsage().AllowsStaging(staging, h.Bytes) {
+	if n.internal.Records > 0 && !n.rules && !m.allowsInternal(internal) ||
+		n.stages() && !m.allowsStaging(staging, h) {
 		return false
 	}
 	x.evicted(sessions.len(), sessions.bytes)

@@ -204,7 +204,9 @@ func (l *loader) session(key, value []byte) error {
 	b.add(x.id, metadata{expiry: binary.BigEndian.Uint64(key), seq: seq, flags: x.flags, place: onDisk, ring: ring,
 		kind: x.kind},
 		len(x.data))
-	s.sealedBy[ring]++
+	if s.sealedBy[ring]++; x.owner != "" {
+		s.held.set(x)
+	}
 	if s.index.scans != nil && internalkey.Is(x.id) {
 		s.internal[string(x.id)] = makeValue(x)
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -13,12 +14,14 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 	"github.com/distcache/distcache/wire"
@@ -90,7 +93,8 @@ type Machine struct {
 	flushed  uint64 // flushed is the index of the last log entry whose changes are in the state file.
 	// touchedBytes is the total size of the values that the log entry being applied has touched.
 	touchedBytes int
-	limited      bool // see Limited
+	owner        string // the field Owner of the operation being applied
+	limited      bool   // see Limited
 	// full is the error from the current flush if the disk is full or read-only, and nil otherwise.
 	full         error
 	garbageLimit uint64 // garbageLimit is the number of bytes that LimitGarbage has set.
@@ -324,8 +328,11 @@ func (m *Machine) advance(index, term uint64) {
 // apply executes one operation. If the operation is a retry, apply returns the recorded result instead. If its client
 // session is unknown, apply refuses the operation, because it may have been executed before.
 func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
-	if op.Kind == entry.Session {
-		return entry.Result{Status: m.c.clientSessions.open(op.Origin)}
+	if m.owner = op.Owner; op.Kind == entry.Session {
+		if m.isFenced(op) {
+			return entry.Result{Status: RulesChanged}
+		}
+		return entry.Result{Status: m.c.clientSessions.open(op.Origin, op.Owner, m.c.level)}
 	}
 	if op.Kind == entry.Identify {
 		m.c.cluster.assign(op.Origin)
@@ -343,6 +350,14 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	}
 	if r, ok := o.cachedResult(op.Counter); ok && !mutant.NoDeduplication {
 		return r
+	}
+	if m.isFenced(op) {
+		return entry.Result{Status: RulesChanged}
+	}
+	if op.Kind == entry.Erase && op.Rules == 0 && m.c.level >= level.Fifth {
+		if pattern, ok := bytes.CutPrefix(op.ID, []byte(internalkey.ReleasePrefix)); ok {
+			m.release(string(pattern))
+		}
 	}
 	var r entry.Result
 	switch op.Kind {
@@ -410,7 +425,7 @@ func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 	}
 	if !stores {
 		m.drop(s, found, wire.Deleted)
-		m.keySetChanged(in)
+		m.keySetChanged(in, op.ID)
 		return entry.Result{}
 	}
 	if op.Kind == entry.Store {
@@ -418,7 +433,7 @@ func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 	}
 	r := entry.Result{Version: m.add(s, found, op, expiry)}
 	if found == 0 {
-		m.keySetChanged(in)
+		m.keySetChanged(in, op.ID)
 	}
 	if op.Kind == entry.Add {
 		r.Version = 0 // clients do not use the versions of sessions
@@ -479,6 +494,9 @@ func (m *Machine) add(s *space, old ref, op *entry.Op, expiry uint64) (version u
 // store puts x into s with a new sequence number, and queues it for the next flush. r is the item being overwritten, or
 // 0.
 func (m *Machine) store(s *space, r ref, x item, expiry uint64) (seq uint64) {
+	if s.index.scans != nil && internalkey.IsReserved(x.id) {
+		x.owner = m.owner
+	}
 	seq = m.nextSeq(s.generation)
 	m.storeAs(s, r, x, expiry, seq)
 	return seq
@@ -514,6 +532,9 @@ func (s *space) setValue(r ref, x item) {
 	value := makeValue(x)
 	s.unflushed[r] = value
 	delete(s.origins, r)
+	if internalkey.IsReserved(x.id) {
+		s.held.set(x)
+	}
 	if s.index.at(r).internal {
 		s.internal[string(x.id)] = value
 	}
@@ -538,7 +559,8 @@ func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (versio
 	}
 	m.unflushedBytes += more
 	m.dirty.bytes += more
-	now := item{record: true, sealed: sealed, flags: x.flags, kind: x.kind, id: key, data: data}
+	now := item{record: true, sealed: sealed, flags: x.flags, kind: x.kind, id: key, data: data,
+		owner: s.held.ownerOf(key)}
 	s.setValue(r, now)
 	s.sealedBy[x.ring]--
 	x.place, x.ring = inMemory, m.c.rings.of(now)
@@ -566,6 +588,9 @@ func (m *Machine) remove(s *space, r ref) {
 	delete(s.origins, r)
 	if s.index.at(r).internal {
 		delete(s.internal, string(s.index.appendID(nil, r)))
+	}
+	if x := s.index.at(r); x.internal || x.staging {
+		s.held.set(item{id: s.index.appendID(nil, r)})
 	}
 	s.index.remove(r)
 }

@@ -18,13 +18,15 @@ import (
 //	other record:   typeMark (1), type (1), key length (1), flags (4), key, data
 //
 // Sizes are in bytes. sealedBit is set in the first byte if the data is encrypted. A key length of longKey means
-// that the real length (2) follows the flags.
+// that the real length (2) follows the flags. If a record has an owner (owners.go), then ownerMark (1), the length of the
+// name (1) and the name precede the layout.
 const (
 	sealedBit = 0x80
 	// recordMark is the first byte of a stored Redis or memcached string. A stored session starts with its ID length
 	// instead. No ID is as long as recordMark or typeMark, so the first byte tells the layouts apart.
 	recordMark = 0x7f
 	typeMark   = 0x7e
+	ownerMark  = 0x7d
 	longKey    = 0xff
 )
 
@@ -38,11 +40,29 @@ type item struct {
 	kind   wire.Type // kind is the type of a record's value, such as string. Sessions have none.
 	id     []byte    // session ID or record key
 	data   []byte
+	owner  string // the name of the client that holds an internal record or a staged tree, if any
+}
+
+// appendOwner appends the encoding of owner to b, unless owner is empty.
+func appendOwner(b []byte, owner string) []byte {
+	if owner == "" {
+		return b
+	}
+	return append(append(b, ownerMark, byte(len(owner))), owner...)
+}
+
+// cutOwner returns the owner that appendOwner has put at the start of b, if any, and the rest of b.
+func cutOwner(b []byte) (owner string, rest []byte) {
+	if len(b) < 2 || b[0] != ownerMark || len(b) < 2+int(b[1]) {
+		return "", b
+	}
+	return string(b[2 : 2+int(b[1])]), b[2+int(b[1]):]
 }
 
 // makeValue encodes x. The result has spare capacity for the checksum that recordOf appends.
 func makeValue(x item) []byte {
-	v := make([]byte, 0, 4+recordHead+len(x.id)+len(x.data)+checksum.Size)
+	v := appendOwner(make([]byte, 0, 6+len(x.owner)+recordHead+len(x.id)+len(x.data)+checksum.Size), x.owner)
+	first := len(v)
 	switch {
 	case !x.record:
 		v = append(v, byte(len(x.id)))
@@ -58,14 +78,14 @@ func makeValue(x item) []byte {
 		}
 	}
 	if x.sealed {
-		v[0] |= sealedBit
+		v[first] |= sealedBit
 	}
 	return append(append(v, x.id...), x.data...)
 }
 
 // itemOf decodes a value produced by makeValue. ok is false if v is malformed. The item's id and data alias v.
 func itemOf(v []byte) (x item, ok bool) {
-	if len(v) < 1 {
+	if x.owner, v = cutOwner(v); len(v) < 1 {
 		return x, false
 	}
 	x.sealed = v[0]&sealedBit != 0
