@@ -125,7 +125,7 @@ func (w *blockedCall) demand() hub.Demand {
 
 // Do implements [serve.Request]. It retries the command until the command finds data, fails, times out or is unblocked.
 func (w *blockedCall) Do(ctx context.Context) {
-	if w.err = w.s.hub.CheckKeys(ctx, w.keys); w.err != nil {
+	if w.err = cmp.Or(w.checkPop(), w.s.hub.CheckKeys(ctx, w.keys)); w.err != nil {
 		w.Outcome = wire.DataRange
 	} else if w.s.blockedCalls.add(w) {
 		w.waiter = w.s.hub.Wait(w.keys, w.demand(), w)

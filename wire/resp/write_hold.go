@@ -25,7 +25,11 @@ func (s *Server) holdTimeout() time.Duration { return s.Limits().RequestTimeout 
 // holdWrites starts a hold, unless the connection has one. It does nothing in a transaction, which may itself write.
 func (cc *clientConn) holdWrites() {
 	if cc.hold == nil && !cc.inExec() {
-		release := cc.s.hub.HoldWrites()
+		only := ""
+		if !cc.rights().Unrestricted() { // A restricted client must not delay other clients.
+			only = cc.conn.Client().Name()
+		}
+		release := cc.s.hub.HoldWrites(only)
 		cc.hold = &writeHold{release: release, timer: time.AfterFunc(cc.s.holdTimeout(), release)}
 	}
 }

@@ -82,7 +82,7 @@ func (c *Client) Subscribe(ctx context.Context, since time.Time, subs []*Subscri
 	h := c.h
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	defer h.beginSubscribing()()
+	defer h.beginSubscribing("")()
 	present, err := h.now(ctx, since, subs)
 	switch {
 	case err != nil:

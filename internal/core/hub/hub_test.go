@@ -209,7 +209,7 @@ func TestAwaitSubscriptions(t *testing.T) {
 		r := newRecorder(t, h)
 		go r.subscribe(channel("c"))
 		synctest.Wait()
-		h.AwaitSubscriptions(time.Now())
+		h.AwaitSubscriptions(time.Now(), "")
 		s.publish(t, "c", "")
 		r.want("c=")
 	})

@@ -96,14 +96,15 @@ func (h *Hub) setDelivered(p wire.Position) {
 // A pendingSubscription is a call of Client.Subscribe that has not returned yet, or a hold from Hub.HoldWrites.
 type pendingSubscription struct {
 	began time.Time
+	only  string // if not empty, the name of the only client whose writes wait
 	done  chan struct{}
 	ilist.Links[pendingSubscription]
 }
 
 // beginSubscribing registers a pendingSubscription, and returns the function that ends the registration. The
 // caller holds h.mu during both calls.
-func (h *Hub) beginSubscribing() (end func()) {
-	p := &pendingSubscription{began: time.Now(), done: make(chan struct{})}
+func (h *Hub) beginSubscribing(only string) (end func()) {
+	p := &pendingSubscription{began: time.Now(), only: only, done: make(chan struct{})}
 	h.pending.Push(p)
 	h.pendingCount.Add(1)
 	return func() {
@@ -114,11 +115,12 @@ func (h *Hub) beginSubscribing() (end func()) {
 }
 
 // HoldWrites makes [Hub.AwaitSubscriptions] wait as if a call of [Client.Subscribe] had begun, until release is called.
-// release may be called more than once, from any goroutine.
-func (h *Hub) HoldWrites() (release func()) {
+// release may be called more than once, from any goroutine. Unless only is empty, the hold applies only to the client
+// with that name.
+func (h *Hub) HoldWrites(only string) (release func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	end := h.beginSubscribing()
+	end := h.beginSubscribing(only)
 	return sync.OnceFunc(func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -128,13 +130,16 @@ func (h *Hub) HoldWrites() (release func()) {
 
 // AwaitSubscriptions blocks until the calls of [Client.Subscribe] that began no later than arrival have returned.
 //
-// A server calls it before it executes a write. Some clients, such as Celery, send SUBSCRIBE without waiting for the
-// response, and then use another connection for the write that leads to the awaited message. That write must not
-// overtake the subscription, which could otherwise happen during a failover.
-func (h *Hub) AwaitSubscriptions(arrival time.Time) {
+// A server calls it before it executes a write of the named client. Some clients, such as Celery, send SUBSCRIBE
+// without waiting for the response, and then use another connection for the write that leads to the awaited message.
+// That write must not overtake the subscription, which could otherwise happen during a failover.
+func (h *Hub) AwaitSubscriptions(arrival time.Time, client string) {
 	for h.pendingCount.Load() > 0 {
 		h.mu.Lock()
 		oldest := h.pending.First()
+		for oldest != nil && oldest.only != "" && oldest.only != client {
+			oldest = h.pending.Next(oldest)
+		}
 		h.mu.Unlock()
 		if oldest == nil || oldest.began.After(arrival) {
 			return

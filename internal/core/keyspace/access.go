@@ -3,6 +3,8 @@ package keyspace
 import (
 	"cmp"
 	"context"
+	"hash/maphash"
+	"slices"
 
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/wire/store"
@@ -14,6 +16,8 @@ import (
 //  2. Every method of Tx that reaches data checks the client's rights as of the run's first such call.
 //     Transactions of different clients can therefore share a batch.
 //  3. A command that is a single store request is checked just before that request.
+//  4. A client takes locks, turns and reservations only on records that it may write, so it cannot delay other writers.
+//  5. A commit names its clients, so that the node can check it again until it is applied.
 //
 // On a proxy there are no rights to check. If a node refuses a batch, its transactions are retried one at a time, so
 // only those that lack access fail (see mayFitAlone).
@@ -38,6 +42,41 @@ func mayRead(rights *access.Rights, names []store.Name) error {
 		}
 	}
 	return nil
+}
+
+// appendLocks appends the key hashes of the locks that txn needs in order to write.
+func (e *Engine) appendLocks(hashes []uint64, txn *Txn) []uint64 {
+	rights := txn.Client.Latest()
+	lock := func(n store.Name) {
+		if rights.MayDelay(n.DB, n.Key) {
+			hashes = append(hashes, e.hash(&n))
+		}
+	}
+	for _, n := range txn.Names {
+		lock(n)
+	}
+	for n := range txn.Watched {
+		lock(n)
+	}
+	switch {
+	case len(hashes) > 0 || !txn.Publishes:
+		return hashes
+	case rights.Unrestricted():
+		return append(hashes, publishLock)
+	}
+	return append(hashes, maphash.String(e.seed, txn.Client.Name()))
+}
+
+// addClient adds the client of txn to b.clients, unless it has none.
+func (b *batch) addClient(txn *Txn) {
+	if txn.Client != nil && !slices.Contains(b.clients, txn.Client) {
+		b.clients = append(b.clients, txn.Client)
+	}
+}
+
+// isReadOnly reports whether some client of the batch must not delay the writers of the record n.
+func (b *batch) isReadOnly(n store.Name) bool {
+	return slices.ContainsFunc(b.clients, func(c *access.Client) bool { return !c.Latest().MayDelay(n.DB, n.Key) })
 }
 
 // Rights returns the rights of the transaction's client. If the node cannot confirm them, the batch fails.

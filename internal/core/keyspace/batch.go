@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -22,6 +23,7 @@ type batch struct {
 	store   storeClient
 	retry   retrier // state that is kept across retries
 	entries []*entry
+	clients []*access.Client      // the clients of the transactions of this attempt
 	index   map[store.Name]*entry // entries by name; nil while there are few entries
 
 	started time.Time // when the first transaction of this attempt started
@@ -148,6 +150,7 @@ func (b *batch) prefetch(txns []*Txn) {
 		b.readCount++
 	}
 	for i, txn := range txns {
+		b.addClient(txn)
 		if !txn.Brief {
 			how |= store.Values
 		}
@@ -245,6 +248,9 @@ func (b *batch) read(names []store.Name, how store.How) error {
 	}
 	if b.guessAbsent(missing, how) || b.scout.skipRead(missing, how) {
 		return b.failed
+	}
+	if turn != 0 && slices.ContainsFunc(missing, b.isReadOnly) {
+		turn = 0
 	}
 	for b.failed == nil && len(missing) > 0 {
 		chunk := readChunk(missing)

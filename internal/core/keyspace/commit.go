@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -131,7 +132,7 @@ func (b *batch) send(c *commit) error {
 		}
 	}
 	write := newWrite(b.running)
-	version, err := b.store.commit(b.ctx, c, write, b.shared)
+	version, err := b.store.commit(access.WithClients(b.ctx, b.clients...), c, write, b.shared)
 	if err == nil && version != 0 {
 		c.setVersions(version)
 	}

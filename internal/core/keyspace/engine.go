@@ -143,19 +143,13 @@ func (e *Engine) Do(ctx context.Context, txn *Txn) error {
 // try executes txn like Do, but returns budget.ErrBusy instead of waiting for memory.
 func (e *Engine) try(ctx context.Context, txn *Txn) error {
 	txn.ctx, txn.err = ctx, nil
-	if !txn.Writes || len(txn.Names) == 0 && len(txn.Watched) == 0 && !txn.Publishes {
-		e.execute(func() []*Txn { return []*Txn{txn} })
-		return txn.err
-	}
-	keyHashes := make([]uint64, 0, 8)
-	for i := range txn.Names {
-		keyHashes = append(keyHashes, e.hash(&txn.Names[i]))
-	}
-	for n := range txn.Watched {
-		keyHashes = append(keyHashes, e.hash(&n))
+	var keyHashes []uint64
+	if txn.Writes {
+		keyHashes = e.appendLocks(make([]uint64, 0, 8), txn)
 	}
 	if len(keyHashes) == 0 {
-		keyHashes = append(keyHashes, publishLock)
+		e.execute(func() []*Txn { return []*Txn{txn} })
+		return txn.err
 	}
 	if !e.combiner.Do(ctx, keyHashes, txn, e.execute, (*Txn).failAfterPanic) {
 		return ErrNotExecuted

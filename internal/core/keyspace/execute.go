@@ -130,6 +130,7 @@ func (b *batch) isFull() bool {
 func (b *batch) run(txn *Txn) {
 	t := &Tx{b: b, txn: txn, firstNotification: len(b.notifications)}
 	b.payer = txn.Memory
+	b.addClient(txn)
 	if txn.isAbandoned() {
 		txn.err = ErrAbandoned
 	} else if txn.err = t.checkWatched(); txn.err == nil {

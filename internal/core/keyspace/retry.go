@@ -89,7 +89,8 @@ func (b *batch) reserve(runTime time.Duration) {
 	}
 	for _, e := range b.entries {
 		// Stay one below the limit on names per request, because the reservation's ID is sent as one more name.
-		if _, has := r.names[e.name]; e.known && !has && len(r.names) < limit-1 && r.nameBytes < wire.MaxChange/2 {
+		if _, has := r.names[e.name]; e.known && !has && len(r.names) < limit-1 && r.nameBytes < wire.MaxChange/2 &&
+			!b.isReadOnly(e.name) {
 			r.names[e.name] = struct{}{}
 			r.nameBytes += wire.NameSize(len(e.name.Key))
 		}

@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/virtualkey"
 )
 
 const (
@@ -37,8 +38,8 @@ const (
 	// maxDrain is how long a released reservation may keep the next reservation waiting, so that the writes it had
 	// delayed can finish first.
 	maxDrain = time.Second
-	// maxReservations and maxNames limit the number of reservations and of reserved records in a Table. A request that
-	// would exceed either limit reserves nothing.
+	// maxReservations and maxNames limit the number of reservations and of reserved records per database, so that
+	// one application cannot use up another's. A request that would exceed either limit reserves nothing.
 	maxReservations = 1 << 10
 	maxNames        = 1 << 16
 
@@ -105,6 +106,8 @@ type Table struct {
 type reservation struct {
 	token string
 	names map[Name]struct{}
+	// db is 1 plus the highest database in names, or 0 if names has only internal records, which belong to no client.
+	db int
 	// timer first releases the reservation when its time is up. It is then reused to limit how long the next
 	// reservation waits for the writes that this reservation delayed.
 	timer   *time.Timer
@@ -158,11 +161,19 @@ func (t *Table) enqueue(marker Marker, names iter.Seq[Name]) (r *reservation, ea
 	r = &reservation{token: marker.token, names: make(map[Name]struct{}), released: make(chan struct{}),
 		removed: make(chan struct{})}
 	for n := range names {
-		r.names[n] = struct{}{}
+		if r.names[n] = struct{}{}; !internalkey.Is(n.Key) || n.Key == virtualkey.KeySet {
+			r.db = max(r.db, 1+int(n.DB))
+		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.queue) == maxReservations || t.size.Load()+int64(len(r.names)) > maxNames || t.find(r.token) != nil {
+	count, size := 1, len(r.names)
+	for _, other := range t.queue {
+		if other.db == r.db {
+			count, size = count+1, size+len(other.names)
+		}
+	}
+	if count > maxReservations || size > maxNames || t.find(r.token) != nil {
 		return nil, nil
 	}
 	for _, other := range t.queue {
@@ -237,6 +248,16 @@ func (t *Table) releaseToken(token string) {
 		defer t.mu.Unlock()
 		t.remove(r)
 	})
+}
+
+// ReleaseAll releases all reservations, whether they are granted or still waiting.
+func (t *Table) ReleaseAll() {
+	t.mu.Lock()
+	all := slices.Clone(t.queue)
+	t.mu.Unlock()
+	for _, r := range all {
+		t.releaseToken(r.token)
+	}
 }
 
 // remove deletes the released reservation r from the queue. It is idempotent. The caller holds mu.

@@ -474,6 +474,7 @@ func TestContentionInOwnDatabase(t *testing.T) {
 func TestBlockedCommandsOfSeveralClients(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newRuledSite(t, 1)
+		s.allow("reader", databases(3))
 		var waiting []redisConn
 		for _, name := range []string{"blog", "reader", "blog2"} {
 			c := s.direct(name).connect("SELECT 3")
@@ -481,6 +482,7 @@ func TestBlockedCommandsOfSeveralClients(t *testing.T) {
 			expect(t, "BRPOP by "+name, c.arrived(), silence)
 			waiting = append(waiting, c)
 		}
+		s.allow("reader", standardRules()["reader"])
 		root := s.direct("root").connect("SELECT 3", "LPUSH jobs a b c")
 		for i, want := range []string{"[jobs a]", noPerm, "[jobs b]"} {
 			expect(t, "BRPOP", waiting[i].receive(), want)

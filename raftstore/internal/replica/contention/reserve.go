@@ -3,7 +3,10 @@ package contention
 import (
 	"context"
 	"slices"
+	"time"
 
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
@@ -35,10 +38,19 @@ func (t *Turns) Delay(ops []entry.Op) *reservation.Delay {
 		return nil
 	}
 	names := t.changedKeySets(ops)
-	for n := range recordsOf(ops) {
+	// A check does not wait. The next reservation would wait for it in turn, although it needs only read access.
+	for n := range recordsOf(ops, false) {
 		names = append(names, reservation.Name{DB: n.in.DB(), Key: n.key})
 	}
 	return t.reservations.Delay(slices.Values(names))
+}
+
+// NoteRules ends all reservations if ops have changed the access rules, because their holders may have lost access. It
+// does so when no node can be using the old rules any more.
+func (t *Turns) NoteRules(ops []entry.Op) {
+	if ops[0].OnRecord() && string(ops[0].ID) == internalkey.Access {
+		time.AfterFunc(2*access.Lease, t.reservations.ReleaseAll)
+	}
 }
 
 // changedKeySets finds the databases in which ops would create or delete a key. For each, it returns the special name
@@ -46,7 +58,8 @@ func (t *Turns) Delay(ops []entry.Op) *reservation.Delay {
 func (t *Turns) changedKeySets(ops []entry.Op) (names []reservation.Name) {
 	var changed [wire.Databases]bool
 	note := func(do wire.Do, db uint8, key []byte) {
-		if !changed[db] && t.Exists != nil && virtualkey.ChangesKeySet(do, t.Exists(state.Database(db), key)) {
+		if !changed[db] && t.Exists != nil && !internalkey.SurvivesFlush(key) &&
+			virtualkey.ChangesKeySet(do, t.Exists(state.Database(db), key)) {
 			changed[db] = true
 			names = append(names, reservation.Name{DB: db, Key: virtualkey.KeySet})
 		}

@@ -219,7 +219,7 @@ func (t *Turns) BlockingTurn(by serverid.ID, ops []entry.Op) (over <-chan struct
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for n, c := range recordsOf(ops) {
+	for n, c := range recordsOf(ops, true) {
 		queue := t.queues[n]
 		switch {
 		case len(queue) == 0 || queue[0].timer == nil:
@@ -243,15 +243,16 @@ func (t *Turns) Release(by serverid.ID, ops []entry.Op) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for n := range recordsOf(ops) {
+	for n := range recordsOf(ops, true) {
 		if queue := t.queues[n]; len(queue) > 0 && queue[0].owner == by && queue[0].timer != nil {
 			t.endLocked(queue[0])
 		}
 	}
 }
 
-// recordsOf returns an iterator over the records that ops touch, each with its write condition.
-func recordsOf(ops []entry.Op) iter.Seq2[recordName, wire.Condition] {
+// recordsOf returns an iterator over the records that ops touch, each with its write condition. Unless checks is
+// true, it omits the records that ops only check, but not the markers of reservations.
+func recordsOf(ops []entry.Op, checks bool) iter.Seq2[recordName, wire.Condition] {
 	return func(yield func(recordName, wire.Condition) bool) {
 		for i := range ops {
 			op := &ops[i]
@@ -262,7 +263,8 @@ func recordsOf(ops []entry.Op) iter.Seq2[recordName, wire.Condition] {
 				continue
 			}
 			for p := range entry.Parts(op.Data) {
-				if p.Do == wire.DoEmpty || p.Do == wire.DoPublish || wire.IsPageDB(p.DB) {
+				if p.Do == wire.DoEmpty || p.Do == wire.DoPublish || wire.IsPageDB(p.DB) ||
+					p.Do == wire.DoCheck && !checks && !reservation.IsMarker(string(p.Key)) {
 					continue
 				}
 				if !yield(recordName{state.Database(p.DB), string(p.Key)}, p.If) {
