@@ -41,7 +41,7 @@ func ClientsOf(ctx context.Context) Clients {
 
 // Owner returns the name that is charged for what the call holds. It is empty for nodes and administrators.
 func (cs Clients) Owner() string {
-	if len(cs) == 0 || cs[0] == nil || cs[0].trusted {
+	if len(cs) == 0 || cs[0] == nil || cs[0].Trusted() {
 		return ""
 	}
 	return cs[0].name
