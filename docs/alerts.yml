@@ -178,7 +178,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has records at {{ $value | humanizePercentage }} of its limit"
-          description: "At the limit, TLS sessions cannot be stored, records such as login sessions are evicted, and new locks are rejected. Raise -sessions or -max-bytes on every node."
+          description: "At the limit, the largest database loses keys, such as logins, and its new locks are rejected. Limit a cache with dc_admin limit, or raise -sessions or -max-bytes on every node."
+      - alert: DistcacheKeptDatabaseNearlyFull
+        expr: distcache_database_full_ratio > 0.8 and distcache_database_kept == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Database {{ $labels.db }} on {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its limit"
+          description: "At the limit, writes that grow a kept database fail with OOM. Drain it, or raise the limit with dc_admin limit. Together, kept databases may use 80% of -sessions and -max-bytes."
 
   - name: distcache-clients
     rules:

@@ -107,11 +107,29 @@ tests:
           - exp_labels: {severity: warning, instance: many}
             exp_annotations:
               summary: "many has records at 90% of its limit"
-              description: &full "At the limit, TLS sessions cannot be stored, records such as login sessions are evicted, and new locks are rejected. Raise -sessions or -max-bytes on every node."
+              description: &full "At the limit, the largest database loses keys, such as logins, and its new locks are rejected. Limit a cache with dc_admin limit, or raise -sessions or -max-bytes on every node."
           - exp_labels: {severity: warning, instance: large}
             exp_annotations:
               summary: "large has records at 85% of its limit"
               description: *full
+
+  - name: a full cache, and two kept databases
+    interval: 15s
+    input_series:
+      - {series: 'distcache_database_full_ratio{instance="n1", db="1"}', values: '1x20'}
+      - {series: 'distcache_database_kept{instance="n1", db="1"}', values: '0x20'}
+      - {series: 'distcache_database_full_ratio{instance="n1", db="2"}', values: '0.9x20'}
+      - {series: 'distcache_database_kept{instance="n1", db="2"}', values: '1x20'}
+      - {series: 'distcache_database_full_ratio{instance="n1", db="3"}', values: '0.5x20'}
+      - {series: 'distcache_database_kept{instance="n1", db="3"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: DistcacheKeptDatabaseNearlyFull
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, db: "2"}
+            exp_annotations:
+              summary: "Database 2 on n1 is at 90% of its limit"
+              description: "At the limit, writes that grow a kept database fail with OOM. Drain it, or raise the limit with dc_admin limit. Together, kept databases may use 80% of -sessions and -max-bytes."
 
   - name: failing memcached requests and an expiring certificate
     interval: 15s

@@ -57,10 +57,10 @@ func TestEvictionPolicy(t *testing.T) {
 		limited, other := c.Followers()[0], c.Followers()[1]
 		limited.Config.MaxBytes = 4 << 20
 		limited.Restart()
-		check(limited, "volatile-ttl")
+		check(limited, "allkeys-random")
 		check(other, "noeviction")
 		testutil.Until(t, func() error { return c.Leader().Transfer(t.Context(), limited.Config.Name) })
-		check(other, "volatile-ttl")
+		check(other, "allkeys-random")
 	})
 }
 

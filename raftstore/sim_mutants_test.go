@@ -35,6 +35,7 @@ var mutants = []struct {
 	{"no comparison of states", &mutant.NoComparison, "rollback2,rollbackall", "", "diverged silently"},
 	{"events without a read index", &mutant.EventsWithoutReadIndex, "lag", "", "read behind event"},
 	{"tombstones are ignored", &mutant.IgnoreTombstones, "kill", "", "start"},
+	{"limits are forgotten", &mutant.ForgetLimits, "kill,stop", "", "state mismatch"},
 
 	{"old reads are trusted", &mutant.TrustOldReads, "delay", "noop", workload.StaleResponse},
 	{"tentative reads are trusted", &mutant.TrustTentativeReads, "lease", "handover", workload.StaleResponse},

@@ -318,6 +318,9 @@ func (s *sim) run() {
 			clients.Go(func() { s.accountClient(ctx, i) })
 		}
 	}
+	if !s.noClients && s.maxBytes > 0 {
+		clients.Go(func() { s.tenantClient(ctx) })
+	}
 	s.drive()
 	cancel()
 	clients.Wait()

@@ -56,6 +56,7 @@ import (
 //	sim_records_test.go                  helpers for conditional calls on records
 //	sim_accounts_test.go                 clients that update several records atomically
 //	sim_counter_test.go                  clients that increment one contended record, like Redis INCR
+//	sim_tenants_test.go                  a client that fills databases with limits, so that replicas must evict alike
 //	sim_redis_test.go                    Redis clients of every node and of two proxies
 //	sim_feed_test.go                     a publisher, and watchers of the change feed; with rules of its own
 //	sim_global_test.go                   operations on all keys: clear, flush, backup and restore

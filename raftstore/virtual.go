@@ -18,15 +18,17 @@ func (s *Store) readCopies(ctx context.Context) ([]wire.Record, error) {
 	return []wire.Record{{Version: 1, Flags: uint32(n.Raft.CommittedQuorum())}}, nil
 }
 
-// readNoEviction returns the record virtualkey.NoEviction. The leader's limits apply, and a follower learns them from
-// the Raft log. A follower's own limits count too, because it may become the leader.
+// evictable returns the databases whose keys may be evicted. Bit n stands for database n. The leader's limits apply,
+// and a follower learns them from the Raft log. A follower's own limits count too, because it may become the leader.
+func (s *Store) evictable(n *node) uint16 {
+	return n.State.Evictable(s.cfg.Sessions != 0 || s.cfg.MaxBytes != 0 || !n.Leads() && n.State.Limited())
+}
+
+// readNoEviction returns the record virtualkey.NoEviction.
 func (s *Store) readNoEviction(ctx context.Context) ([]wire.Record, error) {
 	records := make([]wire.Record, 1)
-	if s.cfg.Sessions != 0 || s.cfg.MaxBytes != 0 {
-		return records, nil
-	}
 	err := s.view(ctx, func(n *node, _ uint64) error {
-		if n.Leads() || !n.State.Limited() {
+		if s.evictable(n) == 0 {
 			records[0].Version = 1
 		}
 		return nil
@@ -38,7 +40,7 @@ func (s *Store) readNoEviction(ctx context.Context) ([]wire.Record, error) {
 func (s *Store) readNotifications(ctx context.Context) ([]wire.Record, error) {
 	switch err := s.requireLevelToRead(ctx, level.Notifications); err {
 	case nil:
-		return []wire.Record{{Version: 1}}, nil
+		return []wire.Record{{Version: 1, Flags: uint32(^s.evictable(s.node.Load()))}}, nil
 	case wire.UnknownRequest:
 		return []wire.Record{{}}, nil
 	default:

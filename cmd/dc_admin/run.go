@@ -73,7 +73,7 @@ func commands() []*command {
 		transferCommand(), compactCommand(), verifyCommand(), backupCommand(), restoreCommand(), flushCommand(),
 		listCommand(), getCommand(), haveCommand(), removeSessionCommand(), recordsCommand(), watchCommand(),
 		convertCommand(), recoverCommand(), rejoinCommand(), certsCommand(), sealKeyCommand(), ticketsCommand(),
-		accessCommand(), clientsCommand(), completionCommand(), versionCommand()}
+		accessCommand(), clientsCommand(), limitCommand(), completionCommand(), versionCommand()}
 }
 
 // A call holds the state of one dc_admin invocation: its flags, arguments, output streams and admin client.
@@ -105,6 +105,7 @@ type options struct {
 	ringOptions
 	sessionOptions
 	ticketOptions
+	limitOptions
 	rule access.Rule // the rule for "access allow"
 
 	once    bool
@@ -343,6 +344,7 @@ func newOptions() (*options, *config.Set) {
 	set.Duration(&opts.life, "life", "the ticket lifetime, up to 168h; match the TLS servers' setting")
 	set.Bool(&opts.dropOld, "drop-old", "replace all keys, which invalidates all existing tickets")
 	addRuleFlags(set, &opts.rule)
+	opts.addLimitFlags(set)
 	// Do not read command-specific flags from environment variables. A forgotten variable would silently affect later
 	// commands.
 	for name := range commandsByFlag() {

@@ -38,7 +38,7 @@ func checkUsageErrors(t *testing.T, lines map[string]string) {
 func TestUsageErrors(t *testing.T) {
 	const all = "status, members, top, check, join, grant, leave, remove, transfer, compact, verify, backup, " +
 		"restore, flush, list, get, have, remove-session, records, watch, convert-log, recover, rejoin, certs, " +
-		"seal-key, tickets, access, clients, completion, version"
+		"seal-key, tickets, access, clients, limit, completion, version"
 	checkUsageErrors(t, map[string]string{
 		"":                 "missing command: give one of " + all,
 		"-json":            "missing command: give one of " + all,

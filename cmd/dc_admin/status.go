@@ -111,6 +111,9 @@ func status(ctx context.Context, c *call) error {
 			line("clocks", "%s", sanitize(s.Clocks))
 		}
 	}
+	for _, row := range appendSections(nil, databaseTable(s.Databases.List(), topWidth)) {
+		fmt.Fprintln(tw, row)
+	}
 	return tw.Flush()
 }
 

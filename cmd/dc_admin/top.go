@@ -197,7 +197,7 @@ func (o clusterView) lines(width int) []string {
 			work = append(work, wrap(sanitize(m.Name+" is "+m.Doing), width)...)
 		}
 	}
-	return appendSections(lines, problemLines(o.Problems, width), work,
+	return appendSections(lines, problemLines(o.Problems, width), work, databaseTable(o.Databases, width),
 		slowestTable(o.Slowest, width, nameWidth(o.Overview)))
 }
 

@@ -28,7 +28,8 @@ func watchEvictions(ctx context.Context, dropped func() (expired, evicted uint64
 		evicting := evicted > seen
 		seen = evicted
 		if evicting && (warned.IsZero() || time.Since(warned) >= evictionWarnInterval) {
-			log.Warn("evicting unexpired sessions or records to stay within -sessions or -max-bytes",
+			log.Warn("evicting unexpired sessions or records to stay within -sessions or -max-bytes, or a "+
+				"database's limit",
 				"evicted", evicted-reported, "limit", limit)
 			warned, reported = time.Now(), evicted
 		}

@@ -45,7 +45,7 @@ func configCommand(name string, arity int, run func(*clientConn, [][]byte) reply
 			if err == nil {
 				// Use a separate clientConn, because the real one may already be parsing the client's next command.
 				cc := &clientConn{s: c.s, conn: c.client.conn}
-				cc.Dialect = c.Dialect
+				cc.Dialect, cc.db = c.Dialect, c.DB
 				c.Out = append(c.Out, run(cc, c.Args)...)
 			}
 			return err
@@ -63,8 +63,8 @@ func matchesSetting(pattern []byte, name string) bool {
 	return ok
 }
 
-// settings returns the current value of every setting that CONFIG GET reports, by name.
-func (s *Server) settings() map[string]string {
+// settings returns the current value of every setting that CONFIG GET reports in database db, by name.
+func (s *Server) settings(db uint8) map[string]string {
 	var limit uint64
 	if c := s.store.Counter; c != nil {
 		_, limit = c.Size()
@@ -74,7 +74,7 @@ func (s *Server) settings() map[string]string {
 		"databases":          strconv.Itoa(wire.Databases),
 		"maxclients":         strconv.Itoa(s.Server.Stats().MaxConns),
 		"maxmemory":          strconv.FormatUint(limit, 10),
-		policySetting:        s.evictionPolicy(),
+		policySetting:        s.evictionPolicy(db),
 		"proto-max-bulk-len": strconv.Itoa(s.cfg.MaxValue),
 		"save":               "",
 	}
@@ -99,7 +99,7 @@ func (s *Server) settings() map[string]string {
 
 // configGet executes CONFIG GET pattern [pattern ...].
 func (cc *clientConn) configGet(args [][]byte) reply.Static {
-	settings := cc.s.settings()
+	settings := cc.s.settings(cc.db)
 	var all []byte
 	found := 0
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
@@ -133,7 +133,7 @@ func (cc *clientConn) configSet(args [][]byte) reply.Static {
 	if len(args)%2 != 0 {
 		return reply.WrongArity("config|set")
 	}
-	settings, changes := cc.s.settings(), make(map[string]int64)
+	settings, changes := cc.s.settings(cc.db), make(map[string]int64)
 	var notifyFlags *notifySelection
 	for i := 2; i < len(args); i += 2 {
 		name, value := strings.ToLower(string(args[i])), string(args[i+1])

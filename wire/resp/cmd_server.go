@@ -46,25 +46,29 @@ func (c *call) waitForReplicas() error {
 	return err
 }
 
-// refreshEvictionPolicy asks the store whether it evicts records. It does nothing while the store is unavailable.
+// refreshEvictionPolicy asks the store which databases it evicts from. It does nothing while the store is unavailable.
 func (c *call) refreshEvictionPolicy() error {
 	if store.Ready(c.s.cfg.Store) != nil {
 		return nil
 	}
 	r, err := c.readVirtual(virtualkey.NoEviction)
+	if r.Flags = 1<<wire.Databases - 1; err == nil && r.Version == 0 {
+		r, err = c.readVirtual(virtualkey.Notifications)
+	}
 	if err == nil {
-		c.s.noEviction.Store(r.Version != 0)
+		c.s.noEviction.Store(r.Flags)
 	}
 	return err
 }
 
-// evictionPolicy returns the Redis maxmemory-policy that is closest to what the store does at its capacity limit, as of
-// the last call of refreshEvictionPolicy.
-func (s *Server) evictionPolicy() string {
-	if s.noEviction.Load() {
+// evictionPolicy returns the Redis maxmemory-policy that is closest to what the store does when database db is full, as
+// of the last call of refreshEvictionPolicy. The store evicts by TTL, but volatile-ttl would promise that keys without a
+// TTL are safe. Of the policies that may evict any key, allkeys-random promises the least about the order.
+func (s *Server) evictionPolicy(db uint8) string {
+	if s.noEviction.Load()&(1<<db) != 0 {
 		return "noeviction"
 	}
-	return "volatile-ttl"
+	return "allkeys-random"
 }
 
 // memorySubcommands holds the subcommands of MEMORY.

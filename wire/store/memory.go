@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/base/ilist"
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/notify"
@@ -17,8 +18,9 @@ import (
 )
 
 // Memory is a [Keyspace] that keeps sessions and records in the memory of this process, without persistence or
-// replication. When it is full, it evicts the session that expires soonest. It evicts records, in the same order, only
-// if no session is left. Create a Memory with [NewMemory]. It is safe for concurrent use.
+// replication. When it is full, it evicts the session that expires soonest. Once sessions use no more than a tenth of
+// the limit, it evicts from the database that has the most records, in the same order. Create a Memory with
+// [NewMemory]. It is safe for concurrent use.
 type Memory struct {
 	limit int
 	start time.Time // all times in the store are offsets from start, on the monotonic clock
@@ -47,10 +49,10 @@ type Memory struct {
 // These constants index Memory.queues.
 const (
 	sessionQueue  = iota
-	recordQueue   // clients' records
 	internalQueue // internal records
 	stagingQueue  // the temporary owners of staged trees
-	queueCount
+	recordQueues  // clients' records, in one queue per database
+	queueCount    = recordQueues + wire.Databases
 )
 
 // An itemKey identifies a session or a record in a Memory.
@@ -352,17 +354,10 @@ func (m *Memory) flushDatabase(db uint8) {
 			m.drop(x)
 		}
 	}
-	rest := slices.DeleteFunc(m.queues[recordQueue], func(x *item) bool {
-		if x.space == db+1 {
-			m.unindex(x)
-		}
-		return x.space == db+1
-	})
-	m.queues[recordQueue] = rest
-	for i, x := range rest {
-		x.index = i
+	for _, x := range m.queues[recordQueues+db] {
+		m.unindex(x)
 	}
-	heap.Init(&m.queues[recordQueue])
+	m.queues[recordQueues+db] = nil
 	if m.databases[db].total == 0 {
 		m.databases[db] = database{} // free the hash buckets
 	}
@@ -506,14 +501,14 @@ func (m *Memory) queueOf(x *item) *expiryQueue {
 		return &m.queues[stagingQueue]
 	}
 	if x.isRecord() {
-		return &m.queues[recordQueue]
+		return &m.queues[recordQueues+x.space-1]
 	}
 	return &m.queues[sessionQueue]
 }
 
 // nextToExpire returns the item that expires first, or nil if the store is empty.
 func (m *Memory) nextToExpire() (first *item) {
-	for _, q := range m.queues {
+	for _, q := range &m.queues {
 		if len(q) > 0 && (first == nil || q[0].expiry < first.expiry) {
 			first = q[0]
 		}
@@ -522,14 +517,18 @@ func (m *Memory) nextToExpire() (first *item) {
 }
 
 // evictionVictim returns the item to remove when the store is over its limit. In order of preference, that is an
-// expired item, the session that expires soonest, or the record that expires soonest. Records go last because a client
-// may be using a record as a lock, even if its TTL is short.
+// expired item, the session that expires soonest, or the first record to expire in the largest database. Records go
+// last because a client may be using a record as a lock, even if its TTL is short, but sessions keep a tenth of the
+// limit.
 func (m *Memory) evictionVictim(now time.Duration) *item {
 	if x := m.nextToExpire(); x.expiry <= now {
 		return x
 	}
-	if len(m.queues[sessionQueue]) == 0 {
-		return m.queues[recordQueue][0]
+	if sessions := m.queues[sessionQueue]; int64(len(sessions)) <= dblimit.SessionShare(int64(m.limit)) {
+		largest := slices.MaxFunc(m.queues[recordQueues:], func(a, b expiryQueue) int { return len(a) - len(b) })
+		if len(largest) > 0 {
+			return largest[0]
+		}
 	}
 	return m.queues[sessionQueue][0]
 }

@@ -25,6 +25,8 @@ type Overview struct {
 	Problems []loadstats.Problem `json:"problems"`
 	Members  []raftstore.Member  `json:"members"` // members with problems come first
 	Slowest  []loadstats.Slow    `json:"slowest"` // slowest requests of the last minute
+	// Databases holds the usage and limits of the databases that are in use.
+	Databases raftstore.Databases `json:"databases,omitempty"`
 }
 
 // These constants are the kinds of problem that are diagnosed from load statistics. Only an Overview reports them; the
@@ -40,8 +42,8 @@ const (
 // kindsByUrgency orders the kinds of problem: first outages, then causes of slowness, then problems that are not
 // urgent.
 var kindsByUrgency = []string{kindDiverged, NoLeader, kindUnreachable, NotReady, kindNotServing, kindSeal, kindFailures,
-	kindDisk, kindSlowDisk, kindNetwork, kindDominantClient, kindCPU, kindLag, kindClock, kindCertificate, kindLevel,
-	kindVersion, kindInsecure}
+	kindDisk, kindSlowDisk, kindNetwork, kindDominantClient, kindCPU, kindLag, kindCapacity, kindClock,
+	kindCertificate, kindLevel, kindVersion, kindInsecure}
 
 // rank returns the position of p in an Overview's list of problems.
 func rank(p loadstats.Problem) int {
@@ -79,7 +81,7 @@ const (
 // Summarize builds an Overview from a node's status s and its list of members.
 func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 	o := Overview{Node: s.Node, Version: s.Version, Leader: s.Leader, Term: s.Term, Problems: []loadstats.Problem{},
-		Members: slices.Clone(members), Slowest: []loadstats.Slow{}}
+		Members: slices.Clone(members), Slowest: []loadstats.Slow{}, Databases: s.Databases.List()}
 	if s.Role == RoleMemory {
 		o.Members = []raftstore.Member{{Name: s.Node, Role: s.Role, Sessions: s.Sessions, Process: s.Process}}
 	}

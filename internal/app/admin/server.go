@@ -69,6 +69,7 @@ func NewServer(node Node, log *slog.Logger) *Server {
 	s.handleTickets()
 	s.handleRecords()
 	s.handleWatch()
+	s.handleLimits()
 	return s
 }
 

@@ -48,6 +48,7 @@ func serverRegistry(t *testing.T) *prometheus.Registry {
 	store, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1", Sessions: 1000})
 	testutil.OK(t, err)
 	t.Cleanup(func() { store.Close() })
+	testutil.OK(t, store.ChangeLimit(t.Context(), 2, func(l *raftstore.Limit) { l.MaxKeys, l.Keep = 100, true }))
 	reg := metrics.New()
 	metrics.AddSessions(reg, store, 1000)
 	metrics.AddFeed(reg, store)

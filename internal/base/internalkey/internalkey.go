@@ -11,7 +11,7 @@
 //  5. A staged tree and its owner are never evicted, and do not count towards the store's limits until a commit gives
 //     the tree another owner. Staged trees have their own limits; see [Usage.AllowsStaging].
 //  6. The record [Access] is stored even if other internal records have used up the limits, or a disk is nearly full. A
-//     restore keeps it, and takes the backup's record only if there is none.
+//     restore keeps it, and takes the backup's record only if there is none. The same holds for each database's limit.
 package internalkey
 
 const (
@@ -27,6 +27,8 @@ const (
 	// ReleasePrefix and a pattern of client names make a key that is never stored. When a node erases the key, the
 	// cluster frees what those clients hold.
 	ReleasePrefix = Prefix + "release\x00"
+	// LimitPrefix starts the key of a record that holds the limit of a database; see package dblimit.
+	LimitPrefix = Prefix + "limit\x00"
 	// TicketsPrefix and the name of a set of TLS ticket keys make the key of that set.
 	TicketsPrefix = Prefix + "tickets\x00"
 	// TicketReportsPrefix starts the key of a machine's report on a set of ticket keys. The set's name and a zero byte
@@ -61,6 +63,9 @@ func IsReserved[K string | []byte](key K) bool { return hasPrefix(key, Prefix) }
 
 // IsStaging reports whether key starts with [StagingPrefix].
 func IsStaging[K string | []byte](key K) bool { return hasPrefix(key, StagingPrefix) }
+
+// IsLimit reports whether key starts with [LimitPrefix].
+func IsLimit[K string | []byte](key K) bool { return hasPrefix(key, LimitPrefix) }
 
 func hasPrefix[K string | []byte](key K, prefix string) bool {
 	return len(key) >= len(prefix) && string(key[:len(prefix)]) == prefix

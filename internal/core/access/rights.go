@@ -171,7 +171,7 @@ func (r *Rights) MayUseRecord(db uint8, key string, m Mode) bool {
 		return true
 	case isOrdinary(db, key):
 		return r.MayUseDatabase(db, m) || m == Read && db == wire.PageDB(0) && key == virtualkey.MissingPage
-	case key == internalkey.Access:
+	case key == internalkey.Access, internalkey.IsLimit(key):
 		return false
 	case r.all:
 		return true

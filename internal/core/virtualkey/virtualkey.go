@@ -27,9 +27,13 @@ const (
 	// Copies exists if the store keeps its data on disk. Its flags hold the number of nodes that are known to have
 	// every acknowledged write on disk.
 	Copies = internalkey.Prefix + "copies"
-	// NoEviction exists if the store has no capacity limit, and therefore never evicts a record.
+	// NoEviction exists if the store never evicts a record of any database.
 	NoEviction = internalkey.Prefix + "no-eviction"
 	// Notifications exists if the store accepts parts with the field Notifications of [wire.Part].
+	//
+	// Bit n of its flags is set if the store never evicts a record of database n. The flags are as recent as the last
+	// read of NoEviction. They are not a record of their own, because older nodes would log the read of an unknown
+	// record by a restricted client as a violation of the access rules.
 	Notifications = internalkey.Prefix + "notifications"
 )
 

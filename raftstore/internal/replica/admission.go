@@ -32,7 +32,8 @@ import (
 //  5. Admitted operations are rate limited, so that every node trims its Raft log faster than the log grows.
 //  6. A published message takes space only in the Raft log, so it does not count as growth. A script that releases a
 //     lock and announces it therefore keeps working.
-//  7. The access rules do not count as growth either, so that an operator can block the client that fills the disk.
+//  7. The access rules and the databases' limits do not count as growth either, so that an operator can stop the client
+//     that fills the disk.
 
 const (
 	// moveAllowance is how many bytes an operation may add on a nearly full disk if it also shrinks or deletes a
@@ -135,7 +136,7 @@ type growth struct {
 // count as shrinking the data, because the space is freed only later.
 func (g *growth) add(p *entry.Part) {
 	g.publishes = g.publishes || p.Do == wire.DoPublish
-	if p.Do == wire.DoEmpty || p.Do == wire.DoPublish {
+	if p.Do == wire.DoEmpty || p.Do == wire.DoPublish || p.DB == 0 && internalkey.IsLimit(p.Key) && !p.Reseal {
 		return
 	}
 	// The error can be ignored: a failed state machine reports every record as missing, and applies no more writes.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"math"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
@@ -25,7 +26,7 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 	if stores {
 		m.syncVersionsToTime()
 	}
-	var dropped int
+	dropped, newest := 0, m.c.seq
 	for _, at := range n.flushes {
 		// Skip a database that is already empty. Emptying it would use up one of the limited generation numbers, which
 		// tell a database's current items from its deleted ones.
@@ -56,7 +57,11 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 		m.releaseTree(m.c.spaces[id.in].forest, id.number)
 	}
 	// Evict items to get back within the limits. The earlier capacity check ensures that the new records survive.
-	m.evict(m.surplus(h, 2*n.items, 2*n.bytes))
+	if !m.c.sharesFairly() {
+		m.evict(m.surplus(h, 2*n.items, 2*n.bytes))
+	} else if stores {
+		m.evictFairly(math.MaxInt, newest)
+	}
 	if version == 0 {
 		version = uint64(dropped)
 	}
@@ -118,6 +123,8 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 		case r != 0 && p.Reseal: // a re-encrypted value needs no additional capacity
 		case r != 0 && !wire.IsPageDB(p.DB):
 			n.replaced = append(n.replaced, itemRef{s, r})
+		case r != 0:
+			n.pages = append(n.pages, itemRef{s, r})
 		}
 		if r == 0 || !p.Reseal {
 			n.noteTrees(&p, s, r)
@@ -132,7 +139,11 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 		if r != 0 && p.Reseal || wire.IsPageDB(p.DB) {
 			continue
 		}
-		m.require(n, p.Key, p.Value, expiry)
+		m.require(n, Database(p.DB), p.Key, p.Value, expiry)
+	}
+	// An item that is written twice would free its space twice, and so let the operation exceed any limit.
+	if m.c.sharesFairly() && (hasDuplicates(n.replaced) || hasDuplicates(n.pages)) {
+		return wire.Corrupt
 	}
 	if !m.settleTrees(n) {
 		return SharedTree

@@ -55,29 +55,34 @@ func (x *surplus) evicted(items int, bytes uint64) {
 }
 
 // evict removes items until the store is within its limits, or until x allows no more removals in this pass. It removes
-// expired items first, then sessions, then records.
+// expired items first, then sessions, then records. From level.Fifth on, evictFairly replaces it.
 func (m *Machine) evict(x surplus) {
-	var expired, evicted, records int
 	for x.remains() {
 		s, r := m.c.next()
-		kind := wire.Expired
-		if m.expired(s, r) {
-			expired++
-		} else {
-			kind = wire.Evicted
-			evicted++
+		if !m.expired(s, r) {
 			s, r = m.c.evictionCandidate()
-			if s != m.c.spaces[Sessions] {
-				records++
-			}
 		}
 		// Count only clients' items as freed capacity, because the others do not count towards the limits.
 		if !m.c.exempt(s, r) {
 			x.evicted(1, s.weight(r))
 		}
-		m.drop(s, r, kind)
+		m.dropVictim(s, r)
 	}
-	m.countDropped(expired, evicted, records)
+}
+
+// dropVictim removes item r of s to make room, and counts it as expired or as evicted.
+func (m *Machine) dropVictim(s *space, r ref) {
+	if m.expired(s, r) {
+		m.drop(s, r, wire.Expired)
+		m.countDropped(1, 0, 0)
+		return
+	}
+	m.drop(s, r, wire.Evicted)
+	if m.evicted[s.at]++; s.at == Sessions {
+		m.countDropped(0, 1, 0)
+	} else {
+		m.countDropped(0, 1, 1)
+	}
 }
 
 // A demand is the capacity required by a group of records that are stored atomically.
@@ -88,6 +93,10 @@ type demand struct {
 	flushes      []Space   // databases that the operation empties
 	emptied      []*space  // contents of those databases, and of their namespaces of pages
 
+	growth  [firstPages]amount // what each database gains, before replaced and flushed records are subtracted
+	firstIn [firstPages]uint64 // like first, for each database; 0 if the operation stores no record there
+	pages   []itemRef          // existing pages that the operation overwrites or deletes
+
 	trees   map[treeID]*treeChange // the trees whose roots or pages the operation writes
 	touched int                    // total size in bytes of the values of the records that the operation touches
 	freed   int                    // bytes of the pages that the operation removes, other than by a flush
@@ -95,17 +104,18 @@ type demand struct {
 	// internal is the number and size of the records to be stored that are for distcache's own use. Such records have
 	// separate limits, so the other fields exclude them.
 	internal internalkey.Usage
-	rules    bool // whether the access rules are among those records, which lifts their limits
+	rules    bool // whether the access rules or a database's limit are among those records, which lifts their limits
 	// staging is the number and size of the roots of staged trees to be stored, plus the net growth of the pages of
 	// staged trees. These have separate limits too.
 	staging internalkey.Usage
 }
 
-// require adds the space that one record needs to the total n.
-func (m *Machine) require(n *demand, key, value []byte, expiry uint64) {
+// require adds the space that one record of the database at needs to the total n.
+func (m *Machine) require(n *demand, at Space, key, value []byte, expiry uint64) {
 	if m.c.protects() && internalkey.Is(key) {
 		n.internal.Add(1, len(key)+len(value))
-		n.rules = n.rules || m.c.level >= level.Access && string(key) == internalkey.Access
+		n.rules = n.rules || m.c.level >= level.Access && string(key) == internalkey.Access ||
+			m.c.sharesFairly() && internalkey.IsLimit(key)
 		return
 	}
 	if m.c.isStaging(key) {
@@ -115,6 +125,7 @@ func (m *Machine) require(n *demand, key, value []byte, expiry uint64) {
 	n.items++
 	n.bytes += len(key) + len(value)
 	n.first = min(n.first, expiry)
+	n.addRecord(at, uint64(len(key)+len(value)), expiry)
 }
 
 // stages reports whether the operation that n describes adds to the staged trees.
@@ -131,10 +142,13 @@ func (n *demand) empties(s *space) bool { return slices.Contains(n.emptied, s) }
 
 // fits reports whether the new records described by n can be stored without being evicted at once. Eviction takes
 // sessions first, and then records in expiry order. So only sessions, and records that expire no later than any new
-// record, can make space. Internal records and staged trees have separate limits.
+// record, can make space. Internal records and staged trees have separate limits. See share.go for the rules from
+// level.Fifth on.
 func (m *Machine) fits(h entry.Header, n *demand) bool {
-	sessions := m.c.spaces[Sessions].index
-	x := m.surplus(h, 2*n.items, 2*n.bytes)
+	var x surplus
+	if !m.c.sharesFairly() {
+		x = m.surplus(h, 2*n.items, 2*n.bytes)
+	}
 	x.items += n.items
 	x.bytes += n.bytes - n.freed
 	internal, staging := n.internal, n.staging
@@ -161,6 +175,10 @@ func (m *Machine) fits(h entry.Header, n *demand) bool {
 		n.stages() && !m.allowsStaging(staging, h) {
 		return false
 	}
+	if m.c.sharesFairly() {
+		return m.fitsFairly(h, n)
+	}
+	sessions := m.c.spaces[Sessions].index
 	x.evicted(sessions.len(), sessions.bytes)
 	if !x.remains() {
 		return true

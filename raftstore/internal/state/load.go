@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
@@ -58,6 +59,11 @@ func read(path string) (c contents, empty bool, err error) {
 	}
 	if err != nil {
 		return l.contents, l.buckets == 0, fmt.Errorf("state file: %w", err)
+	}
+	for s := range l.each {
+		if !mutant.ForgetLimits {
+			s.noteLimit(internalkey.LimitPrefix)
+		}
 	}
 	return l.contents, l.buckets == 0, nil
 }

@@ -98,6 +98,9 @@ type Machine struct {
 	// full is the error from the current flush if the disk is full or read-only, and nil otherwise.
 	full         error
 	garbageLimit uint64 // garbageLimit is the number of bytes that LimitGarbage has set.
+
+	ledger  ledger             // ledger holds the usage during the eviction for one write or log entry; see share.go.
+	evicted [firstPages]uint64 // evicted counts the items evicted from each namespace since Open.
 	// sweepCursor is the key at which the search for deleted items in the state file continues.
 	sweepCursor []byte
 	// retiredGenerations counts how many times a namespace's contents have been discarded since Open.
@@ -289,7 +292,12 @@ func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {
 	m.c.stamp = max(last, min(h.Stamp, max(last+entry.LeapStep, entry.LastLeap)))
 	m.c.clientSessions.advanceClock(m.c.stamp - last)
 	m.expireStaged()
-	m.evict(m.surplus(h, maxDropsPerEntry-m.expire(), 0))
+	if left := maxDropsPerEntry - m.expire(); m.c.sharesFairly() {
+		m.ledger.open(&m.c, h)
+		m.evictFairly(left, m.c.seq)
+	} else {
+		m.evict(m.surplus(h, left, 0))
+	}
 
 	results := make([]entry.Result, h.Count)
 	var op entry.Op
@@ -412,16 +420,21 @@ func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 	}
 	if op.Kind == entry.Store && expiry > m.c.stamp {
 		n := demand{first: never}
-		m.require(&n, op.ID, op.Data, expiry)
+		m.require(&n, Records, op.ID, op.Data, expiry)
 		if found != 0 {
 			n.replaced = []itemRef{{s, found}}
 		}
 		if found != 0 && !m.c.isStaging(op.ID) {
 			n.freed = int(s.weight(found) - s.index.at(found).bytes())
+			n.growth[Records][byBytes] -= int64(n.freed)
 		}
 		if !m.fits(h, &n) {
 			return entry.Result{Status: NotKept}
 		}
+	} else if stores && expiry > m.c.stamp && m.c.sharesFairly() { // A session is never refused.
+		m.ledger.open(&m.c, h)
+		m.ledger.tolerateSurplus()
+		m.ledger.add(Sessions, oneItem(uint64(len(op.ID)+len(op.Data))))
 	}
 	if !stores {
 		m.drop(s, found, wire.Deleted)
@@ -438,8 +451,12 @@ func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 	if op.Kind == entry.Add {
 		r.Version = 0 // clients do not use the versions of sessions
 	}
-	// Evict up to twice as much as was just added, so that a store far above its limits shrinks over time.
-	m.evict(m.surplus(h, 2, 2*(len(op.ID)+len(op.Data))))
+	if !m.c.sharesFairly() {
+		// Evict up to twice as much as was just added, so that a store far above its limits shrinks over time.
+		m.evict(m.surplus(h, 2, 2*(len(op.ID)+len(op.Data))))
+	} else if expiry > m.c.stamp {
+		m.evictFairly(math.MaxInt, m.c.seq-1)
+	}
 	return r
 }
 
@@ -455,8 +472,8 @@ func (m *Machine) current(s *space, id []byte) ref {
 	return r
 }
 
-// NotKept is the status of a write that was refused because the record would be evicted at once: the store is full of
-// records that expire later.
+// NotKept is the status of a write that was refused because its database is full, and is kept or holds only records
+// that expire later.
 const NotKept wire.Status = 197
 
 // SealAgain is the status of a write whose data is encrypted (sealed) under a key that is discarded before the item
@@ -537,6 +554,7 @@ func (s *space) setValue(r ref, x item) {
 	}
 	if s.index.at(r).internal {
 		s.internal[string(x.id)] = value
+		s.noteLimit(string(x.id))
 	}
 }
 
@@ -587,7 +605,9 @@ func (m *Machine) remove(s *space, r ref) {
 	delete(s.unflushed, r)
 	delete(s.origins, r)
 	if s.index.at(r).internal {
-		delete(s.internal, string(s.index.appendID(nil, r)))
+		key := string(s.index.appendID(nil, r))
+		delete(s.internal, key)
+		s.noteLimit(key)
 	}
 	if x := s.index.at(r); x.internal || x.staging {
 		s.held.set(item{id: s.index.appendID(nil, r)})

@@ -45,6 +45,7 @@ func (m *Machine) validateTouch(p *entry.Part, s *space, r ref, n *demand) wire.
 	n.items++
 	n.bytes += int(x.bytes())
 	n.first = min(n.first, expiry)
+	n.addRecord(s.at, x.bytes(), expiry)
 	return wire.OK
 }
 

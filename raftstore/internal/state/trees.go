@@ -255,11 +255,13 @@ func (m *Machine) settleTrees(n *demand) (ok bool) {
 			n.staging.Bytes += added
 		} else {
 			n.bytes += added
+			n.growth[id.in][byBytes] += int64(added)
 		}
 		if wasStaged {
 			n.staging.Bytes -= freed
 		} else {
 			n.freed += freed
+			n.growth[id.in][byBytes] -= int64(freed)
 		}
 	}
 	return true

@@ -114,6 +114,14 @@ const servers = [
 	["Error", s => s.error, "long"],
 ];
 
+const databases = [
+	["Database", d => d.db],
+	["Keys", d => count(d.keys) + (d.max_keys ? " of " + count(d.max_keys) : ""), "wider"],
+	["Size", d => (bytes(d.bytes) || "0 B") + (d.max_bytes ? " of " + bytes(d.max_bytes) : ""), "wider"],
+	["Policy", d => d.keep ? "keep" : "evict"],
+	["Evicted", d => count(d.evicted)],
+];
+
 const slowest = [
 	["Request", s => s.request, "long"],
 	["Node", s => s.node],
@@ -200,6 +208,8 @@ function show(o) {
 	draw(byId("nodes"), byName, members, m => worstSeverity(o.problems.filter(p => p.node === m.name)));
 	draw(byId("details"), byName, details);
 	byId("details-section").hidden = false;
+	byId("databases-section").hidden = !o.databases;
+	draw(byId("databases"), o.databases ?? [], databases);
 	showSlowest(o.slowest);
 }
 

@@ -2,6 +2,8 @@
 package node
 
 import (
+	"strconv"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/distcache/distcache/internal/app/metrics"
@@ -26,7 +28,9 @@ var notReadyReasons = []string{"joining", "no-leader", "catching-up", "level", "
 // Add registers the Raft, storage and disk metrics of source with reg.
 func Add(reg prometheus.Registerer, source Source) {
 	reg.MustRegister(metrics.Collector(func(out metrics.Out) {
-		status(out, source.Status())
+		s := source.Status()
+		status(out, s)
+		databases(out, s.Databases.List())
 		counts(out, source.Metrics())
 	}))
 }
@@ -70,6 +74,19 @@ func status(out metrics.Out, s raftstore.Status) {
 	out.Bool("disk_slow", "1 if Raft log writes take longer than -slow-disk.", s.DiskSlow != "")
 	out.Gauge("undecryptable_items", "Stored sessions, records and pages that are encrypted with a key ring that "+
 		"this node lacks.", float64(s.Undecryptable))
+}
+
+func databases(out metrics.Out, list raftstore.Databases) {
+	for _, d := range list {
+		db := []string{"db", strconv.Itoa(int(d.DB))}
+		out.Gauge("database_keys", "Keys in the database.", float64(d.Keys), db...)
+		out.Gauge("database_bytes", "Size of the database's keys and values.", float64(d.Bytes), db...)
+		out.Gauge("database_keys_limit", "Maximum number of keys, or 0 for no limit.", float64(d.MaxKeys), db...)
+		out.Gauge("database_bytes_limit", "Maximum size in bytes, or 0 for no limit.", float64(d.MaxBytes), db...)
+		out.Gauge("database_full_ratio", "Used fraction of the database's tightest limit.", d.Full, db...)
+		out.Bool("database_kept", "1 if the database's keys are never evicted.", d.Keep, db...)
+		out.Counter("database_evicted_total", "Keys evicted from the database.", float64(d.Evicted), db...)
+	}
 }
 
 func counts(out metrics.Out, m raftstore.Metrics) {

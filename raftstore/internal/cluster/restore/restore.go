@@ -98,6 +98,7 @@ type Options struct {
 	Databases bool // Databases is set if all nodes support multiple databases and typed values.
 	Wide      bool // Wide is set if all nodes support paged collections, and empty and long keys.
 	Access    bool // Access is set if all nodes enforce access rules.
+	Limits    bool // Limits is set if all nodes enforce the limits of databases.
 	// Ahead is how many milliseconds the cluster's log time is ahead of the wall clock. Expiry times in a backup use
 	// the wall clock.
 	Ahead    int64
@@ -255,6 +256,9 @@ func (o *Options) prepare(r *backup.Record, seals bool) (err error) {
 	}
 	if r.State && string(r.ID) == internalkey.Access && !o.Access {
 		return errs.Refuse("the backup has access rules, which need cluster level 12; nothing was changed")
+	}
+	if r.State && internalkey.IsLimit(r.ID) && !o.Limits {
+		return errs.Refuse("the backup has limits of databases, which need cluster level 13; nothing was changed")
 	}
 	if !r.Sealed {
 		if seals {

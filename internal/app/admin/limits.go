@@ -1,0 +1,108 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/raftstore"
+)
+
+const limitsPath = "/v1/limits"
+
+// A LimitRequest is the body of POST /v1/limits. It changes the fields of a database's limit that are not nil.
+type LimitRequest struct {
+	DB       *uint8 `json:"db"`
+	MaxKeys  *int64 `json:"max_keys,omitempty"`
+	MaxBytes *int64 `json:"max_bytes,omitempty"`
+	Keep     *bool  `json:"keep,omitempty"`
+}
+
+// String formats the request for the audit log.
+func (req LimitRequest) String() string {
+	b, _ := json.Marshal(req)
+	return string(b)
+}
+
+// Limits is the response of GET and POST /v1/limits.
+type Limits struct {
+	Databases dblimit.Databases `json:"databases"`
+	Warnings  []string          `json:"warnings,omitempty"` // the ways in which the limits exceed the cluster's
+}
+
+func (s *Server) handleLimits() {
+	s.mux.HandleFunc("GET "+limitsPath, func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), readTimeout/2) // leaves the client time to learn the cause
+		defer cancel()
+		if result, err := s.limits(ctx, nil); err != nil {
+			respondError(w, s.explainNoLeader(ctx, err))
+		} else {
+			respond(w, result)
+		}
+	})
+	s.mux.HandleFunc("POST "+limitsPath, operationHandler(s, s.changeCtx, readTimeout,
+		func(ctx context.Context, req LimitRequest) (any, error) { return s.limits(ctx, &req) }))
+}
+
+// limits makes the change req, unless it is nil, and returns all limits.
+func (s *Server) limits(ctx context.Context, req *LimitRequest) (result Limits, err error) {
+	node, ok := s.node.(interface {
+		ChangeLimit(context.Context, uint8, func(*dblimit.Limit)) error
+		Databases(context.Context) (dblimit.Databases, error)
+	})
+	switch {
+	case !ok:
+		return result, errMemory
+	case req != nil && req.DB == nil:
+		return result, badRequest(`a limit needs the number of a database, in the field "db"`)
+	case req != nil:
+		if err := node.ChangeLimit(ctx, *req.DB, req.apply); err != nil {
+			return result, err
+		}
+	}
+	list, err := node.Databases(ctx)
+	return Limits{append(dblimit.Databases{}, list...), overcommitted(list, s.node.Status())}, err
+}
+
+func (req *LimitRequest) apply(l *dblimit.Limit) {
+	l.MaxKeys, l.MaxBytes = *cmp.Or(req.MaxKeys, &l.MaxKeys), *cmp.Or(req.MaxBytes, &l.MaxBytes)
+	l.Keep = *cmp.Or(req.Keep, &l.Keep)
+}
+
+// overcommitted returns warnings if the databases cannot all reach their limits within the limits of the node s.
+func overcommitted(list dblimit.Databases, s raftstore.Status) (warnings []string) {
+	check := func(flag string, cluster int64, format func(int64) string, limitOf func(dblimit.Database) int64) {
+		var all, kept float64 // Sums of integers could overflow.
+		for _, d := range list {
+			if all += float64(limitOf(d)); d.Keep {
+				kept += float64(limitOf(d))
+			}
+		}
+		if cluster > 0 && all > float64(cluster) {
+			warnings = append(warnings, fmt.Sprintf("the limits of the databases add up to more than the cluster's "+
+				"limit of %s, so they cannot all be reached: raise %s on every node", format(cluster), flag))
+		}
+		if share := dblimit.KeptShare(cluster); cluster > 0 && kept > float64(share) {
+			warnings = append(warnings, fmt.Sprintf("kept databases can hold only %s together, 80%% of the cluster's "+
+				"limit, which is less than their own limits: raise %s on every node", format(share), flag))
+		}
+	}
+	check("-sessions", int64(s.Limit), func(n int64) string { return fmt.Sprint(n, " keys") },
+		func(d dblimit.Database) int64 { return d.MaxKeys })
+	check("-max-bytes", s.MaxBytes, bytesize.Format, func(d dblimit.Database) int64 { return d.MaxBytes })
+	return warnings
+}
+
+// Limits makes the change req, unless it is nil, and returns the limits and usage of the databases.
+func (c *Client) Limits(ctx context.Context, req *LimitRequest) (result Limits, err error) {
+	if req == nil {
+		err = c.call(ctx, http.MethodGet, limitsPath, nil, &result)
+	} else {
+		err = c.call(ctx, http.MethodPost, limitsPath, req, &result)
+	}
+	return result, err
+}

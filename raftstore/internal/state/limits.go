@@ -1,0 +1,119 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/wire"
+)
+
+// This file derives the limits of the databases from their records (see package dblimit), and reports their usage.
+
+// limitKeys returns the keys of the limit records in s, oldest first.
+func (s *space) limitKeys() (keys []string) {
+	for key := range s.internal {
+		if internalkey.IsLimit(key) {
+			keys = append(keys, key)
+		}
+	}
+	version := func(key string) uint64 { return versionOf(s.index.at(s.index.find([]byte(key))).seq) }
+	slices.SortFunc(keys, func(a, b string) int { return cmp.Compare(version(a), version(b)) })
+	return keys
+}
+
+// noteLimit must be called after the internal record with the given key has changed. It keeps s.limits up to date.
+func (s *space) noteLimit(changed string) {
+	if !internalkey.IsLimit(changed) {
+		return
+	}
+	clear(s.limits[:])
+	for _, key := range s.limitKeys() {
+		if db, l, ok := dblimit.Parse(key); ok && db < wire.Databases {
+			s.limits[db] = l
+		}
+	}
+}
+
+// keepLimits copies the current limit records to the restored contents of database 0, where they override the backup's
+// limits for the same databases. It returns the number of records that this adds.
+func (m *Machine) keepLimits(restored *space) (added int) {
+	before, current := restored.index.len(), m.c.spaces[Records]
+	if m.c.sharesFairly() {
+		for _, key := range current.limitKeys() {
+			x, _ := itemOf(current.internal[key])
+			m.store(restored, restored.index.find(x.id), x, never)
+		}
+	}
+	return restored.index.len() - before
+}
+
+// sharesFairly reports whether the cluster's format level has limits per database, and the eviction of share.go.
+func (c *contents) sharesFairly() bool { return c.level >= level.Fifth }
+
+// limitOf returns the limit of a namespace of sessions or records.
+func (c *contents) limitOf(at Space) dblimit.Limit {
+	if at == Sessions || !c.sharesFairly() {
+		return dblimit.Limit{}
+	}
+	return c.spaces[Records].limits[at.DB()]
+}
+
+// Limit returns the limit of database db, and the keys of the records that a new limit must replace.
+func (m *Machine) Limit(db uint8) (l dblimit.Limit, keys []string) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.c.limitOf(Database(db)), slices.DeleteFunc(m.c.spaces[Records].limitKeys(), func(key string) bool {
+		of, _, _ := dblimit.Parse(key)
+		return of != db
+	})
+}
+
+// Evictable returns the databases from which keys may be evicted. Bit n stands for database n. The parameter limited
+// says whether the cluster has a limit.
+func (m *Machine) Evictable(limited bool) (databases uint16) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for db := range uint8(wire.Databases) {
+		if l := m.c.limitOf(Database(db)); !l.Keep && (limited || l != dblimit.Limit{}) {
+			databases |= 1 << db
+		}
+	}
+	return databases
+}
+
+// HasSurplus reports whether a log entry with the given limits of the cluster would evict anything.
+func (m *Machine) HasSurplus(maxItems, maxBytes uint64) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	var l ledger
+	l.open(&m.c, entry.Header{Capacity: maxItems, Bytes: maxBytes})
+	_, victim := m.chooseVictim(&l, m.c.seq)
+	return victim != 0
+}
+
+// Databases returns the limits and usage of the databases, given the limits of the cluster.
+func (m *Machine) Databases(maxItems, maxBytes uint64) (list dblimit.Databases) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	var l ledger
+	l.open(&m.c, entry.Header{Capacity: maxItems, Bytes: maxBytes})
+	// fraction rounds down to a thousandth, so that it is 0 without a limit.
+	fraction := func(used, limit amount) float64 {
+		return float64(max(1000*used[0]/limit[0], 1000*used[1]/limit[1])) / 1000
+	}
+	for at := Records; at < firstPages; at++ {
+		d := dblimit.Database{DB: at.DB(), Limit: m.c.limitOf(at), Keys: l.used[at][byItems],
+			Bytes: l.used[at][byBytes], Evicted: m.evicted[at], Full: fraction(l.used[at], l.limit[at])}
+		if d.Keep {
+			d.Full = max(d.Full, fraction(l.kept, l.keptShare))
+		}
+		if d != (dblimit.Database{DB: d.DB}) {
+			list = append(list, d)
+		}
+	}
+	return list
+}

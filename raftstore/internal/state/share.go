@@ -1,0 +1,217 @@
+package state
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+)
+
+// This file implements eviction from level.Fifth on, which shares the capacity by max-min fairness. The invariants are:
+//
+//  1. A database that exceeds its own limit loses its own keys. Within a namespace, items go in expiry order.
+//  2. At the cluster's limit, expired items go first, then sessions while they use more than a tenth of the limit, and
+//     then keys of the database that uses the most of that limit.
+//  3. A kept database loses nothing. The kept databases together may grow to dblimit.KeptShare of the cluster's limit,
+//     and count towards that limit with no more than that share. So there is always room for the other namespaces.
+//  4. A write makes room only for its net growth, so a write that shrinks is never refused. Any other surplus, as after
+//     a limit is lowered, is evicted at the start of each log entry, up to maxDropsPerEntry items at a time.
+//  5. A write never evicts its own records, or records of their databases that expire later. If that leaves too little
+//     room, the write is refused, unless another database is at least as large as the write's database would be. So a
+//     large value fits beside a full cache, but a list that keeps growing stops at its share.
+
+// An amount is a size and a number of items, indexed by byBytes and byItems.
+type amount [2]int64
+
+const byBytes, byItems = 0, 1
+
+func oneItem(bytes uint64) amount { return amount{byBytes: int64(bytes), byItems: 1} }
+
+// limitAmount converts limits, for which 0 means no limit, to an amount.
+func limitAmount[N int64 | uint64](items, bytes N) amount {
+	convert := func(n N) int64 { return int64(min(cmp.Or(n, math.MaxInt64), math.MaxInt64)) }
+	return amount{byBytes: convert(bytes), byItems: convert(items)}
+}
+
+func (a amount) plus(b amount) amount    { return amount{a[0] + b[0], a[1] + b[1]} }
+func (a amount) minus(b amount) amount   { return amount{a[0] - b[0], a[1] - b[1]} }
+func (a amount) atLeast(b amount) amount { return amount{max(a[0], b[0]), max(a[1], b[1])} }
+func (a amount) exceeds(b amount) bool   { return a[0] > b[0] || a[1] > b[1] }
+
+// A ledger holds the usage and the limits of the namespaces of sessions and records, and of the whole cluster.
+type ledger struct {
+	used, limit [firstPages]amount
+	isKept      [firstPages]bool
+	// kept is the usage of the kept databases, and others is the usage of all other namespaces.
+	kept, others amount
+	// cluster is the cluster's limit, and keptShare is the part of it that the kept databases may use.
+	cluster, keptShare amount
+	goal               amount // the usage to which eviction brings the cluster; see tolerateSurplus
+}
+
+// open fills l with the current usage in c, given the cluster's limits in h.
+func (l *ledger) open(c *contents, h entry.Header) {
+	*l = ledger{cluster: limitAmount(h.Capacity, h.Bytes)}
+	l.goal, l.keptShare = l.cluster, amount{dblimit.KeptShare(l.cluster[0]), dblimit.KeptShare(l.cluster[1])}
+	for at, s := range c.spaces[:firstPages] {
+		own := c.limitOf(Space(at))
+		if l.limit[at], l.isKept[at] = limitAmount(own.MaxKeys, own.MaxBytes), own.Keep; s == nil {
+			continue
+		}
+		exempt, bytes := c.exemptIn(s), s.index.bytes
+		if pages := s.forest.pages; pages != nil {
+			bytes += pages.index.bytes - uint64(c.stagingIn(pages).Bytes)
+		}
+		l.add(s.at, amount{byBytes: int64(bytes) - int64(exempt.Bytes), byItems: int64(s.index.len() - exempt.Records)})
+	}
+}
+
+// add adds n, which may be negative, to the usage of the namespace at.
+func (l *ledger) add(at Space, n amount) {
+	if l.used[at] = l.used[at].plus(n); l.isKept[at] {
+		l.kept = l.kept.plus(n)
+	} else {
+		l.others = l.others.plus(n)
+	}
+}
+
+// counted returns the usage that counts towards the cluster's limit.
+func (l *ledger) counted() amount {
+	return l.others.plus(amount{min(l.kept[0], l.keptShare[0]), min(l.kept[1], l.keptShare[1])})
+}
+
+// tolerateSurplus raises each limit that is already exceeded to the current usage, so that only growth exceeds it.
+func (l *ledger) tolerateSurplus() {
+	l.goal = l.cluster.atLeast(l.counted())
+	for at := range l.limit {
+		l.limit[at] = l.limit[at].atLeast(l.used[at])
+	}
+}
+
+// addRecord adds a record of the database at, with the given size and expiry time, to n.growth and n.firstIn.
+func (n *demand) addRecord(at Space, size, expiry uint64) {
+	n.growth[at], n.firstIn[at] = n.growth[at].plus(oneItem(size)), min(cmp.Or(n.firstIn[at], never), expiry)
+}
+
+// fitsFairly is fits for the clients' records. n.replaced must be sorted by compareRefs. fitsFairly leaves the usage
+// after the write in m.ledger, for evictFairly.
+func (m *Machine) fitsFairly(h entry.Header, n *demand) bool {
+	after := &m.ledger
+	after.open(&m.c, h)
+	after.tolerateSurplus()
+	maxKept := after.keptShare.atLeast(after.kept)
+	for _, at := range n.flushes {
+		after.add(at, amount{}.minus(after.used[at]))
+	}
+	for _, old := range n.replaced {
+		if !m.c.exempt(old.space, old.ref) {
+			after.add(old.at, amount{}.minus(oneItem(old.index.at(old.ref).bytes())))
+		}
+	}
+	for at, growth := range &n.growth {
+		if growth != (amount{}) {
+			after.add(Space(at), growth)
+		}
+	}
+	// Simulate the evictions on a copy. Each walk below is complete unless it has found enough room, so the result does
+	// not depend on the order of the walk, which differs between replicas.
+	l := *after
+	l.add(Sessions, amount{}.minus(l.spareSessions()))
+	var floor, largest, rest amount // the largest written database, the largest other database, and all the others
+	for at := Records; at < firstPages; at++ {
+		if s := m.c.spaces[at]; n.firstIn[at] != 0 && !l.isKept[at] && s != nil && !n.empties(s) {
+			for r := range s.index.expiringBy(n.firstIn[at]) {
+				if !l.used[at].exceeds(l.limit[at]) && !l.counted().exceeds(l.goal) {
+					break
+				}
+				if _, replaced := slices.BinarySearchFunc(n.replaced, itemRef{s, r}, compareRefs); !replaced &&
+					!m.c.exempt(s, r) {
+					l.add(at, amount{}.minus(oneItem(s.weight(r))))
+				}
+			}
+		}
+		switch used := l.used[at]; {
+		case used.exceeds(l.limit[at]):
+			return false
+		case l.isKept[at]:
+		case n.firstIn[at] != 0:
+			floor = floor.atLeast(used)
+		default:
+			largest, rest = largest.atLeast(used), rest.plus(used)
+		}
+	}
+	for by, lacking := range l.counted().minus(l.goal) {
+		if lacking > 0 && (largest[by] < floor[by] || rest[by] < lacking) {
+			return false
+		}
+	}
+	return !l.kept.exceeds(maxKept)
+}
+
+// spareSessions returns the amount by which the sessions exceed their tenth of the cluster's limit.
+func (l *ledger) spareSessions() amount {
+	share := amount{dblimit.SessionShare(l.cluster[0]), dblimit.SessionShare(l.cluster[1])}
+	return l.used[Sessions].minus(share).atLeast(amount{})
+}
+
+// evictFairly evicts up to most items, until the usage in m.ledger is within its limits. It spares the records whose
+// version is above newest.
+func (m *Machine) evictFairly(most int, newest uint64) {
+	for ; most > 0; most-- {
+		s, r := m.chooseVictim(&m.ledger, newest)
+		if r == 0 {
+			return
+		}
+		if !m.c.exempt(s, r) {
+			m.ledger.add(s.at, amount{}.minus(oneItem(s.weight(r))))
+		}
+		m.dropVictim(s, r)
+	}
+}
+
+// chooseVictim returns the item to evict next. The ref is 0 if no limit in l is exceeded, or nothing may be evicted.
+func (m *Machine) chooseVictim(l *ledger, newest uint64) (in *space, victim ref) {
+	first := func(at Space) ref {
+		s := m.c.spaces[at]
+		r := s.index.firstExcept(0, func(r ref) bool { return m.c.exempt(s, r) })
+		if r != 0 && versionOf(s.index.at(r).seq) > newest {
+			return 0
+		}
+		return r
+	}
+	for at := Records; at < firstPages; at++ {
+		if l.used[at].exceeds(l.limit[at]) && !l.isKept[at] {
+			return m.c.spaces[at], first(at)
+		}
+	}
+	by := byBytes // Bytes come first, because evicting for bytes always frees an item too.
+	if over := l.counted().minus(l.goal); !over.exceeds(amount{}) {
+		return nil, 0
+	} else if over[byBytes] <= 0 {
+		by = byItems
+	}
+	if s, r := m.c.next(); r != 0 && m.expired(s, r) {
+		return s, r
+	}
+	if s := m.c.spaces[Sessions]; l.spareSessions()[by] > 0 {
+		return s, s.index.next()
+	}
+	for at, most := Records, int64(0); at < firstPages; at++ {
+		if l.used[at][by] > most && !l.isKept[at] {
+			if r := first(at); r != 0 {
+				in, victim, most = m.c.spaces[at], r, l.used[at][by]
+			}
+		}
+	}
+	return in, victim
+}
+
+func compareRefs(a, b itemRef) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.ref, b.ref)) }
+
+// hasDuplicates sorts items, and reports whether an item occurs twice.
+func hasDuplicates(items []itemRef) bool {
+	slices.SortFunc(items, compareRefs)
+	return len(slices.Compact(items)) < len(items)
+}

@@ -1,0 +1,68 @@
+package raftstore
+
+import (
+	"context"
+
+	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/wire"
+)
+
+// A Limit restricts the number of keys (MaxKeys) and the size (MaxBytes) of one database; 0 means no limit. If Keep is
+// set, the database's keys are never evicted, and writes that would exceed a limit fail instead.
+type Limit = dblimit.Limit
+
+// Databases lists the usage and the [Limit] of each database that is in use.
+type Databases = dblimit.Databases
+
+// Databases is like the field of [Status], but sees all writes that were acknowledged before the call.
+func (s *Store) Databases(ctx context.Context) (Databases, error) {
+	n, _, err := s.upToDateNode(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return n.State.Databases(s.cfg.Sessions, uint64(s.cfg.MaxBytes)), nil
+}
+
+// ChangeLimit changes the limit of database db for the whole cluster. It calls edit with the current limit, and again
+// if another change interferes. It returns ErrRefused below cluster level 13. After wire.Disconnected, the change may
+// still take effect.
+func (s *Store) ChangeLimit(ctx context.Context, db uint8, edit func(*Limit)) error {
+	if db >= wire.Databases {
+		return refuse("there is no database %d: use 0 to %d", db, wire.Databases-1)
+	}
+	switch has, err := s.hasLevel(ctx, level.Fifth); {
+	case err != nil:
+		return err
+	case !has:
+		return refuse("NOTYET: limits of databases need cluster level %d, and this cluster has level %d: upgrade all "+
+			"nodes, and remove -hold-level if it is set", level.Fifth, s.node.Load().State.Level())
+	}
+	for {
+		n, _, err := s.upToDateNode(ctx)
+		if err != nil {
+			return err
+		}
+		l, oldKeys := n.State.Limit(db)
+		if edit(&l); l.MaxKeys < 0 || l.MaxBytes < 0 {
+			return refuse("a limit cannot be negative")
+		}
+		var parts []wire.Part
+		key := l.Key(db)
+		if l != (Limit{}) {
+			parts = append(parts, wire.Part{Do: wire.DoStore, Key: key})
+		}
+		for _, old := range oldKeys {
+			if old != string(key) {
+				parts = append(parts, wire.Part{Do: wire.DoErase, Key: []byte(old),
+					If: wire.Condition{If: wire.IfPresent}})
+			}
+		}
+		if len(parts) == 0 {
+			return nil
+		}
+		if _, err := s.Commit(ctx, parts); err != wire.OtherVersion {
+			return err
+		}
+	}
+}
