@@ -3,8 +3,13 @@ package main
 import (
 	"bytes"
 	"errors"
+	"io"
+	"log/slog"
+	"net"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
@@ -46,4 +51,43 @@ func TestStartWarnsAboutUncoveredHost(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// TestFailedLookupIsNoFinding checks that a certificate is reported only if all lookups have succeeded.
+func TestFailedLookupIsNoFinding(t *testing.T) {
+	ca := certificates(t, nil)
+	noSuchHost, timeout := &net.DNSError{IsNotFound: true}, &net.DNSError{IsTimeout: true}
+	for _, c := range []struct {
+		host            string
+		dns, interfaces error
+		warning         bool
+	}{
+		{host: "10.0.0.9"},
+		{host: "10.0.0.1", warning: true},
+		{host: "10.0.0.1", dns: timeout, warning: true},
+		{host: "10.0.0.9", interfaces: syscall.EAFNOSUPPORT}, // in a sandbox without AF_NETLINK
+		{host: "cache.test", dns: noSuchHost, warning: true},
+		{host: "cache.test", dns: timeout},
+		{host: "cache.test", dns: &net.DNSError{IsTemporary: true}},
+	} {
+		request := tlsconf.Request{Role: tlsconf.Node, Name: "n1", Hosts: []string{c.host}, Force: true}
+		_, err := tlsconf.NewCert(ca, request, time.Now())
+		testutil.OK(t, err)
+		opts, err := parse([]string{"-listen", "TLS:1", "-node", "n1", "-certs", ca + "/n1"}, io.Discard)
+		testutil.OK(t, err)
+		testutil.OK(t, opts.loadCerts(slog.New(slog.DiscardHandler)))
+		dns := new(testutil.Resolver)
+		dns.Fail(testutil.DNSFault{Err: c.dns})
+		opts.resolver = dns
+		var log bytes.Buffer
+		opts.warnUncoveredHostsOf(t.Context(), func() ([]net.Addr, error) {
+			if c.interfaces != nil {
+				return nil, c.interfaces
+			}
+			return []net.Addr{&net.IPNet{IP: net.IPv4(10, 0, 0, 9).To4(), Mask: net.CIDRMask(24, 32)}}, nil
+		}, slog.New(slog.NewTextHandler(&log, nil)))
+		if strings.Contains(log.String(), refusable) != c.warning {
+			t.Errorf("%+v: got the log %q", c, &log)
+		}
+	}
 }

@@ -218,3 +218,17 @@ func TestSealKeySurvivesRestart(t *testing.T) {
 		}
 	}
 }
+
+// TestRequiredSettings checks the settings whose absence shows only under a running systemd.
+func TestRequiredSettings(t *testing.T) {
+	for _, c := range []struct{ unit, key, word, without string }{
+		{"dc_server.service", "ExecReload", "-HUP", "systemctl reload fails"},
+		{"dc_client.service", "ExecReload", "-HUP", "systemctl reload fails"},
+		{"dc_server.service", "RestrictAddressFamilies", "AF_NETLINK", "the node cannot check its certificate's hosts"},
+		{"dc_client.socket", "FlushPending", "yes", "clients hang while the proxy cannot start"},
+	} {
+		if !slices.Contains(strings.Fields(strings.Join(settings(t, c.unit, c.key), " ")), c.word) {
+			t.Errorf("%s has no %s with %s, so %s", c.unit, c.key, c.word, c.without)
+		}
+	}
+}

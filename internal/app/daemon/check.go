@@ -21,7 +21,9 @@ func (o *Options) Check(program string, stdout, stderr io.Writer, rest func(*slo
 		_, err = o.clientAccess()
 	}
 	if err == nil {
-		err = rest(o.logging.Logger(stderr))
+		log := newStream(stderr, o.logging)
+		err = rest(log.logger())
+		log.Close()
 	}
 	if err != nil {
 		return o.Checked(err)

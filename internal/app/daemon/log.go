@@ -28,8 +28,7 @@ func (o *Options) openLog(program string, stderr io.Writer, owner *account) (out
 	case o.logFile != "":
 		return openLogFile(o.logFile, o.logging, owner)
 	case !o.detach:
-		q := newBacklog(o.logging.Logger(stderr))
-		return stream{o.logging.Logger(q.to(stderr)), q}, nil
+		return newStream(stderr, o.logging), nil
 	}
 	w, err := syslog.New(syslog.LOG_DAEMON|syslog.LOG_INFO, program)
 	if err != nil {
@@ -51,6 +50,16 @@ func newBacklog(log *slog.Logger) *backlog {
 type stream struct {
 	log     *slog.Logger
 	backlog *backlog
+}
+
+// newStream returns a stream that writes to w. If w is systemd's journal, each line has the priority of its level.
+func newStream(w io.Writer, logging *config.Logging) stream {
+	var h levelHandlers
+	q := newBacklog(logging.Logger(withPriority(w, syslog.LOG_WARNING)))
+	for i, priority := range []syslog.Priority{syslog.LOG_DEBUG, syslog.LOG_INFO, syslog.LOG_WARNING, syslog.LOG_ERR} {
+		h[i] = logging.Logger(q.to(withPriority(w, priority))).Handler()
+	}
+	return stream{slog.New(h), q}
 }
 
 func (s stream) logger() *slog.Logger  { return s.log }
@@ -168,8 +177,21 @@ func newSyslogger(w syslogger, logging *config.Logging) *slog.Logger {
 	for i, say := range []syslogFunc{w.Debug, w.Info, w.Warning, w.Err} {
 		h[i] = logging.Logger(q.to(say)).Handler()
 	}
-	return slog.New(h)
+	return slog.New(untimed{h})
 }
+
+// An untimed is a slog.Handler that omits the timestamp of each record.
+type untimed struct{ slog.Handler }
+
+func (u untimed) Handle(ctx context.Context, r slog.Record) error {
+	r.Time = time.Time{}
+	return u.Handler.Handle(ctx, r)
+}
+
+func (u untimed) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return untimed{u.Handler.WithAttrs(attrs)}
+}
+func (u untimed) WithGroup(name string) slog.Handler { return untimed{u.Handler.WithGroup(name)} }
 
 type syslogFunc func(string) error
 
@@ -185,7 +207,6 @@ func (h levelHandlers) Enabled(ctx context.Context, level slog.Level) bool {
 }
 
 func (h levelHandlers) Handle(ctx context.Context, r slog.Record) error {
-	r.Time = time.Time{}
 	i := 0
 	for _, least := range []slog.Level{slog.LevelInfo, slog.LevelWarn, slog.LevelError} {
 		if r.Level >= least {

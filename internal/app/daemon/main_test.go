@@ -34,12 +34,13 @@ func TestMain(m *testing.M) {
 func runTestDaemon(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	set := config.New("testd", "usage: testd")
 	var listen, private []wire.Address
-	var dir, reload string
+	var dir, reload, await string
 	set.Group("Test")
 	set.Addresses(&listen, "listen", "where to listen")
 	set.Addresses(&private, "private", "where to listen for root and oneself")
 	set.String(&dir, "dir", "DIR", "a directory", "a directory of its own")
 	set.String(&reload, "reload", "FILE", "a file", "made at SIGHUP")
+	set.String(&await, "await", "FILE", "a file", "needed to start")
 	opts := Flags(set)
 	if _, err := set.Parse(args, stdout); err != nil {
 		return err
@@ -70,6 +71,12 @@ func runTestDaemon(ctx context.Context, args []string, stdout, stderr io.Writer)
 		}
 		if err := p.DropPrivileges(); err != nil {
 			return err
+		}
+		if await != "" {
+			exists := func() error { _, err := os.Stat(await); return err }
+			if err := p.Await(ctx, "waiting for a file", exists); err != nil {
+				return err
+			}
 		}
 		if dir != "" {
 			if err := os.WriteFile(filepath.Join(dir, "mine"), nil, 0o600); err != nil {

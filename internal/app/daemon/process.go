@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"log/syslog"
 	"net"
 	"os"
 	"os/signal"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/app/healthz"
 	"github.com/distcache/distcache/internal/base/hostcache"
 	"github.com/distcache/distcache/wire"
 )
@@ -42,11 +44,11 @@ func Main(program string, run func(ctx context.Context, args []string, stdout, s
 		return int(status)
 	}
 	// Print the error through a queue with a timeout, so that a blocked standard error cannot prevent the exit.
-	return config.Exit(program, err, new(backlog).to(os.Stderr))
+	return config.Exit(program, err, new(backlog).to(withPriority(os.Stderr, syslog.LOG_ERR)))
 }
 
 // A Process represents the running daemon. A single goroutine must call its methods in this order: Listen,
-// DropPrivileges, Ready, Stopping.
+// DropPrivileges, Await, Ready, Stopping.
 type Process struct {
 	Log *slog.Logger
 	// Hosts resolves the host names of listeners. If it is nil, each listener needs a response from DNS.
@@ -64,6 +66,8 @@ type Process struct {
 	clientSocket string   // path of any one Unix socket that clients connect to
 	remover      *remover
 	watchdog     *watchdog
+	announced    bool                          // whether systemd and the parent process have been told that the service has started
+	alive        atomic.Pointer[healthz.Check] // the watchdog's liveness check; nil until Ready
 	stopping     bool
 	reload       atomic.Pointer[func()] // the SIGHUP callback set by OnHangup
 	ready        chan struct{}          // closed by Ready

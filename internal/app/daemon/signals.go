@@ -49,6 +49,7 @@ func (o *Options) signals(ctx context.Context, p *Process) (stopped context.Cont
 					if reopens {
 						p.reopenLog()
 					}
+					p.Log.Info("received SIGHUP; settings that cannot be reloaded take effect at the next restart")
 					if early = ready != nil; !early {
 						reload()
 					}
