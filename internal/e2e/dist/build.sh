@@ -105,7 +105,10 @@ package() { # ARCH
 	mkdir -p "$root/DEBIAN" "$root/usr/bin" "$root/etc/logrotate.d" "$root/usr/share/man/man1" \
 		"$root/usr/share/man/man8" "$units" "$doc"
 	cp "$stage/$1"/* "$root/usr/bin"
-	cp -r "$stage/etc" "$root/etc/distcache"
+	# The templates of the settings change with every release. They are no conffiles, about which dpkg would ask at
+	# each upgrade. postinst copies them to /etc/distcache once.
+	mkdir "$root/etc/distcache"
+	cp -r "$stage/etc" "$root/usr/share/distcache"
 	cp $deb/logrotate "$root/etc/logrotate.d/distcache"
 	for page in docs/man/*.[18]; do
 		gzip -9n <"$page" >"$root/usr/share/man/man${page##*.}/${page##*/}.gz"

@@ -54,10 +54,16 @@ func TestPackage(t *testing.T) {
 	}
 	m := newMachine(t)
 	m.copyIn(globOne(t, build(t, "1.2.3-rc1", runtime.GOARCH), "*.deb"), "/tmp/first.deb")
-	// Build a newer package whose default configuration files differ.
+	// Build a newer package whose templates of the settings differ. Build an older package too, in which the settings
+	// are conffiles, as they are up to version 0.4.0.
 	m.expectOutput(`set -e; cd /tmp; dpkg-deb --raw-extract first.deb next; sed -i 's/~rc1$//' next/DEBIAN/control
-		echo '# new' >>next/etc/distcache/dc_server.conf; echo '# new' >>next/etc/distcache/dc_client.conf
-		dpkg-deb --root-owner-group -Znone --build next second.deb >/dev/null`, "")
+		cp -a next old; sed -i 's/^Version: .*/Version: 0.4.0/' old/DEBIAN/control
+		for file in dc_server.conf dc_client.conf; do
+			echo '# new' >>next/usr/share/distcache/$file
+			echo '# old' >old/etc/distcache/$file; echo /etc/distcache/$file >>old/DEBIAN/conffiles
+		done
+		dpkg-deb --root-owner-group -Znone --build next second.deb >/dev/null
+		dpkg-deb --root-owner-group -Znone --build old old.deb >/dev/null`, "")
 
 	// Disable man-db's automatic update, which would reindex all man pages at each installation.
 	m.expectOutput("rm -f /var/lib/man-db/auto-update", "")
@@ -67,9 +73,10 @@ func TestPackage(t *testing.T) {
 	m.expectOutput("stat -c '%U:%G %a' /var/lib/distcache /var/log/distcache",
 		"distcache:distcache 700\ndistcache:distcache 750")
 	m.expectOutput("find /etc/systemd/system -name 'dc_*'", "")
-	m.expectOutput("grep -hv '^#' /etc/distcache/*.conf | sort -u", "data /var/lib/distcache")
-	m.expectOutput("dpkg-query -W -f '${Conffiles}' distcache | awk '{ print $1 }' | xargs",
-		"/etc/distcache/dc_client.conf /etc/distcache/dc_server.conf /etc/logrotate.d/distcache")
+	m.expectOutput("grep -h '^[a-z]' /etc/distcache/*.conf", "private-tickets true\ndata /var/lib/distcache")
+	// dpkg asks the operator about an edited conffile that has changed, so this one must stay as it was released.
+	m.expectOutput("dpkg-query -W -f '${Conffiles}' distcache",
+		"/etc/logrotate.d/distcache 250c148c0f90c4eb47a6538aea8fe543")
 	if out, err := m.unitCommand("dc_server").CombinedOutput(); !strings.Contains(string(out), "-listen is required") {
 		t.Errorf("dc_server without settings: got %s, %v, want an error about -listen", out, err)
 	}
@@ -85,7 +92,7 @@ func TestPackage(t *testing.T) {
 	// An upgrade must not disturb the running service or overwrite edited configuration files.
 	m.install("/tmp/second.deb")
 	m.expectOutput("dpkg-query -W -f '${Version} ${Status}' distcache", "1.2.3 install ok installed")
-	m.expectOutput("grep -l '# new' /etc/distcache/*.conf", "/etc/distcache/dc_client.conf")
+	m.expectOutput("grep -l '# new' /etc/distcache/*.conf", "")
 	m.expectOutput(session, "")
 	stop()
 	stop = m.start("dc_server")
@@ -97,18 +104,37 @@ func TestPackage(t *testing.T) {
 	m.expectOutput("grep ^listen /etc/distcache/dc_server.conf", "listen UNIX:/var/lib/distcache/s")
 	m.expectOutput("test -s /var/lib/distcache/state.db && echo there", "there")
 
-	if said := m.run("dpkg", "--purge", "distcache"); !strings.Contains(said, "removing this machine's sessions") {
-		t.Errorf("unexpected output from the purge: %s", said)
+	m.expectOutput("mkdir -p /run/dc_seal && echo secret >/run/dc_seal/seal.key", "")
+	m.purge("removing this machine's sessions", "removing the seal key")
+
+	// An upgrade from a release with conffiles asks nothing, and keeps the edited and the unedited file.
+	m.install("/tmp/old.deb")
+	m.expectOutput("echo node n1 >>/etc/distcache/dc_server.conf", "")
+	m.install("/tmp/first.deb")
+	m.install("/tmp/second.deb")
+	m.expectOutput("cat /etc/distcache/*", "# old\n# old\nnode n1")
+	m.purge("removing this machine's sessions")
+}
+
+// purge purges the package, and checks that dpkg prints all the messages and leaves nothing behind.
+func (m *machine) purge(messages ...string) {
+	m.t.Helper()
+	said := m.run("dpkg", "--purge", "distcache")
+	for _, message := range messages {
+		if !strings.Contains(said, message) {
+			m.t.Errorf("the purge did not say %q: %s", message, said)
+		}
 	}
-	m.expectOutput(
-		"ls -d /etc/distcache /var/lib/distcache /var/log/distcache /etc/logrotate.d/distcache 2>/dev/null", "")
+	m.expectOutput("ls -d /etc/distcache /var/lib/distcache /var/log/distcache /etc/logrotate.d/distcache "+
+		"/run/dc_seal 2>/dev/null", "")
 	m.expectOutput("dpkg --audit", "")
 }
 
-// install installs a Debian package, with fsync disabled for speed, and returns dpkg's output.
+// install installs a Debian package, with fsync disabled for speed, and returns dpkg's output. It fails the test if
+// dpkg asks a question.
 func (m *machine) install(deb string) string {
 	m.t.Helper()
-	return m.run("dpkg", "--force-unsafe-io", "--force-confold", "--install", deb)
+	return m.run("dpkg", "--force-unsafe-io", "--install", deb)
 }
 
 // globOne returns the file in dir that matches pattern. It fails the test unless exactly one file matches.
