@@ -232,3 +232,24 @@ func TestRequiredSettings(t *testing.T) {
 		}
 	}
 }
+
+// TestInvalidSettingsCloseTheSocket runs the proxy's ExecStopPost command, and checks that it stops the socket only
+// after the exit status that prevents a restart.
+func TestInvalidSettingsCloseTheSocket(t *testing.T) {
+	line := strings.Join(settings(t, "dc_client.service", "ExecStopPost"), "")
+	_, script, found := strings.Cut(strings.TrimSuffix(line, "'"), "/bin/sh -c '")
+	if !found {
+		t.Fatalf("ExecStopPost runs no shell command: %q", line)
+	}
+	script = `systemctl() { echo "$@"; }; ` + strings.ReplaceAll(script, "$$", "$")
+	for _, status := range []string{"0", "1", "2", "KILL", ""} {
+		cmd := exec.Command("/bin/sh", "-c", script)
+		cmd.Env = []string{"EXIT_STATUS=" + status}
+		out, err := cmd.Output()
+		testutil.OK(t, err)
+		stops := regexp.MustCompile(`^stop .*dc_client.socket\n$`).Match(out)
+		if stops != slices.Contains(parse(t, "dc_client.service").prevent, status) {
+			t.Errorf("after status %q, systemctl is called with %q", status, out)
+		}
+	}
+}

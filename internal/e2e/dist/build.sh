@@ -65,7 +65,7 @@ archive() { # ARCH
 	cp docs/man/*.8 "$top/man/man8"
 	mkdir "$top/systemd" "$top/deploy" "$top/deploy/empty"
 	cp docs/systemd/*.service docs/systemd/*.socket "$top/systemd"
-	cp docs/deploy/[!.]* "$top/deploy"
+	cp -RL docs/deploy/[!.]* "$top/deploy"
 	internal/e2e/dist/docs.sh "$top" docs
 	rm -f "$top"/deploy/*.go
 	chmod -R u=rwX,go=rX "$top"
