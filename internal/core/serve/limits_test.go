@@ -515,7 +515,8 @@ func TestWrittenResponsesAreFreed(t *testing.T) {
 	testutil.OK(t, err)
 	defer s.Close()
 	c := outputSource{&Conn{s: s}}
-	*c.out.bufferFor(0) = make([]byte, 2*largeResponse)
+	// Do not take this buffer from the pool, because a finished request of another test may still point to it.
+	c.out.buf = new(make([]byte, 2*largeResponse))
 	first := weak.Make(c.out.buf)
 	*c.out.bufferFor(0) = make([]byte, 2*largeResponse)
 	c.out.bufferFor(0)

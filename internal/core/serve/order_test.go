@@ -62,7 +62,12 @@ func TestPipeline(t *testing.T) {
 				for len(waiting) > 0 && (len(i.begun) == 0 || rand.N(3) == 0) {
 					end()
 				}
-				waiting = append(waiting, <-i.begun)
+				select {
+				case j := <-i.begun:
+					waiting = append(waiting, j)
+				case <-t.Context().Done():
+					return
+				}
 			}
 			for len(waiting) > 0 {
 				end()
