@@ -142,7 +142,7 @@ func TestRandomNotificationsLikeRedis(t *testing.T) {
 	testutil.Large(t)
 	their := fronttest.RedisServer(t)
 	if their == "" {
-		t.Skip("redis-server is not installed")
+		testutil.Missing(t, "redis-server 7.0.15 is not installed")
 	}
 	our := startWith(t, nil)
 	for seed := range uint64(testutil.Times(30, 300)) {
