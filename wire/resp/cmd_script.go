@@ -177,9 +177,10 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	}
 	var failed error
 	scratch := c.Scratch
-	out, err := run(&script.Call{
+	sc := &script.Call{
 		Keys: c.Args[3 : 3+keys], Args: c.Args[3+keys:], Command: c.Args, RESP3: c.RESP3,
-		Reserve: c.reserveForScript, MaxRunTime: c.s.Limits().RequestTimeout * 3 / 4, // This leaves time to commit.
+		Reserve: c.reserveForScript, Spent: c.scriptTime,
+		MaxRunTime: c.s.Limits().RequestTimeout * 3 / 4, // This leaves time to commit.
 		Do: func(args [][]byte, resp3 bool) (answer []byte, err error) {
 			answer, failed = c.fromScript(args, reply.Dialect{RESP3: resp3}, readOnly, rights)
 			return answer, failed
@@ -188,8 +189,9 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 			cmd, refused := c.s.find(args)
 			return refused == "" && rights.check(cmd, args) == "", cmd != nil
 		},
-	})
-	switch {
+	}
+	out, err := run(sc)
+	switch c.scriptTime = sc.Spent; {
 	case failed != nil: // A command that the script called has failed in the store, or must wait for memory.
 		return failed
 	case err != nil:

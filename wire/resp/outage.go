@@ -120,7 +120,7 @@ func (c *call) AwaitStore() bool {
 	if w.unexplained == maxUnexplained {
 		return false
 	}
-	c.err, c.DB = nil, w.db
+	c.err, c.DB, c.scriptTime = nil, w.db, 0
 	return true
 }
 

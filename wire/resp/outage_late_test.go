@@ -191,6 +191,23 @@ func TestStallIsNotRunTime(t *testing.T) {
 	})
 }
 
+// TestEndlessReaderIsStopped checks that a script that reads ever more keys exceeds its time limit, although the engine
+// restarts it in order to read them together.
+func TestEndlessReaderIsStopped(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := fronttest.NewRemote(t)
+		s.Before = func(bool) error {
+			time.Sleep(10 * time.Millisecond)
+			return nil
+		}
+		c := pushClient{serveInBubble(t, s)()}
+		c.Send(command("EVAL", "local i = 0 while true do i = i + 1 redis.call('GET', i) end", "0"))
+		if got := c.next(); !strings.HasPrefix(got, "-LIMIT") {
+			t.Errorf("got %q, want a LIMIT error", got)
+		}
+	})
+}
+
 // TestResentWriteReportsItsOutcome checks the writes whose result could be mistaken for a refusal.
 func TestResentWriteReportsItsOutcome(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {

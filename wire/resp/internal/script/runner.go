@@ -67,6 +67,8 @@ type Call struct {
 
 	// MaxRunTime, unless it is 0, limits the script's run time. That time leaves out long waits; see maxStepTime.
 	MaxRunTime time.Duration
+	// Spent is the run time of earlier runs, which counts towards MaxRunTime. The run adds its own time.
+	Spent time.Duration
 
 	Function string   // function name, or "" for a script
 	Command  [][]byte // the client's command, reported by [Runner.Running]
@@ -97,7 +99,7 @@ type run struct {
 	ctx     context.Context
 	began   time.Time
 	checked time.Time    // when check was last called
-	runTime atomic.Int64 // the run time up to then, as a time.Duration
+	runTime atomic.Int64 // the time of this run up to then, as a time.Duration
 	slot    slot
 	killed  atomic.Bool
 }
@@ -121,11 +123,13 @@ const maxStepTime = 100 * time.Millisecond
 // check updates the script's run time, and returns an error if the script must stop.
 func (r *run) check() error {
 	now := time.Now()
-	total := time.Duration(r.runTime.Add(int64(min(now.Sub(r.checked), maxStepTime))))
+	step := min(now.Sub(r.checked), maxStepTime)
+	r.runTime.Add(int64(step))
+	r.Spent += step
 	switch r.checked = now; {
 	case r.killed.Load():
 		return ErrKilled
-	case r.MaxRunTime > 0 && total > r.MaxRunTime:
+	case r.MaxRunTime > 0 && r.Spent > r.MaxRunTime:
 		return ErrTime
 	}
 	return r.ctx.Err()
