@@ -14,4 +14,6 @@
 //  3. A refused request has no effect. Its error is [wire.Denied], and the Guard logs and counts the refusal.
 //  4. A reserved key is refused unless rights.go names it, so a new kind of internal record starts out protected.
 //  5. No client can read or change the policy's record. Only [Guard.Change] writes it.
+//  6. The node checks a write again until it is applied, with [Guard.CheckWrite]. A server without a Guard gets no
+//     service from a node that has rules; see [Guard.CheckServer].
 package access
