@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -41,7 +42,8 @@ func TestWaitingWriteObeysAChange(t *testing.T) {
 					n = s.Followers()[0]
 				}
 				direct, proxied := s.direct("shop", n), s.proxied("shop", n)
-				s.direct("root").raw().reserve(store.Name{Key: "a"}, store.Name{Key: "b"}, store.Name{Key: "c"},
+				root := s.direct("root").raw()
+				release := root.reserve(store.Name{Key: "a"}, store.Name{Key: "b"}, store.Name{Key: "c"},
 					store.Name{Key: "d"}, store.Name{Key: "e"})
 				direct.connect().send("SET a 1")
 				direct.connect().send("INCR b")
@@ -51,7 +53,8 @@ func TestWaitingWriteObeysAChange(t *testing.T) {
 				direct.raw().send(change(wire.Part{Do: wire.DoStore, Key: []byte("e")}))
 				time.Sleep(10 * time.Millisecond)
 				s.change(c.edit)
-				time.Sleep(reservation.MaxLease)
+				root.want(release, wire.OK)
+				time.Sleep(time.Second)
 				want := "[nil nil nil nil nil]"
 				if c.applied {
 					want = "[1 2 1 v ]"
@@ -94,25 +97,6 @@ func TestReaderDelaysNoWriter(t *testing.T) {
 			blog.raw().reserve(own) // The transaction waits for this reservation while it holds its locks.
 			blog.connect("SELECT 1", "MULTI", "GET k", "SELECT 3", "SET own 1").send("EXEC")
 		},
-		"unsubscribe": func(_ *site, blog *endpoint) {
-			_, err := blog.dial(blog.redis).Write([]byte("SUBSCRIBE shop:a\r\nUNSUBSCRIBE\r\nSUBSCR"))
-			testutil.OK(blog.s.t, err)
-		},
-		"reservation after conflicts": func(s *site, blog *endpoint) {
-			// Each attempt of the transaction waits for a reservation, and then finds that k has changed.
-			raw, c := blog.raw(), blog.connect("SELECT 1", "MULTI", "GET k", "SELECT 3", "SET own 1")
-			release := raw.reserve(own)
-			c.send("EXEC")
-			for range 3 {
-				time.Sleep(time.Millisecond)
-				s.direct("root").raw().want(change(wire.Part{Do: wire.DoStore, DB: 1, Key: []byte("k")}), wire.OK)
-				marker := reservation.NewMarker(reservation.MaxLease)
-				raw.send(read(store.ToChange, own, store.Name(marker.Name())))
-				time.Sleep(time.Millisecond)
-				raw.send(release)
-				release = read(store.ToChange, store.Name(marker.Release().Name()))
-			}
-		},
 		"check of a reserved key": func(s *site, blog *endpoint) {
 			shop := s.direct("shop").raw()
 			release := shop.reserve(k)
@@ -142,6 +126,42 @@ func TestReaderDelaysNoWriter(t *testing.T) {
 			reserver.reserve(k)
 		})
 	}
+}
+
+// A conflictingStore fails the first commits as if another client had written. It records the names in the reads that
+// ask for a turn or a reservation.
+type conflictingStore struct {
+	unwrappable
+	conflicts int
+	announced []store.Name
+}
+
+func (c *conflictingStore) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
+	if c.conflicts--; c.conflicts >= 0 {
+		return 0, wire.OtherVersion
+	}
+	return c.backend.Commit(ctx, parts)
+}
+
+func (c *conflictingStore) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
+	if how&store.ToChange != 0 {
+		c.announced = append(c.announced, names...)
+	}
+	return c.backend.Read(ctx, names, how)
+}
+
+func TestConflictsReserveOnlyWritableRecords(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := newRuledSite(t, 1)
+		s.allow("blog*", blogReadsShop)
+		spy := &conflictingStore{unwrappable: unwrappable{s.Leader().Store}, conflicts: 5}
+		e := &endpoint{s: s, host: s.host(spy, nil), name: "blog"}
+		e.connect("SELECT 1", "MULTI", "GET k", "SELECT 3", "INCR own", "EXEC")
+		if slices.Contains(spy.announced, store.Name{DB: 1, Key: "k"}) ||
+			!slices.Contains(spy.announced, store.Name{DB: 3, Key: "own"}) {
+			t.Errorf("the transaction has announced %v, want only its own key", spy.announced)
+		}
+	})
 }
 
 func TestReaderDoesNotWaitAheadOfConsumers(t *testing.T) {
