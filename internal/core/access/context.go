@@ -62,21 +62,18 @@ func (g *Guard) CheckServer(ctx context.Context) error {
 }
 
 // CheckWrite returns wire.Denied unless allows accepts the rights of each restricted client. The token is 1 plus the
-// version of the policy that it has used, which may be outdated, or 0 if there is no client to check.
+// version of the policy that it has used, which may be outdated, or 0 if there is no client to check. It reports no
+// refusal, because the write was allowed when it arrived.
 func (g *Guard) CheckWrite(clients Clients, allows func(*Rights) bool) (token uint64, err error) {
 	confirmed := g.confirmed.Load()
 	for _, c := range clients {
 		if c == nil {
 			return 0, nil
 		}
-		switch r := c.under(confirmed.policy); {
-		case r.Unrestricted() || !r.blocked && allows(r):
-			token = confirmed.version + 1
-		case len(clients) > 1: // The transactions of a shared commit are now retried one at a time.
+		if r := c.under(confirmed.policy); !r.Unrestricted() && (r.blocked || !allows(r)) {
 			return 0, wire.Denied
-		default:
-			return 0, r.refuse("write access to the data of a write that was waiting")
 		}
+		token = confirmed.version + 1
 	}
 	return token, nil
 }
