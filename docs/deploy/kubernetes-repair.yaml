@@ -1,11 +1,12 @@
 # A pod that mounts the volume of a stopped node, so that "kubectl exec" can run dc_admin on the node's files. The
-# deployment guide, deploy.md, has the procedures. Set the same image as in kubernetes.yaml, and the node's claimName.
+# deployment guide, deploy.md, has the procedures. Set the same image as the nodes have, and the node's claimName.
 
 apiVersion: v1
 kind: Pod
 metadata:
   name: distcache-repair # has no label "app", so that the Service sends it no clients
 spec:
+  automountServiceAccountToken: false
   enableServiceLinks: false
   securityContext:
     runAsNonRoot: true

@@ -1,6 +1,28 @@
 # A three-node distcache cluster for Kubernetes. The deployment guide, deploy.md, explains how to build the image,
 # create the Secret that holds the certificates, and scale the cluster.
-
+#
+# In the source tree, "make manifest" generates this file from the chart and kubernetes-values.yaml.
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: distcache
+spec:
+  maxUnavailable: 1 # keeps a quorum of two nodes out of three
+  selector:
+    matchLabels: {app: distcache}
+---
+# The list is not in the pod template, so that scaling restarts no node.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: distcache
+data:
+  cluster: >-
+    distcache-0=distcache-0.distcache:7001,
+    distcache-1=distcache-1.distcache:7001,
+    distcache-2=distcache-2.distcache:7001
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -16,15 +38,6 @@ spec:
     - {name: redis, port: 6379}
     - {name: metrics, port: 9100}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: distcache
-spec:
-  maxUnavailable: 1 # keeps a quorum of two nodes out of three
-  selector:
-    matchLabels: {app: distcache}
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -38,17 +51,22 @@ spec:
   template:
     metadata:
       labels: {app: distcache}
-      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "9100"}
+      annotations:
+        kubectl.kubernetes.io/default-container: node
+        prometheus.io/port: "9100"
+        prometheus.io/scrape: "true"
     spec:
+      automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
       securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch # otherwise every mount gives the group access to the data directory
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 86430 # the preStop hook's timeout, plus 30 s
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -59,65 +77,65 @@ spec:
                   matchLabels: {app: distcache}
       containers:
         - name: node
-          image: distcache
+          image: "distcache"
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
           env:
             - name: DC_SERVER_NODE
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            - name: CLUSTER
+              valueFrom:
+                configMapKeyRef: {name: distcache, key: cluster}
+            - {name: DC_SERVER_CLUSTER, value: "$(CLUSTER)"}
+            - {name: DC_SERVER_PEER, value: ":7001"}
             - {name: DC_SERVER_LISTEN, value: "TLS:9001"}
             - {name: DC_SERVER_REDIS, value: "TLS:6379"}
-            - {name: DC_SERVER_ADMIN, value: "IP:9100"} # read-only; serves /metrics and the live page
-            - {name: DC_SERVER_CERTS, value: /certs/$(DC_SERVER_NODE)}
-            - {name: DC_SERVER_PEER, value: ":7001"}
-            - name: DC_SERVER_CLUSTER
-              value: >-
-                distcache-0=distcache-0.distcache:7001,
-                distcache-1=distcache-1.distcache:7001,
-                distcache-2=distcache-2.distcache:7001
+            # Port 9100 is read-only. It serves /metrics and the live page.
+            - {name: DC_SERVER_ADMIN, value: "IP:9100"}
+            - {name: DC_SERVER_TLS_CA, value: "/certs/ca.pem"}
+            - {name: DC_SERVER_TLS_CERT, value: "/certs/$(DC_SERVER_NODE)-cert.pem"}
+            - {name: DC_SERVER_TLS_KEY, value: "/certs/$(DC_SERVER_NODE)-key.pem"}
           ports:
             - {name: clients, containerPort: 9001}
             - {name: peers, containerPort: 7001}
             - {name: redis, containerPort: 6379}
             - {name: metrics, containerPort: 9100}
+          # A rollout deletes a pod even if another pod is down. Keep running until the quorum is safe.
+          lifecycle:
+            preStop:
+              exec:
+                command: [/usr/bin/dc_admin, check, -can-stop, -terminating, -timeout, 86400s]
           # Allow 10 minutes for startup, because a node with millions of sessions is slow to open its state file.
           startupProbe:
             exec: {command: [/usr/bin/dc_admin, check, -alive]}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 300
+            terminationGracePeriodSeconds: 30
           livenessProbe:
             exec: {command: [/usr/bin/dc_admin, check, -alive]}
             periodSeconds: 10
             timeoutSeconds: 5
+            terminationGracePeriodSeconds: 30 # a stuck node does not wait for the quorum
           readinessProbe:
             exec: {command: [/usr/bin/dc_admin, check, -ready]}
             periodSeconds: 5
             timeoutSeconds: 5
           resources:
-            requests: {cpu: 500m, memory: 512Mi}
-            limits: {memory: 2Gi}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 512Mi
           volumeMounts:
             - {name: sessions, mountPath: /var/lib/distcache}
             - {name: certs, mountPath: /certs, readOnly: true}
       volumes:
         - name: certs
-          secret:
-            secretName: distcache-certs
-            defaultMode: 0440
-            items:
-              - {key: ca.pem, path: distcache-0/ca.pem}
-              - {key: ca.pem, path: distcache-1/ca.pem}
-              - {key: ca.pem, path: distcache-2/ca.pem}
-              - {key: distcache-0-cert.pem, path: distcache-0/cert.pem}
-              - {key: distcache-0-key.pem, path: distcache-0/key.pem}
-              - {key: distcache-1-cert.pem, path: distcache-1/cert.pem}
-              - {key: distcache-1-key.pem, path: distcache-1/key.pem}
-              - {key: distcache-2-cert.pem, path: distcache-2/cert.pem}
-              - {key: distcache-2-key.pem, path: distcache-2/key.pem}
+          secret: {secretName: "distcache-certs", defaultMode: 0440}
   volumeClaimTemplates:
     - metadata:
         name: sessions

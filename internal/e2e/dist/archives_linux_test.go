@@ -51,7 +51,8 @@ func TestArchives(t *testing.T) {
 		for _, name := range []string{"README.md", "LICENSE", "CHANGELOG.md", "systemd/dc_server.service",
 			"systemd/dc_client.socket", "etc/dc_server.conf", "etc/dc_client.conf", "docs/grafana-dashboard.json",
 			"docs/alerts.yml", "docs/deploy.md", "deploy/Containerfile", "deploy/compose.yaml",
-			"deploy/kubernetes.yaml", "completion/bash", "completion/zsh"} {
+			"deploy/kubernetes.yaml", "deploy/chart/templates/nodes.yaml", "deploy/chart/alerts.yml",
+			"completion/bash", "completion/zsh"} {
 			if len(archive[top+"/"+name]) == 0 {
 				t.Errorf("%s: archive lacks %s; it has %q", arch, name, slices.Sorted(maps.Keys(archive)))
 			}

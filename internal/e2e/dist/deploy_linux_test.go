@@ -269,9 +269,11 @@ func TestStatefulSet(t *testing.T) {
 			FieldRef struct {
 				FieldPath string `yaml:"fieldPath"`
 			} `yaml:"fieldRef"`
+			ConfigMapKeyRef struct{ Key string } `yaml:"configMapKeyRef"`
 		} `yaml:"valueFrom"`
 	}
 	var service, budget any
+	var configMap struct{ Data map[string]string }
 	var set struct {
 		Metadata struct{ Name string }
 		Spec     struct {
@@ -282,7 +284,7 @@ func TestStatefulSet(t *testing.T) {
 			}
 		}
 	}
-	read(t, "kubernetes.yaml", &service, &budget, &set)
+	read(t, "kubernetes.yaml", &budget, &configMap, &service, &set)
 	f := newDeployment(t)
 	domain := set.Spec.ServiceName
 	for i := range set.Spec.Replicas {
@@ -293,10 +295,16 @@ func TestStatefulSet(t *testing.T) {
 			if v.ValueFrom.FieldRef.FieldPath == "metadata.name" {
 				v.Value = pod
 			}
+			if key := v.ValueFrom.ConfigMapKeyRef.Key; key != "" {
+				v.Value = configMap.Data[key]
+			}
 			c.env[v.Name] = v.Value
 		}
 		f.add(c)
-		f.certify(c, "/certs/"+pod, "node", pod, pod+"."+domain, domain)
+		f.certify(c, "/certs", "node", pod, pod+"."+domain, domain)
+		for _, file := range []string{"cert.pem", "key.pem"} { // The Secret's keys start with the pod's name.
+			c.run("mv", "/certs/"+file, "/certs/"+pod+"-"+file)
+		}
 	}
 	web := &container{names: []string{"web"}, env: map[string]string{"DC_ADMIN_CONNECT": "UNIX:/run/distcache/admin"},
 		command: []string{"dc_client", "-listen", "UNIX:/run/distcache/scache", "-admin", "UNIX:/run/distcache/admin",

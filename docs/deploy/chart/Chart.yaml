@@ -1,0 +1,6 @@
+apiVersion: v2
+name: distcache
+description: A durable, highly available session store that speaks the Redis protocol
+type: application
+version: 1.0.0
+kubeVersion: ">=1.27.0-0"

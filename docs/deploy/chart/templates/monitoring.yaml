@@ -1,0 +1,28 @@
+{{- if .Values.monitoring.enabled }}
+{{- $name := include "distcache.name" . }}
+{{- /* The alert rules need one job per cluster, also if several namespaces have a release of the same name. */}}
+{{- $job := print "distcache/" .Release.Namespace "/" .Release.Name -}}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ $name }}
+  labels: {{ toJson .Values.monitoring.labels }}
+spec:
+  selector:
+    matchLabels: {app: {{ $name }}}
+  endpoints:
+    - port: metrics
+      relabelings:
+        - {action: replace, targetLabel: job, replacement: {{ $job }}}
+        - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ $name }}
+  labels: {{ toJson .Values.monitoring.labels }}
+spec:
+  {{- /* The chart runs no proxies, so their absence is no reason for an alert. */}}
+  {{- $rules := .Files.Get "alerts.yml" | replace ` or absent(up{job="distcache-proxies"})` "" }}
+  {{- $rules | replace `job="distcache"` (printf "job=%q" $job) | fromYaml | toYaml | nindent 2 }}
+{{- end }}

@@ -1,0 +1,75 @@
+# The deployment guide, deploy.md, has the procedures for this chart. Every Secret must be in the release's namespace.
+
+# The image that you built from the Containerfile, such as registry.example.com/distcache:1.2.3. Required.
+image: ""
+imagePullSecrets: []
+
+# The number of nodes, from 3 to 9. Prefer an odd number.
+replicas: 3
+
+# Let every node with a certificate from the cluster's CA join. If this is false, run "dc_admin grant" for each new node.
+openJoins: true
+
+# More flags of dc_server, without the dash. For example: {sessions: 5000000, max-bytes: 1GiB}
+settings: {}
+
+# By default, the chart creates a CA, and each pod issues its own certificate from it. Set at most one alternative.
+tls:
+  # A Secret with ca.pem and ca-key.pem from "dc_admin certs init", to use instead of a generated CA.
+  caSecret: ""
+  # A Secret with finished certificates: ca.pem, and POD-cert.pem and POD-key.pem for each pod. Backups also need
+  # backup-cert.pem and backup-key.pem, with the role admin.
+  secret: ""
+  # A cert-manager issuer that supports URI names and provides ca.crt, such as {name: distcache-ca, kind: Issuer}.
+  issuerRef: {}
+
+# A Service for Redis clients, with a password and without TLS.
+redis:
+  enabled: true
+  # A Secret with the key "password", to use instead of a generated password.
+  passwordSecret: ""
+
+seal:
+  # A Secret with the key "seal.key" from "dc_admin seal-key". It enables encryption at rest.
+  secret: ""
+
+# The volume of each node. Kubernetes does not let you change these values after the installation.
+storage:
+  size: 10Gi
+  className: ""
+
+# A ServiceMonitor and the alert rules, for the Prometheus Operator.
+monitoring:
+  enabled: false
+  # The labels by which your Prometheus selects ServiceMonitors and PrometheusRules.
+  labels: {}
+
+# A CronJob that replaces the file distcache.backup in a volume of its own.
+backup:
+  enabled: false
+  schedule: "17 3 * * *"
+  storage:
+    size: 10Gi
+    className: ""
+
+# How long a pod that was deleted keeps running while the cluster needs it for the quorum.
+stopTimeoutSeconds: 86400
+
+resources:
+  requests: {cpu: 500m, memory: 512Mi}
+  limits: {memory: 2Gi}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch # otherwise every mount gives the group access to the data directory
+  seccompProfile: {type: RuntimeDefault}
+
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+# If this is empty, the pods prefer different machines.
+affinity: {}

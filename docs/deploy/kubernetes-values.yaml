@@ -1,0 +1,5 @@
+# The values from which the chart generates kubernetes.yaml.
+image: distcache
+openJoins: false
+tls: {secret: distcache-certs}
+redis: {enabled: false}
