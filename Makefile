@@ -13,6 +13,7 @@ DURATION ?= 2s
 SESSIONS ?= 1000000
 PARTS    ?=
 SIZES    ?= 100,10000,1000000
+SCENARIOS ?= all
 FAILOVERS ?= 100
 STEADY   ?= 5m
 CHART    ?= bin/steady.svg
@@ -64,7 +65,7 @@ UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 .PHONY: help build demo cluster test lint check run demo-secure install uninstall dist caddy clean record \
 	race stress sim sim-mutants soak upgrade interop docs-check limits attack fuzz cross dist-check \
 	bench bench-peers bench-steady bench-queues bench-short bench-scale bench-collections bench-messages bench-failover \
-	bench-programs test-programs test-skipped
+	bench-programs test-programs test-skipped kube-check manifest
 
 # A line that starts with "##@" is a heading, and the text after "##" describes a target.
 help:
@@ -267,6 +268,13 @@ dist: ## build archives and Debian packages for ARCHS (amd64 arm64) into DIST (d
 
 dist-check: ## install the package in a private file system, and try the deployment files (root)
 	DISTCACHE_DIST=1 $(GO) test -v -count 1 -timeout 30m ./internal/e2e/dist
+
+kube-check: ## try the Helm chart under Kubernetes' controllers (root); SCENARIOS=rollout,scale
+	DISTCACHE_KUBE=$(SCENARIOS) $(GO) test -v -count 1 -timeout 2h ./internal/e2e/kube
+
+manifest: ## generate docs/deploy/kubernetes.yaml from the Helm chart
+	@command -v helm >/dev/null || { echo 'make manifest: helm is not installed'; exit 1; }
+	DISTCACHE_DIST=1 $(GO) test -count 1 -run '^TestManifestMatchesChart$$' ./internal/e2e/dist -update
 
 cross: ## check that everything compiles for SYSTEMS (macOS, FreeBSD, 32-bit Linux)
 	@set -e; for system in $(SYSTEMS); do \
