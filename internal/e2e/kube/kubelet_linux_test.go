@@ -130,9 +130,12 @@ func (k *kubelet) endpoints(service string, port int) (addresses []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, slice := range k.slices {
+		if slice.Metadata.Labels[serviceLabel] != service {
+			continue
+		}
 		for _, e := range slice.Endpoints {
 			for _, p := range slice.Ports {
-				if slice.Metadata.Labels[serviceLabel] == service && e.Conditions.Ready && (port == 0 || port == p.Port) {
+				if e.Conditions.Ready && (port == 0 || port == p.Port) {
 					addresses = append(addresses, net.JoinHostPort(e.Addresses[0], strconv.Itoa(p.Port)))
 				}
 			}
