@@ -191,19 +191,21 @@ func TestStallIsNotRunTime(t *testing.T) {
 	})
 }
 
-// TestEndlessReaderIsStopped checks that a script that reads ever more keys exceeds its time limit, although the engine
-// restarts it in order to read them together.
-func TestEndlessReaderIsStopped(t *testing.T) {
+// TestScriptsShareTheTimeLimit checks that a command whose scripts take too long together is not mistaken for an outage.
+func TestScriptsShareTheTimeLimit(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := fronttest.NewRemote(t)
 		s.Before = func(bool) error {
-			time.Sleep(10 * time.Millisecond)
+			time.Sleep(25 * time.Millisecond)
 			return nil
 		}
-		c := pushClient{serveInBubble(t, s)()}
-		c.Send(command("EVAL", "local i = 0 while true do i = i + 1 redis.call('GET', i) end", "0"))
-		if got := c.next(); !strings.HasPrefix(got, "-LIMIT") {
-			t.Errorf("got %q, want a LIMIT error", got)
+		c := pushClient{serveInBubble(t, s)()}.prepare("MULTI")
+		for _, prefix := range []string{"a", "b"} {
+			c.Send(command("EVAL", "for i = 1, 50 do redis.call('GET', ARGV[1] .. i) end return 1", "0", prefix))
+			c.next()
+		}
+		if c.do("EXEC"); !strings.HasPrefix(c.next(), ":1 -LIMIT") {
+			t.Error("the second script has not exceeded the time limit")
 		}
 	})
 }
