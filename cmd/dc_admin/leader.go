@@ -36,8 +36,8 @@ func (c *call) warnIfLeaderless(ctx context.Context) {
 	}
 }
 
-// waitForNewLeader polls the node until it reports another leader or a later term than in its earlier status before. It
-// returns the new leader's name, or "" if none appears within newLeaderTimeout.
+// waitForNewLeader polls the node until its leader or its Raft term differs from the status before. It returns the new
+// leader's name, or "" if no new leader appears within newLeaderTimeout.
 func (c *call) waitForNewLeader(ctx context.Context, before raftstore.Status) string {
 	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()

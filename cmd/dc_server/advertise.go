@@ -10,8 +10,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// reachableAt returns the address at which another machine reaches the given listener, and false if there is none.
-// advertise is the node's advertised peer address. Its host replaces the host of a listener on all interfaces.
+// reachableAt returns the address at which another machine reaches the given listener, and false if there is none. If
+// the listener is on all interfaces, the result has the host of advertise, the node's advertised peer address.
 func reachableAt(listener wire.Address, advertise string) (wire.Address, bool) {
 	peer, _ := wire.ParseAddress("IP:" + advertise)
 	host, prefix := listener.Host(), "IP:"
@@ -40,9 +40,9 @@ func statusPageURL(admins []wire.Address, advertise string) string {
 	return ""
 }
 
-// redisAddresses returns the addresses that Sentinel clients can be given for this node, in order of preference: those
-// of -redis-advertise, and then those of the -redis listeners. A node without a peer port needs none, because it gives
-// each client the address to which the client has connected.
+// redisAddresses returns the addresses that Sentinel clients can be given for this node. The addresses of
+// -redis-advertise come first, and then the addresses of the -redis listeners. A node without a peer port needs no such
+// address, because it gives each client the address to which that client has connected.
 func (o *options) redisAddresses() []wire.Address {
 	all := slices.Clone(o.Redis)
 	for _, listener := range o.front.Redis() {

@@ -30,7 +30,8 @@ func (s *service) listen(ctx context.Context) error {
 		if err := cmp.Or(s.opts.checkDataDir(), s.opts.checkNewStoreAllowed()); err != nil {
 			return err
 		}
-		// The listeners open before the store, so they and the store share a cache that the service owns.
+		// Load the saved addresses of host names. The service owns this cache, because the listeners need it before the
+		// store is open.
 		s.process.Hosts.Load(s.opts.Dir)
 		s.opts.Network = s.process.Hosts.Wrap(rawconn.TCP{})
 		if err := s.opts.awaitHost(ctx, s.lookupLocal, s.log); err != nil {
@@ -74,7 +75,8 @@ func (o *options) loadCerts(log *slog.Logger) error {
 // lookupRetryInterval is the delay between attempts to resolve the host name in -peer.
 const lookupRetryInterval = 500 * time.Millisecond
 
-// lookupLocal is a lookupFunc that returns remembered addresses of this machine if DNS does not respond.
+// lookupLocal resolves host for a listener. If DNS does not respond, it returns the addresses of this machine that host
+// last resolved to.
 func (s *service) lookupLocal(ctx context.Context, host string) (addresses []string, err error) {
 	found, err := s.process.Hosts.Local(ctx, host, 0)
 	for _, ip := range found {

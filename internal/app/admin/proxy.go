@@ -24,7 +24,8 @@ type Proxy struct {
 	// Recent holds the proxy's load statistics. It is nil for version 0.1.0, which does not report them.
 	Recent  *loadstats.Recent `json:"recent,omitempty"`
 	Servers []ProxyServer     `json:"servers"` // in order of preference
-	// ClusterID identifies the cluster that the proxy stays with. It is empty if the proxy uses independent servers.
+	// ClusterID identifies the only cluster to which the proxy sends requests. It is empty if the proxy uses standalone
+	// nodes or servers without a cluster ID.
 	ClusterID string `json:"cluster_id,omitempty"`
 	// Refused counts requests that failed with DISCONNECTED because no server was available.
 	Refused uint64 `json:"refused"`

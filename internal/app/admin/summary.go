@@ -46,7 +46,8 @@ func (o Overview) ServiceState() string {
 		}
 	}
 	text := namesAre(lackKey, "nodes", "unable to decrypt stored data")
-	// A leader that does not respond to o.Node may be working. A member follows it only while its heartbeats arrive.
+	// The leader may be working although it does not respond to o.Node. If a member still follows the leader, the
+	// leader's heartbeats are reaching that member.
 	if !hasLeader && (o.Leader != "" || follower != "") {
 		evidence := follower + " follows a leader."
 		if o.Leader != "" {

@@ -25,7 +25,7 @@ type TLS struct {
 	// hostErr is non-nil if the certificate is not valid for the host name of some listener. It describes the first
 	// such listener.
 	hostErr error
-	// listeners holds the TLS listeners that have passed that check.
+	// listeners holds the TLS listeners whose host is included in the certificate.
 	listeners []ListenAddr
 }
 
@@ -186,14 +186,15 @@ func (t *TLS) checkHost(flag string, a wire.Address) {
 	t.listeners = append(t.listeners, ListenAddr{Flag: flag, At: a})
 }
 
-// WarnRefusable logs a warning that clients of the address a, given with flag, may refuse the certificate because of
-// err.
+// WarnRefusable logs a warning that clients may reject the server's certificate when they connect to the address a.
+// flag is the flag that set a, and err says what the certificate lacks.
 func WarnRefusable(log *slog.Logger, flag string, a wire.Address, err error) {
 	log.Warn("clients may refuse the certificate", "flag", flag, "address", a.String(), "error", err,
 		"cure", tlsconf.Remedy(err))
 }
 
-// Listeners returns the TLS listeners that ConfigureListeners has configured without a warning about their host.
+// Listeners returns the TLS listeners that ConfigureListeners has configured. It omits the listeners about whose host
+// ConfigureListeners has already logged a warning.
 func (t *TLS) Listeners() []ListenAddr { return t.listeners }
 
 // CheckHosts returns an error if the certificate does not cover the host name of every TLS listener. Call it after

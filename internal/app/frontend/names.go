@@ -15,7 +15,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// This file names the client listeners of a node that have no certificates, so that access rules can apply to them.
+// This file implements -listener-name. Access rules select a client by the name in its certificate. The clients of a
+// listener without certificates get the listener's name instead.
 
 // ListenerNameFlag adds the flag -listener-name, which only nodes have.
 func (o *Options) ListenerNameFlag() {
@@ -57,7 +58,8 @@ func (o *Options) listenerName(address string) string {
 	return o.listenerNames[""]
 }
 
-// nameListeners tells g the names of the open listeners.
+// nameListeners passes the name of each open listener to g, which applies the access rules for that name to the
+// listener's clients.
 func (s *Servers) nameListeners(g *access.Guard) {
 	for l, at := range s.service.ClientListeners {
 		g.NameListener(l, s.opts.listenerName(at.String()))
@@ -67,7 +69,8 @@ func (s *Servers) nameListeners(g *access.Guard) {
 	}
 }
 
-// plainListeners returns the addresses of the client listeners without certificates, given those of -listen.
+// plainListeners returns the addresses of the client listeners without certificates. The parameter listen holds the
+// addresses of -listen.
 func (o *Options) plainListeners(listen []wire.Address) (plain []string) {
 	for _, at := range slices.Concat(listen, o.memcached, o.redis) {
 		if !at.Secure() {
@@ -99,8 +102,8 @@ func (o *Options) UnnamedListeners(listen []wire.Address) []string {
 	return slices.DeleteFunc(o.plainListeners(listen), hasName)
 }
 
-// WarnUnnamed logs a warning about the unnamed listeners whenever the cluster gets access rules, or their default
-// changes. It returns when ctx is done.
+// WarnUnnamed logs a warning that no access rule can match the clients of the listeners in unnamed. It does so whenever
+// the cluster gets access rules, or their default changes. It returns when ctx is done.
 func WarnUnnamed(ctx context.Context, g *access.Guard, unnamed []string, log *slog.Logger) {
 	if g == nil || len(unnamed) == 0 {
 		return
