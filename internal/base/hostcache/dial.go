@@ -9,13 +9,15 @@ import (
 )
 
 const (
-	// dialLookupWait is how long after the start of a lookup Dial begins to use stale addresses. It is shorter than
-	// the timeout of the dial with which a voter checks whether its leader has died.
+	// dialLookupWait is how long Dial waits for a DNS lookup, counted from the lookup's start, before it uses the last
+	// known addresses. It is shorter than the timeout of the dial with which a voter checks whether its leader has
+	// died.
 	dialLookupWait = 50 * time.Millisecond
 	// attemptDelay is how long Dial waits for one address before it also tries the next, as in RFC 8305.
 	attemptDelay = 250 * time.Millisecond
-	// maxStaleConns limits how many connections per name wait for an answer to confirm their address. Older connections
-	// have usually been closed, and are forgotten.
+	// maxStaleConns limits how many connections per host name are tracked because they were opened without a fresh DNS
+	// answer. The next answer closes them if it lacks their address. Older connections have usually been closed, and
+	// are forgotten.
 	maxStaleConns = 16
 )
 
@@ -32,7 +34,7 @@ type connection struct {
 }
 
 // Dial connects to one of the addresses of host by calling dial. If all addresses fail, it returns the first error. If
-// an answer with other addresses arrives in the meantime, Dial starts again with those addresses.
+// DNS returns other addresses in the meantime, Dial starts again with the new addresses.
 func (c *Cache) Dial(ctx context.Context, host string, version int, dial DialFunc) (net.Conn, error) {
 	e, l, err := c.refresh(host, version, freshFor)
 	if err == nil {
@@ -56,7 +58,8 @@ func (c *Cache) Dial(ctx context.Context, host string, version int, dial DialFun
 	}
 }
 
-// connected records a new connection to one of the addresses of e, and whether that address came from a fresh answer.
+// connected records a new connection to one of the addresses of e. fresh is true if a recent DNS answer has listed that
+// address.
 func (c *Cache) connected(e *entry, to connection, fresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -69,8 +72,9 @@ func (c *Cache) connected(e *entry, to connection, fresh bool) {
 	}
 }
 
-// dialAny returns the first connection that succeeds to one of the addresses, which must not be empty. It starts the
-// next attempt when an attempt fails, or after attemptDelay. It fails with errMoved once moved is closed.
+// dialAny tries the addresses in order, and returns the first connection that succeeds. It starts the next attempt when
+// an attempt fails, or after attemptDelay. addresses must not be empty. dialAny fails with errMoved once the channel
+// moved is closed, which means that the host's addresses have changed.
 func dialAny(ctx context.Context, addresses []netip.Addr, moved <-chan struct{}, dial DialFunc) connection {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

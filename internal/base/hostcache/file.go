@@ -23,10 +23,11 @@ const maxFileBytes = 16 << 20
 
 // A file is the state of a Cache's copy on disk. Cache.mu guards it.
 type file struct {
-	path    string // path is empty until SaveIn is called.
-	dirty   bool   // dirty is set while the Cache has changes that are not being written.
-	writing bool   // writing is set while a goroutine writes the file.
-	failing bool   // failing is set if the last write failed.
+	path string // path is empty until SaveIn is called.
+	// dirty is set while the Cache has changes that no write of the file includes yet.
+	dirty   bool
+	writing bool // writing is set while a goroutine writes the file.
+	failing bool // failing is set if the last write failed.
 }
 
 // Load reads the addresses that were saved in the directory dir. Call it before the first lookup. A missing file is

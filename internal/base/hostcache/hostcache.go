@@ -60,13 +60,13 @@ type Cache struct {
 	file    file
 }
 
-// A name is the key of a Cache.
+// A name is the key of an entry in a Cache: a host name and an IP version.
 type name struct {
 	Host    string `json:"host"`
 	Version int    `json:"ip_version,omitempty"`
 }
 
-// A record is the part of an entry that is saved.
+// A record is the part of a Cache's entry that is saved to disk.
 type record struct {
 	name
 	Addresses []netip.Addr `json:"addresses"`       // Addresses is the last answer. It is never modified in place.
@@ -78,7 +78,9 @@ type entry struct {
 	record
 	lookup *lookup       // lookup is the latest lookup, or nil if there was none.
 	moved  chan struct{} // moved is closed and replaced when the set of addresses changes.
-	stale  []connection  // stale holds the newest connections that wait for an answer to confirm their address.
+	// stale holds the newest connections that were opened without a fresh DNS answer. The next answer closes those
+	// whose address it lacks.
+	stale []connection
 }
 
 // A lookup is one query to the resolver.
@@ -193,7 +195,8 @@ func (c *Cache) resolve(e *entry, l *lookup, failing bool) {
 	c.mu.Unlock()
 	close(l.done)
 	switch {
-	case !known || c.ctx.Err() != nil: // Callers report the failure of a name that has no addresses.
+	case !known || c.ctx.Err() != nil:
+		// Log nothing here. If the name has never been resolved, the callers report the failure.
 	case err != nil && !failing:
 		c.log.Warn("cannot resolve a host name; using its last known address", "host", e.Host, "error", err)
 	case moved:
@@ -226,8 +229,8 @@ func sameAddresses(a, b []netip.Addr) bool {
 		slices.SortedFunc(slices.Values(b), netip.Addr.Compare))
 }
 
-// candidates returns the addresses to try for e, in order, and whether they are a fresh answer. The caller holds
-// Cache.mu.
+// candidates returns the addresses to try for e, in order. fresh reports whether they come from a recent DNS answer.
+// The caller holds Cache.mu.
 func (e *entry) candidates() (addresses []netip.Addr, fresh bool) {
 	fresh = !e.lookup.ended.IsZero() && e.lookup.err == nil
 	addresses = slices.Clone(e.Addresses)
@@ -248,8 +251,8 @@ func (l *lookup) wait(ctx context.Context, host string) error {
 	}
 }
 
-// await waits for the lookup l of e, as rule 3 describes. If e has a stale address that the function usable accepts,
-// await gives up at the time until and ignores a failure.
+// await waits for the DNS lookup l of the entry e. If e has a last known address for which usable returns true, await
+// waits only until the time until, and ignores a failed lookup (rule 3 of the package comment).
 func (c *Cache) await(ctx context.Context, e *entry, l *lookup, until time.Time, usable func(netip.Addr) bool) error {
 	c.mu.Lock()
 	addresses, _ := e.candidates()

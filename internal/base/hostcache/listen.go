@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// listenLookupWait is how long after New a Cache begins to use stale addresses for listeners. It is much longer than
-// dialLookupWait, because a listener keeps its address until the process restarts. It equals the time that a resolver
-// waits for one response by default.
+// listenLookupWait is how long listeners wait for DNS, counted from New, before they use the last known addresses. It
+// is much longer than dialLookupWait, because a listener keeps its address until the process restarts. It equals the
+// time that a resolver waits for one response by default.
 const listenLookupWait = 5 * time.Second
 
-// Local returns the addresses of host for a listener. Without a fresh answer, it returns the stale addresses that
-// belong to this machine. If there are none, as in a container that restarts with a new address, it waits for the
-// lookup and returns its result.
+// Local returns the addresses of host for a listener. If DNS does not answer in time, Local returns those of the last
+// known addresses that belong to this machine. If none does, as in a container that restarts with a new address, Local
+// waits for the lookup and returns its result.
 func (c *Cache) Local(ctx context.Context, host string, version int) ([]netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{ip}, nil

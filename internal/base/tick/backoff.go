@@ -16,9 +16,9 @@ func (s Signal) Notify() {
 	}
 }
 
-// A Backoff is a ticker that slows down while its task has nothing to do. The first tick after a Signal.Notify still
-// comes within one fast period, so the task reacts as promptly as with an ordinary ticker. With ordinary
-// tickers, three idle nodes use 14% more CPU time and wake up 28% more often.
+// A Backoff is a ticker whose period grows while its task is idle. After a call of Signal.Notify, the next tick comes
+// within the shortest period, so the task reacts as promptly as with an ordinary ticker. With ordinary tickers, three
+// idle nodes use 14% more CPU time and wake up 28% more often.
 //
 // One goroutine selects on both C and Activity. It calls Next after each tick, and Resume after each activity.
 type Backoff struct {

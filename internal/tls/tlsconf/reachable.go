@@ -18,8 +18,8 @@ type Endpoint struct {
 	Resolve func(host string) []netip.Addr
 }
 
-// CheckEndpoint returns an error if none of the certificate's hosts leads to the endpoint e, as happens after a server
-// has moved. The error is only a suspicion: clients may connect through NAT or a load balancer, resolve names
+// CheckEndpoint returns an error if none of the certificate's hosts resolves to the endpoint e, as happens after a
+// server has moved. Treat the error as a warning. Clients may connect through NAT or a load balancer, resolve names
 // differently, or verify another name than they connect to.
 func (s *Source) CheckEndpoint(e Endpoint) error {
 	m := s.current.Load()
@@ -36,7 +36,7 @@ func (s *Source) CheckEndpoint(e Endpoint) error {
 		m.identity.issueCommand(append(all, host)...))
 }
 
-// reachedByAny reports whether a client may reach e at one of a certificate's hosts.
+// reachedByAny reports whether a client that connects to any of hosts, the hosts of a certificate, may arrive at e.
 func (e Endpoint) reachedByAny(hosts []string) bool {
 	// Many certificates include the loopback host, which says nothing about other machines.
 	remote := slices.DeleteFunc(slices.Clone(hosts), isLoopback)
@@ -46,7 +46,8 @@ func (e Endpoint) reachedByAny(hosts []string) bool {
 	} else if len(remote) == 0 {
 		return true
 	}
-	// A certificate with IP addresses has clients that use them, so a name does not make up for an outdated address.
+	// If the certificate lists IP addresses, assume that clients use them. A matching host name then does not excuse an
+	// outdated address.
 	if isIP(e.Host) && slices.ContainsFunc(remote, isIP) {
 		hosts = slices.DeleteFunc(remote, func(host string) bool { return !isIP(host) })
 	}
