@@ -5,16 +5,16 @@ import (
 	"encoding/binary"
 )
 
-// This file ties the client sessions of a restricted client to its name, so that it cannot use another client's request
-// IDs even if it learns them. The low tagBits of such a client session's ID are a hash of the other bits and the name.
-// Nothing is stored, so every node can check an ID.
+// This file keeps a restricted client from using another client's request IDs, even if it learns them. The ID of its
+// client session is derived from its name: the low tagBits bits are a hash of the other bits and the name. Every node
+// can therefore check an ID without storing anything.
 
 const (
 	tagBits = 20
 	tagMask = 1<<tagBits - 1
 )
 
-// ClaimSession turns the random number id into the ID of a new client session of this client.
+// ClaimSession returns the ID for a new client session of this client, derived from the random number id.
 func (r *Rights) ClaimSession(id uint64) uint64 {
 	if r.Unrestricted() {
 		return id

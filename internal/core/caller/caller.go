@@ -1,5 +1,6 @@
-// Package caller tells a store which proxy a request came from. All proxies send their requests to the leader, which
-// needs to tell them apart in order to give them turns on a contended record (see store.ToChange).
+// Package caller tells a store which proxy a request came from. All proxies send their requests to the leader. When
+// several of them update the same record, the leader lets them take turns (see store.ToChange), and so must tell them
+// apart.
 package caller
 
 import (

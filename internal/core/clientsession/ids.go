@@ -4,7 +4,8 @@ import "context"
 
 type idsKey struct{}
 
-// WithIDs returns a context that makes a store's Register method pass its random client session ID through derive.
+// WithIDs returns a context that controls which ID a store's Register method gives a new client session. The store
+// picks a random number, and uses the result of derive for that number.
 func WithIDs(ctx context.Context, derive func(random uint64) uint64) context.Context {
 	return context.WithValue(ctx, idsKey{}, derive)
 }

@@ -282,8 +282,9 @@ func SessionKind(kind wire.Kinds) wire.Kinds {
 	return wire.SessionRemoved
 }
 
-// KindOf returns the kind of event for the part p, which names a record. A part that deletes a missing record causes
-// the kind wire.Notified instead. That kind occurs only if the part has notifications.
+// KindOf returns the kind of event that the part p causes when it is committed. p must name a record. If p deletes a
+// record that turns out to be missing, the actual event has the kind wire.Notified, and occurs only if p has keyspace
+// notifications.
 func KindOf(p *wire.Part) wire.Kinds {
 	switch {
 	case p.Do.SetsExpiry():

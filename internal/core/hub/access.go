@@ -21,14 +21,16 @@ import (
 // filters can match only such events. The hub then finds the subscriptions to blame, and keeps its position for the
 // others.
 
-// suspicion is for how long after a refusal the hub checks new subscriptions and waiters before it adds them to its
-// filter. A client that keeps repeating a forbidden command would otherwise hold up the events of all other clients.
+// suspicion is the time after a refused request for events during which the hub is careful: it asks the store whether a
+// new subscription or blocked command is allowed before it adds the subscription to its shared filter. A client that
+// keeps repeating a forbidden command would otherwise hold up the events of all other clients.
 const suspicion = time.Minute
 
 // isSuspicious reports whether the store has recently refused a request for events. The caller holds h.mu.
 func (h *Hub) isSuspicious() bool { return time.Since(h.refused) < suspicion }
 
-// confirmRules waits until the node's access rules are known to be current, and reports a change of them.
+// confirmRules waits until the node has confirmed its access rules with the leader. If the rules have changed, it calls
+// Config.OnRulesChanged and wakes all blocked clients.
 func (h *Hub) confirmRules(ctx context.Context) error {
 	if h.cfg.Guard == nil {
 		return nil
@@ -44,7 +46,7 @@ func (h *Hub) confirmRules(ctx context.Context) error {
 	return err
 }
 
-// wakeAll makes every waiter repeat its command, which fails if it is no longer allowed.
+// wakeAll makes every blocked client repeat its command. The command fails if the access rules no longer allow it.
 func (h *Hub) wakeAll() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -55,8 +57,8 @@ func (h *Hub) wakeAll() {
 	}
 }
 
-// CheckKeys returns wire.Denied if the store is likely to refuse the events of the named records. Call it before
-// [Hub.Wait]. It usually sends no request.
+// CheckKeys returns wire.Denied if the access rules are likely to forbid watching the named records. Call it before
+// [Hub.Wait]. It asks the store only if the store has recently refused a request for events.
 func (h *Hub) CheckKeys(ctx context.Context, names []store.Name) error {
 	h.mu.Lock()
 	suspicious := h.isSuspicious()
@@ -80,9 +82,9 @@ func coveringFilters(subs []*Subscription) []wire.Filter {
 	return f.filters
 }
 
-// handleRefusal is called when the store has refused the hub's filter. It tells the clients whose
-// subscriptions are refused, lets the waiters find out for themselves, and then drops the subscriptions that have ended
-// from the filter.
+// handleRefusal is called when the access rules have forbidden the hub's request for events. It wakes the blocked
+// clients, whose commands then check their own access. It notifies the clients whose subscriptions are forbidden, and
+// removes the subscriptions that have ended from the hub's filter.
 func (h *Hub) handleRefusal() {
 	h.wakeAll()
 	h.mu.Lock()
@@ -91,7 +93,8 @@ func (h *Hub) handleRefusal() {
 	clients := slices.DeleteFunc(slices.Collect(maps.Keys(h.clients)), func(c *Client) bool { return c == h.waiting })
 	h.mu.Unlock()
 	h.blame(clients)
-	if again { // Some subscription stays although it is refused.
+	if again {
+		// The previous request was refused too, so a forbidden subscription is still active.
 		h.fail()
 	} else {
 		wait.For(h.ctx, retryInterval)
@@ -101,7 +104,8 @@ func (h *Hub) handleRefusal() {
 	h.narrow()
 }
 
-// blame calls OnRefusal for those of clients whose subscriptions the store refuses. It finds them by bisection.
+// blame finds the clients whose subscriptions the access rules forbid, and calls their OnRefusal. It searches by
+// bisection, with one request to the store per step.
 func (h *Hub) blame(clients []*Client) {
 	var subs []*Subscription
 	h.mu.Lock()

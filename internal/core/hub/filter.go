@@ -54,8 +54,9 @@ func (f *filter) insert(next wire.Filter) (widened bool) {
 	return true
 }
 
-// covers reports whether a makes b unnecessary. A filter for all databases does not replace a filter for one database,
-// which a node must be able to refuse; see access.go.
+// covers reports whether the filter a selects all events of b, so that b can be dropped. A filter for all databases
+// does not replace a filter for one database, because a node's access rules must be able to refuse the latter; see
+// access.go.
 func covers(a, b *wire.Filter) bool {
 	switch {
 	case b.Kinds&^a.Kinds != 0, a.DB != b.DB:

@@ -271,7 +271,8 @@ func (l queueListener) OnGap() {
 
 func (queueListener) OnDelivered() {}
 
-// OnRefusal does nothing, because the hub then wakes all waiters.
+// OnRefusal does nothing. After a refusal the hub wakes all blocked clients, whose commands then check their own
+// access.
 func (queueListener) OnRefusal() bool { return false }
 
 // OnFailure does nothing, because the hub then polls the keys.

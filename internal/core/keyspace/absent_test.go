@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// TestWrongGuessIsRetried checks that the engine stops reading keys of a shape that is always absent, and still finds a
-// key that exists, whether or not the wrong guess leads to a write.
+// TestWrongGuessIsRetried checks that the engine stops reading keys whose names resemble keys that were always absent.
+// It must still find such a key if it exists, whether or not the wrong guess leads to a write.
 func TestWrongGuessIsRetried(t *testing.T) {
 	for _, writes := range []bool{true, false} {
 		_, c := newEngine(t)

@@ -24,9 +24,12 @@ type backend struct {
 	inMemory bool          // whether the store serves all requests from memory, without blocking
 	helpers  chan struct{} // a semaphore with one element per helper goroutine of the method each
 
-	wide     atomic.Bool // whether the store has confirmed the feature wideRequests
-	notifies atomic.Bool // whether the store has confirmed the feature notifications
-	// notifyPause, if not nil, holds the earliest time at which the store is asked about notifications again.
+	// wide is true if the store has confirmed that it supports wideRequests (features.go).
+	wide atomic.Bool
+	// notifies is true if the store has confirmed that it accepts keyspace notifications.
+	notifies atomic.Bool
+	// notifyPause is set after the store has refused keyspace notifications. It holds the earliest time at which to ask
+	// the store again.
 	notifyPause atomic.Pointer[time.Time]
 }
 
@@ -44,7 +47,8 @@ type storeClient struct {
 }
 
 // read reads the named records. If indivisible is true and the store cannot read them in one request, read fails with
-// ErrNeedsUpgrade. It fails with errNotWide if the store does not support one of the names.
+// ErrNeedsUpgrade. It fails with errNotWide if a name needs a wide request (see wideRequests) and the store refuses
+// that request.
 func (s *storeClient) read(ctx context.Context, names []store.Name, how store.How, indivisible bool) ([]wire.Record,
 	error) {
 	if slices.ContainsFunc(names, func(n store.Name) bool { return wire.IsWideName(n.DB, n.Key) }) {
@@ -77,7 +81,8 @@ func readChunk(names []store.Name) []store.Name {
 	return names
 }
 
-// announce sends a read that only takes or releases a reservation; see package reservation.
+// announce sends a read whose only purpose is to take or release a reservation, which is exclusive access to the named
+// records; see package reservation.
 func (s *storeClient) announce(ctx context.Context, names []store.Name, how store.How) error {
 	if s.Keyspace == nil {
 		return ErrNeedsUpgrade
@@ -86,9 +91,10 @@ func (s *storeClient) announce(ctx context.Context, names []store.Name, how stor
 	return err
 }
 
-// commit sends c in the simplest request that can hold it, accompanied by write. It returns the highest new version, or
-// 0 if that is unknown. The error is errConflict if one of c's conditions failed. If indivisible is true and the store
-// cannot apply c in one request, commit fails with ErrNeedsUpgrade.
+// commit sends c to the store, in the simplest request that can hold it. write, if not nil, lets the store resend the
+// request through an outage; see package resend. commit returns the highest new version, or 0 if that is unknown. The
+// error is errConflict if one of c's conditions failed. If indivisible is true and the store cannot apply c in one
+// request, commit fails with ErrNeedsUpgrade.
 func (s *storeClient) commit(ctx context.Context, c *commit, write *resend.Write, indivisible bool) (version uint64,
 	err error) {
 	withWrite := resend.With(ctx, write)
@@ -111,7 +117,7 @@ func (s *storeClient) commit(ctx context.Context, c *commit, write *resend.Write
 	return 0, s.commitLegacy(ctx, c) // A resend.Write cannot describe several requests.
 }
 
-// commitWide commits parts with a wide request, and returns the highest new version.
+// commitWide commits parts through the interface store.Wide (see wideRequests), and returns the highest new version.
 func (s *storeClient) commitWide(ctx context.Context, parts []wire.Part) (version uint64, err error) {
 	if s.Wide == nil {
 		return 0, errNotWide

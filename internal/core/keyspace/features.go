@@ -22,13 +22,14 @@ import (
 type feature uint8
 
 const (
-	// transactions are atomic reads and commits of several records; see store.Keyspace. The engine assumes this feature
-	// until a read of the current attempt has been refused.
+	// transactions are atomic reads and commits of several records; see store.Keyspace. The engine assumes that the
+	// store has this feature, until the store refuses a read of the current attempt.
 	transactions feature = 1 << iota
-	// wideRequests have pages, messages, exact expiry times, empty or long keys, or more than wire.MaxParts records;
-	// see store.Wide.
+	// wideRequests are the reads and commits that need store.Wide. Such a request has pages of a large collection,
+	// published messages, exact expiry times, empty or long keys, or more than wire.MaxParts records.
 	wideRequests
-	// touches are wide requests that change only the expiry of a record. A store may refuse them for some records.
+	// touches are commits that change only the expiry of a record, and do not send its value. They are wide requests. A
+	// store may refuse them for some records.
 	touches
 	// notifications are the keyspace notifications in a commit.
 	notifications
@@ -38,11 +39,11 @@ const (
 const notifyProbeInterval = time.Second
 
 var (
-	// errNotWide means that the store refused a wide request.
+	// errNotWide means that the store refused a request that needs the feature wideRequests.
 	errNotWide = errors.New("the store does not support wide requests")
-	// errNeedsValue means that the store refused a commit because of a touch.
+	// errNeedsValue means that the store refused to change a record's expiry without being sent the record's value.
 	errNeedsValue = errors.New("the store needs the value of a touched record")
-	// errFallBack means that the batch must be retried, and will then do without a feature that the store has refused.
+	// errFallBack means that the store has refused a feature. The batch must be retried without that feature.
 	errFallBack = errors.New("the store has refused a feature")
 )
 
@@ -59,7 +60,8 @@ func (b *batch) supports(f feature) bool {
 	return supported
 }
 
-// lookUp reports whether the store supports f. If known is false, only the store can tell.
+// lookUp reports whether the store supports f, without sending a request. If known is false, the caller must ask the
+// store with probe.
 func (s *storeClient) lookUp(f feature) (supported, known bool) {
 	switch {
 	case s.refused&f != 0:
@@ -93,8 +95,9 @@ func (s *storeClient) probe(ctx context.Context, f feature) (supported bool, err
 	return err == nil, err
 }
 
-// probeNotifications asks with a read instead of trying a commit, because a refused commit would leave the outcome of
-// an earlier attempt unknown; see package proxy.
+// probeNotifications asks the store whether it accepts keyspace notifications. It reads a reserved key instead of
+// trying a commit. A proxy may send a commit twice, and a refusal of the second attempt would leave the outcome of the
+// first unknown; see package proxy.
 func (s *backend) probeNotifications(ctx context.Context) (supported bool, err error) {
 	records, err := s.Wide.Read(ctx, []store.Name{{Key: virtualkey.Notifications}}, store.Roots)
 	switch {
@@ -115,7 +118,8 @@ func (s *backend) pauseNotifications() {
 	s.notifies.Store(false)
 }
 
-// wideError converts the error of a wide request.
+// wideError converts err, the error of a request that needs wideRequests. If the store does not know the request,
+// wideError records that and returns errNotWide.
 func (s *backend) wideError(err error) error {
 	if !isUnknownRequest(err) {
 		return err
@@ -124,8 +128,8 @@ func (s *backend) wideError(err error) error {
 	return errNotWide
 }
 
-// fallBack converts the error of an attempt. If the store has refused a feature for the first time, the result is
-// errFallBack.
+// fallBack converts err, the error of an attempt to execute a batch. If the store has refused a feature for the first
+// time, fallBack records that and returns errFallBack, so that the batch is retried without the feature.
 func (s *storeClient) fallBack(err error) error {
 	switch {
 	case err == errNotWide && s.refused&wideRequests != 0:
@@ -149,7 +153,8 @@ func (s *storeClient) fallBackFromNotifications(err error) bool {
 	return err == errNotWide
 }
 
-// forNextAttempt returns the client with which the batch is retried.
+// forNextAttempt returns the storeClient for a retry of the batch. It remembers all refused features except
+// transactions.
 func (s *storeClient) forNextAttempt() storeClient {
 	return storeClient{s.backend, s.refused &^ transactions}
 }

@@ -81,8 +81,8 @@ func (b *batch) inWriteOrder() []*entry {
 	return slices.SortedStableFunc(slices.Values(b.entries), compare)
 }
 
-// addEvents moves the leading elements of c.messages and c.notifications whose order is less than before into the parts
-// of c, in their order.
+// addEvents adds to c.parts the pending messages and keyspace notifications that were made before the batch's write
+// with the number before (see batch.writes). It keeps their order.
 func (c *commit) addEvents(before int) {
 	for {
 		next := before

@@ -12,8 +12,9 @@ import (
 )
 
 // This file saves the leader a quorum check per read. A batch that is expected to write marks its reads as tentative
-// (store.Tentative), and may then get records that are out of date. No result rests on such a read alone, because an
-// attempt can end in only these ways:
+// (store.Tentative). The leader answers such a read without confirming that it still leads, so the records may be out
+// of date. No result rests on a tentative read alone, because an attempt to execute the batch can end in only these
+// ways:
 //
 //  1. It commits. The commit has the whole read set as conditions, so the records were current (invariant 3 in doc.go).
 //  2. It writes nothing, as after an error reply, a failed script, a failed WATCH, a refusal by the access rules, or a
@@ -26,13 +27,14 @@ import (
 //
 // With tentative reads, BullMQ runs 1.3 times as many jobs per second.
 
-// errUnconfirmed means that an attempt with tentative reads has failed without effect. Unlike errConflict, it is no
-// sign that other writers compete for the records.
+// errUnconfirmed means that a tentative read has turned out to be out of date. The attempt had no effect. Unlike
+// errConflict, this error is no sign that other writers compete for the records.
 var errUnconfirmed = errors.New("a tentative read was not confirmed")
 
-// writeHints predicts whether a transaction that may write will do so. Validation costs a second read, so a transaction
-// that writes nothing, such as a script that only reads, is faster without tentative reads. Each element is true if the
-// latest batch wrote nothing. The index is the hash of the batch's first key.
+// writeHints predicts whether a transaction that may write will really do so. A transaction that writes nothing, such
+// as a script that only reads, must confirm a tentative read with a second read, and so is faster without tentative
+// reads. The array is indexed by the hash of a batch's first key. An element is true if the latest batch with that hash
+// wrote nothing.
 type writeHints [1024]atomic.Bool
 
 // wroteNothing returns the element of e.writeHints for a batch that begins with txn.
@@ -43,7 +45,8 @@ func (e *Engine) wroteNothing(txn *Txn) *atomic.Bool {
 	return &e.writeHints[e.hash(&txn.Names[0])%uint64(len(e.writeHints))]
 }
 
-// readMode returns the flags for a read of records that enter the read set when a transaction examines them.
+// readMode returns the flags with which the batch reads records from the store. values says whether the records' values
+// are needed.
 func (b *batch) readMode(values bool) (how store.How) {
 	if values {
 		how = store.Values
@@ -54,8 +57,8 @@ func (b *batch) readMode(values bool) (how store.How) {
 	return how
 }
 
-// confirmRefusal returns err, the result of an attempt, unless err is a refusal that an outdated record may have
-// caused. It then returns errUnconfirmed, or the error that kept it from finding out.
+// confirmRefusal checks whether err, the result of an attempt, is a refusal that an outdated tentative read has caused.
+// If so, it returns errUnconfirmed. If the check itself fails, it returns that error. Otherwise it returns err.
 func (b *batch) confirmRefusal(err error) error {
 	if !b.tentative || !isRefusal(err) {
 		return err

@@ -19,8 +19,8 @@ const (
 	// None stands for a write that Redis does not report, such as XACK.
 	None Code = iota
 	New
-	// NewIfMissing is New for a write that has not read its key. It must be the first code of its part. The store omits
-	// it if the record already exists; see [Resolve].
+	// NewIfMissing stands for New if the record does not exist yet. A write that has not read its key uses this code,
+	// as the first code of its part. The store drops the code if the record already exists; see [Resolve].
 	NewIfMissing
 	Del
 	Expire
@@ -146,8 +146,9 @@ var byName = func() map[string]Code {
 // OfCommand returns the code of a command whose notification has the command's own name, such as "hdel".
 func OfCommand(name string) Code { return byName[name] }
 
-// Carriers returns the kinds of events that may carry c. The frequent kind wire.Stored never carries the removal of a
-// key, so that the server of a subscriber to "del" or "expired" need not receive every write.
+// Carriers returns the kinds of events in the change feed that may have the code c. An event of the frequent kind
+// wire.Stored never reports the removal of a key. A server whose client subscribes to "del" or "expired" therefore need
+// not receive every write.
 func Carriers(c Code) wire.Kinds {
 	switch c {
 	case Expired, Evicted:
@@ -160,8 +161,9 @@ func Carriers(c Code) wire.Kinds {
 
 var ofStore = []Code{NewIfMissing, Set, Expire}
 
-// OfStore returns the codes of a STORE request, which cannot carry any: those of the Redis command SET. setsTTL says
-// whether the request gives the record a new TTL. The caller must not modify the result.
+// OfStore returns the notifications that a STORE request causes, which are those of the Redis command SET. The request
+// itself has no field for codes. setsTTL says whether the request gives the record a new TTL. The caller must not
+// modify the result.
 func OfStore(setsTTL bool) []Code {
 	if setsTTL {
 		return ofStore
@@ -169,8 +171,8 @@ func OfStore(setsTTL bool) []Code {
 	return ofStore[:2]
 }
 
-// Resolve returns the codes for the event of a write that carries codes. existed says whether the record existed before
-// the write.
+// Resolve returns the codes that watchers receive for a write that was sent with codes. It drops the code NewIfMissing
+// if the record existed before the write.
 func Resolve(codes []Code, existed bool) []Code {
 	if existed && len(codes) > 0 && codes[0] == NewIfMissing {
 		return codes[1:]
