@@ -23,8 +23,8 @@ import (
 
 const memcachedRefusal = "CLIENT_ERROR access denied by the cluster's access rules"
 
-// These lists hold the decision for each text and meta command. The examples of writes change a key of the
-// fixture, or create the key n. "|" stands for a line break, and $cas for the CAS token of s.
+// These lists say which access each text and meta command needs, with one example per command. The examples of writes
+// change a key of the fixture, or create the key n. "|" stands for a line break, and $cas for the CAS token of s.
 var (
 	memcachedReads  = examples(`get s; get n s; gets s; mg s v; me s`)
 	memcachedWrites = examples(`cas s 0 0 1 $cas|1; set s 0 0 1|1; add n 0 0 1|1; replace s 0 0 1|1; append s 0 0 1|1
@@ -47,7 +47,8 @@ func (e *endpoint) memcachedText(example string) string {
 	return strings.TrimSpace(e.memcachedRaw(strings.ReplaceAll(strings.TrimSpace(example), "|", "\r\n") + "\r\n"))
 }
 
-// TestEveryMemcachedCommandHasADecision tries each word that the server's source has in quotes, and each meta command.
+// TestEveryMemcachedCommandHasADecision checks that the lists above cover every command. It finds the commands by
+// sending each word that the server's source has in quotes, and each meta command.
 func TestEveryMemcachedCommandHasADecision(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		files, err := filepath.Glob(testutil.SourcePath("wire/memcache/*.go"))

@@ -317,7 +317,8 @@ func TestPipelinedWireRequestsAfterAChange(t *testing.T) {
 	})
 }
 
-// TestPipelineOnAnIdleNodeIsJoined sends writes of one session to a node that must first confirm its rules.
+// TestPipelineOnAnIdleNodeIsJoined checks that pipelined writes of one session share a commit, although the node must
+// first confirm its access rules with the leader.
 func TestPipelineOnAnIdleNodeIsJoined(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		const writes = 200
@@ -429,7 +430,8 @@ func TestScansAndCountsOmitWhatTheClientMayNotRead(t *testing.T) {
 	})
 }
 
-// TestTreesBelongToOneDatabase uses the root and the tree number of another database's collection.
+// TestTreesBelongToOneDatabase checks that a client cannot reach the pages of a large collection in another database,
+// even if it knows the collection's root and tree number.
 func TestTreesBelongToOneDatabase(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newRuledSite(t, 1)

@@ -45,9 +45,9 @@ func (c collectionType) readAll(key string) []string {
 	return slices.Insert(slices.Clone(c.read), 1, key)
 }
 
-// largeCollections writes and reads one large collection of each type, through a proxy of the older version and a
-// proxy of the newer version. The newer version stores such collections in pages, which a proxy of version 0.2.0 does
-// not know.
+// largeCollections writes and reads one large collection of each type, through a proxy of the older version and a proxy
+// of the newer version. The newer version stores such collections in pages, which a proxy of version 0.2.0 cannot read
+// itself.
 type largeCollections struct {
 	t            *testing.T
 	older, newer string         // Redis addresses of the two proxies

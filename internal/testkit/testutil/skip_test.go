@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// An ending records how a helper first tries to end a test.
+// An ending is a testing.TB that records whether a helper first tries to fail or to skip the test.
 type ending struct {
 	testing.TB
 	how string

@@ -99,8 +99,9 @@ func (l *ledger) consume(c *client, queue string) {
 	}
 }
 
-// settle counts the items that are left in lists as delivered, and checks the ledger. story describes the round for a
-// failure message. settle returns false if the lists cannot be read.
+// settle ends a round: it counts the items that are left in lists as delivered, and checks that every item was
+// delivered exactly once. story describes the round for a failure message. settle returns false if the lists cannot be
+// read.
 func (l *ledger) settle(c *client, story string, lists ...string) bool {
 	var reads []command
 	for _, list := range lists {

@@ -51,9 +51,9 @@ func noopRound(c *client) bool {
 	return err == nil
 }
 
-// handoverRound checks that a write command does not trust the tentative read of a deposed leader. Each server has a
-// client that creates keys, which must then be found by a GETDEL at any server. A deposed leader blocks its clients, so
-// the clients do not wait for each other, or for their GETDEL commands.
+// handoverRound checks that a write command does not trust a read that a deposed leader has answered without a quorum
+// check. Each server has a client that creates keys, which must then be found by a GETDEL at any server. A deposed
+// leader blocks its clients, so the clients do not wait for each other, or for their GETDEL commands.
 func handoverRound(c *client) bool {
 	const steps = 50
 	var checked atomic.Bool

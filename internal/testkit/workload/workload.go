@@ -34,7 +34,7 @@ const (
 	LostMessage     = "lost message"     // a connected subscriber missed a message, or got messages in another order
 	EarlyMessage    = "early message"    // a message arrived before its writes, or was older than the subscription
 	StaleCache      = "stale cache"      // a client that tracks a key was not told that the key had changed
-	ClientHadGone   = "client had gone"  // a command that had waited through an outage started after its client had gone
+	ClientHadGone   = "client had gone"  // a command started after an outage, although its client had gone
 	Overtaken       = "overtaken"        // a command overtook an older command that was waiting through an outage
 	WrongTime       = "wrong time"       // a command saw a time from before its execution
 	UnexpectedError = "unexpected error" // an error response that no fault explains
@@ -91,8 +91,8 @@ type Config struct {
 	Pause     time.Duration // the mean time that a client sleeps between two requests
 	Gate      sync.Locker   // Gate, if not nil, is locked for the duration of each request.
 	Results   *Results
-	// PopsAreCertain is true if no fault can keep a server from learning the outcome of a blocking pop. An INDOUBT
-	// reply then does not excuse a lost item.
+	// PopsAreCertain is true if the injected faults always let a server learn whether a blocking pop was committed. A
+	// lost item is then a failure even after an INDOUBT reply.
 	PopsAreCertain bool
 
 	// Fail is called for each consistency violation that a workload detects, possibly by several goroutines at once.
