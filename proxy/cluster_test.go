@@ -261,8 +261,8 @@ func TestFollowsItsCluster(t *testing.T) {
 	}
 }
 
-// TestFollowsAServerThatChangedWhileItWasDown checks that a proxy does not wait for independent servers forever, if the
-// one that it used has since become a cluster that has no majority of the list.
+// TestFollowsAServerThatChangedWhileItWasDown checks a proxy whose standalone server comes back as a node of a cluster.
+// The proxy must use that cluster, although the cluster has no majority of the proxy's list.
 func TestFollowsAServerThatChangedWhileItWasDown(t *testing.T) {
 	for name, next := range map[string]clusterid.Info{"joined by other nodes": ours, "recovered": recovered} {
 		withClusters(t, name, []clusterid.Info{standalone(ours.ID), joining, joining}, func(w *testEnv) {

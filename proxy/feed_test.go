@@ -95,8 +95,8 @@ func TestNoGapDuringBriefOutage(t *testing.T) {
 	})
 }
 
-// TestNoGapAtEndOfOutage checks that the proxy postpones a gap if the first server to recover from a long outage lacks
-// the events.
+// TestNoGapAtEndOfOutage checks the end of a long outage, when the first server to recover lacks some events. The proxy
+// must wait for the other servers before it reports that the events were missed.
 func TestNoGapAtEndOfOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, replicas := startReplicas(t, proxy.DefaultTimeout)

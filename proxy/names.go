@@ -18,8 +18,8 @@ type Resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
-// hosts remembers the addresses that the system's resolver has returned. Like that resolver, it serves the whole
-// process, so that the lookups of a [Names] also update the Servers that [At] has returned.
+// hosts caches the results of the system's resolver for the whole process. The lookups of a [Names] therefore also
+// update the addresses that the Servers from [At] connect to.
 var hosts = hostcache.New(nil, nil)
 
 // dialer returns a function that connects to a, and resolves its host name through hosts.

@@ -180,7 +180,7 @@ func (p *Proxy) markSuspect(l *link) {
 	}
 }
 
-// nudgeOthers nudges every server except u. The caller must hold p.mu.
+// nudgeOthers makes every server except u reconnect or send a health check immediately. The caller must hold p.mu.
 func (p *Proxy) nudgeOthers(u *upstream) {
 	for _, other := range p.upstreams {
 		if other != u {

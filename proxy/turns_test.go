@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestEachProxyHasItsOwnTurn checks that a proxy's conditional write waits for the turn of another proxy of the same
-// node, so that the owner of the turn wins.
+// TestEachProxyHasItsOwnTurn checks two proxies of the same node that update one record. While the first proxy has a
+// turn (a short lease on the record), the conditional write of the second must wait, so that the first wins.
 func TestEachProxyHasItsOwnTurn(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		ctx, network := t.Context(), testutil.NetworkOf(t)
