@@ -8,11 +8,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// onClaimed handles the news that the standalone node n is really a member of another cluster, and has lost its data
-// directory. If n has never stored anything, it joins that cluster. Otherwise the store stops with ErrDiverged. Package
-// cluster describes the rules in emptied.go.
+// onClaimed is called when a member of another cluster keeps dialing the standalone node n as one of its own members.
+// That means that n has lost its data directory. If n has never stored anything, it joins that cluster. Otherwise the
+// store stops with ErrDiverged. The rules are in internal/cluster/emptied.go.
 //
-// If onClaimed cannot act now, it does nothing, because the other cluster repeats its claim.
+// If onClaimed cannot act now, it does nothing, because the other cluster will dial again.
 func (s *Store) onClaimed(n *node, by *cluster.Claimant) {
 	if !n.State.Unused() {
 		s.stopAsStray(n, by)

@@ -33,7 +33,8 @@ func emptyMember(t *testing.T, change ...func(*raftstore.Config)) (c *testcluste
 	return c, n1
 }
 
-// startUnclaimed starts n while no other node can reach it, and waits until it serves as a cluster of its own.
+// startUnclaimed starts n while no member of its old cluster can reach it, and waits until it serves as a cluster of
+// its own.
 func startUnclaimed(t *testing.T, n *testcluster.Node) {
 	n.Isolate()
 	n.Start()
@@ -114,8 +115,8 @@ func TestEmptiedMemberRejoins(t *testing.T) {
 	})
 }
 
-// TestPromisedNodeStartsAloneWithANewID checks that a server ID that another cluster may count as a voter does not
-// start a cluster of its own.
+// TestPromisedNodeStartsAloneWithANewID checks a node that has promised to take part in another node's bootstrap. That
+// cluster may count the node's server ID as a voter, so the node needs a new ID to start a cluster of its own.
 func TestPromisedNodeStartsAloneWithANewID(t *testing.T) {
 	for _, listed := range []int{0, 1} {
 		inBubble(t, fmt.Sprint(listed, " listed"), func(t *testing.T) {

@@ -18,7 +18,8 @@ import (
 //
 // Join refuses if other nodes have joined this node or are about to. While Join runs, no other node can join this node.
 func (s *Store) Join(ctx context.Context, addresses []string, discard bool) error {
-	// A script may start an emptied member and then call Join, although the member is already rejoining by itself.
+	// The node has lost its data directory, and is already rejoining its cluster by itself. A script may still call
+	// Join.
 	if s.claimed.Load() {
 		if err := s.awaitMembership(ctx); err != nil || s.node.Load().member.IsMemberAt(addresses) {
 			return err
@@ -32,7 +33,7 @@ func (s *Store) Join(ctx context.Context, addresses []string, discard bool) erro
 	})
 }
 
-// join is like Join. checkData returns an error if the node's data must not be discarded.
+// join implements Join. It calls checkData before it discards the node's data, and stops if checkData returns an error.
 func (s *Store) join(ctx context.Context, addresses []string, checkData func(*node) error) error {
 	if err := s.beginMaintenance(taskJoin); err != nil {
 		return err
@@ -66,9 +67,9 @@ func (s *Store) awaitMembership(ctx context.Context) error {
 		fmt.Errorf("this node is not a member yet, still trying to join: %w (%s)", ctx.Err(), s.Status().Reason))
 }
 
-// discardAndJoin discards the state of the standalone node n, and starts a new node that joins through addresses. It
-// keeps the state and returns an error if checkData does, or if n is not standalone. The caller must hold the
-// maintenance lock.
+// discardAndJoin discards the state of the standalone node n, and starts a new node that joins through addresses. If
+// checkData returns an error, or if n is not standalone, discardAndJoin keeps the state and fails. The caller must hold
+// the maintenance lock.
 func (s *Store) discardAndJoin(ctx context.Context, n *node, addresses []string, checkData func(*node) error) error {
 	if err := s.waitApplied(ctx, n); err != nil {
 		return err

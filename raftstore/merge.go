@@ -6,10 +6,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// This file merges two clusters that were accidentally bootstrapped from the same Config.Cluster list: the nodes of the
-// unused cluster move to the other cluster. Package cluster decides when to merge.
+// This file merges two clusters that were accidentally bootstrapped from the same Config.Cluster list. The nodes of the
+// cluster that has never stored anything move to the other cluster. Package cluster decides when to merge.
 
-// checkUnused returns an error if n's cluster has ever stored anything. Such a cluster never dissolves by itself.
+// checkUnused returns an error if n's cluster has ever stored anything. The nodes of such a cluster never move to
+// another cluster by themselves.
 func (n *node) checkUnused() error {
 	if !n.member.MayDissolve() {
 		return refuse("cannot merge into the other cluster: this node's cluster has stored data")

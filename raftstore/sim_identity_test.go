@@ -32,7 +32,7 @@ var (
 
 func isIdentity(kind string) bool { return slices.Contains(identityFaults, kind) }
 
-// maxBlockingFaults is how often a schedule may repeat each of the faults that block it until they are over.
+// maxBlockingFaults limits how often a schedule repeats a fault that holds up all other faults until it is over.
 const maxBlockingFaults = 2
 
 // planJoins changes the planned cluster for a schedule with the faults of this file. Half of these clusters bootstrap
@@ -52,7 +52,7 @@ func (s *sim) planJoins() {
 	}
 }
 
-// namesCluster reports whether the node's settings lead it to its cluster.
+// namesCluster reports whether the node's settings include the address of another member of its cluster.
 func (n *simNode) namesCluster() bool { return n.cluster != nil || n.joinThrough != nil }
 
 // joinInTurn builds the cluster that planJoins has planned, unless it bootstraps from Config.Cluster. It reports
@@ -101,7 +101,7 @@ func (s *sim) checkWhole() error {
 }
 
 // whileWhole repairs all faults, and then runs fault with a random member as its victim. The remaining faults of the
-// schedule are postponed meanwhile. whileWhole does nothing once the schedule has failed.
+// schedule wait until fault has returned. whileWhole does nothing once the schedule has failed.
 func (s *sim) whileWhole(fault func(victim *simNode)) {
 	if s.failed() {
 		return
@@ -180,7 +180,8 @@ func (s *sim) storeDirectly(n *simNode) bool {
 	})
 }
 
-// rejoinStray waits until the stray n has stopped, and then applies the remedy that its error gives.
+// rejoinStray waits until n, an emptied member that has accepted a write as a cluster of its own, has stopped. It then
+// rejoins n as its error message says.
 func (s *sim) rejoinStray(n *simNode) {
 	s.await("not rejoined", func() error {
 		if p := n.running(); p != nil && !errors.Is(p.Err(), ErrDiverged) {

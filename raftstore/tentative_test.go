@@ -15,8 +15,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A failingOverStore sends tentative reads to a deposed leader, and all other requests to the new leader. So does a
-// proxy that fails over just after a read.
+// A failingOverStore sends tentative reads (store.Tentative) to a deposed leader, and all other requests to the new
+// leader. A proxy does the same if it fails over just after a read.
 type failingOverStore struct {
 	store.Wide
 	deposed store.Wide

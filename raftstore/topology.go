@@ -27,13 +27,13 @@ type topologyWatcher struct {
 	mu sync.Mutex
 	// others holds the other members that have responded at least once. A member keeps its addresses while it is down.
 	others map[serverid.ID]topology.Member
-	// polled is the leader at the time of the latest poll. It is empty if that poll found a member that was down or
-	// had no Redis address, because the members must then be polled more often.
+	// polled is the leader at the time of the latest poll of the members. It is cleared if that poll found a member
+	// that was down or had no Redis address, which makes the watcher poll more often.
 	polled serverid.ID
 }
 
-// watchTopology starts to track the topology of n's cluster, and returns the watchers to which the members' status
-// responses must be passed. It does nothing if the node has no Redis address.
+// watchTopology starts to track the members and the leader of n's cluster. The caller must pass the members' status
+// responses to the returned watchers. watchTopology does nothing if the node has no Redis address.
 func (s *Store) watchTopology(n *node) []probe.Watcher {
 	w := &topologyWatcher{n: n, own: topology.NewAddresses(s.cfg.Redis), timing: s.cfg.timing.cluster,
 		latest: &s.topology}

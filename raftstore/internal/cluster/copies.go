@@ -176,9 +176,9 @@ func (g *copyGuard) checkRequester(ctx context.Context, m raftnode.Member, insta
 	return nil
 }
 
-// checkMove verifies that the member m has really moved to address, and that the process there does not run on a copy
-// of m's data directory. No other process may respond as m at the old address, and the Raft log at the new address must
-// not be outdated (rules 2 and 3 at the top of this file).
+// checkMove verifies that the member m has really moved to address. A process that runs on a copy of m's data directory
+// would claim the same. So no other process may respond as m at the old address, and the Raft log at the new address
+// must not be outdated (rules 2 and 3 at the top of this file).
 //
 // checkMove returns the hello response from the new address, or nil if the process at the configured address
 // advertises the new address.

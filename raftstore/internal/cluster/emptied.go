@@ -39,7 +39,8 @@ type Claimant struct {
 	Through []string
 }
 
-// verifyClaim returns the sender of c if the claim counts (rule 1), and otherwise nil.
+// verifyClaim checks that the sender of c is a cluster member, and that its cluster still counts this node's old server
+// ID as a member (rule 1). It returns the sender, or nil if the claim must be ignored.
 func (m *Member) verifyClaim(c peernet.Claim) *Claimant {
 	ctx, cancel := context.WithTimeout(m.Context, 2*m.Timing.Hello)
 	defer cancel()
@@ -61,7 +62,8 @@ func (m *Member) verifyClaim(c peernet.Claim) *Claimant {
 	return &Claimant{h.Name(), through}
 }
 
-// awaitClaim waits for a claim that counts, and returns its sender. It returns nil when ctx is done.
+// awaitClaim waits until a verified member of another cluster dials this node under an old server ID, and returns that
+// member. It returns nil when ctx is done.
 func (m *Member) awaitClaim(ctx context.Context) *Claimant {
 	for ctx.Err() == nil {
 		select {
@@ -127,7 +129,8 @@ func (m *Member) leadAlone() {
 	})
 }
 
-// recordCompany records in node.json that the cluster has had another member, so that rule 4 no longer applies.
+// recordCompany records in node.json that this node's cluster has had a second member. From then on, the node ignores
+// other clusters that dial it as their member (rule 4).
 func (m *Member) recordCompany() {
 	if !m.Dir.Identity().Alone || len(m.Raft.Members()) < 2 {
 		return
@@ -162,7 +165,7 @@ func (m *Member) anyNodeAt(addresses []string, ok func(*probe.Hello) bool) bool 
 	})
 }
 
-// NoteClaim records and logs that this node joins the cluster of by.
+// NoteClaim records and logs that this node has lost its data directory, and is rejoining the cluster of the member by.
 func (m *Member) NoteClaim(by *Claimant) {
 	m.Claimed.Store(true)
 	m.Logger.Warn("a cluster has a member with this node's name and address, but this node's data directory was "+

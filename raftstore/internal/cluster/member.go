@@ -36,7 +36,8 @@ type Options struct {
 	// Tasks tracks the goroutines that may stop the replica. They cannot be started with Replica.Go, because stopping
 	// the replica waits for all such goroutines and would deadlock.
 	Tasks *sync.WaitGroup
-	// Claimed is set once the node has followed a claim (see emptied.go). It outlives the replica.
+	// Claimed is set once the node has found that its data directory was emptied, and has begun to rejoin its old
+	// cluster (see emptied.go). It stays set when the node replaces its replica.
 	Claimed *atomic.Bool
 
 	Name      string

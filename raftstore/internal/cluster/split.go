@@ -67,13 +67,15 @@ func (o *Options) summary() *probe.Summary {
 	return s
 }
 
-// MayDissolve reports whether this node's cluster is unused, as of the last applied entry (rule 1).
+// MayDissolve reports whether this node's cluster may be given up in favor of another cluster. That requires that it
+// has never stored anything, as of the last applied entry (rule 1).
 func (o *Options) MayDissolve() bool {
 	return o.State.Unused() || mutant.DissolveWhenEmpty && !o.State.Live(0)
 }
 
-// compareClusters returns a negative number if cluster a should survive a merge with cluster b. A used cluster is
-// preferred to an unused cluster. Ties go to the larger cluster, and then to the cluster with the lowest member ID.
+// compareClusters returns a negative number if cluster a should survive a merge with cluster b. A cluster that has ever
+// stored data is preferred to a cluster that has not. Ties go to the larger cluster, and then to the cluster with the
+// lowest member ID.
 func compareClusters(a, b *probe.Summary) int {
 	switch {
 	case a.Unused == b.Unused:
@@ -181,8 +183,8 @@ func (w *splitWatch) report(problem string) {
 	}
 }
 
-// merge is called when this node's cluster is unused and must merge into another cluster, that of others[0]. Each call
-// takes one step towards moving this node there.
+// merge takes one step towards moving this node to the cluster of others[0]. It is called repeatedly while this node's
+// own cluster has never stored anything, and must give way to that cluster.
 func (w *splitWatch) merge(others []listedNode) {
 	defer w.merging.Store(false)
 	ctx, cancel := context.WithTimeout(w.Context, w.Timing.Change)

@@ -69,15 +69,16 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) error {
 	return err
 }
 
-// recentCommit is the default of Timing.RecentCommit.
+// recentCommit is the default of Timing.RecentCommit, the time for which a commit lets the leader skip the quorum check
+// of tentative reads.
 const recentCommit = 100 * time.Millisecond
 
 // MaySkipQuorumCheck reports whether the leader may serve a read with the flags how without confirming its leadership.
-// That requires a tentative read, whose caller confirms the result itself.
+// The read must have the flag store.Tentative, which means that its caller confirms the result itself.
 //
-// It also requires a recent commit, although consistency does not depend on that. After a tentative read, a leader that
-// has lost its quorum would be sent a write, whose outcome would be unknown. A failed read keeps the write from being
-// sent, so that the client can safely try another node.
+// The leader must also have committed an entry recently, although consistency does not depend on that. A leader that
+// has lost its quorum would otherwise answer the read, and then be sent a write whose outcome would be unknown. If the
+// read fails instead, the write is never sent, and the client can safely try another node.
 func (r *Replica) MaySkipQuorumCheck(how store.How) bool {
 	if how&store.Tentative == 0 {
 		return false

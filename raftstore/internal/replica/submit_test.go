@@ -13,8 +13,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// TestWriteWaitsForTurnAfterReservation checks that a forwarded write that has waited for a reservation also waits for
-// another node's turn. The replica has no batcher, so queuing the write would panic.
+// TestWriteWaitsForTurnAfterReservation checks that a forwarded write that has waited for a reservation (exclusive
+// access to a record) also waits for another node's turn (a short lease). The replica has no batcher, so queuing the
+// write would panic.
 func TestWriteWaitsForTurnAfterReservation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := new(Replica)

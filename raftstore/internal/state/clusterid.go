@@ -15,7 +15,7 @@ var clusterKey = []byte("cluster")
 // clusterIDs holds the cluster's ID, and the ID of the cluster from whose data it was recovered. Either may be 0.
 type clusterIDs struct{ id, predecessor uint64 }
 
-// encode returns nil if there is no ID to store.
+// encode returns the stored form of c, or nil if both IDs are 0.
 func (c clusterIDs) encode() []byte {
 	if c == (clusterIDs{}) {
 		return nil
@@ -30,7 +30,8 @@ func (c *clusterIDs) assign(id uint64) {
 	}
 }
 
-// succeed makes the cluster's ID the predecessor, and leaves the cluster without an ID.
+// succeed is called for a recovery from quorum loss. It keeps the cluster's ID as the predecessor, and clears the ID,
+// so that the leader proposes a new one.
 func (c *clusterIDs) succeed() {
 	if c.id != 0 {
 		c.id, c.predecessor = 0, c.id

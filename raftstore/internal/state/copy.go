@@ -70,8 +70,9 @@ func (c *compaction) copySessions(ctx context.Context) (err error) {
 // copyFrom copies about copyBytes of items, beginning at the first key that is >= start. It returns the key to continue
 // from, or nil after the last item.
 //
-// copyFrom skips the items of retired generations. Deleting them from the copy later would leave their data in its free
-// pages. The generations come from the same transaction as the items, so an item is never newer than they are.
+// copyFrom skips the items of retired generations, which belong to a database that has since been flushed or replaced.
+// Deleting them from the copy later would leave their data in its free pages. The list of generations is read in the
+// same transaction as the items, so an item is never newer than that list.
 func (c *compaction) copyFrom(start []byte) (next []byte, err error) {
 	err = boltfile.View(c.from, func(tx *bbolt.Tx) error {
 		g, err := generationsIn(tx.Bucket(metaBucket))

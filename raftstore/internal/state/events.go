@@ -33,8 +33,8 @@ func (m *Machine) feedStamp() uint64 {
 	return mix(history) ^ m.c.seq
 }
 
-// emit adds an event about the session or record with the given ID. kind is the kind for a record. codes are a
-// record's keyspace notifications.
+// emit adds an event about the session or record with the given ID to the change feed. kind is the event's kind for a
+// record, and is converted for a session. codes are a record's keyspace notifications.
 func (m *Machine) emit(kind wire.Kinds, at Space, id []byte, codes ...notify.Code) {
 	if m.c.level < level.Notifications {
 		codes = nil

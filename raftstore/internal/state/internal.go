@@ -37,8 +37,8 @@ func (c *contents) protectedIn(s *space) internalTotals {
 // protectedUsage returns the number and size of all internal records that are exempt from eviction and from the limits.
 func (c *contents) protectedUsage() internalkey.Usage { return c.sum(c.protectedIn) }
 
-// exempt reports whether item r of s is exempt from eviction and from the limits, as an internal record or as the root
-// of a staged tree (staging.go).
+// exempt reports whether item r of s is never evicted, and does not count towards the store's limits. That is true of
+// internal records, and of the temporary copies of large collections (staging.go).
 func (c *contents) exempt(s *space, r ref) bool {
 	return c.protected(s, r) || s.index.at(r).staging && c.exemptsStaging()
 }
@@ -96,9 +96,9 @@ func (m *Machine) copySurvivors(from, to *space) {
 	}
 }
 
-// keepAccessRules copies the current access rules, if there are any, to the restored contents of database 0. They
-// replace the backup's rules, so that a restore gives no client more access than it has. It returns the number of
-// records that this adds.
+// keepAccessRules copies the cluster's current access rules, if there are any, into restored, the new contents of
+// database 0. They replace the backup's rules, so that a restore gives no client more access than it has.
+// keepAccessRules returns the number of records that it has added.
 func (m *Machine) keepAccessRules(restored *space) (added int) {
 	before := restored.index.len()
 	if value := m.c.spaces[Records].internal[internalkey.Access]; value != nil && m.c.level >= level.Access {

@@ -178,7 +178,7 @@ func (m *Machine) Have(in Space, id []byte, now uint64) (Data, bool, error) {
 }
 
 // Len returns the number of sessions and records, including expired ones that have not been removed yet. It excludes
-// the internal records and staged trees that are exempt from the limits.
+// the items that do not count towards the limits: internal records and temporary copies of large collections.
 func (m *Machine) Len() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -17,13 +17,14 @@ import (
 // exemptsStaging reports whether the cluster's format level is high enough for staged trees to have their own limits.
 func (c *contents) exemptsStaging() bool { return c.level >= level.StagedTrees }
 
-// isStaging reports whether a record with the given key is exempt as the root of a staged tree.
+// isStaging reports whether the record with the given key is the temporary root of a staged tree, and the format level
+// exempts such trees from the store's limits.
 func (c *contents) isStaging(key []byte) bool {
 	return c.exemptsStaging() && internalkey.IsStaging(key)
 }
 
-// stagingIn returns the number and size of the exempt roots of staged trees in s. If s holds pages, it returns the size
-// of the pages of those trees.
+// stagingIn returns what the staged trees use of s. If s holds records, that is the number and size of their temporary
+// roots. If s holds pages, it is the size of their pages.
 func (c *contents) stagingIn(s *space) (u internalTotals) {
 	switch {
 	case !c.exemptsStaging():

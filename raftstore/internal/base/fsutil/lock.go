@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A Flocked is a file on which this process may hold a flock.
+// A Flocked is a file that this process may have locked with flock(2).
 type Flocked struct{ *os.File }
 
 // Close releases the lock and closes the file. Closing alone is not enough: a child process that is being started has a

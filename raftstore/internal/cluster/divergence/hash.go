@@ -33,9 +33,10 @@ func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Me
 	return decideByHashes(first, all, m.callAll(n.Context, n, answering, request{Index: first.Index}))
 }
 
-// hashFindings compares each member's running hash with this node's hash at the same log index, which checkpoint
-// returns. findings has a description for each member that differs, and "" for each member that agrees. first is this
-// node's hash at the lowest index at which a member differs, or zero.
+// hashFindings compares each member's running hash, a hash of all log entries that it has applied, with this node's
+// hash at the same log index. The function checkpoint returns this node's hash at an index. findings has a description
+// for each member that differs, and "" for each member that agrees. first is this node's hash at the lowest index at
+// which a member differs, or zero.
 func hashFindings(self serverid.ID, checkpoint func(index uint64) state.Checkpoint,
 	answers map[serverid.ID]response) (findings map[serverid.ID]string, first state.Checkpoint) {
 	findings = make(map[serverid.ID]string)
@@ -72,8 +73,9 @@ func decideByHashes(own state.Checkpoint, all []raftnode.Member, answers map[ser
 	return ""
 }
 
-// decideByDigests compares the digest in own.Result with the other members' digests from the same verification. It
-// returns the findings of digestFindings, and why this node must stop, or "" if it may continue.
+// decideByDigests compares this node's digest of its data, own.Result, with the other members' digests from the same
+// verification. It returns a description per member, as digestFindings does. It also returns why this node must stop,
+// or "" if the node may continue.
 func decideByDigests(self serverid.ID, own auditStatus, all []raftnode.Member,
 	answers map[serverid.ID]response) (findings map[serverid.ID]string, reason string) {
 	digests := make(map[serverid.ID]uint64)

@@ -29,17 +29,21 @@ type ownLog struct {
 	applied, term uint64
 	leads         bool               // leads is set if this node is the leader of term.
 	conflict      *raftnode.Conflict // conflict is the node's conflict with its leader, or nil.
-	shortTerm     uint64             // shortTerm is logDecision.shortTerm of the previous comparison.
+	// shortTerm is the field logDecision.shortTerm of the previous comparison. A leader's log counts as too short only
+	// if two consecutive comparisons find that in the same term.
+	shortTerm uint64
 }
 
 // A logDecision is the result of one comparison of the members' Raft logs.
 type logDecision struct {
-	shortTerm uint64 // shortTerm is the term if its leader's log ends before this node's applied index, or else 0.
+	// shortTerm is the current term if the leader's Raft log ends before this node's applied index. Otherwise it is 0.
+	shortTerm uint64
 	finding   string // finding names an applied entry of this node that the leader lacks. It is "" if there is none.
 	reason    string // reason says why this node must stop. It is "" if the node may continue.
 }
 
-// compareLogs records the result of decideByLogs. It returns why this node must stop, or "" if it may continue.
+// compareLogs compares this node's Raft log with the other members' logs (see decideByLogs), and records what it finds.
+// It returns why this node must stop, or "" if the node may continue.
 func (m *Monitor) compareLogs(n *replica.Replica, all probe.Results, applied, term uint64) (reason string) {
 	d := decideByLogs(ownLog{id: n.ID, applied: applied, term: term, shortTerm: m.shortTerm,
 		leads: n.Raft.Role() == raftnode.Leader && n.Raft.Term() == term, conflict: n.Raft.Conflict()}, all)

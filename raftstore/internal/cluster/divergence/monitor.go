@@ -143,7 +143,8 @@ func (m *Monitor) note(member serverid.ID, kind evidence, text string) {
 	}
 }
 
-// noteAll calls note for each member in findings. The records of other members stay as they are.
+// noteAll records the result of one comparison for each member in findings. An empty description means that the member
+// agrees with this node. The results for other members stay as they are.
 func (m *Monitor) noteAll(kind evidence, findings map[serverid.ID]string) {
 	for member, text := range findings {
 		m.note(member, kind, text)

@@ -2,8 +2,9 @@ package peernet
 
 import "github.com/distcache/distcache/raftstore/internal/format/serverid"
 
-// A Claim records a Raft connection that was addressed to this node's name, but to another server ID. The sender's Raft
-// configuration therefore has a member at this node's address whose data directory is gone.
+// A Claim is evidence that this node is a member of a cluster, and has lost its data directory. It records a Raft
+// connection that was addressed to this node's name, but to another server ID. A node gets a new server ID with each
+// new directory.
 type Claim struct {
 	From Peer        // From is the sender, with the address that it announced.
 	To   serverid.ID // To is the server ID that the sender expected.
@@ -13,7 +14,8 @@ type Claim struct {
 // dialing.
 const maxClaims = 4
 
-// Claims returns the channel on which the Layer reports claims. It is nil if l is nil.
+// Claims returns a channel that receives a [Claim] whenever another node dials this node's name under a different
+// server ID. The channel is nil if l is nil.
 func (l *Layer) Claims() <-chan Claim {
 	if l == nil {
 		return nil
@@ -21,7 +23,8 @@ func (l *Layer) Claims() <-chan Claim {
 	return l.claims
 }
 
-// noteClaim reports the rejected connection with the header g, if it is a claim.
+// noteClaim examines the header g of a rejected connection. If the sender dialed this node's name under a different
+// server ID, noteClaim sends a [Claim] to the channel of [Layer.Claims].
 func (l *Layer) noteClaim(g connHeader) {
 	if g.kind != kindRaft || !g.to.Valid() || g.to.Name() != l.self.ID.Name() || CheckAddress(g.from.Address) != nil {
 		return

@@ -5,14 +5,16 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A treeID identifies the tree of a paged collection by its number and by the database of its pages.
+// A treeID identifies the pages of one large collection, which form a tree: it has the tree's number and the pages'
+// database.
 type treeID struct {
 	db     uint8
 	number uint32
 }
 
-// omittedTrees holds the trees whose roots a Writer or Reader has left out. Items are sorted by expiry time, and pages
-// never expire, so a root with a TTL precedes its pages.
+// omittedTrees is the set of large collections that a Writer or Reader has left out, so that it leaves out their pages
+// too. A collection's own record, its root, always comes first if it has a TTL, because items are sorted by expiry time
+// and pages never expire.
 type omittedTrees map[treeID]bool
 
 // add records that r is left out, and with it the pages that r owns.

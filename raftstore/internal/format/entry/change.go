@@ -138,7 +138,7 @@ func (op *Op) Wide() bool {
 	return false
 }
 
-// Notifies reports whether op may be applied only at level.Notifications or above.
+// Notifies reports whether op has keyspace notifications. It may then be applied only at level.Notifications or above.
 func (op *Op) Notifies() bool {
 	if op.Kind == Change {
 		for p := range Parts(op.Data) {

@@ -26,14 +26,16 @@ func (l *Log) prefetch(first, last uint64) {
 		logs := tx.Bucket([]byte(logsBucket))
 		boltfile.Prefetch(logs, l.path, keys)
 		for _, key := range keys {
-			logs.Get(key) // waits for the page with the key, and does not touch the value
+			// Get loads the page that holds the key, but not the pages of the value.
+			logs.Get(key)
 		}
 		return nil
 	})
 }
 
-// databaseOf returns the bbolt database of s, or nil if this version of raft-boltdb keeps it elsewhere. The library has
-// no accessor, and its GetLog would read whole entries, which is many times what a deletion needs.
+// databaseOf returns the bbolt database inside s, or nil if this version of raft-boltdb keeps it elsewhere. The library
+// has no accessor for it. Its method GetLog cannot be used to prefetch, because it reads whole entries, which is many
+// times what a deletion needs.
 func databaseOf(s *raftboltdb.BoltStore) *bbolt.DB {
 	field := reflect.ValueOf(s).Elem().FieldByName("conn")
 	if !field.IsValid() || field.Type() != reflect.TypeFor[*bbolt.DB]() {
