@@ -94,9 +94,11 @@ type Part struct {
 	// The event then has the kind [Moved] instead of [Deleted]. Stores omit this hint for servers that do not know it.
 	Moved bool
 	// Notifications holds the codes of the Redis keyspace notifications about the record, which docs/protocol.md lists.
-	// They are passed on with the part's event, or with an event of the kind [Notified] if the part causes no other. A
-	// DoCheck part with notifications and without a condition may name the same record as another part. A store that is
-	// too old for notifications refuses the CHANGE, as it refuses a wide one.
+	// Watchers receive the codes with the part's event. If the part changes nothing, they receive an event of the kind
+	// [Notified].
+	//
+	// A CHANGE normally has one part per record. A DoCheck part with notifications and without a condition is exempt
+	// from that rule. A store that is too old for notifications refuses the CHANGE and changes nothing.
 	Notifications []byte
 	Record
 }
@@ -178,8 +180,8 @@ func AppendPart(dst []byte, p *Part) []byte {
 }
 
 // ParsePart decodes the first [Part] (one element of a CHANGE request) in b, and returns the remaining bytes. The
-// part's slices alias b. ParsePart fails only if b is empty, truncated or announces no notifications after the bit for
-// them; use [Part.Check] to validate the fields.
+// part's slices alias b. ParsePart fails only if b is empty or truncated, or if the bit for notifications is set and
+// their number is 0. Use [Part.Check] to validate the fields.
 //
 // ignoreBits is a mask of the bits in b[0] that the caller uses as its own flags. ParsePart ignores those bits.
 func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {

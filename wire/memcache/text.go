@@ -434,7 +434,7 @@ func (o *op) text(err error) string {
 	return failure(err)
 }
 
-// failure returns the response for an error that has no meaning for the particular command.
+// failure returns the generic response for err. It is for errors to which the command gives no special meaning.
 func failure(err error) string {
 	if err == wire.Denied {
 		return noAccess

@@ -10,18 +10,20 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/glob"
 )
 
-// This file implements keyspace notifications. They are not published through the store: the subscriber's server
-// derives them from the events of the change feed, which carry their codes; see package notify. So they need no
-// configuration, and cost only those codes while nobody subscribes.
+// This file implements keyspace notifications. They are not published through the store. Each write is committed with
+// one-byte codes that name its notifications (see package notify), and the subscriber's server turns the codes in the
+// change feed into messages. Notifications therefore need no configuration, and cost only those bytes while nobody
+// subscribes.
 
 // notificationPrefix is the common start of the channels of all notifications.
 const notificationPrefix = "__key"
 
-// A notifySelection is a set of notifications, as a list of the flags of notifySetting without the abbreviation "A".
-// The zero value is empty.
+// A notifySelection is a set of keyspace notifications. It is written like a value of the Redis setting
+// notify-keyspace-events, with the abbreviation "A" expanded. The zero value is empty.
 type notifySelection string
 
-// These are the flags of notifySetting that the flag "A" stands for, and those among them that name a data type.
+// classFlags holds the flags of notify-keyspace-events that the flag "A" stands for. typeFlags holds those among them
+// that name a data type.
 const (
 	classFlags = "g$lshzxetd"
 	typeFlags  = "$lshztd"
@@ -34,9 +36,10 @@ func (n notifySelection) includes(m *message) bool {
 	return n.has(m.channelFlag) && strings.ContainsAny(string(n), m.classFlags)
 }
 
-// notificationsFor returns the notifications for a new subscription to name. A name that starts with notificationPrefix
-// gets defaultNotifications. Another pattern, such as "*", gets those that a client has selected with CONFIG SET. As in
-// Redis, the notification "new" must be asked for: with its flag, or here also by its name.
+// notificationsFor returns the keyspace notifications that a new subscription to the channel or pattern name receives.
+// A name that starts with notificationPrefix gets defaultNotifications. Another pattern, such as "*", gets the
+// notifications that a client has selected with CONFIG SET. As in Redis, the notification "new" is sent only on
+// request: with the flag "n", or here also by subscribing to its channel.
 func (s *Server) notificationsFor(cl class, name string) notifySelection {
 	var flags notifySelection
 	if set := s.notifyFlags.Load(); set != nil {
@@ -57,12 +60,13 @@ func (s *Server) notificationsFor(cl class, name string) notifySelection {
 	return flags
 }
 
-// defaultCodes maps each kind of event to the notification for an event that carries no codes. Writes carry none below
-// cluster level 12, and if they come from an older proxy or from a Go program.
+// defaultCodes maps each kind of event to the notification that is sent if the event has no notification codes. A write
+// has no codes below cluster level 12, or if it comes from an older proxy or from a Go program.
 var defaultCodes = map[wire.Kinds]notify.Code{wire.Stored: notify.Set, wire.Deleted: notify.Del,
 	wire.Moved: notify.RenameFrom, wire.Expired: notify.Expired, wire.Evicted: notify.Evicted}
 
-// kindsFor returns the kinds of events that may cause a selected notification with the given code.
+// kindsFor returns the kinds of events that the server must watch in order to send the notification code. It returns 0
+// if n does not select that notification.
 func (n notifySelection) kindsFor(code notify.Code) (kinds wire.Kinds) {
 	if n.has(notify.Class(code)) {
 		kinds = notify.Carriers(code)
@@ -75,8 +79,8 @@ func (n notifySelection) kindsFor(code notify.Code) (kinds wire.Kinds) {
 	return kinds
 }
 
-// defaultClasses returns the flags that select code, a value of defaultCodes, for an event that carries no codes. The
-// type of a written key is then unknown, so the flag of any type selects the write.
+// defaultClasses returns the flags of notify-keyspace-events that select code, a value of defaultCodes. An event
+// without codes does not say which type of key was written, so the flag of any type selects such a write.
 func defaultClasses(code notify.Code) string {
 	if code == notify.Set {
 		return typeFlags
@@ -92,7 +96,8 @@ func keyeventChannel(db uint8, event string) string {
 	return "__keyevent@" + strconv.Itoa(int(db)) + "__:" + event
 }
 
-// notifications returns the messages that report e, an event of a key: two for each of its notifications.
+// notifications returns the messages that report e, an event of a key. Each of its notifications makes two messages:
+// one on the __keyspace@ channel and one on the __keyevent@ channel.
 func notifications(e *wire.Event) []message {
 	all, keyspace := make([]message, 0, 2*max(len(e.Data), 1)), keyspacePrefix(e.DB)+e.Key
 	add := func(code notify.Code, classes string) {
@@ -118,8 +123,8 @@ func (s *subscription) notificationTopic() (topic hub.Topic, wanted bool) {
 	if !s.notified.has('K') && !s.notified.has('E') {
 		return topic, false
 	}
-	// add widens the topic to events of the given kinds in database db. Only a name that spells out a database can
-	// select keys, so key is the same in all calls.
+	// add widens the topic to events of the given kinds in database db. All calls pass the same key, because a
+	// subscription can select keys only if its name includes one database number.
 	add := func(kinds wire.Kinds, db uint8, key string, isPrefix bool) {
 		if wanted && topic.DB != db {
 			db = hub.AnyDB
@@ -157,8 +162,8 @@ func (s *subscription) notificationTopic() (topic hub.Topic, wanted bool) {
 	return topic, wanted
 }
 
-// mayMatch reports whether s may match channel. It does not try a long pattern, which could be slow for every one of
-// the many channels of events.
+// mayMatch reports whether the subscription s may match channel. It returns true for a long pattern without trying it.
+// The caller tries hundreds of channels, and each match could be slow.
 func (s *subscription) mayMatch(channel string) bool {
 	const maxTried = 64
 	if s.class == patternClass && len(s.name) > maxTried {
@@ -182,8 +187,8 @@ func keyOfChannel(channel string) (key string, found bool) {
 // notificationPrefix, whose notifications would otherwise stop if a client moved to another or a restarted server.
 const notifySetting = "notify-keyspace-events"
 
-// defaultNotifications holds the notifications for names that start with notificationPrefix. CONFIG GET reports them
-// for notifySetting until a client sets it.
+// defaultNotifications holds the notifications that a subscription gets if its name starts with notificationPrefix.
+// CONFIG GET reports them as the value of notify-keyspace-events until a client changes that setting.
 const defaultNotifications notifySelection = classFlags + "KE"
 
 // parseNotifyFlags returns the flags in a value of notifySetting, each once and with "A" expanded. The boolean is false

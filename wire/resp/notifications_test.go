@@ -23,8 +23,9 @@ import (
 
 const notificationsFile = "testdata/notifications.txt"
 
-// notified returns a Partner that sends a conversation to the server at addr, and returns what a subscriber to "*" on
-// the server at subscriberAddr receives. All notifications are selected, unless the conversation starts with CONFIG.
+// notified returns a Partner whose result is the notifications that a conversation causes. It sends the conversation to
+// the server at addr, and subscribes to "*" on the server at subscriberAddr. All notifications are selected, unless the
+// conversation starts with CONFIG.
 func notified(addr, subscriberAddr string, pipelined bool) fronttest.Partner {
 	return func(t *testing.T, c *fronttest.Conversation) string {
 		writer, setting := dialPush(t, addr, "FLUSHALL"), "CONFIG SET notify-keyspace-events KEAn"
@@ -72,7 +73,8 @@ func (c pushClient) notifications() (all []string) {
 	}
 }
 
-// wantNotifications checks the notifications that the subscriber c has received, once writer has marked their end.
+// wantNotifications publishes an end marker through writer, and checks that the subscriber c has received exactly the
+// notifications in want before it.
 func (c pushClient) wantNotifications(writer pushClient, want ...string) {
 	c.Helper()
 	writer.prepare("PUBLISH end end")

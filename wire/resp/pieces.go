@@ -17,7 +17,8 @@ import (
 // runs as a sequence of smaller commands, called pieces, and is not atomic. If a piece fails after an earlier piece was
 // applied, the outcome is reported as unknown. Transactions and scripts are never split: they are refused.
 
-// pieceElements is the initial number of elements per piece. It is halved whenever a piece is too large.
+// pieceElements is the initial number of elements per piece. A piece is one of the smaller commands into which a
+// command is split if it is too large for one commit. The number is halved whenever a piece is too large.
 const pieceElements = 512
 
 // mayFitInPieces reports whether a command that failed with err had no effect, and may succeed in smaller pieces.
@@ -25,7 +26,8 @@ func mayFitInPieces(err error) bool {
 	return errors.Is(err, keyspace.ErrTooLarge) || errors.Is(err, keyspace.ErrNoStagingSpace)
 }
 
-// executeInPieces executes a command for which c.SplitsElements is set, after it has turned out to be too large.
+// executeInPieces executes a command that is too large for one commit as several smaller commands, each with its own
+// commit. c.SplitsElements must be set.
 func (c *call) executeInPieces(ctx context.Context) error {
 	r, err := c.s.engine.Load(ctx, c.client.conn.Client(), store.Name{DB: c.DB, Key: string(c.Args[1])})
 	if err != nil {

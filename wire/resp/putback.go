@@ -8,9 +8,9 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/command"
 )
 
-// This file returns popped elements whose client has disconnected while the pop was being committed. That is likely in
-// an outage, because workers such as Sidekiq give up on a late reply. BLMOVE, BRPOPLPUSH and XREADGROUP need no such
-// help: they leave the element in the destination list or among the pending entries.
+// This file pushes popped elements back if their client has disconnected while the pop was being committed. That is
+// likely in an outage, because workers such as Sidekiq give up on a late reply. BLMOVE, BRPOPLPUSH and XREADGROUP do
+// not need this: they leave the element in the destination list or among the pending entries.
 
 // maxOrphanWait is for how long the server works on a pop after its client has disconnected. It equals the time after
 // which the cluster forgets an idle client session.

@@ -127,7 +127,7 @@ func (c *call) noteReads() {
 	}
 }
 
-// noteWrites records the writes that the command's handler has listed, and empties the list.
+// noteWrites records the writes in c.Written for CLIENT TRACKING, and empties that list.
 func (c *call) noteWrites() {
 	for _, w := range c.Written {
 		if c.s.tracking.openWindows.Load() > 0 {

@@ -97,8 +97,9 @@ func storeRequests(all []serve.Request) (requests []*store.Request, ids []wire.I
 	return requests, ids
 }
 
-// withRequestIDs attaches ids, the IDs of the writes in one store call, to ctx. The store uses them to detect retries.
-// r is the first of these writes. All of them come from one connection, and have an ID if r has one.
+// withRequestIDs attaches ids, the request IDs of the writes in one store call, to ctx. The store uses them to detect
+// retries. r is the first of these writes. The writes come from one connection. If r has a request ID, all of them have
+// one.
 func (r *request) withRequestIDs(ctx context.Context, ids []wire.Identity) context.Context {
 	if r.Request.Op.Changes() {
 		ctx = caller.With(ctx, r.proxy)

@@ -30,7 +30,8 @@ func ReadFlat(ctx context.Context, s Keyspace, names []Name, how How) ([]wire.Re
 		case ctx.Err() != nil:
 			return nil, wire.Disconnected
 		}
-		// The caller already has its turn, and another tentative read could return the same outdated root.
+		// Drop two flags for the next read. The first read has already taken the lease that ToChange asks for. Another
+		// tentative read could return the same outdated root.
 		how &^= ToChange | Tentative
 		f.earlier, f.pages = f.pages, nil
 	}

@@ -65,9 +65,9 @@ const (
 	// Roots asks for paged collections as they are stored: as the root of a tree; see wire.PageDB. Without this flag,
 	// Read returns such a collection as one flat value, or fails with DataRange if that exceeds wire.MaxLongValue.
 	Roots
-	// Tentative announces that the caller uses the records only after it has confirmed their versions, with the
-	// conditions of a commit or with a read without this flag. The store may then return committed records that are out
-	// of date, so a leader need not confirm its leadership first. A store may ignore the flag.
+	// Tentative allows the store to return committed records that are out of date, so that a leader need not confirm
+	// its leadership first. The caller must confirm the records' versions before it relies on them, with the conditions
+	// of a commit or with a read without this flag. A store may ignore the flag.
 	Tentative
 )
 

@@ -70,8 +70,8 @@ func (m *Memory) FeedStats() FeedStats {
 	return FeedStats(m.feed.ring.Stats())
 }
 
-// emit records an event about the session or record n. kind is the kind for a record. codes are a record's keyspace
-// notifications.
+// emit adds an event about the session or record n to the change feed. kind is the event's kind for a record, and is
+// converted for a session. codes are a record's keyspace notifications.
 func (m *Memory) emit(kind wire.Kinds, n itemKey, codes ...notify.Code) {
 	switch {
 	case m.feed.ring == nil:

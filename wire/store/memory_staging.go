@@ -22,8 +22,8 @@ func (m *Memory) stagingUsage() (u internalkey.Usage) {
 	return u
 }
 
-// stagingFits reports whether the staged trees stay within their limits if parts are committed. It assumes that the
-// parts free no space.
+// stagingFits reports whether the staged trees stay within their limits if parts are committed. It ignores any space
+// that the parts would free.
 func (m *Memory) stagingFits(parts []wire.Part) bool {
 	var growth internalkey.Usage
 	staged := make(map[treeID]bool)

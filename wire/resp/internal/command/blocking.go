@@ -83,13 +83,14 @@ type WaitQueue interface {
 }
 
 // mayTake reports whether the command may remove data from key, which holds n elements. A blocking command must leave
-// them to the clients that have waited longer.
+// the elements to any clients that have been blocked on key for longer.
 func (c *Call) mayTake(key []byte, n int) bool {
 	return c.Queue == nil || c.Queue.MayTake(store.Name{DB: c.DB, Key: string(key)}, n)
 }
 
 // openSource opens the collection at key for a pop command. If the client has already blocked, a key of another type
-// counts as empty instead of causing an error. So does a key whose elements are for clients that have waited longer.
+// counts as empty instead of causing an error. A key also counts as empty if its elements must go to clients that have
+// been blocked for longer.
 func (c *Call) openSource(key []byte, kind wire.Type) (*openCollection, error) {
 	h, err := c.open(key, kind)
 	if err == errType && c.Waited || err == nil && h.Len() > 0 && !c.mayTake(key, h.Len()) {

@@ -33,7 +33,8 @@ type Call struct {
 	// uses the reservation of the enclosing EXEC or script call.
 	Memory *budget.Lease
 	Queue  WaitQueue // nil unless the command may block, as BLPOP does
-	// MaxRemoved, unless it is 0, limits the number of members that a piece of a ZREMRANGEBY command removes.
+	// MaxRemoved, unless it is 0, limits the number of members that a ZREMRANGEBY command removes. It is set when a
+	// large removal is split into several commits (pieces.go).
 	MaxRemoved int
 	reply.Dialect
 	DB uint8
@@ -42,9 +43,11 @@ type Call struct {
 	InMulti  bool // whether the command is part of a MULTI transaction
 	InScript bool // whether a script has called the command
 	Waited   bool // whether this attempt is a retry after the command has blocked
-	// SplitsElements is set if the command runs by itself and may be executed in pieces (pieces.go).
+	// SplitsElements is set if the command is outside any transaction or script, so that a change too large for one
+	// commit may be split into several smaller commands (pieces.go).
 	SplitsElements bool
-	ListsWrites    bool // whether to fill Written
+	// ListsWrites is set if the handler must list its writes in the field Written.
+	ListsWrites bool
 
 	// The server reads these fields after the handler has returned.
 
@@ -203,7 +206,7 @@ func (c *Call) notify(key []byte, events ...notify.Code) {
 	c.Tx.Notify(store.Name{DB: c.DB, Key: string(key)}, events...)
 }
 
-// namesake returns the keyspace notification that has the command's name.
+// namesake returns the keyspace notification that is named after the command, such as "hdel" for HDEL.
 func (c *Call) namesake() notify.Code { return notify.OfCommand(c.Spec.Name) }
 
 // Execute calls handle, which runs the command's handler and appends the reply to c.Out. If the handler rejects the

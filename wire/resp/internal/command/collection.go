@@ -67,8 +67,8 @@ func (c *Call) open(key []byte, types ...wire.Type) (*openCollection, error) {
 	return h, nil
 }
 
-// storeCollection writes value, an encoded collection, under h's key. The key keeps its TTL. A nil value deletes the
-// key. event is the write's keyspace notification, which "del" follows if the key is deleted.
+// storeCollection writes value, an encoded collection, under h's key. The key keeps its TTL. event is the write's
+// keyspace notification. A nil value deletes the key, and also sends the notification "del".
 func (c *Call) storeCollection(h *openCollection, value []byte, event notify.Code) error {
 	switch {
 	case value == nil && h.old == nil:

@@ -78,8 +78,8 @@ func (c *Call) countKeys() error {
 	return nil
 }
 
-// Sum replies with n, the number of keys or elements that the command has counted. A reply of 0 is recorded as a miss
-// in the statistics.
+// Sum replies with n, the number of keys or elements that the command has counted. A reply of 0 is recorded as a cache
+// miss in the statistics.
 func (c *Call) Sum(n int) {
 	c.Number(int64(n))
 	if c.Outcome = wire.OK; n == 0 {

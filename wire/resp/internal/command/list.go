@@ -202,7 +202,8 @@ func (c *Call) pushOnto(h *openCollection, last bool, keys ...[]byte) error {
 	return c.storeCollection(h, h.Replace(0, 0, all...), pushEvent(last))
 }
 
-// pushEvent returns the keyspace notification for a push. last is as for Call.pushOnto.
+// pushEvent returns the keyspace notification for a push onto the tail of a list if last is true, and otherwise for a
+// push onto its head.
 func pushEvent(last bool) notify.Code {
 	if last {
 		return notify.RPush

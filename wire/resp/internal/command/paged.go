@@ -55,9 +55,10 @@ func (c *Call) flat(r *wire.Record) (*wire.Record, error) {
 	return &next, nil
 }
 
-// putCollection stores the collection r under key, and may modify r. If r.Value is a root, r.Tree must be its tree. A
-// large flat value is converted to pages if possible. The collection is rejected if it exceeds both the size limit and
-// allowed, which is usually its previous size in bytes. events are the write's keyspace notifications.
+// putCollection stores the collection r under key, and may modify r. If the collection is stored in pages, r.Value is
+// its root, and r.Tree must be the number of its tree of pages. A large flat value is converted to pages if possible.
+// The collection is rejected if it exceeds both the size limit and allowed, which is usually its previous size in
+// bytes. events are the write's keyspace notifications.
 func (c *Call) putCollection(key []byte, r *wire.Record, allowed int, events ...notify.Code) error {
 	size, drains := len(r.Value), false
 	if collection.IsRoot(r.Value) {
@@ -104,7 +105,8 @@ func (c *Call) spread(r *wire.Record) error {
 	return nil
 }
 
-// putCopy stores a copy of the flat record r under key. allowed and events are as for putCollection.
+// putCopy stores a copy of r under key. r must be flat, which means not stored in pages. allowed and events are as for
+// putCollection.
 func (c *Call) putCopy(key []byte, r *wire.Record, allowed int, events ...notify.Code) error {
 	if r.Type != wire.TypeString {
 		if collection.IsRoot(r.Value) {

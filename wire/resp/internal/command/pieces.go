@@ -23,7 +23,7 @@ const (
 // elementArguments maps each command that can be split by elements to its number of arguments per element.
 var elementArguments = map[string]int{"hset": 2, "hmset": 2, "zadd": 2, "sadd": 1, "hdel": 1, "srem": 1, "zrem": 1}
 
-// HasPieces reports whether the command can be split into pieces.
+// HasPieces reports whether the command can be split into several smaller commands (pieces), each with its own commit.
 func (c *Call) HasPieces() bool {
 	return len(c.Args) > 3 && elementArguments[c.Spec.Name] > 0 || c.RemovesRange()
 }
@@ -33,7 +33,8 @@ func (c *Call) RemovesRange() bool {
 	return c.Is("zremrangebyrank") || c.Is("zremrangebyscore") || c.Is("zremrangebylex")
 }
 
-// checkAtomic returns keyspace.ErrTooLarge if a change to n elements of h should be split into pieces.
+// checkAtomic returns keyspace.ErrTooLarge if a change to n elements of h is so large that it should be split into
+// several commits without trying a single commit first.
 func (c *Call) checkAtomic(h *openCollection, n int) error {
 	if n > maxAtomicElements && h.size > maxAtomicSize && c.SplitsElements {
 		return keyspace.ErrTooLarge
@@ -41,11 +42,12 @@ func (c *Call) checkAtomic(h *openCollection, n int) error {
 	return nil
 }
 
-// A PieceFunc returns the arguments of the piece that handles up to size elements, after done elements have been
-// handled. It returns nil if no elements are left.
+// A PieceFunc returns the arguments of the next piece: a smaller command that handles up to size elements of the
+// original command, after the first done elements. It returns nil if no elements are left.
 type PieceFunc func(done, size int) [][]byte
 
-// Pieces splits the command, for which [Call.HasPieces] is true. view is the collection that the command changes.
+// Pieces returns a function that splits the command into smaller commands. [Call.HasPieces] must be true. view is the
+// collection that the command changes.
 func (c *Call) Pieces(view *collection.Collection) PieceFunc {
 	if c.RemovesRange() {
 		return c.rangePieces(view)
@@ -83,8 +85,8 @@ func (c *Call) elementPieces(view *collection.Collection) PieceFunc {
 	}
 }
 
-// rangePieces splits a command such as ZREMRANGEBYSCORE on the sorted set view. Each piece removes the start of what is
-// left of the range; see Call.MaxRemoved.
+// rangePieces splits a command such as ZREMRANGEBYSCORE on the sorted set view. Each of the smaller commands removes
+// the first members that are still in the range; see Call.MaxRemoved.
 func (c *Call) rangePieces(view *collection.Collection) PieceFunc {
 	if !c.Is("zremrangebyrank") {
 		return func(int, int) [][]byte { return c.Args }

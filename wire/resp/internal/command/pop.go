@@ -40,7 +40,8 @@ func (c *Call) pop(h *openCollection, n int64, last bool) ([]collection.Element,
 	return all, c.removeRange(h, i, j, popEvent(h.Type(), last))
 }
 
-// popEvent returns the keyspace notification for a pop from a list or sorted set. last is as for Call.pop.
+// popEvent returns the keyspace notification for a pop from a list or sorted set. last is true for a pop from the tail
+// of a list, or of the highest score.
 func popEvent(kind wire.Type, last bool) notify.Code {
 	switch {
 	case kind == wire.TypeList && last:

@@ -12,8 +12,8 @@ import (
 // entries. LMOVE, SMOVE and queue scripts write a second collection in the same commit.
 const drainHeadroom = 128 << 10
 
-// maxCollectionSize returns the maximum size in bytes of a flat or paged collection. Settings.MaxValue limits a paged
-// collection only if it is below its default.
+// maxCollectionSize returns the maximum size in bytes of a collection. paged says whether the collection is stored in
+// pages or as one value. Settings.MaxValue limits a collection in pages only if the setting is below its default.
 func (c *Call) maxCollectionSize(kind wire.Type, paged bool) int {
 	switch limit := c.Settings.MaxValue; {
 	case paged && limit == wire.MaxLongValue:

@@ -24,8 +24,8 @@ func (cl *claim) isIdle(p *collection.Pending, now int64) bool {
 	return cl.minIdle <= 0 || now-p.Delivered >= cl.minIdle
 }
 
-// take assigns p, a pending entry of the group g of s, to the claiming consumer and returns true. It returns false if p
-// has been idle for less than cl.minIdle.
+// take assigns the pending entry p to the consumer of cl, and returns true. p belongs to the consumer group g of the
+// stream s. take does nothing and returns false if p has been idle for less than cl.minIdle.
 func (c *Call) take(cl *claim, s *openStream, g *collection.Group, p *collection.Pending, now int64) bool {
 	if !cl.isIdle(p, now) {
 		return false
