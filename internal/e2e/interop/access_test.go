@@ -54,7 +54,7 @@ func TestTwoApplications(t *testing.T) {
 		testutil.Eventually(t, machine+" serves", func() bool { return redisCommand(at, "PING") == "PONG" })
 		for _, a := range installed {
 			if slices.Contains(apps, a.name) {
-				runs = append(runs, startApp(t, a, appServer{machine, at, true}, db))
+				runs = append(runs, startApp(t, a, appServer{name: machine, address: at}, db))
 			}
 		}
 		return at, runs

@@ -18,7 +18,8 @@ import (
 // An appServer is a server to which the applications of TestOutages connect.
 type appServer struct {
 	name, address string
-	checked       bool // whether a failure of an application fails the test, or is only logged
+	onlyLogged    bool // whether a failure of an application is only logged, and does not fail the test
+	allWait       bool // whether the server runs with -redis-wait
 }
 
 // An appRun is a running application of TestOutages, and the fate of the numbers that it was given.
@@ -172,7 +173,7 @@ func (r *appRun) check(t *testing.T, event string, connects, gap bool) {
 			result, r.broken = "exits", true
 		default:
 			if r.broken {
-				result = "stops receiving"
+				result = fmt.Sprintf("stops receiving (%d unsent, %d lost)", pending, lost)
 			}
 		}
 		good = !r.broken && pending == 0 && (lost == 0 || gap) &&
@@ -181,8 +182,8 @@ func (r *appRun) check(t *testing.T, event string, connects, gap bool) {
 	if r.first = r.next; event != "start" {
 		r.results = append(r.results, fmt.Sprintf("%-34s", result))
 	}
-	if log := r.stderr.String(); !good && r.server.checked {
-		t.Errorf("%s on the %s, after %s: %s\n%s", r.app.name, r.server.name, event, result,
-			log[max(0, len(log)-4000):])
+	if log := r.stderr.String(); !good && !r.server.onlyLogged {
+		t.Errorf("%s (%s), after %s: %s\n%s\nclients:\n%s", r.app.name, r.server.name, event, result,
+			log[max(0, len(log)-4000):], redisCommand(r.server.address, "CLIENT", "LIST"))
 	}
 }

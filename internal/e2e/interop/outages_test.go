@@ -2,6 +2,7 @@ package interop
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,7 +29,7 @@ type outageApp struct {
 	// timesOut is true if the application's library gives up on a late reply, so that sending fails in an outage.
 	timesOut bool
 	// idleIn, if not empty, is the command in which the worker must be blocked in order to survive a restart, even of
-	// Redis.
+	// Redis. Without -redis-wait, the same holds for an outage, because the worker exits if an EXPIRE fails.
 	idleIn string
 }
 
@@ -81,7 +82,8 @@ type outage struct {
 }
 
 // TestOutages runs job queues and subscribers through outages of the whole cluster, each once through a proxy and once
-// directly on a node. No application may exit, or lose a job or message that it has accepted.
+// directly on a node. No application may exit, or lose a job or message that it has accepted. A worker that must be idle
+// for that also runs through a proxy with -redis-wait, where it need not be.
 //
 // DISTCACHE_INTEROP_OUTAGE sets the length of the outages. If DISTCACHE_INTEROP_COMPARE is set, the applications also
 // run on Redis, for the table that the test logs. The test does not run in parallel with other tests, because starting
@@ -90,22 +92,28 @@ func TestOutages(t *testing.T) {
 	needs(t)
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("DISTCACHE_INTEROP_OUTAGE"), "10s"))
 	testutil.OK(t, err)
-	f := newTestCluster(t, 3, 1)
-	node, proxy, nodeAt := f.nodes[0], f.proxies[0], freeEndpoints(t).redis
-	testutil.OK(t, node.Stop())
+	f := newTestCluster(t, 3, 2)
+	node, proxy, waiting, nodeAt := f.nodes[0], f.proxies[0], f.proxies[1], freeEndpoints(t).redis
+	testutil.OK(t, errors.Join(node.Stop(), waiting.Stop()))
 	node.Command = append(node.Command, "-redis", "IP:"+nodeAt)
+	waiting.Command = append(waiting.Command, "-redis-wait", "120")
+	testutil.OK(t, waiting.Start())
 	f.ensureRunning(t)
-	servers := []appServer{{"proxy", f.places[0].redis, true}, {"node", nodeAt, true}}
+	servers := []appServer{{name: "proxy", address: f.places[0].redis}, {name: "node", address: nodeAt}}
 	var redis *procs.Process
 	if os.Getenv("DISTCACHE_INTEROP_COMPARE") != "" {
 		var at string
 		redis, at = startDurableRedis(t)
-		servers = append(servers, appServer{"Redis", at, false})
+		servers = append(servers, appServer{name: "Redis", address: at, onlyLogged: true})
 	}
 	var runs []*appRun
 	for _, a := range outageApps(t) {
 		for db, s := range servers {
 			runs = append(runs, startApp(t, a, s, db))
+		}
+		if a.idleIn != "" {
+			s := appServer{name: "-redis-wait", address: f.places[1].redis, allWait: true}
+			runs = append(runs, startApp(t, a, s, len(servers)))
 		}
 	}
 	forEachRun(runs, func(r *appRun) { r.check(t, "start", true, false) })
@@ -114,7 +122,7 @@ func TestOutages(t *testing.T) {
 		testutil.OK(t, p.Stop())
 		return func() { testutil.OK(t, p.Start()) }
 	}
-	table := fmt.Sprintf("%-12s %-6s", "", "")
+	table := fmt.Sprintf("%-12s %-11s", "", "")
 	for _, o := range []outage{
 		{name: "freeze", redis: func() func() { return freeze(t, redis) }, distcache: func() func() {
 			return freeze(t, &node.Process, &f.nodes[1].Process, &f.nodes[2].Process)
@@ -133,7 +141,7 @@ func TestOutages(t *testing.T) {
 		table += fmt.Sprintf(" %-34s", o.name)
 	}
 	for _, r := range runs {
-		table += fmt.Sprintf("\n%-12s %-6s %s", r.app.name, r.server.name, strings.Join(r.results, " "))
+		table += fmt.Sprintf("\n%-12s %-11s %s", r.app.name, r.server.name, strings.Join(r.results, " "))
 	}
 	t.Logf("outages of %v:\n%s", length, table)
 }
@@ -143,7 +151,7 @@ const loadInterval = 500 * time.Millisecond
 
 // run causes the outage for the given length of time while the applications are under load, and then checks them.
 func (o outage) run(t *testing.T, runs []*appRun, length time.Duration) {
-	load := func(length time.Duration) {
+	load := func(runs []*appRun, length time.Duration) {
 		// Send no more than 20 numbers during an outage, so that a long one leaves no long backlog.
 		interval := max(loadInterval, length/20)
 		for range length / interval {
@@ -153,14 +161,16 @@ func (o outage) run(t *testing.T, runs []*appRun, length time.Duration) {
 			}
 		}
 	}
-	if o.restart {
-		forEachRun(runs, (*appRun).awaitIdle)
-	} else {
-		load(2 * loadInterval) // The outage begins while the last of these numbers are in flight.
+	forEachRun(runs, (*appRun).awaitIdle)
+	if !o.restart {
+		busy := slices.DeleteFunc(slices.Clone(runs), func(r *appRun) bool {
+			return r.app.idleIn != "" && !r.server.allWait
+		})
+		load(busy, 2*loadInterval) // The outage begins while the last of these numbers are in flight.
 	}
 	ends := []func(){o.distcache(), o.redis()}
 	if !o.restart {
-		load(length)
+		load(runs, length)
 	}
 	for _, end := range slices.Backward(ends) {
 		end()

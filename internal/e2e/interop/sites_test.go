@@ -20,7 +20,7 @@ import (
 
 const (
 	siteOutageLength = 30 * time.Second
-	pageInterval     = 250 * time.Millisecond // the time between two requests for a page
+	pageInterval     = 500 * time.Millisecond // the time between two requests for a page
 	pageTimeout      = 5 * time.Second        // how long a visitor waits for a page
 	minLoadedPercent = 99
 )
@@ -52,7 +52,7 @@ type sitePage struct {
 func TestSitesInAnOutage(t *testing.T) {
 	needs(t, celeryApp.needs...)
 	f := newTestCluster(t, 3, 1)
-	celery := startApp(t, celeryApp, appServer{"proxy", f.places[0].redis, true}, 0)
+	celery := startApp(t, celeryApp, appServer{name: "proxy", address: f.places[0].redis}, 0)
 	var sites []site
 	for _, kind := range siteKinds() {
 		installed := false
