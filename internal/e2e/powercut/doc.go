@@ -1,0 +1,20 @@
+// Package powercut tests that a cluster keeps every acknowledged write when all its nodes lose power at once. It has
+// only tests, and "make powercut" runs the long one.
+//
+// The method is block-level record and replay, as in Linux's dm-log-writes:
+//
+//  1. Three nodes run in one QEMU guest and share one ext4 disk. QEMU appends each write and each flush of that disk to
+//     a file, the write log.
+//  2. Clients on the host keep a ledger. It notes how long the write log was when each of their writes was sent, and
+//     when it was acknowledged.
+//  3. For a moment in the write log, the test rebuilds the disk as a power cut would have left it. Everything before
+//     the last flush is there. Of the later blocks, which were only in the disk's cache, a random part is there.
+//  4. The test replays the file system's journal, and starts three nodes on the host from the files. The nodes must
+//     start, agree with each other, and hold every write that was acknowledged before the moment.
+//
+// Two controls show that these checks can fail: in one the file system ignores fsync, and in the other it sends no
+// flushes to the disk. The test does not model a disk that tears a block of 4 KiB, or that lies about a flush.
+//
+// The test needs neither root nor hardware virtualization. It needs Debian's packages qemu-system-x86, busybox,
+// e2fsprogs and linux-image-cloud-amd64. The kernel's package may be unpacked with "dpkg -x" instead of installed.
+package powercut
