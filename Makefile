@@ -1,4 +1,4 @@
-# Builds, runs and tests distcache. "make help" lists the targets.
+# Builds, runs and tests distcache. "make help" lists the everyday targets, and "make help-all" all of them.
 # Only Go, gcc, make and git are required. Go downloads everything else, as listed in go.mod.
 
 GO       ?= go
@@ -27,6 +27,12 @@ WAIT     ?= 12s
 INTEROP_SKIP ?=
 PKGS     ?= ./...
 RUNS     ?= 30
+ENDURANCE ?= 1h
+MOMENTS  ?= 20
+# What "make powercut" covers, such as "wal:snapshot,seal". The default is everything.
+SCENARIOS ?=
+# The directory that has the guest's kernel in boot/ and its modules in lib/modules/.
+KERNEL   ?= /
 LISTEN   ?= IP:127.0.0.1:9001
 DATA     ?= ./distcache-data
 PREFIX   ?= /usr/local
@@ -46,10 +52,13 @@ CONFIG   := github.com/distcache/distcache/internal/app/config
 LDFLAGS   = -X $(CONFIG).$(if $(VERSION),release=$(strip $(VERSION)),revision=$(REVISION))
 $(if $(word 2,$(VERSION)),$(error VERSION must not contain spaces))
 
-# Flags for "make bench-peers" and "make bench-steady". "bin/peers -h" lists them. Without flags, "make bench-peers" runs
-# with -web and then with the defaults. PEERFLAGS='-only resp3,valkey' adds Valkey to "make bench-steady".
+# More flags for the benchmark program. "bin/peers -h" lists them. Without flags, "make bench-peers" runs with -web and
+# then with the defaults. PEERFLAGS='-only resp3,valkey' adds Valkey to "make bench-steady".
 PEERFLAGS ?=
-PEERS     = ./bin/peers $(if $(OTHER),-baseline $(dir $(OTHER)))
+PEERS     = ./bin/peers $(BASELINE)
+BASELINE  = $(if $(OTHER),-baseline $(dir $(OTHER)))
+# A target bench-NAME runs the subcommand NAME.
+SUBCOMMAND = exec ./bin/peers $(@:bench-%=%) $(BASELINE)
 
 # The files that "make install" installs, and their directories below DESTDIR. It rewrites /usr/local/bin in the systemd
 # units to BINDIR.
@@ -65,10 +74,16 @@ UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 .PHONY: help build demo cluster test lint check run demo-secure install uninstall dist caddy clean record \
 	race stress sim sim-mutants soak upgrade interop docs-check limits attack fuzz cross dist-check \
 	bench bench-peers bench-steady bench-queues bench-short bench-scale bench-collections bench-messages bench-failover \
-	bench-programs test-programs test-skipped kube-check manifest
+	bench-programs test-programs test-skipped kube-check manifest help-all powercut endurance
 
-# A line that starts with "##@" is a heading, and the text after "##" describes a target.
+# The text after "##" describes a target, and a line that starts with "##@" is a heading in "make help-all".
+EVERYDAY := build demo cluster test lint check run install clean
 help:
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / && index(" $(EVERYDAY) ", " " $$1 " ") { printf "  make %-9s %s\n", $$1, $$2 }' \
+		$(MAKEFILE_LIST)
+	@printf '  make %-9s %s\n' help-all 'also list the long tests, the benchmarks and the release targets'
+
+help-all:
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \
 		/^[a-z-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
@@ -195,6 +210,13 @@ stress: test-programs ## find tests that fail by chance: RUNS (30) shuffled runs
 	@exec $(DISTCACHE_BIN)/stress -go '$(GO)' -timeout $(TIMEOUT) -runs $(RUNS) -run '$(value RUN)' \
 		$(if $(JOBS),-jobs $(JOBS)) $(if $(HOGS),-hogs $(HOGS)) $(PKGS)
 
+powercut: ## cut the power of three nodes in QEMU at MOMENTS (20) moments per activity; SCENARIOS, KERNEL
+	DISTCACHE_POWERCUT=$(MOMENTS) DISTCACHE_POWERCUT_SCENARIOS='$(SCENARIOS)' DISTCACHE_POWERCUT_KERNEL=$(abspath $(KERNEL)) \
+		$(GO) test -v -count 1 -run '^TestPowerCuts$$' -timeout 24h ./internal/e2e/powercut
+
+endurance: ## look for leaks and lost writes under a mixed load with restarts, for ENDURANCE (1h)
+	DISTCACHE_ENDURANCE=$(ENDURANCE) $(GO) test -v -count 1 -run '^TestEndurance$$' -timeout 0 ./internal/e2e/endurance
+
 upgrade: ## upgrade clusters under load, from each release and to a future format
 	DISTCACHE_UPGRADE=1 $(GO) test -v -count 1 -run '^TestUpgrades$$' -timeout 30m ./internal/e2e/compat
 
@@ -238,28 +260,23 @@ bench-peers: bench-programs bin/etcd ## compare with Valkey, etcd, Redis and OTH
 bench-steady: bench-programs ## rewrite sessions for STEADY (5m), and draw rate and p99 in CHART (bin/steady.svg); OTHER
 	@exec $(PEERS) -steady -duration $(STEADY) -chart $(CHART) $(PEERFLAGS)
 
-bench-queues: ## compare Sidekiq and BullMQ with Redis and OTHER in ROUNDS (5) rounds of QUEUE_TIME (10s); BACKLOG
-	DISTCACHE_INTEROP=1 DISTCACHE_QUEUES=$(ROUNDS) DISTCACHE_QUEUES_TIME=$(QUEUE_TIME) \
-		DISTCACHE_QUEUES_BACKLOG=$(BACKLOG) DISTCACHE_QUEUES_OTHER=$(abspath $(OTHER)) \
-		$(GO) test -v -count 1 -run '^TestQueueRates$$' -timeout 4h ./internal/e2e/interop
+bench-queues: bench-programs ## compare Sidekiq and BullMQ with Redis and OTHER in ROUNDS (5) rounds of QUEUE_TIME (10s); BACKLOG
+	@$(SUBCOMMAND) -rounds $(ROUNDS) -duration $(QUEUE_TIME) -backlog $(BACKLOG) $(PEERFLAGS)
 
-bench-short: build ## measure one connection per request through dc_client, for CALLERS (1 16 64); ROUNDS, OTHER
-	@ROUNDS=$(ROUNDS) OTHER=$(abspath $(OTHER)) exec loadtest/short/run.sh bin $(CALLERS)
+bench-short: bench-programs ## measure one connection per request through dc_client, for CALLERS (1 16 64); ROUNDS, OTHER
+	@$(SUBCOMMAND) -rounds $(ROUNDS) $(CALLERS:%=-clients %) $(SECONDS_EACH:%=-duration %s) $(PEERFLAGS)
 
-bench-scale: ## measure with SESSIONS (1000000); PARTS=idle,get,add,restart,join,backup,compact; NODES, REPEATS, OTHER
-	DISTCACHE_SCALE=$(SESSIONS) DISTCACHE_SCALE_PARTS=$(PARTS) DISTCACHE_SCALE_NODES=$(NODES) \
-		DISTCACHE_SCALE_REPEATS=$(REPEATS) DISTCACHE_SCALE_OTHER=$(OTHER) \
-		$(GO) test -v -count 1 -run '^TestScale$$' -timeout 4h ./cmd/dc_server
+bench-scale: bench-programs ## measure with SESSIONS (1000000); PARTS=idle,get,add,restart,join,backup,compact; NODES, REPEATS, OTHER
+	@$(SUBCOMMAND) -sessions $(SESSIONS) $(PARTS:%=-parts %) $(NODES:%=-nodes %) $(REPEATS:%=-repeats %) $(PEERFLAGS)
 
-bench-collections: ## compare collections of SIZES (100,10000,1000000) elements with Redis
-	DISTCACHE_COLLECTIONS=$(SIZES) $(GO) test -v -count 1 -timeout 1h ./internal/e2e/collections
+bench-collections: bench-programs ## compare collections of SIZES (100,10000,1000000) elements with Redis and OTHER
+	@$(SUBCOMMAND) -sizes $(SIZES) $(PEERFLAGS)
 
-bench-messages: ## compare pub/sub and blocking commands with Redis in ROUNDS (5) alternating rounds
-	DISTCACHE_MESSAGES=$(ROUNDS) $(GO) test -v -count 1 -timeout 1h ./internal/e2e/messages
+bench-messages: bench-programs ## compare pub/sub and blocking commands with Redis and OTHER in ROUNDS (5) rounds
+	@$(SUBCOMMAND) -rounds $(ROUNDS) $(PEERFLAGS)
 
-bench-failover: ## kill the leader FAILOVERS (100) times; OTHER=path compares another dc_server
-	DISTCACHE_FAILOVERS=$(FAILOVERS) DISTCACHE_FAILOVER_OTHER=$(OTHER) DISTCACHE_FAILOVER_LOGS=$(LOGS) \
-		$(GO) test -v -count 1 -run '^TestFailovers$$' -timeout 4h ./cmd/dc_server
+bench-failover: bench-programs ## kill the leader FAILOVERS (100) times; OTHER=path compares another dc_server
+	@$(SUBCOMMAND) -rounds $(FAILOVERS) $(if $(LOGS),-logs) $(PEERFLAGS)
 
 ##@ Release
 

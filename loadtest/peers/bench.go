@@ -104,7 +104,7 @@ func (b *bench) withServers(ctx context.Context, e entrant, strace string, use f
 	if err != nil {
 		return err
 	}
-	defer t.stopProxy()
+	defer t.stopProxies()
 	return use(t)
 }
 
@@ -222,6 +222,7 @@ type measurement struct {
 	errors   errorCounts
 	used     *usage        // the resource usage during the measurement; nil if unknown
 	usageErr error         // the reason why the resource usage is unknown
+	leader   int           // the index of the server that was the leader at the end
 	large    float64       // large writes per second beside the workload, including its warm-up
 	restart  time.Duration // how long a node took to restart after the workload; 0 if not measured
 }
@@ -254,7 +255,11 @@ func (b *bench) measure(ctx context.Context, f *serverGroup, w workload, lb *loa
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	return m, f.check()
+	if err := f.check(); err != nil {
+		return nil, err
+	}
+	m.leader, err = f.leaderIndex(ctx)
+	return m, err
 }
 
 // errorCounts maps each error message to the number of times it occurred.

@@ -40,7 +40,7 @@ type kind struct {
 	speaks protocol // the protocol of the plain client; the zero value if workers use a client library
 	// connect, if not nil, replaces the contestant's own connect function. It receives the servers' addresses.
 	connect func(servers []string) func(workers int) ([]client, error)
-	proxied bool // whether workers reach the servers through one dc_client
+	proxied bool // whether workers reach the servers through dc_client
 	// role, if set, makes workers connect only to the leader, or only to the followers.
 	role raftstore.Role
 }
@@ -144,6 +144,8 @@ type contestant struct {
 	connect func(workers int) ([]client, error)
 	// preload, if not nil, replaces connect for preloading sessions.
 	preload func(workers int) ([]client, error)
+	// leader, if not nil, returns the index of the leader among servers that are not dc_server nodes.
+	leader func(ctx context.Context) (int, error)
 	// addresses lists the servers' addresses by protocol. The key is the dc_server flag that enables the protocol. The
 	// map is nil if only the connect function can reach the servers.
 	addresses map[string][]string

@@ -1,6 +1,13 @@
 // Peers benchmarks distcache, etcd, Redis and Valkey side by side on one machine. Run it with "make bench-peers". It is
 // a separate module, so that distcache does not depend on the etcd and Redis clients.
 //
+// Without a subcommand, it compares workloads as described below. The subcommands collections, failover, messages,
+// queues, scale and short are the other benchmarks of the performance guide, and "make bench-NAME" runs one. Each has a
+// file of that name. They share their rounds (lab.go), their servers (system.go) and their table (comparison.go).
+//
+// All benchmarks report the CPU time of each process, and the time that the hypervisor withheld (cpu.go). They mark a
+// round in which that was more than 5 %.
+//
 // # Contestants
 //
 // Each of the default contestants (contestant.go) has three nodes on the loopback interface, with fresh directories on
@@ -17,7 +24,7 @@
 // With -web, the benchmark measures the requests of a web site among 200,000 sessions, in the Redis protocol:
 //
 //   - resp3: three dc_server nodes
-//   - proxy3: the same nodes behind one dc_client
+//   - proxy3: the same nodes behind one dc_client, or behind as many as -proxies says
 //   - valkey: a master and two replicas that fsync every write. Each write is followed by WAITAOF 1 1, so it is on two
 //     disks when it completes, like a write to distcache (valkey.go).
 //

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -39,7 +40,25 @@ func newEtcd(program, dir string) (c contestant, err error) {
 	}
 	c.addresses = map[string][]string{"": free[:nodes]}
 	c.connect = etcdConnector(etcdConns)(free[:nodes])
+	c.leader = func(ctx context.Context) (int, error) { return etcdLeader(ctx, free[:nodes]) }
 	return c, nil
+}
+
+// etcdLeader returns the index of the leader among the etcd nodes with the given addresses.
+func etcdLeader(ctx context.Context, servers []string) (int, error) {
+	c, err := clientv3.New(clientv3.Config{Endpoints: servers, Logger: zap.NewNop()})
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	for i, address := range servers {
+		if status, err := c.Status(ctx, address); err != nil || status.Leader == status.Header.MemberId {
+			return i, err
+		}
+	}
+	return 0, errors.New("etcd has no leader")
 }
 
 // etcdConnector returns a value for the field kind.connect that opens at most perNode connections to each etcd node.

@@ -15,10 +15,21 @@ import (
 const program = "peers"
 
 const intro = `usage: peers [flags]
+       peers COMMAND [flags]
 
 Runs the same workloads against distcache and other servers in turn, all on this machine, and prints a
 comparison. Progress goes to standard error. The servers are taken from this program's directory or from $PATH.
-etcd, redis-server, valkey-server and memcached are skipped if they are not installed.`
+etcd, redis-server, valkey-server and memcached are skipped if they are not installed.
+
+Each COMMAND is another benchmark, and "peers COMMAND -h" lists its flags:
+`
+
+// These describe the flags that all benchmarks have.
+const (
+	baselineUsage = "also measure the dc_server and dc_client in DIR, and compare the two builds"
+	dirUsage      = "parent of the temporary directory for the servers' files; the default is the system's " +
+		"temporary directory. Put it on the disk that you want to measure"
+)
 
 // options holds the values of the command-line flags.
 type options struct {
@@ -38,6 +49,7 @@ type options struct {
 	interleave bool
 	baseline   string
 	few        uint64
+	proxies    []int
 	dir        string
 	syncs      bool
 }
@@ -48,6 +60,7 @@ const (
 	maxSessions = 10_000_000
 	maxRules    = 10_000
 	maxLarge    = 100
+	maxProxies  = 64
 	// maxSize is the largest allowed session data size in bytes. It is close to distcache's own limit.
 	maxSize = 30_000
 )
@@ -59,8 +72,12 @@ const (
 )
 
 func newOptions() (*options, *config.Set) {
-	o := &options{rounds: 5, duration: 2 * time.Second, size: 1024, syncs: true}
-	set := config.New(program, intro)
+	o := &options{rounds: 5, duration: 2 * time.Second, size: 1024, syncs: true, proxies: []int{1}}
+	text := intro
+	for _, c := range subcommands {
+		text += fmt.Sprintf("\n  %-13s %s", c.name, c.about)
+	}
+	set := config.New(program, text)
 	set.Group("Workloads")
 	set.Bool(&o.fronts, "fronts", "compare dc_server's memcached and Redis front ends, on "+
 		"one node and on three, with memcached, redis-server and etcd")
@@ -83,8 +100,9 @@ func newOptions() (*options, *config.Set) {
 	set.Uint64(&o.large, maxLarge, "large", "number of additional clients that write values of 1 MiB during each "+
 		"workload; they need the Redis protocol")
 	set.Group("Variants of distcache")
-	set.String(&o.baseline, "baseline", "DIR", "the path of a directory",
-		"also measure the dc_server and dc_client in DIR, and compare the two builds")
+	set.String(&o.baseline, "baseline", "DIR", "the path of a directory", baselineUsage)
+	numbersFlag(set, &o.proxies, 1, maxProxies, "proxies", "numbers of dc_client processes over which the workers of "+
+		"proxy3 are spread; the default is 1")
 	set.Uint64(&o.few, maxSessions, "few", "also measure distcache with only this number of preloaded sessions, and "+
 		"compare the two sizes")
 	set.Uint64(&o.rules, maxRules, "rules", "also measure distcache with this number of access rules, one of which "+
@@ -99,9 +117,7 @@ func newOptions() (*options, *config.Set) {
 	set.Duration(&o.duration, "duration", "measurement time per workload and round")
 	set.Bool(&o.syncs, "syncs", "count the servers' fsync calls in a separate pass under strace; "+
 		"-syncs=false skips this pass (default true)")
-	set.String(&o.dir, "dir", "DIR", "the path of a directory",
-		"parent of the temporary directory for the servers' files; the default is the system's temporary directory. "+
-			"Put it on the disk that you want to measure")
+	set.String(&o.dir, "dir", "DIR", "the path of a directory", dirUsage)
 	return o, set
 }
 
@@ -144,6 +160,8 @@ func (o *options) finish() error {
 		return config.Usagef("-size takes a number above 0: a session is never empty")
 	case o.web && o.fronts:
 		return config.Usagef("-web cannot be used with -fronts")
+	case !slices.Equal(o.proxies, []int{1}) && !slices.ContainsFunc(o.wanted(), func(k kind) bool { return k.proxied }):
+		return config.Usagef("-proxies needs proxy3; select it with -only or -web")
 	case o.chart != "" && !o.steady:
 		return config.Usagef("-chart needs -steady")
 	}

@@ -46,7 +46,7 @@ func (b *bench) runInterleaved(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		defer t.stopProxy()
+		defer t.stopProxies()
 		participants = append(participants, t)
 	}
 	for _, t := range participants {
@@ -97,7 +97,7 @@ func (f *serverGroup) settle() {
 	for start := time.Now(); err == nil && time.Since(start) < maxSettle; {
 		time.Sleep(idlePeriod)
 		var after usage
-		if after, err = f.usage(f); after.servers-before.servers <= idleCPU {
+		if after, err = f.usage(f); after.cpu.total()-before.cpu.total() <= idleCPU {
 			return
 		}
 		before = after

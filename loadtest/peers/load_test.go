@@ -68,7 +68,8 @@ func TestWork(t *testing.T) {
 	reads := uint64(0)
 	on.usage = func(*serverGroup) (usage, error) {
 		reads++
-		return usage{servers: time.Duration(reads * reads), syncs: []uint64{reads}}, nil
+		return usage{cpu: cpuUsage{servers: []time.Duration{time.Duration(reads * reads)}},
+			syncs: []uint64{reads}}, nil
 	}
 	for _, w := range []workload{{opGet, 1, 0}, {opAdd, 2, 0}, {opAdd, 1, 0}, {opGet, 7, 0}} {
 		clear(f.asked)
@@ -76,7 +77,7 @@ func TestWork(t *testing.T) {
 		m, err := b.measure(t.Context(), on, w, lb)
 		testutil.OK(t, err)
 		if m.Total.Good == 0 || len(m.errors) > 0 || len(f.asked) != nodes ||
-			m.used.servers != 3 || m.used.syncs[0] != 1 {
+			m.used.cpu.total() != 3 || m.used.syncs[0] != 1 {
 			t.Errorf("%v: %+v, errors %v, used %+v, by node %v", w, m.Total, m.errors, m.used, f.asked)
 		}
 	}

@@ -16,8 +16,8 @@ type participant struct {
 	loads   map[dataset]*loadtest.Bench // the load generator of each dataset that has been preloaded
 }
 
-// newParticipant returns the participant for e, which uses the running servers of f. If e needs a dc_client,
-// newParticipant starts it, and the caller must call stopProxy.
+// newParticipant returns the participant for e, which uses the running servers of f. If e needs proxies,
+// newParticipant starts them, and the caller must call stopProxies.
 func newParticipant(ctx context.Context, e entrant, f *serverGroup,
 	loads map[dataset]*loadtest.Bench) (*participant, error) {
 	own := *f
@@ -25,8 +25,8 @@ func newParticipant(ctx context.Context, e entrant, f *serverGroup,
 	t := &participant{&own, e, loads}
 	switch servers := f.addresses[e.speaks.flag]; {
 	case e.proxied:
-		if err := t.startProxy(ctx); err != nil {
-			t.stopProxy()
+		if err := t.startProxies(ctx); err != nil {
+			t.stopProxies()
 			return nil, err
 		}
 	case e.role != "":
@@ -39,26 +39,35 @@ func newParticipant(ctx context.Context, e entrant, f *serverGroup,
 	return t, nil
 }
 
-// startProxy starts the dc_client that is beside the entrant's dc_server, and directs the workers to it.
-func (t *participant) startProxy(ctx context.Context) error {
-	free, err := procs.FreeAddresses(2)
-	if err != nil {
-		return err
+// startProxies starts the dc_client that is beside the entrant's dc_server, as often as the entrant asks for, and
+// spreads the workers over these proxies.
+func (t *participant) startProxies(ctx context.Context) error {
+	var addresses []string
+	for range t.entrant.proxies {
+		free, err := procs.FreeAddresses(2)
+		if err != nil {
+			return err
+		}
+		proxy := &procs.Process{Name: "dc_client", Command: []string{
+			filepath.Join(filepath.Dir(t.entrant.path), "dc_client"),
+			"-server", "IP:" + strings.Join(t.addresses[nativeProtocol.flag], ",IP:"),
+			"-listen", "IP:" + free[0], t.entrant.speaks.flag, "IP:" + free[1]}}
+		if err := proxy.Start(); err != nil {
+			return err
+		}
+		t.proxies, addresses = append(t.proxies, proxy), append(addresses, free[1])
+		t.connect = plainConnector(t.entrant.speaks, free[1:])
+		if err := t.await(ctx); err != nil {
+			return err
+		}
 	}
-	proxy := &procs.Process{Name: "dc_client", Command: []string{
-		filepath.Join(filepath.Dir(t.entrant.path), "dc_client"),
-		"-server", "IP:" + strings.Join(t.addresses[nativeProtocol.flag], ",IP:"),
-		"-listen", "IP:" + free[0], t.entrant.speaks.flag, "IP:" + free[1]}}
-	if err := proxy.Start(); err != nil {
-		return err
-	}
-	t.proxy, t.connect = proxy, plainConnector(t.entrant.speaks, free[1:])
-	return t.await(ctx)
+	t.connect = plainConnector(t.entrant.speaks, addresses)
+	return nil
 }
 
-// stopProxy kills the participant's dc_client, if it has one.
-func (t *participant) stopProxy() {
-	if t.proxy != nil {
-		t.proxy.Kill()
+// stopProxies kills the participant's dc_client processes.
+func (t *participant) stopProxies() {
+	for _, p := range t.proxies {
+		p.Kill()
 	}
 }

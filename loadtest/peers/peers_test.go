@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/testkit/jobqueue"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -104,12 +105,45 @@ func TestVariants(t *testing.T) {
 		"none: every")
 }
 
+// TestProxies checks that -proxies adds a contestant, and that the report has the CPU time of each kind of process.
+func TestProxies(t *testing.T) {
+	buildServer(t)
+	report := runBench(t, "-web -only proxy3 -proxies 1,2 -rounds 1 -duration 300ms -sessions 10 -works set4")
+	matchAll(t, report, `set4 proxy3( \d\S* \(\S+\)){4} set4 proxy3-x2( \d\S* \(\S+\)){4}`, "none: every")
+}
+
+// TestSubcommands runs each subcommand with tiny sizes, and looks for figures of each of its parts.
+func TestSubcommands(t *testing.T) {
+	bin := buildServer(t)
+	for args, rows := range map[string][]string{
+		"collections -sizes 40 -commands 20": {"HSET: per second", "XREADGROUP: CPU µs, leader or only server"},
+		"failover":                           {"next ADD at both, ms", "next GET at both, 90th percentile, ms"},
+		"messages -subscribers 2 -idle 2": {"fan-out to 2: messages per second", "fan-out to 2: CPU µs, proxies",
+			"LPUSH to BRPOP, ms", "no clients: % of a core"},
+		"queues -backlog 20 -duration 100ms": {"jobs per second", "job: CPU µs, busiest follower"},
+		"scale -nodes 3 -sessions 100 -few 10 -repeats 1 -duration 200ms": {"leader: wake-ups per minute",
+			"ADD: per second", "restart after SIGTERM, s", "join, s", "restore, s", "compact a tenth, s"},
+		"short -clients 2 -duration 100ms -baseline " + bin: {"requests per second", "request: CPU µs, proxies"},
+	} {
+		name := strings.Fields(args)[0]
+		t.Run(name, func(t *testing.T) {
+			if name == "queues" {
+				testutil.Needs(t, jobqueue.Frameworks()[0].Needs...)
+			}
+			report := runBench(t, args+" -rounds 1")
+			for _, row := range append(rows, withheldFigure) {
+				matchAll(t, report, regexp.QuoteMeta(row)+` \d`)
+			}
+		})
+	}
+}
+
 // TestLargeAndRestart checks that -large and -restart each add a column with a figure above 0.
 func TestLargeAndRestart(t *testing.T) {
 	buildServer(t)
 	report := runBench(t,
 		"-interleave -only resp3 -rounds 1 -duration 300ms -sessions 10 -works set2 -large 1 -restart")
-	matchAll(t, report, `errors large writes/s restart s resp3 .* 0( [0.]*[1-9][\d.]* \(\S+\)){2} Fsync`, "none: every")
+	matchAll(t, report, `errors large writes/s restart s resp3 .* 0( [0.]*[1-9][\d.]* \(\S+\)){2} CPU`, "none: every")
 }
 
 // TestRolesAndRules checks that workers reach only the nodes with the selected role, and that the access rules restrict
@@ -147,7 +181,7 @@ func TestRolesAndRules(t *testing.T) {
 // figureRows returns the rows of the benchmark report that begin with the given server name, each split into columns.
 // It accepts a row without the column for disk writes, which cannot be measured in some containers.
 func figureRows(report, name string) (rows [][]string) {
-	report, _, _ = strings.Cut(report, "Fsync calls per request")
+	report, _, _ = strings.Cut(report, "by process")
 	for line := range strings.Lines(report) {
 		if fields := strings.Fields(line); len(fields) >= 8 && fields[0] == name {
 			rows = append(rows, fields)

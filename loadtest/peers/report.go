@@ -25,6 +25,7 @@ func (r *report) blocks() []block {
 	for _, w := range r.options.workloads {
 		list = append(list, r.workload(w))
 	}
+	list = append(list, r.processes())
 	if b := r.compared(); b.table != nil {
 		list = append(list, b)
 	}
@@ -85,6 +86,35 @@ func (r *report) workload(w workload) block {
 	return block{title: w.String() + ": " + w.about(), table: t}
 }
 
+// costTitles names the fields of processCost in the report.
+var costTitles = []string{"leader or only server", "busiest follower", "proxies", "withheld %"}
+
+// processes returns the report section with the CPU time of each process, and with the rounds in which the hypervisor
+// withheld too much time.
+func (r *report) processes() block {
+	b := block{title: "CPU µs per operation, by process", table: [][]string{append([]string{"", ""}, costTitles...)}}
+	for _, w := range r.options.workloads {
+		for _, e := range r.entrants {
+			list := r.samples.of(e.name, w)
+			if len(list) == 0 {
+				continue
+			}
+			row := []string{w.String(), e.name}
+			for _, figure := range []func(metrics) float64{leaderCPU,
+				func(f metrics) float64 { return f.cost.follower },
+				func(f metrics) float64 { return f.cost.proxies },
+				func(f metrics) float64 { return f.cost.withheld }} {
+				row = append(row, formatSpread(3, list.spread(figure)))
+			}
+			b.table = append(b.table, row)
+			for _, s := range list {
+				b.lines = append(b.lines, withheldMark(s.cost.withheld, "%s, %s, round %d", e.name, w, s.round+1)...)
+			}
+		}
+	}
+	return b
+}
+
 // A column is a metric with its title in the report's tables.
 type column struct {
 	title  string
@@ -107,12 +137,14 @@ func p50(f metrics) float64  { return f.p50 }
 func p99(f metrics) float64  { return f.p99 }
 func cpu(f metrics) float64  { return f.servers }
 
+func leaderCPU(f metrics) float64 { return f.cost.leader }
+
 // compared returns the report section that shows distcache's throughput and latency relative to the other servers. The
 // section is empty if there is nothing to compare.
 func (r *report) compared() block {
 	t := [][]string{{"", "ours", "theirs"}}
-	columns := append([]column{{"rate", rate}, {"p50", p50}, {"p99", p99}, {"servers' CPU per op", cpu}},
-		r.extraColumns()...)
+	columns := append([]column{{"rate", rate}, {"p50", p50}, {"p99", p99}, {"servers' CPU per op", cpu},
+		{"leader's CPU per op", leaderCPU}}, r.extraColumns()...)
 	for _, c := range columns {
 		t[0] = append(t[0], c.title)
 	}

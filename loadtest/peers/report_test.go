@@ -25,13 +25,14 @@ func fakeReport(t *testing.T) *report {
 			for _, w := range o.workloads {
 				n := float64((i+1)*(round+2)) * 1000 / float64(w.workers)
 				f := metrics{rate: n, p50: 1234 / n, p99: 5678 / n, servers: n / 3, load: n / 7, disk: n * 2,
-					errors: errorCounts{}}
+					cost: processCost{n / 6, n / 12, unknown, float64(3 * round * i)}, errors: errorCounts{}}
 				if e.name == "redis" {
 					f.servers, f.load, f.disk = unknown, unknown, unknown
+					f.cost = unknownCost
 				}
 				if e.name == "etcd" && round == 1 && w.op == opAdd {
 					f = metrics{p50: unknown, p99: unknown, servers: unknown, load: unknown, disk: unknown,
-						errors: errorCounts{"no | leader": 17}}
+						cost: unknownCost, errors: errorCounts{"no | leader": 17}}
 				}
 				if e.name == "redis" && round == 2 {
 					continue

@@ -28,6 +28,21 @@ func (c *contestant) nodesWithRole(ctx context.Context, role raftstore.Role) (in
 	return indexes, nil
 }
 
+// leaderIndex returns the index of the leader in c.servers. A Redis master, or an only server, is the first.
+func (c *contestant) leaderIndex(ctx context.Context) (int, error) {
+	switch {
+	case c.leader != nil:
+		return c.leader(ctx)
+	case len(c.cluster) > 1:
+		indexes, err := c.nodesWithRole(ctx, raftstore.RoleLeader)
+		if err != nil {
+			return 0, err
+		}
+		return indexes[0], nil
+	}
+	return 0, nil
+}
+
 // roleConnector is like plainConnector, but uses only the nodes with the given role. It looks them up for each
 // measurement, because the leader can change.
 func (c *contestant) roleConnector(ctx context.Context, p protocol, role raftstore.Role) func(int) ([]client, error) {

@@ -15,6 +15,16 @@ import (
 // run parses the command-line arguments and runs the benchmark. It writes the report to stdout and progress messages to
 // stderr.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	for _, c := range subcommands {
+		if len(args) > 0 && args[0] == c.name {
+			return c.run(ctx, args[1:], stdout, stderr)
+		}
+	}
+	return compare(ctx, args, stdout, stderr)
+}
+
+// compare runs the comparison of workloads.
+func compare(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	opts, set := newOptions()
 	if err := set.ParseFlags(args, stdout); err != nil {
 		return err
@@ -31,7 +41,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		_, err := fmt.Fprintln(stdout, "skipped: none of the selected servers is installed")
 		return err
 	}
-	if entrants, err = opts.withVariants(entrants); err != nil {
+	if entrants, err = opts.withVariants(opts.withProxies(entrants)); err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp(opts.dir, "distcache-peers-")
@@ -66,6 +76,7 @@ type entrant struct {
 	kind
 	path     string // path of the server binary
 	sessions int    // the number of sessions to preload; 0 means the value of -sessions
+	proxies  int    // the number of dc_client processes in front of the servers
 	rules    int    // the number of access rules to set
 	release  string // the first line of the program's version information
 }

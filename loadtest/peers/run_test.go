@@ -36,6 +36,12 @@ func TestFlags(t *testing.T) {
 		"-steady -works get1":  "-steady takes one workload that rewrites",
 		"-steady -duration 3s": "a multiple of 2s",
 		"-steady -chart no/a":  "-chart: open no:",
+		"-proxies 8":           "-proxies needs proxy3",
+		"-web -proxies 0":      "numbers from 1 to 64",
+		"scale -parts all":     `not "all"`,
+		"collections -sizes 3": "numbers from 4 to",
+		"failover -rounds 0":   "from 1 to 1000",
+		"short -web":           "-web",
 		"more":                 `unexpected argument "more"`,
 	} {
 		var out, errs bytes.Buffer

@@ -13,11 +13,11 @@ import (
 // A serverGroup is the set of running server processes of one contestant.
 type serverGroup struct {
 	contestant
-	name   string
-	dir    string
-	strace string         // path of strace if the servers run under it, otherwise ""
-	proxy  *procs.Process // the dc_client in front of the servers, or nil
-	usage  func(*serverGroup) (usage, error)
+	name    string
+	dir     string
+	strace  string           // path of strace if the servers run under it, otherwise ""
+	proxies []*procs.Process // the dc_client processes in front of the servers
+	usage   func(*serverGroup) (usage, error)
 }
 
 // startServers starts the servers of e in dir, which must be empty, and waits until they are ready.

@@ -19,6 +19,7 @@ type metrics struct {
 	busiest  float64 // fsync calls per request on the node that made the most
 	large    float64 // large writes per second beside the workload, with -large
 	restart  float64 // seconds that a node took to restart after the workload, with -restart
+	cost     processCost
 	errors   errorCounts
 }
 
@@ -34,19 +35,23 @@ type sample struct {
 func newMetrics(m *measurement) metrics {
 	n := float64(m.Total.Good)
 	f := metrics{rate: m.Total.PerSecond, p50: unknown, p99: unknown, servers: unknown, load: unknown, disk: unknown,
-		syncs: unknown, busiest: unknown, large: m.large, restart: unknown, errors: m.errors}
+		syncs: unknown, busiest: unknown, large: m.large, restart: unknown, cost: unknownCost,
+		errors: m.errors}
 	if m.restart > 0 {
 		f.restart = m.restart.Seconds()
+	}
+	if m.used != nil {
+		f.cost = m.used.cpu.perOperation(m.leader, n)
 	}
 	if n == 0 {
 		return f
 	}
 	f.p50, f.p99 = m.Total.Latency.P50/1e3, m.Total.Latency.P99/1e3
 	if u := m.used; u != nil {
-		f.servers = float64(u.servers.Microseconds()) / n
+		f.servers = float64(u.cpu.total().Microseconds()) / n
 		f.load = float64(u.load.Microseconds()) / n
 		if u.disk != nil {
-			f.disk = float64(*u.disk) / float64(max(1, u.nodes)) / n
+			f.disk = float64(*u.disk) / float64(max(1, len(u.cpu.servers))) / n
 		}
 		if u.syncs != nil {
 			f.syncs, f.busiest = 0, float64(slices.Max(u.syncs))/n

@@ -55,8 +55,15 @@ func measured(good uint64, used *usage) *measurement {
 
 func TestMetrics(t *testing.T) {
 	disk := uint64(6000)
-	m := measured(100, &usage{servers: 50 * time.Millisecond, load: 10 * time.Millisecond, disk: &disk, nodes: nodes})
+	const ms = time.Millisecond
+	m := measured(100, &usage{load: 10 * ms, disk: &disk, cpu: cpuUsage{
+		servers: []time.Duration{8 * ms, 20 * ms, 9 * ms},
+		proxies: []time.Duration{6 * ms, 7 * ms}, machine: machineTime{steal: 14, total: 200}}})
+	m.leader = 1
 	f := newMetrics(m)
+	if want := (processCost{leader: 200, follower: 90, proxies: 130, withheld: 7}); f.cost != want {
+		t.Errorf("got %+v, want %+v", f.cost, want)
+	}
 	if f.rate != 50 || f.p50 != 50 || f.p99 != 99 || f.servers != 500 || f.load != 100 || f.disk != 20 {
 		t.Errorf("%+v", f)
 	}

@@ -21,15 +21,17 @@ const window = 2 * time.Second
 type steadyRun struct {
 	entrant entrant
 	points  []point
-	live    int64 // the total size of the sessions' keys and values, in bytes
+	live    int64       // the total size of the sessions' keys and values, in bytes
+	cost    processCost // the CPU time per request in the whole run
 	errors  errorCounts
 }
 
 // A point holds the results of one window.
 type point struct {
-	rate  float64 // successful requests per second
-	p99   float64 // in milliseconds; unknown if no request succeeded
-	files fileSizes
+	rate     float64 // successful requests per second
+	p99      float64 // in milliseconds; unknown if no request succeeded
+	files    fileSizes
+	withheld float64 // the percentage of CPU time that the hypervisor withheld
 }
 
 // runSteady measures the entrants one after the other, each in a single run without pauses.
@@ -58,7 +60,8 @@ func (b *bench) measureSteady(ctx context.Context, t *participant) error {
 	}
 	defer closeAll(clients)
 	lb := t.loads[w.dataset()]
-	run := &steadyRun{entrant: t.entrant, live: int64(lb.Sessions) * int64(2*idLen+lb.DataMax+stampLen)}
+	run := &steadyRun{entrant: t.entrant, cost: unknownCost,
+		live: int64(lb.Sessions) * int64(2*idLen+lb.DataMax+stampLen)}
 	b.steady = append(b.steady, run)
 	times := &timeline{began: time.Now(), windows: make([][]time.Duration, b.o.duration/window)}
 	open := workersOf(clients, w, lb)
@@ -68,18 +71,21 @@ func (b *bench) measureSteady(ctx context.Context, t *participant) error {
 	}
 	lb.Workers, lb.Mix, lb.Duration = w.workers, w.mix(), b.o.duration
 
+	before, beforeErr := readCPU(t.servers, t.proxies)
 	var sampling sync.WaitGroup
 	sampling.Go(func() {
+		machine := readMachineTime()
 		for i := range times.windows {
 			end := time.Duration(i+1) * window
 			if !wait.For(ctx, time.Until(times.began.Add(end))) {
 				return
 			}
 			p := times.point(i)
-			p.files = t.largestNode()
+			now := readMachineTime()
+			p.files, p.withheld, machine = t.largestNode(), now.since(machine).withheld(), now
 			run.points = append(run.points, p)
-			b.logf("  %s %4.0f s %7s/s  p99 %6s ms  files %5s MiB", t.name, end.Seconds(), formatNumber(0, p.rate),
-				formatNumber(3, p.p99), formatMiB(p.files.total))
+			b.logf("  %s %4.0f s %7s/s  p99 %6s ms  files %5s MiB  withheld %2s %%", t.name, end.Seconds(),
+				formatNumber(0, p.rate), formatNumber(3, p.p99), formatMiB(p.files.total), formatNumber(0, p.withheld))
 		}
 	})
 	result, err := lb.Run(ctx)
@@ -91,7 +97,15 @@ func (b *bench) measureSteady(ctx context.Context, t *participant) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return t.check()
+	after, afterErr := readCPU(t.servers, t.proxies)
+	if err := t.check(); err != nil {
+		return err
+	}
+	leader, err := t.leaderIndex(ctx)
+	if beforeErr == nil && afterErr == nil {
+		run.cost = after.since(before).perOperation(leader, float64(result.Total.Good))
+	}
+	return err
 }
 
 // A timeline collects the latencies of successful requests, by the window in which each request completed.

@@ -17,11 +17,18 @@ func (r *report) steadyBlocks() []block {
 	files := block{title: "Files of the largest node",
 		lines: []string{"values are the peak in MiB, and in parentheses the peak divided by the live data"},
 		table: [][]string{{"", "live data", "state file", "Raft log", "all files", "all files at the end"}}}
+	costs := block{title: "CPU µs per operation, by process", table: [][]string{append([]string{""}, costTitles...)}}
 	for _, run := range r.steady {
+		costs.table = append(costs.table, []string{run.entrant.name, formatNumber(3, run.cost.leader),
+			formatNumber(3, run.cost.follower), formatNumber(3, run.cost.proxies), formatNumber(3, run.cost.withheld)})
+		for i, p := range run.points {
+			speed.lines = append(speed.lines, withheldMark(p.withheld, "%s, the period that ends at %.0f s",
+				run.entrant.name, float64(i+1)*window.Seconds())...)
+		}
 		speed.table = append(speed.table, run.speedRow())
 		files.table = append(files.table, run.filesRow())
 	}
-	return []block{head, speed, files, r.errors()}
+	return []block{head, speed, costs, files, r.errors()}
 }
 
 func (run *steadyRun) rates() []float64 { return run.values(func(p point) float64 { return p.rate }) }

@@ -55,16 +55,16 @@ func fakeSteadyReport() *report {
 	ours := entrant{kind: kind{name: "resp3"}, release: "dc_server 1.2.3-dev+1a2b3c4d (go1.26.8, linux/amd64)"}
 	theirs := entrant{kind: kind{name: "valkey", source: valkeyPackage}, release: "Valkey server v=9.1.0 sha=0"}
 	return &report{options: o, results: results{steady: []*steadyRun{
-		{entrant: ours, live: 100 * mib, points: []point{
-			{6000, 20, fileSizes{130 * mib, 110 * mib, 240 * mib}},
-			{6400, 22, fileSizes{150 * mib, 200 * mib, 350 * mib}},
-			{3100, 95, fileSizes{180 * mib, 120 * mib, 300 * mib}},
-			{6600, 18, fileSizes{180 * mib, 130 * mib, 310 * mib}}}},
-		{entrant: theirs, live: 100 * mib, errors: errorCounts{"timeout": 3}, points: []point{
-			{8000, 9, fileSizes{total: 120 * mib}},
-			{0, unknown, fileSizes{total: 120 * mib}},
-			{9000, 2400, fileSizes{total: 260 * mib}},
-			{8500, 11, fileSizes{total: 140 * mib}}}},
+		{entrant: ours, cost: processCost{61, 46, unknown, 3.1}, live: 100 * mib, points: []point{
+			{6000, 20, fileSizes{130 * mib, 110 * mib, 240 * mib}, 0},
+			{6400, 22, fileSizes{150 * mib, 200 * mib, 350 * mib}, 0},
+			{3100, 95, fileSizes{180 * mib, 120 * mib, 300 * mib}, 12.5},
+			{6600, 18, fileSizes{180 * mib, 130 * mib, 310 * mib}, 0}}},
+		{entrant: theirs, cost: unknownCost, live: 100 * mib, errors: errorCounts{"timeout": 3}, points: []point{
+			{8000, 9, fileSizes{total: 120 * mib}, 0},
+			{0, unknown, fileSizes{total: 120 * mib}, 0},
+			{9000, 2400, fileSizes{total: 260 * mib}, 0},
+			{8500, 11, fileSizes{total: 140 * mib}, 0}}},
 	}}}
 }
 
@@ -105,7 +105,8 @@ func TestSteadyEndToEnd(t *testing.T) {
 	bin := buildServer(t)
 	path := filepath.Join(t.TempDir(), "chart.svg")
 	report := runBench(t, "-steady -duration 2s -sessions 100 -chart "+path+" -baseline "+bin)
-	matchAll(t, report, `resp3 [1-9]\d* \(\S+\) \S+ \(\S+\) 1\.0 2 s`, `resp3-base 0( \d+ \(\S+\)){4}`, "none: every")
+	matchAll(t, report, `resp3 [1-9]\d* \(\S+\) \S+ \(\S+\) 1\.0 2 s`, `withheld % resp3 \d\S* \d\S* - \d`,
+		`resp3-base 0( \d+ \(\S+\)){4}`, "none: every")
 	svg, err := os.ReadFile(path)
 	testutil.OK(t, err)
 	var image struct {

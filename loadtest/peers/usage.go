@@ -11,30 +11,21 @@ import (
 // Disk writes are counted per device, because the per-process counter (write_bytes in /proc/PID/io) is too high. For
 // each dirty page, that counter charges the page's whole folio, a group of up to hundreds of pages.
 type usage struct {
-	servers time.Duration // total CPU time of the servers, including dc_client
-	load    time.Duration // CPU time of this process
-	nodes   int           // the number of servers
-	disk    *uint64       // bytes that all processes wrote to the servers' disk; nil if unknown
-	syncs   []uint64      // fsync calls per server; nil if not counted
+	cpu   cpuUsage      // CPU time of the servers and of dc_client
+	load  time.Duration // CPU time of this process
+	disk  *uint64       // bytes that all processes wrote to the servers' disk; nil if unknown
+	syncs []uint64      // fsync calls per server; nil if not counted
 }
 
 // readUsage returns the resource usage so far of the servers in f and of this process. It returns errors.ErrUnsupported
 // on systems that do not report usage.
 func readUsage(f *serverGroup) (usage, error) {
-	u := usage{nodes: len(f.servers)}
-	if f.proxy != nil {
-		used, err := f.proxy.Usage()
-		if err != nil {
-			return usage{}, err
-		}
-		u.servers += used.CPU
+	cpu, err := readCPU(f.servers, f.proxies)
+	if err != nil {
+		return usage{}, err
 	}
+	u := usage{cpu: cpu}
 	for _, p := range f.servers {
-		used, err := p.Usage()
-		if err != nil {
-			return usage{}, err
-		}
-		u.servers += used.CPU
 		if f.strace != "" {
 			lines, err := os.ReadFile(f.traceOf(p.Name))
 			if err != nil {
@@ -56,7 +47,7 @@ func readUsage(f *serverGroup) (usage, error) {
 
 // since returns the difference between u and an earlier reading.
 func (u usage) since(earlier usage) *usage {
-	d := &usage{nodes: u.nodes, servers: u.servers - earlier.servers, load: u.load - earlier.load}
+	d := &usage{cpu: u.cpu.since(earlier.cpu), load: u.load - earlier.load}
 	if u.disk != nil && earlier.disk != nil {
 		n := *u.disk - *earlier.disk
 		d.disk = &n

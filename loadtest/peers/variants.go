@@ -5,7 +5,28 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 )
+
+// withProxies returns entrants with one entry for each value of -proxies in place of each entrant that uses dc_client.
+// These entries share their servers.
+func (o *options) withProxies(entrants []entrant) (list []entrant) {
+	for _, e := range entrants {
+		if !e.proxied {
+			list = append(list, e)
+			continue
+		}
+		for _, n := range o.proxies {
+			v := e
+			if v.proxies = n; n > 1 {
+				v.name = fmt.Sprintf("%s-x%d", e.name, n)
+				v.about = strings.Replace(e.about, "one dc_client", fmt.Sprint(n, " dc_client"), 1)
+			}
+			list = append(list, v)
+		}
+	}
+	return list
+}
 
 // withVariants returns entrants with the variants of distcache that the flags -baseline, -few and -rules ask for. A
 // variant has its own server processes, and the report compares the original with it.

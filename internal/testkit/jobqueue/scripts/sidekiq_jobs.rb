@@ -1,5 +1,5 @@
 # A Sidekiq queue with a constant backlog: sidekiq_jobs.rb fill|work|list PORT BACKLOG
-# queues_test.go describes the three actions.
+# jobqueue.go describes the three actions.
 require 'sidekiq'
 require 'sidekiq/api'
 

@@ -1,5 +1,5 @@
 // A BullMQ queue with a constant backlog: bullmq_jobs.js fill|work|list PORT BACKLOG
-// queues_test.go describes the three actions.
+// jobqueue.go describes the three actions.
 const {Queue, Worker} = require("bullmq"), Redis = require("ioredis");
 const action = process.argv[2], [port, backlog] = process.argv.slice(3).map(Number);
 const connection = {host: "127.0.0.1", port};

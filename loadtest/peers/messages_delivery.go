@@ -1,4 +1,4 @@
-package messages
+package main
 
 import (
 	"errors"
@@ -11,8 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/fronttest"
-	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/internal/testkit/workload"
+	redisconn "github.com/distcache/distcache/internal/testkit/workload"
 )
 
 const (
@@ -24,8 +23,7 @@ const (
 	// blockTime is how long a BRPOP gets to find its list empty, before the LPUSH is sent.
 	blockTime = 10 * time.Millisecond
 
-	channel     = "news"
-	handoverRow = "LPUSH to BRPOP / LPUSH"
+	channel = "news"
 )
 
 // message returns a message whose last byte is the number of its publisher.
@@ -34,13 +32,13 @@ func message(publisher int) string {
 }
 
 // subscribe subscribes connection i to the channel name(i), and waits for the confirmations.
-func (s *system) subscribe(conns []*workload.Conn, name func(i int) string) {
+func (s *system) subscribe(conns []*redisconn.Conn, name func(i int) string) {
 	for i, conn := range conns {
-		testutil.OK(s.t, conn.Send([]string{"SUBSCRIBE", name(i)}))
+		s.check(conn.Send([]string{"SUBSCRIBE", name(i)}))
 	}
 	for _, conn := range conns {
 		_, err := conn.Receive()
-		testutil.OK(s.t, err)
+		s.check(err)
 	}
 }
 
@@ -53,45 +51,45 @@ type fanOut struct {
 
 // measureFanOut measures the latency with one publisher, and the throughput with many. A publisher sends its next
 // message when all subscribers have its previous message, so undelivered messages never count.
-func (s *system) measureFanOut(subscribers int) {
+func (s *system) measureFanOut(t *comparison, subscribers int) {
 	f := &fanOut{subscribers: int32(subscribers)}
 	for i := range f.delivered {
 		f.delivered[i] = make(chan struct{}, 1)
 	}
 	var reading sync.WaitGroup
-	defer reading.Wait()
-	readers, closeReaders := s.dial(s.consumers, subscribers)
-	defer closeReaders()
+	s.cleanup(reading.Wait)
+	readers := s.dial(s.consumers, subscribers)
 	s.subscribe(readers, func(int) string { return channel })
 	for _, conn := range readers {
 		reading.Go(func() { f.receive(conn) })
 	}
-	writers, closeWriters := s.dial(s.producers, publishers)
-	defer closeWriters()
+	writers, what := s.dial(s.producers, publishers), fmt.Sprint("fan-out to ", subscribers)
 
 	latencies, err := f.publish(writers[0], 0)
-	testutil.OK(s.t, err)
-	s.record(fmt.Sprintf("fan-out to %d: ms until the last has a message", subscribers), median(latencies))
+	s.check(err)
+	t.add(s.name, what+": ms until the last has a message", newSpread(latencies).median)
 
-	var writing sync.WaitGroup
-	var sent atomic.Int64
-	errs, began := make([]error, publishers), time.Now()
-	for i, conn := range writers {
-		writing.Go(func() {
-			latencies, err := f.publish(conn, i)
-			sent.Add(int64(len(latencies)))
-			errs[i] = err
-		})
-	}
-	writing.Wait()
-	testutil.OK(s.t, errors.Join(errs...))
-	s.record(fmt.Sprintf("fan-out to %d: messages per second", subscribers),
-		float64(sent.Load())/time.Since(began).Seconds())
+	s.meter(t, s.name, what, func() float64 {
+		var writing sync.WaitGroup
+		var sent atomic.Int64
+		errs, began := make([]error, publishers), time.Now()
+		for i, conn := range writers {
+			writing.Go(func() {
+				latencies, err := f.publish(conn, i)
+				sent.Add(int64(len(latencies)))
+				errs[i] = err
+			})
+		}
+		writing.Wait()
+		s.check(errors.Join(errs...))
+		t.add(s.name, what+": messages per second", float64(sent.Load())/time.Since(began).Seconds())
+		return float64(sent.Load())
+	})
 }
 
 // receive counts the messages of one subscriber until its connection is closed. It does not parse the messages, so that
 // it leaves the CPUs to the servers.
-func (f *fanOut) receive(conn *workload.Conn) {
+func (f *fanOut) receive(conn *redisconn.Conn) {
 	frame := []byte(fronttest.Command("message", channel, message(0)))
 	for {
 		if _, err := io.ReadFull(conn, frame); err != nil {
@@ -104,9 +102,9 @@ func (f *fanOut) receive(conn *workload.Conn) {
 }
 
 // publish sends messages for sliceTime, and returns the milliseconds that each took to reach all subscribers.
-func (f *fanOut) publish(conn *workload.Conn, publisher int) (latencies []float64, err error) {
-	text, hung := message(publisher), time.After(testutil.Timeout)
-	for start := time.Now(); time.Since(start) < sliceTime; {
+func (f *fanOut) publish(conn *redisconn.Conn, publisher int) (latencies []float64, err error) {
+	text, hung := message(publisher), time.After(stepTimeout)
+	for start := time.Now(); latencies == nil || time.Since(start) < sliceTime; {
 		f.pending[publisher].Store(f.subscribers)
 		began := time.Now()
 		if err := conn.Send([]string{"PUBLISH", channel, text}); err != nil {
@@ -126,45 +124,46 @@ func (f *fanOut) publish(conn *workload.Conn, publisher int) (latencies []float6
 }
 
 // measurePipeline measures the throughput of pipelined PUBLISH commands on one connection, without subscribers.
-func (s *system) measurePipeline() {
-	conns, closeAll := s.dial(s.producers, 1)
-	defer closeAll()
+func (s *system) measurePipeline(t *comparison) {
+	conn := s.dial(s.producers, 1)[0]
 	pipeline := slices.Repeat([][]string{{"PUBLISH", "unheard", message(0)}}, pipelineSize)
-	sent, began := 0, time.Now()
-	for ; time.Since(began) < sliceTime; sent += pipelineSize {
-		testutil.OK(s.t, conns[0].Send(pipeline...))
-		for range pipeline {
-			_, err := conns[0].Receive()
-			testutil.OK(s.t, err)
+	s.meter(t, s.name, "pipelined PUBLISH", func() (sent float64) {
+		began := time.Now()
+		for ; time.Since(began) < sliceTime; sent += pipelineSize {
+			s.check(conn.Send(pipeline...))
+			for range pipeline {
+				_, err := conn.Receive()
+				s.check(err)
+			}
 		}
-	}
-	s.record("pipelined PUBLISH on one connection, per second", float64(sent)/time.Since(began).Seconds())
+		t.add(s.name, "pipelined PUBLISH: per second on one connection", sent/time.Since(began).Seconds())
+		return sent
+	})
 }
 
 // measureHandover measures the time from sending an LPUSH to its own reply, and to the reply of a waiting BRPOP.
-func (s *system) measureHandover() {
-	pusher, closePusher := s.dial(s.producers, 1)
-	defer closePusher()
-	popper, closePopper := s.dial(s.consumers, 1)
-	defer closePopper()
+func (s *system) measureHandover(t *comparison) {
+	pusher, popper, machine := s.dial(s.producers, 1)[0], s.dial(s.consumers, 1)[0], readMachineTime()
 	var pushed, popped []float64
 	for range handovers {
-		testutil.OK(s.t, popper[0].Send([]string{"BRPOP", "jobs", "0"}))
-		time.Sleep(blockTime)
+		s.check(popper.Send([]string{"BRPOP", "jobs", "0"}))
+		s.sleep(blockTime)
 		began, popError := time.Now(), make(chan error, 1)
 		go func() {
-			_, err := popper[0].Receive()
+			_, err := popper.Receive()
 			popped = append(popped, millisecondsSince(began))
 			popError <- err
 		}()
-		_, err := pusher[0].Do("LPUSH", "jobs", message(0))
+		_, err := pusher.Do("LPUSH", "jobs", message(0))
 		pushed = append(pushed, millisecondsSince(began))
-		testutil.OK(s.t, err)
-		testutil.OK(s.t, <-popError)
+		s.check(err)
+		s.check(<-popError)
 	}
-	s.record("LPUSH, ms", median(pushed))
-	s.record("LPUSH to BRPOP, ms", median(popped))
-	s.record(handoverRow, median(popped)/median(pushed))
+	push, pop := newSpread(pushed).median, newSpread(popped).median
+	t.add(s.name, "LPUSH, ms", push)
+	t.add(s.name, "LPUSH to BRPOP, ms", pop)
+	t.add(s.name, "LPUSH to BRPOP ÷ LPUSH", pop/push)
+	t.addWithheld(s.name, "LPUSH to BRPOP", readMachineTime().since(machine).withheld())
 }
 
 func millisecondsSince(t time.Time) float64 { return time.Since(t).Seconds() * 1000 }

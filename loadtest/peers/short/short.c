@@ -5,8 +5,8 @@
  *     short PATH CLIENTS SECONDS [BYTES]
  *
  * It adds one session of BYTES bytes (default 1024), and starts CLIENTS processes that read the session repeatedly.
- * It prints the responses per second, and the median and 99th percentile latency. It exits with status 1 if a
- * response does not contain the session's data.
+ * It prints the number of responses, the responses per second, and the median and 99th percentile latency in
+ * milliseconds. It exits with status 1 if a response does not contain the session's data.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -177,7 +177,7 @@ int main(int argc, char **argv)
 		for (int k = 0; k < max_micros; k++)
 			total[k] += all[i].took[k];
 	}
-	printf("%d clients: %.0f per second, p50 %.3f ms, p99 %.3f ms\n", clients, responses / took,
+	printf("%llu %.0f %.3f %.3f\n", (unsigned long long)responses, responses / took,
 		percentile(total, responses, .5) / 1e3, percentile(total, responses, .99) / 1e3);
 	return 0;
 }

@@ -5,14 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
-	"testing"
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
-	"github.com/distcache/distcache/wire/client"
+	wireclient "github.com/distcache/distcache/wire/client"
 )
 
 const (
@@ -23,8 +21,8 @@ const (
 // A session is the ID and data of a cache entry that the failover benchmark writes and reads.
 type session struct{ id, data []byte }
 
-func newFailoverClient(s *procs.Server) (*client.Client, error) {
-	return client.New(s.Listen.String(), client.WithTimeout(failoverTimeout))
+func newFailoverClient(s *procs.Server) (*wireclient.Client, error) {
+	return wireclient.New(s.Listen.String(), wireclient.WithTimeout(failoverTimeout))
 }
 
 // A probeLoad runs two clients per node to detect when the nodes respond again after a failover. One client writes and
@@ -79,7 +77,7 @@ type wrongDataError struct{ data []byte }
 
 func (w wrongDataError) Error() string { return fmt.Sprintf("GET returned wrong data: %q", w.data) }
 
-func (f *failoverCluster) read(ctx context.Context, c *client.Client) error {
+func (f *failoverCluster) read(ctx context.Context, c *wireclient.Client) error {
 	data, err := c.Get(ctx, f.known.id)
 	if err == nil && !bytes.Equal(data, f.known.data) {
 		return wrongDataError{data}
@@ -140,15 +138,6 @@ func (q *probeLoad) stop() {
 	q.wg.Wait()
 }
 
-// loadAverage returns the machine's one-minute load average, for the benchmark report.
-func loadAverage() string {
-	b, _ := os.ReadFile("/proc/loadavg")
-	average, _, _ := strings.Cut(string(b), " ")
-	return average
-}
-
-func formatClock(t time.Time) string { return t.Format("15:04:05.000") }
-
 // loggedBetween returns the lines of a text-format log whose timestamps lie between from and to, indented for display.
 func loggedBetween(log string, from, to time.Time) string {
 	var out strings.Builder
@@ -160,17 +149,4 @@ func loggedBetween(log string, from, to time.Time) string {
 		}
 	}
 	return out.String()
-}
-
-func TestLoggedBetween(t *testing.T) {
-	const log = "time=2026-01-02T03:04:05.000Z level=INFO msg=before\n" +
-		"time=2026-01-02T03:04:05.100Z level=INFO msg=begins\n" +
-		"no time\n" +
-		"time=2026-01-02T03:04:05.200+00:00 level=INFO msg=ends\n" +
-		"time=2026-01-02T03:04:05.201Z level=INFO msg=after\n"
-	from := time.Date(2026, 1, 2, 3, 4, 5, 100_500_000, time.UTC)
-	got := loggedBetween(log, from, from.Add(100*time.Millisecond))
-	if strings.Count(got, "\n") != 2 || !strings.Contains(got, "msg=begins") || !strings.Contains(got, "msg=ends") {
-		t.Errorf("got\n%s", got)
-	}
 }
