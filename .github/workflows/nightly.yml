@@ -21,6 +21,11 @@ jobs:
           - {name: sim, run: make sim}
           - {name: sim-mutants, run: make sim-mutants}
           - {name: soak, run: make soak, go: 1.27.x, minutes: 360} # uses the race detector
+          - {name: endurance, run: make endurance}
+          - name: powercut
+            run: >-
+              apt-get update && apt-get install -y --no-install-recommends qemu-system-x86 busybox linux-image-cloud-amd64
+              && make powercut
           - {name: stress, run: make stress, minutes: 360}
           - {name: fuzz, run: make fuzz}
           - {name: attack, run: make attack}

@@ -146,8 +146,8 @@ func replay(t *testing.T, sys system, rec *recording, moments int, random *rand.
 }
 
 // pickMoments returns up to n moments of s in ascending order, and the number of moments from which it chose. The last
-// moment is the end of s. The others are just before flushes, when the disk's cache holds the most. For a control, which
-// lacks flushes, they are before any write.
+// moment is the end of s. The others are just before flushes, when the disk's cache holds the most. For a control,
+// which lacks flushes, they are before any write.
 func pickMoments(ops []diskOp, s span, n int, control bool, random *rand.Rand) (picked []int64, of int) {
 	for _, op := range ops {
 		if s.begin <= op.moment && op.moment < s.end && (control || op.isFlush()) {
