@@ -106,6 +106,19 @@ func (g *guest) await(what string, done func() bool) {
 	}
 }
 
+// poll is like await, for a function done that runs programs in the guest. It pauses by the guest's clock, which would
+// otherwise hardly advance on a slow host.
+func (g *guest) poll(what string, done func() bool) {
+	g.t.Helper()
+	g.await(what, func() bool {
+		if done() {
+			return true
+		}
+		g.sh("sleep 2")
+		return false
+	})
+}
+
 // try runs a shell script in the guest, and returns its output.
 func (g *guest) try(format string, args ...any) (string, error) {
 	script := fmt.Sprintf(format, args...)
@@ -147,6 +160,6 @@ func (g *guest) status(node string) (s raftstore.Status) {
 func (g *guest) awaitStatus(what string, names []string, ok func(raftstore.Status) bool) {
 	g.t.Helper()
 	for _, node := range names {
-		g.await(what, func() bool { return ok(g.status(node)) })
+		g.poll(what, func() bool { return ok(g.status(node)) })
 	}
 }

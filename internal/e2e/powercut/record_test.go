@@ -131,7 +131,7 @@ func (r *recorder) start(names ...string) {
 			node, strings.Join(flags, " "))
 	}
 	for _, node := range names {
-		r.await(node+" to become ready", func() bool {
+		r.poll(node+" to become ready", func() bool {
 			r.sh("kill -0 $(cat /tmp/%s.pid)", node)
 			_, err := r.try("%s check -ready", admin(node))
 			return err == nil
