@@ -45,9 +45,7 @@ type batch struct {
 	messages []message
 	writes   int // the number of writes, messages and notifications so far, including those that were rolled back
 
-	notifications    []notification
-	fewNotifications [3]notification // initial storage for notifications, which saves an allocation
-	notifies         bool            // whether a transaction has made a notification or written a client's record
+	notifications batchNotifications
 
 	emptied [wire.Databases]bool
 	// readCount counts the batch's separate store reads. The results of different reads may be inconsistent with each

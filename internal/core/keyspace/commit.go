@@ -42,7 +42,7 @@ func (c *commit) add(p wire.Part, e *entry) {
 func (b *batch) changes(notifies bool) commit {
 	c := commit{unconditional: true, messages: b.messages}
 	if notifies {
-		c.notifications, c.codes = b.notifications, make([]byte, 0, len(b.notifications))
+		c.notifications, c.codes = b.notifications.list, make([]byte, 0, len(b.notifications.list))
 	}
 	if n := len(b.entries); n > wire.MaxParts { // Growing such large slices step by step would be slow.
 		c.parts, c.entries = make([]wire.Part, 0, n), make([]*entry, 0, n)

@@ -120,7 +120,7 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 // runs.
 func (b *batch) isFull() bool {
 	return b.producedBytes > maxBatchBytes || len(b.entries)+len(b.messages) >= maxBatchRecords ||
-		b.notificationBytes() > maxNotificationBytes/2 ||
+		b.notifications.size() > maxNotificationBytes/2 ||
 		time.Since(b.started) > min(maxBatchRunTime+b.waited, maxBatchTime)
 }
 
@@ -128,7 +128,7 @@ func (b *batch) isFull() bool {
 // transactions. If txn fails, its changes are rolled back. The commit still checks the records that txn read, because
 // they may have caused the failure.
 func (b *batch) run(txn *Txn) {
-	t := &Tx{b: b, txn: txn, firstNotification: len(b.notifications)}
+	t := &Tx{b: b, txn: txn, notificationsBefore: len(b.notifications.list)}
 	b.payer = txn.Memory
 	b.addClient(txn)
 	if txn.isAbandoned() {

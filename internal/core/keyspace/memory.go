@@ -38,7 +38,7 @@ type charge struct {
 // The argument is a further number of bytes that are about to be allocated. It fails with [budget.ErrBusy] or
 // ErrMemoryLimit.
 func (b *batch) reserveMemory(extra int) error {
-	need := b.readBytes + b.overhead + b.notificationBytes() + b.written +
+	need := b.readBytes + b.overhead + b.notifications.size() + b.written +
 		commitCopies*min(b.written, wire.MaxChange) + extra
 	// The first budget.Allowance bytes are free. Otherwise one small transaction would be charged for the memory of the
 	// other transactions in its batch.

@@ -36,6 +36,50 @@ type notification struct {
 	code  notify.Code
 }
 
+// batchNotifications holds the keyspace notifications that the transactions of a batch have made.
+type batchNotifications struct {
+	list []notification
+	few  [3]notification // few is the initial storage of list, which saves an allocation.
+	// needed is true if the commit must have notification codes, because a transaction has made a notification or has
+	// written a client's record (invariant 3).
+	needed bool
+}
+
+// last returns the latest notification, or nil if there is none.
+func (ns *batchNotifications) last() *notification {
+	if len(ns.list) == 0 {
+		return nil
+	}
+	return &ns.list[len(ns.list)-1]
+}
+
+// size returns the estimated memory in bytes that the notifications need.
+func (ns *batchNotifications) size() int {
+	if last := ns.last(); last != nil {
+		return int(last.total)
+	}
+	return 0
+}
+
+// add appends the notification code about the record e. order is its place among the batch's writes. add does nothing
+// once the notifications have exceeded maxNotificationBytes.
+func (ns *batchNotifications) add(e *entry, order int, code notify.Code) {
+	total := ns.size()
+	if total > maxNotificationBytes {
+		return
+	}
+	if last := ns.last(); last == nil {
+		ns.list = ns.few[:0]
+	} else if last.entry != e && e.order < last.order {
+		total += entryCost + len(e.name.Key) // The notification needs a part of its own.
+	}
+	ns.needed = true
+	ns.list = append(ns.list, notification{e, order, int32(total + notificationCost), code})
+}
+
+// truncate takes back all notifications except the first n.
+func (ns *batchNotifications) truncate(n int) { ns.list = ns.list[:n] }
+
 // Notify sends keyspace notifications about the record n when the transaction commits. The transaction must have read
 // or written the record.
 //
@@ -44,9 +88,8 @@ type notification struct {
 func (t *Tx) Notify(n store.Name, codes ...notify.Code) {
 	b, e := t.b, t.b.find(n)
 	for _, code := range codes {
-		if last := len(b.notifications) - 1; code == notify.New && last >= 0 && b.notifications[last].entry == e &&
-			isNew(b.notifications[last].code) {
-			b.notifications[last].code = code
+		if last := b.notifications.last(); code == notify.New && last != nil && last.entry == e && isNew(last.code) {
+			last.code = code
 		} else if e != nil {
 			b.notify(e, code)
 		}
@@ -61,7 +104,7 @@ func (b *batch) notifyOfPut(e *entry, stores bool) {
 	if internalkey.IsReserved(e.name.Key) {
 		return
 	}
-	switch b.notifies = true; {
+	switch b.notifications.needed = true; {
 	case !stores:
 	case !e.changed && !e.inReadSet:
 		b.notify(e, notify.NewIfMissing)
@@ -70,37 +113,19 @@ func (b *batch) notifyOfPut(e *entry, stores bool) {
 	}
 }
 
-// notify adds a notification to the batch. It does nothing once the batch has exceeded maxNotificationBytes.
+// notify adds a notification about the record e to the batch, after all its writes so far.
 func (b *batch) notify(e *entry, code notify.Code) {
-	total := b.notificationBytes()
-	if total > maxNotificationBytes {
-		return
-	}
-	if n := len(b.notifications); n == 0 {
-		b.notifications = b.fewNotifications[:0]
-	} else if last := &b.notifications[n-1]; last.entry != e && e.order < last.order {
-		total += entryCost + len(e.name.Key) // The notification needs a part of its own.
-	}
 	b.writes++
-	b.notifies = true
-	b.notifications = append(b.notifications, notification{e, b.writes, int32(total + notificationCost), code})
-}
-
-// notificationBytes returns the estimated memory in bytes that the batch's notifications need.
-func (b *batch) notificationBytes() int {
-	if n := len(b.notifications); n > 0 {
-		return int(b.notifications[n-1].total)
-	}
-	return 0
+	b.notifications.add(e, b.writes, code)
 }
 
 // commitNotifying tries to commit the batch with its notifications. If done is false, nothing has changed, and the
 // caller must commit the batch without them.
 func (b *batch) commitNotifying() (done bool, err error) {
-	if !b.notifies || !b.supports(notifications) {
+	if !b.notifications.needed || !b.supports(notifications) {
 		return b.failed != nil, b.failed
 	}
-	if err = ErrTooLarge; b.notificationBytes() <= maxNotificationBytes {
+	if err = ErrTooLarge; b.notifications.size() <= maxNotificationBytes {
 		c := b.changes(true)
 		err = b.commitChanges(&c)
 	}

@@ -20,8 +20,9 @@ type Tx struct {
 	rights *access.Rights // nil until Rights is called
 	undo   []entry        // the undo log: the state of entries before this Tx changed them
 	marks  []savepoint    // the open savepoints
-	// firstNotification is the number of the batch's notifications that earlier transactions have made.
-	firstNotification int
+	// notificationsBefore is how many keyspace notifications the batch had when this transaction began. A rollback of
+	// the whole transaction keeps only those.
+	notificationsBefore int
 	// pageUndo holds the undo logs for pages: first for the whole transaction, then for each open savepoint.
 	pageUndo []pageUndo
 	scout    scout
@@ -154,7 +155,7 @@ func (t *Tx) save(e *entry) {
 // Mark opens a savepoint and returns it for use with Undo. Savepoints nest: each call of Undo or Keep closes the most
 // recent one.
 func (t *Tx) Mark() int {
-	t.marks = append(t.marks, savepoint{len(t.undo), len(t.b.notifications)})
+	t.marks = append(t.marks, savepoint{len(t.undo), len(t.b.notifications.list)})
 	return len(t.undo)
 }
 
@@ -193,11 +194,11 @@ func (t *Tx) rollBack() {
 // is open, mark must be 0, and Undo rolls back the whole transaction.
 func (t *Tx) Undo(mark int) {
 	t.undoPages(len(t.marks))
-	notifications := t.firstNotification
+	notifications := t.notificationsBefore
 	if last := len(t.marks) - 1; last >= 0 {
 		notifications, t.marks = t.marks[last].notifications, t.marks[:last]
 	}
-	t.b.notifications = t.b.notifications[:notifications]
+	t.b.notifications.truncate(notifications)
 	for len(t.undo) > mark {
 		was := t.undo[len(t.undo)-1]
 		t.undo = t.undo[:len(t.undo)-1]
