@@ -75,11 +75,6 @@ type serverState struct {
 	progress       atomic.Pointer[progress]
 	storeErrorLog  *ratelog.Logger
 
-	// These fields are the same as those of the field store.
-	registrar store.Registrar
-	keyspace  store.Keyspace
-	feed      store.Feed
-
 	stopping    context.Context // done once the server shuts down, which ends all WATCH requests
 	stopWatches context.CancelFunc
 }
@@ -97,7 +92,6 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{serverState: &serverState{cfg: cfg, rules: wire.Requests, seed: maphash.MakeSeed()}}
 	s.store = optional.Of(cfg.Store)
-	s.registrar, s.keyspace, s.feed = s.store.Registrar, s.store.Keyspace, s.store.Feed
 	maxPayload := wire.MaxPayload
 	if s.store.Records != nil {
 		s.rules, maxPayload = s.rules.WithState(), wire.MaxLaterPayload

@@ -125,7 +125,7 @@ func (sess *session) handle(m *wire.Message) (err error) {
 		if sess.current.id, m.Op, m.Payload, err = wire.ParseOnce(m.Payload); err != nil {
 			return err
 		}
-		if s.registrar == nil || !m.Op.Writes() {
+		if s.store.Registrar == nil || !m.Op.Writes() {
 			return wire.UnknownRequest
 		}
 		sess.current.op = m.Op

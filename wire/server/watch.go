@@ -35,7 +35,7 @@ type watchRequest struct {
 // beginWatch validates the WATCH request with the given payload, and starts executing it.
 func (sess *session) beginWatch(payload []byte) error {
 	s := sess.s
-	if s.feed == nil {
+	if s.store.Feed == nil {
 		return wire.UnknownRequest
 	}
 	w, err := wire.ParseWatch(payload)
