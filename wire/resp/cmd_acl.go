@@ -12,14 +12,15 @@ import (
 // aclSubcommands holds the subcommands of ACL. Clients may create and delete users only if Config.AllowFlush is set.
 // Users are kept in memory and are lost when the server exits.
 var aclSubcommands = newSubcommands("acl",
-	&tableRow{Spec: command.Spec{Name: "whoami", Arity: 2}, run: func(n *clientConn, _ [][]byte) reply.Static {
-		return reply.Static(reply.AppendBulk(nil, n.user.name))
-	}},
-	&tableRow{Spec: command.Spec{Name: "users", Arity: 2, ACL: "admin dangerous"}, scratch: usersCost,
+	&tableRow{Spec: command.Spec{Name: "whoami", Arity: 2}, reach: ownClient,
 		run: func(n *clientConn, _ [][]byte) reply.Static {
+			return reply.Static(reply.AppendBulk(nil, n.user.name))
+		}},
+	&tableRow{Spec: command.Spec{Name: "users", Arity: 2, ACL: "admin dangerous"}, reach: serverWide,
+		scratch: usersCost, run: func(n *clientConn, _ [][]byte) reply.Static {
 			return arrayReply(n.s.users.names())
 		}},
-	&tableRow{Spec: command.Spec{Name: "list", Arity: 2, ACL: "admin dangerous"}, scratch: usersCost,
+	&tableRow{Spec: command.Spec{Name: "list", Arity: 2, ACL: "admin dangerous"}, reach: serverWide, scratch: usersCost,
 		run: func(n *clientConn, _ [][]byte) reply.Static {
 			all := n.s.users.names()
 			for i, name := range all {
@@ -29,10 +30,13 @@ var aclSubcommands = newSubcommands("acl",
 			}
 			return arrayReply(all)
 		}},
-	&tableRow{Spec: command.Spec{Name: "getuser", Arity: 3, ACL: "admin dangerous"}, run: (*clientConn).getUser},
-	&tableRow{Spec: command.Spec{Name: "setuser", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).setUser},
-	&tableRow{Spec: command.Spec{Name: "deluser", Arity: -3, ACL: "admin dangerous"}, run: (*clientConn).delUser},
-	&tableRow{Spec: command.Spec{Name: "cat", Arity: -2}, run: (*clientConn).categories},
+	&tableRow{Spec: command.Spec{Name: "getuser", Arity: 3, ACL: "admin dangerous"}, reach: serverWide,
+		run: (*clientConn).getUser},
+	&tableRow{Spec: command.Spec{Name: "setuser", Arity: -3, ACL: "admin dangerous"}, reach: serverWide,
+		run: (*clientConn).setUser},
+	&tableRow{Spec: command.Spec{Name: "deluser", Arity: -3, ACL: "admin dangerous"}, reach: serverWide,
+		run: (*clientConn).delUser},
+	&tableRow{Spec: command.Spec{Name: "cat", Arity: -2}, reach: ownClient, run: (*clientConn).categories},
 	helpSubcommand("ACL",
 		"CAT [<category>]",
 		"    List all commands that belong to <category>, or all command categories",

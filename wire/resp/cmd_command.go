@@ -27,26 +27,29 @@ func (cc *clientConn) describe(names []string) reply.Static {
 }
 
 var commandSubcommands = newSubcommands("command",
-	&tableRow{Spec: command.Spec{Name: "count", Arity: 2}, run: func(n *clientConn, _ [][]byte) reply.Static {
-		return reply.Static(reply.AppendHeader(nil, ':', len(n.s.table)))
-	}},
-	&tableRow{Spec: command.Spec{Name: "docs", Arity: -2}, run: func(n *clientConn, _ [][]byte) reply.Static {
-		return reply.Static(n.AppendMap(nil, 0))
-	}},
-	&tableRow{Spec: command.Spec{Name: "getkeys", Arity: -4}, run: (*clientConn).getKeys},
-	&tableRow{Spec: command.Spec{Name: "getkeysandflags", Arity: -4}, run: (*clientConn).getKeys,
+	&tableRow{Spec: command.Spec{Name: "count", Arity: 2}, reach: ownClient,
+		run: func(n *clientConn, _ [][]byte) reply.Static {
+			return reply.Static(reply.AppendHeader(nil, ':', len(n.s.table)))
+		}},
+	&tableRow{Spec: command.Spec{Name: "docs", Arity: -2}, reach: ownClient,
+		run: func(n *clientConn, _ [][]byte) reply.Static {
+			return reply.Static(n.AppendMap(nil, 0))
+		}},
+	&tableRow{Spec: command.Spec{Name: "getkeys", Arity: -4}, reach: ownClient, run: (*clientConn).getKeys},
+	&tableRow{Spec: command.Spec{Name: "getkeysandflags", Arity: -4}, reach: ownClient, run: (*clientConn).getKeys,
 		scratch: func(_ *Server, args [][]byte) int { return keyFlagsCost * len(args) }},
-	&tableRow{Spec: command.Spec{Name: "list", Arity: -2}, run: (*clientConn).listCommands},
-	&tableRow{Spec: command.Spec{Name: "info", Arity: -2}, run: func(n *clientConn, args [][]byte) reply.Static {
-		if len(args) == 2 {
-			return n.command(nil)
-		}
-		var names []string
-		for _, arg := range args[2:] {
-			names = append(names, string(arg))
-		}
-		return n.describe(names)
-	}})
+	&tableRow{Spec: command.Spec{Name: "list", Arity: -2}, reach: ownClient, run: (*clientConn).listCommands},
+	&tableRow{Spec: command.Spec{Name: "info", Arity: -2}, reach: ownClient,
+		run: func(n *clientConn, args [][]byte) reply.Static {
+			if len(args) == 2 {
+				return n.command(nil)
+			}
+			var names []string
+			for _, arg := range args[2:] {
+				names = append(names, string(arg))
+			}
+			return n.describe(names)
+		}})
 
 // listCommands executes COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern].
 func (cc *clientConn) listCommands(args [][]byte) reply.Static {

@@ -16,9 +16,9 @@ import (
 // configSubcommands holds the subcommands of CONFIG. They cover only the few settings that client programs commonly
 // query.
 var configSubcommands = newSubcommands("config",
-	configCommand("get", -3, (*clientConn).configGet),
-	configCommand("set", -4, (*clientConn).configSet),
-	&tableRow{Spec: command.Spec{Name: "resetstat", Arity: 2, ACL: "admin dangerous"},
+	configCommand("get", -3, ownClient, (*clientConn).configGet),
+	configCommand("set", -4, serverWide, (*clientConn).configSet),
+	&tableRow{Spec: command.Spec{Name: "resetstat", Arity: 2, ACL: "admin dangerous"}, reach: serverWide,
 		run: func(n *clientConn, _ [][]byte) reply.Static {
 			now := n.s.Stats()
 			n.s.statsBaseline.Store(&now)
@@ -27,11 +27,11 @@ var configSubcommands = newSubcommands("config",
 
 // configCommand returns the CONFIG subcommand that has the handler run. The subcommand first asks the store for its
 // eviction policy if an argument matches the name of that setting.
-func configCommand(name string, arity int, run func(*clientConn, [][]byte) reply.Static) *tableRow {
+func configCommand(name string, arity int, reach reach, run func(*clientConn, [][]byte) reply.Static) *tableRow {
 	needsStore := func(args [][]byte) bool {
 		return slices.ContainsFunc(args[2:], func(arg []byte) bool { return matchesSetting(arg, policySetting) })
 	}
-	return &tableRow{Spec: command.Spec{Name: name, Arity: arity, ACL: "admin dangerous"},
+	return &tableRow{Spec: command.Spec{Name: name, Arity: arity, ACL: "admin dangerous"}, reach: reach,
 		run: func(cc *clientConn, args [][]byte) reply.Static {
 			if needsStore(args) {
 				return ""

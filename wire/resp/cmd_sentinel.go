@@ -20,16 +20,22 @@ import (
 // This file implements the SENTINEL command. sentinel.go explains which node is the master.
 
 var sentinelSubcommands = newSubcommands("sentinel",
-	&tableRow{Spec: command.Spec{Name: "get-master-addr-by-name", Arity: 3},
+	&tableRow{Spec: command.Spec{Name: "get-master-addr-by-name", Arity: 3}, reach: ownClient,
 		run: describing((*clientConn).sentinelMasterAddress)},
-	&tableRow{Spec: command.Spec{Name: "masters", Arity: 2}, run: describing((*clientConn).sentinelMasters)},
-	&tableRow{Spec: command.Spec{Name: "master", Arity: 3}, run: describing((*clientConn).sentinelMaster)},
-	&tableRow{Spec: command.Spec{Name: "replicas", Arity: 3}, run: describing((*clientConn).sentinelReplicas)},
-	&tableRow{Spec: command.Spec{Name: "slaves", Arity: 3}, run: describing((*clientConn).sentinelReplicas)},
-	&tableRow{Spec: command.Spec{Name: "sentinels", Arity: 3}, run: describing((*clientConn).sentinelSentinels)},
-	&tableRow{Spec: command.Spec{Name: "ckquorum", Arity: 3}, run: describing((*clientConn).sentinelCheckQuorum)},
-	&tableRow{Spec: command.Spec{Name: "myid", Arity: 2}, run: (*clientConn).sentinelMyID},
-	&tableRow{Spec: command.Spec{Name: "failover", Arity: 3, ACL: "admin dangerous"},
+	&tableRow{Spec: command.Spec{Name: "masters", Arity: 2}, reach: ownClient,
+		run: describing((*clientConn).sentinelMasters)},
+	&tableRow{Spec: command.Spec{Name: "master", Arity: 3}, reach: ownClient,
+		run: describing((*clientConn).sentinelMaster)},
+	&tableRow{Spec: command.Spec{Name: "replicas", Arity: 3}, reach: ownClient,
+		run: describing((*clientConn).sentinelReplicas)},
+	&tableRow{Spec: command.Spec{Name: "slaves", Arity: 3}, reach: ownClient,
+		run: describing((*clientConn).sentinelReplicas)},
+	&tableRow{Spec: command.Spec{Name: "sentinels", Arity: 3}, reach: ownClient,
+		run: describing((*clientConn).sentinelSentinels)},
+	&tableRow{Spec: command.Spec{Name: "ckquorum", Arity: 3}, reach: ownClient,
+		run: describing((*clientConn).sentinelCheckQuorum)},
+	&tableRow{Spec: command.Spec{Name: "myid", Arity: 2}, reach: ownClient, run: (*clientConn).sentinelMyID},
+	&tableRow{Spec: command.Spec{Name: "failover", Arity: 3, ACL: "admin dangerous"}, reach: serverWide,
 		run: describing((*clientConn).sentinelFailover)})
 
 // describing returns the handler of a SENTINEL subcommand. The handler passes the current deployment to do, together

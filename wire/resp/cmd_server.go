@@ -73,12 +73,12 @@ func (s *Server) evictionPolicy(db uint8) string {
 
 // memorySubcommands holds the subcommands of MEMORY.
 var memorySubcommands = newSubcommands("memory",
-	&tableRow{Spec: command.Spec{Name: "stats", Arity: 2}, do: (*call).memoryStats},
+	&tableRow{Spec: command.Spec{Name: "stats", Arity: 2}, reach: ownClient, do: (*call).memoryStats},
 	// Redis also does nothing on PURGE, unless it uses jemalloc.
-	&tableRow{Spec: command.Spec{Name: "purge", Arity: 2}, run: constant(reply.OK)},
-	&tableRow{Spec: command.Spec{Name: "malloc-stats", Arity: 2},
+	&tableRow{Spec: command.Spec{Name: "purge", Arity: 2}, reach: ownClient, run: constant(reply.OK)},
+	&tableRow{Spec: command.Spec{Name: "malloc-stats", Arity: 2}, reach: ownClient,
 		run: constantText("Stats not supported for the current allocator")},
-	&tableRow{Spec: command.Spec{Name: "doctor", Arity: 2},
+	&tableRow{Spec: command.Spec{Name: "doctor", Arity: 2}, reach: ownClient,
 		run: constantText("Run dc_admin status to see the size of the data.\n")},
 	dataRow(command.MemoryUsage()))
 
@@ -116,13 +116,18 @@ const emptyArray = reply.Static("*0\r\n")
 // The server replies like a Redis server without modules, whose slow log and latency monitor are turned off.
 var (
 	slowLogSubcommands = newSubcommands("slowlog",
-		&tableRow{Spec: command.Spec{Name: "get", Arity: -2, ACL: "admin dangerous"}, run: constant(emptyArray)},
-		&tableRow{Spec: command.Spec{Name: "len", Arity: 2, ACL: "admin dangerous"}, run: constant(reply.Zero)},
-		&tableRow{Spec: command.Spec{Name: "reset", Arity: 2, ACL: "admin dangerous"}, run: constant(reply.OK)})
+		&tableRow{Spec: command.Spec{Name: "get", Arity: -2, ACL: "admin dangerous"}, reach: ownClient,
+			run: constant(emptyArray)},
+		&tableRow{Spec: command.Spec{Name: "len", Arity: 2, ACL: "admin dangerous"}, reach: ownClient,
+			run: constant(reply.Zero)},
+		&tableRow{Spec: command.Spec{Name: "reset", Arity: 2, ACL: "admin dangerous"}, reach: ownClient,
+			run: constant(reply.OK)})
 	latencySubcommands = newSubcommands("latency",
-		&tableRow{Spec: command.Spec{Name: "latest", Arity: 2, ACL: "admin dangerous"}, run: constant(emptyArray)})
+		&tableRow{Spec: command.Spec{Name: "latest", Arity: 2, ACL: "admin dangerous"}, reach: ownClient,
+			run: constant(emptyArray)})
 	moduleSubcommands = newSubcommands("module",
-		&tableRow{Spec: command.Spec{Name: "list", Arity: 2, ACL: "admin dangerous"}, run: constant(emptyArray)})
+		&tableRow{Spec: command.Spec{Name: "list", Arity: 2, ACL: "admin dangerous"}, reach: ownClient,
+			run: constant(emptyArray)})
 )
 
 // constant returns a handler that always gives the same reply.

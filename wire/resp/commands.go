@@ -19,6 +19,7 @@ import (
 // group, such as connectionCommands, and give it a handler in the field run or do.
 type tableRow struct {
 	command.Spec
+	reach reach // whose state the command may change or reveal; required
 
 	// do is the handler for a command that accesses the store. It runs in a transaction, and must follow the rules for
 	// handlers in package [command]. It changes the connection only through call.afterReply.
@@ -82,7 +83,7 @@ func commandGroups() map[string][]*tableRow {
 
 // dataRow returns the row for a command of package [command]. The command's handler gets only the [command.Call].
 func dataRow(spec *command.Spec) *tableRow {
-	row := &tableRow{Spec: *spec}
+	row := &tableRow{Spec: *spec, reach: ownClient}
 	if spec.Subcommands == nil {
 		row.do = func(c *call) error { return spec.Do(&c.Call) }
 		return row
@@ -142,56 +143,64 @@ func (c *tableRow) finish(category string) {
 
 func transactionCommands() []*tableRow {
 	return []*tableRow{
-		{Spec: command.Spec{Name: "multi", Arity: 1}, immediate: true, run: (*clientConn).multi},
-		{Spec: command.Spec{Name: "exec", Arity: 1, Writes: true}, immediate: true, run: (*clientConn).prepareExec,
-			do: (*call).exec},
-		{Spec: command.Spec{Name: "discard", Arity: 1}, immediate: true, run: (*clientConn).discard},
-		{Spec: command.Spec{Name: "watch", Arity: -2, Keys: command.AllKeys, MetaOnly: true}, immediate: true,
-			run: (*clientConn).prepareWatch, do: (*call).watch},
-		{Spec: command.Spec{Name: "unwatch", Arity: 1}, noScript: true, run: (*clientConn).unwatch},
+		{Spec: command.Spec{Name: "multi", Arity: 1}, reach: ownClient, immediate: true, run: (*clientConn).multi},
+		{Spec: command.Spec{Name: "exec", Arity: 1, Writes: true}, reach: ownClient,
+			immediate: true, run: (*clientConn).prepareExec, do: (*call).exec},
+		{Spec: command.Spec{Name: "discard", Arity: 1}, reach: ownClient, immediate: true, run: (*clientConn).discard},
+		{Spec: command.Spec{Name: "watch", Arity: -2, Keys: command.AllKeys, MetaOnly: true}, reach: ownClient,
+			immediate: true, run: (*clientConn).prepareWatch, do: (*call).watch},
+		{Spec: command.Spec{Name: "unwatch", Arity: 1}, reach: ownClient, noScript: true, run: (*clientConn).unwatch},
 	}
 }
 
 func connectionCommands() []*tableRow {
 	return []*tableRow{
-		{Spec: command.Spec{Name: "ping", Arity: -1}, allowedWhileSubscribed: true, run: (*clientConn).ping},
-		{Spec: command.Spec{Name: "echo", Arity: 2}, run: (*clientConn).echo},
-		{Spec: command.Spec{Name: "select", Arity: 2}, run: (*clientConn).selectDB, do: (*call).selectNested},
-		{Spec: command.Spec{Name: "auth", Arity: -2}, noScript: true, allowedBeforeAuth: true, run: (*clientConn).auth},
-		{Spec: command.Spec{Name: "hello", Arity: -1}, noScript: true, allowedBeforeAuth: true,
+		{Spec: command.Spec{Name: "ping", Arity: -1}, reach: ownClient,
+			allowedWhileSubscribed: true, run: (*clientConn).ping},
+		{Spec: command.Spec{Name: "echo", Arity: 2}, reach: ownClient, run: (*clientConn).echo},
+		{Spec: command.Spec{Name: "select", Arity: 2}, reach: ownClient,
+			run: (*clientConn).selectDB, do: (*call).selectNested},
+		{Spec: command.Spec{Name: "auth", Arity: -2}, reach: ownClient,
+			noScript: true, allowedBeforeAuth: true, run: (*clientConn).auth},
+		{Spec: command.Spec{Name: "hello", Arity: -1}, reach: ownClient, noScript: true, allowedBeforeAuth: true,
 			run: (*clientConn).hello},
-		{Spec: command.Spec{Name: "reset", Arity: 1}, allowedBeforeAuth: true, allowedWhileSubscribed: true,
-			immediate: true,
-			run:       (*clientConn).reset},
-		{Spec: command.Spec{Name: "quit", Arity: -1}, allowedBeforeAuth: true, allowedWhileSubscribed: true,
-			immediate: true,
-			run:       (*clientConn).quit},
-		{Spec: command.Spec{Name: "client", Arity: -2}, noScript: true, subcommands: clientSubcommands},
-		{Spec: command.Spec{Name: "wait", Arity: 3}, noScript: true, do: (*call).waitForReplicas},
-		{Spec: command.Spec{Name: "waitaof", Arity: 4}, noScript: true, do: (*call).waitForReplicas},
-		{Spec: command.Spec{Name: "asking", Arity: 1}, run: noCluster},
-		{Spec: command.Spec{Name: "readonly", Arity: 1}, run: noCluster},
-		{Spec: command.Spec{Name: "readwrite", Arity: 1}, run: noCluster},
-		{Spec: command.Spec{Name: "command", Arity: -1}, run: (*clientConn).command, subcommands: commandSubcommands},
+		{Spec: command.Spec{Name: "reset", Arity: 1}, reach: ownClient,
+			allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
+			run: (*clientConn).reset},
+		{Spec: command.Spec{Name: "quit", Arity: -1}, reach: ownClient,
+			allowedBeforeAuth: true, allowedWhileSubscribed: true, immediate: true,
+			run: (*clientConn).quit},
+		{Spec: command.Spec{Name: "client", Arity: -2}, reach: ownClient,
+			noScript: true, subcommands: clientSubcommands},
+		{Spec: command.Spec{Name: "wait", Arity: 3}, reach: ownClient, noScript: true, do: (*call).waitForReplicas},
+		{Spec: command.Spec{Name: "waitaof", Arity: 4}, reach: ownClient, noScript: true, do: (*call).waitForReplicas},
+		{Spec: command.Spec{Name: "asking", Arity: 1}, reach: ownClient, run: noCluster},
+		{Spec: command.Spec{Name: "readonly", Arity: 1}, reach: ownClient, run: noCluster},
+		{Spec: command.Spec{Name: "readwrite", Arity: 1}, reach: ownClient, run: noCluster},
+		{Spec: command.Spec{Name: "command", Arity: -1}, reach: ownClient,
+			run: (*clientConn).command, subcommands: commandSubcommands},
 	}
 }
 
 // serverCommands returns the commands that concern the server itself.
 func serverCommands() []*tableRow {
 	return []*tableRow{
-		{Spec: command.Spec{Name: "time", Arity: 1}, run: serverTime},
-		{Spec: command.Spec{Name: "role", Arity: 1, ACL: "admin dangerous"}, run: (*clientConn).role},
-		{Spec: command.Spec{Name: "sentinel", Arity: -2}, noScript: true, subcommands: sentinelSubcommands},
-		{Spec: command.Spec{Name: "cluster", Arity: -2}, run: noCluster},
-		{Spec: command.Spec{Name: "config", Arity: -2}, noScript: true, subcommands: configSubcommands},
-		{Spec: command.Spec{Name: "info", Arity: -1, ACL: "dangerous"}, do: (*call).info},
-		{Spec: command.Spec{Name: "acl", Arity: -2}, noScript: true, subcommands: aclSubcommands},
-		{Spec: command.Spec{Name: "memory", Arity: -2}, subcommands: memorySubcommands},
-		{Spec: command.Spec{Name: "slowlog", Arity: -2}, subcommands: slowLogSubcommands},
-		{Spec: command.Spec{Name: "latency", Arity: -2}, subcommands: latencySubcommands},
-		{Spec: command.Spec{Name: "module", Arity: -2}, subcommands: moduleSubcommands},
-		{Spec: command.Spec{Name: "lastsave", Arity: 1, ACL: "admin dangerous"}, run: (*clientConn).lastSave},
-		{Spec: command.Spec{Name: "lolwut", Arity: -1, ACL: "read"}, run: (*clientConn).lolwut},
+		{Spec: command.Spec{Name: "time", Arity: 1}, reach: ownClient, run: serverTime},
+		{Spec: command.Spec{Name: "role", Arity: 1, ACL: "admin dangerous"}, reach: ownClient, run: (*clientConn).role},
+		{Spec: command.Spec{Name: "sentinel", Arity: -2}, reach: ownClient,
+			noScript: true, subcommands: sentinelSubcommands},
+		{Spec: command.Spec{Name: "cluster", Arity: -2}, reach: ownClient, run: noCluster},
+		{Spec: command.Spec{Name: "config", Arity: -2}, reach: ownClient,
+			noScript: true, subcommands: configSubcommands},
+		{Spec: command.Spec{Name: "info", Arity: -1, ACL: "dangerous"}, reach: ownClient, do: (*call).info},
+		{Spec: command.Spec{Name: "acl", Arity: -2}, reach: ownClient, noScript: true, subcommands: aclSubcommands},
+		{Spec: command.Spec{Name: "memory", Arity: -2}, reach: ownClient, subcommands: memorySubcommands},
+		{Spec: command.Spec{Name: "slowlog", Arity: -2}, reach: ownClient, subcommands: slowLogSubcommands},
+		{Spec: command.Spec{Name: "latency", Arity: -2}, reach: ownClient, subcommands: latencySubcommands},
+		{Spec: command.Spec{Name: "module", Arity: -2}, reach: ownClient, subcommands: moduleSubcommands},
+		{Spec: command.Spec{Name: "lastsave", Arity: 1, ACL: "admin dangerous"}, reach: ownClient,
+			run: (*clientConn).lastSave},
+		{Spec: command.Spec{Name: "lolwut", Arity: -1, ACL: "read"}, reach: ownClient, run: (*clientConn).lolwut},
 	}
 }
 
@@ -302,6 +311,6 @@ func helpSubcommand(of string, lines ...string) *tableRow {
 	for _, line := range slices.Concat(lines, []string{"HELP", "    Prints this help."}) {
 		all = fmt.Appendf(all, "+%s\r\n", line)
 	}
-	return &tableRow{Spec: command.Spec{Name: "help", Arity: 2},
+	return &tableRow{Spec: command.Spec{Name: "help", Arity: 2}, reach: ownClient,
 		run: func(*clientConn, [][]byte) reply.Static { return reply.Static(all) }}
 }

@@ -5,6 +5,18 @@
 // All decisions are methods of Rights (rights.go). The servers ask for them where a client's request enters the node:
 // package wire/server for distcache's own protocol, and packages keyspace and hub for Redis and memcached.
 //
+// # Which method to call
+//
+// The methods of Client differ in whether they block, and in how old the policy may be:
+//
+//   - [Client.Rights] waits for a confirmed policy. It is the default, and the only way to refuse a request for data.
+//   - [Client.Current] and [Client.MaySend] never block, and may fail to decide. They are for the goroutine that reads
+//     a connection or socket (wire/server, wire/sessiond, keyspace.Dispatch), which then leaves the request to Rights.
+//   - [Client.Recent] waits briefly, and then uses a policy that may be outdated. It is only for requests that must
+//     work without a leader, and touch no data and no other client: PING, INFO, memcached's stats, and the like.
+//   - [Client.Latest] never blocks, and confirms nothing. It is for code that runs after one of the others, or after
+//     the hub has confirmed the policy: filtering a reply, delivering events, and admitting a connection.
+//
 // # Invariants
 //
 //  1. Only nodes enforce the rules. A proxy has no Guard, and passes on the refusals of the nodes.

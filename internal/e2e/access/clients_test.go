@@ -218,3 +218,19 @@ func TestNodeWithoutALeaderServesNoAdministrator(t *testing.T) {
 		})
 	}
 }
+
+// TestServerWideCommandNeedsConfirmedRules blocks a client while its node is cut off.
+func TestServerWideCommandNeedsConfirmedRules(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := newRuledSite(t, 3)
+		n := s.Followers()[0]
+		c := s.direct("root", n).connect("SCRIPT FLUSH")
+		n.Isolate()
+		s.block("root")
+		for _, command := range []string{"SCRIPT FLUSH", "CLIENT KILL ID 99999", "ACL LIST"} {
+			c.want(command, "-UNAVAILABLE")
+		}
+		n.Heal()
+		expect(t, "the connection after the partition", c.receive(), closed)
+	})
+}
