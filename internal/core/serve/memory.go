@@ -80,9 +80,10 @@ func (in *inbox) awaitInput(c *Conn) error {
 	go func() {
 		select {
 		case <-s.stopped:
-			cancel()
+		case <-c.failed:
 		case <-ctx.Done():
 		}
+		cancel()
 	}()
 	began, n := time.Now(), min(s.cfg.MaxMessage, c.budget.Input.Limit())
 	err := c.budget.Input.Take(ctx, n)

@@ -282,6 +282,7 @@ func (c *Conn) fail(err error) {
 		return
 	}
 	c.broken = err
+	close(c.failed)
 	c.out.pushOffset = 0
 	c.discardPushes()
 	c.out.seal()

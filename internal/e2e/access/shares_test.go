@@ -3,6 +3,7 @@ package access
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"slices"
@@ -153,5 +154,23 @@ func TestRequestsInFlightAreSharedByName(t *testing.T) {
 		}
 		time.Sleep(time.Millisecond)
 		shop.want(put("k"), wire.OK)
+	})
+}
+
+func TestBlockEndsTheWaitForARequestBuffer(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s, memory := newSmallSite(t, serve.Limits{MaxHeld: 1})
+		testutil.OK(t, memory.Input.Take(s.context(), memory.Input.Limit()))
+		blog := s.direct("blog")
+		for range 4 {
+			go io.WriteString(blog.dial(blog.redis), "*2\r\n$4\r\nECHO\r\n$900000\r\n"+strings.Repeat("x", 200<<10))
+		}
+		if time.Sleep(100 * time.Millisecond); memory.Input.Waiting() == 0 {
+			t.Fatal("no connection waits for memory")
+		}
+		s.block("blog")
+		if n := blog.redis.(*resp.Server).Server.Stats().Connections; n != 0 || memory.Input.Waiting() != 0 {
+			t.Errorf("%d connections remain after the block, and %d wait", n, memory.Input.Waiting())
+		}
 	})
 }
