@@ -15,8 +15,8 @@
 //     state.
 //  5. A wait lasts at most half of the time until the request's deadline. This leaves time to execute or refuse the
 //     request.
-//  6. Memory is accounted to the client's name. A request that would otherwise fail overtakes the others, and takes the
-//     memory from a name that holds more ([fair.Quota.Claim]). The limit is exceeded until that name has let go of it.
+//  6. Memory is accounted to the client's name. A request that has waited for claimDelay, or would otherwise fail,
+//     takes it from a name that holds more ([fair.Quota.Claim]). The limit is exceeded until that name frees it.
 package budget
 
 import (

@@ -14,6 +14,9 @@ import (
 // pool.
 const overtakingShare = 64
 
+// claimDelay is how long a request waits for free memory before it takes memory from a name that holds more.
+const claimDelay = 250 * time.Millisecond
+
 // A Pool is a number of bytes that concurrent requests share. All methods may be called concurrently.
 type Pool struct {
 	*sharedPool
@@ -121,6 +124,7 @@ func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
 	p.waiters = slices.Insert(p.waiters, at, w)
 	p.grant()
 	p.mu.Unlock()
+	defer time.AfterFunc(claimDelay, func() { p.evictFor(w) }).Stop()
 	select {
 	case <-w.granted:
 		return nil
@@ -138,6 +142,17 @@ func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
 		return nil
 	}
 	return ErrBusy
+}
+
+// evictFor serves w out of turn if the memory is not free, but a name that holds more can give way.
+func (p *Pool) evictFor(w *waiter) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if at := slices.Index(p.waiters, w); at >= 0 && w.size > p.limit-p.Used() && p.claim(w.size) {
+		p.waiters = slices.Delete(p.waiters, at, at+1)
+		close(w.granted)
+		p.grant()
+	}
 }
 
 // grant serves the oldest waiters for which there is memory. The caller holds mu.

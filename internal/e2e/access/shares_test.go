@@ -100,7 +100,14 @@ func TestMemoryIsSharedByName(t *testing.T) {
 					}
 				}
 			}
-			shop := s.direct("shop").connect(c.need...)
+			shop := s.direct("shop").connect()
+			shop.send(c.need...)
+			time.Sleep(300 * time.Millisecond) // Most of the command's timeout must be left for the store.
+			for _, command := range c.need {
+				if reply := shop.arrived(); failed(reply) {
+					t.Errorf("%.20s: %s", command, reply)
+				}
+			}
 			if !strings.Contains(s.log.String(), `holds the most" client=blog`) {
 				t.Errorf("the node has not logged that it closed a connection of blog:\n%s", s.log)
 			}
