@@ -13,7 +13,6 @@ DURATION ?= 2s
 SESSIONS ?= 1000000
 PARTS    ?=
 SIZES    ?= 100,10000,1000000
-SCENARIOS ?= all
 FAILOVERS ?= 100
 STEADY   ?= 5m
 CHART    ?= bin/steady.svg
@@ -287,7 +286,7 @@ dist-check: ## install the package in a private file system, and try the deploym
 	DISTCACHE_DIST=1 $(GO) test -v -count 1 -timeout 30m ./internal/e2e/dist
 
 kube-check: ## try the Helm chart under Kubernetes' controllers (root); SCENARIOS=rollout,scale
-	DISTCACHE_KUBE=$(SCENARIOS) $(GO) test -v -count 1 -timeout 2h ./internal/e2e/kube
+	DISTCACHE_KUBE=$(or $(SCENARIOS),all) $(GO) test -v -count 1 -timeout 2h ./internal/e2e/kube
 
 manifest: ## generate docs/deploy/kubernetes.yaml from the Helm chart
 	@command -v helm >/dev/null || { echo 'make manifest: helm is not installed'; exit 1; }
