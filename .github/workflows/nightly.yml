@@ -32,6 +32,9 @@ jobs:
           - {name: limits, run: make limits}
           - {name: job-queues, run: make interop} # includes TestJobQueues
           - {name: dist-check, run: make dist-check}
+          - {name: kube-check, run: make kube-check, minutes: 150}
+          - {name: powercut, run: make powercut, minutes: 240, apt: qemu-system-x86 busybox linux-image-cloud-amd64}
+          - {name: endurance, run: make endurance}
           - {name: cross, run: make cross}
           - {name: caddy, run: make caddy}
           - {name: peers, run: go -C loadtest/peers test -count 1 -timeout 30m ./...}
@@ -52,6 +55,16 @@ jobs:
       - name: Create loop devices, because a container does not see new ones
         run: for i in $(seq 0 63); do [ -e "/dev/loop$i" ] || mknod "/dev/loop$i" b 7 "$i"; done
       - run: .ci/install
+      - if: matrix.apt
+        run: apt-get update && DEBIAN_FRONTEND=noninteractive apt-get -y --no-install-recommends install ${{ matrix.apt }}
+      - if: matrix.name == 'kube-check'
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-root-path: /opt/micromamba
+          environment-name: kube
+          create-args: -c conda-forge etcd kubernetes-server kubernetes-client kubernetes-helm
+      - if: matrix.name == 'kube-check'
+        run: echo /opt/micromamba/envs/kube/bin >>"$GITHUB_PATH"
       - run: ${{ matrix.run }}
       - if: failure() && matrix.name == 'stress'
         uses: actions/upload-artifact@v4
