@@ -82,8 +82,8 @@ type outage struct {
 }
 
 // TestOutages runs job queues and subscribers through outages of the whole cluster, each once through a proxy and once
-// directly on a node. No application may exit, or lose a job or message that it has accepted. A worker that must be idle
-// for that also runs through a proxy with -redis-wait, where it need not be.
+// directly on a node. No application may exit, or lose a job or message that it has accepted. A worker that must be
+// idle for that also runs through a proxy with -redis-wait, where it need not be.
 //
 // DISTCACHE_INTEROP_OUTAGE sets the length of the outages. If DISTCACHE_INTEROP_COMPARE is set, the applications also
 // run on Redis, for the table that the test logs. The test does not run in parallel with other tests, because starting
