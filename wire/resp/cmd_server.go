@@ -62,8 +62,8 @@ func (c *call) refreshEvictionPolicy() error {
 }
 
 // evictionPolicy returns the Redis maxmemory-policy that is closest to what the store does when database db is full, as
-// of the last call of refreshEvictionPolicy. The store evicts by TTL, but volatile-ttl would promise that keys without a
-// TTL are safe. Of the policies that may evict any key, allkeys-random promises the least about the order.
+// of the last call of refreshEvictionPolicy. The store evicts by TTL, but volatile-ttl would promise that keys without
+// a TTL are safe. Of the policies that may evict any key, allkeys-random promises the least about the order.
 func (s *Server) evictionPolicy(db uint8) string {
 	if s.noEviction.Load()&(1<<db) != 0 {
 		return "noeviction"

@@ -131,7 +131,8 @@ func TestWaitingCommandSeesItsOwnTime(t *testing.T) {
 		worker, before := r.dial(), c.number("PEXPIRETIME lt")
 		r.beginAndNotice()
 		passes, stays := time.Now().Unix()+4, time.Now().Unix()+60
-		c.sendAll(fmt.Sprintf("SET passed v EXAT %d;SET stays v EXAT %d;EXPIRE lt 97 LT;EXPIRE gt 97 GT", passes, stays))
+		c.sendAll(fmt.Sprintf("SET passed v EXAT %d;SET stays v EXAT %d;EXPIRE lt 97 LT;EXPIRE gt 97 GT",
+			passes, stays))
 		worker.do("XREADGROUP GROUP g first BLOCK 0 STREAMS x >")
 		r.endAfter(shortOutage)
 		c.do("EXISTS passed", "+OK", "+OK", ":0", ":1", ":0")
@@ -191,7 +192,7 @@ func TestStallIsNotRunTime(t *testing.T) {
 	})
 }
 
-// TestScriptsShareTheTimeLimit checks that a command whose scripts take too long together is not mistaken for an outage.
+// TestScriptsShareTheTimeLimit checks that scripts that take too long together are not mistaken for an outage.
 func TestScriptsShareTheTimeLimit(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := fronttest.NewRemote(t)

@@ -158,7 +158,8 @@ func (s *Server) refuseBlocked(r *http.Request, client *access.Client) *Error {
 		ctx, cancel := context.WithTimeout(r.Context(), confirmTimeout)
 		defer cancel()
 		if _, err := s.guard.Await(ctx); err != nil {
-			unconfirmed = errors.New("this node has no leader, so it cannot confirm that your certificate is not blocked")
+			unconfirmed = errors.New("this node has no leader, so it cannot confirm that your certificate is not " +
+				"blocked")
 		}
 	}
 	blocked, err := client.Blocked()

@@ -30,8 +30,8 @@
 //  6. A transaction is retried only if its changes were certainly not applied. An unknown outcome is reported as
 //     [wire.Disconnected], and so is a partly applied commit. If no commit was sent, the error is [ErrNotExecuted]
 //     (outage.go).
-//  7. The commands of one connection take effect in the order in which they were sent. If the store does not respond to a
-//     write, the commands that have already arrived behind it are not executed.
+//  7. The commands of one connection take effect in the order in which they were sent. If the store does not respond
+//     to a write, the commands that have already arrived behind it are not executed.
 //  8. A transaction that keeps losing conflicts eventually gets exclusive access to its records (retry.go).
 //  9. The pages of a large collection are immutable and have no conditions: the version of their root stands for all
 //     of them. So reading a page, from the store or from the cache, does not affect the linearization point.

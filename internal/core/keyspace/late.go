@@ -37,7 +37,8 @@ func (b *batch) correctTimes(sent time.Time) {
 	txn := &Txn{Writes: true, Brief: true, Memory: first.Memory, Client: first.Client}
 	renewed := make(map[*entry]bool) // has a key for each record to which the commit gave an expiry
 	for _, e := range b.entries {
-		if r := e.current; e.changed && r != nil && r.Timeout > 0 && (r.ExactExpiry || !e.inReadSet || r.Timeout != e.ttl) {
+		r := e.current
+		if e.changed && r != nil && r.Timeout > 0 && (r.ExactExpiry || !e.inReadSet || r.Timeout != e.ttl) {
 			renewed[e], txn.Reads = false, append(txn.Reads, e.name)
 		}
 	}

@@ -16,8 +16,8 @@ type Limits struct {
 	RequestTimeout time.Duration
 	// MaxConns is the maximum number of open connections. Further connections are closed immediately, so that their
 	// clients can continue without the cache instead of waiting. The default is 65536, or less if the open file limit
-	// is too low. On a cluster node, a new client instead replaces a connection of the client name that has the most, and
-	// a sixteenth more connections may be open while their names are unknown.
+	// is too low. On a cluster node, a new client instead replaces a connection of the client name that has the most,
+	// and a sixteenth more connections may be open while their names are unknown.
 	//
 	// At most a quarter of MaxConns may be in their TLS handshake. At either limit, the server makes room by aborting a
 	// handshake. It picks the IP address with the most handshakes in progress, and aborts the oldest of them. This

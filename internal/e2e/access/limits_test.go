@@ -69,8 +69,8 @@ func TestThreeApplications(t *testing.T) {
 			defer stop.Store(true)
 			filler.Go(func() {
 				for ; !stop.Load(); time.Sleep(5 * time.Millisecond) {
-					if reply := cache.do(fmt.Sprint("SET page:", pages.Add(1), " ", page, " EX 86400")); strings.HasPrefix(
-						reply, oom) || reply == closed {
+					reply := cache.do(fmt.Sprint("SET page:", pages.Add(1), " ", page, " EX 86400"))
+					if strings.HasPrefix(reply, oom) || reply == closed {
 						t.Errorf("the cache got %s", reply)
 						return
 					}

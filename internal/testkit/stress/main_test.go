@@ -15,7 +15,8 @@ func stressFixture(t *testing.T, tests string) (string, error) {
 	t.Helper()
 	testutil.Large(t) // It links a test binary.
 	var out testutil.Buffer
-	err := run(t.Context(), []string{"-runs=4", "-hogs=1", "-dir", t.TempDir(), "-run", tests, "./testdata"}, &out, &out)
+	args := []string{"-runs=4", "-hogs=1", "-dir", t.TempDir(), "-run", tests, "./testdata"}
+	err := run(t.Context(), args, &out, &out)
 	return out.String(), err
 }
 

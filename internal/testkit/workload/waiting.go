@@ -122,7 +122,8 @@ func checkOrder(c *client) bool {
 			}
 			checked = true
 			if later.id.before(earlier.id) && later.id.time().Sub(earlier.sent) > c.patience() {
-				c.Fail(Overtaken, "%s: XADD overtook one that was sent %v before it", c.key, later.sent.Sub(earlier.sent))
+				c.Fail(Overtaken, "%s: XADD overtook one that was sent %v before it", c.key,
+					later.sent.Sub(earlier.sent))
 				return true
 			}
 		}
@@ -168,7 +169,8 @@ func checkClock(c *client) (checked bool) {
 		if pending, ok = s.do(command{"XPENDING", c.key, "g", id, id, 1}); ok && len(pending.items) == 1 {
 			idle, _ := time.ParseDuration(pending.items[0].items[2].text + "ms")
 			if checked = true; idle > time.Since(started) {
-				c.Fail(WrongTime, "%s: an entry is idle for %v, %v after its delivery", c.key, idle, time.Since(started))
+				c.Fail(WrongTime, "%s: an entry is idle for %v, %v after its delivery", c.key, idle,
+					time.Since(started))
 			}
 			_, ok = s.do(command{"XACK", c.key, "g", id})
 		}

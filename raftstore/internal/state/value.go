@@ -18,8 +18,8 @@ import (
 //	other record:   typeMark (1), type (1), key length (1), flags (4), key, data
 //
 // Sizes are in bytes. sealedBit is set in the first byte if the data is encrypted. A key length of longKey means
-// that the real length (2) follows the flags. If a record has an owner (owners.go), then ownerMark (1), the length of the
-// name (1) and the name precede the layout.
+// that the real length (2) follows the flags. If a record has an owner (owners.go), then ownerMark (1), the length of
+// the name (1) and the name precede the layout.
 const (
 	sealedBit = 0x80
 	// recordMark is the first byte of a stored Redis or memcached string. A stored session starts with its ID length
