@@ -174,6 +174,31 @@ func TestFullQueueDrains(t *testing.T) {
 	})
 }
 
+// TestConsumersMayExceedTheLimit checks that consumers that add data can work in a full, kept database, and that their
+// margin is bounded and closed to producers.
+func TestConsumersMayExceedTheLimit(t *testing.T) {
+	for name, size := range map[string]int{"flat": 100, "paged": 2000} {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			s, job := newSite(t, 1), strings.Repeat("x", size)
+			c := s.direct("").connect("XGROUP CREATE stream g 0 MKSTREAM", "SET counter 1")
+			for i := range 20 {
+				c.must(fmt.Sprint("XADD stream ", i+1, "-1 f ", job), "RPUSH waiting "+job)
+			}
+			full := s.Leader().Status().Databases.List()[0].Bytes
+			s.limit(0, raftstore.Limit{MaxBytes: full, Keep: true})
+			c.must("XREADGROUP GROUP g first COUNT 2 STREAMS stream >", "XCLAIM stream g second 0 1-1",
+				"XAUTOCLAIM stream g third 0 0", "LMOVE waiting active LEFT RIGHT")
+			take := "EVAL redis.call('lmove','waiting','active','left','right')redis.call('set','lock',ARGV[1]) 0 "
+			c.must(take + job)
+			c.want(take+strings.Repeat("x", int(full/5)), oom)
+			for _, command := range []string{"XADD stream * f v", "RPUSH waiting v", "SET k v",
+				"EVAL redis.call('del','counter')redis.call('rpush','waiting','a~longer~job') 0"} {
+				c.want(command, oom)
+			}
+		})
+	}
+}
+
 func TestPolicyOfEachDatabase(t *testing.T) {
 	eachRoute(t, func(t *testing.T, via route) {
 		for _, clusterLimit := range []uint64{0, 1000} {

@@ -123,6 +123,7 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 		case r != 0 && p.Reseal: // a re-encrypted value needs no additional capacity
 		case r != 0 && !wire.IsPageDB(p.DB):
 			n.replaced = append(n.replaced, itemRef{s, r})
+			n.consumes[s.at] = n.consumes[s.at] || consumes(&p, s, r)
 		case r != 0:
 			n.pages = append(n.pages, itemRef{s, r})
 		}

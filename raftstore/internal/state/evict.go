@@ -93,9 +93,10 @@ type demand struct {
 	flushes      []Space   // databases that the operation empties
 	emptied      []*space  // contents of those databases, and of their namespaces of pages
 
-	growth  [firstPages]amount // what each database gains, before replaced and flushed records are subtracted
-	firstIn [firstPages]uint64 // like first, for each database; 0 if the operation stores no record there
-	pages   []itemRef          // existing pages that the operation overwrites or deletes
+	growth   [firstPages]amount // what each database gains, before replaced and flushed records are subtracted
+	firstIn  [firstPages]uint64 // like first, for each database; 0 if the operation stores no record there
+	consumes [firstPages]bool   // whether the operation takes elements from a collection of each database
+	pages    []itemRef          // existing pages that the operation overwrites or deletes
 
 	trees   map[treeID]*treeChange // the trees whose roots or pages the operation writes
 	touched int                    // total size in bytes of the values of the records that the operation touches

@@ -7,6 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/wire"
 )
 
 // This file implements eviction from level.Fifth on, which shares the capacity by max-min fairness. The invariants are:
@@ -21,6 +22,8 @@ import (
 //  5. A write never evicts its own records, or records of their databases that expire later. If that leaves too little
 //     room, the write is refused, unless another database is at least as large as the write's database would be. So a
 //     large value fits beside a full cache, but a list that keeps growing stops at its share.
+//  6. A consumer must add data to work off a queue, such as a lock or a stream's pending entries. So a write that takes
+//     elements from a collection of a kept database may exceed the limits of invariants 1 and 3 by a tenth.
 
 // An amount is a size and a number of items, indexed by byBytes and byItems.
 type amount [2]int64
@@ -39,6 +42,9 @@ func (a amount) plus(b amount) amount    { return amount{a[0] + b[0], a[1] + b[1
 func (a amount) minus(b amount) amount   { return amount{a[0] - b[0], a[1] - b[1]} }
 func (a amount) atLeast(b amount) amount { return amount{max(a[0], b[0]), max(a[1], b[1])} }
 func (a amount) exceeds(b amount) bool   { return a[0] > b[0] || a[1] > b[1] }
+
+// withMargin returns the limit a, raised by a tenth without overflowing.
+func (a amount) withMargin() amount { return a.plus(amount{a[0] / 10, a[1] / 10}).atLeast(a) }
 
 // A ledger holds the usage and the limits of the namespaces of sessions and records, and of the whole cluster.
 type ledger struct {
@@ -100,8 +106,14 @@ func (n *demand) addRecord(at Space, size, expiry uint64) {
 func (m *Machine) fitsFairly(h entry.Header, n *demand) bool {
 	after := &m.ledger
 	after.open(&m.c, h)
+	maxKept := after.keptShare
+	for at, consumes := range &n.consumes {
+		if consumes && after.isKept[at] {
+			after.limit[at], maxKept = after.limit[at].withMargin(), after.keptShare.withMargin()
+		}
+	}
 	after.tolerateSurplus()
-	maxKept := after.keptShare.atLeast(after.kept)
+	maxKept = maxKept.atLeast(after.kept)
 	for _, at := range n.flushes {
 		after.add(at, amount{}.minus(after.used[at]))
 	}
@@ -148,6 +160,18 @@ func (m *Machine) fitsFairly(h entry.Header, n *demand) bool {
 		}
 	}
 	return !l.kept.exceeds(maxKept)
+}
+
+// consumes reports whether p, which overwrites or deletes record r of s, takes elements from a collection or delivers
+// the entries of a stream. The flags of a stream without pages hold the size of its pending entries. Removals from
+// a tree that do not set p.Drains, such as LMOVE, are detected by settleTrees.
+func consumes(p *entry.Part, s *space, r ref) bool {
+	old := s.index.at(r).decoded()
+	if p.Tree != 0 {
+		return p.Drains
+	}
+	return old.Type != wire.TypeString && uint64(len(p.Key)+len(p.Value)) < s.weight(r) ||
+		old.Type == wire.TypeStream && p.Type == wire.TypeStream && p.Flags > old.Flags
 }
 
 // spareSessions returns the amount by which the sessions exceed their tenth of the cluster's limit.

@@ -280,6 +280,9 @@ func TestRandomSharing(t *testing.T) {
 		for db, l := range limits {
 			at := Database(uint8(db))
 			used, limit := usageOf(calm)[at], limitAmount(l.MaxKeys, l.MaxBytes)
+			if l.Keep {
+				limit = limit.withMargin()
+			}
 			if used.exceeds(limit.atLeast(before[at])) || l.Keep && calm.evicted[at] != evicted[at] ||
 				status != wire.OK && used != before[at] {
 				t.Fatalf("step %d, status %d: database %d with %+v went from %v to %v", i, status, db, l, before[at],

@@ -262,6 +262,7 @@ func (m *Machine) settleTrees(n *demand) (ok bool) {
 		} else {
 			n.freed += freed
 			n.growth[id.in][byBytes] -= int64(freed)
+			n.consumes[id.in] = n.consumes[id.in] || freed > added && !isStaged
 		}
 	}
 	return true
