@@ -90,7 +90,7 @@ func (m *Machine) HasSurplus(maxItems, maxBytes uint64) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var l ledger
-	l.open(&m.c, entry.Header{Capacity: maxItems, Bytes: maxBytes})
+	l.open(&m.c, entry.Header{Capacity: maxItems, Bytes: maxBytes}, nil)
 	_, victim := m.chooseVictim(&l, m.c.seq)
 	return victim != 0
 }
@@ -100,15 +100,15 @@ func (m *Machine) Databases(maxItems, maxBytes uint64) (list dblimit.Databases) 
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var l ledger
-	l.open(&m.c, entry.Header{Capacity: maxItems, Bytes: maxBytes})
+	l.open(&m.c, entry.Header{Capacity: maxItems, Bytes: maxBytes}, nil)
 	// fraction rounds down to a thousandth, so that it is 0 without a limit.
 	fraction := func(used, limit amount) float64 {
-		return float64(max(1000*used[0]/limit[0], 1000*used[1]/limit[1])) / 1000
+		return float64(max(1000*used.bytes/limit.bytes, 1000*used.items/limit.items)) / 1000
 	}
 	for at := Records; at < firstPages; at++ {
-		d := dblimit.Database{DB: at.DB(), Limit: m.c.limitOf(at), Keys: l.used[at][byItems],
-			Bytes: l.used[at][byBytes], Evicted: m.evicted[at], Full: fraction(l.used[at], l.limit[at])}
-		if d.Keep {
+		d := dblimit.Database{DB: at.DB(), Limit: m.c.limitOf(at), Keys: l.used[at].items, Bytes: l.used[at].bytes,
+			Evicted: m.evicted[at]}
+		if d.Full = fraction(l.used[at], limitAmount(d.MaxKeys, d.MaxBytes)); d.Keep {
 			d.Full = max(d.Full, fraction(l.kept, l.keptShare))
 		}
 		if d != (dblimit.Database{DB: d.DB}) {

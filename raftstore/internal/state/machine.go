@@ -293,7 +293,7 @@ func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {
 	m.c.clientSessions.advanceClock(m.c.stamp - last)
 	m.expireStaged()
 	if left := maxDropsPerEntry - m.expire(); m.c.sharesFairly() {
-		m.ledger.open(&m.c, h)
+		m.ledger.open(&m.c, h, nil)
 		m.evictFairly(left, m.c.seq)
 	} else {
 		m.evict(m.surplus(h, left, 0))
@@ -426,13 +426,13 @@ func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 		}
 		if found != 0 && !m.c.isStaging(op.ID) {
 			n.freed = int(s.weight(found) - s.index.at(found).bytes())
-			n.growth[Records][byBytes] -= int64(n.freed)
+			n.growth[Records].bytes -= int64(n.freed)
 		}
 		if !m.fits(h, &n) {
 			return entry.Result{Status: NotKept}
 		}
 	} else if stores && expiry > m.c.stamp && m.c.sharesFairly() { // A session is never refused.
-		m.ledger.open(&m.c, h)
+		m.ledger.open(&m.c, h, nil)
 		m.ledger.tolerateSurplus()
 		m.ledger.add(Sessions, oneItem(uint64(len(op.ID)+len(op.Data))))
 	}

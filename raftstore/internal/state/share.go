@@ -25,29 +25,29 @@ import (
 //  6. A consumer must add data to work off a queue, such as a lock or a stream's pending entries. So a write that takes
 //     elements from a collection of a kept database may exceed the limits of invariants 1 and 3 by a tenth.
 
-// An amount is a size and a number of items, indexed by byBytes and byItems.
-type amount [2]int64
+// An amount is a size and a number of items.
+type amount struct{ bytes, items int64 }
 
-const byBytes, byItems = 0, 1
-
-func oneItem(bytes uint64) amount { return amount{byBytes: int64(bytes), byItems: 1} }
+func oneItem(bytes uint64) amount { return amount{int64(bytes), 1} }
 
 // limitAmount converts limits, for which 0 means no limit, to an amount.
 func limitAmount[N int64 | uint64](items, bytes N) amount {
-	convert := func(n N) int64 { return int64(min(cmp.Or(n, math.MaxInt64), math.MaxInt64)) }
-	return amount{byBytes: convert(bytes), byItems: convert(items)}
+	// Subtracting 1 turns 0 into the largest number.
+	return amount{int64(min(uint64(bytes)-1, math.MaxInt64-1) + 1), int64(min(uint64(items)-1, math.MaxInt64-1) + 1)}
 }
 
-func (a amount) plus(b amount) amount    { return amount{a[0] + b[0], a[1] + b[1]} }
-func (a amount) minus(b amount) amount   { return amount{a[0] - b[0], a[1] - b[1]} }
-func (a amount) atLeast(b amount) amount { return amount{max(a[0], b[0]), max(a[1], b[1])} }
-func (a amount) exceeds(b amount) bool   { return a[0] > b[0] || a[1] > b[1] }
+func (a amount) plus(b amount) amount    { return amount{a.bytes + b.bytes, a.items + b.items} }
+func (a amount) minus(b amount) amount   { return amount{a.bytes - b.bytes, a.items - b.items} }
+func (a amount) atLeast(b amount) amount { return amount{max(a.bytes, b.bytes), max(a.items, b.items)} }
+func (a amount) exceeds(b amount) bool   { return a.bytes > b.bytes || a.items > b.items }
 
 // withMargin returns the limit a, raised by a tenth without overflowing.
-func (a amount) withMargin() amount { return a.plus(amount{a[0] / 10, a[1] / 10}).atLeast(a) }
+func (a amount) withMargin() amount { return a.plus(amount{a.bytes / 10, a.items / 10}).atLeast(a) }
 
 // A ledger holds the usage and the limits of the namespaces of sessions and records, and of the whole cluster.
 type ledger struct {
+	// databases lists the databases that exist or are being written. The arrays are valid only for those and Sessions.
+	databases   []Space
 	used, limit [firstPages]amount
 	isKept      [firstPages]bool
 	// kept is the usage of the kept databases, and others is the usage of all other namespaces.
@@ -57,20 +57,28 @@ type ledger struct {
 	goal               amount // the usage to which eviction brings the cluster; see tolerateSurplus
 }
 
-// open fills l with the current usage in c, given the cluster's limits in h.
-func (l *ledger) open(c *contents, h entry.Header) {
-	*l = ledger{cluster: limitAmount(h.Capacity, h.Bytes)}
-	l.goal, l.keptShare = l.cluster, amount{dblimit.KeptShare(l.cluster[0]), dblimit.KeptShare(l.cluster[1])}
-	for at, s := range c.spaces[:firstPages] {
-		own := c.limitOf(Space(at))
-		if l.limit[at], l.isKept[at] = limitAmount(own.MaxKeys, own.MaxBytes), own.Keep; s == nil {
+// open fills l with the current usage in c, given the cluster's limits in h. n describes the write, or is nil.
+func (l *ledger) open(c *contents, h entry.Header, n *demand) {
+	l.databases, l.kept, l.cluster = l.databases[:0], amount{}, limitAmount(h.Capacity, h.Bytes)
+	l.goal, l.keptShare = l.cluster, amount{dblimit.KeptShare(l.cluster.bytes), dblimit.KeptShare(l.cluster.items)}
+	sessions := c.spaces[Sessions].index
+	l.used[Sessions] = amount{int64(sessions.bytes), int64(sessions.len())}
+	l.others = l.used[Sessions]
+	for at := Records; at < firstPages; at++ {
+		s := c.spaces[at]
+		if s == nil && (n == nil || n.growth[at] == amount{}) {
 			continue
 		}
-		exempt, bytes := c.exemptIn(s), s.index.bytes
-		if pages := s.forest.pages; pages != nil {
-			bytes += pages.index.bytes - uint64(c.stagingIn(pages).Bytes)
+		own := c.limitOf(at)
+		l.databases = append(l.databases, at)
+		l.used[at], l.limit[at], l.isKept[at] = amount{}, limitAmount(own.MaxKeys, own.MaxBytes), own.Keep
+		if s != nil {
+			exempt, bytes := c.exemptIn(s), s.index.bytes
+			if pages := s.forest.pages; pages != nil {
+				bytes += pages.index.bytes - uint64(c.stagingIn(pages).Bytes)
+			}
+			l.add(at, amount{int64(bytes) - int64(exempt.Bytes), int64(s.index.len() - exempt.Records)})
 		}
-		l.add(s.at, amount{byBytes: int64(bytes) - int64(exempt.Bytes), byItems: int64(s.index.len() - exempt.Records)})
 	}
 }
 
@@ -85,13 +93,13 @@ func (l *ledger) add(at Space, n amount) {
 
 // counted returns the usage that counts towards the cluster's limit.
 func (l *ledger) counted() amount {
-	return l.others.plus(amount{min(l.kept[0], l.keptShare[0]), min(l.kept[1], l.keptShare[1])})
+	return l.others.plus(amount{min(l.kept.bytes, l.keptShare.bytes), min(l.kept.items, l.keptShare.items)})
 }
 
 // tolerateSurplus raises each limit that is already exceeded to the current usage, so that only growth exceeds it.
 func (l *ledger) tolerateSurplus() {
 	l.goal = l.cluster.atLeast(l.counted())
-	for at := range l.limit {
+	for _, at := range l.databases {
 		l.limit[at] = l.limit[at].atLeast(l.used[at])
 	}
 }
@@ -105,10 +113,10 @@ func (n *demand) addRecord(at Space, size, expiry uint64) {
 // after the write in m.ledger, for evictFairly.
 func (m *Machine) fitsFairly(h entry.Header, n *demand) bool {
 	after := &m.ledger
-	after.open(&m.c, h)
+	after.open(&m.c, h, n)
 	maxKept := after.keptShare
-	for at, consumes := range &n.consumes {
-		if consumes && after.isKept[at] {
+	for _, at := range after.databases {
+		if n.consumes[at] && after.isKept[at] {
 			after.limit[at], maxKept = after.limit[at].withMargin(), after.keptShare.withMargin()
 		}
 	}
@@ -122,17 +130,15 @@ func (m *Machine) fitsFairly(h entry.Header, n *demand) bool {
 			after.add(old.at, amount{}.minus(oneItem(old.index.at(old.ref).bytes())))
 		}
 	}
-	for at, growth := range &n.growth {
-		if growth != (amount{}) {
-			after.add(Space(at), growth)
-		}
+	for _, at := range after.databases {
+		after.add(at, n.growth[at])
 	}
 	// Simulate the evictions on a copy. Each walk below is complete unless it has found enough room, so the result does
 	// not depend on the order of the walk, which differs between replicas.
 	l := *after
 	l.add(Sessions, amount{}.minus(l.spareSessions()))
 	var floor, largest, rest amount // the largest written database, the largest other database, and all the others
-	for at := Records; at < firstPages; at++ {
+	for _, at := range l.databases {
 		if s := m.c.spaces[at]; n.firstIn[at] != 0 && !l.isKept[at] && s != nil && !n.empties(s) {
 			for r := range s.index.expiringBy(n.firstIn[at]) {
 				if !l.used[at].exceeds(l.limit[at]) && !l.counted().exceeds(l.goal) {
@@ -154,12 +160,9 @@ func (m *Machine) fitsFairly(h entry.Header, n *demand) bool {
 			largest, rest = largest.atLeast(used), rest.plus(used)
 		}
 	}
-	for by, lacking := range l.counted().minus(l.goal) {
-		if lacking > 0 && (largest[by] < floor[by] || rest[by] < lacking) {
-			return false
-		}
-	}
-	return !l.kept.exceeds(maxKept)
+	lacking := l.counted().minus(l.goal)
+	return !l.kept.exceeds(maxKept) && !lacking.exceeds(rest) &&
+		(lacking.bytes <= 0 || largest.bytes >= floor.bytes) && (lacking.items <= 0 || largest.items >= floor.items)
 }
 
 // consumes reports whether p, which overwrites or deletes record r of s, takes elements from a collection or delivers
@@ -176,7 +179,7 @@ func consumes(p *entry.Part, s *space, r ref) bool {
 
 // spareSessions returns the amount by which the sessions exceed their tenth of the cluster's limit.
 func (l *ledger) spareSessions() amount {
-	share := amount{dblimit.SessionShare(l.cluster[0]), dblimit.SessionShare(l.cluster[1])}
+	share := amount{dblimit.SessionShare(l.cluster.bytes), dblimit.SessionShare(l.cluster.items)}
 	return l.used[Sessions].minus(share).atLeast(amount{})
 }
 
@@ -205,27 +208,33 @@ func (m *Machine) chooseVictim(l *ledger, newest uint64) (in *space, victim ref)
 		}
 		return r
 	}
-	for at := Records; at < firstPages; at++ {
+	for _, at := range l.databases {
 		if l.used[at].exceeds(l.limit[at]) && !l.isKept[at] {
 			return m.c.spaces[at], first(at)
 		}
 	}
-	by := byBytes // Bytes come first, because evicting for bytes always frees an item too.
-	if over := l.counted().minus(l.goal); !over.exceeds(amount{}) {
+	over := l.counted().minus(l.goal)
+	if !over.exceeds(amount{}) {
 		return nil, 0
-	} else if over[byBytes] <= 0 {
-		by = byItems
+	}
+	// exceeded returns the part of a whose limit is exceeded. Bytes come first, because they free an item too.
+	exceeded := func(a amount) int64 {
+		if over.bytes > 0 {
+			return a.bytes
+		}
+		return a.items
 	}
 	if s, r := m.c.next(); r != 0 && m.expired(s, r) {
 		return s, r
 	}
-	if s := m.c.spaces[Sessions]; l.spareSessions()[by] > 0 {
+	if s := m.c.spaces[Sessions]; exceeded(l.spareSessions()) > 0 {
 		return s, s.index.next()
 	}
-	for at, most := Records, int64(0); at < firstPages; at++ {
-		if l.used[at][by] > most && !l.isKept[at] {
+	var most int64
+	for _, at := range l.databases {
+		if used := exceeded(l.used[at]); used > most && !l.isKept[at] {
 			if r := first(at); r != 0 {
-				in, victim, most = m.c.spaces[at], r, l.used[at][by]
+				in, victim, most = m.c.spaces[at], r, used
 			}
 		}
 	}

@@ -76,7 +76,7 @@ func (m *sharedMachine) addSessions(n int) {
 // usageOf returns how much each namespace of m counts towards the limits.
 func usageOf(m *Machine) [firstPages]amount {
 	var l ledger
-	l.open(&m.c, entry.Header{})
+	l.open(&m.c, entry.Header{}, nil)
 	return l.used
 }
 
@@ -84,7 +84,7 @@ func usageOf(m *Machine) [firstPages]amount {
 func (m *sharedMachine) wantItems(want ...int64) {
 	m.t.Helper()
 	for at, n := range want {
-		if got := usageOf(m.Machine)[at][byItems]; got != n {
+		if got := usageOf(m.Machine)[at].items; got != n {
 			m.t.Fatalf("namespace %d has %d items, want %d; databases: %+v", at, got, n, m.Databases(0, 0))
 		}
 	}

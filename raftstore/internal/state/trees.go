@@ -255,13 +255,13 @@ func (m *Machine) settleTrees(n *demand) (ok bool) {
 			n.staging.Bytes += added
 		} else {
 			n.bytes += added
-			n.growth[id.in][byBytes] += int64(added)
+			n.growth[id.in].bytes += int64(added)
 		}
 		if wasStaged {
 			n.staging.Bytes -= freed
 		} else {
 			n.freed += freed
-			n.growth[id.in][byBytes] -= int64(freed)
+			n.growth[id.in].bytes -= int64(freed)
 			n.consumes[id.in] = n.consumes[id.in] || freed > added && !isStaged
 		}
 	}
