@@ -66,7 +66,7 @@ type Process struct {
 	clientSocket string   // path of any one Unix socket that clients connect to
 	remover      *remover
 	watchdog     *watchdog
-	announced    bool                          // whether systemd and the parent process know that the service has started
+	announced    bool                          // whether announceStart has run
 	alive        atomic.Pointer[healthz.Check] // the watchdog's liveness check; nil until Ready
 	stopping     bool
 	reload       atomic.Pointer[func()] // the SIGHUP callback set by OnHangup
