@@ -184,8 +184,8 @@ func templateOf(node ast.Node, constants map[string]string) string {
 	return hole
 }
 
-// produce reports whether the templates can produce quote. If atStart is set, quote must begin at the start of a
-// template, or after a hole.
+// produce reports whether quote can be a message that the program builds from the templates. If atStart is set, quote
+// must begin at the start of a template, or after a hole (a format verb or variable).
 func (all templates) produce(quote string, atStart bool) bool {
 	if all.contain(quote, atStart, false) {
 		return true
@@ -195,8 +195,8 @@ func (all templates) produce(quote string, atStart bool) bool {
 	})
 }
 
-// contain reports whether one template has the words of text. atStart and atEnd require that the template has nothing,
-// or a hole, before and after these words.
+// contain reports whether one template has the words of text in a row. If atStart is set, only a hole (a format verb or
+// variable) may precede these words in the template. If atEnd is set, only a hole may follow them.
 func (all templates) contain(text string, atStart, atEnd bool) bool {
 	words := word.FindAllString(strings.TrimPrefix(text, ellipsis), -1)
 	if !slices.ContainsFunc(words, func(w string) bool { return w != ellipsis && !value.MatchString(w) }) {

@@ -35,7 +35,7 @@ type call struct {
 	number         uint64
 	once           bool // whether the latest attempt to send the write included its request ID
 	outcomeUnknown bool // whether an earlier attempt of this write may have been applied
-	// resend is the caller's interest in the fate of a write, or nil; see resend.go.
+	// resend, if not nil, says whether the caller wants this write to be sent again through an outage; see resend.go.
 	resend *resend.Write
 
 	missedBy []*upstream // the servers that have responded Missed to this WATCH request

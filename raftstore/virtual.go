@@ -36,7 +36,8 @@ func (s *Store) readNoEviction(ctx context.Context) ([]wire.Record, error) {
 	return records, err
 }
 
-// readNotifications returns the record virtualkey.Notifications.
+// readNotifications returns the virtual record virtualkey.Notifications. The record exists if the cluster level
+// supports keyspace notifications in commits.
 func (s *Store) readNotifications(ctx context.Context) ([]wire.Record, error) {
 	switch err := s.requireLevelToRead(ctx, level.Notifications); err {
 	case nil:

@@ -69,7 +69,8 @@ func (s *Store) writeAll(ctx context.Context, ops []entry.Op) (done []entry.Resu
 	defer r.releaseRequestIDs()
 	w := resend.From(ctx)
 	if w != nil {
-		ctx = resend.With(ctx, nil) // Encrypting may need a write of its own, which w does not describe.
+		// Hide w from any write that the encryption makes for itself, because w tracks only the caller's write.
+		ctx = resend.With(ctx, nil)
 	}
 	if err = r.tryUntilDone(ctx); resend.NoResponse(err) {
 		err = r.handleNoResponse(w, err)
@@ -98,8 +99,9 @@ func (r *writeRequest) tryUntilDone(ctx context.Context) error {
 	return r.retry(ctx, func(n *node) error { return r.try(ctx, n) })
 }
 
-// handleNoResponse is called when the operations have timed out with err. It tells w, which may be nil, if they were
-// never sent. Otherwise it resends them for as long as w wants. It returns the final error.
+// handleNoResponse is called when the operations have timed out with err. w, which may be nil, tracks the write for the
+// caller; see package resend. If the operations were never sent, handleNoResponse records that in w. Otherwise it
+// resends them until the caller stops waiting. It returns the final error.
 func (r *writeRequest) handleNoResponse(w *resend.Write, err error) error {
 	if !r.mayHaveApplied {
 		if len(r.done) == 0 {
@@ -107,7 +109,7 @@ func (r *writeRequest) handleNoResponse(w *resend.Write, err error) error {
 		}
 		return err
 	}
-	// The request IDs mean nothing in another cluster, so stop if this node replaces its replica.
+	// Stop if this node moves to another cluster, which would not recognize the request IDs.
 	n := r.node.Load()
 	for resend.NoResponse(err) && !r.denied && w.Wanted() && wait.For(n.Context, retryPause) {
 		attempt, cancel := context.WithTimeout(n.Context, w.Timeout)

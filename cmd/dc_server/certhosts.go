@@ -18,9 +18,9 @@ import (
 // certLookupTimeout limits all DNS lookups of the hosts in the certificate together.
 const certLookupTimeout = 2 * time.Second
 
-// warnUncoveredHosts logs a warning for each host at which clients are expected to reach this node, but would refuse
-// its certificate. Call it after loadCerts. It ignores the peer port, because nodes verify each other's node names, not
-// their hosts.
+// warnUncoveredHosts logs a warning for each host that clients are expected to use for this node, but that the node's
+// certificate does not include. Call it after loadCerts. It ignores the peer port, because nodes verify each other's
+// node names, not their hosts.
 func (o *options) warnUncoveredHosts(ctx context.Context, log *slog.Logger) {
 	o.warnUncoveredHostsOf(ctx, net.InterfaceAddrs, log)
 }

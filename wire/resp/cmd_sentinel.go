@@ -38,8 +38,8 @@ var sentinelSubcommands = newSubcommands("sentinel",
 	&tableRow{Spec: command.Spec{Name: "failover", Arity: 3, ACL: "admin dangerous"}, reach: serverWide,
 		run: describing((*clientConn).sentinelFailover)})
 
-// describing returns the handler of a SENTINEL subcommand. The handler passes the current deployment to do, together
-// with the master name in the command, if there is one.
+// describing turns do into the handler of a SENTINEL subcommand. The handler calls do with the current state of the
+// cluster, and with the master name from the command's arguments, if there is one.
 func describing(do func(*clientConn, deployment, string) reply.Static) func(*clientConn, [][]byte) reply.Static {
 	return func(cc *clientConn, args [][]byte) reply.Static {
 		st, name, timeout := &cc.s.sentinel, "", min(maxElectionWait, cc.s.Limits().RequestTimeout)
@@ -79,8 +79,9 @@ func (cc *clientConn) sentinelMasterAddress(d deployment, _ string) reply.Static
 	return arrayReply([]string{d.master.at.Host(), d.master.port()})
 }
 
-// sentinelMasters executes SENTINEL MASTERS. It omits the names that clients have merely asked for. A client that
-// relied on such a name would lose its master when it turned to another node.
+// sentinelMasters executes SENTINEL MASTERS. It lists only the configured master names, although other SENTINEL
+// commands accept any name. Only this node knows which other names clients have used, so a client that relied on such
+// an entry would lose its master when it turned to another node.
 func (cc *clientConn) sentinelMasters(d deployment, _ string) reply.Static {
 	reply := reply.Static(reply.AppendHeader(nil, '*', len(cc.s.sentinel.names)))
 	for _, name := range cc.s.sentinel.names {

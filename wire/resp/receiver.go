@@ -19,8 +19,9 @@ import (
 // Locks are taken in this order: the hub's lock or a serve.Conn's lock, trackingTable.mu, clientRegistry.mu,
 // receiver.mu.
 
-// slowPatternFarewell is the last bytes that a client receives if its pattern is too slow. A client that has only lost
-// messages gets no such error: ioredis would crash on it, while it subscribes again after a plain disconnect.
+// slowPatternFarewell is the error that a client receives before its connection is closed because one of its patterns
+// takes too long to match. A client that is disconnected because it has lost messages gets no error. ioredis would
+// crash on the error, but subscribes again after a plain disconnect.
 const slowPatternFarewell = "-LIMIT closing the connection: matching one of its patterns takes too long\r\n"
 
 // A receiver is the part of a connection's state that other goroutines need in order to push messages to it. The

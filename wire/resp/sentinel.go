@@ -38,7 +38,8 @@ const (
 type sentinel struct {
 	source topology.Source // nil if the store is not a node of a cluster
 	names  []string        // the master names that SENTINEL MASTERS lists
-	// configured is true if Config.Sentinel is set. It enables the behavior that could surprise other Redis clients.
+	// configured is true if Config.Sentinel is set. It enables the parts of the Sentinel protocol that could surprise
+	// other Redis clients, which Config.Sentinel lists.
 	configured bool
 	id         string // identifies a server that has no Raft server ID
 
@@ -47,8 +48,8 @@ type sentinel struct {
 	wg   sync.WaitGroup
 
 	mu sync.Mutex
-	// asked holds the other master names that clients have asked for, the most recent last. Clients ignore an event
-	// that does not have their name, so events are published for these names too.
+	// asked holds the master names that clients have asked for and that are not in names, the most recent last. A
+	// client ignores an event that lacks its master name, so events are published for these names too.
 	asked []string
 }
 
@@ -104,14 +105,15 @@ func (st *sentinel) ownID() string {
 	return cmp.Or(v.Self.ID, st.id)
 }
 
-// An instance is a node as a Sentinel client sees it.
+// An instance describes one node of the cluster in the replies to Sentinel clients.
 type instance struct {
 	id string
 	at wire.Address
 	up bool
 }
 
-// A deployment is a cluster as a Sentinel client sees it. It omits the members that the client cannot connect to.
+// A deployment describes the cluster in the replies to Sentinel clients. It omits the members that the client cannot
+// connect to.
 type deployment struct {
 	self      instance
 	master    instance   // zero if the node knows no master
@@ -186,9 +188,9 @@ func (st *sentinel) awaitMaster(secure bool, deadline time.Time) deployment {
 	}
 }
 
-// replicaOf returns the master's address if the server reports the role of a replica, and otherwise the zero Address.
-// Some clients that read from replicas insist on that role. But load balancers avoid it, so without Config.Sentinel
-// every node reports the role of a master.
+// replicaOf returns the master's address if this server must report the role of a replica, and otherwise the zero
+// Address. Some clients that read from replicas insist on that role, but load balancers avoid servers that report it.
+// So without Config.Sentinel, every node reports the role of a master.
 func (st *sentinel) replicaOf() wire.Address {
 	if !st.configured {
 		return wire.Address{}

@@ -101,7 +101,8 @@ type keyEvent struct {
 
 const anyDB = hub.AnyDB
 
-// mayLearn reports whether the access rules let tr learn of events in database db, which may be anyDB.
+// mayLearn reports whether the access rules let the tracking client tr learn of changes in database db, which may be
+// anyDB.
 func (tr *tracker) mayLearn(db uint8) bool {
 	return db == anyDB || tr.cc.rights().MayUseDatabase(db, access.Read)
 }
@@ -128,8 +129,8 @@ type trackingTable struct {
 	items     int                   // the total length of the slices in keys
 	due       []*audience           // the audiences whose field changed is not empty
 	windows   map[*tracker]struct{} // the trackers with an open loopWindow
-	// flushIndex is the log index of the flush that is being delivered, and lastFlush is its serial number. One flush
-	// may have an event per database and scope.
+	// flushIndex is the log index of the latest FLUSHDB or FLUSHALL that was delivered, and lastFlush counts such
+	// commands. One command may cause several events, which must empty a client's cache only once.
 	flushIndex, lastFlush uint64
 	lastFailure           time.Time // when a failure of the feed last invalidated all caches
 }
@@ -277,7 +278,8 @@ func (t *trackingTable) forgetAll(tr *tracker) {
 // invalidate reports e to the trackers that have read its key, and unregisters them. The caller holds t.mu.
 func (t *trackingTable) invalidate(e keyEvent) {
 	var payload *serve.Payload
-	for i := len(t.keys[e.key]) - 1; i >= 0; i-- { // forget moves only trackers that the loop has passed
+	for i := len(t.keys[e.key]) - 1; i >= 0; i-- {
+		// Iterate backwards, because forget moves only elements that the loop has already passed.
 		tr := t.keys[e.key][i]
 		if !tr.mayLearn(e.db) {
 			continue
@@ -376,7 +378,8 @@ func (t *trackingTable) OnGap() {
 	t.invalidateAll(anyDB)
 }
 
-// OnRefusal closes the tracking connections, because the proxy has lost all access.
+// OnRefusal is called on a proxy that the access rules no longer let watch any key. It closes the connections that use
+// CLIENT TRACKING.
 func (t *trackingTable) OnRefusal() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -435,7 +438,8 @@ type tracker struct {
 	window *loopWindow // not nil while a write of a NOLOOP connection is in progress
 	// lastFlush is the value of trackingTable.lastFlush when a flush last invalidated the whole cache.
 	lastFlush uint64
-	// readable holds the databases whose changes the access rules have let the tracker follow since their last change.
+	// readable is the set of databases that the access rules let this client read, as of their last change. Bit n
+	// stands for database n.
 	readable uint32
 }
 

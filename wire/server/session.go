@@ -189,7 +189,8 @@ func (s *Server) parse(m *wire.Message) (r store.Request, err error) {
 
 // begin executes the request r in the background, so that the connection can read further requests. key is a hash of
 // r's session ID or record key. Requests with equal hashes execute in order. A hash collision is harmless: it only
-// makes unrelated requests wait for each other. The parameter unchecked is for the field request.unchecked.
+// makes unrelated requests wait for each other. If unchecked is not nil, it is the client against whose rights r must
+// still be checked.
 func (sess *session) begin(r store.Request, key uint64, unchecked *access.Client) {
 	w := &request{reply: sess.current, Request: r, unchecked: unchecked}
 	kept := w.Keep(r.ID, r.Data)
@@ -206,7 +207,8 @@ type request struct {
 	store.Request
 	reply
 	joined []serve.Request // joined holds, in order, the later requests that execute together with this request.
-	// unchecked is the client if the request is not yet known to pass the access rules. Such a request executes alone.
+	// unchecked is the client against whose rights the request must still be checked, or nil if the request is known to
+	// be allowed. An unchecked request is not batched with other requests.
 	unchecked *access.Client
 }
 
@@ -263,8 +265,9 @@ type reply struct {
 	store.Result
 }
 
-// withRequestID attaches the write's request ID to ctx, if it has one, so that the store can deduplicate retries. It
-// also attaches the name of the proxy to a request that may take part in a turn.
+// withRequestID attaches the write's request ID to ctx, if it has one, so that the store can deduplicate retries. If
+// the request may take a lease on a contended record (see store.ToChange), withRequestID also attaches the name of the
+// proxy that sent it.
 func (r *reply) withRequestID(ctx context.Context) context.Context {
 	if r.op != wire.OpGet && r.op != wire.OpLoad {
 		ctx = caller.With(ctx, r.proxy)

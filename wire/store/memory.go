@@ -50,9 +50,10 @@ type Memory struct {
 const (
 	sessionQueue  = iota
 	internalQueue // internal records
-	stagingQueue  // the temporary owners of staged trees
-	recordQueues  // clients' records, in one queue per database
-	queueCount    = recordQueues + wire.Databases
+	// stagingQueue holds the records that own temporary copies of large collections; see memory_staging.go.
+	stagingQueue
+	recordQueues // clients' records, in one queue per database
+	queueCount   = recordQueues + wire.Databases
 )
 
 // An itemKey identifies a session or a record in a Memory.
@@ -206,7 +207,7 @@ func (m *Memory) growth(n itemKey, size int) internalkey.Usage {
 }
 
 // clientItems returns the number of sessions and records that clients have stored. Only these count towards the store's
-// limit; internal records and the owners of staged trees do not.
+// limit. Internal records and temporary copies of large collections do not.
 func (m *Memory) clientItems() int {
 	return len(m.items) - m.internal.Records - len(m.queues[stagingQueue])
 }

@@ -45,7 +45,7 @@ var kindsByUrgency = []string{kindDiverged, NoLeader, kindUnreachable, NotReady,
 	kindDisk, kindSlowDisk, kindNetwork, kindDominantClient, kindCPU, kindLag, kindCapacity, kindClock,
 	kindCertificate, kindLevel, kindVersion, kindInsecure}
 
-// rank returns the position of p in an Overview's list of problems.
+// rank returns the sort key of p for the list Overview.Problems.
 func rank(p loadstats.Problem) int {
 	at := slices.Index(kindsByUrgency, p.Kind)
 	if p.Warning {

@@ -37,12 +37,12 @@ const MaxLag = 10_000
 // maxUpgradeDuration is how long a rolling upgrade may stay unfinished before it is reported as a problem.
 const maxUpgradeDuration = time.Hour
 
-// impairment returns a problem that impairs the service or its redundancy.
+// impairment returns a Problem that is not a warning: it affects the service or its redundancy.
 func impairment(node, kind, format string, args ...any) loadstats.Problem {
 	return loadstats.Problem{Node: node, Kind: kind, Text: fmt.Sprintf(format, args...)}
 }
 
-// warning returns a problem that impairs neither the service nor its redundancy.
+// warning returns a Problem that is only a warning: it affects neither the service nor its redundancy.
 func warning(node, kind, format string, args ...any) loadstats.Problem {
 	return loadstats.Problem{Node: node, Kind: kind, Text: fmt.Sprintf(format, args...), Warning: true}
 }

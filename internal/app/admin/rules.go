@@ -36,15 +36,16 @@ type Access struct {
 	access.Policy
 	// Replaced is the rule that an "allow" has replaced, if any.
 	Replaced *access.Rule `json:"replaced,omitempty"`
-	// Unnamed lists this node's client listeners that have neither certificates nor a name.
+	// Unnamed lists this node's client listeners that have neither TLS certificates nor a -listener-name. No access
+	// rule can match the clients of such a listener, so the default applies to them.
 	Unnamed []string `json:"unnamed_listeners,omitempty"`
 	// Clients lists the cluster's clients, except those of the nodes in Missing. Only "clients" sets these fields.
 	Clients []access.Usage `json:"clients,omitempty"`
 	Missing []string       `json:"missing_nodes,omitempty"`
 }
 
-// HandleAccess registers the route for the access rules, and makes the server refuse blocked certificates. The list
-// unnamed is for the field Access.Unnamed. HandleAccess must not be called after Serve.
+// HandleAccess registers the route for the access rules, and makes the server refuse blocked certificates. The route
+// reports the addresses in unnamed as Access.Unnamed. HandleAccess must not be called after Serve.
 func (s *Server) HandleAccess(g *access.Guard, unnamed []string) {
 	s.guard = g
 	s.mux.HandleFunc("POST "+accessPath, func(w http.ResponseWriter, r *http.Request) {
@@ -63,7 +64,8 @@ func (s *Server) HandleAccess(g *access.Guard, unnamed []string) {
 	})
 }
 
-// execute runs the request for the certificate named by, and returns the resulting policy.
+// execute runs the request, and returns the resulting access rules. The parameter by is the name in the caller's
+// certificate.
 func (req *AccessRequest) execute(ctx context.Context, g *access.Guard, by string, result *Access) (*access.Policy,
 	error) {
 	switch {

@@ -194,9 +194,9 @@ func changeHandler[T any](s *Server, call func(context.Context, T) error) http.H
 	})
 }
 
-// explainNoLeader adds a hint and the state of the voters to err if the cause is a missing leader. A record that
-// cannot be decrypted fails with the same status, so it names that cause instead if it applies. It returns other errors
-// unchanged.
+// explainNoLeader adds a hint and the state of the voters to err if the cause is a missing leader. A record that cannot
+// be decrypted fails with the same status, so explainNoLeader names a missing seal key instead if that is the cause. It
+// returns other errors unchanged.
 func (s *Server) explainNoLeader(ctx context.Context, err error) error {
 	if errors.Is(err, wire.Disconnected) {
 		if st := s.node.Status(); st.Undecryptable > 0 && st.Leader != "" && st.Reason == "" {

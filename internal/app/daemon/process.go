@@ -51,7 +51,8 @@ func Main(program string, run func(ctx context.Context, args []string, stdout, s
 // DropPrivileges, Await, Ready, Stopping.
 type Process struct {
 	Log *slog.Logger
-	// Hosts resolves the host names of listeners. If it is nil, each listener needs a response from DNS.
+	// Hosts resolves the host names of listeners, and remembers their addresses for when DNS is down. If Hosts is nil,
+	// a listener with a host name cannot open without DNS.
 	Hosts *hostcache.Cache
 
 	options      *Options

@@ -29,13 +29,13 @@ const (
 	ReleasePrefix = Prefix + "release\x00"
 	// LimitPrefix starts the key of a record that holds the limit of a database; see package dblimit.
 	LimitPrefix = Prefix + "limit\x00"
-	// TicketsPrefix and the name of a set of TLS ticket keys make the key of that set.
+	// TicketsPrefix starts the key of a set of TLS ticket keys. The set's name follows.
 	TicketsPrefix = Prefix + "tickets\x00"
 	// TicketReportsPrefix starts the key of a machine's report on a set of ticket keys. The set's name and a zero byte
 	// follow.
 	TicketReportsPrefix = Prefix + "ticket-agent\x00"
-	// SubscribersPrefix starts the keys of the records with the Redis servers' numbers of subscribers. A node stores
-	// them under ScopedSubscribersPrefix if access rules restrict the server.
+	// SubscribersPrefix starts the keys of the records in which Redis servers share their numbers of subscribers. If
+	// access rules restrict a server, the node stores that server's record under ScopedSubscribersPrefix instead.
 	SubscribersPrefix       = Prefix + "subscribers\x00"
 	ScopedSubscribersPrefix = Prefix + "scoped-subscribers\x00"
 )
@@ -47,7 +47,8 @@ const (
 	MaxBytes   = 32 << 20 // the maximum total size of the keys and values of all internal records
 )
 
-// These constants limit the staged trees of a store.
+// These constants limit the staged trees of a store, which are the temporary copies of large collections that
+// transactions write.
 const (
 	MaxStagedTrees = 256
 	// MaxStagedBytes is the maximum total size of the owners and pages of all staged trees. It leaves room for a

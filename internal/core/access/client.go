@@ -12,14 +12,15 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Client is the client on one connection. It is safe for concurrent use. A nil *Client, as on a proxy, may do
-// everything.
+// A Client holds the name and the rights of the client on one connection. It is safe for concurrent use. A nil *Client,
+// as on a proxy, may do everything.
 type Client struct {
 	guard    *Guard
 	identity // the name is empty if the client has no certificate, and its listener has no name
 	account  *account
 	rights   atomic.Pointer[Rights]
-	session  atomic.Uint64 // the ID of the client session that the client was last found to own
+	// session caches the ID of the client session that OwnsSession has last verified.
+	session atomic.Uint64
 
 	// Guard.accountsMu guards these fields.
 	opened     time.Time
@@ -135,8 +136,8 @@ func (c *Client) Watch(ctx context.Context, filters []wire.Filter) (*Rights, err
 	return r, err
 }
 
-// under returns the client's rights under p. It computes them once per change of the policy, so the cost of a request
-// does not depend on the number of rules.
+// under returns the client's rights under the policy p. It computes them once per change of the policy, so the cost of
+// a request does not depend on the number of rules.
 func (c *Client) under(p *Policy) *Rights {
 	r := c.rights.Load()
 	if r == nil || r.policy != p {

@@ -17,13 +17,14 @@ import (
 )
 
 const (
-	// Lease is how long a node uses a policy after it has begun to read it. Together with the longest wait for events,
-	// it stays below one second.
+	// Lease is how long a node may use the access rules without confirming them with the leader, counted from the start
+	// of the read that returned them. Lease plus the longest wait of a request for events stays below one second.
 	Lease = 400 * time.Millisecond
 	// renewAfter is the age of the policy at which a request makes the node read it again in the background. A busy
 	// node thus never has to wait, and an idle node reads nothing.
 	renewAfter = Lease / 4
-	// briefWait is how long a request that needs no leader waits for a read of the policy.
+	// briefWait is how long a request that must also work without a leader, such as PING, waits for the leader to
+	// confirm the policy.
 	briefWait = Lease / 2
 	// readTimeout limits one read of the policy, and retryDelay is the pause after a read has failed.
 	readTimeout = 30 * time.Second
@@ -54,8 +55,9 @@ type Loader func(ctx context.Context, value bool) (wire.Record, error)
 // Config holds the settings for [NewGuard]. All fields are required.
 type Config struct {
 	Store store.Records // Store receives the changes of the policy.
-	Load  Loader        // Load reads as consistently as the node reads for its clients.
-	Local Loader        // Local reads this node's own state, without blocking.
+	// Load reads the policy with the same consistency as the reads of the node's clients.
+	Load  Loader
+	Local Loader // Local reads this node's own state, without blocking.
 	// CheckLevel returns an error unless all nodes of the cluster enforce access rules.
 	CheckLevel func(context.Context) error
 	// OthersUsage returns the LocalUsage of the other nodes, and the names of the nodes that did not report theirs.
@@ -92,10 +94,12 @@ type reading struct {
 	policy  *Policy // shared by all readings of one version
 	version uint64  // the version of the record, or 0 if there is none
 	began   time.Time
-	void    bool // whether this is no result, but only discards the readings that began earlier
+	// void marks a placeholder that holds no policy. It only makes the Guard discard the reads that began earlier.
+	void bool
 }
 
-// leasedAt returns when the reading's lease began.
+// leasedAt returns the time from which r may be used for the duration Lease. It returns the zero time for a
+// placeholder.
 func (r *reading) leasedAt() time.Time {
 	if r.void {
 		return time.Time{}
@@ -166,8 +170,9 @@ func (g *Guard) Await(ctx context.Context) (*Policy, error) {
 	}
 }
 
-// renew starts to read the policy, unless that has just been done. It returns a channel that is closed when a read
-// ends. A read that takes longer than Lease does not hold up the next one, because it may be waiting for a dead leader.
+// renew starts a background read of the policy, unless the policy is recent or a read has just started. It returns a
+// channel that is closed when any read ends. A read that takes longer than Lease does not hold up the next read,
+// because it may be waiting for a dead leader.
 func (g *Guard) renew() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -208,7 +213,8 @@ func (g *Guard) Policy(ctx context.Context) (*Policy, error) {
 // not modify the result.
 func (g *Guard) LocalPolicy() (*Policy, error) { return read(g.ctx, g.cfg.Local, &g.local) }
 
-// read reads the policy with load, and stores the result in latest. It transfers the policy only if it has changed.
+// read reads the policy with load, and stores the result in latest. It first reads only the record's version, and
+// fetches the value only if the version has changed.
 func read(ctx context.Context, load Loader, latest *atomic.Pointer[reading]) (*Policy, error) {
 	old := latest.Load()
 	next := &reading{policy: old.policy, version: old.version, began: time.Now()}
@@ -280,7 +286,7 @@ func (c *Client) Blocked() (bool, error) {
 }
 
 // Change atomically changes the cluster's policy, and returns the result. It calls edit with a copy of the current
-// policy, again if another change interferes.
+// policy. If a concurrent change interferes, it calls edit again.
 func (g *Guard) Change(ctx context.Context, edit func(*Policy) error) (*Policy, error) {
 	if err := g.cfg.CheckLevel(ctx); err != nil {
 		return nil, err

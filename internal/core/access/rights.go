@@ -36,7 +36,8 @@ type Rights struct {
 	all     bool
 	blocked bool
 	grants  [2]grant // by Mode
-	// scope identifies what the client may read. It is empty if the client is unrestricted.
+	// scope is equal for all clients that may read the same data; see Scoped. It is empty if the client is
+	// unrestricted.
 	scope string
 	// used and refused record the outcomes of the checks, for Client.Standing. used is like account.used.
 	used    atomic.Uint32
@@ -101,7 +102,8 @@ func (r *Rights) refuse(format string, args ...any) error {
 	return wire.Denied
 }
 
-// Any refuses a client that is blocked or has no rights. It is the check for requests that concern no data.
+// Any returns wire.Denied if the client is blocked or has no rights at all. It is the check for requests that concern
+// no data.
 func (r *Rights) Any() error {
 	if r.HasAny() {
 		return nil
@@ -109,7 +111,8 @@ func (r *Rights) Any() error {
 	return r.refuse("a rule that allows it anything")
 }
 
-// All refuses a restricted client. It is the check for requests that affect other clients, which purpose describes.
+// All returns wire.Denied if any rule restricts the client. It is the check for requests that affect other clients.
+// purpose describes the request for the log.
 func (r *Rights) All(purpose string) error {
 	if r.Unrestricted() {
 		return nil
@@ -120,7 +123,7 @@ func (r *Rights) All(purpose string) error {
 // MayUseSessions reports whether the client may access sessions.
 func (r *Rights) MayUseSessions(m Mode) bool { return r.Unrestricted() || r.grants[m].sessions }
 
-// Sessions checks an access to sessions.
+// Sessions returns wire.Denied unless the client may access sessions in the mode m.
 func (r *Rights) Sessions(m Mode) error {
 	if r.MayUseSessions(m) {
 		r.noteUse(usedSessions)
@@ -142,7 +145,7 @@ func (r *Rights) Readable() uint32 {
 	return uint32(r.grants[Read].databases)
 }
 
-// Database checks an access to the database db as a whole, such as a scan.
+// Database returns wire.Denied unless the client may access the database db as a whole, as a scan does.
 func (r *Rights) Database(db uint8, m Mode) error {
 	if r.MayUseDatabase(db, m) {
 		r.noteUse(1 << (db % wire.Databases))
@@ -160,8 +163,9 @@ func (r *Rights) HideCounts(counts *[wire.Databases]store.Count) {
 	}
 }
 
-// isOrdinary reports whether the record with this name belongs to its database, so that the rights for the database
-// apply. That includes pages, whose keys are arbitrary bytes.
+// isOrdinary reports whether the rights for the database db apply to the named record. They apply to all records except
+// distcache's reserved keys. The pages of large collections are always ordinary, because their keys are arbitrary
+// bytes.
 func isOrdinary(db uint8, key string) bool { return wire.IsPageDB(db) || !internalkey.Is(key) }
 
 // MayUseRecord reports whether the client may access the named record.
@@ -196,7 +200,7 @@ func (r *Rights) MayUseRecord(db uint8, key string, m Mode) bool {
 	return ok && slices.Contains(r.grants[Read].tickets, set)
 }
 
-// Record checks an access to the named record.
+// Record returns wire.Denied unless the client may access the named record in the mode m.
 func (r *Rights) Record(db uint8, key string, m Mode) error {
 	switch {
 	case r.MayUseRecord(db, key, m):
@@ -239,7 +243,7 @@ func (r *Rights) maySend(request *store.Request) bool {
 	return r.Unrestricted()
 }
 
-// Request checks a request of [store.Store] or [store.Records].
+// Request returns wire.Denied unless the client may send request, a request of [store.Store] or [store.Records].
 func (r *Rights) Request(ctx context.Context, request *store.Request) error {
 	switch m := modeOf(request.Op); request.Op {
 	case store.Add, store.Get, store.Remove, store.Have:
@@ -265,14 +269,15 @@ func (r *Rights) Flush(ctx context.Context, db uint8) error {
 	return r.Record(0, internalkey.Functions, Write)
 }
 
-// MayDelay reports whether the client may delay other clients' writes to the named record, with a turn or a
-// reservation (see store.ToChange). It may if it could write the record itself.
+// MayDelay reports whether the client may announce a write to the named record (see store.ToChange), which makes other
+// clients' writes to the record wait. A client may do so if it may write the record.
 func (r *Rights) MayDelay(db uint8, key string) bool {
 	return r.MayUseRecord(db, key, Write) || key == virtualkey.KeySet && r.MayUseDatabase(db, Write) ||
 		reservation.IsMarker(key)
 }
 
-// Scoped returns the key under which the record that a restricted client calls key is stored.
+// Scoped returns the key under which the node stores the record that the client calls key. The two keys differ only for
+// a restricted client's counts of subscribers.
 //
 // Redis servers share their numbers of subscribers through internal records, which contain channel names. Restricted
 // clients get a separate set of these records, which they share only with clients that may read the same data.
@@ -284,14 +289,15 @@ func (r *Rights) Scoped(key string) string {
 }
 
 // MayUseChannel reports whether the client may receive the messages published on channel (Read), or publish them
-// (Write). No prefix covers the channels of keyspace notifications, whose names contain keys.
+// (Write). A rule's channel prefixes never give access to the channels of keyspace notifications, because their names
+// contain keys.
 func (r *Rights) MayUseChannel(channel string, m Mode) bool {
 	covers := func(prefix string) bool { return strings.HasPrefix(channel, prefix) }
 	return r.Unrestricted() ||
 		slices.ContainsFunc(r.grants[m].channels, covers) && !slices.ContainsFunc(serverChannels, covers)
 }
 
-// Channel checks an access to channel.
+// Channel returns wire.Denied unless the client may access channel in the mode m.
 func (r *Rights) Channel(channel string, m Mode) error {
 	if r.MayUseChannel(channel, m) {
 		r.noteUse(usedChannels)
@@ -311,8 +317,8 @@ func (r *Rights) Sees(kind wire.Kinds, db uint8, key string) bool {
 	return r.MayUseRecord(db, key, Read)
 }
 
-// Filter refuses a filter that asks only for events that the client may not see. A filter that it accepts may still
-// match such events, so the caller must select the events with Sees.
+// Filter returns wire.Denied if f matches only events that the client may not see. An accepted filter may still match
+// some such events, so the caller must also check each event with Sees.
 func (r *Rights) Filter(f *wire.Filter) error {
 	records := f.Kinds&^(wire.SessionKinds|wire.Published) != 0
 	if f.Kinds == wire.Published && (r.Unrestricted() || r.mayHear(f)) {
@@ -333,7 +339,8 @@ func (r *Rights) Filter(f *wire.Filter) error {
 }
 
 // serverChannels holds the prefixes of the channels on which a Redis server sends its own messages, such as keyspace
-// notifications. A subscription to such a channel also listens for published messages, which is no reason to refuse it.
+// notifications. A server that subscribes to such a channel also asks for the messages that clients publish there. That
+// request is accepted whatever the client's channel prefixes are.
 var serverChannels = []string{"__keyspace@", "__keyevent@", "__redis__:"}
 
 // mayHear reports whether f matches a channel to which the client may subscribe.

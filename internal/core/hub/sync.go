@@ -21,9 +21,9 @@ type snapshot struct {
 	asked    time.Time
 }
 
-// now returns a position of the current epoch that the store had at some time after since. The caller holds h.mu, which
-// now releases while it waits for the store. If now sends a request, it fails with wire.Denied if the store refuses the
-// events of subs.
+// now returns a position that the store's change feed had at some time after since. The position belongs to the current
+// epoch (see Hub.epoch). The caller holds h.mu, which is released during any wait for the store. If a request is
+// needed, the error is wire.Denied if the access rules forbid the events of subs.
 func (h *Hub) now(ctx context.Context, since time.Time, subs []*Subscription) (wire.Position, error) {
 	if h.present.asked.After(since) && time.Since(h.present.asked) <= maxSnapshotAge &&
 		(len(subs) == 0 || !h.isSuspicious()) {

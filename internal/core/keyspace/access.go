@@ -22,7 +22,8 @@ import (
 // On a proxy there are no rights to check. If a node refuses a batch, its transactions are retried one at a time, so
 // only those that lack access fail (see mayFitAlone).
 
-// authorize checks the records that txn declares. A transaction without any, such as INFO, may need no leader.
+// authorize returns wire.Denied unless the client may read all records in txn.Names. A transaction that names no
+// records, such as INFO, may have to work without a leader.
 func (txn *Txn) authorize(ctx context.Context) error {
 	if len(txn.Names) == 0 {
 		return txn.Client.Recent().Any()
@@ -90,7 +91,8 @@ func (t *Tx) Rights() *access.Rights {
 	return t.rights
 }
 
-// authorize checks the job's single store request. If it returns false, it has completed the job with an error.
+// authorize checks a command that is a single store request against the access rules. If it returns false, it has
+// completed the job with an error.
 func (j *job[T, O]) authorize(ctx context.Context) bool {
 	rights, err := j.client.Rights(ctx)
 	if err == nil {

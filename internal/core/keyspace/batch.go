@@ -36,7 +36,8 @@ type batch struct {
 	// late is true if a transaction joined the batch after the batch first read from the store. The data already read
 	// may then lack writes that this transaction must see.
 	late bool
-	// expectsWrite is true if this attempt may read tentatively, and tentative is true once it has; see tentative.go.
+	// expectsWrite is true if this attempt may use tentative reads, for which the leader skips its quorum check; see
+	// tentative.go. tentative is true once the attempt has used one.
 	expectsWrite, tentative bool
 
 	pages batchPages

@@ -68,7 +68,8 @@ func Dispatch[T any, O interface {
 		queue = rand.Uint64()
 	}
 	r, single := cmd.Request()
-	allowed := !single || c.Client().MaySend(&r) // If this is false, job.Do decides.
+	// If allowed is false, the answer is not known yet, and job.Do checks the access rules.
+	allowed := !single || c.Client().MaySend(&r)
 	if allowed && e.isNonBlocking(&r, single) && !c.MustBegin(queue) && e.respondNow(c, cmd, &r, single) {
 		return
 	}

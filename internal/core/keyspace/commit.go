@@ -22,7 +22,8 @@ type commit struct {
 
 	notifies bool   // whether the parts carry keyspace notifications
 	codes    []byte // storage for the parts' notifications
-	// messages and notifications hold what remains to be added to parts while the commit is built.
+	// messages and notifications hold the published messages and keyspace notifications that have not been added to
+	// parts yet. They are empty once the commit is built.
 	messages      []message
 	notifications []notification
 }
@@ -96,7 +97,8 @@ func (b *batch) commit() error {
 	return b.commitChanges(&c)
 }
 
-// commitChanges is like commit, for c, a result of batch.changes.
+// commitChanges sends c, a result of batch.changes, to the store. If c writes nothing, commitChanges only validates the
+// batch's reads. It returns errConflict if a record that the batch read has changed.
 func (b *batch) commitChanges(c *commit) error {
 	switch trees := b.changedTrees(c); {
 	case c.changes == 0 && b.needsValidation(c):

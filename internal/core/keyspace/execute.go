@@ -17,8 +17,9 @@ import (
 const (
 	maxBatchBytes   = 1 << 20 // the maximum total size of the values that one batch writes
 	maxBatchRecords = wire.MaxParts / 2
-	// maxBatchRunTime excludes the time spent waiting for reads, and maxBatchTime includes it. With only the short
-	// limit, a slow store would get one commit per script just when it most needs fewer commits.
+	// maxBatchRunTime and maxBatchTime limit how long a batch keeps running further transactions before it commits.
+	// maxBatchRunTime excludes the time spent waiting for reads, and maxBatchTime includes that time. If the short
+	// limit included it, a slow store would get one commit per script, just when it most needs fewer commits.
 	maxBatchRunTime = 10 * time.Millisecond
 	maxBatchTime    = 100 * time.Millisecond
 )
@@ -98,7 +99,8 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 			return n, errConflict // A client has disconnected, so retry the batch without its transaction.
 		}
 		if n == 1 && txns[0].err == ErrTooLarge && b.pages.newTree {
-			return n, b.confirmRefusal(ErrTooLarge) // The transaction may fit if it stores flat values.
+			// The retry may fit, because it does not split large values into pages.
+			return n, b.confirmRefusal(ErrTooLarge)
 		}
 		b.running = txns[:n]
 		began := time.Now()

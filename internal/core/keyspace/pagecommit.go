@@ -14,8 +14,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// This file commits pages. Normally they are part of the commit that stores their root. If they do not fit, the tree is
-// staged first:
+// This file commits the pages of large collections. A collection's pages form a tree, and the record's own value is the
+// root of that tree. Normally the changed pages are part of the commit that stores the root. If they do not fit, the
+// tree is staged first, which means that it is written as a temporary copy:
 //
 //  1. All pages of the tree, changed or not, are written under a new tree number, in several commits. The owner of the
 //     new tree is a temporary record, which clients cannot see. The store evicts nothing for a staged tree, and

@@ -34,7 +34,9 @@ const (
 
 // A retrier holds the state that a batch keeps across retries after conflicts.
 type retrier struct {
-	takeTurn  bool // whether reads request a turn (a short lease on their keys)
+	// takeTurn is true if reads ask the leader for a turn: a short lease on their keys, during which other nodes'
+	// conditional writes wait.
+	takeTurn  bool
 	conflicts int
 	flat      bool // flat is true if the batch must not convert flat values to pages.
 

@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Interfaces holds one store as each of the optional interfaces. A field is nil if the store lacks that interface.
+// Interfaces has one field per optional interface, each of which refers to the same store. A field is nil if the store
+// does not implement that interface.
 type Interfaces struct {
 	// These interfaces add operations.
 	Records   store.Records
@@ -25,7 +26,8 @@ type Interfaces struct {
 	NonBlocking store.NonBlocking
 	Async       store.AsyncStore
 	Sequencer   store.Sequencer
-	Batcher     store.Batcher // Batcher is also nil if Async is not, because asynchronous requests are not batched.
+	// Batcher is nil if Async is set, because asynchronous requests are not batched.
+	Batcher store.Batcher
 
 	// These interfaces describe the store and its cluster.
 	Counter  store.Counter

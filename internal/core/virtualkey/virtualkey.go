@@ -38,7 +38,7 @@ const (
 )
 
 // MissingPage is the key of a page in database 0 that does not exist. A client reads it to find out whether a store
-// accepts wide requests.
+// supports pages and the other features of store.Wide.
 const MissingPage = "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"
 
 // Is reports whether key names a virtual record.

@@ -35,7 +35,8 @@ func (a *app) track(e *endpoint) {
 	a.cast = e.connect("SELECT "+a.db, "HELLO 3", "CLIENT TRACKING ON BCAST PREFIX k"+a.db)
 }
 
-// wantUndisturbed checks that nothing has arrived on the app's connections, and that they work. It uses them up.
+// wantUndisturbed checks that nothing has arrived on the app's connections, and that they work. The connections cannot
+// be used afterwards.
 func (a *app) wantUndisturbed() {
 	a.t.Helper()
 	for _, c := range []redisConn{a.worker, a.subscriber, a.cache, a.cast} {
@@ -144,7 +145,8 @@ func TestFirstRulesDisturbNoPermittedClient(t *testing.T) {
 	})
 }
 
-// TestCoveredSubscriptionLosesAccess has a subscription whose filter at the hub is covered by a permitted pattern.
+// TestCoveredSubscriptionLosesAccess checks a subscription that loses its access while another client's permitted
+// pattern matches the same channel, so that the server's request for events does not change.
 func TestCoveredSubscriptionLosesAccess(t *testing.T) {
 	eachRoute(t, func(t *testing.T, via route) {
 		s := newRuledSite(t, 1)

@@ -23,7 +23,7 @@ func examples(text string) []string {
 	return strings.FieldsFunc(strings.ReplaceAll(text, "\n", ";"), func(r rune) bool { return r == ';' })
 }
 
-// These lists hold the decision for each Redis command, in the form of an example.
+// These lists say which access each Redis command needs, with one example per command.
 var (
 	// readCommands need read access to the selected database.
 	readCommands = examples(`GET s; GETRANGE s 0 1; LCS s e; MGET s e; STRLEN s; SUBSTR s 0 1; BITCOUNT s
@@ -116,7 +116,7 @@ func TestEveryRedisCommandHasADecision(t *testing.T) {
 	})
 }
 
-// A form is a way to send a command.
+// A form is a way to send a command, such as directly, in a transaction or from a script.
 type form int
 
 const (
@@ -130,7 +130,7 @@ var forms = []form{plain, inMulti, inScript, inCatchingScript}
 
 func (f form) String() string { return [...]string{"plain", "in MULTI", "in a script", "in pcall"}[f] }
 
-// A walker sends the examples.
+// A walker sends each example command in each form.
 type walker struct {
 	redisConn
 	dump string // the payload for RESTORE
@@ -244,7 +244,8 @@ func TestReadOnlyRightsRefuseEveryRedisWrite(t *testing.T) {
 	})
 }
 
-// TestRedisCommandsWorkOnOwnDatabase compares the replies to a restricted client with those to an unrestricted client.
+// TestRedisCommandsWorkOnOwnDatabase checks that a restricted client gets the same replies in its own database as an
+// unrestricted client.
 func TestRedisCommandsWorkOnOwnDatabase(t *testing.T) {
 	testutil.Large(t)
 	eachRoute(t, func(t *testing.T, via route) {
@@ -444,7 +445,8 @@ func TestLargeDataInOwnDatabase(t *testing.T) {
 	})
 }
 
-// TestContentionInOwnDatabase makes transactions take turns and reservations.
+// TestContentionInOwnDatabase checks that a restricted client may use the leases and reservations with which
+// transactions get access to contended records.
 func TestContentionInOwnDatabase(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newRuledSite(t, 1)

@@ -81,7 +81,7 @@ func (s *site) context() context.Context {
 	return ctx
 }
 
-// change edits the rules, and lets the second pass within which the change must take effect.
+// change edits the access rules, and then waits for one second, the time within which a change must take effect.
 func (s *site) change(edit func(*access.Policy)) {
 	s.t.Helper()
 	_, err := s.Leader().AccessGuard().Change(s.context(), func(p *access.Policy) error {
@@ -180,7 +180,7 @@ func (s *site) proxied(name string, nodes ...*testcluster.Node) *endpoint {
 	return e
 }
 
-// A route is (*site).direct or (*site).proxied.
+// A route is the way in which a client reaches the cluster: (*site).direct or (*site).proxied.
 type route func(s *site, name string, nodes ...*testcluster.Node) *endpoint
 
 // eachRoute runs test twice in a bubble: for clients of a node, and for clients of a proxy.

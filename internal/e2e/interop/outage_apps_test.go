@@ -22,7 +22,8 @@ type appServer struct {
 	allWait       bool // whether the server runs with -redis-wait
 }
 
-// An appRun is a running application of TestOutages, and the fate of the numbers that it was given.
+// An appRun is a running application of TestOutages. It records which of the numbered jobs or messages the application
+// has sent and received.
 type appRun struct {
 	app     outageApp
 	server  appServer
@@ -149,9 +150,9 @@ func (r *appRun) awaitIdle() {
 	}
 }
 
-// check waits until the application works again after the named event, and records what became of the numbers that
-// were sent since the last check. If the application has had to connect, its sender may have failed meanwhile. If
-// gap is true, the server may have lost messages, and have told the subscriber by disconnecting it.
+// check waits until the application works again after the named event, and records which of the numbers since the last
+// check were sent and received. connects is true if the application has had to connect again, which may have made its
+// sender fail. gap is true if the server may have lost messages, and has told the subscriber by disconnecting it.
 func (r *appRun) check(t *testing.T, event string, connects, gap bool) {
 	sent, gap := r.next, gap && !r.app.queue
 	result, good := "-", true

@@ -590,8 +590,8 @@ func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (versio
 	return versionOf(x.seq)
 }
 
-// drop removes item r from s and, with the next flush, from the state file. If r is a root, its tree goes too. The
-// removal causes an event of the given kind, with the keyspace notifications in codes.
+// drop removes item r from s and, with the next flush, from the state file. If r is a large collection, its pages are
+// removed too. The removal causes an event of the given kind, with the keyspace notifications in codes.
 func (m *Machine) drop(s *space, r ref, kind wire.Kinds, codes ...notify.Code) {
 	m.idBuffer = s.index.appendID(m.idBuffer[:0], r)
 	m.emit(kind, s.at, m.idBuffer, codes...)

@@ -36,7 +36,8 @@ func pagesOf(in Space) Space { return in + wire.Databases }
 type forest struct {
 	trees map[uint32]*tree
 	pages *space // nil until the first page is stored
-	// staging holds the staged trees, with the number of their temporary roots; see staging.go.
+	// staging maps the number of each staged tree (a temporary copy; see staging.go) to the number of temporary records
+	// that own it.
 	staging map[uint32]int
 }
 
@@ -223,7 +224,8 @@ func (n *demand) noteTrees(p *entry.Part, s *space, old ref) {
 	}
 }
 
-// addOwner counts a root with the given key. The parameter by is 1 if the tree gains the root, or -1 if it loses it.
+// addOwner records that the record with the given key has become a root of the tree (by is 1), or is no longer one (by
+// is -1).
 func (c *treeChange) addOwner(key []byte, by int) {
 	c.owners += by
 	if internalkey.IsStaging(key) {
@@ -248,7 +250,8 @@ func (m *Machine) settleTrees(n *demand) (ok bool) {
 			added, freed = 0, int(t.bytes)
 		}
 		wasStaged, isStaged := staging > 0 && m.c.exemptsStaging(), staging+change.staging > 0 && m.c.exemptsStaging()
-		if wasStaged != isStaged { // The whole tree moves from one limit to the other.
+		if wasStaged != isStaged {
+			// The size of the whole tree moves between the limit for staged trees and the store's own limit.
 			added, freed = int(t.bytes)+added-freed, int(t.bytes)
 		}
 		if isStaged {

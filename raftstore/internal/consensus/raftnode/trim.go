@@ -31,7 +31,8 @@ const (
 	// logEntries is how many new log entries trigger a snapshot, however small they are. It also limits how many old
 	// entries need to be kept after a snapshot.
 	logEntries = 1 << 16
-	// marksPerSnapshot is how many log positions are noted between two snapshots, as places to which a trim can cut.
+	// marksPerSnapshot is how many positions of the log are recorded between two snapshots. The log can be trimmed only
+	// up to such a position.
 	marksPerSnapshot = 8
 	// lightTrimPeriods is after how many periods of Timing.Trim the distance between two such positions is enough to
 	// trigger a snapshot.
@@ -179,8 +180,8 @@ type mark struct {
 	grown int64
 }
 
-// isBehind reports whether the log has grown by the given number of bytes or of entries since m. The parameter last is
-// the log's last index, and grown is the total number of bytes ever written to the log.
+// isBehind reports whether the log has grown by at least the given number of bytes, or of entries, since the position
+// m. The parameter last is the log's last index, and grown is the total number of bytes ever written to the log.
 func (m mark) isBehind(last uint64, grown, bytes int64, entries uint64) bool {
 	return last > m.index && (grown-m.grown >= bytes || last-m.index >= entries)
 }
@@ -188,8 +189,8 @@ func (m mark) isBehind(last uint64, grown, bytes int64, entries uint64) bool {
 // newTail returns the tail of a log whose most recent snapshot has the index newest.
 func newTail(newest uint64) *tail { return &tail{[]mark{{index: newest}}, mark{index: newest}} }
 
-// mark notes the log's position if it is far enough from the previous one. step is the number of bytes between two
-// snapshots.
+// mark records the log's current position if the log has grown enough since the previous mark. last and grown are as
+// for isBehind. step is the number of bytes between two snapshots.
 func (t *tail) mark(last uint64, grown, step int64) {
 	if t.marks[len(t.marks)-1].isBehind(last, grown, step/marksPerSnapshot, logEntries/marksPerSnapshot) {
 		t.marks = append(t.marks, mark{last, grown})
@@ -237,8 +238,8 @@ func (t *tail) cut(last uint64, grown, bytes int64) uint64 {
 	return 0
 }
 
-// noteSnapshot records that a snapshot was taken at the position last and grown, and that the entries up to the index
-// deleted are gone.
+// noteSnapshot records that a snapshot was taken when the log had the last index last and the total size grown. The
+// entries up to the index deleted are gone.
 func (t *tail) noteSnapshot(last uint64, grown int64, deleted uint64) {
 	t.snapshot = mark{last, grown}
 	for len(t.marks) > 1 && t.marks[1].index <= deleted {
