@@ -24,7 +24,7 @@ func limitCommand() *command {
 database is never evicted: writes that would exceed its limit fail with OOM. Together, the kept
 databases may use 80% of the cluster's limits. Flags that you omit keep their values.
 
-  limit list                      show the limits, usage and evictions of each database
+  limit list                      show each database's limits and usage
   limit 1 -max-bytes 2GiB         limit a cache
   limit 2 -max-keys 100000 -keep  limit a job queue, and never evict it
   limit remove 2                  delete the limits, and allow eviction again`,
