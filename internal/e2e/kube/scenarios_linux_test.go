@@ -198,6 +198,8 @@ func (c *cluster) clientTLS(dir string) *tls.Config {
 
 // manifest updates the StatefulSet of version 0.4.0 with the generated manifest, and scales it without Helm.
 func manifest(c *cluster) {
+	// The old manifest asks for a service account token, which the test's kubelet refuses to mount.
+	testutil.OK(c.t, c.call("PATCH", "serviceaccounts/default", fields{"automountServiceAccountToken": false}, nil))
 	c.run(`mv kubernetes.yaml new.yaml; cp "$SOURCE"/internal/e2e/kube/testdata/kubernetes-0.4.0.yaml kubernetes.yaml`)
 	c.follow(c.guide("deploy.md", "kubectl apply -f kubernetes.yaml"))
 	c.settle(3)
