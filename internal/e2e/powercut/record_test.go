@@ -203,11 +203,12 @@ func (r *recorder) replace() {
 	r.setGroup()
 }
 
-// addRing rotates the seal key, and waits until the cluster has encrypted all records again with the new key ring.
+// addRing rotates the seal key, and waits until the cluster has encrypted all records again with the new key ring. It
+// copies the key file as a careful operator would: atomically and durably.
 func (r *recorder) addRing() {
 	r.whileWriting(func() {
-		r.sh("cd /data; dc_admin seal-key n1.key -add; dc_admin seal-key n2.key -merge n1.key; " +
-			"dc_admin seal-key n3.key -merge n1.key; kill -HUP $(cat /tmp/*.pid)")
+		r.sh("cd /data; dc_admin seal-key n1.key -add; " +
+			"for n in n2 n3; do cp -p n1.key copy; sync; mv copy $n.key; done; sync; kill -HUP $(cat /tmp/*.pid)")
 		r.awaitStatus("the new key ring", nodes, olderRingsCanGo)
 	})
 }
