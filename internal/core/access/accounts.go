@@ -74,7 +74,7 @@ func (c *Client) update(change func()) {
 }
 
 // OnBlock sets the function that closes the client's connection if its name is blocked.
-func (c *Client) OnBlock(disconnect func()) { c.update(func() { c.disconnect = disconnect }) }
+func (c *Client) OnBlock(disconnect func()) { c.update(func() { c.disconnect = &disconnect }) }
 
 // SetVersion records that the client is a proxy with the given version.
 func (c *Client) SetVersion(version string) { c.update(func() { c.version = version }) }
@@ -108,7 +108,7 @@ func (g *Guard) sweep() (again bool) {
 	g.accountsMu.Unlock()
 	for _, c := range blocked {
 		if still, _ := c.Blocked(); still { // The leader may know that the block has been lifted.
-			c.disconnect()
+			(*c.disconnect)()
 		}
 	}
 	return again

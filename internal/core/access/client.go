@@ -25,7 +25,7 @@ type Client struct {
 	// Guard.accountsMu guards these fields.
 	opened     time.Time
 	version    string
-	disconnect func()
+	disconnect *func() // a pointer, because the released API has a comparable Client
 }
 
 // NameListener gives a name to the clients that reach listener, a net.Listener or a UDP socket, without a certificate.

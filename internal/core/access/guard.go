@@ -285,6 +285,12 @@ func (c *Client) Blocked() (bool, error) {
 	return true, nil
 }
 
+// Blocks is [Client.Blocked] for a name that has no connection. Programs can reach it through
+// raftstore.Store.AccessGuard, so it is part of the released API.
+func (g *Guard) Blocks(name string) (bool, error) {
+	return (&Client{guard: g, identity: identity{name: name}, account: new(account)}).Blocked()
+}
+
 // Change atomically changes the cluster's policy, and returns the result. It calls edit with a copy of the current
 // policy. If a concurrent change interferes, it calls edit again.
 func (g *Guard) Change(ctx context.Context, edit func(*Policy) error) (*Policy, error) {
