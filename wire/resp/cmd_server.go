@@ -65,8 +65,11 @@ func (c *call) refreshEvictionPolicy() error {
 // of the last call of refreshEvictionPolicy. The store evicts by TTL, but volatile-ttl would promise that keys without
 // a TTL are safe. Of the policies that may evict any key, allkeys-random promises the least about the order.
 func (s *Server) evictionPolicy(db uint8) string {
-	if s.noEviction.Load()&(1<<db) != 0 {
+	switch {
+	case s.noEviction.Load()&(1<<db) != 0:
 		return "noeviction"
+	case s.cfg.ReportVolatileTTL:
+		return "volatile-ttl"
 	}
 	return "allkeys-random"
 }
