@@ -42,7 +42,7 @@ func TestFailureCleansUp(t *testing.T) {
 		l.scope(func() { l.cleanup(func() { steps = append(steps, 1) }) })
 		l.cleanup(func() { steps = append(steps, 2) })
 		l.check(broken)
-		t.Error("the benchmark went on")
+		t.Error("the benchmark continued")
 	})
 	if err != broken || !slices.Equal(steps, []int{1, 2, 3}) {
 		t.Errorf("got %v after the cleanups %v", err, steps)

@@ -10,10 +10,10 @@ import (
 
 // This file corrects the times in a late commit, which is a commit that was resent through an outage and confirmed only
 // after its timeout. The store may have applied it at any moment in between. So a TTL may have run down before the
-// client hears of it, and a TTL that stands for an absolute deadline may have started too late. Before the commit's
+// client gets the reply, and a TTL that stands for an absolute deadline may have started too late. Before the commit's
 // transactions return, one more transaction repairs that:
 //
-//  1. A record that still has the commit's version gets its TTL anew, or its absolute deadline.
+//  1. A record that still has the commit's version gets its full TTL again, or its absolute deadline.
 //  2. If a TTL may have run out and its transaction has read the record, the outcome is reported as unknown. That is
 //     how a lock is taken or extended, and another client may hold the lock by now.
 //  3. The functions passed to Tx.IfLate correct the times that are part of a value.

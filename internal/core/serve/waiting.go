@@ -98,7 +98,7 @@ func (call *Call) MustYield() bool {
 	return call.hasOlder() || c.place.waiting.Load() && c.mayBeGone()
 }
 
-// KeepWaiting records that the store has not responded to the request, and reports whether the request may go on
+// KeepWaiting records that the store has not responded to the request, and reports whether the request may keep
 // waiting.
 func (call *Call) KeepWaiting() bool {
 	call.waitQueue().noteOutage()

@@ -272,7 +272,7 @@ func TestLimitsAreData(t *testing.T) {
 	})
 }
 
-// TestIdleClusterReachesALoweredLimit checks that eviction goes on without clients' writes.
+// TestIdleClusterReachesALoweredLimit checks that eviction continues without clients' writes.
 func TestIdleClusterReachesALoweredLimit(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newSite(t, 1)

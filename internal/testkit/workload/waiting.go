@@ -11,10 +11,10 @@ import (
 // All clients use the first endpoint, because the order of waiting commands holds per server, and because the checks
 // assume that no fault delays the connection between client and server.
 
-// patience returns a time after which an unanswered command is certainly waiting, and slack a bound for the delay
+// waitsAfter returns a time after which an unanswered command is certainly waiting, and slack a bound for the delay
 // between client and server.
-func (c *client) patience() time.Duration { return c.Timeout * 11 / 20 }
-func (c *client) slack() time.Duration    { return c.Timeout / 20 }
+func (c *client) waitsAfter() time.Duration { return c.Timeout * 11 / 20 }
+func (c *client) slack() time.Duration      { return c.Timeout / 20 }
 
 // waitingRound runs the three checks concurrently, so that one outage hits them all.
 func waitingRound(c *client) bool {
@@ -65,7 +65,7 @@ func checkGiveUp(c *client) bool {
 	if !ok {
 		return false
 	}
-	s.timeout = c.patience()
+	s.timeout = c.waitsAfter()
 	var sent time.Time
 	for end := time.Now().Add(c.Timeout); ok && time.Now().Before(end); c.pause() {
 		sent = time.Now()
@@ -77,13 +77,13 @@ func checkGiveUp(c *client) bool {
 	}
 	s.Close()
 	closed := time.Now()
-	if ok || sent.IsZero() || closed.Sub(sent) < c.patience() {
+	if ok || sent.IsZero() || closed.Sub(sent) < c.waitsAfter() {
 		return false
 	}
 	if _, ok = c.finalRead(command{"EXISTS", c.key}); !ok { // This waits for the end of the outage.
 		return false
 	}
-	time.Sleep(c.patience())
+	time.Sleep(c.waitsAfter())
 	last, ok := c.finalRead(command{"XREVRANGE", c.key, "+", "-", "COUNT", 1})
 	if ok && len(last.items) > 0 {
 		if late := parseEntryID(last.items[0].items[0].text).time().Sub(closed); late > c.slack() {
@@ -121,7 +121,7 @@ func checkOrder(c *client) bool {
 				continue
 			}
 			checked = true
-			if later.id.before(earlier.id) && later.id.time().Sub(earlier.sent) > c.patience() {
+			if later.id.before(earlier.id) && later.id.time().Sub(earlier.sent) > c.waitsAfter() {
 				c.Fail(Overtaken, "%s: XADD overtook one that was sent %v before it", c.key,
 					later.sent.Sub(earlier.sent))
 				return true
