@@ -131,7 +131,7 @@ func TestDeposedDuringRound(t *testing.T) {
 	var now uint64
 	var n *Replica
 	other := func(context.Context) (uint64, error) {
-		n.Serving.Store(0)
+		n.Serving.Store(now + 1) // n still leads in Raft, so it would replace a lower term and serve again.
 		return now, nil
 	}
 	_, n = startLeaderWithVoters(t, other, other)

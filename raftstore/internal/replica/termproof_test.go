@@ -33,9 +33,9 @@ func TestProvenIndex(t *testing.T) {
 			t.Errorf("%s: got %+v, %v, want ok = %v", name, index, ok, c.want)
 		}
 	}
-	n.Serving.Store(0)
+	n.Serving.Store(term + 1) // n still leads in Raft, so it would replace a lower term and serve again.
 	if _, ok := n.ProvenIndex(good); ok {
-		t.Error("got a read index from a leader that is not serving yet")
+		t.Error("got a read index from a leader that is not serving in its term")
 	}
 	n.Serving.Store(term - 1)
 	if _, ok := n.ProvenIndex(TermProof{term - 1, other}); ok {
