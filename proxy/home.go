@@ -180,7 +180,7 @@ func (h home) leaveSilentHome(c census, now time.Time, t homeTiming) decision {
 	}
 	best := c.best()
 	homeIsGone := c.atHome == 0 || h.group == independent
-	// Give an emptied member time to hear from its cluster, before taking it for the cluster's replacement.
+	// A standalone server may be an emptied member that is about to rejoin, so do not follow it at once.
 	mayBeEmptied := best.group == independent && now.Sub(best.since) < t.followAfter
 	if c.isMajority(best.servers) && homeIsGone && !mayBeEmptied {
 		return h.moveTo(best.group, now, "it has replaced the previous cluster")

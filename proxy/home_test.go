@@ -21,7 +21,7 @@ func TestChooseHome(t *testing.T) {
 		return t
 	}
 	emptied := func(n int, seconds time.Duration) tally { return tally{servers: n, since: ago(seconds)} }
-	// at returns a home that was chosen, and last heard from, the given number of seconds ago.
+	// at returns a home that was chosen, and last responded, the given number of seconds ago.
 	at := func(group clusterid.ID, seconds time.Duration) home {
 		return home{group: group, used: group, chosen: true, chosenAt: ago(seconds), heardAt: ago(seconds)}
 	}

@@ -114,7 +114,7 @@ func (c lateLeaderConn) Write(b []byte) (int, error) {
 }
 
 // TestTransferReturnsWithTheNewLeaderKnown checks that Transfer without a target does not return while the follower on
-// which it is called has forgotten the old leader, but has not heard from the new one.
+// which it is called knows no leader, between the old leader and the new one.
 func TestTransferReturnsWithTheNewLeaderKnown(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		var late atomic.Value

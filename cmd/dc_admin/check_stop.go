@@ -30,7 +30,7 @@ const stopPollInterval = 500 * time.Millisecond
 // quorumLossDelay keeps a brief stall of a voter from counting as a lost quorum. It is a variable for tests.
 var quorumLossDelay = 5 * time.Second
 
-// A stopVerdict says whether a node can stop at one moment.
+// A stopVerdict is the result of one check of whether a node can stop.
 type stopVerdict struct {
 	obstacle   string // obstacle is why the node must keep running, or "" if it can stop.
 	quorumLost bool   // quorumLost is set if the node is not serving and fewer voters than a quorum respond.
