@@ -34,7 +34,7 @@ func TestHangupAtTheStart(t *testing.T) {
 	})
 	const again = "reloaded the server list"
 	testutil.Eventually(t, "the configuration is reloaded", func() bool {
-		return len(p.Logged[again]) > 0 || len(p.Ended) > 0 || strings.Contains(p.Log.String(), again)
+		return len(p.Ended) > 0 || strings.Contains(p.Log.String(), again)
 	})
 	if len(p.Ended) > 0 {
 		t.Error("dc_client exited after SIGHUP")

@@ -178,6 +178,6 @@ func TestHangupWhileTheStoreOpens(t *testing.T) {
 	// Only a reload triggered by SIGHUP logs this message, so it proves that the signal was handled.
 	const missed = "cannot reload certificates; keeping the current certificates"
 	testutil.Eventually(t, "the certificate is read again", func() bool {
-		return len(p.Logged[missed]) > 0 || strings.Contains(p.Log.String(), missed)
+		return strings.Contains(p.Log.String(), missed)
 	})
 }

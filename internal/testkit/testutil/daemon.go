@@ -17,7 +17,7 @@ type Daemon struct {
 	Cancel context.CancelFunc  // asks the daemon to stop, like SIGTERM
 	Ended  chan error          // receives the result of the run function, and is then closed
 	Out    Buffer              // standard output
-	Log    Buffer              // Log collects what the daemon logs after it has started.
+	Log    Buffer              // Log collects everything that the daemon logs.
 	Logged map[string][]string // Logged maps each startup log message to the addresses that were logged with it.
 }
 
@@ -39,7 +39,7 @@ func Start(t testing.TB, run func(ctx context.Context, stdout, stderr io.Writer)
 		for range d.Ended { // wait until the daemon has exited
 		}
 	})
-	log := bufio.NewScanner(r)
+	log := bufio.NewScanner(io.TeeReader(r, &d.Log))
 	for log.Scan() {
 		var line struct{ Msg, Address string }
 		if err := json.Unmarshal(log.Bytes(), &line); err != nil {
