@@ -90,7 +90,9 @@ func (n *Node) trim(newest uint64) {
 		case asked.upTo > 0:
 			behind = min(asked.upTo, last)
 		case asked.done != nil, spare:
-			behind = n.logs.IndexKeepingBytes(last, keep)
+			// Read only the entries between two marks. The log that is kept can be large, and is rarely in memory.
+			from := log.oldestWithin(last, grown, keep)
+			behind = n.logs.IndexKeepingBytes(from.index, keep-(grown-from.grown))
 		}
 		err := n.Snapshot(last - behind)
 		if spared = -1; less > 0 {
@@ -131,9 +133,8 @@ func (n *Node) TrimTo(ctx context.Context, index uint64) error {
 // ErrNotTrimmed is returned by TrimTo when some entries could not be deleted yet. A later retry may succeed.
 var ErrNotTrimmed = errors.New("some old Raft log entries could not be deleted yet")
 
-// TrimNow takes a snapshot and truncates the log immediately. Unlike the periodic trim, which estimates, it reads the
-// log to determine exactly how many entries to keep. It returns when ctx is done, even if Raft is blocked on a hung
-// disk.
+// TrimNow takes a snapshot and truncates the log immediately. Unlike the periodic trim, which stops at a mark, it
+// determines exactly how many entries to keep. It returns when ctx is done, even if Raft is blocked on a hung disk.
 func (n *Node) TrimNow(ctx context.Context) error { return n.askTrim(ctx, 0) }
 
 func (n *Node) askTrim(ctx context.Context, upTo uint64) error {
@@ -236,6 +237,17 @@ func (t *tail) cut(last uint64, grown, bytes int64) uint64 {
 		}
 	}
 	return 0
+}
+
+// oldestWithin returns the oldest position in t that is followed by fewer than the given number of bytes. It returns
+// the end of the log if there is none.
+func (t *tail) oldestWithin(last uint64, grown, bytes int64) mark {
+	for _, m := range t.marks {
+		if m.index <= last && grown-m.grown < bytes {
+			return m
+		}
+	}
+	return mark{last, grown}
 }
 
 // noteSnapshot records that a snapshot was taken when the log had the last index last and the total size grown. The

@@ -1,7 +1,13 @@
 package raftnode
 
 import (
+	"sync/atomic"
 	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
 // TestTail checks that, as the log grows, tail.cut retains at least the requested number of bytes and not much more.
@@ -49,5 +55,54 @@ func TestTailOfSmallEntries(t *testing.T) {
 	}
 	if taken != 4 {
 		t.Errorf("%d snapshots were due", taken)
+	}
+}
+
+// countedReads is a log store that counts the entries that are read from it.
+type countedReads struct {
+	raftlog.Files
+	reads *atomic.Int64
+}
+
+func (c countedReads) GetLog(index uint64, e *raft.Log) error {
+	c.reads.Add(1)
+	return c.Files.GetLog(index, e)
+}
+
+// TestTrimNowReadsLittle checks that TrimNow keeps exactly LogBytes of the log, without reading all that it keeps.
+func TestTrimNowReadsLittle(t *testing.T) {
+	const entryBytes, kept, perMark = 2 << 10, 512, 512 / marksPerSnapshot
+	var reads atomic.Int64
+	m := &machine{entered: make(chan struct{}, 3*kept), let: make(chan struct{})}
+	close(m.let)
+	o := options(t, m, raftlog.Options{OpenFiles: func(path string, opts raftlog.Options) (raftlog.Files, error) {
+		f, err := raftlog.OpenFiles(path, opts)
+		return countedReads{f, &reads}, err
+	}})
+	o.LogBytes = kept * entryBytes
+	n, err := Start(o)
+	testutil.OK(t, err)
+	defer n.Close()
+	testutil.OK(t, n.Bootstrap([]Member{{ID: n.ID(), Address: "local"}}))
+	n.StartElection(t.Context())
+	<-n.Leads()
+	for range 2 * kept / perMark {
+		for range perMark + 1 {
+			_, err := n.Propose(make([]byte, entryBytes))()
+			testutil.OK(t, err)
+		}
+		reads.Store(0)
+		testutil.OK(t, n.TrimNow(t.Context()))
+	}
+	// A periodic trim may have run too, but it reads nothing.
+	if got := reads.Load(); got > 2*perMark {
+		t.Errorf("the last trim read %d entries, want at most %d", got, 2*perMark)
+	}
+	first, err := o.Log.FirstIndex()
+	testutil.OK(t, err)
+	last, err := o.Log.LastIndex()
+	testutil.OK(t, err)
+	if got := last - first + 1; got != kept {
+		t.Errorf("the log has %d entries, want %d", got, kept)
 	}
 }
