@@ -1,9 +1,13 @@
 package daemon
 
 import (
+	"context"
 	"math"
+	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"testing"
+	"testing/synctest"
 )
 
 // TestBuffers checks that the buffer limit is one eighth of the memory limit, capped at 256 MiB, and is 256 MiB if
@@ -39,5 +43,33 @@ func TestMemoryLimit(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "1GiB")
 	if got := new(Options).limitMemory(); got != 0 {
 		t.Errorf("GOMEMLIMIT, which the runtime reads itself, was overridden by %d", got)
+	}
+}
+
+// TestBallast checks by how much the ballast raises the live heap, from which the collector computes its next goal.
+func TestBallast(t *testing.T) {
+	liveMiB := func() float64 {
+		runtime.GC()
+		sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+		metrics.Read(sample)
+		return float64(sample[0].Value.Uint64()) / (1 << 20)
+	}
+	for _, c := range []struct {
+		gogc    string
+		memory  int64
+		wantMiB float64
+	}{{"", 0, 8}, {"", 1 << 30, 8}, {"", minMemory, 2}, {"100", 0, 0}} {
+		t.Setenv("GOGC", c.gogc)
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			go (&Process{Memory: c.memory}).HoldBallast(ctx)
+			synctest.Wait()
+			held := liveMiB()
+			cancel()
+			synctest.Wait()
+			if got := math.Round(held - liveMiB()); got != c.wantMiB {
+				t.Errorf("%+v: the ballast has %v MiB", c, got)
+			}
+		})
 	}
 }
