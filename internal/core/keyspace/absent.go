@@ -14,7 +14,8 @@ import (
 // same shape were absent, and after many absences it guesses that the next key is absent too.
 //
 // A guess is a tentative read, and is safe for the same reasons (tentative.go). After a wrong guess, the batch is
-// retried with real reads, which reset the count. With guesses, BullMQ runs 1.2 times as many jobs per second.
+// retried with real reads, which reset the count. With guesses, a BullMQ job takes 0.83 of the CPU time at the
+// leader, and 0.87 at the proxies.
 
 // absencesBeforeGuess is how many keys of one shape must be absent in a row before the engine guesses. It limits the
 // share of the commits that wrong guesses can waste.
