@@ -13,7 +13,7 @@ func (r *report) steadyBlocks() []block {
 			r.options.duration, r.options.size, r.options.sessions))}
 	speed := block{title: "Rate and latency",
 		lines: []string{fmt.Sprintf("values are the median (minimum–maximum) of the periods of %v", window)},
-		table: [][]string{{"", "ops/s", "p99 ms", "slowest ÷ median", "slowest ends at"}}}
+		table: [][]string{{"", "ops/s", "p99 ms", "slowest ÷ median", "slowest ends at", "last ÷ first fifth"}}}
 	files := block{title: "Files of the largest node",
 		lines: []string{"values are the peak in MiB, and in parentheses the peak divided by the live data"},
 		table: [][]string{{"", "live data", "state file", "Raft log", "all files", "all files at the end"}}}
@@ -45,8 +45,11 @@ func (run *steadyRun) values(figure func(point) float64) (list []float64) {
 func (run *steadyRun) speedRow() []string {
 	rates := newSpread(run.rates())
 	slowest := slices.Index(run.rates(), rates.minimum)
+	fifth := (len(run.points) + 4) / 5
+	first, last := newSpread(run.rates()[:fifth]), newSpread(run.rates()[len(run.points)-fifth:])
 	return []string{run.entrant.name, formatSpread(0, rates), formatSpread(3, newSpread(run.p99s())),
-		formatNumber(2, rates.minimum/rates.median), fmt.Sprintf("%.0f s", float64(slowest+1)*window.Seconds())}
+		formatNumber(2, rates.minimum/rates.median), fmt.Sprintf("%.0f s", float64(slowest+1)*window.Seconds()),
+		formatNumber(2, last.median/first.median)}
 }
 
 func (run *steadyRun) filesRow() []string {
