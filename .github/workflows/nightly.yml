@@ -52,13 +52,13 @@ jobs:
       - run: .ci/install
       - if: matrix.apt
         run: apt-get update && DEBIAN_FRONTEND=noninteractive apt-get -y --no-install-recommends install ${{ matrix.apt }}
-      - if: matrix.name == 'kube-check'
+      - if: matrix.name == 'kube-check' || matrix.name == 'dist-check' # both need Helm
         uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-root-path: /opt/micromamba
           environment-name: kube
           create-args: -c conda-forge etcd kubernetes-server kubernetes-client kubernetes-helm
-      - if: matrix.name == 'kube-check'
+      - if: matrix.name == 'kube-check' || matrix.name == 'dist-check' # both need Helm
         run: echo /opt/micromamba/envs/kube/bin >>"$GITHUB_PATH"
       - run: ${{ matrix.run }}
       - if: failure() && matrix.name == 'stress'

@@ -114,7 +114,7 @@ func TestDefaultVersion(t *testing.T) {
 	if os.Getenv(enableEnv) == "" {
 		t.Skip("this test builds all programs: run \"make dist-check\"")
 	}
-	needs(t, "dpkg-deb")
+	testutil.Needs(t, "dpkg-deb")
 	dir := build(t, "", runtime.GOARCH)
 	number := config.Release() // A test binary records no commit.
 	globOne(t, dir, "distcache-"+number+"*-linux-"+runtime.GOARCH+".tar.gz")

@@ -20,7 +20,7 @@ func helm(t *testing.T, args string) (string, error) {
 	if os.Getenv(enableEnv) == "" {
 		t.Skip("this test needs Helm: run \"make dist-check\"")
 	}
-	needs(t, "helm")
+	testutil.Needs(t, "helm")
 	cmd, stderr := exec.Command("helm", strings.Fields(args)...), new(bytes.Buffer)
 	cmd.Dir, cmd.Stderr = testutil.SourcePath("docs/deploy"), stderr
 	out, err := cmd.Output()

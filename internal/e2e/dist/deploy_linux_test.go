@@ -51,11 +51,11 @@ func newDeployment(t *testing.T) *deployment {
 	if os.Getenv(enableEnv) == "" {
 		t.Skip("this test builds all programs: run \"make dist-check\"")
 	}
-	needs(t, "unshare", "nsenter", "setpriv", "ip")
+	testutil.Needs(t, "unshare", "nsenter", "setpriv", "ip")
 	if os.Geteuid() != 0 {
-		t.Skip("creating networks requires root")
+		testutil.Missing(t, "creating networks requires root")
 	}
-	newMachine(t) // skips the test if namespaces are unavailable
+	newMachine(t) // ends the test if namespaces are unavailable
 	f := &deployment{t: t, tools: t.TempDir(), certs: filepath.Join(t.TempDir(), "ca")}
 	cmd := exec.Command("go", "build", "-trimpath", "-o", f.tools, testutil.SourcePath("cmd/..."))
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")

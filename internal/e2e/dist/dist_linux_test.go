@@ -30,16 +30,6 @@ func build(t *testing.T, version string, archs ...string) string {
 	return dir
 }
 
-// needs skips the test unless all the programs are installed.
-func needs(t *testing.T, programs ...string) {
-	t.Helper()
-	for _, p := range programs {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("%s is not installed", p)
-		}
-	}
-}
-
 // enableEnv is the environment variable that enables the slow tests. "make dist-check" sets it.
 const enableEnv = "DISTCACHE_DIST"
 
@@ -48,9 +38,9 @@ func TestPackage(t *testing.T) {
 	if os.Getenv(enableEnv) == "" {
 		t.Skip("this test builds all programs: run \"make dist-check\"")
 	}
-	needs(t, "dpkg", "dpkg-deb", "unshare", "nsenter", "setpriv")
+	testutil.Needs(t, "dpkg", "dpkg-deb", "unshare", "nsenter", "setpriv")
 	if os.Geteuid() != 0 {
-		t.Skip("installing packages requires root")
+		testutil.Missing(t, "installing packages requires root")
 	}
 	m := newMachine(t)
 	m.copyIn(globOne(t, build(t, "1.2.3-rc1", runtime.GOARCH), "*.deb"), "/tmp/first.deb")

@@ -35,7 +35,7 @@ mount --bind /dev "$1/root/dev"
 echo mounted
 read end || :`
 
-// newMachine creates a sandbox, or skips the test if the system does not allow that.
+// newMachine creates a sandbox, or calls [testutil.Missing] if the system does not allow that.
 func newMachine(t *testing.T) *machine {
 	t.Helper()
 	dir := t.TempDir()
@@ -52,7 +52,7 @@ func newMachine(t *testing.T) *machine {
 	out, err := cmd.StdoutPipe()
 	testutil.OK(t, err)
 	if err := cmd.Start(); err != nil {
-		t.Skip(err)
+		testutil.Missing(t, "cannot create a mount namespace: %v", err)
 	}
 	t.Cleanup(func() {
 		in.Close()
@@ -61,7 +61,7 @@ func newMachine(t *testing.T) *machine {
 	if said, err := io.ReadAll(io.LimitReader(out, int64(len("mounted")))); string(said) != "mounted" {
 		in.Close()
 		_ = cmd.Wait()
-		t.Skipf("cannot mount an overlay file system: %v, %s", err, &stderr)
+		testutil.Missing(t, "cannot mount an overlay file system: %v, %s", err, &stderr)
 	}
 	chroot, err := exec.LookPath("chroot")
 	testutil.OK(t, err)
