@@ -181,11 +181,12 @@ func (n *nameCollector) addRuntimeNames(source string) {
 	held := contents{}
 	testutil.OK(t, held.fill(ctx, c))
 
-	testutil.Eventually(t, "the status includes recent statistics", func() bool {
+	// A node omits its uptime during its first second, and its recent statistics until it has measured them.
+	testutil.Eventually(t, "the status includes the uptime and recent statistics", func() bool {
 		st, err := s.Status(ctx)
 		// The first release never reports recent statistics, so do not wait for them. It is the only release whose
 		// ReadsLevel is 0.
-		return err == nil && (st.Recent != nil || st.ReadsLevel == 0)
+		return err == nil && st.Uptime > 0 && (st.Recent != nil || st.ReadsLevel == 0)
 	})
 
 	node := filepath.Join(s.Dir, "admin.sock")
