@@ -22,6 +22,7 @@ import (
 const (
 	simClients     = 6
 	simIDs         = 6 // number of keys in use at a time
+	simKeyPrefix   = "session "
 	simCallsPerID  = 40
 	simCallTimeout = 150 * time.Millisecond // how long a client waits for a response
 	// simEarly is how long before its expiry time a session may disappear. The tolerance is needed because nodes read
@@ -146,7 +147,7 @@ func (h *clientHistory) doList(p *process, id int, o lincheck.Op, n int) {
 	}
 }
 
-func simKey(id int) []byte { return fmt.Appendf(nil, "session %d", id) }
+func simKey(id int) []byte { return fmt.Append([]byte(simKeyPrefix), id) }
 
 // do executes the call o on p and records it in the history. It reports whether the outcome is known.
 func (h *clientHistory) do(p *process, id int, o lincheck.Op, size int, timeout time.Duration) (answered bool) {

@@ -99,7 +99,7 @@ type backupValue struct {
 	left  time.Duration // remaining TTL at the time of the backup
 }
 
-// parseBackup parses the backup b and returns the contents of database 0 by key.
+// parseBackup parses the backup b and returns the values of the clients' keys; see simKey.
 func (p *process) parseBackup(b []byte) (map[string]backupValue, error) {
 	r, err := backup.NewReader(bytes.NewReader(b))
 	if err != nil {
@@ -113,7 +113,8 @@ func (p *process) parseBackup(b []byte) (map[string]backupValue, error) {
 		case err != nil:
 			return nil, err
 		}
-		if x.DB != 0 { // skip other databases, which separate workloads use
+		// Skip the keys of other workloads, and the records that hold the databases' limits.
+		if x.DB != 0 || !bytes.HasPrefix(x.ID, []byte(simKeyPrefix)) {
 			continue
 		}
 		data, err := p.unseal(&x)
