@@ -380,7 +380,7 @@ func (s *sim) settle(when string) bool {
 			if n.gone.Load() {
 				continue
 			}
-			ctx, cancel := context.WithTimeout(context.Background(), simCallTimeout)
+			ctx, cancel := context.WithTimeout(context.Background(), s.slowdown*simCallTimeout)
 			if err := n.probe(ctx); err != nil {
 				bad = fmt.Errorf("%s: %w", n.name, err)
 			}
