@@ -20,7 +20,9 @@ func helm(t *testing.T, args string) (string, error) {
 	if os.Getenv(enableEnv) == "" {
 		t.Skip("this test needs Helm: run \"make dist-check\"")
 	}
-	testutil.Needs(t, "helm")
+	if _, err := exec.LookPath("helm"); err != nil {
+		testutil.Missing(t, "helm is not installed; conda-forge has it as kubernetes-helm")
+	}
 	cmd, stderr := exec.Command("helm", strings.Fields(args)...), new(bytes.Buffer)
 	cmd.Dir, cmd.Stderr = testutil.SourcePath("docs/deploy"), stderr
 	out, err := cmd.Output()
