@@ -3,6 +3,7 @@ package access
 import (
 	"crypto/sha1"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -308,8 +309,9 @@ func TestRedisCommandsWithoutKeys(t *testing.T) {
 			}
 		}
 		refused := func(what, reply string) { expect(t, what, reply, noPerm) }
+		shopDB := regexp.MustCompile(`\bdb1\b`) // A random hexadecimal ID may contain "db1" too.
 		allowed := func(what, reply string) {
-			if strings.Contains(reply, "NOPERM") || strings.Contains(reply, secret) || strings.Contains(reply, "db1") ||
+			if strings.Contains(reply, "NOPERM") || strings.Contains(reply, secret) || shopDB.MatchString(reply) ||
 				reply == silence || reply == closed {
 				t.Errorf("%s: %.500q", what, reply)
 			}
