@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -28,21 +29,23 @@ func TestPage(t *testing.T) {
 	see := func(want ...string) {
 		t.Helper()
 		var page string
-		testutil.Eventually(t, "the page shows "+strings.Join(want, ", "), func() bool {
+		testutil.Until(t, func() error {
 			page = b.eval("document.documentElement.outerHTML")
 			for _, w := range want {
 				if !regexp.MustCompile(w).MatchString(page) {
-					return false
+					return fmt.Errorf("the page does not match %s. It says:\n%s", w, b.eval("document.body.innerText"))
 				}
 			}
-			return true
+			return nil
 		})
 		if strings.Contains(page, "undefined") || strings.Contains(page, "NaN") {
 			t.Errorf("the page contains undefined or NaN:\n%s", page)
 		}
 	}
+	// On a busy machine, the headline rightly has a mark and a number of warnings, such as "short of CPU".
+	const serving = `>(\* )?The cluster is serving with 3 of 3 nodes\.( There (is 1 warning|are \d+ warnings)\.)?<`
 	see("as seen by n1", `n\d is the leader, term \d+`, `>n1</th>`, `>n2</th>`, `>n3</th>`, `<polyline class="c0"`,
-		`<polyline class="c1"`, `<polyline class="c2"`, `>The cluster is serving with 3 of 3 nodes\.<`)
+		`<polyline class="c1"`, `<polyline class="c2"`, serving)
 	// layout is a JavaScript expression that returns the position of each header cell in the table of nodes.
 	const layout = `[...document.querySelectorAll("#nodes th")].map(th => {
 		const box = th.getBoundingClientRect();
