@@ -59,38 +59,53 @@ func (l heldLog) Propose([]byte, ...[]byte) func() ([]entry.Result, error) {
 // TestCallerReusesBuffersOfCanceledWrite checks that a write that outlives its caller ends the turn on its own record,
 // although the caller has put another request into the write's buffers.
 func TestCallerReusesBuffersOfCanceledWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		log := make(heldLog)
-		r := &Replica{ID: "n1/00000001"}
-		r.Batcher = batch.New(batch.Options{Raft: log, Limit: 1 << 10, InFlight: 1,
-			Timestamp: func() uint64 { return 1 }, Level: func() int { return 9 },
-			Observe: func(int, int, time.Duration, time.Duration) {}})
-		defer r.Batcher.Close()
-		write := func(key string) []entry.Op {
-			return []entry.Op{{Kind: entry.Store, ID: []byte(key), If: wire.Condition{If: wire.IfAbsent}}}
-		}
-		for _, key := range []string{"a", "b"} {
-			r.Turns.Take(t.Context(), r.ID, []state.Name{{In: state.Records, ID: []byte(key)}})
-		}
+	ifAbsent := wire.Condition{If: wire.IfAbsent}
+	for name, write := range map[string]func(key string) []entry.Op{
+		"key in ID": func(key string) []entry.Op {
+			return []entry.Op{{Kind: entry.Store, ID: []byte(key), If: ifAbsent}}
+		},
+		"key in Data": func(key string) []entry.Op {
+			var part entry.Part
+			part.Do, part.Key, part.If = wire.DoStore, []byte(key), ifAbsent
+			return []entry.Op{{Kind: entry.Change, Data: entry.AppendPart(nil, &part)}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { cancelWriteAndReuseBuffers(t, write) })
+		})
+	}
+}
 
-		ctx, cancel := context.WithCancel(t.Context())
-		go func() {
-			synctest.Wait()
-			cancel()
-		}()
-		ops := write("a")
-		if _, err := r.Write(ctx, ops); !errors.Is(err, context.Canceled) {
-			t.Errorf("got %v, want the write to wait until it is canceled", err)
-		}
-		copy(ops[0].ID, "b")
-		close(log)
+func cancelWriteAndReuseBuffers(t *testing.T, write func(key string) []entry.Op) {
+	log := make(heldLog)
+	r := &Replica{ID: "n1/00000001"}
+	r.Batcher = batch.New(batch.Options{Raft: log, Limit: 1 << 10, InFlight: 1,
+		Timestamp: func() uint64 { return 1 }, Level: func() int { return 9 },
+		Observe: func(int, int, time.Duration, time.Duration) {}})
+	defer r.Batcher.Close()
+	for _, key := range []string{"a", "b"} {
+		r.Turns.Take(t.Context(), r.ID, []state.Name{{In: state.Records, ID: []byte(key)}})
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
 		synctest.Wait()
+		cancel()
+	}()
+	ops := write("a")
+	if _, err := r.Write(ctx, ops); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want the write to wait until it is canceled", err)
+	}
+	next := write("b")[0]
+	copy(ops[0].ID, next.ID)
+	copy(ops[0].Data, next.Data)
+	close(log)
+	synctest.Wait()
 
-		if r.Turns.BlockingTurn("n2/00000001", write("a")) != nil {
-			t.Error("the turn on the written record has not ended")
-		}
-		if r.Turns.BlockingTurn("n2/00000001", write("b")) == nil {
-			t.Error("the turn on another record has ended")
-		}
-	})
+	if r.Turns.BlockingTurn("n2/00000001", write("a")) != nil {
+		t.Error("the turn on the written record has not ended")
+	}
+	if r.Turns.BlockingTurn("n2/00000001", write("b")) == nil {
+		t.Error("the turn on another record has ended")
+	}
 }
