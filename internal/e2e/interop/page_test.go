@@ -10,6 +10,10 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
+// loadWarning matches the warnings that a healthy cluster may show on a busy machine.
+var loadWarning = regexp.MustCompile(
+	`^Warning: n\d: (short of CPU|one client sends|slow disk|the disk is slow|the other voters take)`)
+
 // TestPage checks in a real browser that the admin web page shows the cluster's status, and keeps doing so after the
 // node that served the page dies.
 func TestPage(t *testing.T) {
@@ -42,10 +46,16 @@ func TestPage(t *testing.T) {
 			t.Errorf("the page contains undefined or NaN:\n%s", page)
 		}
 	}
-	// On a busy machine, the headline rightly has a mark and a number of warnings, such as "short of CPU".
+	// The headline has a mark and a count if there are warnings.
 	const serving = `>(\* )?The cluster is serving with 3 of 3 nodes\.( There (is 1 warning|are \d+ warnings)\.)?<`
 	see("as seen by n1", `n\d is the leader, term \d+`, `>n1</th>`, `>n2</th>`, `>n3</th>`, `<polyline class="c0"`,
 		`<polyline class="c1"`, `<polyline class="c2"`, serving)
+	const warnings = `[...document.querySelectorAll("#problems .warning")].map(li => li.textContent).join("\n")`
+	for warning := range strings.Lines(b.eval(warnings)) {
+		if !loadWarning.MatchString(warning) {
+			t.Errorf("the page of a healthy cluster says %q", warning)
+		}
+	}
 	// layout is a JavaScript expression that returns the position of each header cell in the table of nodes.
 	const layout = `[...document.querySelectorAll("#nodes th")].map(th => {
 		const box = th.getBoundingClientRect();
