@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"syscall"
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -35,14 +36,20 @@ func startBrowser(t *testing.T) *browser {
 	if os.Geteuid() == 0 {
 		cmd.Args = append(cmd.Args, "--no-sandbox") // required when running as root
 	}
+	cmd.Env = append(os.Environ(), "TMPDIR="+testutil.ShortDir(t)) // A killed Chromium leaves a socket there.
 	cmd.ExtraFiles = []*os.File{theirIn, theirOut}
+	// Chromium's child processes write to its profile directory too, so they must exit before it is removed. If Stderr
+	// is not a file, they inherit a pipe, and Wait returns only when all of them have closed it.
+	cmd.Stderr = io.Discard
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	testutil.OK(t, cmd.Start())
 	theirIn.Close()
 	theirOut.Close()
 	b := &browser{t: t, in: in, out: bufio.NewReader(out)}
 	t.Cleanup(func() {
-		in.Close() // closing the pipe makes Chromium exit
-		_ = cmd.Wait()
+		_ = cmd.Wait() // The exit status only says that Chromium was killed.
+		in.Close()
 		out.Close()
 	})
 	var page struct{ TargetID, SessionID string }

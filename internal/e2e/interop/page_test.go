@@ -52,8 +52,8 @@ func TestPage(t *testing.T) {
 		`<polyline class="c1"`, `<polyline class="c2"`, serving)
 	const warnings = `[...document.querySelectorAll("#problems .warning")].map(li => li.textContent).join("\n")`
 	for warning := range strings.Lines(b.eval(warnings)) {
-		if !loadWarning.MatchString(warning) {
-			t.Errorf("the page of a healthy cluster says %q", warning)
+		if t.Log(warning); !loadWarning.MatchString(warning) {
+			t.Error("a busy machine does not explain this warning about a healthy cluster")
 		}
 	}
 	// layout is a JavaScript expression that returns the position of each header cell in the table of nodes.
