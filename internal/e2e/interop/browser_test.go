@@ -7,8 +7,10 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
@@ -17,9 +19,11 @@ import (
 type browser struct {
 	t       *testing.T
 	in      io.Writer
-	out     *bufio.Reader
-	session string // the DevTools session ID of the page
-	lastID  int    // the ID of the last command sent
+	out     *os.File
+	reader  *bufio.Reader // reads from out
+	url     string        // the URL of the page, according to the events read so far
+	session string        // the DevTools session ID of the page
+	lastID  int           // the ID of the last command sent
 }
 
 // startBrowser starts a headless Chromium that runs until the test ends and can reach only 127.0.0.1.
@@ -46,7 +50,7 @@ func startBrowser(t *testing.T) *browser {
 	testutil.OK(t, cmd.Start())
 	theirIn.Close()
 	theirOut.Close()
-	b := &browser{t: t, in: in, out: bufio.NewReader(out)}
+	b := &browser{t: t, in: in, out: out, reader: bufio.NewReader(out)}
 	t.Cleanup(func() {
 		_ = cmd.Wait() // The exit status only says that Chromium was killed.
 		in.Close()
@@ -56,6 +60,7 @@ func startBrowser(t *testing.T) *browser {
 	b.do("Target.createTarget", map[string]any{"url": "about:blank"}, &page)
 	b.do("Target.attachToTarget", map[string]any{"targetId": page.TargetID, "flatten": true}, &page)
 	b.session = page.SessionID
+	b.do("Page.enable", map[string]any{}, new(any)) // turns on the events about navigation
 	return b
 }
 
@@ -71,15 +76,8 @@ func (b *browser) do(method string, params map[string]any, result any) {
 	_, err = b.in.Write(append(command, 0))
 	testutil.OK(b.t, err)
 	for {
-		message, err := b.out.ReadBytes(0)
-		testutil.OK(b.t, err)
-		var answer struct {
-			ID            int
-			Result, Error json.RawMessage
-		}
-		testutil.OK(b.t, json.Unmarshal(message[:len(message)-1], &answer))
-		switch {
-		case answer.ID != b.lastID: // ignore events
+		switch answer := b.read("the response to " + method); {
+		case answer.ID != b.lastID: // an event
 		case answer.Error != nil:
 			b.t.Fatalf("%s: %s", method, answer.Error)
 		default:
@@ -89,10 +87,43 @@ func (b *browser) do(method string, params map[string]any, result any) {
 	}
 }
 
+// A devToolsMessage is a response, which has an ID, or an event, which has a Method.
+type devToolsMessage struct {
+	ID            int
+	Result, Error json.RawMessage
+	Method        string
+	Params        struct{ Frame struct{ URL string } }
+}
+
+// read returns the next message, and updates b.url. awaited says what the caller waits for.
+func (b *browser) read(awaited string) (m devToolsMessage) {
+	b.t.Helper()
+	testutil.OK(b.t, b.out.SetReadDeadline(time.Now().Add(testutil.Timeout)))
+	text, err := b.reader.ReadBytes(0)
+	if err != nil {
+		b.t.Fatalf("waiting for %s, with the browser at %q: %v", awaited, b.url, err)
+	}
+	testutil.OK(b.t, json.Unmarshal(text[:len(text)-1], &m))
+	if m.Method == "Page.frameNavigated" {
+		b.url = m.Params.Frame.URL
+	}
+	return m
+}
+
+// waitForURL waits until the browser has navigated to one of urls. A test cannot poll for that with eval, which fails
+// during a navigation.
+func (b *browser) waitForURL(urls ...string) {
+	b.t.Helper()
+	for !slices.Contains(urls, b.url) {
+		b.read(fmt.Sprint("a navigation to one of ", urls))
+	}
+}
+
 // open navigates the page to url.
 func (b *browser) open(url string) {
 	b.t.Helper()
 	b.do("Page.navigate", map[string]any{"url": url}, new(any))
+	b.waitForURL(url)
 }
 
 // resize sets the size of the viewport, in pixels.

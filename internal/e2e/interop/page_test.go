@@ -29,7 +29,8 @@ func TestPage(t *testing.T) {
 	f.ensureRunning(t)
 	b := startBrowser(t)
 	b.resize(1280, 900)
-	b.open("http://" + free[0] + "/")
+	url := func(node int) string { return "http://" + free[node] + "/" }
+	b.open(url(0))
 	see := func(want ...string) {
 		t.Helper()
 		var page string
@@ -68,6 +69,7 @@ func TestPage(t *testing.T) {
 	}
 	b.resize(1280, 900)
 	f.nodes[0].Kill()
+	b.waitForURL(url(1), url(2))
 	see("as seen by n[23]", `id="headline"[^>]*>! n1 is down\. The cluster is serving with 2 of 3 nodes\.`,
 		`<li class="problem">n1: unreachable`, `class="problem"><th [^>]*>n1</th>`)
 	if after := b.eval(layout); after != before {
