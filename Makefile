@@ -118,10 +118,12 @@ test test-skipped race stress: export TMPDIR ?= $(shell .ci/tmpdir)
 test-programs:
 	@$(GO) build -ldflags=-w -o $(DISTCACHE_BIN)/ ./cmd/... ./internal/testkit/testrun
 
+# Linking takes nearly a third of the CPU time, and Go's cache holds no test binaries. With -o, "go test" keeps them
+# (750 MB) and links only those that are out of date. For that, no two packages with tests may have the same base name.
 test: test-programs ## run the quick tests of every package (two minutes at most, once compiled)
 	@$(TESTRUN) -name 'quick tests' -since $(STARTED) -skipped $(SKIPPED) \
 		-hint '"make check" adds the slow tests, the race detector, lint, upgrades, interop and docs-check.' \
-		./... -- -short $(TESTFLAGS)
+		./... -- -short -o $(DISTCACHE_BIN)/packages/ $(TESTFLAGS)
 
 # This target runs the tests that the latest "make test" has skipped, without -short.
 test-skipped: test-programs
