@@ -18,7 +18,7 @@ func (s *Store) othersUsage(ctx context.Context) (all []access.Usage, missing []
 	lists, responded := make([][]access.Usage, len(members)), make([]bool, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		if responded[i] = m.ID == n.ID; !responded[i] && n.State.Level() >= level.Fifth {
+		if responded[i] = m.ID == n.ID; !responded[i] && n.State.Level() >= level.ClientLists {
 			wg.Go(func() { responded[i] = s.peers.Call(ctx, n.Raft.Peer(m), peerrpc.OpClients, nil, &lists[i]) == nil })
 		}
 	}

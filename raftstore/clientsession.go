@@ -103,7 +103,7 @@ const maxRegistrationLimiters = 4096
 // order to write. A limiter therefore allows only half of the leader's limit.
 func (s *Store) mayRegister(ctx context.Context) bool {
 	owner := access.ClientsOf(ctx).Owner()
-	if s.node.Load().State.Level() < level.Fifth {
+	if s.node.Load().State.Level() < level.Owners {
 		owner = ""
 	}
 	fresh := rate.NewLimiter(rate.Every(2*peerrpc.SessionEvery), peerrpc.SessionBurst/2)

@@ -22,7 +22,7 @@ import (
 //  2. The state machine refuses a write whose version is not that of the current rules, and does not record the result.
 //  3. The node then reads the rules and makes another attempt, with the same request ID.
 //
-// Below level.Fifth, writes have no mark, so only the checks apply.
+// Below level.Fencing, writes have no mark, so only the checks apply.
 
 // sendChecked is like sendToLeader, but applies the access rules to the clients in by.
 func (s *Store) sendChecked(ctx context.Context, n *node, by access.Clients, ops []entry.Op) ([]entry.Result, error) {
@@ -32,7 +32,7 @@ func (s *Store) sendChecked(ctx context.Context, n *node, by access.Clients, ops
 	if err != nil {
 		return nil, err
 	}
-	if n.State.Level() < level.Fifth {
+	if n.State.Level() < level.Fencing {
 		token, by = 0, nil
 	}
 	for i := range ops {

@@ -31,12 +31,12 @@ func (s *Store) ChangeLimit(ctx context.Context, db uint8, edit func(*Limit)) er
 	if db >= wire.Databases {
 		return refuse("there is no database %d: use 0 to %d", db, wire.Databases-1)
 	}
-	switch has, err := s.hasLevel(ctx, level.Fifth); {
+	switch has, err := s.hasLevel(ctx, level.DatabaseLimits); {
 	case err != nil:
 		return err
 	case !has:
 		return refuse("NOTYET: limits of databases need cluster level %d, and this cluster has level %d: upgrade all "+
-			"nodes, and remove -hold-level if it is set", level.Fifth, s.node.Load().State.Level())
+			"nodes, and remove -hold-level if it is set", level.DatabaseLimits, s.node.Load().State.Level())
 	}
 	for {
 		n, _, err := s.upToDateNode(ctx)

@@ -165,7 +165,7 @@ func (cs *clientSessions) open(id uint64, owner string, clusterLevel int) wire.S
 		cs.sweep()
 	}
 	if len(cs.byID) >= maxClientSessions {
-		if clusterLevel < level.Fifth {
+		if clusterLevel < level.Owners {
 			return wire.NotOK
 		}
 		cs.evict()

@@ -55,7 +55,7 @@ func (x *surplus) evicted(items int, bytes uint64) {
 }
 
 // evict removes items until the store is within its limits, or until x allows no more removals in this pass. It removes
-// expired items first, then sessions, then records. From level.Fifth on, evictFairly replaces it.
+// expired items first, then sessions, then records. From level.FairEviction on, evictFairly replaces it.
 func (m *Machine) evict(x surplus) {
 	for x.remains() {
 		s, r := m.c.next()
@@ -144,7 +144,7 @@ func (n *demand) empties(s *space) bool { return slices.Contains(n.emptied, s) }
 // fits reports whether the new records described by n can be stored without being evicted at once. Eviction takes
 // sessions first, and then records in expiry order. So only sessions, and records that expire no later than any new
 // record, can make space. Internal records and staged trees have separate limits. See share.go for the rules from
-// level.Fifth on.
+// level.FairEviction on.
 func (m *Machine) fits(h entry.Header, n *demand) bool {
 	var x surplus
 	if !m.c.sharesFairly() {

@@ -52,7 +52,7 @@ func (m *Machine) keepLimits(restored *space) (added int) {
 }
 
 // sharesFairly reports whether the cluster's format level has limits per database, and the eviction of share.go.
-func (c *contents) sharesFairly() bool { return c.level >= level.Fifth }
+func (c *contents) sharesFairly() bool { return c.level >= level.FairEviction }
 
 // limitOf returns the limit of a namespace of sessions or records.
 func (c *contents) limitOf(at Space) dblimit.Limit {

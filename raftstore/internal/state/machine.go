@@ -362,7 +362,7 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	if m.isFenced(op) {
 		return entry.Result{Status: RulesChanged}
 	}
-	if op.Kind == entry.Erase && op.Rules == 0 && m.c.level >= level.Fifth {
+	if op.Kind == entry.Erase && op.Rules == 0 && m.c.level >= level.Owners {
 		if pattern, ok := bytes.CutPrefix(op.ID, []byte(internalkey.ReleasePrefix)); ok {
 			m.release(string(pattern))
 		}

@@ -13,7 +13,7 @@ import (
 
 // This file accounts client sessions, internal records and staged trees to their owners, so that no client can use them
 // up. An owner is the name of a client; see entry.Op.Owner. What nodes, administrators and clients without a name hold
-// has the empty owner, and so has everything that was written below level.Fifth or restored from a backup.
+// has the empty owner, and so has everything that was written below level.Owners or restored from a backup.
 //
 //  1. A record belongs to the client that wrote it last. The owner is part of the record's value in the state file.
 //  2. A name may add records only while it holds no more than stays free (dynamic thresholds, Choudhury and Hahne,

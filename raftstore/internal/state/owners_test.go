@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-var withOwners = entry.Header{Stamp: 1, Version: level.Fifth}
+var withOwners = entry.Header{Stamp: 1, Version: level.Owners}
 
 // by returns op as an operation of the named client in a cluster without access rules.
 func by(owner string, op entry.Op) entry.Op {

@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// This file implements eviction from level.Fifth on, which shares the capacity by max-min fairness. The invariants are:
+// This file implements eviction from level.FairEviction on, which shares the capacity by max-min fairness. The
+// invariants are:
 //
 //  1. A database that exceeds its own limit loses its own keys. Within a namespace, items go in expiry order.
 //  2. At the cluster's limit, expired items go first, then sessions while they use more than a tenth of the limit, and

@@ -23,7 +23,7 @@ type sharedMachine struct {
 
 func newSharedMachine(t *testing.T, items, bytes uint64) *sharedMachine {
 	return &sharedMachine{Machine: newMachine(t, manualFlush), t: t,
-		h: entry.Header{Stamp: 1, Version: level.Fifth, Capacity: items, Bytes: bytes}}
+		h: entry.Header{Stamp: 1, Version: level.FairEviction, Capacity: items, Bytes: bytes}}
 }
 
 // inDB moves the parts, which are for database 0 or its pages, to database db.
@@ -125,7 +125,7 @@ func TestSessionsRegainTheirTenth(t *testing.T) {
 
 func TestEvictionChangesOnlyWithTheLevel(t *testing.T) {
 	m := newSharedMachine(t, 100, 0)
-	m.h.Version = level.Fifth - 1
+	m.h.Version = level.FairEviction - 1
 	m.change(wire.OK, limitPart(0, dblimit.Limit{Keep: true}), limitPart(1, dblimit.Limit{MaxKeys: 5}))
 	m.addSessions(10)
 	m.fill(0, 10, 100, time.Minute)
@@ -252,7 +252,7 @@ func TestRandomSharing(t *testing.T) {
 	testutil.Large(t)
 	r := rand.New(rand.NewPCG(1, 1))
 	calm, busy := newMachine(t, manualFlush), newMachine(t, manualFlush)
-	h := entry.Header{Stamp: 1, Version: level.Fifth, Capacity: 40, Bytes: 12_000}
+	h := entry.Header{Stamp: 1, Version: level.FairEviction, Capacity: 40, Bytes: 12_000}
 	var log [][]byte
 	refused := 0
 	for i := range 3000 {

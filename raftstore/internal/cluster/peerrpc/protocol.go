@@ -51,7 +51,7 @@ const (
 	OpGranted
 	OpReadAll // OpReadAll reads several records atomically. It requires the cluster format level level.KeyspaceFirst.
 	OpCompare // OpCompare asks a member for hashes of its data. It requires format level level.RunningHash.
-	OpClients // OpClients asks a member for its clients. It requires format level level.Fifth.
+	OpClients // OpClients asks a member for its clients. It requires format level level.ClientLists.
 
 	opCount = iota
 )
