@@ -7,6 +7,7 @@ import (
 	"github.com/distcache/distcache/internal/base/ilist"
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/base/scanorder"
+	"github.com/distcache/distcache/internal/core/eviction"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -21,6 +22,7 @@ type database struct {
 	records         int    // number of records for which isCounted is true
 	noExpiry        int    // how many of the records in the previous field have no TTL
 	expirySumMillis uint64 // sum of the records' expiry times in ms, for computing the mean TTL
+	candidates      candidates
 }
 
 // A table is one shard of a database's hash table. It holds the records whose key hashes fall in one range, and divides
@@ -71,6 +73,9 @@ func (d *database) remove(x *item) {
 	t.bucket(x.position).Remove(x)
 	t.records--
 	d.total--
+	if x.group != eviction.None {
+		d.candidates.remove(x)
+	}
 	if !isCounted(x.id) {
 		return
 	}

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/base/ilist"
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/eviction"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/wire"
@@ -19,8 +19,8 @@ import (
 
 // Memory is a [Keyspace] that keeps sessions and records in the memory of this process, without persistence or
 // replication. When it is full, it evicts the session that expires soonest. Once sessions use no more than a tenth of
-// the limit, it evicts from the database that has the most records, in the same order. Create a Memory with
-// [NewMemory]. It is safe for concurrent use.
+// the limit, it evicts rarely used records from the database that has the most records, and spares collections without
+// a TTL. Create a Memory with [NewMemory]. It is safe for concurrent use.
 type Memory struct {
 	limit int
 	start time.Time // all times in the store are offsets from start, on the monotonic clock
@@ -75,6 +75,8 @@ type item struct {
 	flags  uint32
 	tree   uint32 // number of the tree of pages that the record owns, or 0
 	kind   wire.Type
+	group  eviction.Group // eviction.None unless the item is a client's record
+	slot   int32          // position of the record among the candidates for eviction
 	expiry time.Duration
 	// seq is the item's version. It also breaks ties during eviction: among items with the same expiry time, the item
 	// with the lowest version is evicted first.
@@ -183,16 +185,12 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 		x.isStaging() && !m.stagingUsage().AllowsStaging(m.growth(x.itemKey, len(x.data)), 0) {
 		return 0, ErrFull
 	}
+	if x.isRecord() && !m.admits([]wire.Part{{Do: wire.DoStore, Key: []byte(x.id)}}) {
+		return 0, ErrFull
+	}
 	x.seq = m.nextVersion(now)
 	m.replace(x, timeout, now, notify.OfStore(timeout != never && !x.keepExpiry))
-	for m.overLimit() {
-		victim := m.evictionVictim(now)
-		// Evict the chosen item. If the store had to evict the very record that it has just written, report that the
-		// write failed.
-		if m.expireOrEvict(victim, now); victim == x && x.isRecord() {
-			return 0, ErrFull
-		}
-	}
+	m.evict(now, x.seq-1)
 	m.schedule()
 	return x.seq, nil
 }
@@ -211,8 +209,6 @@ func (m *Memory) growth(n itemKey, size int) internalkey.Usage {
 func (m *Memory) clientItems() int {
 	return len(m.items) - m.internal.Records - len(m.queues[stagingQueue])
 }
-
-func (m *Memory) overLimit() bool { return m.limit > 0 && m.clientItems() > m.limit }
 
 // check returns nil if the write precondition c holds for the item with the key n. If that item has expired, check
 // removes it first.
@@ -242,6 +238,9 @@ func (m *Memory) nextVersion(now time.Duration) uint64 {
 func (m *Memory) replace(x *item, timeout, now time.Duration, codes []notify.Code) {
 	x.expiry = now + min(timeout, never-now)
 	old := m.items[x.itemKey]
+	if x.isRecord() && !internalkey.IsReserved(x.id) {
+		m.databases[x.space-1].candidates.add(x, old, groupOf(x.kind, timeout, x.keepExpiry, old))
+	}
 	if old != nil {
 		if x.keepExpiry {
 			x.expiry, x.expiresAt = old.expiry, old.expiresAt
@@ -431,6 +430,9 @@ func (m *Memory) lookup(n itemKey) (*item, error) {
 	if x == nil || x.expiry <= m.now() {
 		return nil, wire.NotOK
 	}
+	if x.group != eviction.None {
+		m.databases[x.space-1].candidates.Read(int(x.slot))
+	}
 	return x, nil
 }
 
@@ -515,23 +517,6 @@ func (m *Memory) nextToExpire() (first *item) {
 		}
 	}
 	return first
-}
-
-// evictionVictim returns the item to remove when the store is over its limit. In order of preference, that is an
-// expired item, the session that expires soonest, or the first record to expire in the largest database. Records go
-// last because a client may be using a record as a lock, even if its TTL is short, but sessions keep a tenth of the
-// limit.
-func (m *Memory) evictionVictim(now time.Duration) *item {
-	if x := m.nextToExpire(); x.expiry <= now {
-		return x
-	}
-	if sessions := m.queues[sessionQueue]; int64(len(sessions)) <= dblimit.SessionShare(int64(m.limit)) {
-		largest := slices.MaxFunc(m.queues[recordQueues:], func(a, b expiryQueue) int { return len(a) - len(b) })
-		if len(largest) > 0 {
-			return largest[0]
-		}
-	}
-	return m.queues[sessionQueue][0]
 }
 
 // sweep removes one batch of expired sessions and records, and reports whether more expired items remain.

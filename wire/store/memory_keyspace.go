@@ -1,7 +1,6 @@
 package store
 
 import (
-	"container/heap"
 	"context"
 	"slices"
 	"time"
@@ -97,7 +96,7 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 	if !ok {
 		return 0, wire.OtherVersion
 	}
-	now, stores := m.now(), 0
+	now := m.now()
 	var internal internalkey.Usage // growth in the number and size of distcache's own (internal) records
 	for i := range parts {
 		p := &parts[i]
@@ -116,14 +115,12 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 		if p.Do == wire.DoStore && internalkey.Is(p.Key) {
 			growth := m.growth(itemKey{p.DB + 1, string(p.Key)}, len(p.Value))
 			internal.Add(growth.Records, growth.Bytes)
-		} else if p.Do == wire.DoStore && !internalkey.IsStaging(p.Key) {
-			stores++
 		}
 	}
 	if m.sharesTree(parts) {
 		return 0, wire.OtherVersion
 	}
-	if m.limit > 0 && stores > m.limit || !m.internal.Allows(internal) || !m.stagingFits(parts) {
+	if !m.admits(parts) || !m.internal.Allows(internal) || !m.stagingFits(parts) {
 		return 0, ErrFull
 	}
 	return m.applyParts(parts, now), nil
@@ -135,7 +132,7 @@ func (m *Memory) applyParts(parts []wire.Part, now time.Duration) (version uint6
 	for i := range parts {
 		m.retainTree(treeOfPart(&parts[i]))
 	}
-	var added []*item
+	newest := m.lastSeq
 	for i := range parts {
 		p := &parts[i]
 		if p.Do == wire.DoStore {
@@ -161,32 +158,14 @@ func (m *Memory) applyParts(parts []wire.Part, now time.Duration) (version uint6
 			x, timeout := newRecordItem(p.DB, p.Key, &p.Record)
 			x.seq = version
 			m.replace(x, timeout, now, p.Notifications)
-			added = append(added, x)
 		}
 	}
 	for i := range parts {
 		m.releaseTree(treeOfPart(&parts[i]))
 	}
-	m.evictExcept(added)
+	m.evict(now, newest)
 	m.schedule()
 	return version
-}
-
-// evictExcept evicts sessions and records until the store is within its size limit. It never evicts the items that are
-// passed to it.
-func (m *Memory) evictExcept(added []*item) {
-	if !m.overLimit() {
-		return
-	}
-	for _, x := range added {
-		heap.Remove(m.queueOf(x), x.index)
-	}
-	for now := m.now(); m.overLimit(); {
-		m.expireOrEvict(m.evictionVictim(now), now)
-	}
-	for _, x := range added {
-		heap.Push(m.queueOf(x), x)
-	}
 }
 
 // Scan implements [Keyspace].

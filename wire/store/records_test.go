@@ -54,26 +54,18 @@ func TestMemoryLimitOfRecords(t *testing.T) {
 		}
 		put("old", 0)
 		put("young", 0)
-		if there("lock") || m.Len() != 2 {
-			t.Error("the record that expires soonest was not evicted first")
+		if !there("lock") || there("old") || m.Len() != 2 {
+			t.Error("the idlest record of the largest group was not evicted first")
 		}
 		if n := m.EvictedRecords(); n != 1 {
 			t.Errorf("%d records were evicted", n)
 		}
-		lock := wire.Record{Timeout: time.Second}
-		if _, err := m.Put(background, []byte("lock"), lock, wire.Condition{}); err != store.ErrFull {
-			t.Errorf("Put of a record that would be evicted at once: got %v, want ErrFull", err)
-		}
 		mustAdd(t, m, "session", wire.MaxTimeout)
-		if !there("old") || !there("young") || has(m, "session") {
+		if !there("lock") || !there("young") || has(m, "session") {
 			t.Error("the session was not evicted first")
 		}
-		put("youngest", 0)
-		if there("old") || !there("young") || !there("youngest") {
-			t.Error("the oldest record was not evicted first")
-		}
 		time.Sleep(1000 * time.Hour)
-		if !there("young") || m.Len() != 2 {
+		if !there("young") || m.Len() != 1 {
 			t.Error("a record without an expiry has expired")
 		}
 	})
