@@ -169,7 +169,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its capacity"
-          description: "At the limit, the sessions closest to expiry are evicted. Raise -sessions or -max-bytes on every node if the memory and the disk allow."
+          description: "At the limit, sessions and rarely used keys are evicted. Raise -sessions or -max-bytes on every node if the memory and the disk allow."
       - alert: DistcacheFullOfRecords
         expr: |
           distcache_records / (distcache_sessions_limit > 0) > 0.8

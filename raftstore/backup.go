@@ -31,7 +31,8 @@ func (s *Store) Backup(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	r, err := n.State.Backup(now, n.logTimeAhead(), backup.Header{Node: s.cfg.Name, Version: s.cfg.Version})
+	r, err := n.State.Backup(now, n.logTimeAhead(), backup.Header{Node: s.cfg.Name, Version: s.cfg.Version,
+		MaxItems: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes})
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,8 @@ import (
 )
 
 // A Limit restricts the number of keys (MaxKeys) and the size (MaxBytes) of one database; 0 means no limit. If Keep is
-// set, the database's keys are never evicted, and writes that would exceed a limit fail instead.
+// set, the database's keys are never evicted, and writes that would exceed a limit fail instead. AllowFlush lets
+// clients flush the database, and needs cluster level 14.
 type Limit = dblimit.Limit
 
 // Databases lists the usage and the [Limit] of each database that is in use.
@@ -21,7 +22,7 @@ func (s *Store) Databases(ctx context.Context) (Databases, error) {
 	if err != nil {
 		return nil, err
 	}
-	return n.State.Databases(s.cfg.Sessions, uint64(s.cfg.MaxBytes)), nil
+	return n.Databases(), nil
 }
 
 // ChangeLimit changes the limit of database db for the whole cluster. It calls edit with the current limit, and again
@@ -35,8 +36,7 @@ func (s *Store) ChangeLimit(ctx context.Context, db uint8, edit func(*Limit)) er
 	case err != nil:
 		return err
 	case !has:
-		return refuse("NOTYET: limits of databases need cluster level %d, and this cluster has level %d: upgrade all "+
-			"nodes, and remove -hold-level if it is set", level.DatabaseLimits, s.node.Load().State.Level())
+		return s.notYet("limits of databases", level.DatabaseLimits)
 	}
 	for {
 		n, _, err := s.upToDateNode(ctx)
@@ -46,6 +46,9 @@ func (s *Store) ChangeLimit(ctx context.Context, db uint8, edit func(*Limit)) er
 		l, oldKeys := n.State.Limit(db)
 		if edit(&l); l.MaxKeys < 0 || l.MaxBytes < 0 {
 			return refuse("a limit cannot be negative")
+		}
+		if l.AllowFlush && n.State.Level() < level.FlushPermissions {
+			return s.notYet("flush permissions", level.FlushPermissions)
 		}
 		var parts []wire.Part
 		key := l.Key(db)
@@ -65,4 +68,10 @@ func (s *Store) ChangeLimit(ctx context.Context, db uint8, edit func(*Limit)) er
 			return err
 		}
 	}
+}
+
+// notYet returns the error for features that need a higher cluster level.
+func (s *Store) notYet(features string, needed int) error {
+	return refuse("NOTYET: %s need cluster level %d, and this cluster has level %d: upgrade all nodes, and remove "+
+		"-hold-level if it is set", features, needed, s.node.Load().State.Level())
 }

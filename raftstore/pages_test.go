@@ -12,7 +12,6 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/store"
 )
 
 // putTree stores tree under key with the given TTL.
@@ -107,9 +106,7 @@ func testTreesAreEvictedWhole(t *testing.T) {
 		trees[key] = storetest.NewTree(0, uint32(i+1), fields)
 		testutil.OK(t, putTree(t, n, trees[key], key, time.Duration(i+1)*time.Hour))
 	}
-	if err := putTree(t, n, trees["a"], "a", time.Minute); err != store.ErrFull {
-		t.Errorf("storing a tree that would be evicted first: %v, want ErrFull", err)
-	}
+	testutil.Eventually(t, "a tree is evicted", func() bool { return n.Len() == 2 })
 	// A tree that replaces another needs no more space.
 	trees["b"] = storetest.NewTree(0, 9, fields)
 	testutil.OK(t, putTree(t, n, trees["b"], "b", time.Minute))

@@ -36,6 +36,7 @@ var mutants = []struct {
 	{"events without a read index", &mutant.EventsWithoutReadIndex, "lag", "", "read behind event"},
 	{"tombstones are ignored", &mutant.IgnoreTombstones, "kill", "", "start"},
 	{"limits are forgotten", &mutant.ForgetLimits, "kill,stop", "", "state mismatch"},
+	{"each node chooses its own victims", &mutant.OwnVictims, "kill,transfer", "", "state mismatch"},
 
 	{"old reads are trusted", &mutant.TrustOldReads, "delay", "noop", workload.StaleResponse},
 	{"tentative reads are trusted", &mutant.TrustTentativeReads, "lease", "handover", workload.StaleResponse},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // tenantClient runs in schedules that have a size limit. It writes to three databases, and now and then changes their
@@ -39,6 +40,8 @@ func (s *sim) tenantClient(ctx context.Context) {
 				parts = []wire.Part{{Do: wire.DoStore, DB: kept, Key: fmt.Append(nil, rng.IntN(3))}}
 			}
 			_, _ = p.Commit(call, parts)
+			// Reads give each node its own idea of which keys are in use.
+			_, _ = p.Read(call, []store.Name{{DB: unlimited, Key: fmt.Sprint(rng.IntN(100))}}, store.Roots)
 		}
 		cancel()
 	}

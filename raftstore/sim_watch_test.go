@@ -28,8 +28,9 @@ type watch struct {
 	standalone bool   // whether nodes may be standalone, instead of always being in one cluster
 	maxBytes   uint64 // size limit that every state machine must respect; 0 means no limit
 
-	mu      sync.Mutex
-	cluster clusterWatch
+	mu           sync.Mutex
+	cluster      clusterWatch
+	largestEntry int // the size of the largest log entry so far
 
 	feed feedLog
 }
@@ -111,10 +112,18 @@ func (n *nodeWatch) Apply(index, term uint64, data []byte) ([]entry.Result, erro
 	before, _ := n.m.Feed().Position(math.MaxUint64)
 	results, err := n.Machine.Apply(index, term, data)
 	n.noteEvents(before, index)
-	if has := n.m.Bytes(); n.w.maxBytes > 0 && has > n.w.maxBytes {
+	if has := n.m.Bytes(); n.w.maxBytes > 0 && has > n.w.maxBytes+n.w.allowedSurplus(data) {
 		n.w.fail("over the limit", "%s stores %d bytes at index %d", n.who, has, index)
 	}
 	return results, err
+}
+
+// allowedSurplus notes the log entry in data, and returns by how many bytes the writes in flight may exceed the limit.
+func (w *watch) allowedSurplus(data []byte) uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.largestEntry = max(w.largestEntry, len(data))
+	return 3 * uint64(w.largestEntry)
 }
 
 // Advance applies a log entry that has no command, such as a configuration change, and compares the result with the

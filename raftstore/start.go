@@ -21,6 +21,7 @@ func (s *Store) start() error {
 		Term:                 s.peers.Term,
 		Index:                s.peers.ReadIndex,
 		Clock:                s.peers.Clock,
+		Hint:                 s.hintPeers.Hint,
 		Connect:              s.peers.Connected,
 		Drop:                 s.peers.Drop,
 		CheckSnapshotSupport: s.checkSnapshotSupport,
@@ -114,6 +115,7 @@ func (s *Store) newIncarnation(join []string) error {
 		return err
 	}
 	s.peers.Reset()
+	s.hintPeers.Reset()
 	s.sealing.Reset()
 	return s.dir.Empty()
 }

@@ -48,3 +48,12 @@ func (s *Store) readNotifications(ctx context.Context) ([]wire.Record, error) {
 		return nil, err
 	}
 }
+
+// readFlushable returns the record virtualkey.Flushable.
+func (s *Store) readFlushable(ctx context.Context) ([]wire.Record, error) {
+	n, _, err := s.catchUp(ctx)
+	if err != nil {
+		return nil, wire.Disconnected
+	}
+	return []wire.Record{{Version: 1, Flags: uint32(n.State.Flushable())}}, nil
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -20,15 +22,16 @@ func limitCommand() *command {
 		operands:    "[list | DB | remove DB]",
 		subcommands: []string{"list", "remove"},
 		summary:     "limit a database, or protect it from eviction",
-		about: `A database at its limit evicts its own keys, starting with the key that expires soonest. A kept
-database is never evicted: writes that would exceed its limit fail with OOM. Together, the kept
-databases may use 80% of the cluster's limits. Flags that you omit keep their values.
+		about: `A database at its limit evicts its own rarely used keys. A kept database is never evicted: writes
+that would exceed its limit fail with OOM. Together, the kept databases may use 80% of the cluster's
+limits. Flags that you omit keep their values. On a terminal, limit asks before it evicts anything.
 
   limit list                      show each database's limits and usage
   limit 1 -max-bytes 2GiB         limit a cache
+  limit 1 -allow-flush            let clients clear that cache with FLUSHDB
   limit 2 -max-keys 100000 -keep  limit a job queue, and never evict it
-  limit remove 2                  delete the limits, and allow eviction again`,
-		flags:       []string{"max-keys", "max-bytes", "keep"},
+  limit remove 2                  return to the defaults`,
+		flags:       []string{"max-keys", "max-bytes", "keep", "allow-flush", "yes"},
 		timeout:     changeTimeout,
 		interrupted: "A change may still take effect: \"" + program + " limit list\" shows whether it did.",
 		run:         limit,
@@ -37,9 +40,10 @@ databases may use 80% of the cluster's limits. Flags that you omit keep their va
 
 // limitOptions holds the flags of the command limit.
 type limitOptions struct {
-	maxKeys  uint64
-	maxBytes int64
-	keep     bool
+	maxKeys    uint64
+	maxBytes   int64
+	keep       bool
+	allowFlush bool
 }
 
 func (o *limitOptions) addLimitFlags(set *config.Set) {
@@ -51,12 +55,18 @@ func (o *limitOptions) addLimitFlags(set *config.Set) {
 			return err
 		})
 	set.Bool(&o.keep, "keep", "never evict the database's keys; -keep=false allows eviction again")
+	set.Bool(&o.allowFlush, "allow-flush", "let clients flush the database, through every node and proxy")
 }
 
 func limit(ctx context.Context, c *call) error {
 	req, err := c.limitRequest()
 	if err != nil {
 		return err
+	}
+	if req != nil {
+		if err := c.confirmEviction(ctx, req); err != nil {
+			return err
+		}
 	}
 	result, err := c.node.Limits(ctx, req)
 	switch {
@@ -72,6 +82,55 @@ func limit(ctx context.Context, c *call) error {
 		fmt.Fprintf(c.stderr, "%s: warning: %s\n", program, sanitize(w))
 	}
 	return err
+}
+
+// confirmEviction asks the user if req would evict keys. If nobody can be asked, it prints a warning instead.
+func (c *call) confirmEviction(ctx context.Context, req *admin.LimitRequest) error {
+	status, err := c.node.Status(ctx)
+	if err != nil {
+		return err
+	}
+	current, err := c.node.Limits(ctx, nil)
+	i := slices.IndexFunc(current.Databases, func(d dblimit.Database) bool { return d.DB == *req.DB })
+	if req.AllowFlush != nil && !*req.AllowFlush && (i < 0 || !current.Databases[i].AllowFlush) {
+		req.AllowFlush = nil // A node of version 0.5.0 would refuse the unknown field.
+	}
+	if err != nil || i < 0 {
+		return err
+	}
+	loss := describeLoss(current.Databases[i], req, &status)
+	switch {
+	case loss == "":
+	case c.yes || c.promptInput == nil:
+		fmt.Fprintf(c.stderr, "%s: warning: this change evicts %s\n", program, loss)
+	default:
+		return c.confirm("This change evicts " + loss + ".")
+	}
+	return nil
+}
+
+// describeLoss says how much of the database d the change req may evict, or returns "" if req evicts nothing. It
+// assumes that all keys have the same size. s has the cluster's limits.
+func describeLoss(d dblimit.Database, req *admin.LimitRequest, s *raftstore.Status) string {
+	l, lost := d.Limit, 0.0 // lost is a fraction of the database.
+	if req.Apply(&l); l.Keep || d.Keys == 0 {
+		return ""
+	}
+	// check takes into account a limit that is new for the database, which has a part of the limit's usage.
+	check := func(isNew bool, limit, used, part int64) {
+		if isNew && limit > 0 && used > limit {
+			lost = max(lost, min(1, float64(used-limit)/float64(part)))
+		}
+	}
+	check(d.Keep || l.MaxKeys != d.MaxKeys, l.MaxKeys, d.Keys, d.Keys)
+	check(d.Keep || l.MaxBytes != d.MaxBytes, l.MaxBytes, d.Bytes, d.Bytes)
+	check(d.Keep, int64(s.Limit), int64(s.Sessions), d.Keys)
+	check(d.Keep, s.MaxBytes, int64(s.Bytes), d.Bytes)
+	if lost == 0 {
+		return ""
+	}
+	return fmt.Sprintf("about %.0f of the %d keys in database %d (%s of %s)", max(1, lost*float64(d.Keys)), d.Keys,
+		d.DB, bytesize.Format(int64(lost*float64(d.Bytes))), bytesize.Format(d.Bytes))
 }
 
 // limitRequest returns the change that the command line asks for, or nil if it only asks for the list.
@@ -91,18 +150,22 @@ func (c *call) limitRequest() (*admin.LimitRequest, error) {
 	if remove || c.given("keep") {
 		req.Keep = &c.keep
 	}
+	if remove || c.given("allow-flush") {
+		req.AllowFlush = &c.allowFlush
+	}
 	list := !remove && (len(operands) == 0 || len(operands) == 1 && operands[0] == "list")
 	db, err := strconv.ParseUint(strings.Join(operands, " "), 10, 8)
-	switch given := c.given("max-keys") || c.given("max-bytes") || c.given("keep"); {
+	switch given := c.given("max-keys") || c.given("max-bytes") || c.given("keep") || c.given("allow-flush"); {
 	case list && !given:
 		return nil, nil
 	case err != nil || db >= wire.Databases:
 		return nil, config.Usagef("\"limit\" takes list, or one database from 0 to 15, as in \"limit 2 -keep\" or " +
 			"\"limit remove 2\"")
 	case remove && given:
-		return nil, config.Usagef("\"limit remove\" takes no -max-keys, -max-bytes or -keep")
+		return nil, config.Usagef("\"limit remove\" takes no -max-keys, -max-bytes, -keep or -allow-flush")
 	case !remove && !given:
-		return nil, config.Usagef("\"limit %d\" needs at least one of -max-keys, -max-bytes and -keep", db)
+		return nil, config.Usagef("\"limit %d\" needs at least one of -max-keys, -max-bytes, -keep and -allow-flush",
+			db)
 	}
 	req.DB = new(uint8(db))
 	return &req, nil
@@ -114,6 +177,11 @@ func databaseTable(list []dblimit.Database, width int) []string {
 		return nil
 	}
 	rows := [][]string{{"  DB", "KEYS", "MAX KEYS", "SIZE", "MAX SIZE", "POLICY", "EVICTED"}}
+	widths := []int{4, 10, 10, 11, 11, 7, 11}
+	showFlush := slices.ContainsFunc(list, func(d dblimit.Database) bool { return d.AllowFlush })
+	if showFlush {
+		rows[0], widths = append(rows[0], "FLUSH"), append(widths, 8)
+	}
 	for _, d := range list {
 		row := []string{fmt.Sprint(d.DB), fmt.Sprint(d.Keys), "-", bytesize.Format(d.Bytes), "-", "evict",
 			fmt.Sprint(d.Evicted)}
@@ -126,7 +194,12 @@ func databaseTable(list []dblimit.Database, width int) []string {
 		if d.Keep {
 			row[5] = "keep"
 		}
+		if d.AllowFlush {
+			row = append(row, "allowed")
+		} else if showFlush {
+			row = append(row, "-")
+		}
 		rows = append(rows, row)
 	}
-	return columns(rows, width, 4, 10, 10, 11, 11, 7, 11)
+	return columns(rows, width, widths...)
 }

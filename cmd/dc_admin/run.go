@@ -307,7 +307,7 @@ func newOptions() (*options, *config.Set) {
 		"cluster's for restore")
 	set.Group("Flags for backup")
 	set.Bool(&opts.verify, "verify", "check an existing backup file and summarize it, without contacting a node")
-	set.Group("Flags for leave, flush, recover and access")
+	set.Group("Flags for leave, flush, recover, access and limit")
 	set.Bool(&opts.yes, "yes", "proceed without asking for confirmation")
 	set.Group("Flags for list, get, have, remove-session, records and watch")
 	set.Bool(&opts.raw, "raw", "read the ID or prefix as literal text instead of hex")

@@ -232,7 +232,7 @@ func TestSessionUsageErrors(t *testing.T) {
 		"list -prefix 6":                       notHex,
 		"list -limit 0":                        `-limit takes a whole number from 1 to 10000, not "0"`,
 		"remove n1 -raw":                       "-raw applies only to list, get, have, remove-session and watch",
-		"restore f -yes":                       "-yes applies only to leave, flush, recover and access",
+		"restore f -yes":                       "-yes applies only to leave, flush, recover, access and limit",
 		"flush n1 -yes":                        `"flush" takes one argument: sessions or records`,
 		"flush -yes":                           `"flush" takes one argument: sessions or records`,
 		"have -raw " + strings.Repeat("x", 65): "a session ID must have 1 to 64 bytes, not 65",

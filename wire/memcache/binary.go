@@ -242,10 +242,6 @@ func (s *session) parseKeyless(b []byte, reply binaryReply, extras, key int, bod
 			reply.status = statusUnavailable
 		}
 	case opFlush, opFlushQuiet:
-		if !s.server.cfg.AllowFlush {
-			reply.status = statusNotAllowed
-			break
-		}
 		if len(args) > 0 && binary.BigEndian.Uint32(args) != 0 {
 			reply.status = statusInvalid
 			break

@@ -367,10 +367,6 @@ func (s *session) flushAll(args [][]byte) {
 	if s.current.quiet {
 		args = args[:len(args)-1]
 	}
-	if !s.server.cfg.AllowFlush {
-		s.reply(noFlush)
-		return
-	}
 	if len(args) > 0 {
 		if !s.expiry(args[0]) {
 			return

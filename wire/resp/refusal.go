@@ -36,7 +36,7 @@ const (
 var refusalReasons = map[string]string{
 	reply.CodeLimit:       "the command exceeds a limit on size, memory or time",
 	reply.CodeOverloaded:  "other clients are using the memory or the slots that the command needs",
-	reply.CodeForbidden:   "the server's settings forbid the command; flushing needs -allow-flush",
+	reply.CodeForbidden:   "the settings forbid the command; to allow FLUSHDB, run: dc_admin limit DB -allow-flush",
 	reply.CodeUnavailable: "the store did not respond, and the command had no effect",
 	reply.CodeInDoubt:     "the store did not respond to a write, which may still take effect",
 	reply.CodeUnsupported: "this Redis feature is not implemented",
@@ -54,7 +54,11 @@ func (s *Server) countError(c *tableRow, code string) {
 		code = reply.CodeUnavailable
 	}
 	s.errors.add(code)
-	if reason, isRefusal := refusalReasons[code]; isRefusal {
+	reason := refusalReasons[code]
+	if code == "OOM" { // Redis has this code too, but many libraries hide it from the application.
+		reason = "the store is full; dc_admin check says why"
+	}
+	if reason != "" {
 		name := "unknown"
 		if c != nil {
 			name = c.Name

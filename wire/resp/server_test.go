@@ -353,7 +353,8 @@ func TestFlushIsRefused(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	p := fronttest.Dial(t, addr)
 	p.Send("SET a A\r\nFLUSHALL\r\nFLUSHDB\r\nMULTI\r\nFLUSHALL\r\nEXEC\r\nGET a\r\n")
-	no := "-FORBIDDEN this server does not let clients delete everything\r\n"
+	no := "-FORBIDDEN this server does not let clients delete everything; to allow FLUSHDB, " +
+		"run: dc_admin limit DB -allow-flush\r\n"
 	p.Want("+OK\r\n" + no + no + "+OK\r\n+QUEUED\r\n*1\r\n" + no + "$1\r\nA\r\n")
 }
 
@@ -368,7 +369,8 @@ func TestStoreRefusesFlush(t *testing.T) {
 	_, addr := start(t, resp.Config{Store: noClear{m}, AllowFlush: true})
 	p := fronttest.Dial(t, addr)
 	p.Send("FLUSHALL\r\n")
-	p.Want("-FORBIDDEN this server does not let clients delete everything\r\n")
+	p.Want("-FORBIDDEN this server does not let clients delete everything; to allow FLUSHDB, " +
+		"run: dc_admin limit DB -allow-flush\r\n")
 }
 
 func TestMaxValue(t *testing.T) {

@@ -63,7 +63,8 @@ const (
 // the same kind are batched together.
 func (r *request) batchKind() uint8 {
 	switch {
-	case r.s.store.Batcher == nil || r.unchecked != nil || !r.s.store.Batcher.Batches(&r.Request):
+	case r.s.store.Batcher == nil, r.unchecked != nil, r.Request.Op == store.Clear,
+		!r.s.store.Batcher.Batches(&r.Request):
 		return notBatched
 	case r.Request.Op.Reads():
 		return readBatch

@@ -44,7 +44,8 @@ type Config struct {
 	// httpd's mod_socache_dc needs it, because that module always requests less than a second, regardless of its
 	// configuration. The default, 0, leaves timeouts unchanged.
 	MinTimeout time.Duration
-	// AllowClear enables the CLEAR operation, which deletes all records. If it is false, CLEAR fails with NotOK.
+	// AllowClear enables the CLEAR operation, which deletes all records. If it is false, CLEAR fails with NotOK,
+	// unless the store's limit for the database allows flushes.
 	AllowClear bool
 	// PrivateRecords hides internal records, such as TLS ticket keys, from clients (see store.OwnPrefix). Requests that
 	// read or change them fail with IDRange, and SCAN and WATCH omit them. The records that hold Lua functions for the
@@ -72,6 +73,7 @@ type serverState struct {
 	rules          wire.Rules          // rules for parsing requests
 	seed           maphash.Seed
 	responseCounts responseCounters
+	recordCounts   recordCounters
 	progress       atomic.Pointer[progress]
 	storeErrorLog  *ratelog.Logger
 

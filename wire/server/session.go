@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/caller"
 	"github.com/distcache/distcache/internal/core/serve"
@@ -89,7 +90,7 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 	}
 	s := sess.s
 	sess.followHandshake(&m)
-	sess.current.uid, sess.current.op = m.UID, m.Op
+	sess.current.uid, sess.current.op, sess.current.isLookup = m.UID, m.Op, false
 	sess.current.id, sess.current.arrival = wire.Identity{}, sess.conn.Arrival()
 	if m.Op == wire.OpHave && string(m.Payload) == wire.Farewell {
 		sess.farewellUID.Store(uint64(m.UID) + 1)
@@ -137,12 +138,13 @@ func (sess *session) handle(m *wire.Message) (err error) {
 	if err != nil {
 		return err
 	}
+	sess.current.isLookup = r.Op == store.Load && !r.Brief && !internalkey.IsReserved(r.ID)
 	key := maphash.Bytes(s.seed, r.ID)
 	if client := sess.conn.Client(); !sess.isAllowed(client, &r, key) {
 		sess.begin(r, key, client)
 		return nil
 	}
-	if sess.current.id.Client != 0 || !s.store.IsNonBlocking(r.Op) || sess.conn.MustBegin(key) {
+	if sess.current.id.Client != 0 || !s.store.IsNonBlocking(r.Op) || sess.conn.MustBegin(key) || r.Op == store.Clear {
 		sess.begin(r, key, nil)
 		return nil
 	}
@@ -175,8 +177,6 @@ func (s *Server) parse(m *wire.Message) (r store.Request, err error) {
 	case wire.OpClear:
 		if len(r.ID) > 0 {
 			err = wire.ErrState
-		} else if !s.cfg.AllowClear {
-			err = wire.NotOK
 		}
 	default:
 		err = wire.CheckID(r.ID)
@@ -195,6 +195,7 @@ func (sess *session) begin(r store.Request, key uint64, unchecked *access.Client
 	w := &request{reply: sess.current, Request: r, unchecked: unchecked}
 	kept := w.Keep(r.ID, r.Data)
 	w.ID, w.Data = kept[:len(r.ID)], kept[len(r.ID):]
+	w.Waits = r.Op == store.Clear // checkFlush may block.
 	if w.Batch = w.batchKind(); w.Batch == readBatch {
 		w.ShareKey = key
 	}
@@ -216,6 +217,12 @@ type request struct {
 func (r *request) Do(ctx context.Context) {
 	if r.unchecked != nil {
 		if err := r.authorize(ctx, r.unchecked); err != nil {
+			r.respond(store.Result{Err: err})
+			return
+		}
+	}
+	if r.Request.Op == store.Clear {
+		if err := r.s.checkFlush(ctx, 0); err != nil {
 			r.respond(store.Result{Err: err})
 			return
 		}
@@ -255,13 +262,14 @@ func (r *request) respond(result store.Result) bool {
 
 // A reply holds everything needed to encode the response to one request.
 type reply struct {
-	s       *Server
-	proxy   *caller.Name // nil unless the client is a proxy
-	uid     uint32
-	op      wire.Op
-	id      wire.Identity // request ID for detecting retries; zero unless the request is a ONCE write
-	status  wire.Status
-	arrival time.Time
+	s        *Server
+	proxy    *caller.Name // nil unless the client is a proxy
+	uid      uint32
+	op       wire.Op
+	id       wire.Identity // request ID for detecting retries; zero unless the request is a ONCE write
+	status   wire.Status
+	isLookup bool // whether the request reads the value of a client's record
+	arrival  time.Time
 	store.Result
 }
 
@@ -321,6 +329,9 @@ func (r *reply) append(dst []byte, status wire.Status) []byte {
 		status = wire.NotOK // the original clients know no other refusal
 	}
 	r.s.count(r.op, status, r.arrival)
+	if r.isLookup && (status == wire.OK || status == wire.NotOK) {
+		r.s.recordCounts.countLookup(status == wire.OK)
+	}
 	var buf [wire.StateOverhead]byte
 	head := buf[:0]
 	m := wire.Message{Response: true, UID: r.uid, Op: r.op}

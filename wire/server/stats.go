@@ -24,6 +24,12 @@ type Stats struct {
 	// part of the API and does not change.
 	Answers [wire.ClientOps][10]uint64
 
+	// RecordHits and RecordMisses count the records whose values clients have asked for, by whether the record existed.
+	// They exclude the reads that prepare a write.
+	RecordHits, RecordMisses uint64
+	// Full counts the writes that got the status wire.Full.
+	Full uint64
+
 	// extended counts, by operation and status, the responses to operations that were added after the first release,
 	// such as READ and CHANGE. Its last row counts responses to unknown operations.
 	extended [extendedOps][10]uint64
@@ -82,9 +88,21 @@ func statusIndex(s wire.Status) int {
 // (Stats.Answers) come first, followed by the rows for the newer operations (Stats.extended).
 type responseCounters [wire.ClientOps + extendedOps][len(statuses) + 1]atomic.Uint64
 
+// recordCounters holds the counters for Stats.RecordHits, Stats.RecordMisses and Stats.Full.
+type recordCounters struct{ hits, misses, full atomic.Uint64 }
+
+func (c *recordCounters) countLookup(found bool) {
+	if found {
+		c.hits.Add(1)
+	} else {
+		c.misses.Add(1)
+	}
+}
+
 // Stats returns the server's current statistics. It is safe for concurrent use.
 func (s *Server) Stats() Stats {
-	stats := Stats{Stats: s.Server.Stats()}
+	stats := Stats{Stats: s.Server.Stats(), RecordHits: s.recordCounts.hits.Load(),
+		RecordMisses: s.recordCounts.misses.Load(), Full: s.recordCounts.full.Load()}
 	for op := range s.responseCounts {
 		to := &stats.extended[max(0, op-len(stats.Answers))]
 		if op < len(stats.Answers) {
@@ -105,6 +123,9 @@ func (s *Server) count(op wire.Op, status wire.Status, arrival time.Time) {
 		i += extendedIndex(op)
 	}
 	s.responseCounts[i][statusIndex(status)].Add(1)
+	if status == wire.Full {
+		s.recordCounts.full.Add(1)
+	}
 	if s.cfg.Observe != nil && op != wire.OpWatch {
 		s.cfg.Observe(op, status, time.Since(arrival))
 	}

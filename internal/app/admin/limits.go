@@ -16,10 +16,11 @@ const limitsPath = "/v1/limits"
 
 // A LimitRequest is the body of POST /v1/limits. It changes the fields of a database's limit that are not nil.
 type LimitRequest struct {
-	DB       *uint8 `json:"db"`
-	MaxKeys  *int64 `json:"max_keys,omitempty"`
-	MaxBytes *int64 `json:"max_bytes,omitempty"`
-	Keep     *bool  `json:"keep,omitempty"`
+	DB         *uint8 `json:"db"`
+	MaxKeys    *int64 `json:"max_keys,omitempty"`
+	MaxBytes   *int64 `json:"max_bytes,omitempty"`
+	Keep       *bool  `json:"keep,omitempty"`
+	AllowFlush *bool  `json:"allow_flush,omitempty"`
 }
 
 // String formats the request for the audit log.
@@ -60,7 +61,7 @@ func (s *Server) limits(ctx context.Context, req *LimitRequest) (result Limits, 
 	case req != nil && req.DB == nil:
 		return result, badRequest(`a limit needs the number of a database, in the field "db"`)
 	case req != nil:
-		if err := node.ChangeLimit(ctx, *req.DB, req.apply); err != nil {
+		if err := node.ChangeLimit(ctx, *req.DB, req.Apply); err != nil {
 			return result, err
 		}
 	}
@@ -68,9 +69,10 @@ func (s *Server) limits(ctx context.Context, req *LimitRequest) (result Limits, 
 	return Limits{append(dblimit.Databases{}, list...), overcommitted(list, s.node.Status())}, err
 }
 
-func (req *LimitRequest) apply(l *dblimit.Limit) {
+// Apply makes the requested change to l.
+func (req *LimitRequest) Apply(l *dblimit.Limit) {
 	l.MaxKeys, l.MaxBytes = *cmp.Or(req.MaxKeys, &l.MaxKeys), *cmp.Or(req.MaxBytes, &l.MaxBytes)
-	l.Keep = *cmp.Or(req.Keep, &l.Keep)
+	l.Keep, l.AllowFlush = *cmp.Or(req.Keep, &l.Keep), *cmp.Or(req.AllowFlush, &l.AllowFlush)
 }
 
 // overcommitted returns warnings if the databases cannot all reach their limits within the limits of the node s.

@@ -25,7 +25,7 @@ const (
 	kindInsecure    = "insecure"
 	kindSeal        = "seal"
 	kindDisk        = "disk"
-	kindCapacity    = "capacity" // a kept database is nearly full
+	kindCapacity    = "capacity" // a database refuses writes or soon will, or the disks limit the store
 	// A rolling upgrade is unfinished, or a member is too old to read the cluster's data format.
 	kindLevel = "level"
 )
@@ -60,12 +60,7 @@ func Problems(s raftstore.Status, members []raftstore.Member) (found []loadstats
 		found = append(found,
 			warning("", kindLevel, "upgrade unfinished for over an hour: the cluster is at level %s", Level(s)))
 	}
-	for _, d := range s.Databases.List() {
-		if d.Keep && d.Full > 0.8 { // docs/alerts.yml uses the same threshold.
-			found = append(found, warning("", kindCapacity, "database %d is kept and %.0f%% full: at its limit, "+
-				"writes that grow it are refused", d.DB, 100*d.Full))
-		}
-	}
+	found = append(found, capacityProblems(s, members)...)
 	written := 0
 	for _, m := range members {
 		written = max(written, m.Level)

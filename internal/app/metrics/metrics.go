@@ -83,6 +83,10 @@ func AddServer(reg prometheus.Registerer, stats func() server.Stats) {
 				}
 			}
 		}
+		const lookups = "Redis and memcached keys that clients, such as proxies, have read, by result."
+		out.Counter("record_lookups_total", lookups, float64(s.RecordHits), "result", "hit")
+		out.Counter("record_lookups_total", lookups, float64(s.RecordMisses), "result", "miss")
+		out.Counter("requests_full_total", "Writes that got the status FULL.", float64(s.Full))
 		out.Listener("", &s.Stats)
 	}))
 }

@@ -183,6 +183,14 @@ func (s *sample) add(name string, m *dto.Metric) {
 		if label("operation") != "watch" { // An idle subscriber's long polls are not load.
 			protocol().add(label("operation")+label("command"), label("status"), m.GetCounter().GetValue())
 		}
+	case "record_lookups_total":
+		if label("result") == "hit" {
+			protocol().hits += m.GetCounter().GetValue()
+		} else {
+			protocol().misses += m.GetCounter().GetValue()
+		}
+	case "requests_full_total":
+		protocol().failed += m.GetCounter().GetValue()
 	case "request_duration_seconds", "frontend_request_duration_seconds":
 		protocol().took.add(m.GetHistogram())
 	case "connections", "frontend_connections":

@@ -19,6 +19,8 @@ type Limit struct {
 	MaxBytes int64 `json:"max_bytes,omitempty"` // the maximum total size of keys and values, or 0 for no limit
 	// Keep is true if no key of the database is ever evicted. Writes that would exceed a limit are refused instead.
 	Keep bool `json:"keep,omitempty"`
+	// AllowFlush is true if clients may flush the database through every node and proxy.
+	AllowFlush bool `json:"allow_flush,omitempty"`
 }
 
 // A Database is the limit and the usage of one database.
@@ -31,6 +33,12 @@ type Database struct {
 	// Full is the used fraction of the database's tightest limit, or 0 if it has none. For a kept database, the limits
 	// include the part of the cluster's limits that all kept databases share.
 	Full float64 `json:"full"`
+	// Spared is the fraction of a limit that the database's collections without a TTL use. It is 0 for a kept database.
+	Spared float64 `json:"spared,omitempty"`
+	// Refused is the number of writes that a limit has refused since this node started. Refusing is the reason if that
+	// has happened in the last minute.
+	Refused  uint64 `json:"refused,omitempty"`
+	Refusing string `json:"refusing,omitempty"`
 }
 
 // Databases lists the databases that have keys, a limit or evictions, in ascending order.
@@ -51,12 +59,21 @@ func SessionShare(limit int64) int64 { return limit / 10 }
 // sessions, and a tenth for the other databases.
 func KeptShare(limit int64) int64 { return limit - 2*SessionShare(limit) }
 
+// These are the flags in the key of a limit.
+const (
+	keepFlag = 1 << iota
+	allowFlushFlag
+)
+
 // Key returns the key of the record that gives database db the limit l. The key is internalkey.LimitPrefix, one byte
-// for db, one byte for Keep, and 8 big-endian bytes each for MaxKeys and MaxBytes.
+// for db, one byte of flags, and 8 big-endian bytes each for MaxKeys and MaxBytes.
 func (l Limit) Key(db uint8) []byte {
 	key := append([]byte(internalkey.LimitPrefix), db, 0)
 	if l.Keep {
-		key[len(key)-1] = 1
+		key[len(key)-1] |= keepFlag
+	}
+	if l.AllowFlush {
+		key[len(key)-1] |= allowFlushFlag
 	}
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(key, uint64(l.MaxKeys)), uint64(l.MaxBytes))
 }
@@ -68,5 +85,6 @@ func Parse(key string) (db uint8, l Limit, ok bool) {
 		return 0, l, false
 	}
 	number := func(at int) int64 { return int64(binary.BigEndian.Uint64([]byte(rest[at:])) & math.MaxInt64) }
-	return rest[0], Limit{MaxKeys: number(2), MaxBytes: number(10), Keep: rest[1] != 0}, true
+	return rest[0], Limit{MaxKeys: number(2), MaxBytes: number(10), Keep: rest[1]&keepFlag != 0,
+		AllowFlush: rest[1]&allowFlushFlag != 0}, true
 }

@@ -27,6 +27,8 @@ const (
 	// Copies exists if the store keeps its data on disk. Its flags hold the number of nodes that are known to have
 	// every acknowledged write on disk.
 	Copies = internalkey.Prefix + "copies"
+	// Flushable has bit n of its flags set if an operator has allowed clients to flush database n.
+	Flushable = internalkey.Prefix + "flushable"
 	// NoEviction exists if the store never evicts a record of any database.
 	NoEviction = internalkey.Prefix + "no-eviction"
 	// Notifications exists if the store accepts parts with the field Notifications of [wire.Part].
@@ -43,7 +45,7 @@ const MissingPage = "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xf
 
 // Is reports whether key names a virtual record.
 func Is(key string) bool {
-	return key == KeySet || key == Copies || key == NoEviction || key == Notifications
+	return key == KeySet || key == Copies || key == Flushable || key == NoEviction || key == Notifications
 }
 
 // ChangesKeySet reports whether an operation of the given kind creates or deletes a key. The parameter exists is true

@@ -219,7 +219,7 @@ func TestRulesSurvive(t *testing.T) {
 			for i := range 5 {
 				c.must(fmt.Sprint("SET k", i, " v"))
 			}
-			c.want("DBSIZE", "2")
+			testutil.Eventually(t, "three keys are evicted", func() bool { return c.do("DBSIZE") == "2" })
 		},
 		"sealing and key rotation": func(t *testing.T, s *site, n *testcluster.Node) {
 			n.Config.Seal = filepath.Join(t.TempDir(), "seal.key")

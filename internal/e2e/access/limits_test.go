@@ -13,10 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/server"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -26,6 +28,16 @@ const oom = "-OOM"
 func (s *site) limit(db uint8, l raftstore.Limit) {
 	s.t.Helper()
 	testutil.OK(s.t, s.Running()[0].ChangeLimit(s.context(), db, func(old *raftstore.Limit) { *old = l }))
+}
+
+// awaitEviction waits until the leader has brought each database that is not kept within its limit.
+func (s *site) awaitEviction() {
+	s.t.Helper()
+	testutil.Eventually(s.t, "the surplus is evicted", func() bool {
+		return !slices.ContainsFunc(s.Leader().Status().Databases.List(), func(d dblimit.Database) bool {
+			return !d.Keep && d.Full > 1
+		})
+	})
 }
 
 // wantLimits checks that each running node has exactly the given limits.
@@ -122,6 +134,7 @@ func TestLimitsThroughCommands(t *testing.T) {
 		s.limit(1, raftstore.Limit{MaxKeys: 2, Keep: true})
 		e := via(s, "shop")
 		c := e.connect("SET a 1", "SET b 1", "SET c 1")
+		s.awaitEviction()
 		c.want("EXISTS a", "0")
 		c.must("COPY b b DB 1", "MOVE c 1", "SET d 1")
 		c.want("MOVE d 1", oom)
@@ -137,6 +150,7 @@ func TestLimitsThroughCommands(t *testing.T) {
 		for _, key := range []string{"x", "y", "z"} {
 			expect(t, "set", strings.TrimSpace(e.memcachedRaw("set "+key+" 0 0 1\r\nv\r\n")), "STORED")
 		}
+		s.awaitEviction()
 		e.connect().want("EXISTS x y z", "2")
 		s.limit(0, raftstore.Limit{MaxKeys: 2, Keep: true})
 		if got := e.memcachedRaw("set x 0 0 1\r\nv\r\n"); !strings.Contains(got, "SERVER_ERROR out of memory") {
@@ -315,16 +329,65 @@ func TestLimitCommand(t *testing.T) {
 	for _, command := range []string{"status", "top"} {
 		n.want(command, 0, "   2          2          2         4 B           -    keep           0\n")
 	}
-	n.want("top", 0, "warning: database 2 is kept and 100% full")
+	n.want("top", 0, "\ndatabase 2 refuses writes: it is kept")
 	n.want("limit list -json", 0, `"keep": true`)
 	if _, body := n.answer("eye", "GET /metrics"); !strings.Contains(body, `distcache_database_full_ratio{db="2"} 1`) {
 		t.Error("the metrics do not show that database 2 is full")
 	}
-	n.want("limit 2 -keep=false -max-keys 0", 0, "-         4 B           -   evict")
+	n.want("limit 2 -allow-flush", 0, "allowed\n")
+	n.want("top", 0, "warning: database 2 is kept and 100% full")
+	n.want("limit 2 -allow-flush=false -keep=false -max-keys 0", 0, "-         4 B           -   evict")
 	n.want("limit remove 1", 0, "EVICTED\n   2 ")
 	for _, args := range []string{"16 -keep", "1", "1 2 -keep", "-keep", "list -keep", "remove", "remove 1 -keep",
 		"one -keep", "1 -max-keys -1", "1 -max-bytes much"} {
 		n.want("limit "+args, 2, "")
 	}
 	n.want("-connect TLS:"+n.admin+" -certs "+n.ca+"/eye limit 1 -keep", 1, "may only read")
+}
+
+func TestFlushPermission(t *testing.T) {
+	eachRoute(t, func(t *testing.T, via route) {
+		s := newRuledSite(t, 1)
+		s.noFlush = true
+		s.limit(1, raftstore.Limit{AllowFlush: true})
+		s.limit(3, raftstore.Limit{AllowFlush: true})
+		e := via(s, "shop")
+		logins, cache := e.connect("SET login 1"), e.connect("SELECT 1", "SET page 1")
+		logins.want("FLUSHDB", "-FORBIDDEN")
+		cache.want("FLUSHALL", "-FORBIDDEN")
+		expect(t, "flush_all", strings.TrimSpace(e.memcachedRaw("flush_all\r\n")), "CLIENT_ERROR flush_all not allowed")
+		cache.must("FLUSHDB ASYNC")
+		cache.want("DBSIZE", "0")
+		logins.want("DBSIZE", "1")
+
+		blog := via(s, "blog").connect("SELECT 3", "SET page 1")
+		other := e.connect()
+		other.do("SELECT 3")
+		other.do("FLUSHDB") // The access rules still apply.
+		blog.want("DBSIZE", "1")
+
+		s.limit(1, raftstore.Limit{})
+		cache.want("FLUSHDB", "-FORBIDDEN")
+		s.limit(0, raftstore.Limit{AllowFlush: true})
+		expect(t, "flush_all", strings.TrimSpace(e.memcachedRaw("flush_all\r\n")), "OK")
+		logins.want("DBSIZE", "0")
+	})
+}
+
+// TestNodeCountsHitsAndRefusalsOfProxies checks the counters behind the hit ratio and the failures of "dc_admin top".
+func TestNodeCountsHitsAndRefusalsOfProxies(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := newRuledSite(t, 1)
+		s.limit(1, raftstore.Limit{MaxKeys: 1, Keep: true})
+		c := s.proxied("shop").connect()
+		for _, command := range []string{"SET k 1", "GET k", "GET missing", "SELECT 1", "INCR k",
+			"MGET k missing other", "SET refused 1"} {
+			c.do(command)
+		}
+		got := s.direct("").host.wire.(*server.Server).Stats()
+		if got.RecordHits != 2 || got.RecordMisses != 3 || got.Full != 1 {
+			t.Errorf("got %d hits, %d misses and %d refusals, want 2, 3 and 1", got.RecordHits, got.RecordMisses,
+				got.Full)
+		}
+	})
 }

@@ -53,6 +53,8 @@ type site struct {
 	t     *testing.T
 	log   *testutil.Buffer // the warnings of all nodes
 	hosts map[store.Records]*host
+
+	noFlush bool // whether servers have the default setting, which refuses flushes
 }
 
 // newSite starts a cluster of n nodes without rules.
@@ -129,11 +131,11 @@ func (s *site) host(on store.Records, log *slog.Logger) *host {
 	if h := s.hosts[on]; h != nil {
 		return h
 	}
-	w, err := server.New(server.Config{Store: on, Logger: log, AllowClear: true, WatchSessions: true})
+	w, err := server.New(server.Config{Store: on, Logger: log, AllowClear: !s.noFlush, WatchSessions: true})
 	testutil.OK(s.t, err)
-	r, err := resp.New(resp.Config{Store: on, Logger: log, AllowFlush: true})
+	r, err := resp.New(resp.Config{Store: on, Logger: log, AllowFlush: !s.noFlush})
 	testutil.OK(s.t, err)
-	m, err := memcache.New(memcache.Config{Store: on, Logger: log, AllowFlush: true})
+	m, err := memcache.New(memcache.Config{Store: on, Logger: log, AllowFlush: !s.noFlush})
 	testutil.OK(s.t, err)
 	s.hosts[on] = &host{on, w, r, m}
 	return s.hosts[on]

@@ -60,6 +60,7 @@ func (w diskWatch) run() {
 		}
 		slow = w.checkLatency(slow)
 		low = w.checkFreeSpace(low)
+		w.logRefusals()
 		full := w.Health.CheckWritable(w.ID, w.Raft.Members(), time.Now()) != ""
 		w.Batcher.SetDiskFull(full)
 		if why := w.Health.RefusalReason(time.Now()); w.Leads() && (why != "") != refuses {
@@ -133,6 +134,7 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	}
 	w.measureDrainSpace(min(usable, defaultReserve), free, log, state)
 	w.Health.RecordSpace(free, reserve, log, state, time.Now())
+	w.updateDiskLimit(isTight(int64(w.State.Bytes()), free+state, reserve))
 	w.State.LimitGarbage((free - reserve) / garbageDivisor)
 	low = w.Health.SpaceWarning(false, time.Now()) != ""
 	switch {

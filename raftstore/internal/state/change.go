@@ -140,7 +140,10 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 		if r != 0 && p.Reseal || wire.IsPageDB(p.DB) {
 			continue
 		}
-		m.require(n, Database(p.DB), p.Key, p.Value, expiry)
+		m.require(n, Database(p.DB), p.Key, p.Value, p.Type, expiry)
+		if p.Tree != 0 {
+			n.tree(treeOfPart(&p)).group = groupOf(p.Type, expiry, m.c.stamp)
+		}
 	}
 	// An item that is written twice would free its space twice, and so let the operation exceed any limit.
 	if m.c.sharesFairly() && (hasDuplicates(n.replaced) || hasDuplicates(n.pages)) {

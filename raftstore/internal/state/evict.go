@@ -93,10 +93,11 @@ type demand struct {
 	flushes      []Space   // databases that the operation empties
 	emptied      []*space  // contents of those databases, and of their namespaces of pages
 
-	growth   [firstPages]amount // what each database gains, before replaced and flushed records are subtracted
-	firstIn  [firstPages]uint64 // like first, for each database; 0 if the operation stores no record there
-	consumes [firstPages]bool   // whether the operation takes elements from a collection of each database
-	pages    []itemRef          // existing pages that the operation overwrites or deletes
+	growth   [firstPages]amount        // what each database gains, before replaced and flushed records are subtracted
+	stored   [firstPages]storedRecords // the records that the operation stores in each database
+	firstIn  [firstPages]uint64        // like first, for each database; 0 if the operation stores no record there
+	consumes [firstPages]bool          // whether the operation takes elements from a collection of each database
+	pages    []itemRef                 // existing pages that the operation overwrites or deletes
 
 	trees   map[treeID]*treeChange // the trees whose roots or pages the operation writes
 	touched int                    // total size in bytes of the values of the records that the operation touches
@@ -112,7 +113,7 @@ type demand struct {
 }
 
 // require adds the space that one record of the database at needs to the total n.
-func (m *Machine) require(n *demand, at Space, key, value []byte, expiry uint64) {
+func (m *Machine) require(n *demand, at Space, key, value []byte, t wire.Type, expiry uint64) {
 	if m.c.protects() && internalkey.Is(key) {
 		n.internal.Add(1, len(key)+len(value))
 		n.rules = n.rules || m.c.level >= level.Access && string(key) == internalkey.Access ||
@@ -126,7 +127,7 @@ func (m *Machine) require(n *demand, at Space, key, value []byte, expiry uint64)
 	n.items++
 	n.bytes += len(key) + len(value)
 	n.first = min(n.first, expiry)
-	n.addRecord(at, uint64(len(key)+len(value)), expiry)
+	n.addRecord(at, groupOf(t, expiry, m.c.stamp), uint64(len(key)+len(value)), expiry)
 }
 
 // stages reports whether the operation that n describes adds to the staged trees.
@@ -177,7 +178,11 @@ func (m *Machine) fits(h entry.Header, n *demand) bool {
 		return false
 	}
 	if m.c.sharesFairly() {
-		return m.fitsFairly(h, n)
+		fits := m.fitsFairly(h, n)
+		if !fits {
+			m.noteRefusal(n)
+		}
+		return fits
 	}
 	sessions := m.c.spaces[Sessions].index
 	x.evicted(sessions.len(), sessions.bytes)

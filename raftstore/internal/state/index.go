@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/eviction"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -50,6 +51,8 @@ type metadata struct {
 	place place
 	ring  uint8     // ring identifies the key ring that encrypted the data, and is 0 for plaintext. See ringNumbers.
 	kind  wire.Type // kind is the type of a record's value; see wire.Record.EncodeType. Sessions have none.
+
+	group eviction.Group // group is the group in which a client's record competes for space.
 }
 
 // bytes returns the size that the item counts towards the byte limit: the length of its ID plus its stored data.
@@ -85,6 +88,9 @@ type index struct {
 	expiring  int        // number of items that have an expiry time
 	expirySum uint64     // expirySum is the sum of the expiry times of all items that expire, modulo 2^64.
 	scans     *scanOrder // scans orders the records for the SCAN command. It is nil in an index of sessions.
+
+	uses       eviction.Table // uses has the clients' records, in the same slots.
+	groupBytes eviction.Sizes // groupBytes is the size of each group's records, without their pages.
 
 	internal internalTotals // the totals of the internal records
 	staging  internalTotals // the totals of the temporary owners of staged trees
@@ -204,6 +210,7 @@ func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) re
 	// of records: only those have x.scans set.
 	e.internal = x.scans != nil && internalkey.Is(id)
 	e.staging = x.scans != nil && internalkey.IsStaging(id)
+	x.noteWrite(r)
 	x.count(e, 1)
 	if n := copy(e.id[:], id); n < len(id) {
 		x.setTail(r, id[n:])
@@ -223,6 +230,15 @@ func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) re
 	return r
 }
 
+// noteWrite counts a write of item r as a use if the item is a client's record. Other items belong to no group.
+func (x *index) noteWrite(r ref) {
+	if e := x.at(r); x.scans == nil || e.internal || e.staging {
+		e.group = eviction.None
+	} else {
+		x.uses.Write(int(r), e.group)
+	}
+}
+
 // count updates the index's statistics for entry e. The by parameter is 1 to add the entry, or -1 to subtract it.
 func (x *index) count(e *session, by int) {
 	expiring, expirySum := 0, uint64(0)
@@ -230,6 +246,7 @@ func (x *index) count(e *session, by int) {
 		expiring, expirySum = by, e.expiry*uint64(by)
 	}
 	x.bytes += e.bytes() * uint64(by)
+	x.groupBytes.Add(e.group, int64(e.bytes())*int64(by))
 	x.expiring += expiring
 	x.expirySum += expirySum
 	if e.internal || e.staging {
@@ -247,7 +264,11 @@ func (x *index) count(e *session, by int) {
 func (x *index) replace(r ref, a metadata, size int) {
 	e := x.at(r)
 	x.count(e, -1)
+	if a.expiry == e.expiry && a.expiry != never { // The record keeps its TTL, of which only the rest is known here.
+		a.group = e.group
+	}
 	e.metadata, e.size = a, uint32(size)
+	x.noteWrite(r)
 	x.count(e, 1)
 	i := int(e.pos)
 	x.down(i)
@@ -307,6 +328,9 @@ func (x *index) remove(r ref) {
 	}
 	*p = e.next
 	s.n--
+	if e.group != eviction.None {
+		x.uses.Remove(int(r))
+	}
 	x.count(e, -1)
 	if int(e.idLen) > shortID+tailID {
 		delete(x.long, r)

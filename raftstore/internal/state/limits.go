@@ -78,7 +78,7 @@ func (m *Machine) Evictable(limited bool) (databases uint16) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for db := range uint8(wire.Databases) {
-		if l := m.c.limitOf(Database(db)); !l.Keep && (limited || l != dblimit.Limit{}) {
+		if l := m.c.limitOf(Database(db)); !l.Keep && (limited || l.MaxKeys != 0 || l.MaxBytes != 0) {
 			databases |= 1 << db
 		}
 	}
@@ -92,24 +92,74 @@ func (m *Machine) HasSurplus(maxItems, maxBytes uint64) bool {
 	var l ledger
 	l.open(&m.c, entry.Header{Capacity: maxItems, Bytes: maxBytes}, nil)
 	_, victim := m.chooseVictim(&l, m.c.seq)
-	return victim != 0
+	_, _, _, named := l.nextVictim()
+	return victim != 0 || named && m.c.namesVictims()
 }
 
-// Databases returns the limits and usage of the databases, given the limits of the cluster.
-func (m *Machine) Databases(maxItems, maxBytes uint64) (list dblimit.Databases) {
+// Flushable returns the databases that clients may flush. Bit n stands for database n.
+func (m *Machine) Flushable() (databases uint16) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for db := range uint8(wire.Databases) {
+		if m.c.limitOf(Database(db)).AllowFlush {
+			databases |= 1 << db
+		}
+	}
+	return databases
+}
+
+// refusals describes the writes to one database that a limit has refused since Open.
+type refusals struct {
+	count uint64
+	last  uint64 // the log time of the last refusal
+	why   string
+	limit dblimit.Limit // the database's limit at that time
+}
+
+// refusingMillis is how long a database counts as refusing writes after a refusal, unless its limit changes.
+const refusingMillis = 60_000
+
+// noteRefusal counts the refusal of the write n for each database in which it stores data.
+func (m *Machine) noteRefusal(n *demand) {
+	for at := Records; at < firstPages; at++ {
+		if n.firstIn[at] == 0 {
+			continue
+		}
+		why := "a write is too large for its share of the limit; raise the limit"
+		switch {
+		case m.c.limitOf(at).Keep:
+			why = "it is kept, and has reached a limit; delete keys, or raise the limit"
+		case !m.c.namesVictims():
+			why = "it is full of keys that expire later; raise the limit, or finish the upgrade"
+		case n.stored[at].spared != amount{}:
+			why = "collections without a TTL, which are not evicted, have used up its share of the limit; delete " +
+				"some, give them a TTL, or raise the limit"
+		}
+		m.refused[at] = refusals{m.refused[at].count + 1, m.c.stamp, why, m.c.limitOf(at)}
+	}
+}
+
+// Databases returns the limits and usage of the databases at the log time now, given the cluster's limits in h.
+func (m *Machine) Databases(h entry.Header, now uint64) (list dblimit.Databases) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var l ledger
-	l.open(&m.c, entry.Header{Capacity: maxItems, Bytes: maxBytes}, nil)
+	l.open(&m.c, h, nil)
 	// fraction rounds down to a thousandth, so that it is 0 without a limit.
 	fraction := func(used, limit amount) float64 {
 		return float64(max(1000*used.bytes/limit.bytes, 1000*used.items/limit.items)) / 1000
 	}
 	for at := Records; at < firstPages; at++ {
 		d := dblimit.Database{DB: at.DB(), Limit: m.c.limitOf(at), Keys: l.used[at].items, Bytes: l.used[at].bytes,
-			Evicted: m.evicted[at]}
-		if d.Full = fraction(l.used[at], limitAmount(d.MaxKeys, d.MaxBytes)); d.Keep {
+			Evicted: m.evicted[at], Refused: m.refused[at].count}
+		if now < m.refused[at].last+refusingMillis && m.refused[at].limit == d.Limit {
+			d.Refusing = m.refused[at].why
+		}
+		own, spared := limitAmount(d.MaxKeys, d.MaxBytes), l.used[at].minus(l.evictable[at])
+		if d.Full = fraction(l.used[at], own); d.Keep {
 			d.Full = max(d.Full, fraction(l.kept, l.keptShare))
+		} else if d.Spared = fraction(spared, l.cluster); !l.recyclable[at] {
+			d.Spared = max(d.Spared, fraction(spared, own))
 		}
 		if d != (dblimit.Database{DB: d.DB}) {
 			list = append(list, d)

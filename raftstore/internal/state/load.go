@@ -207,9 +207,10 @@ func (l *loader) session(key, value []byte) error {
 		l.builders[s] = b
 	}
 	ring := l.rings.of(x)
-	b.add(x.id, metadata{expiry: binary.BigEndian.Uint64(key), seq: seq, flags: x.flags, place: onDisk, ring: ring,
-		kind: x.kind},
-		len(x.data))
+	// The time of the write is not stored, but versions follow the log time; see syncVersionsToTime.
+	expiry, written := binary.BigEndian.Uint64(key), min(versionOf(seq)/versionsPerMs, l.stamp)
+	b.add(x.id, metadata{expiry: expiry, seq: seq, flags: x.flags, place: onDisk, ring: ring, kind: x.kind,
+		group: groupOf(x.kind, expiry, written)}, len(x.data))
 	if s.sealedBy[ring]++; x.owner != "" {
 		s.held.set(x)
 	}

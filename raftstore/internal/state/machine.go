@@ -99,8 +99,11 @@ type Machine struct {
 	full         error
 	garbageLimit uint64 // garbageLimit is the number of bytes that LimitGarbage has set.
 
-	ledger  ledger             // ledger holds the usage during the eviction for one write or log entry; see share.go.
-	evicted [firstPages]uint64 // evicted counts the items evicted from each namespace since Open.
+	ledger    ledger             // ledger holds the usage during the eviction for one write or log entry; see share.go.
+	evicted   [firstPages]uint64 // evicted counts the items evicted from each namespace since Open.
+	refused   [firstPages]refusals
+	nearLimit bool // nearLimit is true if records may soon be evicted, so that reads cause hints.
+	hints     readHints
 	// sweepCursor is the key at which the search for deleted items in the state file continues.
 	sweepCursor []byte
 	// retiredGenerations counts how many times a namespace's contents have been discarded since Open.
@@ -177,6 +180,7 @@ func Open(path string, opts Options) (*Machine, error) {
 		done:             make(chan struct{}),
 	}
 	m.cache = newCache(m.opts.CacheBytes)
+	m.hints.pending = tick.NewSignal()
 	m.resetCheckpoints()
 	m.feed = feed.NewRing(feed.DefaultBytes(), c.applied, m.feedStamp())
 	m.messageRings = make(map[seal.RingID]uint64)
@@ -307,6 +311,7 @@ func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {
 		}
 		results[i] = m.apply(&op, h)
 	}
+	m.nearLimit = m.c.namesVictims() && m.ledger.isNearLimit()
 	return results, entry.End(ops)
 }
 
@@ -344,6 +349,10 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	}
 	if op.Kind == entry.Identify {
 		m.c.cluster.assign(op.Origin)
+		return entry.Result{}
+	}
+	if op.Kind == entry.Evict {
+		m.applyEvict(op.Data, h)
 		return entry.Result{}
 	}
 	if op.Kind == entry.Remove {
@@ -420,7 +429,7 @@ func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 	}
 	if op.Kind == entry.Store && expiry > m.c.stamp {
 		n := demand{first: never}
-		m.require(&n, Records, op.ID, op.Data, expiry)
+		m.require(&n, Records, op.ID, op.Data, wire.TypeString, expiry)
 		if found != 0 {
 			n.replaced = []itemRef{{s, found}}
 		}
@@ -472,8 +481,7 @@ func (m *Machine) current(s *space, id []byte) ref {
 	return r
 }
 
-// NotKept is the status of a write that was refused because its database is full, and is kept or holds only records
-// that expire later.
+// NotKept is the status of a write that was refused because a limit is reached, and eviction cannot make room.
 const NotKept wire.Status = 197
 
 // SealAgain is the status of a write whose data is encrypted (sealed) under a key that is discarded before the item
@@ -522,7 +530,8 @@ func (m *Machine) store(s *space, r ref, x item, expiry uint64) (seq uint64) {
 // storeAs is like store, but uses the sequence number seq.
 func (m *Machine) storeAs(s *space, r ref, x item, expiry, seq uint64) {
 	ring := m.c.rings.of(x)
-	next := metadata{expiry: expiry, seq: seq, flags: x.flags, ring: ring, kind: x.kind}
+	next := metadata{expiry: expiry, seq: seq, flags: x.flags, ring: ring, kind: x.kind,
+		group: groupOf(x.kind, expiry, m.c.stamp)}
 	if r == 0 {
 		r = s.index.insert(x.id, next, len(x.data))
 	} else {
@@ -584,7 +593,7 @@ func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (versio
 	x.place, x.ring = inMemory, m.c.rings.of(now)
 	s.sealedBy[x.ring]++
 	if s == s.forest.pages {
-		s.treeOfPage(r).bytes += uint64(len(data)) - uint64(x.size)
+		s.forest.grow(s.treeOfPage(r), int64(len(data))-int64(x.size))
 	}
 	s.index.resize(r, len(data))
 	return versionOf(x.seq)

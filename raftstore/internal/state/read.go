@@ -118,6 +118,9 @@ func (m *Machine) locateLocked(in Space, id []byte, now uint64) lookup {
 	f := lookup{db: m.db, err: m.err}
 	s := m.c.spaces[in]
 	if r := m.live(s, id, now); r != 0 {
+		if s.index.noteRead(r) && m.nearLimit {
+			m.hints.add(in, id)
+		}
 		x := s.index.at(r)
 		if f.metadata, f.size = x.metadata, x.size; f.place == onDisk {
 			f.key = sessionKey(f.expiry, f.seq)

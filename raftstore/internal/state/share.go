@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/internal/core/eviction"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/wire"
 )
@@ -25,6 +26,8 @@ import (
 //     large value fits beside a full cache, but a list that keeps growing stops at its share.
 //  6. A consumer must add data to work off a queue, such as a lock or a stream's pending entries. So a write that takes
 //     elements from a collection of a kept database may exceed the limits of invariants 1 and 3 by a tenth.
+//
+// From level.NamedVictims on, package eviction replaces invariant 5 and the choice among records; see victims.go.
 
 // An amount is a size and a number of items.
 type amount struct{ bytes, items int64 }
@@ -56,6 +59,12 @@ type ledger struct {
 	// cluster is the cluster's limit, and keptShare is the part of it that the kept databases may use.
 	cluster, keptShare amount
 	goal               amount // the usage to which eviction brings the cluster; see tolerateSurplus
+
+	// The remaining fields are for package eviction; see pools.go.
+	ownLimit   [firstPages]amount // like limit, but never raised
+	evictable  [firstPages]amount // the part of used that is evictable
+	recyclable [firstPages]bool
+	usages     [wire.Databases]eviction.Usage
 }
 
 // open fills l with the current usage in c, given the cluster's limits in h. n describes the write, or is nil.
@@ -73,7 +82,11 @@ func (l *ledger) open(c *contents, h entry.Header, n *demand) {
 		own := c.limitOf(at)
 		l.databases = append(l.databases, at)
 		l.used[at], l.limit[at], l.isKept[at] = amount{}, limitAmount(own.MaxKeys, own.MaxBytes), own.Keep
+		l.ownLimit[at], l.evictable[at], l.recyclable[at] = l.limit[at], amount{}, false
 		if s != nil {
+			l.evictable[at] = amount{s.index.groupBytes.Evictable() + s.forest.groupBytes.Evictable(),
+				s.index.uses.Records().Evictable()}
+			l.recyclable[at] = s.index.uses.Recyclable()
 			exempt, bytes := c.exemptIn(s), s.index.bytes
 			if pages := s.forest.pages; pages != nil {
 				bytes += pages.index.bytes - uint64(c.stagingIn(pages).Bytes)
@@ -105,8 +118,9 @@ func (l *ledger) tolerateSurplus() {
 	}
 }
 
-// addRecord adds a record of the database at, with the given size and expiry time, to n.growth and n.firstIn.
-func (n *demand) addRecord(at Space, size, expiry uint64) {
+// addRecord adds a record of the database at, with the given group, size and expiry time, to n.
+func (n *demand) addRecord(at Space, g eviction.Group, size, expiry uint64) {
+	n.stored[at].add(g, oneItem(size))
 	n.growth[at], n.firstIn[at] = n.growth[at].plus(oneItem(size)), min(cmp.Or(n.firstIn[at], never), expiry)
 }
 
@@ -123,6 +137,7 @@ func (m *Machine) fitsFairly(h entry.Header, n *demand) bool {
 	}
 	after.tolerateSurplus()
 	maxKept = maxKept.atLeast(after.kept)
+	before := after.used
 	for _, at := range n.flushes {
 		after.add(at, amount{}.minus(after.used[at]))
 	}
@@ -133,6 +148,9 @@ func (m *Machine) fitsFairly(h entry.Header, n *demand) bool {
 	}
 	for _, at := range after.databases {
 		after.add(at, n.growth[at])
+	}
+	if m.c.namesVictims() {
+		return !after.kept.exceeds(maxKept) && after.admits(n, &before)
 	}
 	// Simulate the evictions on a copy. Each walk below is complete unless it has found enough room, so the result does
 	// not depend on the order of the walk, which differs between replicas.
@@ -193,13 +211,14 @@ func (m *Machine) evictFairly(most int, newest uint64) {
 			return
 		}
 		if !m.c.exempt(s, r) {
-			m.ledger.add(s.at, amount{}.minus(oneItem(s.weight(r))))
+			m.ledger.subtract(s, r)
 		}
 		m.dropVictim(s, r)
 	}
 }
 
 // chooseVictim returns the item to evict next. The ref is 0 if no limit in l is exceeded, or nothing may be evicted.
+// From level.NamedVictims on, it returns only sessions and expired items.
 func (m *Machine) chooseVictim(l *ledger, newest uint64) (in *space, victim ref) {
 	first := func(at Space) ref {
 		s := m.c.spaces[at]
@@ -209,12 +228,16 @@ func (m *Machine) chooseVictim(l *ledger, newest uint64) (in *space, victim ref)
 		}
 		return r
 	}
+	over := l.counted().minus(l.goal)
 	for _, at := range l.databases {
-		if l.used[at].exceeds(l.limit[at]) && !l.isKept[at] {
+		if !l.used[at].exceeds(l.limit[at]) || l.isKept[at] {
+			continue
+		}
+		if !m.c.namesVictims() {
 			return m.c.spaces[at], first(at)
 		}
+		over = over.minus(l.ownSurplus(at)) // No session has to go for what the leader is about to evict.
 	}
-	over := l.counted().minus(l.goal)
 	if !over.exceeds(amount{}) {
 		return nil, 0
 	}
@@ -230,6 +253,9 @@ func (m *Machine) chooseVictim(l *ledger, newest uint64) (in *space, victim ref)
 	}
 	if s := m.c.spaces[Sessions]; exceeded(l.spareSessions()) > 0 {
 		return s, s.index.next()
+	}
+	if m.c.namesVictims() {
+		return nil, 0
 	}
 	var most int64
 	for _, at := range l.databases {

@@ -45,7 +45,11 @@ func (m *Machine) validateTouch(p *entry.Part, s *space, r ref, n *demand) wire.
 	n.items++
 	n.bytes += int(x.bytes())
 	n.first = min(n.first, expiry)
-	n.addRecord(s.at, x.bytes(), expiry)
+	g := groupOf(x.kind, expiry, m.c.stamp)
+	n.addRecord(s.at, g, x.bytes(), expiry)
+	if number := x.ownedTree(); number != 0 && m.c.namesVictims() {
+		n.tree(treeID{s.at, number}).group = g
+	}
 	return wire.OK
 }
 
@@ -78,7 +82,11 @@ func (m *Machine) touch(p *entry.Part, s *space, r ref) (version uint64) {
 	next := x.metadata
 	next.expiry, next.seq, next.place = m.partExpiry(p, s, r), m.nextSeq(s.generation), inMemory
 	m.releaseValue(s, r)
+	next.group = groupOf(next.kind, next.expiry, m.c.stamp)
 	s.index.replace(r, next, int(x.size))
+	if number := x.ownedTree(); number != 0 {
+		s.forest.regroup(s.forest.tree(number), x.group)
+	}
 	m.queueWrite(s, r)
 	m.touchedBytes += int(x.size)
 	m.emit(wire.Stored, s.at, p.Key, notify.Resolve(p.Notifications, true)...)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/eviction"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/wire"
 )
@@ -38,13 +39,15 @@ type forest struct {
 	pages *space // nil until the first page is stored
 	// staging maps the number of each staged tree (a temporary copy; see staging.go) to the number of temporary records
 	// that own it.
-	staging map[uint32]int
+	staging    map[uint32]int
+	groupBytes eviction.Sizes // groupBytes is the size of the pages, by the group of their root.
 }
 
 // A tree lists the pages of one paged collection.
 type tree struct {
 	refs  int
-	bytes uint64 // total size of the pages' keys and data
+	group eviction.Group // group of the root
+	bytes uint64         // total size of the pages' keys and data
 	pages map[ref]struct{}
 }
 
@@ -56,6 +59,19 @@ func (f *forest) tree(number uint32) *tree {
 		f.trees[number] = t
 	}
 	return t
+}
+
+// grow adds bytes, which may be negative, to the size of t.
+func (f *forest) grow(t *tree, bytes int64) {
+	t.bytes += uint64(bytes)
+	f.groupBytes.Add(t.group, bytes)
+}
+
+// regroup moves the pages of t to the group g.
+func (f *forest) regroup(t *tree, g eviction.Group) {
+	f.groupBytes.Add(t.group, -int64(t.bytes))
+	f.groupBytes.Add(g, int64(t.bytes))
+	t.group = g
 }
 
 // linkPages makes pages the namespace of the pages of the database s.
@@ -86,9 +102,11 @@ func (s *space) attach(r ref) {
 	if s == s.forest.pages {
 		t := s.treeOfPage(r)
 		t.pages[r] = struct{}{}
-		t.bytes += x.bytes()
+		s.forest.grow(t, int64(x.bytes()))
 	} else if number := x.ownedTree(); number != 0 {
-		s.forest.tree(number).refs++
+		t := s.forest.tree(number)
+		t.refs++
+		s.forest.regroup(t, x.group)
 		if x.staging {
 			s.forest.staging[number]++
 		}
@@ -101,7 +119,7 @@ func (m *Machine) detach(s *space, r ref) {
 	if s == s.forest.pages {
 		t := s.treeOfPage(r)
 		delete(t.pages, r)
-		t.bytes -= x.bytes()
+		s.forest.grow(t, -int64(x.bytes()))
 	} else if number := x.ownedTree(); number != 0 {
 		if x.staging {
 			if s.forest.staging[number]--; s.forest.staging[number] == 0 {
@@ -124,6 +142,7 @@ func (m *Machine) dropTree(f *forest, number uint32) {
 	for _, r := range slices.Sorted(maps.Keys(f.trees[number].pages)) {
 		m.remove(f.pages, r)
 	}
+	f.grow(f.trees[number], -int64(f.trees[number].bytes))
 	delete(f.trees, number)
 }
 
@@ -190,6 +209,8 @@ type treeChange struct {
 	owners         int // change in the number of roots
 	staging        int // change in the number of roots that are temporary owners of a staged tree
 	stored, erased int // size in bytes of the pages that are written, and of those that are overwritten or deleted
+
+	group eviction.Group // group of the root, if the operation stores it
 }
 
 // tree returns the entry of n that describes the change to the given tree.
@@ -250,6 +271,9 @@ func (m *Machine) settleTrees(n *demand) (ok bool) {
 			added, freed = 0, int(t.bytes)
 		}
 		wasStaged, isStaged := staging > 0 && m.c.exemptsStaging(), staging+change.staging > 0 && m.c.exemptsStaging()
+		if change.group != eviction.None && !isStaged {
+			n.stored[id.in].add(change.group, amount{bytes: int64(t.bytes) + int64(added-freed)})
+		}
 		if wasStaged != isStaged {
 			// The size of the whole tree moves between the limit for staged trees and the store's own limit.
 			added, freed = int(t.bytes)+added-freed, int(t.bytes)

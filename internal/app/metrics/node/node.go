@@ -86,6 +86,7 @@ func databases(out metrics.Out, list raftstore.Databases) {
 		out.Gauge("database_full_ratio", "Used fraction of the database's tightest limit.", d.Full, db...)
 		out.Bool("database_kept", "1 if the database's keys are never evicted.", d.Keep, db...)
 		out.Counter("database_evicted_total", "Keys evicted from the database.", float64(d.Evicted), db...)
+		out.Counter("database_refused_total", "Writes to the database that a limit refused.", float64(d.Refused), db...)
 	}
 }
 

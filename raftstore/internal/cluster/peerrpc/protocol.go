@@ -27,6 +27,7 @@ import (
 //	OpReadAll   term proof, query for several records    see appendFoundAll
 //	OpCompare   JSON                                     JSON, see package divergence
 //	OpClients   ignored                                  JSON, a list of access.Usage
+//	OpHint      a list of entry.Ref                      nothing
 //
 // The status code is a wire.Status or one of the Code constants.
 //
@@ -52,6 +53,7 @@ const (
 	OpReadAll // OpReadAll reads several records atomically. It requires the cluster format level level.KeyspaceFirst.
 	OpCompare // OpCompare asks a member for hashes of its data. It requires format level level.RunningHash.
 	OpClients // OpClients asks a member for its clients. It requires format level level.ClientLists.
+	OpHint    // OpHint tells a member which records the sender has read. It requires format level level.NamedVictims.
 
 	opCount = iota
 )

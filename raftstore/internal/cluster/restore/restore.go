@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
@@ -99,6 +100,7 @@ type Options struct {
 	Wide      bool // Wide is set if all nodes support paged collections, and empty and long keys.
 	Access    bool // Access is set if all nodes enforce access rules.
 	Limits    bool // Limits is set if all nodes enforce the limits of databases.
+	Flushes   bool // Flushes is set if all nodes know the permission to flush a database.
 	// Ahead is how many milliseconds the cluster's log time is ahead of the wall clock. Expiry times in a backup use
 	// the wall clock.
 	Ahead    int64
@@ -232,7 +234,7 @@ func (o *Options) split(from *backup.Reader, seals bool, t *tally, send func([]b
 			t.records++
 		}
 		t.add(&one, one.Expiry > now && !(o.ProtectsInternal && one.State && internalkey.Is(one.ID)))
-		if err := o.checkLimits(t.live, t.bytes); err != nil {
+		if err := o.checkLimits(&from.Header, t.live, t.bytes); err != nil {
 			return err
 		}
 		if len(piece) > 0 && len(piece)+one.Size() > pieceSize {
@@ -260,6 +262,11 @@ func (o *Options) prepare(r *backup.Record, seals bool) (err error) {
 	if r.State && internalkey.IsLimit(r.ID) && !o.Limits {
 		return errs.Refuse("the backup has limits of databases, which need cluster level 13; nothing was changed")
 	}
+	if r.State && internalkey.IsLimit(r.ID) && !o.Flushes {
+		if _, l, _ := dblimit.Parse(string(r.ID)); l.AllowFlush {
+			return errs.Refuse("the backup has flush permissions, which need cluster level 14; nothing was changed")
+		}
+	}
 	if !r.Sealed {
 		if seals {
 			in := state.Sessions
@@ -285,13 +292,14 @@ func (o *Options) prepare(r *backup.Record, seals bool) (err error) {
 }
 
 // checkLimits returns an error if the given item count or size exceeds the node's limits, because the restored items
-// would be evicted immediately.
-func (o *Options) checkLimits(items, bytes uint64) error {
+// would be evicted immediately. A full store can be slightly above its limits, so a backup always fits the limits in
+// its header h.
+func (o *Options) checkLimits(h *backup.Header, items, bytes uint64) error {
 	what := ""
 	switch {
-	case o.Sessions > 0 && items > o.Sessions:
+	case o.Sessions > 0 && items > o.Sessions && (h.MaxItems == 0 || h.MaxItems > o.Sessions):
 		what = fmt.Sprintf("%d sessions", o.Sessions)
-	case o.MaxBytes > 0 && bytes > uint64(o.MaxBytes):
+	case o.MaxBytes > 0 && bytes > uint64(o.MaxBytes) && (h.MaxBytes == 0 || h.MaxBytes > o.MaxBytes):
 		what = bytesize.Format(o.MaxBytes) + " of sessions"
 	default:
 		return nil

@@ -303,7 +303,8 @@ func TestTimestampsAreMonotonic(t *testing.T) {
 	future := uint64(began.Add(time.Hour).UnixMilli())
 	last := future
 	opts := testOptions(g, 1<<20, 1)
-	opts.Capacity, opts.Timestamp = 7, func() uint64 { return future }
+	opts.Timestamp = func() uint64 { return future }
+	opts.Limits = func() entry.Header { return entry.Header{Capacity: 7} }
 	b := New(opts)
 	var c resultCounter
 	for range 3 {

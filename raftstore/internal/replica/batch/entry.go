@@ -9,13 +9,14 @@ import (
 
 // A batch is one encoded log entry, together with the proposals that wait for its results.
 type batch struct {
-	lane     *lane
-	buf      []byte
-	count    int // the number of operations in buf
-	admitted int // admitted is how many bytes of data in this entry were accepted although disks are nearly full.
-	waiting  []*Proposal
-	began    time.Time // when the first operation was queued
-	proposed time.Time
+	lane      *lane
+	buf       []byte
+	count     int // the number of operations in buf, apart from evictions
+	evictions int // the number of Evict operations in buf, for which no client waits
+	admitted  int // admitted is how many bytes of data in this entry were accepted although disks are nearly full.
+	waiting   []*Proposal
+	began     time.Time // when the first operation was queued
+	proposed  time.Time
 }
 
 // gather builds one log entry, x, from the front of the queue l. It takes as many proposals as fit, and at least one. x
@@ -47,6 +48,42 @@ func (b *Batcher) gather(l *lane, now time.Time) (x *batch, late []*Proposal) {
 		l.dequeue(p)
 	}
 	return x, late
+}
+
+// header returns the header of the next entry, without the number of operations.
+func (b *Batcher) header() (h entry.Header) {
+	if b.opts.Limits != nil {
+		h = b.opts.Limits()
+	}
+	h.Version, h.Stamp = byte(b.opts.Level()), b.opts.Timestamp()
+	return h
+}
+
+// addVictims appends an Evict operation to x if the store exceeds a limit.
+//
+// Eviction must keep pace with the writes, even if one large value displaces more records than an operation can name.
+// In that case addVictims first commits entries that only evict, until they have made as much room as x can take.
+func (b *Batcher) addVictims(x *batch) {
+	if b.opts.Victims == nil {
+		return
+	}
+	for owed := len(x.buf); ; {
+		data, freed, more := b.opts.Victims(b.opts.Limits())
+		if data == nil {
+			return
+		}
+		op := entry.Op{Kind: entry.Evict, Data: data}
+		if owed -= freed; !more || owed <= 0 {
+			x.buf, x.evictions = entry.AppendOp(x.buf, &op), 1
+			return
+		}
+		h, buf := b.header(), entry.AppendOp(entry.Begin(nil), &op)
+		h.Count = 1
+		entry.PutHeader(buf, h)
+		if _, err := b.opts.Raft.Propose(buf, pagePadding(len(buf), h)...)(); err != nil {
+			return // This node has lost its leadership, which the proposal of x will report.
+		}
+	}
 }
 
 const (

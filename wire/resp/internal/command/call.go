@@ -72,6 +72,8 @@ type Settings struct {
 	MaxValue   int  // maximum size of a value in bytes
 	AllowFlush bool // whether clients may use FLUSHALL and FLUSHDB
 	Encodings  Encodings
+	// Store says which databases clients may flush without AllowFlush. It may be nil.
+	Store store.Keyspace
 }
 
 // A Write says that a handler has stored or deleted a key.

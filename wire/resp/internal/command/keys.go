@@ -2,6 +2,7 @@ package command
 
 import (
 	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp/internal/reply"
@@ -226,8 +227,15 @@ func (c *Call) flush() error {
 	switch {
 	case len(c.Args) > 2 || len(c.Args) == 2 && !ArgIs(c.Args[1], "ASYNC") && !ArgIs(c.Args[1], "SYNC"):
 		return reply.SyntaxError
-	case !c.Settings.AllowFlush:
+	case c.Settings.AllowFlush:
+	case c.Is("flushall"):
 		return reply.NoFlush
+	default:
+		if err := access.CheckFlush(c.Tx.Context(), c.Settings.Store, c.DB); err == wire.NotOK {
+			return reply.NoFlush
+		} else if err != nil {
+			return err
+		}
 	}
 	var functions *wire.Record
 	if c.DB == FunctionsName.DB || c.Is("flushall") {

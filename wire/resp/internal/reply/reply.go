@@ -28,7 +28,8 @@ const (
 	NotInteger    = Static("-ERR value is not an integer or out of range\r\n")
 	ValueTooLarge = Static("-LIMIT string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
 	KeyNotYet     = Static("-NOTYET a key has from 1 to 250 bytes while " + NotYetCauses + "\r\n")
-	NoFlush       = Static("-FORBIDDEN this server does not let clients delete everything\r\n")
+	NoFlush       = Static("-FORBIDDEN this server does not let clients delete everything; to allow FLUSHDB, " +
+		"run: dc_admin limit DB -allow-flush\r\n")
 
 	TooLarge        = Static("-LIMIT the answer would be too large: ask for fewer keys at a time\r\n")
 	OverMemoryLimit = Static("-LIMIT this command needs more memory than the server's -memory-limit allows\r\n")

@@ -1,0 +1,130 @@
+package raftstore_test
+
+import (
+	"bytes"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/wire"
+)
+
+// putMany stores n records of the given size in one commit. Their keys are prefix and a number.
+func putMany(t *testing.T, s *raftstore.Store, prefix string, n, size int) {
+	t.Helper()
+	parts := make([]wire.Part, n)
+	for i := range parts {
+		parts[i] = wire.Part{Do: wire.DoStore, Key: fmt.Append(nil, prefix, i),
+			Record: wire.Record{Value: make([]byte, size), Timeout: time.Hour}}
+	}
+	_, err := s.Commit(ctxFor(t, requestTimeout), parts)
+	testutil.OK(t, err)
+}
+
+// TestReadsCountOnEveryNode runs a crawler beside logins that are only read, at one follower. Neither the leader nor
+// its successor sees those reads.
+func TestReadsCountOnEveryNode(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		const logins, rounds = 20, 12
+		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
+			cfg.Sessions, cfg.Reads = 1000, raftstore.ReadLocal
+		})
+		c.Newest()
+		reader, successor := c.Followers()[0], c.Followers()[1]
+		putMany(t, reader.Store, "login", logins, 1)
+		for round := range rounds {
+			if round == rounds/2 {
+				testutil.OK(t, c.Leader().Transfer(ctxFor(t, requestTimeout), successor.Config.Name))
+			}
+			putMany(t, reader.Store, fmt.Sprint("bot", round, "."), 200, 1)
+			time.Sleep(time.Second)
+			for i := range logins {
+				if _, err := reader.Load(t.Context(), fmt.Append(nil, "login", i), true); err != nil {
+					t.Fatalf("round %d, login %d: %v", round, i, err)
+				}
+			}
+			time.Sleep(time.Second)
+		}
+		if c.Agree(); reader.Len() != 1000 {
+			t.Errorf("got %d records, want the limit", reader.Len())
+		}
+	})
+}
+
+// TestEvictionKeepsPace writes values that each displace more records than one log entry can name.
+func TestEvictionKeepsPace(t *testing.T) {
+	testutil.Large(t)
+	testutil.Bubble(t, func(t *testing.T) {
+		const limit, large = 4 << 20, 512 << 10
+		s := openWithDatabases(t, raftstore.Config{MaxBytes: limit})
+		for i := range 140 {
+			putMany(t, s, fmt.Sprint(i, "."), 1000, 25)
+		}
+		for i := range 6 {
+			putMany(t, s, fmt.Sprint("large", i, "."), 1, large)
+			if size, _ := s.Size(); size > limit+2*large {
+				t.Fatalf("write %d: the store is %d bytes above its limit", i, size-limit)
+			}
+		}
+	})
+}
+
+func TestBackupAboveTheLimitRestores(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := openWithDatabases(t, raftstore.Config{Sessions: 10})
+		putMany(t, s, "a", 10, 1)
+		putMany(t, s, "b", 5, 1)
+		var backup bytes.Buffer
+		testutil.OK(t, s.Backup(t.Context(), &backup))
+		for limit, fits := range map[uint64]bool{9: false, 10: true} {
+			other := openWithDatabases(t, raftstore.Config{Sessions: limit})
+			if _, err := other.Restore(t.Context(), bytes.NewReader(backup.Bytes()), true); (err == nil) != fits {
+				t.Errorf("restore with the limit %d: %v", limit, err)
+			}
+		}
+	})
+}
+
+func TestDiskLimit(t *testing.T) {
+	const reserve, size = 64 << 10, 1000
+	for name, c := range map[string]struct {
+		sessions     uint64
+		before, want int
+	}{
+		"a cache":       {1000, 100, 100},
+		"no limit":      {0, 100, 110},
+		"a small store": {1000, 10, 20},
+	} {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			var free atomic.Int64
+			free.Store(1 << 30)
+			cfg := raftstore.Config{Sessions: c.sessions, DiskReserve: reserve}
+			raftstore.SetDiskSpace(&cfg, func() (int64, int64) { return free.Load(), 1 << 30 })
+			s := openWithDatabases(t, cfg)
+			wantAfterAWhile := func(when string, want int) {
+				if time.Sleep(3 * time.Second); s.Len() != want {
+					t.Fatalf("%s: got %d records, want %d", when, s.Len(), want)
+				}
+			}
+			putMany(t, s, "a", c.before, size)
+			wantAfterAWhile("at first", c.before)
+			for _, bytes := range []int64{0, reserve} {
+				free.Store(bytes)
+				wantAfterAWhile("after another program has filled the disk", c.before)
+			}
+			putMany(t, s, "b", 10, size)
+			wantAfterAWhile("after further writes", c.want)
+			if limit := s.Status().DiskLimit; (limit != 0) != (c.want == c.before) {
+				t.Errorf("the status has the disk limit %d", limit)
+			}
+			free.Store(1 << 30)
+			wantAfterAWhile("with space again", c.want)
+			putMany(t, s, "c", 10, size)
+			wantAfterAWhile("after writes with space", c.want+10)
+		})
+	}
+}

@@ -1,0 +1,79 @@
+package replica
+
+import (
+	"cmp"
+	"strconv"
+
+	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+)
+
+// The disk limit
+//
+// A cache without a byte limit would grow until the disks reach their reserve, and all writes are refused. So when the
+// disks get tight, the leader puts the store's size at that moment into its log entries as the byte limit:
+//
+//  1. The limit is never below the size at which it was set. So only later writes evict, and neither an upgrade nor
+//     another program's files shrink the store.
+//  2. The limit is at least half of the default reserve. A smaller store is not what fills the disk.
+//  3. The limit ends when the disks are no longer tight, or with the leadership.
+//  4. A store without any limit never evicts, and gets no disk limit either.
+
+// fragmentationDivisor determines the disk space that a store of constant size may still need: its size divided by
+// fragmentationDivisor. Eviction leaves partly filled pages in the state file.
+const fragmentationDivisor = 2
+
+// diskMargin returns the disk space above the reserve that the Raft log and dead items may still take.
+func diskMargin(reserve int64) int64 { return min(reserve, defaultReserve) / 2 }
+
+// isTight reports whether a store of the given size must stop growing. room is the free disk space, including the
+// reusable space in the state file.
+func isTight(size, room, reserve int64) bool {
+	return room < reserve+diskMargin(reserve)+size/fragmentationDivisor
+}
+
+// updateDiskLimit sets or lifts the disk limit.
+func (w diskWatch) updateDiskLimit(tight bool) {
+	applies := tight && w.Leads() && w.State.Level() >= level.NamedVictims &&
+		(w.settings.Sessions != 0 || w.settings.MaxBytes != 0)
+	if !applies {
+		w.diskLimit.Store(0)
+	} else if _, reserve := w.Health.Space(); w.diskLimit.Load() == 0 {
+		w.diskLimit.Store(max(int64(w.State.Bytes()), diskMargin(reserve)))
+	}
+	if limit := w.DiskLimit(); limit != 0 {
+		w.capacityLog.WarnOf("disk", "the disks have no room for more data, so writes evict keys: enlarge the disks, "+
+			"or set a lower -max-bytes", "size", bytesize.Format(limit))
+	}
+}
+
+// DiskLimit returns the disk limit if it is the tightest byte limit and the store is near it, and otherwise 0.
+func (r *Replica) DiskLimit() int64 {
+	limit := r.diskLimit.Load()
+	if limit == 0 || r.limits().Bytes == uint64(r.settings.MaxBytes) || int64(r.State.Bytes()) < limit/4*3 {
+		return 0
+	}
+	return limit
+}
+
+// limits returns a header that has only the limits of this node's next log entry.
+func (r *Replica) limits() entry.Header {
+	configured, disk := r.settings.MaxBytes, r.diskLimit.Load()
+	return entry.Header{Capacity: r.settings.Sessions,
+		Bytes: uint64(min(cmp.Or(configured, disk), cmp.Or(disk, configured)))}
+}
+
+// Databases returns the limits and usage of the databases.
+func (r *Replica) Databases() dblimit.Databases { return r.State.Databases(r.limits(), r.Clock.Read()) }
+
+// logRefusals logs the databases that refuse writes for lack of space.
+func (w diskWatch) logRefusals() {
+	for _, d := range w.Databases() {
+		if d.Refusing != "" {
+			w.capacityLog.WarnOf(strconv.Itoa(int(d.DB)), "a database is full, and refuses writes", "db", d.DB,
+				"refused", d.Refused, "reason", d.Refusing)
+		}
+	}
+}

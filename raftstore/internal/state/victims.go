@@ -1,0 +1,133 @@
+package state
+
+import (
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/core/eviction"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/wire"
+)
+
+// This file evicts records from level.NamedVictims on. Package eviction has the policy. The invariants are:
+//
+//  1. The leader chooses victims for the surplus of its applied state, and names them at the end of its next log
+//     entry. So the entries in flight may exceed a limit.
+//  2. The history of use and the grouping by TTL differ between nodes, and Apply never depends on them.
+//  3. Apply evicts a victim only if it still has the named version, and a limit still calls for its eviction. So a
+//     stale choice, as by a deposed leader or for two entries in flight, does no harm.
+//  4. Sessions and expired items need no choice, so Apply removes them by itself; see chooseVictim.
+
+// namesVictims reports whether the cluster's format level lets the leader choose the records to evict.
+func (c *contents) namesVictims() bool { return c.level >= level.NamedVictims }
+
+// groupOf returns the group of a record with the given encoded type and expiry time, which was written at the log time
+// written.
+func groupOf(kind wire.Type, expiry, written uint64) eviction.Group {
+	seconds := uint64(eviction.NoTTL)
+	if expiry != never {
+		seconds = (expiry - min(written, expiry)) / 1000
+	}
+	var r wire.Record
+	r.DecodeType(kind, 1) // The type of a root is valid only with a tree number.
+	return eviction.GroupOf(r.Type, seconds)
+}
+
+// maxVictimBytes limits the size of an Evict operation, which maxDropsPerEntry long keys would exceed.
+const maxVictimBytes = 256 << 10
+
+// Victims returns the data of an Evict operation for a log entry with the limits in h, or nil if no record must go. If
+// one operation cannot name enough victims, more is true. freed is how many bytes of log entries the evictions are sure
+// to make room for.
+func (m *Machine) Victims(h entry.Header) (data []byte, freed int, more bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if !m.c.namesVictims() {
+		return nil, 0, false
+	}
+	var l ledger
+	l.open(&m.c, h, nil)
+	var choosers [firstPages]*chooser
+	var key []byte
+	for n := 0; ; n++ {
+		at, dim, recycle, ok := l.nextVictim()
+		if !ok || n == maxDropsPerEntry || len(data) >= maxVictimBytes {
+			return data, freed, ok
+		}
+		s := m.c.spaces[at]
+		if choosers[at] == nil {
+			choosers[at] = newChooser(s)
+		}
+		r := choosers[at].choose(dim, recycle)
+		if r == 0 {
+			return data, freed, false
+		}
+		l.subtract(s, r)
+		key = s.index.appendID(key[:0], r)
+		data = entry.AppendRef(data, entry.Ref{DB: at.DB(), Version: versionOf(s.index.at(r).seq), Key: key})
+		if dim == byBytes {
+			freed += int(s.weight(r))
+		} else {
+			freed += minEncodedRecord
+		}
+	}
+}
+
+// minEncodedRecord is a lower bound on the bytes that a log entry needs to store one record.
+const minEncodedRecord = 16
+
+// A chooser chooses distinct victims from one database.
+type chooser struct {
+	*eviction.Chooser
+	s     *space
+	bytes eviction.Sizes // bytes is the size of the records that have not been chosen, with their pages.
+}
+
+func newChooser(s *space) *chooser {
+	c := &chooser{s.index.uses.Chooser(), s, s.index.groupBytes}
+	for g := range eviction.Group(eviction.Groups) {
+		c.bytes.Add(g, s.forest.groupBytes.Of(g))
+	}
+	return c
+}
+
+// choose returns the next victim for a limit of the dimension dim, or 0 if there is none. See eviction.Chooser.Choose
+// for recycle.
+func (c *chooser) choose(dim dimension, recycle bool) ref {
+	var weights *eviction.Sizes
+	if dim == byBytes {
+		weights = &c.bytes
+	}
+	slot, ok := c.Choose(recycle, weights)
+	if !ok {
+		return 0
+	}
+	r := ref(slot)
+	c.bytes.Add(c.s.index.at(r).group, -int64(c.s.weight(r)))
+	return r
+}
+
+// applyEvict evicts the records that data names, subject to invariant 3.
+func (m *Machine) applyEvict(data []byte, h entry.Header) {
+	l := &m.ledger
+	l.open(&m.c, h, nil)
+	for victim := range entry.Refs(data) {
+		s, r := m.c.findRef(victim)
+		if r == 0 || versionOf(s.index.at(r).seq) != victim.Version || !l.allows(s.at, s.index.at(r).group) {
+			continue
+		}
+		if mutant.OwnVictims {
+			r = newChooser(s).choose(byItems, !s.index.at(r).group.Evictable())
+		}
+		l.subtract(s, r)
+		m.dropVictim(s, r)
+	}
+}
+
+// findRef returns the record that has the database and the key of name. The ref is 0 if there is none.
+func (c *contents) findRef(name entry.Ref) (*space, ref) {
+	s := c.spaces[Database(name.DB)]
+	if s == nil {
+		return nil, 0
+	}
+	return s, s.index.find(name.Key)
+}
