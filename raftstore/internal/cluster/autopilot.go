@@ -15,18 +15,15 @@ import (
 const (
 	// cleanupPause is the minimum time between two attempts to remove an unreachable voter.
 	cleanupPause = 5 * time.Second
-	// yieldPause is the minimum time between two leadership transfers that a node starts because its disk is slow or
-	// full.
-	yieldPause = time.Minute
 	// yieldRetry is the delay before a failed leadership transfer is retried.
 	yieldRetry = 5 * time.Second
 )
 
 // An autopilot performs the leader's automatic maintenance. It removes dead or rolled-back members, and transfers
-// leadership to a voter with a healthier disk.
+// leadership to a healthier voter.
 type autopilot struct {
 	*admission
-	nextYield   time.Time // nextYield is the earliest time of the next leadership transfer caused by this node's disk.
+	nextYield   time.Time // nextYield is the earliest time of the next leadership transfer.
 	nextCleanup time.Time // nextCleanup is the earliest time of the next attempt to remove an unreachable voter.
 }
 
@@ -101,7 +98,7 @@ func (a *autopilot) removeDeadVoter() {
 	}
 }
 
-// yieldLeadership transfers leadership to a voter with a healthier disk, if there is one.
+// yieldLeadership transfers leadership to a healthier voter, if there is one.
 func (a *autopilot) yieldLeadership() {
 	if time.Now().Before(a.nextYield) {
 		return
@@ -113,11 +110,12 @@ func (a *autopilot) yieldLeadership() {
 	a.Logger.Warn("transferring leadership", "to", to.Name(), "reason", why)
 	ctx, cancel := context.WithTimeout(a.Context, a.Timing.Change)
 	defer cancel()
-	a.nextYield = time.Now().Add(yieldPause)
 	if _, err := a.do(ctx, peerrpc.OpTransfer, &request{Name: to.Name()}); err != nil {
 		a.nextYield = time.Now().Add(yieldRetry)
 		a.Logger.Warn("leadership transfer failed", "to", to.Name(), "error", err)
+		return
 	}
+	a.Health.RecordTransfer(time.Now())
 }
 
 // ReportRollback reports that a member has lost log entries: its Raft log ends at index last, although it had

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -34,7 +35,7 @@ func (m *Member) replaceLeader(ctx context.Context) error {
 }
 
 // transfer chooses the next leader, and returns a function that transfers leadership to it. If name is empty, it picks
-// the most up-to-date reachable voter, preferring voters with fast disks. Before it returns, transfer waits for that
+// the healthiest reachable voter, and among equals the most up-to-date. Before it returns, transfer waits for that
 // voter to catch up. Doing so during the transfer itself would block writes for too long.
 func (a *admission) transfer(ctx context.Context, name string) (ready func() error, err error) {
 	if name == a.Name {
@@ -43,7 +44,7 @@ func (a *admission) transfer(ctx context.Context, name string) (ready func() err
 	here, _ := a.State.Applied()
 	var best raftnode.Member
 	var applied uint64
-	var bestSlow bool // bestSlow is set if the best candidate so far has a slow disk.
+	var bestLags bool
 	var problem error
 	for _, m := range a.Others.All(ctx, a.Replica) {
 		if m.ID == a.ID || name != "" && m.ID.Name() != name {
@@ -57,13 +58,19 @@ func (a *admission) transfer(ctx context.Context, name string) (ready func() err
 			problem = errs.Refuse("%s is unreachable at %s", m.ID.Name(), m.Address)
 			continue
 		}
-		slow := a.Health.TooSlow(m.ID, a.SlowDisk, time.Now())
-		if slow && name != "" {
+		if a.Health.Damaged(m.ID, time.Now()) {
+			problem = errs.Refuse("the files of %s are damaged", m.ID.Name())
+			continue
+		}
+		if name != "" && a.Health.TooSlow(m.ID, a.SlowDisk, time.Now()) {
 			problem = errs.Refuse("the disk of %s is slow, and all writes would wait for it", name)
 			continue
 		}
-		if best.ID == "" || bestSlow && !slow || bestSlow == slow && m.Hello.Applied > applied {
-			best, applied, bestSlow = m.Member, m.Hello.Applied, slow
+		// A voter that is not ready may be too far behind to take over, however healthy it is.
+		lags := m.Hello.Reason != "" && m.Hello.Applied < here
+		better := cmp.Or(a.Health.Compare(m.ID, best.ID, time.Now()), cmp.Compare(applied, m.Hello.Applied)) < 0
+		if best.ID == "" || bestLags && !lags || bestLags == lags && better {
+			best, applied, bestLags = m.Member, m.Hello.Applied, lags
 		}
 	}
 	switch {

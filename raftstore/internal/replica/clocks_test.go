@@ -24,6 +24,13 @@ func TestParseClocks(t *testing.T) {
 	n.Health.RecordSpace(1, 2, 0, 0, time.Now())
 	n.Health.RecordWriteLatency(700*time.Millisecond, time.Second, time.Now())
 	n.Health.SetDrainSpace(3 << 20)
+	old := n.AppendClocks(nil, []byte{wantDrainSpace})
+	if a, ok := ParseClocks(old, time.Now()); !ok || a.disk != n.Health.State() || len(old) != 25 {
+		t.Errorf("in the format of 0.5.0: %x is %+v, %v", old, a, ok)
+	}
+	n.Health.SetDamaged(true)
+	n.Health.SetWrongKey(true)
+	n.Health.EndPoll(n.ID, "", nil, time.Now())
 	a, ok = ParseClocks(n.AppendClocks(nil, ClockRequest), time.Now())
 	if !ok || a.disk != n.Health.State() || !a.disk.Low {
 		t.Errorf("with the disk: %+v, %v", a, ok)

@@ -11,16 +11,6 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
-const (
-	// fullGracePeriod is how long the leader's disk must be nearly full before it transfers leadership. The other
-	// nodes' disks may be about to fill up too.
-	fullGracePeriod = 2 * time.Second
-	// fullCooldown is how long a node is ineligible as the next leader after it last reported a nearly full disk.
-	fullCooldown = time.Minute
-	// minSpeedup is how many times faster a follower's disk must be to justify a leadership transfer.
-	minSpeedup = 2
-)
-
 // CheckWritable decides whether the leader may accept writes that add data. self is the leader's server ID.
 // CheckWritable returns the reason to refuse the writes, or "" to accept them.
 //
@@ -41,7 +31,7 @@ func (m *Members) CheckWritable(self serverid.ID, members []raftnode.Member, now
 			rep = report{State: m.own, clock: logtime.Moment{At: now}}
 		}
 		switch {
-		case now.Sub(rep.clock.At) > logtime.MaxReportAge:
+		case !rep.isRecent(now):
 		case rep.Low:
 			low = append(low, member.ID.Name())
 		default:
@@ -57,50 +47,6 @@ func (m *Members) CheckWritable(self serverid.ID, members []raftnode.Member, now
 	}
 	m.refuses.set(refuses, now)
 	return refuses
-}
-
-// Successor returns the voter that should take over leadership because the leader's disk is nearly full or slow, and
-// the reason. self is the leader's server ID. Successor returns empty values if no transfer is needed, or if no voter
-// has a better disk.
-func (m *Members) Successor(self serverid.ID, members []raftnode.Member, now time.Time) (to serverid.ID, why string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	full := m.own.Low && now.Sub(m.fullSince) >= fullGracePeriod
-	switch {
-	case full:
-		why = m.lowText()
-	case !m.degradedSince.IsZero() && now.Sub(m.degradedSince) >= degradedGracePeriod:
-		why = m.slowText()
-	default:
-		return "", ""
-	}
-	// best is the disk write latency that a voter must beat to become the next leader. If the leader's disk is nearly
-	// full, the loop also accepts a slower voter.
-	best := m.own.Write/minSpeedup + 1
-	for _, member := range members {
-		rep := m.reports[member.ID]
-		if !member.Voter || member.ID == self || now.Sub(rep.clock.At) > logtime.MaxReportAge ||
-			now.Sub(rep.wasFull) < fullCooldown {
-			continue
-		}
-		if rep.Write < best || full && to == "" {
-			to, best = member.ID, rep.Write
-		}
-	}
-	if to == "" {
-		return "", ""
-	}
-	return to, why
-}
-
-// TooSlow reports whether the member id has a disk that is too slow for a leader. That is the case if its Raft log
-// writes take longer than limit, and also more than twice as long as this node's writes. As the leader, such a member
-// would soon transfer leadership back.
-func (m *Members) TooSlow(id serverid.ID, limit time.Duration, now time.Time) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	rep := m.reports[id]
-	return now.Sub(rep.clock.At) <= logtime.MaxReportAge && rep.Write > limit && rep.Write > minSpeedup*m.own.Write
 }
 
 // LongestSilent returns the voter that has gone longest without responding, and for how long. It ignores self. If a

@@ -1,6 +1,6 @@
 // Package memberhealth tracks the latest clock and disk reports of a cluster's members. From the reports it derives the
 // median of the voters' clocks, which disks are nearly full or slow, whether the leader may accept new data, and which
-// voter should take over from a leader with a bad disk.
+// voter should take over from a leader that is damaged, has a bad disk or is far from the others.
 package memberhealth
 
 import (
@@ -14,13 +14,15 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
-// A State is a node's report about its own disk.
+// A State is a node's report about its own health.
 type State struct {
 	Low   bool          // whether the free space is below the disk reserve
 	Write time.Duration // the latency of a write to the Raft log
 	// Drain is how much the node can still write, on a nearly full disk, for operations that shrink the stored data.
 	// State.Append does not encode this field.
 	Drain DrainSpace
+	// State.Append does not encode Fitness either.
+	Fitness
 }
 
 // StateSize is the size of an encoded State: one byte that is 1 if Low is set, then Write in milliseconds as a
@@ -60,7 +62,9 @@ type Members struct {
 	reports       map[serverid.ID]report
 	isLow         stickyWarning // the warning that this node's disk is nearly full
 	// refuses holds the warning that explains why this node, as the leader, refuses new data.
-	refuses stickyWarning
+	refuses     stickyWarning
+	transferred time.Time // transferred is the time of the last RecordTransfer.
+	distance
 }
 
 // A stickyWarning is a warning that stays active for warningHoldTime after its cause has ended. Without this, a disk
@@ -96,9 +100,13 @@ type report struct {
 	wasFull     time.Time // when the member last reported a nearly full disk
 }
 
+// isRecent reports whether r is recent enough to act on.
+func (r report) isRecent(now time.Time) bool { return now.Sub(r.clock.At) <= logtime.MaxReportAge }
+
 // New returns a Members with no reports.
 func New() *Members {
-	return &Members{reports: make(map[serverid.ID]report)}
+	return &Members{reports: make(map[serverid.ID]report),
+		distance: distance{polled: make(map[serverid.ID]time.Duration)}}
 }
 
 // Record stores the wall-clock reading and the disk state that member id has reported.
