@@ -148,13 +148,20 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 			touch, o.updateTimeout = true, true
 			o.timeout, ok = parseTTL(f[1:])
 			// The TTL from the T flag also applies if the command creates the item, unless an N flag follows.
-			o.initialTimeout = o.timeout
+			// In ms, the N flag always decides.
+			if letter != 's' {
+				o.initialTimeout = o.timeout
+			}
 		case 'N':
-			if letter != 'a' {
+			o.create = letter != 'd'
+			o.initialTimeout, ok = parseTTL(f[1:])
+		case 'R':
+			// No client wins an early recache, because a record cannot remember that another client has already won.
+			_, ok = parseInt(f[1:])
+		case 'x':
+			if o.empties = letter == 'd'; !o.empties {
 				return flagError(letter, badFlag)
 			}
-			o.create = true
-			o.initialTimeout, ok = parseTTL(f[1:])
 		case 'F':
 			var flags uint64
 			flags, ok = parseUint(f[1:])
@@ -185,18 +192,22 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 	}
 	switch letter {
 	case 'g':
-		o.omitValue = !keepValue
+		o.omitValue = !keepValue && !o.create // Only the value shows whether a record is a placeholder.
 		if touch {
 			o.command = GetAndTouch
 		}
 	case 'd':
 		o.command = Delete
+		if o.empties {
+			o.command = Replace
+		}
 	case 'a':
 		if !seen['D'] {
 			o.delta = 1
 		}
 		return o.arithmeticMode(mode)
 	case 's':
+		o.create = o.create && (mode == 'A' || mode == 'P')
 		return o.storageMode(mode)
 	}
 	return ""
@@ -319,6 +330,13 @@ func (o *op) appendMeta(dst []byte, out *outcome) []byte {
 	for f, rest := cut(o.metaFlags); len(f) > 0; f, rest = cut(rest) {
 		dst = o.appendFlag(dst, f, out)
 	}
+	if get && o.create && out.err == nil {
+		if out.created {
+			dst = append(dst, " W"...) // This client has won the right to compute the value.
+		} else if len(value) == 0 && out.Flags == 0 {
+			dst = append(dst, " Z"...) // Another client has won.
+		}
+	}
 	dst = append(dst, "\r\n"...)
 	if withValue {
 		dst = append(append(dst, value...), "\r\n"...)
@@ -337,7 +355,9 @@ func (o *op) metaStatus(err error) string {
 		case Get, GetAndTouch:
 			return "EN"
 		case Replace, Append, Prepend:
-			return "NS"
+			if !o.empties {
+				return "NS"
+			}
 		}
 		return "NF"
 	case wire.MatchingSession, errResultTooLarge:
@@ -370,18 +390,22 @@ func (o *op) appendFlag(dst, f []byte, out *outcome) []byte {
 		return dst
 	}
 	get := o.command.returnsValue()
-	stores := !get && !o.command.isArithmetic() && o.command != Delete
+	stores := !get && !o.command.isArithmetic()
 	switch {
+	case o.command == Delete || o.empties:
+		return dst
 	case out.err != nil && stores && f[0] == 'c':
 		return append(dst, " c0"...)
-	case out.err != nil || o.command == Delete:
+	case out.err != nil:
 		return dst
 	case f[0] == 'c':
 		return strconv.AppendUint(append(dst, " c"...), out.Version, 10)
 	case f[0] == 't' && (get || o.command.isArithmetic()):
 		return strconv.AppendInt(append(dst, " t"...), secondsLeft(out), 10)
-	case f[0] == 's' && get:
+	case f[0] == 's' && (get || o.command == Append || o.command == Prepend):
 		return strconv.AppendInt(append(dst, " s"...), int64(len(out.Value)), 10)
+	case f[0] == 's' && stores:
+		return strconv.AppendInt(append(dst, " s"...), int64(len(o.value)), 10)
 	case f[0] == 'f' && get:
 		return strconv.AppendUint(append(dst, " f"...), uint64(out.Flags), 10)
 	}

@@ -44,7 +44,8 @@ func TestVersionFromASharedCommit(t *testing.T) {
 func TestPipelineMatchesSingleCommands(t *testing.T) {
 	formats := []string{"set K 1 0 1\r\n1", "add K 2 0 1\r\n2", "replace K 3 0 1\r\nx", "append K 0 0 1\r\n4",
 		"prepend K 0 0 1\r\n5", "cas K 0 0 1 1\r\n6", "set K 0 -1 1\r\n7", "get K", "get a b c", "delete K", "incr K 1",
-		"decr K 1", "touch K 0", "gat 0 K", "mg K", "mg K s f v", "ms K 1 F9 s\r\n8", "md K", "md K C1", "ma K N0 v"}
+		"decr K 1", "touch K 0", "gat 0 K", "mg K", "mg K s f v", "ms K 1 F9 s\r\n8", "md K", "md K C1", "ma K N0 v",
+		"mg K N0", "mg K N0 T0 v", "md K x", "ms K 1 MA N0 s\r\n9"}
 	for seed := range uint64(testutil.Times(20, 500)) {
 		testutil.RunBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
