@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"debug/buildinfo"
 	"debug/elf"
 	"io"
 	"maps"
@@ -57,6 +58,10 @@ func TestArchives(t *testing.T) {
 				t.Errorf("%s: archive lacks %s; it has %q", arch, name, slices.Sorted(maps.Keys(archive)))
 			}
 		}
+		if !bytes.Contains(archive[top+"/deploy/chart/Chart.yaml"], []byte("\nversion: "+version+"\n")) {
+			t.Errorf("%s: the chart does not have the version %s", arch, version)
+		}
+		notices := archive[top+"/THIRD-PARTY-NOTICES"]
 		var deb map[string][]byte
 		if _, err := exec.LookPath("dpkg-deb"); err == nil {
 			file := globOne(t, dir, "distcache_1.2.3~rc1_"+arch+".deb")
@@ -67,6 +72,9 @@ func TestArchives(t *testing.T) {
 			out, err = exec.Command("dpkg-deb", "--fsys-tarfile", file).Output()
 			testutil.OK(t, err)
 			deb = unpack(t, bytes.NewReader(out))
+			if !bytes.Equal(deb["./usr/share/distcache/THIRD-PARTY-NOTICES"], notices) {
+				t.Errorf("%s: the notices differ between the package and the archive", arch)
+			}
 			if _, err := exec.LookPath("lintian"); err == nil {
 				out, err := exec.Command("lintian", "--no-cfg", "--allow-root", "--fail-on", "error",
 					file).CombinedOutput()
@@ -83,6 +91,7 @@ func TestArchives(t *testing.T) {
 				t.Errorf("%s: %s: %v", arch, name, err)
 				continue
 			}
+			checkNotices(t, program, string(notices))
 			static := !slices.ContainsFunc(e.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP })
 			if e.Machine != machine || !static {
 				t.Errorf("%s: %s is for %v, static: %v", arch, name, e.Machine, static)
@@ -105,6 +114,25 @@ func TestArchives(t *testing.T) {
 			if !strings.HasPrefix(string(out), name+" "+version+" (go") {
 				t.Errorf("%s -version: %s, %v", name, out, err)
 			}
+		}
+	}
+}
+
+// checkNotices checks that notices has a licence for Go, and for each module that is linked into program.
+func checkNotices(t *testing.T, program []byte, notices string) {
+	t.Helper()
+	info, err := buildinfo.Read(bytes.NewReader(program))
+	testutil.OK(t, err)
+	titles := []string{"Go " + info.GoVersion}
+	for _, module := range info.Deps {
+		titles = append(titles, module.Path+"@"+module.Version)
+	}
+	for _, title := range titles {
+		const heading = "\n======== "
+		_, section, _ := strings.Cut(notices, heading+title+"\n")
+		section, _, _ = strings.Cut(section, heading)
+		if !strings.Contains(strings.ToLower(section), "copyright") {
+			t.Errorf("%s: the notices have no licence for %s", info.Path, title)
 		}
 	}
 }

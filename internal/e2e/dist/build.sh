@@ -67,6 +67,11 @@ archive() { # ARCH
 	cp docs/systemd/*.service docs/systemd/*.socket "$top/systemd"
 	cp -RL docs/deploy/[!.]* "$top/deploy"
 	internal/e2e/dist/docs.sh "$top" docs
+	cp "$stage/THIRD-PARTY-NOTICES" "$top"
+	# Helm accepts only a semantic version. With any other VERSION, the chart keeps the number in the source.
+	if echo "${VERSION#v}" | grep -qE '^[0-9]+\.[0-9]+\.[0-9]+(-[A-Za-z0-9.-]+)?(\+[A-Za-z0-9.-]+)?$'; then
+		sed -i -E "s/^(version|appVersion): .*/\1: ${VERSION#v}/" "$top/deploy/chart/Chart.yaml"
+	fi
 	rm -f "$top"/deploy/*.go
 	chmod -R u=rwX,go=rX "$top"
 	date_all "$top"
@@ -122,7 +127,13 @@ package() { # ARCH
 		ln -s dc_admin "$root/usr/share/bash-completion/completions/$tool"
 	done
 	cp "$stage/completion/zsh" "$root/usr/share/zsh/vendor-completions/_distcache"
-	cp LICENSE "$doc/copyright"
+	# Minimal systems drop everything in /usr/share/doc but the file "copyright", so the notices go elsewhere.
+	cp "$stage/THIRD-PARTY-NOTICES" "$root/usr/share/distcache"
+	ln -s ../../distcache/THIRD-PARTY-NOTICES "$doc"
+	{
+		cat LICENSE
+		printf '\nThe licences of the linked libraries are in /usr/share/distcache/THIRD-PARTY-NOTICES.\n'
+	} >"$doc/copyright"
 	debian_changelog | gzip -9n >"$doc/changelog.gz"
 	mkdir -p "$root/usr/share/lintian/overrides"
 	cp $deb/lintian "$root/usr/share/lintian/overrides/distcache"
@@ -141,6 +152,7 @@ package() { # ARCH
 
 for arch in $ARCHS; do
 	build "$arch" "$stage/$arch"
+	CGO_ENABLED=0 GOOS=linux GOARCH=$arch internal/e2e/dist/notices.sh >"$stage/THIRD-PARTY-NOTICES"
 	archive "$arch"
 	if command -v dpkg-deb >/dev/null; then
 		package "$arch"
