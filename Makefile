@@ -294,10 +294,10 @@ manifest: ## generate docs/deploy/kubernetes.yaml from the Helm chart
 	@command -v helm >/dev/null || { echo 'make manifest: helm is not installed'; exit 1; }
 	DISTCACHE_DIST=1 $(GO) test -count 1 -run '^TestManifestMatchesChart$$' ./internal/e2e/dist -update
 
-cross: ## check that everything compiles for SYSTEMS (macOS, FreeBSD, 32-bit Linux)
+cross: ## compile and vet the code and its tests for SYSTEMS (macOS, FreeBSD, 32-bit Linux)
 	@set -e; for system in $(SYSTEMS); do \
 		echo "$$system"; \
-		CGO_ENABLED=0 GOOS=$${system%/*} GOARCH=$${system#*/} $(GO) build ./...; \
+		CGO_ENABLED=0 GOOS=$${system%/*} GOARCH=$${system#*/} $(GO) vet ./...; \
 	done
 
 record: ## record the data files, names and Go API of release COMMIT, for compatibility tests

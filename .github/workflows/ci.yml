@@ -39,6 +39,11 @@ jobs:
         with:
           go-version: ${{ matrix.go || '1.26.x' }}
           check-latest: true
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20 # Debian has Node.js 18, which is too old for some libraries of "make interop"
+      - name: Let tests run programs from /dev/shm, which Docker mounts with noexec
+        run: mount -o remount,exec /dev/shm
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Create loop devices, because a container does not see new ones
         run: for i in $(seq 0 63); do [ -e "/dev/loop$i" ] || mknod "/dev/loop$i" b 7 "$i"; done

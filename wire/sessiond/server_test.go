@@ -264,6 +264,7 @@ func TestFailure(t *testing.T) {
 // TestDisallowedClients checks that requests from outside Config.Clients are dropped, and that requests from inside get
 // a response.
 func TestDisallowedClients(t *testing.T) {
+	testutil.NeedsLinux(t, "a second loopback address")
 	s, addr := start(t, sessiond.Config{Clients: []netip.Prefix{netip.MustParsePrefix("127.0.0.2/32")}})
 	dial(t, addr).send(get, 0, "k", "")
 	testutil.Eventually(t, "a dropped request", func() bool { return s.Stats().Strangers == 1 })

@@ -15,6 +15,7 @@ import (
 )
 
 func TestDetachedDaemon(t *testing.T) {
+	testutil.NeedsLinux(t, "/proc")
 	dir := testutil.ShortDir(t)
 	pid := startDetachedTestd(t, dir, "-pidfile", "run.pid", "-log-file", "log")
 	if sid, err := unix.Getsid(pid); err != nil || sid != pid {

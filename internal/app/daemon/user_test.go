@@ -25,6 +25,7 @@ func processStatus(t *testing.T, pid int) map[string][]string {
 }
 
 func TestDropPrivileges(t *testing.T) {
+	testutil.NeedsLinux(t, "/proc")
 	needRoot(t)
 	for _, c := range []struct{ user, uid, gid, groups string }{
 		{"nobody", "65534", "65534", "65534"},

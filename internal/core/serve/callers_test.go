@@ -12,6 +12,7 @@ import (
 )
 
 func TestCallers(t *testing.T) {
+	testutil.NeedsLinux(t, "more loopback addresses, and the process behind a socket")
 	s := new(Server)
 	s.conns = map[*Conn]struct{}{}
 	for _, host := range []string{"127.0.0.1", "127.0.0.2", "127.0.0.1", "127.0.0.3"} {

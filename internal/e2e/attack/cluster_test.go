@@ -208,6 +208,7 @@ var planted = []byte("a session that nobody may see")
 // unchanged and that no process's peak memory grew by more than maxGrowth bytes.
 func expectUnharmed(t *testing.T, maxGrowth int64) *baseline {
 	t.Helper()
+	testutil.NeedsLinux(t, "/proc")
 	// Use a unique session ID, because "go test -count" repeats the test against the same cluster.
 	w := &baseline{t: t, members: memberList(t), planted: fmt.Appendf(nil, "planted %d", time.Now().UnixNano())}
 	c := cluster.client(t, cluster.servers[0])

@@ -10,12 +10,12 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -85,8 +85,9 @@ func Returns(t testing.TB, what string, f func()) {
 func Ended(t testing.TB, pid int) {
 	t.Helper()
 	Eventually(t, fmt.Sprintf("process %d has exited", pid), func() bool {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		return errors.Is(err, fs.ErrNotExist) || err == nil && strings.Contains(string(stat), ") Z ")
+		// On Linux, a zombie counts too, because a container may have no init process that reaps it.
+		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) || strings.Contains(string(stat), ") Z ")
 	})
 }
 
