@@ -16,6 +16,9 @@ import (
 // restartDelay is how long a killed node stays down, so that the user can watch the failover.
 const restartDelay = 15 * time.Second
 
+// usualRedis is the proxy's Redis address, unless that port is in use. The quick start relies on it.
+const usualRedis = "127.0.0.1:6390"
+
 // keepRunning starts three nodes and a proxy, prints how to use them, and waits for an interrupt.
 func keepRunning(d *demo) (err error) {
 	if d.nodes, err = procs.NewCluster(d.config(), 3); err != nil {
@@ -26,6 +29,10 @@ func keepRunning(d *demo) (err error) {
 		return err
 	}
 	native, redis, memcached, pages := "IP:"+addrs[0], addrs[1], addrs[2], addrs[3:]
+	if l, err := net.Listen("tcp", usualRedis); err == nil {
+		l.Close()
+		redis = usualRedis
+	}
 	for i, n := range d.nodes {
 		n.Command = append(n.Command, "-admin", adminSocket(n), "-admin", pages[i])
 	}

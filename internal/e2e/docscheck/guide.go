@@ -20,7 +20,9 @@
 //
 // Such a command may also be "stop", "crash" or "again", followed by words that identify daemons by their command
 // lines, such as their data directories. These commands stop, kill or restart the daemons. The scripts in
-// testdata/bin are available as commands too. A comment can also have these lines:
+// testdata/bin are available as commands too, and $LOG names the output of the latest daemon.
+//
+// A comment can also have these lines:
 //
 //   - "file PATH" writes the next indented block to the file PATH.
 //   - "needs PROGRAM…" ends the guide as skipped if a program is missing, and as failed in CI. The word "root" stands

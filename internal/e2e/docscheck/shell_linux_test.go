@@ -74,7 +74,8 @@ func newShell(t *testing.T, bin string) *shell {
 	cmd.Dir = work
 	scripts, err := filepath.Abs("testdata/bin")
 	testutil.OK(t, err)
-	cmd.Env = []string{"HOME=" + work, "LC_ALL=C.UTF-8",
+	cmd.Env = []string{"HOME=" + work, "LC_ALL=C.UTF-8", "TMPDIR=/run",
+		"MAKEFILES=" + testutil.SourcePath("Makefile"), "GO=true", // The programs are already built.
 		"PATH=" + bin + ":" + scripts + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWNET | syscall.CLONE_NEWPID,
@@ -166,9 +167,9 @@ func pollUntil(f func() bool) bool {
 var (
 	// isDaemon matches commands that start a long-running process. It does not match if the first flag is -check,
 	// because the program then only validates its configuration.
-	isDaemon = regexp.MustCompile(`^(?:bin/)?dc_(?:server|client|snoop) (?:[^-]|-[^c]|-c[^h])`)
+	isDaemon = regexp.MustCompile(`^(?:bin/)?dc_(?:server|client|snoop) (?:[^-]|-[^c]|-c[^h])|^make cluster$|^php -S `)
 	// isUp matches a log line that shows that a daemon has started or has logged a warning.
-	isUp = regexp.MustCompile(`level=WARN|msg=(?:started|ready)\n`)
+	isUp = regexp.MustCompile(`level=WARN|msg=(?:started|ready)\n|Ctrl-C stops|Development Server .* started`)
 )
 
 // start runs a daemon in the background, and waits until it has started, logged a warning, or exited.
@@ -176,7 +177,7 @@ func (s *shell) start(command string) {
 	s.t.Helper()
 	d := &daemon{command: command, log: filepath.Join(s.dir, fmt.Sprintf("%d.log", s.steps+1))}
 	testutil.OK(s.t, os.WriteFile(d.log, nil, 0o600))
-	_, _, d.pid = s.source(fmt.Sprintf("( exec %s\n) >%s 2>&1 &", command, d.log))
+	_, _, d.pid = s.source(fmt.Sprintf("LOG=%[2]s; ( exec %[1]s\n) >$LOG 2>&1 &", command, d.log))
 	s.daemons = append(s.daemons, d)
 	if !pollUntil(func() bool { return isUp.MatchString(s.read(d.log)) || s.hasExited(d) }) {
 		s.t.Fatalf("daemon did not start within %v: %s\n%s", testutil.Timeout, command, s.read(d.log))
