@@ -9,6 +9,8 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,10 +23,25 @@ const (
 	module  = "github.com/distcache/distcache"
 )
 
-// TestAPI checks that no exported Go identifier of an earlier release has been removed or changed.
+// documentedField matches the fields of the types that the Go guide uses, as raftstore.Limit and raftstore.Databases.
+var documentedField = regexp.MustCompile(`^type internal/base/dblimit\.(Limit|Database) struct, \w+ \w+$`)
+
+// TestAPI checks that no exported Go identifier of an earlier release has been removed or changed. It also
+// checks that programs can reach no more of the internal packages than in version 0.5.0.
 func TestAPI(t *testing.T) {
 	t.Parallel()
-	compareWithReleases(t, apiFile, apiOf(t, testutil.SourcePath(".")))
+	now := apiOf(t, testutil.SourcePath("."))
+	compareWithReleases(t, apiFile, now)
+
+	text, err := os.ReadFile(filepath.Join("testdata", fifth, apiFile))
+	testutil.OK(t, err)
+	released := strings.Split(string(text), "\n")
+	for _, line := range now {
+		if strings.Contains(line, "internal/") && !documentedField.MatchString(line) &&
+			!slices.Contains(released, line) {
+			t.Errorf("a release would make this internal name permanent; use a package function instead: %s", line)
+		}
+	}
 }
 
 // apiOf lists the exported API of the source tree, one line per name, like the files in Go's own api directory. It

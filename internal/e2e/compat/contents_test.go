@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -34,6 +35,8 @@ type contents struct {
 	Access        map[string]any `json:"access,omitempty"` // the access rules, as "dc_admin access list" prints them
 	ClusterID     string         `json:"cluster_id,omitempty"`
 	RecoveredFrom string         `json:"recovered_from,omitempty"`
+
+	Limits map[uint8]raftstore.Limit `json:"limits,omitempty"` // empty for the releases below limitsLevel
 }
 
 type session struct {
@@ -219,7 +222,7 @@ func (c *contents) verify(ctx context.Context, in store.Records, restored bool) 
 
 // items returns the number of sessions and records.
 func (c *contents) items() int {
-	n := len(c.Sessions) + len(c.Records)
+	n := len(c.Sessions) + len(c.Records) + len(c.Limits)
 	if c.Keyspace != nil {
 		n += c.Keyspace.Records
 	}

@@ -84,6 +84,7 @@ func (c *contents) mustBeIn(t *testing.T, s *raftstore.Store, restored bool) {
 	}
 	if c.Access != nil {
 		testutil.OK(t, c.checkAccess(ctx, s))
+		testutil.OK(t, c.checkLimits(ctx, s))
 	}
 }
 

@@ -182,6 +182,9 @@ func (r recorder) finish(held *contents, dir string, running procs.Cluster, redi
 		testutil.OK(r.t, held.add(ctx, c, "last", 32, 100))
 	}
 	testutil.OK(r.t, held.verify(ctx, c, false))
+	if r.newestLevel(running[0]) >= limitsLevel {
+		r.limit(held, running[0])
+	}
 	if r.newestLevel(running[0]) >= accessLevel {
 		held.ClusterID = r.clusterID(running[0])
 		r.restrict(held, running[0])

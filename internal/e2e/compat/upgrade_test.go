@@ -25,6 +25,7 @@ const (
 	second = "e655d4b5"
 	third  = "5bf64413"
 	fourth = "88d1bfd1"
+	fifth  = "3c4219ba"
 )
 
 // TestUpgrades checks that a rolling upgrade loses no data and fails no request while clients write through dc_client.
@@ -45,7 +46,8 @@ func TestUpgrades(t *testing.T) {
 		t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
 	})
 	// The later releases recognize newer formats, so also check that they refuse a downgrade.
-	releases := []struct{ name, commit string }{{"second", second}, {"third", third}, {"fourth", fourth}}
+	releases := []struct{ name, commit string }{{"second", second}, {"third", third}, {"fourth", fourth},
+		{"fifth", fifth}}
 	for _, release := range releases {
 		t.Run(release.name+" to now", func(t *testing.T) {
 			before := build(t, sourceOf(t, release.commit), release.commit)
@@ -55,6 +57,9 @@ func TestUpgrades(t *testing.T) {
 			t.Run("wal, sealed, with certificates", func(t *testing.T) {
 				checkDowngradeRefused(t, before, upgrade(t, before, now, "wal", true))
 			})
+			if release.commit == fifth {
+				t.Run("full and sealed", func(t *testing.T) { upgradeFull(t, before, now) })
+			}
 		})
 	}
 	t.Run("now to next", func(t *testing.T) {
