@@ -72,8 +72,8 @@ func (p *Pool) Take(ctx context.Context, n int) error {
 	return p.wait(ctx, n, ticket)
 }
 
-// TryTake takes n bytes that are free now or belong to a name that holds more, and reports whether it did. It never
-// blocks, so the caller may already hold memory of this pool. The caller must return the bytes with [Pool.Give].
+// TryTake takes n bytes that are free now or belong to a client name that holds more, and reports whether it did. It
+// never blocks, so the caller may already hold memory of this pool. The caller must return the bytes with [Pool.Give].
 func (p *Pool) TryTake(n int) bool {
 	var ticket uint64
 	return p.try(n, n, &ticket) || p.claim(n)
@@ -144,7 +144,7 @@ func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
 	return ErrBusy
 }
 
-// evictFor serves w out of turn if the memory is not free, but a name that holds more can give way.
+// evictFor serves w out of turn if the memory is not free, but a client name that holds more can give way.
 func (p *Pool) evictFor(w *waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -60,7 +60,7 @@ func (q *Quota) take(h *Holder, n, limit int, evict bool) bool {
 }
 
 // evictFor evicts one connection in favor of h, which needs n more units, and reports whether it did. The reserve of a
-// privileged name does not count as held.
+// privileged client name does not count as held.
 func (q *Quota) evictFor(h *Holder, n, reserve int) bool {
 	exempt := map[bool]int{true: reserve}
 	largest, most := share{}, q.names[h.Name].total+n-exempt[h.Privileged]
