@@ -35,6 +35,10 @@ func TestEndurance(t *testing.T) {
 		t.Fatalf("the duration must be at least 1m, such as 1h, but is %q", setting)
 	}
 	c := startCluster(t)
+	c.storeFiller(t)
+	for server := range len(c.nodes) + 1 {
+		c.fillPageCache(t, server)
+	}
 	load := startLoad(t, c)
 	var used usage
 	ticker := time.NewTicker(duration / (periods * samplesPerPeriod))
@@ -142,7 +146,8 @@ func (c *cluster) start(t *testing.T) {
 // restartOne restarts n2 or n3, in turn. The node is the leader in the first two restarts, and is killed in the third.
 // Node n1 leads for a while in the first two thirds of the run, so that its later use of memory has a precedent.
 func (c *cluster) restartOne(t *testing.T, number int) {
-	n := c.nodes[1+number%2]
+	index := 1 + number%2
+	n := c.nodes[index]
 	if number <= 2 {
 		c.makeLeader(t, n)
 	}
@@ -152,6 +157,7 @@ func (c *cluster) restartOne(t *testing.T, number int) {
 	testutil.OK(t, n.Stop())
 	checkLog(t, n)
 	c.start(t)
+	c.fillPageCache(t, index)
 	if number == 2 {
 		c.makeLeader(t, c.nodes[0])
 	}
