@@ -42,6 +42,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: distcache
+  labels: {app: distcache}
 spec:
   serviceName: distcache
   replicas: 3

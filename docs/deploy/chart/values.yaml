@@ -4,7 +4,20 @@
 image: ""
 imagePullSecrets: []
 
+# The name of the StatefulSet, and the prefix of all other names. The default is RELEASE-distcache, or RELEASE-ALIAS in a
+# parent chart. Another name means another cluster, with empty volumes.
+fullnameOverride: ""
+
 # The number of nodes, from 3 to 9. Prefer an odd number.
+#
+# SCALING DOWN NEEDS COMMANDS. A stopped node counts towards the quorum until you remove it, so after going from five
+# nodes to three, the cluster tolerates no failure, and "dc_admin check" fails. When a pod has stopped, run:
+#
+#   kubectl exec distcache-0 -- dc_admin remove distcache-4
+#   kubectl delete pvc sessions-distcache-4
+#
+# Helm prints these commands, but Argo CD and Flux do not. Never halve the cluster, or more than double it, in one step.
+# Helm refuses that, but Argo CD skips the check.
 replicas: 3
 
 # Let every node with a certificate from the cluster's CA join. If this is false, run "dc_admin grant" for each new node.
@@ -48,6 +61,8 @@ monitoring:
 backup:
   enabled: false
   schedule: "17 3 * * *"
+  # A PersistentVolumeClaim of yours, to use instead of a new claim with the size and class below.
+  existingClaim: ""
   storage:
     size: 10Gi
     className: ""
@@ -59,6 +74,7 @@ resources:
   requests: {cpu: 500m, memory: 512Mi}
   limits: {memory: 2Gi}
 
+# OpenShift assigns the IDs itself: set runAsUser, runAsGroup and fsGroup to null there.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

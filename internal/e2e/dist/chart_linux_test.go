@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -39,6 +40,27 @@ func TestChartLint(t *testing.T) {
 		if _, err := helm(t, "lint --strict ./chart "+values); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+func TestChartVersion(t *testing.T) {
+	text, err := os.ReadFile(testutil.SourcePath("docs/deploy/chart/Chart.yaml"))
+	testutil.OK(t, err)
+	var chart map[string]string
+	testutil.OK(t, yaml.Unmarshal(text, &chart))
+	for _, field := range []string{"version", "appVersion"} {
+		if !config.SameRelease(chart[field], config.Release()) {
+			t.Errorf("Chart.yaml has the %s %q, want %s", field, chart[field], config.Release())
+		}
+	}
+}
+
+func TestChartUsesExistingClaim(t *testing.T) {
+	out, err := helm(t, "template a ./chart -s templates/backup.yaml "+
+		"--set image=x,backup.enabled=true,backup.existingClaim=ours")
+	testutil.OK(t, err)
+	if !strings.Contains(out, `claimName: "ours"`) || strings.Contains(out, "kind: PersistentVolumeClaim") {
+		t.Errorf("the backups do not use only the existing claim:\n%s", out)
 	}
 }
 

@@ -135,7 +135,7 @@ func (c *cluster) newLedger() *ledger {
 
 func (c *cluster) upgrade(flags string) (notes string) {
 	c.t.Helper()
-	return c.run("helm upgrade distcache ./chart --reuse-values " + flags)
+	return c.run("helm upgrade distcache ./chart --reset-then-reuse-values " + flags)
 }
 
 func (c *cluster) secret(name string) map[string][]byte {

@@ -38,6 +38,25 @@ func options(c *cluster) {
 	l.verify()
 }
 
+// subchart installs and upgrades a parent chart with --wait and backups. The parent has the chart under two aliases.
+func subchart(c *cluster) {
+	c.run(`cp -R "$SOURCE"/internal/e2e/kube/testdata/shop .; mkdir shop/charts; cp -R chart shop/charts/distcache`)
+	const upgrade = "helm upgrade --install shop ./shop --wait --timeout 4m "
+	const oldName = "--set logins.fullnameOverride=shop-distcache"
+
+	// With this name and without the label, the StatefulSet is like that of version 0.5.0, which ignored the alias.
+	c.run(upgrade + oldName)
+	c.run("kubectl label statefulset/shop-distcache app-")
+	password := string(c.secret("shop-distcache-redis")["password"])
+	l := (&ledger{c: c, service: "shop-distcache-redis", password: password}).start()
+	c.mustFail(upgrade+"--reset-values", "set logins.fullnameOverride")
+
+	c.run(upgrade + oldName + ",logins.image=distcache:next")
+	c.run(upgrade + "--reset-then-reuse-values --set cache.enabled=true")
+	c.run("kubectl exec shop-cache-0 -- dc_admin check -ready")
+	l.finish()
+}
+
 // defineResource registers a custom resource that accepts any contents, in place of its operator's definition.
 func (c *cluster) defineResource(group, kind string) {
 	plural := strings.ToLower(kind) + "s"

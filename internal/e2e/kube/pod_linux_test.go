@@ -80,11 +80,17 @@ func (p *pod) retry(f func() error) bool {
 	return false
 }
 
-// schedule binds the pod to the machine, if all its claims exist.
+// schedule binds the pod to the machine, if all its claims exist. It also binds the claims, as a storage class with
+// the mode WaitForFirstConsumer does.
 func (p *pod) schedule() error {
 	for _, v := range p.Spec.Volumes {
 		if v.PersistentVolumeClaim != nil {
-			if _, err := p.claimDir(v.PersistentVolumeClaim.ClaimName); err != nil {
+			name := v.PersistentVolumeClaim.ClaimName
+			if _, err := p.claimDir(name); err != nil {
+				return err
+			}
+			bound := fields{"status": fields{"phase": "Bound"}}
+			if err := p.k.call("PATCH", "persistentvolumeclaims/"+name+"/status", bound, nil); err != nil {
 				return err
 			}
 		}

@@ -50,7 +50,7 @@ func install(c *cluster) {
 		c.t.Error("the CA has changed")
 	}
 	c.run("kubectl delete secret distcache-ca")
-	c.mustFail("helm upgrade distcache ./chart --reuse-values", "would refuse a new CA")
+	c.mustFail("helm upgrade distcache ./chart --reset-then-reuse-values", "would refuse a new CA")
 	l.finish()
 }
 
@@ -114,14 +114,18 @@ func restart(c *cluster) {
 // scale goes from three nodes to five and back, twice, with only the commands that Helm prints.
 func scale(c *cluster) {
 	l := c.install()
-	c.mustFail("helm upgrade distcache ./chart --reuse-values --set replicas=7", "scale to 5 first")
+	c.mustFail("helm upgrade distcache ./chart --reset-then-reuse-values --set replicas=7", "scale to 5 first")
 	c.takeFewest()
 	for range 2 {
 		c.follow(c.commandsWith(c.follow(c.guide("deploy.md", "replicas=5")), "rollout status"))
 		c.settle(5)
 		c.expectStops(3, 0)
 		l.waitForWrites()
-		c.follow(c.commandsWith(c.upgrade("--set replicas=3"), "dc_admin remove"))
+		last := c.pod("distcache-4")
+		notes := c.upgrade("--set replicas=3")
+		c.waitUntilDeleted(last)
+		c.mustFail("kubectl exec distcache-0 -- dc_admin check", "distcache-4")
+		c.follow(c.commandsWith(notes, "dc_admin remove"))
 		c.settle(3)
 		c.expectStops(3, 2)
 	}

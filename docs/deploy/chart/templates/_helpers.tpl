@@ -1,5 +1,15 @@
 {{/* distcache.name is the name of the StatefulSet, and the prefix of all other names. */}}
 {{- define "distcache.name" -}}
+{{- if .Values.fullnameOverride -}}
+{{ .Values.fullnameOverride }}
+{{- else if ne .Chart.Name "distcache" -}}
+{{ .Release.Name }}-{{ .Chart.Name | lower | replace "_" "-" }}
+{{- else -}}
+{{ include "distcache.nameWithoutAlias" . }}
+{{- end }}
+{{- end }}
+
+{{- define "distcache.nameWithoutAlias" -}}
 {{ .Release.Name }}{{ if not (contains "distcache" .Release.Name) }}-distcache{{ end }}
 {{- end }}
 
@@ -39,7 +49,7 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 
 {{/* distcache.container has the fields that all containers share. */}}
 {{- define "distcache.container" -}}
-image: {{ required "image is not set: add --set image=REGISTRY/distcache:VERSION, or --reuse-values for an upgrade" .Values.image | quote }}
+image: {{ required "image is not set: add --set image=REGISTRY/distcache:VERSION, or --reset-then-reuse-values for an upgrade" .Values.image | quote }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -51,6 +61,22 @@ securityContext:
 resources:
   requests: {cpu: 100m, memory: 64Mi}
   limits: {memory: 256Mi}
+{{- end }}
+
+{{/* distcache.bindPod is a pod that mounts the claim of the backups, and exits. */}}
+{{- define "distcache.bindPod" -}}
+{{ include "distcache.pod" . }}
+restartPolicy: Never
+containers:
+  - name: dc-admin
+    {{- include "distcache.container" . | nindent 4 }}
+    {{- include "distcache.toolResources" . | nindent 4 }}
+    command: [/usr/bin/dc_admin, -version]
+    volumeMounts:
+      - {name: backups, mountPath: /backup}
+volumes:
+  - name: backups
+    persistentVolumeClaim: {claimName: {{ include "distcache.name" . }}-backup}
 {{- end }}
 
 {{- define "distcache.claim" -}}
@@ -66,7 +92,15 @@ resources:
 {{- define "distcache.validate" -}}
 {{- $name := include "distcache.name" . }}
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,44}$" $name) }}
-{{- fail (printf "the name %s must start with a letter, and have no dots and at most 45 characters: choose another release name" $name) }}
+{{- fail (printf "the name %s must start with a letter, and have no dots and at most 45 characters: choose another release name, or set fullnameOverride" $name) }}
+{{- end }}
+{{- /* The chart of version 0.5.0 ignored its alias, and did not label its StatefulSet. */}}
+{{- $oldName := include "distcache.nameWithoutAlias" . }}
+{{- if and .Release.IsUpgrade (ne $name $oldName) (not .Values.fullnameOverride) }}
+{{- $old := lookup "apps/v1" "StatefulSet" .Release.Namespace $oldName }}
+{{- if and $old (not (dig "metadata" "labels" "app" "" $old)) }}
+{{- fail (printf "the cluster %s would be replaced by the empty cluster %s: set %s.fullnameOverride to the name that you want" $oldName $name .Chart.Name) }}
+{{- end }}
 {{- end }}
 {{- if gt (len (compact (values .Values.tls))) 1 }}
 {{- fail "set only one of tls.caSecret, tls.secret and tls.issuerRef" }}

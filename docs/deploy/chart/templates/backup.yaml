@@ -9,6 +9,7 @@ spec:
   selector: {app: {{ $name }}}
   ports:
     - {name: admin, port: 9101}
+{{- if not .Values.backup.existingClaim }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -17,6 +18,19 @@ metadata:
   annotations: {helm.sh/resource-policy: keep}
 spec:
   {{- include "distcache.claim" .Values.backup.storage | nindent 2 }}
+---
+# Many storage classes bind a claim only when a pod mounts it, and "helm --wait" waits for that. A hook would run too
+# late. The pod of a Job cannot be changed, so each version of the pod gets another Job.
+{{- $pod := include "distcache.bindPod" . }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-bind-{{ sha256sum $pod | trunc 8 }}
+spec:
+  template:
+    spec:
+      {{- $pod | nindent 6 }}
+{{- end }}
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -52,6 +66,6 @@ spec:
                 {{- include "distcache.certificateMounts" (dict "root" .) | nindent 16 }}
           volumes:
             - name: backups
-              persistentVolumeClaim: {claimName: {{ $name }}-backup}
+              persistentVolumeClaim: {claimName: {{ .Values.backup.existingClaim | default (print $name "-backup") | quote }}}
             {{- include "distcache.certificateVolumes" (dict "root" . "holders" (list "backup")) | nindent 12 }}
 {{- end }}

@@ -1,7 +1,10 @@
 {{- if .Values.monitoring.enabled }}
 {{- $name := include "distcache.name" . }}
 {{- /* The alert rules need one job per cluster, also if several namespaces have a release of the same name. */}}
-{{- $job := print "distcache/" .Release.Namespace "/" .Release.Name -}}
+{{- $job := print "distcache/" .Release.Namespace "/" .Release.Name }}
+{{- if ne $name (include "distcache.nameWithoutAlias" .) }}
+{{- $job = print $job "/" $name }}
+{{- end -}}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:

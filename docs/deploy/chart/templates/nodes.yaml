@@ -28,6 +28,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
+  labels: {app: {{ $name }}}
 spec:
   serviceName: {{ $name }}
   replicas: {{ int .Values.replicas }}
