@@ -36,8 +36,8 @@ type Metrics struct {
 	Nonvoters int
 
 	// NotReady is empty if [Store.Ready] returns nil. Otherwise it names the cause: "joining", "no-leader",
-	// "catching-up", "level" (the cluster's level is not set yet), "split" (two clusters share the list Config.Cluster)
-	// or "stopped".
+	// "catching-up", "level" (the cluster's level is not set yet), "seal-key" (the seal key is wrong or missing),
+	// "split" (two clusters share the list Config.Cluster) or "stopped".
 	NotReady string
 
 	// Clocks holds the clock offset of each reachable member, sorted by name. It is empty until a majority of the

@@ -125,6 +125,10 @@ func whyUnavailable(m, self raftstore.Member) string {
 		cmp.Or(m.TerminatingSince.Compare(self.TerminatingSince), strings.Compare(m.Name, self.Name)) < 0) {
 		return "is about to stop"
 	}
+	// Nodes that lack the same seal key still vote. If they waited for each other, none could restart with the key.
+	if self.Undecryptable > 0 && self.Reason != "" && m.Undecryptable > 0 && m.SealedBy == self.SealedBy {
+		m.Reason = ""
+	}
 	return whyNotServing(m)
 }
 

@@ -25,6 +25,8 @@ func membersIn(states string) (members []raftstore.Member) {
 			m.Role = raftstore.Role(state)
 		case "unready":
 			m.Reason = "catching up"
+		case "keyless":
+			m.Reason, m.Undecryptable = "cannot decrypt the access rules", 1
 		case "lagging":
 			m.Lag = admin.MaxLag + 1
 		case "nonvoter":
@@ -47,6 +49,9 @@ func TestJudgeStop(t *testing.T) {
 		"unready ready ready":           stop,
 		"ready ready down":              wait,
 		"ready ready unready":           wait,
+		"ready ready keyless":           wait,
+		"keyless keyless down":          wait,
+		"keyless keyless ready":         stop,
 		"ready ready lagging":           wait,
 		"ready ready joining":           wait,
 		"ready ready stopped":           wait,

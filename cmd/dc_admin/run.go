@@ -439,8 +439,8 @@ func explain(err error, at wire.Address, timeout time.Duration, interruptHint st
 	case errors.Is(err, admin.ErrNotAdmin):
 		hint := "-connect takes the -admin address of a dc_server or dc_client, not its -listen or -peer address."
 		if tlsprobe.IsConnClosed(err) {
-			hint += "\nIf this is the -admin address, dc_server exited before it responded, is still starting, or " +
-				"waits for its seal key; see its log for the cause."
+			hint += "\nIf this is the -admin address, dc_server exited before it responded, or is still starting; " +
+				"see its log for the cause."
 		}
 		return config.Hint(fmt.Errorf("%v: %w", at, err), "%s", hint)
 	case errors.Is(err, context.DeadlineExceeded):

@@ -10,10 +10,26 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/wire"
 )
+
+// wantHealth checks that the node with the data directory dir is alive, and gives the reason notReady, or is ready.
+func wantHealth(t *testing.T, dir, notReady string) {
+	t.Helper()
+	at, err := wire.ParseAddress("UNIX:" + filepath.Join(dir, "admin.sock"))
+	testutil.OK(t, err)
+	node := admin.NewClient(at.Dial)
+	if why, err := node.Alive(t.Context()); why != "" || err != nil {
+		t.Errorf("not alive: %q, %v", why, err)
+	}
+	if why, err := node.Ready(t.Context()); why != notReady || err != nil {
+		t.Errorf("Ready = %q, %v; want %q", why, err, notReady)
+	}
+}
 
 // TestSealKeyArrivesLate checks that a node with data waits for its missing key, can be stopped meanwhile, and starts
 // when the key is complete.
@@ -47,12 +63,14 @@ func TestSealKeyArrivesLate(t *testing.T) {
 			})
 		}
 		awaitLog("waiting for the seal key", 1)
+		wantHealth(t, filepath.Join(dir, "node"), "waiting for the seal key")
 		if deliver {
 			testutil.OK(t, os.Mkdir(filepath.Dir(key), 0o700))
 			testutil.OK(t, os.WriteFile(key, nil, 0o600)) // as at the start of a copy
 			awaitLog("waiting for the seal key", 2)
 			testutil.OK(t, os.WriteFile(key, content, 0o600))
 			awaitLog("msg=ready", 1)
+			wantHealth(t, filepath.Join(dir, "node"), "")
 		}
 		stop()
 		testutil.OK(t, <-ended)

@@ -23,7 +23,7 @@ var roles = []raftstore.Role{
 }
 
 // notReadyReasons lists the values of the "reason" label of distcache_not_ready; see raftstore.Metrics.NotReady.
-var notReadyReasons = []string{"joining", "no-leader", "catching-up", "level", "split", "stopped"}
+var notReadyReasons = []string{"joining", "no-leader", "catching-up", "level", "split", "seal-key", "stopped"}
 
 // Add registers the Raft, storage and disk metrics of source with reg.
 func Add(reg prometheus.Registerer, source Source) {

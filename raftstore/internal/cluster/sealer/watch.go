@@ -27,6 +27,9 @@ type decision struct {
 	keyless bool   // keyless is set if a member has no encryption key.
 	clean   bool   // clean is set if no member has plaintext session data in its files.
 	trouble string // trouble describes any problems with the members' keys.
+	// compared is set unless the decision was made at startup, without a poll.
+	compared bool
+	wrongKey string // wrongKey says why this node's key is the wrong one, or is ""; see wrongkey.go.
 }
 
 // A watcher erases this node's expired keys, and compares its key rings with the other members' rings to decide which
@@ -40,10 +43,12 @@ type watcher struct {
 
 // Interval implements [probe.Watcher].
 func (w *watcher) Interval() time.Duration {
-	switch {
+	switch d := w.decided.Load(); {
+	case (d == nil || !d.compared) && len(w.missing) > 0: // The node is not ready until it has compared the keys.
+		return w.Tick / 10
 	case w.keys == nil:
 		return 3 * w.Tick
-	case w.decided.Load() == nil: // poll faster, because writes wait until the node knows whether to encrypt
+	case d == nil: // poll faster, because writes wait until the node knows whether to encrypt
 		return w.Tick / 10
 	}
 	return w.Tick
@@ -78,6 +83,8 @@ func (w *watcher) Observe(all probe.Results) {
 	}
 	early := s.earlyRings()
 	d := decision{keyless: v.keyless, clean: v.clean(), trouble: s.problems(&v, own, early)}
+	d.compared, d.wrongKey = true, v.wrongKey(s.Name, own, itemsByRingID(n.State))
+	n.Health.SetWrongKey(d.wrongKey != "" || v.majorityRingHolder(own) != "")
 	if ring := v.choose(own, early); ring != "" {
 		id, err := s.use(idOf(ring))
 		if err != nil {
