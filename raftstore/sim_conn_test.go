@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -45,6 +46,9 @@ func (c *simConn) Write(b []byte) (int, error) {
 	}
 	var delay time.Duration
 	r := c.out.link.rule.Load()
+	if r != nil && r.perPacket > 0 {
+		return len(b), c.out.writeSlowly(b, r.perPacket)
+	}
 	if r != nil && r.kinds&c.kindOf(b) != 0 && len(b) >= r.minBytes {
 		f := c.port.f
 		f.mu.Lock()
@@ -67,6 +71,16 @@ func (c *simConn) Write(b []byte) (int, error) {
 		r = nil
 	}
 	return len(b), c.out.write(b, delay, r)
+}
+
+// Unacknowledged returns how many written bytes the peer has not read yet; see rawconn.Unacknowledged.
+func (c *simConn) Unacknowledged() (bytes int) {
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	for _, k := range c.out.chunks {
+		bytes += len(k.b)
+	}
+	return bytes
 }
 
 // reset makes all further reads and writes on this end fail with err.
@@ -114,12 +128,13 @@ type pipe struct {
 	link *link
 	wake chan struct{}
 
-	mu       sync.Mutex
-	chunks   []chunk
-	last     time.Time // delivery time of the newest chunk
-	ended    bool      // whether the writer has closed the pipe
-	err      error     // if not nil, all reads and writes fail with this error
-	deadline time.Time // read deadline
+	mu        sync.Mutex
+	chunks    []chunk
+	last      time.Time // delivery time of the newest chunk
+	ended     bool      // whether the writer has closed the pipe
+	err       error     // if not nil, all reads and writes fail with this error
+	deadline  time.Time // read deadline
+	throttled bool      // whether writeSlowly has been used
 }
 
 // A chunk is the data of one Write call, waiting to be delivered.
@@ -158,10 +173,31 @@ func (p *pipe) write(b []byte, delay time.Duration, until *rule) error {
 	return nil
 }
 
-// end closes the writing side. The reader gets io.EOF after it has read the remaining data.
+// writeSlowly splits b into packets, each of which arrives after the previous one and its own transmission time.
+func (p *pipe) writeSlowly(b []byte, perPacket time.Duration) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.err != nil {
+		return p.err
+	}
+	now := time.Now()
+	for packet := range slices.Chunk(slices.Clone(b), simPacketBytes) {
+		p.last = now.Add(max(0, p.last.Sub(now)) + perPacket*time.Duration(len(packet))/simPacketBytes)
+		p.chunks = append(p.chunks, chunk{packet, now, p.last, nil})
+	}
+	p.throttled = true
+	p.wakeReader()
+	return nil
+}
+
+// end closes the writing side. The reader gets io.EOF after it has read the remaining data. On a slow link, the data
+// that are still in transit are lost, because a real sender could not have written them yet.
 func (p *pipe) end() {
 	p.mu.Lock()
 	p.ended = true
+	if p.throttled {
+		p.chunks = slices.DeleteFunc(p.chunks, func(c chunk) bool { return time.Until(c.due) > 0 })
+	}
 	p.mu.Unlock()
 	p.wakeReader()
 }

@@ -18,7 +18,7 @@ import (
 // A fault injects a failure into a simulation and schedules its repair.
 type fault func(s *sim)
 
-// simFaults maps the names that SIM_FAULTS accepts to their faults.
+// simFaults maps the names that SIM_FAULTS accepts to their faults. sim_links_test.go adds the linkScenarios.
 var simFaults = map[string]fault{
 	"kill":     func(s *sim) { s.killOne(false) },
 	"power":    func(s *sim) { s.killOne(true) },
@@ -29,6 +29,8 @@ var simFaults = map[string]fault{
 	"refuse":   func(s *sim) { s.oneWay(func(l *link, on bool) { l.refuse.Store(on) }) },
 	"delay":    (*sim).delay,
 	"drop":     (*sim).drop,
+	"mtu":      func(s *sim) { s.applyRule(smallOnly()) },
+	"throttle": func(s *sim) { s.applyRule(s.throttled()) },
 	"transfer": (*sim).transferOne,
 	"hasten":   (*sim).hastenOne,
 	"lease":    (*sim).lease,
@@ -100,16 +102,19 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 	for range 1 + s.rng.IntN(4) {
 		chosen = append(chosen, kinds[s.rng.IntN(len(kinds))])
 	}
-	if isRollback(chosen[0]) {
+	if isRollback(chosen[0]) || isLinkScenario(chosen[0]) {
 		chosen, maxFaults = chosen[:1], 1
 	} else {
-		chosen = slices.DeleteFunc(chosen, isRollback)
+		chosen = slices.DeleteFunc(slices.DeleteFunc(chosen, isRollback), isLinkScenario)
 	}
 	if slices.Contains(chosen, "mutual") {
 		chosen = slices.DeleteFunc(chosen, func(k string) bool { return !slices.Contains(withMutual, k) })
 		s.planStandalone()
 	} else {
 		s.planCluster()
+	}
+	if isLinkScenario(chosen[0]) { // A size limit would refuse the scenario's large writes.
+		s.maxBytes, s.watch.maxBytes = 0, 0
 	}
 	if slices.ContainsFunc(chosen, isIdentity) {
 		chosen = slices.DeleteFunc(chosen, func(k string) bool {

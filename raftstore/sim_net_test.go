@@ -53,6 +53,8 @@ type rule struct {
 	stall    time.Duration
 	resets   float64 // fraction of messages that reset the connection
 	holds    bool    // if true, messages are held back until this fault ends
+	// perPacket is how long a connection takes to send simPacketBytes. It is 0 if the bandwidth is unlimited.
+	perPacket time.Duration
 }
 
 // A msgKind is a bit mask of message types.

@@ -67,6 +67,7 @@ type sim struct {
 	foreigners []*simNode // the nodes that the fault "foreign" has started
 
 	calls, answered atomic.Int64
+	yields          atomic.Int32 // how often a leader has given up leadership of its own accord
 	idleUntil       atomic.Int64 // the value of sim.now until which the clients start no calls
 
 	mu    sync.Mutex
@@ -118,7 +119,7 @@ func (s *sim) logf(format string, args ...any) {
 
 func (s *sim) logger(who string) *slog.Logger {
 	if !s.verbose {
-		return nil
+		return slog.New(yieldCounter{slog.DiscardHandler, &s.yields})
 	}
 	h := slog.NewTextHandler(simOut{s, who}, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: func(_ []string,
 		a slog.Attr) slog.Attr {
@@ -127,7 +128,7 @@ func (s *sim) logger(who string) *slog.Logger {
 		}
 		return a
 	}})
-	return slog.New(h)
+	return slog.New(yieldCounter{h, &s.yields})
 }
 
 type simOut struct {

@@ -20,7 +20,7 @@ func (s *Store) start() error {
 	ask := replica.PeerCalls{
 		Term:                 s.peers.Term,
 		Index:                s.peers.ReadIndex,
-		Clock:                s.peers.Clock,
+		Clock:                s.healthPeers.Clock,
 		Hint:                 s.hintPeers.Hint,
 		Connect:              s.peers.Connected,
 		Drop:                 s.peers.Drop,
@@ -65,6 +65,8 @@ func (s *Store) clusterOptions(r *replica.Replica) cluster.Options {
 		PeerLog: s.peerPort.PeerLog,
 		Tasks:   &s.wg,
 		Claimed: &s.claimed,
+
+		HealthPeers: s.healthPeers,
 
 		Name:      s.cfg.Name,
 		Address:   s.cfg.address(),
@@ -116,6 +118,7 @@ func (s *Store) newIncarnation(join []string) error {
 	}
 	s.peers.Reset()
 	s.hintPeers.Reset()
+	s.healthPeers.Reset()
 	s.sealing.Reset()
 	return s.dir.Empty()
 }

@@ -64,6 +64,18 @@ func (c *Conn) SetUserTimeout(d time.Duration) error {
 	return err
 }
 
+// Unacknowledged returns how many of the bytes written to nc the peer has not received yet, or 0 if that is unknown. It
+// is known for a TCP socket on Linux, and for a connection with a method of the same name.
+func Unacknowledged(nc net.Conn) (bytes int) {
+	if c, ok := nc.(interface{ Unacknowledged() int }); ok {
+		return c.Unacknowledged()
+	}
+	if c := Of(nc); c != nil {
+		_ = c.raw.Control(func(fd uintptr) { bytes = unacknowledged(fd) }) // It fails only if nc is closed.
+	}
+	return bytes
+}
+
 // CloseWrite shuts down the sending side of the connection, so that the peer reads EOF.
 func (c *Conn) CloseWrite() error { return c.Conn.(interface{ CloseWrite() error }).CloseWrite() }
 

@@ -62,6 +62,11 @@ func setUserTimeout(fd uintptr, d time.Duration) error {
 	return os.NewSyscallError("setsockopt", err)
 }
 
+func unacknowledged(fd uintptr) int {
+	bytes, _ := unix.IoctlGetUint32(int(fd), unix.SIOCOUTQ) // The result is 0 after an error.
+	return int(bytes)
+}
+
 func peerClosed(fd uintptr) bool {
 	for {
 		// The kernel also reports POLLHUP and POLLERR, without being asked.

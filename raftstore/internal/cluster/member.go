@@ -33,6 +33,8 @@ type Options struct {
 	Keys    *sealer.Sealer
 	Logger  *slog.Logger
 	PeerLog *ratelog.Logger // PeerLog rate-limits warnings caused by peers.
+	// HealthPeers has connections that carry only small messages.
+	HealthPeers *peerrpc.Peers
 	// Tasks tracks the goroutines that may stop the replica. They cannot be started with Replica.Go, because stopping
 	// the replica waits for all such goroutines and would deadlock.
 	Tasks *sync.WaitGroup
@@ -92,6 +94,7 @@ type Member struct {
 	// foundCluster is set once this node has discovered an existing cluster to join. It then refuses to take part in a
 	// bootstrap.
 	foundCluster atomic.Bool
+	testingLinks atomic.Bool // testingLinks is set while this node runs a link test for its leader.
 }
 
 // New returns a Member for the replica in o. No background work runs until Start is called.
@@ -109,6 +112,7 @@ func New(o Options) *Member {
 // bootstrap a cluster and its settings have changed since. That cluster may still count the current ID as a voter.
 func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 	m.Go((&loop{Member: m, autopilot: autopilot{admission: m.admission}}).run)
+	m.Go((&stallWatch{Member: m}).run)
 	m.Go(func() {
 		m.Others.Watch(m.Replica, m.Timing.Tick, append(watchers,
 			&promotion{admission: m.admission}, m.levels, &quorumLossDetector{Member: m, lastLeader: time.Now()},

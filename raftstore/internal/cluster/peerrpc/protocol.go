@@ -28,6 +28,7 @@ import (
 //	OpCompare   JSON                                     JSON, see package divergence
 //	OpClients   ignored                                  JSON, a list of access.Usage
 //	OpHint      a list of entry.Ref                      nothing
+//	OpTestLinks JSON                                     JSON, see package cluster
 //
 // The status code is a wire.Status or one of the Code constants.
 //
@@ -54,6 +55,8 @@ const (
 	OpCompare // OpCompare asks a member for hashes of its data. It requires format level level.RunningHash.
 	OpClients // OpClients asks a member for its clients. It requires format level level.ClientLists.
 	OpHint    // OpHint tells a member which records the sender has read. It requires format level level.NamedVictims.
+	// OpTestLinks asks a voter to time the delivery of test data to a quorum. It requires format level level.LinkTests.
+	OpTestLinks
 
 	opCount = iota
 )

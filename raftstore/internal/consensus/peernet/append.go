@@ -31,6 +31,9 @@ func (t *Transport) handleAppendResponse(id raft.ServerID, req *raft.AppendEntri
 // AppendEntries sends entries or a heartbeat to another node and waits for the response.
 func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if t.hasResigned(req.Term) {
+		return errLeadershipLost
+	}
 	if isHeartbeat(req) {
 		err := t.send(id, address, req, resp)
 		t.health.heartbeat(serverid.ID(id), req.Term, err)
@@ -149,7 +152,7 @@ func (p *pipeline) Close() (err error) {
 // send a few. So Raft reads at most ReadEntries entries, and fit appends the following entries if there is space left.
 func (t *Transport) fit(req *raft.AppendEntriesRequest) error {
 	t.resize(req)
-	if t.hooks.Leads != nil && !t.hooks.Leads(req.Term) {
+	if t.hasResigned(req.Term) || t.hooks.Leads != nil && !t.hooks.Leads(req.Term) {
 		return errLeadershipLost
 	}
 	return nil

@@ -274,7 +274,7 @@ func dial(ctx context.Context, network Network, s Security, address string, g co
 	if err != nil {
 		return nil, "", err
 	}
-	c, name, err := clientHandshake(ctx, raw, s, g.to, hello, lost)
+	c, name, err := clientHandshake(ctx, raw, s, g, hello, lost)
 	if err != nil {
 		raw.Close()
 		return nil, "", err
@@ -282,7 +282,7 @@ func dial(ctx context.Context, network Network, s Security, address string, g co
 	return c, name, nil
 }
 
-func clientHandshake(ctx context.Context, raw net.Conn, s Security, to serverid.ID, hello []byte,
+func clientHandshake(ctx context.Context, raw net.Conn, s Security, g connHeader, hello []byte,
 	lost time.Duration) (net.Conn, string, error) {
 	if tcp := rawconn.Of(raw); tcp != nil { // set the socket option before TLS hides the TCP connection
 		if err := tcp.SetUserTimeout(lost); err != nil {
@@ -294,10 +294,13 @@ func clientHandshake(ctx context.Context, raw net.Conn, s Security, to serverid.
 			return nil, "", err
 		}
 	}
+	if g.kind == kindRaft {
+		raw = newProgressConn(raw)
+	}
 	if s == nil {
 		s = plain{}
 	}
-	c, name, err := s.Client(ctx, raw, to.Name())
+	c, name, err := s.Client(ctx, raw, g.to.Name())
 	if err != nil {
 		return nil, "", err
 	}

@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// rpcTimeout is the maximum time between the first and the last byte of an incoming Raft request. It is longer than
-	// the sender's timeout (transportTimeout in package raftnode).
+	// rpcTimeout is the maximum wait for each pieceSize bytes of an incoming Raft request. It is longer than the
+	// sender's timeout (transportTimeout in package raftnode).
 	rpcTimeout = 15 * time.Second
 
 	// pieceTimeout is the maximum wait for each pieceSize bytes of an incoming snapshot. It is short because Raft
 	// handles no other request during a snapshot, and this node's vote may be needed to replace the sending leader.
 	pieceTimeout = 3 * time.Second
-	pieceSize    = 64 << 10
+	pieceSize    = 16 << 10
 
 	// smallRPC is the size, in bytes, above which an incoming Raft request must acquire one of the largeRPCSlots.
 	smallRPC = 1 << 20
@@ -44,7 +44,7 @@ type rpcConn struct {
 	refuse func(error)          // refuse logs why the connection is being closed.
 
 	timed bool // timed is set while a read deadline is active.
-	// piece is how many bytes of the current chunk of an incoming snapshot have arrived. A chunk has pieceSize bytes.
+	// piece is how many bytes of the current chunk of a request or snapshot have arrived. A chunk has pieceSize bytes.
 	piece int
 	// waited is how long this connection has waited for the current chunk (pieceSize bytes) of an incoming snapshot.
 	waited time.Duration
@@ -69,8 +69,12 @@ func (c *rpcConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.piece += n
 	c.waited += time.Since(began)
-	if !inSnapshot || c.piece >= pieceSize {
-		c.piece, c.waited = 0, 0
+	progressed := c.piece >= pieceSize
+	if progressed {
+		c.piece = 0
+	}
+	if progressed || !inSnapshot {
+		c.waited = 0
 	}
 	if n == 0 {
 		return n, err
@@ -83,7 +87,7 @@ func (c *rpcConn) Read(p []byte) (int, error) {
 		c.refuse(bad)
 		return 0, bad
 	}
-	return n, errors.Join(err, c.setDeadline())
+	return n, errors.Join(err, c.setDeadline(progressed))
 }
 
 // isLarge reports whether the request being read has exceeded smallRPC bytes.
@@ -91,13 +95,13 @@ func (c *rpcConn) isLarge() bool {
 	return !c.scan.between() && !c.scan.inSnapshot() && c.scan.size > smallRPC
 }
 
-// setDeadline sets a read deadline when a request begins, and clears it when the request is complete.
-func (c *rpcConn) setDeadline() error {
+// setDeadline sets a read deadline when a request begins or has progressed, and clears it when the request is complete.
+func (c *rpcConn) setDeadline(progressed bool) error {
 	switch between := c.scan.between(); {
 	case between && c.timed:
 		c.timed = false
 		return c.SetReadDeadline(time.Time{})
-	case !between && !c.timed:
+	case !between && (!c.timed || progressed):
 		c.timed = true
 		return c.SetReadDeadline(time.Now().Add(rpcTimeout))
 	}

@@ -24,6 +24,7 @@ import (
 //   - Replication to a follower that misses heartbeats blocks until it responds again (see followerHealth).
 //   - Vote requests are marked as a leadership transfer only if the leader asked for one (see HandedOver).
 //   - A follower whose log has lost acknowledged entries is reported (see Hooks.OnRollback).
+//   - A leader can step down without a successor (see Resign).
 type Transport struct {
 	*raft.NetworkTransport
 	id     raft.ServerID
@@ -36,6 +37,7 @@ type Transport struct {
 	done       chan struct{}
 	once       sync.Once
 	handed     atomic.Uint64 // handed is the Raft term in which the leader has transferred leadership to this node.
+	resigned   atomic.Pointer[resignation]
 }
 
 // Hooks are the callbacks from a Transport to its Raft node. Any of them may be nil.
@@ -185,6 +187,9 @@ func (t *Transport) RequestVote(id raft.ServerID, address raft.ServerAddress,
 // RequestPreVote sends a pre-vote request to another node.
 func (t *Transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress,
 	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if t.abstains() {
+		return nil // The empty response is a refusal.
+	}
 	return t.NetworkTransport.RequestPreVote(id, target(id, address), req, resp)
 }
 

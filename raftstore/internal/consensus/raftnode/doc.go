@@ -25,6 +25,9 @@
 //     TestSilentNodeGetsNoEntries.
 //   - Raft reads the maximum number of entries for each request, regardless of their size: Transport.fit in package
 //     peernet; TestCatchUpWithLargeEntries in raftstore.
+//   - A large request never completes on a slow link, because its deadline is fixed: progress.go in package peernet;
+//     TestSimLinks in raftstore.
+//   - A leader whose heartbeats arrive but whose entries do not cannot step down: Node.Resign; TestSimLinks.
 //   - Votes are stored by address, so two nodes that swap addresses can both lead in one term: EncodePeer in package
 //     peernet; TestVotesAreKeptByID in raftstore.
 //   - A voter rejects a candidate that is not a voter in the voter's own configuration, even if a newer configuration

@@ -46,6 +46,11 @@ func (n *Node) HandOver(ctx context.Context, to Member) error {
 	return nil
 }
 
+// Resign gives up the leadership of term, and leaves the next election to the other voters. Unlike HandOver, it works
+// if no voter can receive this node's last entries, but the cluster has no leader for a few heartbeat timeouts. The
+// node must have a peer port.
+func (n *Node) Resign(term uint64) { n.peers.Resign(term, takeOverTicks*n.opts.Heartbeat) }
+
 func (n *Node) handOver(ctx context.Context, to Member) error {
 	term := n.Term()
 	if !n.leadsIn(term) {
