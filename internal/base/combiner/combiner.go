@@ -22,12 +22,18 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/distcache/distcache/internal/base/ilist"
 )
 
 // maxLocks limits the number of key locks that one update takes. An update of more keys locks only the keys with the
 // lowest hashes. This is safe, because the locks are only an optimization: the caller detects conflicting writes by
 // checking versions when it commits.
 const maxLocks = 256
+
+// maxScan is the number of updates at the front of a queue that a batch may take at a time. It keeps the cost of a
+// batch independent of the backlog.
+const maxScan = 1024
 
 // A Combiner serializes updates of type W per key, and executes queued updates in batches. Create one with [New].
 type Combiner[W any] struct{ locks lockTable[W] }
@@ -37,7 +43,7 @@ type Combiner[W any] struct{ locks lockTable[W] }
 type keyLock[W any] struct {
 	held    chan struct{} // a semaphore: contains one element while the lock is held
 	mu      sync.Mutex
-	waiting []*waiter[W]
+	waiting ilist.List[waiter[W], *waiter[W]]
 
 	hash uint64 // the hash of the key
 	// users counts the Do calls that hold or wait for this lock. It is guarded by the mutex of the lock table's shard.
@@ -49,6 +55,10 @@ type waiter[W any] struct {
 	locks  []*keyLock[W]  // the locks that the update needs, in acquisition order (ascending key hash)
 	done   chan struct{}  // closed when the update has been executed
 	inline [2]*keyLock[W] // backing array for locks, which avoids an allocation for up to two keys
+
+	// The remaining fields are guarded by the mutex of the first lock.
+	queued bool
+	ilist.Links[waiter[W]]
 }
 
 // New returns a Combiner that is safe for concurrent use.
@@ -161,7 +171,8 @@ func (c *Combiner[W]) combine(u *waiter[W], execute func(func() []W) int, onPani
 
 func (l *keyLock[W]) enqueue(u *waiter[W]) {
 	l.mu.Lock()
-	l.waiting = append(l.waiting, u)
+	l.waiting.Push(u)
+	u.queued = true
 	l.mu.Unlock()
 }
 
@@ -170,15 +181,18 @@ func (l *keyLock[W]) enqueue(u *waiter[W]) {
 func (l *keyLock[W]) takeCovered(all []*waiter[W], held []*keyLock[W]) []*waiter[W] {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.waiting = slices.DeleteFunc(l.waiting, func(u *waiter[W]) bool {
-		for _, needed := range u.locks {
-			if _, ok := slices.BinarySearchFunc(held, needed, compareLocks); !ok {
-				return false
-			}
+	isMissing := func(needed *keyLock[W]) bool {
+		_, ok := slices.BinarySearchFunc(held, needed, compareLocks)
+		return !ok
+	}
+	for u, n := l.waiting.First(), 0; u != nil && n < maxScan; n++ {
+		next := l.waiting.Next(u)
+		if !slices.ContainsFunc(u.locks, isMissing) {
+			l.waiting.Remove(u)
+			all, u.queued = append(all, u), false
 		}
-		all = append(all, u)
-		return true
-	})
+		u = next
+	}
 	return all
 }
 
@@ -187,7 +201,8 @@ func compareLocks[W any](a, b *keyLock[W]) int { return cmp.Compare(a.hash, b.ha
 // requeue puts u back at the front of l's queue, after u was taken into a batch but not executed.
 func (l *keyLock[W]) requeue(u *waiter[W]) {
 	l.mu.Lock()
-	l.waiting = slices.Insert(l.waiting, 0, u)
+	l.waiting.PushFront(u)
+	u.queued = true
 	l.mu.Unlock()
 }
 
@@ -195,11 +210,12 @@ func (l *keyLock[W]) requeue(u *waiter[W]) {
 func (l *keyLock[W]) dequeue(u *waiter[W]) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	i := slices.Index(l.waiting, u)
-	if i >= 0 {
-		l.waiting = slices.Delete(l.waiting, i, i+1)
+	if !u.queued {
+		return false
 	}
-	return i >= 0
+	l.waiting.Remove(u)
+	u.queued = false
+	return true
 }
 
 // SharedContext returns a context for a batch of updates. It is done only when all of contexts are done, so that no

@@ -34,6 +34,17 @@ func (l *List[T, E]) Push(e *T) {
 	l.last = e
 }
 
+// PushFront is like Push, but makes e the first element.
+func (l *List[T, E]) PushFront(e *T) {
+	*E(e).InList() = Links[T]{next: l.first}
+	if l.first == nil {
+		l.last = e
+	} else {
+		E(l.first).InList().prev = e
+	}
+	l.first = e
+}
+
 // Remove removes e, which must be in the list.
 func (l *List[T, E]) Remove(e *T) {
 	at := E(e).InList()
