@@ -50,6 +50,35 @@ func TestPagesHaveTheProgramsFlags(t *testing.T) {
 	}
 }
 
+// TestUncommentedTemplate checks that each daemon takes its template, with every default uncommented, like no settings.
+func TestUncommentedTemplate(t *testing.T) {
+	bin, err := testutil.Programs(t.TempDir(), "dc_server", "dc_client", "dc_snoop")
+	testutil.OK(t, err)
+	for _, command := range []string{"dc_server", "dc_server -memory", "dc_client -server IP:127.0.0.1:1",
+		"dc_snoop -server IP:127.0.0.1:1"} {
+		dir := t.TempDir()
+		run := func(args ...string) []byte {
+			words := append(strings.Fields(command), args...)
+			cmd := exec.Command(filepath.Join(bin, words[0]), words[1:]...)
+			cmd.Env, cmd.Dir = []string{}, dir
+			out, err := cmd.CombinedOutput()
+			if err != nil {
+				t.Fatalf("%s: %v\n%s", words, err, out)
+			}
+			return out
+		}
+		check := func(settings []byte) string {
+			testutil.OK(t, os.WriteFile(filepath.Join(dir, "conf"), settings, 0o600))
+			return string(run("-check", "-config", "conf", "-listen", "UNIX:socket"))
+		}
+		// Placeholders begin with a capital or a bracket.
+		defaults := regexp.MustCompile(`(?m)^#([a-z-]+($| [^A-Z\[]))`).ReplaceAll(run("-settings"), []byte("$1"))
+		if got, want := check(defaults), check(nil); got != want {
+			t.Errorf("%s: got %q, want %q", command, got, want)
+		}
+	}
+}
+
 func compare(t *testing.T, program string, usage, page map[string]flag) {
 	for name, f := range usage {
 		p, ok := page[name]

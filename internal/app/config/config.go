@@ -163,8 +163,11 @@ func (s *Set) File() {
 }
 
 // Given reports whether the named flag was set on the command line, in the environment or in the configuration file.
-// Call it after Parse.
-func (s *Set) Given(name string) bool { return s.flags[name] != nil && s.flags[name].from != nowhere }
+// A line of the file that restates the default does not count. Call Given after Parse.
+func (s *Set) Given(name string) bool {
+	f := s.flags[name]
+	return f != nil && f.from != nowhere && !f.restatesDefault
+}
 
 // OnCommandLine reports whether the named flag was set on the command line. Call it after Parse.
 //
@@ -324,7 +327,7 @@ func (s *Set) set(f *value, values ...string) error {
 		if strings.Contains(f.arg, "|") {
 			val = strings.ToLower(val)
 		}
-		f.from = s.source
+		f.from, f.restatesDefault = s.source, s.source == file && val != "" && val == f.shownDefault()
 		if err := f.describeError(val, f.set(val)); err != nil {
 			return err
 		}

@@ -10,8 +10,8 @@ import (
 )
 
 const templateStart = `# Configuration file for dc_tool. Each setting is shown commented out, with its default or a
-# placeholder in capitals. To change a setting, remove the "#" before its name. Run "dc_tool -check
-# -config FILE" to validate the file.
+# placeholder in capitals. To change a setting, remove the "#" before its name, and edit its value.
+# Run "dc_tool -check -config FILE" to validate the file.
 
 
 # Work
@@ -47,7 +47,7 @@ func TestTemplate(t *testing.T) {
 		t.Errorf("got\n%swant prefix\n%s", &out, templateStart)
 	}
 	want, _ := newSettings()
-	active := regexp.MustCompile(`(?m)^#(\w[\w-]* [a-z0-9])`).ReplaceAllString(out.String(), "$1")
+	active := regexp.MustCompile(`(?m)^#(\w[\w-]*($| [a-z0-9]))`).ReplaceAllString(out.String(), "$1")
 	if !strings.Contains(active, "\nwait 2s\n") {
 		t.Errorf("no setting was uncommented in\n%s", active)
 	}
@@ -56,7 +56,7 @@ func TestTemplate(t *testing.T) {
 		if _, err := set.Parse([]string{"-config", writeFile(t, text)}, nil); err != nil {
 			t.Error(err)
 		}
-		if !reflect.DeepEqual(got, want) {
+		if !reflect.DeepEqual(got, want) || set.Given("wait") {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}

@@ -31,7 +31,9 @@ type value struct {
 	hostDependent bool // the default depends on the machine
 	// from says where the flag was set: on the command line, in the environment or in the configuration file.
 	from source
-	line int // line is the number of the configuration file line that most recently set the flag.
+	// restatesDefault is true if the configuration file sets the flag to the value that the template shows.
+	restatesDefault bool
+	line            int // line is the number of the configuration file line that most recently set the flag.
 }
 
 // ErrInvalidValue is returned by a flag's set function to reject a value without further detail. The user then sees a
@@ -48,6 +50,20 @@ func (v *value) describeError(text string, err error) error {
 		return fmt.Errorf("-%s takes %s, not %q", v.name, v.takes, text)
 	}
 	return fmt.Errorf("-%s takes %s: %w", v.name, v.takes, err)
+}
+
+// NoDefault says that no value of the named flag has the same effect as omitting the flag.
+func (s *Set) NoDefault(name string) { s.flags[name].defaultText = "" }
+
+// shownDefault returns the default that the template shows, or "" if it shows a placeholder.
+func (v *value) shownDefault() string {
+	switch {
+	case v.hostDependent:
+		return ""
+	case v.isBool && v.defaultText == "":
+		return "false"
+	}
+	return v.defaultText
 }
 
 func (s *Set) add(name, usage, deflt string, v *value) {
