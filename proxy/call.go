@@ -96,6 +96,10 @@ func (p *Proxy) send(c *call) {
 			break
 		}
 		l := p.current.Load()
+		if l == nil && time.Now().Before(c.deadline) && p.expectsServer() {
+			time.AfterFunc(p.timing.tick/10, func() { p.send(c) })
+			return
+		}
 		if l == nil {
 			break
 		}
@@ -156,6 +160,7 @@ func (c *call) reply(payload []byte, err error) {
 
 // handleResponse decodes the response received on l, and either completes the call or retries it.
 func (c *call) handleResponse(l *link, payload []byte) {
+	payload, recorded := c.cutMark(l, payload)
 	result, err := client.Decode(c.op, payload)
 	switch {
 	case err != nil:
@@ -173,7 +178,7 @@ func (c *call) handleResponse(l *link, payload []byte) {
 		c.handleMissed(l)
 	case c.once && result.Err == wire.UnknownClient:
 		c.handleExpiredSession()
-	case c.outcomeUnknown && !isRecorded(c.op, result.Err) && !mutant.ForgetUnknown:
+	case c.outcomeUnknown && !recorded && !mutant.ForgetUnknown:
 		l.good.Add(1)
 		c.refuse()
 	case result.Err == wire.Full:

@@ -96,7 +96,7 @@ func (p *Proxy) noteCluster(u *upstream, c clusterid.Info) {
 	if c.ID != u.cluster.ID || c.Unknown != u.cluster.Unknown {
 		u.clusterSince = time.Now()
 	}
-	u.cluster = c
+	u.cluster, u.reportedAt = c, time.Now()
 	if cur := p.current.Load(); cur != nil && cur == u.link && p.home.group == independent {
 		if group := p.home.groupOf(c); group != independent {
 			p.applyDecision(p.home.moveTo(group, time.Now(), "the server in use has become one of its nodes"))

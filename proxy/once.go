@@ -23,19 +23,24 @@ import (
 //  4. A request ID stays open in the client session until its call completes, so that the cluster keeps the result for
 //     as long as a retry is possible.
 
-// isRecorded reports whether the status err proves that the cluster executed a write with the operation op. For
-// example, OtherVersion can only result from executing the write. Other statuses may mean that the server rejected this
-// attempt without executing it, so an earlier attempt may still have taken effect.
-func isRecorded(op wire.Op, err error) bool {
-	switch err {
-	case nil, wire.MatchingSession, wire.OtherVersion, wire.OtherType:
-		return true
-	// For REMOVE, ERASE and STORE, NotOK means "not found", so the write was executed. For other writes, it may mean
-	// that the server rejected the write without executing it, for example because the store is full.
-	case wire.NotOK:
-		return op == wire.OpRemove || op == wire.OpErase || op == wire.OpStore
+// cutMark returns the response to c without the mark that resend.MarksRequest asks for. It reports whether the response
+// comes from the cluster's state machine, and so is the outcome of all attempts.
+//
+// Servers up to version 0.5.0 set no marks. For them, cutMark lists the statuses that only a state machine gives.
+func (c *call) cutMark(l *link, payload []byte) (rest []byte, recorded bool) {
+	if !c.once || len(payload) == 0 {
+		return payload, false
 	}
-	return false
+	switch status := wire.Status(payload[0]); {
+	case status == wire.OK:
+		return payload, true
+	case l.marks && len(payload) == 2:
+		return payload[:1], payload[1] == 1
+	case status == wire.NotOK:
+		return payload, c.op == wire.OpRemove || c.op == wire.OpErase || c.op == wire.OpStore
+	default:
+		return payload, status == wire.MatchingSession || status == wire.OtherVersion || status == wire.OtherType
+	}
 }
 
 // deduplicates reports whether the server supports request IDs, and therefore applies a retried write only once.

@@ -134,8 +134,12 @@ func (p *Proxy) drop(l *link, why error) {
 		p.signalTrouble()
 	}
 	if p.current.Load() == l {
+		p.lostAt = time.Now()
 		p.demote(u)
 		p.nudgeOthers(u)
+	}
+	if why == errBadPath {
+		u.failbackDelay = maxFailbackIntervals * p.timing.interval
 	}
 	if why == errLeaving {
 		// Wait longer before using this server again, because a server that is shutting down may keep accepting
@@ -145,6 +149,32 @@ func (p *Proxy) drop(l *link, why error) {
 	moved := p.selectServer()
 	p.mu.Unlock()
 	p.resend(moved)
+}
+
+// stallsAgain records that a connection to u has stalled although a new connection works. It reports whether the proxy
+// should move to another server. One stall may be a firewall that has forgotten the connection. Another soon afterwards
+// means that the path passes only small messages, such as health checks.
+func (p *Proxy) stallsAgain(u *upstream) bool {
+	p.mu.Lock()
+	again := time.Since(u.stalledAt) < failbackResetIntervals*p.timing.interval
+	u.stalledAt = time.Now()
+	p.mu.Unlock()
+	return again && p.readyExcept(u) != nil
+}
+
+// expectsServer reports whether a request that has found no active server should try again shortly.
+func (p *Proxy) expectsServer() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.current.Load() != nil || p.awaitsReport()
+}
+
+// awaitsReport reports whether a connected server has not said which cluster it belongs to since the proxy lost its
+// active server. Its last report may predate the cluster's ID. The caller must hold p.mu.
+func (p *Proxy) awaitsReport() bool {
+	return !p.closed && !p.shouldFailFast(time.Now()) && slices.ContainsFunc(p.upstreams, func(u *upstream) bool {
+		return u.link != nil && u.link.leaderHint.Load() != nil && u.reportedAt.Before(p.lostAt)
+	})
 }
 
 // replace switches from an unresponsive connection (old) to a new connection (l) to the same server. It resends the old
@@ -306,6 +336,8 @@ func (p *Proxy) selectServer() (moved []*call) {
 	case hopeless && cur != nil:
 		p.cfg.Logger.Error("no server is ready; requests fail immediately with DISCONNECTED until one recovers")
 		moved = cur.withdrawAll()
+	case p.awaitsReport():
+		p.cfg.Logger.Warn("no server of the cluster is connected; asking the other servers which cluster they are in")
 	default:
 		p.cfg.Logger.Error("all servers are down; requests fail with DISCONNECTED until one is reachable")
 	}

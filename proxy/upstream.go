@@ -36,10 +36,12 @@ type upstream struct {
 	chosenAt      time.Time     // when the proxy last switched to this server
 	failbackDelay time.Duration // how long the server must be ready before the proxy returns to it
 	err           error         // most recent reason why the server was down
+	stalledAt     time.Time     // when a connection last stalled although a new connection worked
 	failedAt      time.Time     // when an attempt to connect last failed
 
 	cluster         clusterid.Info // what the server last reported about its cluster; kept while the server is down
 	clusterSince    time.Time      // when the server connected, or began to report that cluster
+	reportedAt      time.Time      // when the server last reported its cluster
 	reportedForeign bool           // whether the proxy has logged that the server is in the state Foreign
 }
 
@@ -55,6 +57,7 @@ var (
 	errReplaced = errors.New("connection closed because it is no longer in use")
 	errNoReply  = errors.New("connected, but no response to a ping")
 
+	errBadPath  = errors.New("connections keep stalling although pings pass: check the network path and its MTU")
 	errPeerPort = errors.New(wire.PeerPort)
 )
 
@@ -130,7 +133,7 @@ func (u *upstream) connect(ctx context.Context, within time.Duration) (*link, er
 	}
 	l := newLink(u, conn)
 	l.cluster, _ = l.noteHint(hint)
-	if err := l.introduce(); err != nil {
+	if err := l.introduce(ctx); err != nil {
 		return nil, err
 	}
 	return l, nil
@@ -335,6 +338,12 @@ func (w *watcher) probe() (next *link, done bool) {
 			_ = other.conn.Close()
 		}
 		return nil, false
+	case other != nil && w.p.stallsAgain(w.upstream):
+		_ = other.conn.Close()
+		w.p.drop(w.l, errBadPath)
+		w.l.conn.Abort(errBadPath)
+		_ = w.l.conn.Close()
+		return nil, true
 	case other != nil:
 		w.log.Warn("replaced an unresponsive connection with a new connection to the same server")
 		w.p.replace(w.l, other)

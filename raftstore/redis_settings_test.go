@@ -57,10 +57,10 @@ func TestEvictionPolicy(t *testing.T) {
 		limited, other := c.Followers()[0], c.Followers()[1]
 		limited.Config.MaxBytes = 4 << 20
 		limited.Restart()
-		check(limited, "allkeys-random")
+		check(limited, "volatile-lru")
 		check(other, "noeviction")
 		testutil.Until(t, func() error { return c.Leader().Transfer(t.Context(), limited.Config.Name) })
-		check(other, "allkeys-random")
+		check(other, "volatile-lru")
 	})
 }
 

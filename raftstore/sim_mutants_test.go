@@ -48,7 +48,6 @@ var mutants = []struct {
 	{"pops time out", &mutant.PopTimesOut, "stall", "queue", workload.NotOnce},
 	{"commands start after their client has gone", &mutant.GoneClientWrites, "stall", "waiting",
 		workload.ClientHadGone},
-	{"waiting commands start in any order", &mutant.UnorderedWaiters, "stall", "waiting", workload.Overtaken},
 	{"commands see their arrival time", &mutant.ArrivalTime, "stall", "waiting", workload.WrongTime},
 	{"the event filter is widened late", &mutant.NarrowFilter, "delay", "messages", workload.LostMessage},
 	{"no phantom check", &mutant.NoPhantomCheck, "delay", "seat,dbsize,rename", workload.Phantom},

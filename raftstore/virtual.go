@@ -57,3 +57,15 @@ func (s *Store) readFlushable(ctx context.Context) ([]wire.Record, error) {
 	}
 	return []wire.Record{{Version: 1, Flags: uint32(n.State.Flushable())}}, nil
 }
+
+// readClock returns the record virtualkey.Clock.
+func (s *Store) readClock(ctx context.Context) ([]wire.Record, error) {
+	n, at, err := s.catchUp(ctx)
+	if err != nil {
+		return nil, wire.Disconnected
+	}
+	if n.State.Level() < level.Deadlines {
+		return []wire.Record{{}}, nil
+	}
+	return []wire.Record{{Version: at.Time}}, nil
+}

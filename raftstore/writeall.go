@@ -75,6 +75,7 @@ func (s *Store) writeAll(ctx context.Context, ops []entry.Op) (done []entry.Resu
 	if err = r.tryUntilDone(ctx); resend.NoResponse(err) {
 		err = r.handleNoResponse(w, err)
 	}
+	w.MarkResult(err == nil)
 	return r.done, err
 }
 

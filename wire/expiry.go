@@ -4,6 +4,9 @@ package wire
 // time is late by the duration of the write. A wide CHANGE can also give the exact expiry time; see the field
 // ExactExpiry of [Record]. The store uses that time only if it is close to the result of the TTL. So a writer whose
 // clock is wrong still gets the lifetime that it intended.
+//
+// A late write looks like that of a writer whose clock is slow. So the first proxy or node that knows the store's time
+// makes that decision at once, and marks the result with the field FixedExpiry.
 
 const (
 	// maxExpiryDelay is how many milliseconds an exact expiry time may be later than the result of the TTL. It must
@@ -16,6 +19,9 @@ const (
 // exactExpiryBit is set in the timeout field of an encoded Part if the u64 expiry time follows that field.
 const exactExpiryBit = 1 << 63
 
+// fixedExpiryBit is set together with exactExpiryBit for Record.FixedExpiry.
+const fixedExpiryBit = 1 << 62
+
 // HasExactExpiry reports whether a write of r asks for the expiry time r.ExpiresAt.
 func (r *Record) HasExactExpiry() bool { return r.ExactExpiry && r.Timeout > 0 && !r.KeepExpiry }
 
@@ -23,7 +29,8 @@ func (r *Record) HasExactExpiry() bool { return r.ExactExpiry && r.Timeout > 0 &
 // Both times are in Unix milliseconds. The result is always after now, and is meaningless if r.Timeout is 0.
 func (r *Record) Expiry(now int64) (expiry int64, exact bool) {
 	expiry = now + r.Timeout.Milliseconds()
-	if r.HasExactExpiry() && r.ExpiresAt >= expiry-maxExpiryAdvance && r.ExpiresAt <= expiry+maxExpiryDelay {
+	if r.HasExactExpiry() && (r.FixedExpiry || r.ExpiresAt >= expiry-maxExpiryAdvance) &&
+		r.ExpiresAt <= expiry+maxExpiryDelay {
 		return max(r.ExpiresAt, now+1), r.ExpiresAt > now
 	}
 	return expiry, false

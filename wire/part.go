@@ -167,7 +167,9 @@ func AppendPart(dst []byte, p *Part) []byte {
 		dst = binary.BigEndian.AppendUint32(dst, flags)
 		timeout := uint64((p.Timeout + time.Millisecond - 1) / time.Millisecond)
 		if p.HasExactExpiry() {
-			timeout |= exactExpiryBit
+			if timeout |= exactExpiryBit; p.FixedExpiry {
+				timeout |= fixedExpiryBit
+			}
 		}
 		dst = binary.BigEndian.AppendUint64(dst, timeout)
 		dst = binary.BigEndian.AppendUint32(dst, uint32(len(p.Value)))
@@ -225,8 +227,9 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	const maxTimeout = uint64(MaxRecordTimeout / time.Millisecond)
 	timeout, size := binary.BigEndian.Uint64(b[4:]), uint64(binary.BigEndian.Uint32(b[12:]))
 	b = b[storeFields:]
-	if timeout > exactExpiryBit && timeout <= exactExpiryBit+maxTimeout && !p.KeepExpiry && len(b) >= 8 {
-		timeout -= exactExpiryBit
+	if t := timeout &^ fixedExpiryBit; t > exactExpiryBit && t <= exactExpiryBit+maxTimeout && !p.KeepExpiry &&
+		len(b) >= 8 {
+		p.FixedExpiry, timeout = t != timeout, t-exactExpiryBit
 		p.ExactExpiry, p.ExpiresAt, b = true, int64(binary.BigEndian.Uint64(b)), b[8:]
 	}
 	// Cap the TTL at 1 ms over the limit. This avoids overflow, and validation still rejects it.

@@ -106,6 +106,9 @@ type Record struct {
 	// ExactExpiry makes a wide CHANGE store the record with the expiry time ExpiresAt. Timeout must still hold the
 	// approximate TTL; see [Record.Expiry].
 	ExactExpiry bool
+	// FixedExpiry says that the exact expiry time is on the store's own clock, so that it holds however late the write
+	// is applied. Proxies and nodes set it. It needs cluster level 14.
+	FixedExpiry bool
 	// LeftOut reports that a READ of several records omitted this record's value, because the values were too large in
 	// total. Read the record on its own to get the value.
 	LeftOut bool

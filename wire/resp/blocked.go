@@ -85,7 +85,7 @@ func (cc *clientConn) beginBlocking(c *call) {
 	w.blocked, w.Queue, w.Waits = w, w, true
 	w.MaxWait, w.Call.Writes = command.Forever, c.command.Writes // Do decides when to stop waiting.
 	w.wait.resend = cc.s.resendWhile(w.awaitsOutcome)
-	cc.noteWorker()
+	cc.join(&cc.s.workers[cc.db])
 	if cc.drainFirst = mutant.GoneWaiterPops; !cc.drainFirst {
 		w.interrupted = cc.conn.Suspend()
 	}
@@ -328,6 +328,13 @@ func (b *blockedCalls) add(w *blockedCall) bool {
 	}
 	b.byClient[w.client.id] = w
 	return true
+}
+
+// has reports whether a command of cc is blocked.
+func (b *blockedCalls) has(cc *clientConn) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.byClient[cc.id] != nil
 }
 
 func (b *blockedCalls) remove(w *blockedCall) {

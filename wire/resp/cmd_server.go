@@ -62,8 +62,8 @@ func (c *call) refreshEvictionPolicy() error {
 }
 
 // evictionPolicy returns the Redis maxmemory-policy that is closest to what the store does when database db is full, as
-// of the last call of refreshEvictionPolicy. The store evicts by TTL, but volatile-ttl would promise that keys without
-// a TTL are safe. Of the policies that may evict any key, allkeys-random promises the least about the order.
+// of the last call of refreshEvictionPolicy. Unlike Redis under volatile-lru, the store can evict strings without a
+// TTL. But it spares collections without one, which is what programs such as Symfony's tagged cache ask about.
 func (s *Server) evictionPolicy(db uint8) string {
 	switch {
 	case s.noEviction.Load()&(1<<db) != 0:
@@ -71,7 +71,7 @@ func (s *Server) evictionPolicy(db uint8) string {
 	case s.cfg.ReportVolatileTTL:
 		return "volatile-ttl"
 	}
-	return "allkeys-random"
+	return "volatile-lru"
 }
 
 // memorySubcommands holds the subcommands of MEMORY.

@@ -39,7 +39,7 @@ func TestServerCommandsInScripts(t *testing.T) {
 
 // TestStoreWithoutReplicas checks what WAIT, WAITAOF and CONFIG GET report about an in-memory store.
 func TestStoreWithoutReplicas(t *testing.T) {
-	for limit, policy := range map[int]string{0: "noeviction", 10: "allkeys-random"} {
+	for limit, policy := range map[int]string{0: "noeviction", 10: "volatile-lru"} {
 		testutil.RunBubble(t, policy, func(t *testing.T) {
 			m := store.NewMemory(limit)
 			defer m.Close()

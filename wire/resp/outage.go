@@ -2,6 +2,7 @@ package resp
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,8 +18,8 @@ import (
 // so its commands fail quickly. Job workers and subscribers exit on an error, or lose an element, so theirs wait:
 //
 //  1. Blocking commands and SUBSCRIBE wait (blocked.go and cmd_pubsub.go).
-//  2. Other commands wait for Config.QueueWait, but only in a database where a client of this server has blocked or
-//     subscribed. Commands on strings or whole keys, which sessions and caches use, do not.
+//  2. In a database where a client of this server blocks, other commands wait for Config.QueueWait, except those on
+//     strings. A command on whole keys follows the command before it. Beside a subscriber, only messages wait.
 //  3. Config.OutageWait makes all commands wait on a connection that the store has served before.
 //
 // internal/core/serve/waiting.go describes the states of a waiting command. call implements [keyspace.Postponable].
@@ -28,7 +29,8 @@ func (cc *clientConn) maxWaitFor(c *call) (limit time.Duration) {
 	if c.Is("info") { // INFO reports the outage.
 		return 0
 	}
-	if cc.s.hasWorkers[cc.db].Load() && c.mayServeQueue() {
+	cc.servesQueue = c.mayServeQueue(cc.servesQueue)
+	if cc.servesQueue && (cc.s.workers[cc.db].isRecent() || cc.s.subscribers[cc.db].isRecent() && c.isMessaging()) {
 		limit = cc.s.cfg.QueueWait
 	}
 	if cc.established.Load() {
@@ -37,26 +39,66 @@ func (cc *clientConn) maxWaitFor(c *call) (limit time.Duration) {
 	return limit
 }
 
-// mayServeQueue reports whether c is anything but a command on strings or whole keys. A transaction qualifies if one of
-// its commands does, and none writes a string.
-func (c *call) mayServeQueue() (may bool) {
+// mayServeQueue reports whether c is anything but a command on strings. For a command on whole keys, it returns before,
+// the result for the connection's previous command. A transaction qualifies if one of its commands does, and none
+// writes a string.
+func (c *call) mayServeQueue(before bool) (may bool) {
 	if c.transaction == nil {
-		return !c.command.onStrings && !c.command.onKeys
+		return !c.command.onStrings && (before || !c.command.onKeys)
 	}
 	for i := range c.transaction.steps {
 		st := &c.transaction.steps[i]
 		if st.onStrings && st.Writes {
 			return false
 		}
-		may = may || st.do != nil && !st.onStrings && !st.onKeys && st.Name != "select"
+		if st.do != nil && st.Name != "select" {
+			before = !st.onStrings && (before || !st.onKeys)
+			may = may || before
+		}
 	}
 	return may
 }
 
-// noteWorker records that the client has blocked or subscribed.
-func (cc *clientConn) noteWorker() {
-	cc.s.hasWorkers[cc.db].Store(true)
-	cc.established.Store(true)
+// isMessaging reports whether c uses the store only for publish/subscribe.
+func (c *call) isMessaging() bool {
+	if t := c.transaction; t != nil {
+		return !slices.ContainsFunc(t.steps, func(st step) bool { return st.do != nil && !st.inCategory("pubsub") })
+	}
+	return c.command.inCategory("pubsub")
+}
+
+// presenceTime is how long a worker or subscriber still counts after its connection has closed. It covers reconnects
+// during an outage, and restarts.
+const presenceTime = 5 * time.Minute
+
+// A presence tracks the connections that have blocked, or those that have subscribed, in one database.
+type presence struct {
+	conns atomic.Int64
+	until atomic.Pointer[time.Time] // until is presenceTime after a connection last closed.
+}
+
+func (p *presence) isRecent() bool {
+	if p.conns.Load() > 0 {
+		return true
+	}
+	until := p.until.Load()
+	return until != nil && time.Now().Before(*until)
+}
+
+// join counts the connection in p until the connection closes.
+func (cc *clientConn) join(p *presence) {
+	if cc.established.Store(true); !slices.Contains(cc.presences, p) {
+		cc.presences = append(cc.presences, p)
+		p.conns.Add(1)
+	}
+}
+
+// leaveAll undoes all calls of join.
+func (cc *clientConn) leaveAll() {
+	for _, p := range cc.presences {
+		p.until.Store(new(time.Now().Add(presenceTime)))
+		p.conns.Add(-1)
+	}
 }
 
 // A waitState is the part of a call that concerns waiting for the store.
@@ -75,7 +117,7 @@ const maxUnexplained = 3
 
 // Bind implements [keyspace.Postponable].
 func (c *call) Bind(request *serve.Call) {
-	if request.MaxWait, request.WaitQueue = c.wait.limit, c.wait.db; c.wait.limit > 0 {
+	if request.MaxWait = c.wait.limit; c.wait.limit > 0 {
 		c.wait.request, c.wait.resend = request, c.s.resendWhile(request.KeepWaiting)
 	}
 }
@@ -98,23 +140,20 @@ func (c *call) NotExecuted() bool {
 
 // AwaitStore implements [keyspace.Postponable].
 func (c *call) AwaitStore() bool {
-	w, failed := &c.wait, c.err == keyspace.ErrNotExecuted
+	w := &c.wait
 	if c.err = keyspace.ErrNotExecuted; w.request == nil {
 		return false
 	}
-	var r *recovery
-	if failed && !w.request.KeepWaiting() || !w.request.Await(func() <-chan struct{} {
-		r = c.s.monitor.watch()
-		return r.done
-	}) {
+	r := c.s.monitor.watch()
+	if !w.request.Await(r.done) {
 		if c.client.conn.Closing() { // As when Redis stops, the client reconnects and repeats the command.
 			c.client.conn.HangUp()
 		}
 		return false
 	}
-	if r != nil && r.wasOutage.Load() {
+	if r.wasOutage.Load() {
 		w.unexplained = 0
-	} else if failed {
+	} else {
 		w.unexplained++
 	}
 	if w.unexplained == maxUnexplained {
@@ -195,6 +234,15 @@ func (m *storeMonitor) watch() *recovery {
 	m.current = r
 	m.probing.Go(func() { m.run(r) })
 	return r
+}
+
+// spawn runs f in a goroutine that close waits for, unless close has been called. f must return when m.ctx is done.
+func (m *storeMonitor) spawn(f func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ctx.Err() == nil {
+		m.probing.Go(f)
+	}
 }
 
 // run probes the store until it responds, and then ends r.

@@ -1,7 +1,12 @@
 package resp_test
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"io"
+	"net"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -9,10 +14,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // This file tests that a command that has waited through an outage is still right.
@@ -60,67 +67,92 @@ func TestNothingStartsAfterClientHasGone(t *testing.T) {
 	})
 }
 
-// TestWaitingCommandsStartInOrder sends commands on several connections in turn. Some wait behind a WATCH, and so have
-// not even been parsed when the outage ends.
-func TestWaitingCommandsStartInOrder(t *testing.T) {
-	onEveryServer(t, func(t *testing.T, r *outageRig) {
-		clients := []pushClient{r.dial("DEL l"), r.dial("DEL l"), r.dial("DEL l"), r.dial("DEL l")}
-		late := r.dial("DEL l")
-		r.beginAndNotice()
-		clients[0].do("WATCH other")
-		time.Sleep(3 * time.Second)
-		var want []string
-		for i := range 22 {
-			time.Sleep(100 * time.Millisecond)
-			want = append(want, strconv.Itoa(i))
-			clients[i*i%7%len(clients)].do(fmt.Sprint("RPUSH l ", i))
-		}
-		r.down.Store(false)
-		time.Sleep(time.Millisecond)
-		late.do("RPUSH l late", ":23")
-		late.do("LRANGE l 0 -2", strings.Join(want, " "))
-	})
-}
-
-// TestFailingCommandHoldsBackOnlyItsDatabase checks that a command that fails while the store is healthy does not delay
-// the clients of another database.
-func TestFailingCommandHoldsBackOnlyItsDatabase(t *testing.T) {
+// TestBacklogSharesCommits sends commands on several connections in turn. Each connection must keep its order.
+func TestBacklogSharesCommits(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
+		const jobs = 20
 		s := fronttest.NewRemote(t)
-		var failsOnce atomic.Bool
-		s.Before = func(bool) error {
-			if failsOnce.Swap(false) {
+		var down atomic.Bool
+		var commits atomic.Int64
+		s.Before = func(write bool) error {
+			if down.Load() {
 				return wire.Disconnected
+			} else if write {
+				commits.Add(1)
 			}
 			return nil
 		}
 		srv, err := resp.New(resp.Config{Store: s, OutageWait: time.Hour})
 		testutil.OK(t, err)
-		connect := fronttest.Host(t, srv)
-		failing, other := pushClient{connect()}.prepare("DEL n"), pushClient{connect()}.prepare("SELECT 1", "DEL n")
-		failsOnce.Store(true)
-		failing.do("STRLEN n")
-		time.Sleep(10 * time.Millisecond)
-		other.do("INCR n")
-		if got, _ := other.repliesWithin(50 * time.Millisecond); got != ":1\r\n" { // A probe takes longer.
-			t.Errorf("got %q, want :1 without a wait", got)
+		connect, clients := fronttest.Host(t, srv), make([]pushClient, 4)
+		for i := range clients {
+			clients[i] = pushClient{connect()}.prepare("EXISTS n")
 		}
-		failing.do("", ":0")
+		down.Store(true)
+		for range jobs {
+			for i, c := range clients {
+				time.Sleep(100 * time.Millisecond)
+				c.do(fmt.Sprint("RPUSH list", i, " job"))
+			}
+		}
+		down.Store(false)
+		for job := range jobs {
+			for _, c := range clients {
+				c.do("", ":"+strconv.Itoa(job+1))
+			}
+		}
+		if n := commits.Load(); n > 2*int64(len(clients)) {
+			t.Errorf("the backlog took %d commits", n)
+		}
 	})
 }
 
-// TestSlowReaderDoesNotHoldBackOthers checks that a client that does not read its replies loses its place.
-func TestSlowReaderDoesNotHoldBackOthers(t *testing.T) {
-	testutil.Large(t)
+// TestHotKeyRecovers keeps commands arriving faster than one round trip, through a stall that is longer than their
+// timeout. The oldest command then never has the time for a read.
+func TestHotKeyRecovers(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		r := newOutageRig(t, "proxy")
-		slow, other := r.dial("SETRANGE big 1000000 v"), r.dial("DEL n")
-		r.beginAndNotice()
-		slow.sendAll("GET big" + strings.Repeat(";GET big", 500))
-		time.Sleep(3 * time.Second)
-		other.do("INCR n")
-		r.endAfter(time.Second)
-		other.do("", ":1")
+		s, stallEnd := fronttest.NewRemote(t), time.Now().Add(300*time.Millisecond)
+		s.Before = func(bool) error {
+			time.Sleep(max(10*time.Millisecond, time.Until(stallEnd)))
+			return nil
+		}
+		srv, err := resp.New(resp.Config{Store: impatient{s},
+			Limits: resp.Limits{RequestTimeout: 200 * time.Millisecond}})
+		testutil.OK(t, err)
+		connect, clients := fronttest.Host(t, srv), make([]pushClient, 300)
+		for i := range clients {
+			time.Sleep(3 * time.Millisecond)
+			clients[i] = pushClient{connect()}
+			clients[i].do("INCR hot")
+		}
+		if got := clients[200].Line(); got[0] != ':' {
+			t.Errorf("after the stall: %s", got)
+		}
+	})
+}
+
+// impatient is a store whose reads fail if they have outlasted their deadline.
+type impatient struct{ store.Keyspace }
+
+func (s impatient) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
+	records, err := s.Keyspace.Read(ctx, names, how)
+	return records, cmp.Or(ctx.Err(), err)
+}
+
+// TestInputOutlivesItsClient sends several transactions and a long pipeline, and closes before any reply is written.
+func TestInputOutlivesItsClient(t *testing.T) {
+	s := fronttest.NewRemote(t)
+	srv, err := resp.New(resp.Config{Store: s, QueueWait: time.Hour})
+	testutil.OK(t, err)
+	l := testutil.Listen(t, "unix")
+	c, err := net.Dial("unix", l.Addr().String())
+	testutil.OK(t, err)
+	_, err = io.WriteString(c, strings.Repeat("MULTI\r\nINCR n\r\nEXEC\r\n", 3)+strings.Repeat("INCR n\r\n", 700))
+	testutil.OK(t, errors.Join(err, c.Close()))
+	testutil.Serve(t, l, srv)
+	testutil.Eventually(t, "every command is executed", func() bool {
+		r, _ := s.Load(t.Context(), []byte("n"), true)
+		return string(r.Value) == "703"
 	})
 }
 
@@ -161,6 +193,11 @@ func TestLateCommitIsCorrected(t *testing.T) {
 		}
 		late("SET short mine NX PX 5000", strings.TrimSpace(outcomeUnknown))
 
+		late("SET swapped v PX 5000 GET", "$-1")
+		c.do("RPUSH jobs job", ":1")
+		late("EVAL redis.call('INCR','rate');redis.call('EXPIRE','rate',1);return(redis.call('LPOP','jobs')) 0", "job")
+
+		c.do("EXPIRE lt 900 LT", ":1") // The proxy reads the cluster's clock.
 		want := time.Now().Add(500 * time.Second).Unix()
 		late("EXPIRE lt 500 LT", ":1")
 		c.do("EXPIRETIME lt", fmt.Sprint(":", want))
@@ -173,6 +210,23 @@ func TestLateCommitIsCorrected(t *testing.T) {
 		} {
 			late(deliver.line, deliver.reply)
 			c.do("XCLAIM x g second 5000 1-1", "")
+		}
+	})
+}
+
+// TestResentWriteGetsItsRefusal checks that the proxy passes on any status that comes from the state machine.
+func TestResentWriteGetsItsRefusal(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		r := newOutageRig(t, "proxy")
+		c := r.dial("SET first v")
+		testutil.OK(t, r.cluster.Leader().ChangeLimit(t.Context(), 0, func(l *dblimit.Limit) {
+			l.MaxKeys, l.Keep = 1, true
+		}))
+		for _, write := range []string{"INCR second", "LPUSH list v"} {
+			r.armed.Store(true)
+			c.do(write)
+			r.endAfter(shortOutage)
+			c.do("", "-OOM command not allowed when used memory > 'maxmemory'.")
 		}
 	})
 }

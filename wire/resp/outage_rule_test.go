@@ -2,11 +2,14 @@ package resp_test
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp"
 )
 
@@ -62,13 +65,16 @@ func TestWhichCommandsWait(t *testing.T) {
 			{"1", "MULTI;GET s;DEL l;EXEC", queued + loading, ""},
 			{"1", "LPUSH l a", "", ":1"},
 			{"1", "MULTI;HSET h f v;EXPIRE h 500;EXEC", queued, ":1 :1"},
-			{"2", "SCARD s", "", ":0"},
+			{"2", "SCARD s", loading, ""},
+			{"2", "PUBLISH other m", "", ":0"},
 		}
 		var clients []pushClient
 		for _, c := range cases {
 			clients = append(clients, r.dial("SELECT "+c.db, "EXISTS s"))
 		}
+		worker := r.dial("SELECT 1", "HSET worker state busy")
 		r.beginAndNotice()
+		worker.do("EXPIRE worker 500")
 		for i, c := range cases {
 			clients[i].sendAll(c.commands)
 			if c.late != "" {
@@ -84,9 +90,10 @@ func TestWhichCommandsWait(t *testing.T) {
 		for _, check := range waiting {
 			check()
 		}
+		worker.do("", ":1")
 		reconnected.do("EXISTS s", ":1", ":0")
-		if n := refusals(r.server)["UNAVAILABLE"]; n != 10 {
-			t.Errorf("%d refusals are counted as UNAVAILABLE, want 10", n)
+		if n := refusals(r.server)["UNAVAILABLE"]; n != 11 {
+			t.Errorf("%d refusals are counted as UNAVAILABLE, want 11", n)
 		}
 	}, likeDaemons)
 }
@@ -143,5 +150,43 @@ func TestRepeatedCommandIsExecuted(t *testing.T) {
 		other.do("GETDEL page")
 		r.endAfter(0)
 		other.do("", "$-1")
+	})
+}
+
+func TestWorkerIsForgotten(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := fronttest.NewRemote(t)
+		var down atomic.Bool
+		s.Before = func(bool) error { return map[bool]error{true: wire.Disconnected}[down.Load()] }
+		srv, err := resp.New(resp.Config{Store: s, QueueWait: time.Minute})
+		testutil.OK(t, err)
+		connect := fronttest.Host(t, srv)
+		pushClient{connect()}.prepare("BLPOP none 0.01").Close()
+		down.Store(true)
+		for _, waits := range []bool{true, false} {
+			time.Sleep(3 * time.Minute)
+			c := pushClient{connect()}
+			c.do("HGET session data")
+			if got, replied := c.repliesWithin(3 * time.Second); replied == waits {
+				t.Errorf("got %q; want a wait: %t", got, waits)
+			}
+		}
+	})
+}
+
+// TestReplicaRoleEndsWithTheOutage checks that only a client that takes the server for a replica is disconnected, and
+// only after its reply.
+func TestReplicaRoleEndsWithTheOutage(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		r := newOutageRig(t, "proxy")
+		misled, other := r.dial("DEL n"), r.dial("INFO replication")
+		r.beginAndNotice()
+		misled.prepare("INFO replication").do("INCR n")
+		r.endAfter(shortOutage)
+		misled.do("", ":1")
+		if rest := misled.Rest(); rest != "" {
+			t.Errorf("got %q before the end of the connection", rest)
+		}
+		other.do("PING", "+PONG")
 	})
 }

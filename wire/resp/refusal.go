@@ -147,7 +147,7 @@ func (c *call) appendError(dst []byte, err error) []byte {
 		return append(dst, reply.NoFlush...) // The store has refused a FLUSHALL or FLUSHDB.
 	case c.command.Writes && err != keyspace.ErrNotExecuted:
 		return append(dst, outcomeUnknown...)
-	case c.s.hasWorkers[c.wait.db].Load():
+	case c.s.workers[c.wait.db].isRecent(), c.s.subscribers[c.wait.db].isRecent():
 		return append(dst, loading...)
 	case c.command.Writes:
 		return append(dst, notExecuted...)

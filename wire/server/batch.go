@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/distcache/distcache/internal/core/caller"
+	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -40,7 +41,7 @@ func (r *request) changeAll(ctx context.Context) {
 	all := append([]serve.Request{r}, r.joined...)
 	requests, ids := storeRequests(all)
 	for len(all) > 0 && ctx.Err() == nil {
-		results := r.s.store.Sequencer.Change(r.withRequestIDs(ctx, ids), requests)
+		results := r.s.store.Sequencer.Change(r.withRequestIDs(ctx, all, ids), requests)
 		for i, result := range results {
 			all[i].(*request).Done(result)
 		}
@@ -77,7 +78,7 @@ func (r *request) batchKind() uint8 {
 // DoBatch implements [serve.Batched].
 func (r *request) DoBatch(ctx context.Context, all []serve.Request) (left []serve.Request) {
 	requests, ids := storeRequests(all)
-	for i, result := range r.s.store.Batcher.Batch(r.withRequestIDs(ctx, ids), requests) {
+	for i, result := range r.s.store.Batcher.Batch(r.withRequestIDs(ctx, all, ids), requests) {
 		if result.Err == store.ErrAlone {
 			left = append(left, all[i])
 		} else {
@@ -98,15 +99,19 @@ func storeRequests(all []serve.Request) (requests []*store.Request, ids []wire.I
 	return requests, ids
 }
 
-// withRequestIDs attaches ids, the request IDs of the writes in one store call, to ctx. The store uses them to detect
+// withRequestIDs attaches ids, the request IDs of all writes in one store call, to ctx. The store uses them to detect
 // retries. r is the first of these writes. The writes come from one connection. If r has a request ID, all of them have
 // one.
-func (r *request) withRequestIDs(ctx context.Context, ids []wire.Identity) context.Context {
+func (r *request) withRequestIDs(ctx context.Context, all []serve.Request, ids []wire.Identity) context.Context {
 	if r.Request.Op.Changes() {
 		ctx = caller.With(ctx, r.proxy)
 	}
 	if r.id.Client == 0 {
 		return ctx
 	}
-	return store.Once(ctx, ids...)
+	write := new(resend.Write)
+	for _, one := range all {
+		one.(*request).write = write
+	}
+	return store.Once(resend.With(ctx, write), ids...)
 }

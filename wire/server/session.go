@@ -10,6 +10,7 @@ import (
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/caller"
+	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -78,6 +79,15 @@ func (uid shutdownNotice) AppendAnswer(dst []byte) []byte {
 	return wire.AppendMessage(dst, &m)
 }
 
+// An agreement is the status OK for a HAVE request with a reserved ID. Its value is the UID of that request.
+type agreement uint32
+
+// AppendAnswer implements [serve.Answer].
+func (uid agreement) AppendAnswer(dst []byte) []byte {
+	m := wire.Message{Response: true, UID: uint32(uid), Op: wire.OpHave, Payload: []byte{byte(wire.OK)}}
+	return wire.AppendMessage(dst, &m)
+}
+
 // Next implements [serve.Session].
 func (sess *session) Next(b []byte) (taken int, err error) {
 	var m wire.Message
@@ -105,6 +115,11 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 		hint := s.leaderHintFor(m.UID)
 		hint.standing = sess.conn.Client().Standing()
 		sess.conn.Answer(hint)
+		return taken, nil
+	}
+	if m.Op == wire.OpHave && s.store.Guard != nil && string(m.Payload) == resend.MarksRequest {
+		sess.current.marks = true
+		sess.conn.Answer(agreement(m.UID))
 		return taken, nil
 	}
 	if err = sess.handle(&m); err == nil {
@@ -271,6 +286,9 @@ type reply struct {
 	isLookup bool // whether the request reads the value of a client's record
 	arrival  time.Time
 	store.Result
+
+	marks bool          // whether the client has sent resend.MarksRequest
+	write *resend.Write // accompanies the store call of a write that has a request ID
 }
 
 // withRequestID attaches the write's request ID to ctx, if it has one, so that the store can deduplicate retries. If
@@ -283,7 +301,8 @@ func (r *reply) withRequestID(ctx context.Context) context.Context {
 	if r.id.Client == 0 {
 		return ctx
 	}
-	return store.Once(ctx, r.id)
+	r.write = new(resend.Write)
+	return store.Once(resend.With(ctx, r.write), r.id)
 }
 
 // knowsExtendedStatuses reports whether the client understands the status codes that the first release did not have,
@@ -339,6 +358,11 @@ func (r *reply) append(dst []byte, status wire.Status) []byte {
 		m.Op = wire.OpOnce
 	}
 	switch {
+	case status != wire.OK && r.marks && r.id.Client != 0:
+		// After a timeout, another goroutine may still be setting r.write.
+		if head = append(head, byte(status), 0); status != wire.Disconnected && r.write.Recorded() {
+			head[1] = 1
+		}
 	case status != wire.OK:
 		head = append(head, byte(status))
 	case r.op == wire.OpGet:

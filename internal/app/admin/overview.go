@@ -134,6 +134,14 @@ func slowestRequests(members []raftstore.Member) []loadstats.Slow {
 	})
 }
 
+// FailingRequests returns a problem if too many requests fail at the named node, or at a proxy if node is empty.
+func FailingRequests(node string, r *loadstats.Recent) []loadstats.Problem {
+	if r.Failed <= maxFailureRatio*r.Rate {
+		return nil
+	}
+	return []loadstats.Problem{impairment(node, kindFailures, "%.0f%% of its requests fail", 100*r.Failed/r.Rate)}
+}
+
 // performanceProblems diagnoses the member m from its recent statistics: failing requests, a dominant client, CPU
 // starvation, a slow disk or a slow network. members is the whole cluster, for comparison.
 func performanceProblems(m *raftstore.Member, members []raftstore.Member) (found []loadstats.Problem) {
@@ -142,9 +150,7 @@ func performanceProblems(m *raftstore.Member, members []raftstore.Member) (found
 		return nil
 	}
 	warn := func(kind, format string, args ...any) { found = append(found, warning(m.Name, kind, format, args...)) }
-	if r.Failed > maxFailureRatio*r.Rate {
-		found = append(found, impairment(m.Name, kindFailures, "%.2g%% of its requests fail", 100*r.Failed/r.Rate))
-	}
+	found = FailingRequests(m.Name, r)
 	if r.BusiestPart >= dominantClientShare && cpuStarved(r) {
 		warn(kindDominantClient, "one client sends %.0f%% of its requests: %s", 100*r.BusiestPart, r.Busiest)
 	}

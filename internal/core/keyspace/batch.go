@@ -155,10 +155,10 @@ func (b *batch) prefetch(txns []*Txn) {
 		}
 		others = append(others, txn.Reads...)
 		if i == 0 && len(txn.Watched) == 0 {
-			names = txn.Names
+			names = slices.Clip(txn.Names)
 			continue
 		}
-		names = append(slices.Clip(names), txn.Names...)
+		names = append(names, txn.Names...)
 		for n := range txn.Watched {
 			names = append(names, n)
 		}
@@ -168,7 +168,7 @@ func (b *batch) prefetch(txns []*Txn) {
 		b.read(others, how)
 		b.retry.takeTurn = true
 	} else {
-		names = append(slices.Clip(names), others...)
+		names = append(names, others...)
 	}
 	if len(names) > 0 {
 		b.read(names, how)

@@ -158,7 +158,7 @@ func (j *job[T, O]) Do(ctx context.Context) {
 		ctx = resend.With(ctx, j.write)
 	}
 	switch {
-	case j.MaxWait > 0 && j.MustYield():
+	case j.MaxWait > 0 && j.Abandoned():
 		cmd.OnTxnDone(ErrAbandoned)
 		j.postpone()
 	case !single:

@@ -49,6 +49,8 @@ type Txn struct {
 	// for one element. Its first lost conflict does not make it ask for a lease on its keys, because the lease would
 	// probably go unused and delay other writers.
 	Speculative bool
+	// Unconditional is true if Run writes whatever it reads, as SET with GET does. Such a write takes no lock.
+	Unconditional bool
 
 	// Loaded, if not nil, is the record Names[0] as Engine.Load returned it after the command arrived. The first
 	// attempt uses it instead of reading the record again. It may be set only if Writes is false.
@@ -81,9 +83,10 @@ type Txn struct {
 	// Client is the client to whose rights the transaction is limited, or nil if there are no limits.
 	Client *access.Client
 
-	group bool // whether Run executes the transactions of several commands
-	ctx   context.Context
-	err   error
+	group   bool // whether Run executes the transactions of several commands
+	mayLock bool // see Tx.mayLock
+	ctx     context.Context
+	err     error
 }
 
 // An Engine executes transactions on a store. It is safe for concurrent use. Create one with [New].

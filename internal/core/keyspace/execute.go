@@ -61,6 +61,9 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		case b.pages.newTree && !txns[0].group && mayFitAlone(err):
 			b.retry.flat = true
 		default:
+			for txns[0].ctx.Err() != nil && !b.sent && n < len(txns) && txns[n].isNearlyOverdue() {
+				n++
+			}
 			// Fail every transaction that ran, since each may depend on the uncommitted changes of the earlier ones.
 			for _, txn := range txns[:n] {
 				txn.err = b.failure(err)
@@ -68,6 +71,15 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 			return n
 		}
 	}
+}
+
+// minTimeLeft is the time that a transaction must have left in order to start a batch after one that has timed out. A
+// batch reads within the deadline of its oldest transaction. So in a backlog, each batch would otherwise fail in turn.
+const minTimeLeft = 50 * time.Millisecond
+
+func (txn *Txn) isNearlyOverdue() bool {
+	deadline, ok := txn.ctx.Deadline()
+	return ok && time.Until(deadline) < minTimeLeft
 }
 
 // mayFitAlone reports whether it is worth retrying a batch's transactions one at a time after the batch failed with
@@ -142,6 +154,7 @@ func (b *batch) run(txn *Txn) {
 		t.rollBack()
 		txn.err = b.failure(txn.err)
 	}
+	txn.mayLock = t.mayLock()
 	t.keepPages(0)
 }
 

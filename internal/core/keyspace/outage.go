@@ -20,8 +20,8 @@ type Postponable interface {
 	Bind(request *serve.Call)
 	// Resend returns the value of Txn.Resend for the command.
 	Resend() *resend.Write
-	// NotExecuted reports whether the command has had no effect, because the store did not respond or because the
-	// command had to yield (serve.Call.MustYield).
+	// NotExecuted reports whether the command has had no effect, because the store did not respond or because its
+	// client has gone (serve.Call.Abandoned).
 	NotExecuted() bool
 	// AwaitStore is called if NotExecuted returns true. It blocks until the command should be executed again, and then
 	// returns true. If it returns false, the command fails.

@@ -102,7 +102,7 @@ func combine[T any, O interface {
 }](jobs []*job[T, O], n *int) *Txn {
 	whole := &Txn{group: true, Brief: true, Memory: jobs[0].txn.Memory, Client: jobs[0].txn.Client,
 		Resend: jobs[0].txn.Resend}
-	if whole.Resend != nil { // If any command that has run must yield, then so must the youngest.
+	if whole.Resend != nil { // If any command that has run is abandoned, then so is the youngest.
 		whole.Abandoned = func() bool { return *n > 0 && jobs[*n-1].txn.isAbandoned() }
 	}
 	for _, j := range jobs {

@@ -28,7 +28,8 @@ type Write struct {
 	// Timeout is the longest time that one resend may take.
 	Timeout time.Duration
 
-	unsent atomic.Bool
+	unsent               atomic.Bool
+	recorded, unrecorded atomic.Bool // see MarkResult
 }
 
 // Fresh returns a Write with the same settings as w, for another write. If w is nil, the result is never resent.
@@ -54,6 +55,24 @@ func (w *Write) MarkUnsent() {
 
 // Unsent reports whether the store has called MarkUnsent.
 func (w *Write) Unsent() bool { return w != nil && w.unsent.Load() }
+
+// MarkResult records whether the store's result for a write comes from its state machine, which detects duplicates. Any
+// other result says nothing about earlier attempts with the same request ID.
+func (w *Write) MarkResult(recorded bool) {
+	if w != nil && recorded {
+		w.recorded.Store(true)
+	} else if w != nil {
+		w.unrecorded.Store(true)
+	}
+}
+
+// Recorded reports whether the store has called MarkResult, and only with true.
+func (w *Write) Recorded() bool { return w != nil && w.recorded.Load() && !w.unrecorded.Load() }
+
+// MarksRequest is a reserved session ID, with which a proxy asks a node to mark its responses to ONCE requests. If the
+// node responds to that HAVE request with OK, each status other than OK is followed by a byte: 1 if the status comes
+// from the state machine, and otherwise 0.
+const MarksRequest = "distcache: this proxy wants to know which results come from the state machine"
 
 type key struct{}
 

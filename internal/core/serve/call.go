@@ -58,9 +58,6 @@ type Call struct {
 	// MaxWait is for how long after its arrival the request may wait for a store that does not respond; see
 	// waiting.go. Set it before Begin, and only with Config.Ordered.
 	MaxWait time.Duration
-	// WaitQueue selects the requests of other connections with which this request keeps its order in an outage; see
-	// waitqueue.go. It is less than WaitQueues. Set it before Begin.
-	WaitQueue uint8
 	// Grace delays the failure response of a request that has started, without extending its context. Set it before
 	// Begin, and only with Config.Ordered.
 	Grace time.Duration
@@ -203,7 +200,7 @@ func (c *Conn) Begin(r Request, key uint64) {
 	if tail != nil {
 		tail.follower, k.deadlinePaused = k, s.cfg.Ordered && !tail.responded
 	} else {
-		c.advance()
+		c.endWaitIfDone()
 	}
 	c.mu.Unlock()
 	switch {
@@ -287,7 +284,7 @@ func (call *Call) joinFollowers() *Context {
 	for next := call.follower; next != nil; last, next = next, next.follower {
 		next.extendDeadline(last.ctx.deadline)
 		// During an outage, call may have been given a new timeout, which next must not share unless it may wait.
-		if next.responded || next.MaxWait == 0 && c.place.waiting.Load() || !next.prepare() || !j.Join(next.request) {
+		if next.responded || next.MaxWait == 0 && c.waiting.Load() || !next.prepare() || !j.Join(next.request) {
 			break
 		}
 		last.joined, next.deadlinePaused = true, false
@@ -337,7 +334,7 @@ func (call *Call) failFollowers() {
 // extendDeadline moves the deadline of a queued request to at least the given deadline. Waiting through an outage gives
 // a request no extra time. The caller holds the connection's mu.
 func (call *Call) extendDeadline(deadline time.Time) {
-	if deadline.After(call.ctx.deadline) && !call.c.place.waiting.Load() {
+	if deadline.After(call.ctx.deadline) && !call.c.waiting.Load() {
 		call.ctx.setDeadline(deadline)
 	}
 }
@@ -492,8 +489,10 @@ func (call *Call) finish(a Answer, served bool) {
 	deadline := call.ctx.deadline
 	switch now := time.Now(); {
 	case !served || !s.cfg.Ordered:
-	case c.place.waiting.Load():
-		c.place.queue.noteSuccess()
+	case c.waiting.Load():
+		if c.recovered.IsZero() {
+			c.recovered = now
+		}
 	case now.Before(deadline):
 		c.calls.lastProgress = now
 		deadline = now.Add(s.cfg.RequestTimeout)
@@ -503,7 +502,7 @@ func (call *Call) finish(a Answer, served bool) {
 		c.armTimer(after.ctx.deadline)
 	}
 	c.respond(call, a, call.Prepaid)
-	c.advance()
+	c.endWaitIfDone()
 	call.Prepaid = 0
 	if call.reserved > 0 { // The response was discarded, so release its reserved buffer space.
 		s.counters.untaken.Add(-int64(c.unreserve(call)))

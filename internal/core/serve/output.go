@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"runtime"
+	"syscall"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/fair"
@@ -268,7 +269,9 @@ func (c outputSource) Wrote(n int, err error) {
 		c.logClosed(errSlow, "after", c.s.cfg.WriteTimeout)
 		c.countSlowReceiver()
 	}
-	if err != nil {
+	if c.s.cfg.Ordered && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
+		c.gone.Store(true) // Drop the responses, but go on to execute what the client has sent before it closed.
+	} else if err != nil {
 		c.fail(err)
 	}
 	c.retryDeferred()

@@ -11,8 +11,8 @@ import (
 //
 //	queued     It is behind an earlier request of its connection.
 //	executing  Request.Do has been called. Each execution has a context with a full timeout.
-//	postponed  An execution has had no effect (Call.Postpone). The request waits until the store responds and no older
-//	           request is waiting (waitqueue.go), and is then executed again.
+//	postponed  An execution has had no effect (Call.Postpone). The request waits until the store responds, and is
+//	           then executed again.
 //	resending  Its write was sent, and the outcome is unknown. The request is never executed again. The store resends
 //	           the write with the same request ID while Call.KeepWaiting returns true (package resend).
 //
@@ -24,6 +24,8 @@ import (
 //  3. A request without MaxWait never gains time from the wait of another request. Responses are written in order, so
 //     the waits ahead of it end at its deadline.
 //  4. A request is not executed again once it has a response, or after an earlier write of its pipeline has failed.
+//
+// The requests of different connections have no order, so a backlog drains concurrently and shares commits.
 
 // waitPoll is how often a postponed request checks the conditions that do not wake it.
 const waitPoll = 250 * time.Millisecond
@@ -59,7 +61,7 @@ func later(a, b time.Time) time.Time {
 
 // start marks the request as started. It returns false if the request must fail instead.
 func (call *Call) start() bool {
-	if !call.c.place.waiting.Load() && call.ctx.start(&call.started) {
+	if !call.c.waiting.Load() && call.ctx.start(&call.started) {
 		return true
 	}
 	call.c.mu.Lock()
@@ -74,7 +76,7 @@ func (call *Call) prepare() bool {
 	if err == context.DeadlineExceeded && time.Since(call.arrival) < call.MaxWait {
 		return call.renew()
 	}
-	return err == nil && !(call.c.place.waiting.Load() && call.c.mayBeGone())
+	return err == nil && !call.Abandoned()
 }
 
 // renew gives the request a new context with a full timeout, and reports whether it did. The caller holds the
@@ -91,21 +93,29 @@ func (call *Call) renew() bool {
 	return true
 }
 
-// MustYield reports whether an executing request must have no effect for now, because an older request of another
-// connection is waiting, or because the request has waited and its client has gone.
-func (call *Call) MustYield() bool {
-	c := call.c
-	return call.hasOlder() || c.place.waiting.Load() && c.mayBeGone()
-}
+// Abandoned reports whether an executing request must have no effect, because it has waited and its client has gone.
+func (call *Call) Abandoned() bool { return call.c.waiting.Load() && call.c.mayBeGone() }
 
 // KeepWaiting records that the store has not responded to the request, and reports whether the request may keep
 // waiting.
-func (call *Call) KeepWaiting() bool {
-	call.waitQueue().noteOutage()
-	return call.timeLeft() > 0
+func (call *Call) KeepWaiting() bool { return call.timeLeft() > 0 }
+
+// IsWaiting reports whether a request of c is waiting for the store, or has waited and is not finished.
+func IsWaiting(c *Conn) bool { return c.waiting.Load() }
+
+// endWaitIfDone clears c.waiting once no request from the outage is left. The caller holds c.mu.
+func (c *Conn) endWaitIfDone() {
+	if !c.waiting.Load() {
+		return
+	}
+	if first := c.calls.list.First(); first == nil {
+		c.waiting.Store(!c.watch.idle.Load()) // The next request may have yet to be parsed.
+	} else if !c.recovered.IsZero() && first.arrival.After(c.recovered) {
+		c.waiting.Store(false)
+	}
 }
 
-// timeLeft keeps the request's place in the wait queue, and returns for how much longer the request may wait.
+// timeLeft marks the connection as waiting, and returns for how much longer the request may wait.
 func (call *Call) timeLeft() time.Duration {
 	c := call.c
 	c.mu.Lock()
@@ -113,30 +123,23 @@ func (call *Call) timeLeft() time.Duration {
 	if call.responded || c.broken != nil {
 		return 0
 	}
-	call.joinWaitQueue()
+	if c.recovered = (time.Time{}); !c.waiting.Swap(true) {
+		c.wakeReader() // It must now watch for a disconnect.
+	}
 	if c.Closing() || c.mayBeGone() {
 		return 0
 	}
 	return time.Until(call.waitEnd())
 }
 
-// Await blocks a postponed request until it should be executed again, and then returns true. It returns false if the
-// request may wait no longer. During an outage it calls recovery, and waits until the returned channel is closed.
-func (call *Call) Await(recovery func() <-chan struct{}) bool {
-	c := call.c
-	var recovered <-chan struct{}
-	if call.waitQueue().outageEnd().IsZero() {
-		recovered = recovery()
-	}
+// Await blocks a postponed request until recovered is closed, and then returns true. It returns false if the request
+// may wait no longer.
+func (call *Call) Await(recovered <-chan struct{}) bool {
 	for left := call.timeLeft(); left > 0; left = call.timeLeft() {
-		if recovered == nil && !call.hasOlder() {
-			return true
-		}
 		select {
 		case <-recovered:
-			recovered = nil
-		case <-c.place.first:
-		case <-c.s.stopped:
+			return call.KeepWaiting()
+		case <-call.c.s.stopped:
 		case <-time.After(min(waitPoll, left)):
 		}
 	}

@@ -49,7 +49,7 @@ const chunkCost = 64
 func (c *Conn) Suspend() (interrupted <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.leaveWaitQueue() // A blocking request must not hold back other connections.
+	c.waiting.Store(false) // All earlier requests have finished.
 	c.watch.suspended, c.watch.interrupted = true, make(chan struct{})
 	return c.watch.interrupted
 }
@@ -95,7 +95,7 @@ func (c *Conn) awaitProgress() {
 	if w.err != nil && w.suspended {
 		c.readDone.Store(true)
 	}
-	if ended := w.err != nil || c.Backlogged() || c.readDone.Load(); ended || !w.suspended && !c.place.waiting.Load() {
+	if ended := w.err != nil || c.Backlogged() || c.readDone.Load(); ended || !w.suspended && !c.waiting.Load() {
 		if ended {
 			w.interrupt()
 		}
@@ -156,9 +156,9 @@ func (c *Conn) takeBacklog(dst []byte) (n int, arrival time.Time) {
 
 // setIdle records whether the reading goroutine has run out of input to parse.
 func (c *Conn) setIdle(idle bool) {
-	if c.watch.idle.Store(idle); idle && c.place.waiting.Load() {
+	if c.watch.idle.Store(idle); idle && c.waiting.Load() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.advance()
+		c.endWaitIfDone()
 	}
 }

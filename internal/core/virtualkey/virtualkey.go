@@ -27,6 +27,11 @@ const (
 	// Copies exists if the store keeps its data on disk. Its flags hold the number of nodes that are known to have
 	// every acknowledged write on disk.
 	Copies = internalkey.Prefix + "copies"
+	// Clock exists if the store accepts the field FixedExpiry of [wire.Record]. Its version is the time by which the
+	// store's records expire, in Unix milliseconds.
+	Clock = internalkey.Prefix + "clock"
+	// Usage has the store's [Totals] as its value. A server computes it, and only for unrestricted clients.
+	Usage = internalkey.Prefix + "usage"
 	// Flushable has bit n of its flags set if an operator has allowed clients to flush database n.
 	Flushable = internalkey.Prefix + "flushable"
 	// NoEviction exists if the store never evicts a record of any database.
@@ -45,8 +50,11 @@ const MissingPage = "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xf
 
 // Is reports whether key names a virtual record.
 func Is(key string) bool {
-	return key == KeySet || key == Copies || key == Flushable || key == NoEviction || key == Notifications
+	return key == KeySet || key == Copies || key == NoEviction || key == Notifications || IsRecent(key)
 }
+
+// IsRecent reports whether key names a virtual record that version 0.5.0 does not know.
+func IsRecent(key string) bool { return key == Clock || key == Usage || key == Flushable }
 
 // ChangesKeySet reports whether an operation of the given kind creates or deletes a key. The parameter exists is true
 // if the operation's key currently exists. Only such operations must wait while another transaction has reserved

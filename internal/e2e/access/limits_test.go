@@ -222,7 +222,7 @@ func TestPolicyOfEachDatabase(t *testing.T) {
 			s.limit(1, raftstore.Limit{MaxKeys: 10})
 			s.limit(2, raftstore.Limit{MaxKeys: 10, Keep: true})
 			for db, evicts := range map[int]bool{1: true, 2: false, 3: clusterLimit > 0} {
-				want := map[bool]string{true: "allkeys-random", false: "noeviction"}[evicts]
+				want := map[bool]string{true: "volatile-lru", false: "noeviction"}[evicts]
 				c.must(fmt.Sprint("SELECT ", db))
 				for _, command := range []string{"CONFIG GET maxmemory-policy", "INFO memory"} {
 					if got := c.do(command); !strings.Contains(got, want) {

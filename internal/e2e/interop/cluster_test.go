@@ -56,7 +56,7 @@ func freeEndpoints(t *testing.T) endpoints {
 // flags returns the flags that make dc_server or dc_client listen on these endpoints.
 func (p endpoints) flags() []string {
 	return []string{"-memcached", "IP:" + p.memcached, "-redis", "IP:" + p.redis, "-sessiond", "UDP:" + p.sessiond,
-		"-allow-flush", "-redis-volatile-ttl"} // memccapable needs flush_all, and Symfony's tags need the policy
+		"-allow-flush"} // memccapable needs flush_all
 }
 
 // A testCluster is a set of dc_server nodes and dc_client proxies. Each proxy stands for one application server.

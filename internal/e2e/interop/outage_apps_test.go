@@ -19,7 +19,6 @@ import (
 type appServer struct {
 	name, address string
 	onlyLogged    bool // whether a failure of an application is only logged, and does not fail the test
-	allWait       bool // whether the server runs with -redis-wait
 }
 
 // An appRun is a running application of TestOutages. It records which of the numbered jobs or messages the application

@@ -2,7 +2,6 @@ package interop
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
 // The script of an application in testdata/outages takes a Redis port and a database number. It runs a receiver, such
@@ -29,7 +29,7 @@ type outageApp struct {
 	// timesOut is true if the application's library gives up on a late reply, so that sending fails in an outage.
 	timesOut bool
 	// idleIn, if not empty, is the command in which the worker must be blocked in order to survive a restart, even of
-	// Redis. Without -redis-wait, the same holds for an outage, because the worker exits if an EXPIRE fails.
+	// Redis.
 	idleIn string
 }
 
@@ -82,8 +82,7 @@ type outage struct {
 }
 
 // TestOutages runs job queues and subscribers through outages of the whole cluster, each once through a proxy and once
-// directly on a node. No application may exit, or lose a job or message that it has accepted. A worker that must be
-// idle for that also runs through a proxy with -redis-wait, where it need not be.
+// directly on a node. No application may exit, or lose a job or message that it has accepted.
 //
 // DISTCACHE_INTEROP_OUTAGE sets the length of the outages. If DISTCACHE_INTEROP_COMPARE is set, the applications also
 // run on Redis, for the table that the test logs. The test does not run in parallel with other tests, because starting
@@ -92,12 +91,10 @@ func TestOutages(t *testing.T) {
 	needs(t)
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("DISTCACHE_INTEROP_OUTAGE"), "10s"))
 	testutil.OK(t, err)
-	f := newTestCluster(t, 3, 2)
-	node, proxy, waiting, nodeAt := f.nodes[0], f.proxies[0], f.proxies[1], freeEndpoints(t).redis
-	testutil.OK(t, errors.Join(node.Stop(), waiting.Stop()))
+	f := newTestCluster(t, 3, 1)
+	node, proxy, nodeAt := f.nodes[0], f.proxies[0], freeEndpoints(t).redis
+	testutil.OK(t, node.Stop())
 	node.Command = append(node.Command, "-redis", "IP:"+nodeAt)
-	waiting.Command = append(waiting.Command, "-redis-wait", "120")
-	testutil.OK(t, waiting.Start())
 	f.ensureRunning(t)
 	servers := []appServer{{name: "proxy", address: f.places[0].redis}, {name: "node", address: nodeAt}}
 	var redis *procs.Process
@@ -110,10 +107,6 @@ func TestOutages(t *testing.T) {
 	for _, a := range outageApps(t) {
 		for db, s := range servers {
 			runs = append(runs, startApp(t, a, s, db))
-		}
-		if a.idleIn != "" {
-			s := appServer{name: "-redis-wait", address: f.places[1].redis, allWait: true}
-			runs = append(runs, startApp(t, a, s, len(servers)))
 		}
 	}
 	forEachRun(runs, func(r *appRun) { r.check(t, "start", true, false) })
@@ -146,6 +139,50 @@ func TestOutages(t *testing.T) {
 	t.Logf("outages of %v:\n%s", length, table)
 }
 
+// TestOutageBacklog keeps pipelining producers running through an outage and after it. Their backlog must share Raft
+// log entries.
+func TestOutageBacklog(t *testing.T) {
+	needs(t)
+	const producers, during, after = 8, 300, 20
+	f := newTestCluster(t, 3, 1)
+	conns := make([]*workload.Conn, producers)
+	for i := range conns {
+		c, err := workload.Dial(f.places[0].redis, testutil.Timeout)
+		testutil.OK(t, err)
+		defer c.Close()
+		_, err = c.Do("BLPOP", "none", "0.01")
+		testutil.OK(t, err)
+		conns[i] = c
+	}
+	produce := func(jobs int) {
+		for range jobs {
+			for i, c := range conns {
+				testutil.OK(t, c.Send([]string{"RPUSH", fmt.Sprint("queue", i), "job"}))
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+	}
+	entries := func() uint64 {
+		st, err := f.nodes[0].Status(t.Context())
+		testutil.OK(t, err)
+		return st.LastIndex
+	}
+	before, thaw := entries(), freeze(t, &f.nodes[0].Process, &f.nodes[1].Process, &f.nodes[2].Process)
+	produce(during)
+	thaw()
+	produce(after)
+	for job := range during + after {
+		for _, c := range conns {
+			if got, err := c.Receive(); err != nil || strings.TrimPrefix(got, ":") != fmt.Sprint(job+1) {
+				t.Fatalf("job %d: got %q, %v", job+1, got, err)
+			}
+		}
+	}
+	if n := entries() - before; n > producers*(during/10+after) {
+		t.Errorf("%d jobs took %d entries", producers*(during+after), n)
+	}
+}
+
 // loadInterval is the time between two jobs or messages of an application.
 const loadInterval = 500 * time.Millisecond
 
@@ -163,10 +200,7 @@ func (o outage) run(t *testing.T, runs []*appRun, length time.Duration) {
 	}
 	forEachRun(runs, (*appRun).awaitIdle)
 	if !o.restart {
-		busy := slices.DeleteFunc(slices.Clone(runs), func(r *appRun) bool {
-			return r.app.idleIn != "" && !r.server.allWait
-		})
-		load(busy, 2*loadInterval) // The outage begins while the last of these numbers are in flight.
+		load(runs, 2*loadInterval) // The outage begins while the last of these numbers are in flight.
 	}
 	ends := []func(){o.distcache(), o.redis()}
 	if !o.restart {
@@ -174,6 +208,9 @@ func (o outage) run(t *testing.T, runs []*appRun, length time.Duration) {
 	}
 	for _, end := range slices.Backward(ends) {
 		end()
+	}
+	if !o.restart {
+		load(runs, 4*loadInterval) // The senders go on while the backlog drains.
 	}
 	gap := length > feed.MaxAge/2 // Nodes do not keep the last messages from before a long outage.
 	forEachRun(runs, func(r *appRun) { r.check(t, o.name, o.restart, gap) })

@@ -16,15 +16,15 @@ import (
 func (c *client) waitsAfter() time.Duration { return c.Timeout * 11 / 20 }
 func (c *client) slack() time.Duration      { return c.Timeout / 20 }
 
-// waitingRound runs the three checks concurrently, so that one outage hits them all.
+// waitingRound runs both checks concurrently, so that one outage hits both.
 func waitingRound(c *client) bool {
-	checks := []func(*client) bool{checkGiveUp, checkOrder, checkClock}
+	checks := []func(*client) bool{checkGiveUp, checkClock}
 	checked := make([]bool, len(checks))
 	c.spawn(len(checks), func(c *client, i int) {
 		c.key = fmt.Sprint(c.key, ":", i)
 		checked[i] = checks[i](c)
 	})()
-	return checked[0] || checked[1] || checked[2]
+	return checked[0] || checked[1]
 }
 
 // establish returns a connection on which the server has served a command, so that its later commands wait.
@@ -53,10 +53,6 @@ func parseEntryID(text string) (id entryID) {
 }
 
 func (id entryID) time() time.Time { return time.UnixMilli(id.ms) }
-
-func (id entryID) before(other entryID) bool {
-	return id.ms < other.ms || id.ms == other.ms && id.seq < other.seq
-}
 
 // checkGiveUp writes until a reply is overdue. It then closes the connection and reconnects, as go-redis does. The
 // abandoned write must not start afterwards.
@@ -91,44 +87,6 @@ func checkGiveUp(c *client) bool {
 		}
 	}
 	return ok
-}
-
-// checkOrder sends one write on each of several connections, at intervals. No write may overtake an earlier write that
-// is waiting.
-func checkOrder(c *client) bool {
-	const connections = 12
-	type write struct {
-		sent time.Time
-		id   entryID
-		ok   bool
-	}
-	writes, began := make([]write, connections), time.Now()
-	c.spawn(connections, func(c *client, i int) {
-		s, ok := c.establish()
-		if !ok {
-			return
-		}
-		defer s.Close()
-		time.Sleep(time.Until(began.Add(time.Duration(i) * c.Timeout / connections)))
-		writes[i].sent = time.Now()
-		r, ok := s.do(command{"XADD", c.key, "*", "f", "v"})
-		writes[i].id, writes[i].ok = parseEntryID(r.text), ok
-	})()
-	checked := false
-	for _, earlier := range writes {
-		for _, later := range writes {
-			if !earlier.ok || !later.ok || later.sent.Sub(earlier.sent) < c.slack() {
-				continue
-			}
-			checked = true
-			if later.id.before(earlier.id) && later.id.time().Sub(earlier.sent) > c.waitsAfter() {
-				c.Fail(Overtaken, "%s: XADD overtook one that was sent %v before it", c.key,
-					later.sent.Sub(earlier.sent))
-				return true
-			}
-		}
-	}
-	return checked
 }
 
 // checkClock sends commands that depend on the time behind a WATCH, which they cannot overtake. They must see a time

@@ -35,7 +35,6 @@ const (
 	EarlyMessage    = "early message"    // a message arrived before its writes, or was older than the subscription
 	StaleCache      = "stale cache"      // a client that tracks a key was not told that the key had changed
 	ClientHadGone   = "client had gone"  // a command started after an outage, although its client had gone
-	Overtaken       = "overtaken"        // a command overtook an older command that was waiting through an outage
 	WrongTime       = "wrong time"       // a command saw a time from before its execution
 	UnexpectedError = "unexpected error" // an error response that no fault explains
 )

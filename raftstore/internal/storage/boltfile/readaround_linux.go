@@ -5,6 +5,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
+
+	"github.com/distcache/distcache/internal/base/sysmem"
 )
 
 // cachedShare is the divisor that gives the size of the largest file that is expected to fit into the page cache: with
@@ -15,13 +17,9 @@ const cachedShare = 4
 // into memory easily, the kernel reads the surrounding pages too, so that random reads warm the cache quickly.
 // Otherwise it reads single pages, which is bbolt's default. Call AdviseReads again when the file has grown.
 func AdviseReads(tx *bbolt.Tx) {
-	var info unix.Sysinfo_t
 	advice := unix.MADV_RANDOM
-	if unix.Sysinfo(&info) == nil {
-		memory := min(uint64(info.Totalram)*uint64(info.Unit), uint64(debug.SetMemoryLimit(-1)))
-		if uint64(tx.Size()) <= memory/cachedShare {
-			advice = unix.MADV_NORMAL
-		}
+	if uint64(tx.Size()) <= min(sysmem.Total(), uint64(debug.SetMemoryLimit(-1)))/cachedShare {
+		advice = unix.MADV_NORMAL
 	}
 	_, _, _ = unix.Syscall(unix.SYS_MADVISE, tx.DB().Info().Data, uintptr(tx.Size()), uintptr(advice))
 }

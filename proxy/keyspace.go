@@ -1,0 +1,73 @@
+package proxy
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/distcache/distcache/internal/core/remote"
+	"github.com/distcache/distcache/internal/core/resend"
+	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// keyspace provides a Proxy's methods for several records. They all call Proxy.executeExtended.
+type keyspace struct {
+	forwarded
+	p *Proxy
+}
+
+// Read implements [store.Keyspace].
+func (k keyspace) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
+	// A node of version 0.5.0 would take the read of an unknown virtual record for a violation of its access rules.
+	if l := k.p.current.Load(); len(names) == 1 && virtualkey.IsRecent(names[0].Key) && l != nil && l.isOldNode() {
+		return make([]wire.Record, 1), nil
+	}
+	return k.forwarded.Read(ctx, names, how)
+}
+
+// Commit implements [store.Keyspace]. It converts exact expiry times to the cluster's clock, so that they hold however
+// late the commit is applied.
+func (k keyspace) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
+	if slices.ContainsFunc(parts, func(p wire.Part) bool { return p.HasExactExpiry() }) {
+		now, err := k.clusterTime(ctx)
+		if err != nil {
+			resend.From(ctx).MarkUnsent()
+			return 0, err
+		}
+		parts = remote.FixExpiries(parts, now)
+	}
+	return k.forwarded.Commit(ctx, parts)
+}
+
+// A clockReading is the cluster's time, in Unix milliseconds, and when the proxy asked for it. The time is 0 if the
+// server does not support fixed expiry times.
+type clockReading struct {
+	cluster int64
+	asked   time.Time
+}
+
+// maxClockAge is how long a proxy uses one reading of the cluster's clock.
+const maxClockAge = time.Second
+
+// clusterTime returns the cluster's time, or 0 as in a clockReading. The result may be ahead by one round trip, which
+// makes no record expire early.
+func (k keyspace) clusterTime(ctx context.Context) (int64, error) {
+	r := k.p.clock.Load()
+	// The wall clock counts too, because the monotonic clock stops while the machine is suspended.
+	if r == nil || max(time.Since(r.asked), time.Since(r.asked.Round(0))) > maxClockAge {
+		r = &clockReading{asked: time.Now()}
+		records, err := k.Read(resend.With(ctx, nil), []store.Name{{Key: virtualkey.Clock}}, store.Roots)
+		if resend.NoResponse(err) {
+			return 0, err
+		} else if err == nil {
+			r.cluster = int64(records[0].Version)
+		}
+		k.p.clock.Store(r)
+	}
+	if r.cluster == 0 {
+		return 0, nil
+	}
+	return r.cluster + time.Since(r.asked).Milliseconds(), nil
+}
