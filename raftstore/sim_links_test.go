@@ -166,6 +166,39 @@ func (c yieldCounter) Handle(ctx context.Context, r slog.Record) error {
 	return c.Handler.Handle(ctx, r)
 }
 
+// TestHalfBrokenSuccessor checks that a leader turns to its second choice, if its first choice reports good health but
+// receives no entries.
+func TestHalfBrokenSuccessor(t *testing.T) {
+	testutil.Large(t)
+	t.Parallel()
+	opts := newSimOptions(t, "far-leader", "")
+	opts.script = func(s *sim) {
+		s.pauseClients(s.recoveryTimeout)
+		leader := s.leader()
+		others := slices.DeleteFunc(s.members(), func(n *simNode) bool { return n == leader })
+		for _, n := range others[1:] {
+			n.disk.mu.Lock()
+			n.disk.latency = 5 * time.Millisecond
+			n.disk.mu.Unlock()
+		}
+		s.setRule([]*simNode{leader}, s.distant())
+		s.changeLinks([]*simNode{leader}, others[:1], false, func(l *link) {
+			l.rule.Store(&rule{kinds: msgEntries | msgSnapshot, holds: true})
+		})
+		s.changeLinks(others[:1], []*simNode{leader}, false, func(l *link) {
+			l.rule.Store(&rule{kinds: msgAll, delay: 2 * s.distant().delay})
+		})
+		if !s.waitUntil(s.recoveryTimeout, "another node leads", func() bool {
+			return s.writeLarge() && s.leader() != leader
+		}) {
+			s.fail("unfit leader", "%s has not been replaced", leader.name)
+		}
+	}
+	if s := runSim(t, 1, opts, new(simCount)); s.broken() != "" {
+		t.Error(s.broken())
+	}
+}
+
 // TestSimLinks runs each of the linkScenarios once.
 func TestSimLinks(t *testing.T) {
 	testutil.Large(t)

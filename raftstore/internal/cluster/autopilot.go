@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
@@ -25,6 +26,8 @@ type autopilot struct {
 	*admission
 	nextYield   time.Time // nextYield is the earliest time of the next leadership transfer.
 	nextCleanup time.Time // nextCleanup is the earliest time of the next attempt to remove an unreachable voter.
+	// failed lists the voters to which a leadership transfer has failed. The other voters get a turn before a retry.
+	failed []serverid.ID
 }
 
 func (a *autopilot) tick() {
@@ -103,15 +106,19 @@ func (a *autopilot) yieldLeadership() {
 	if time.Now().Before(a.nextYield) {
 		return
 	}
-	to, why := a.Health.Successor(a.ID, a.Raft.Members(), time.Now())
+	untried := slices.DeleteFunc(slices.Clone(a.Raft.Members()), func(m raftnode.Member) bool {
+		return slices.Contains(a.failed, m.ID)
+	})
+	to, why := a.Health.Successor(a.ID, untried, time.Now())
 	if to == "" {
+		a.failed = nil
 		return
 	}
 	a.Logger.Warn("transferring leadership", "to", to.Name(), "reason", why)
 	ctx, cancel := context.WithTimeout(a.Context, a.Timing.Change)
 	defer cancel()
 	if _, err := a.do(ctx, peerrpc.OpTransfer, &request{Name: to.Name()}); err != nil {
-		a.nextYield = time.Now().Add(yieldRetry)
+		a.nextYield, a.failed = time.Now().Add(yieldRetry), append(a.failed, to)
 		a.Logger.Warn("leadership transfer failed", "to", to.Name(), "error", err)
 		return
 	}
