@@ -18,7 +18,6 @@ var (
 	fencedBlock = regexp.MustCompile("(?ms)^ *```.*?^ *```")
 	codeSpan    = regexp.MustCompile("`[^`]+`")
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
-	htmlAnchor  = regexp.MustCompile(`<a id="([^"]+)">`)
 	link        = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	testName    = regexp.MustCompile(`\bTest[A-Z]\w*`)
 	testFunc    = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
@@ -82,13 +81,9 @@ func TestLinksResolve(t *testing.T) {
 	}
 }
 
-// anchors returns the anchors that GitHub generates for the headings in a Markdown text, and the HTML anchors that keep
-// links to moved sections working.
+// anchors returns the anchors that GitHub generates for the headings in a Markdown text.
 func anchors(text string) []string {
 	var all []string
-	for _, match := range htmlAnchor.FindAllStringSubmatch(text, -1) {
-		all = append(all, match[1])
-	}
 	seen := map[string]int{}
 	for _, match := range heading.FindAllStringSubmatch(fencedBlock.ReplaceAllString(text, ""), -1) {
 		anchor := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(match[1]), ""), " ", "-")

@@ -186,6 +186,7 @@ func (h hangingStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 // TestStaleRequestsAreDropped checks that requests queued for longer than MaxWait while the server was blocked are
 // dropped. Their clients have given up, and their data may be outdated.
 func TestStaleRequestsAreDropped(t *testing.T) {
+	testutil.NeedsLinux(t, "the arrival times of datagrams")
 	m := store.NewMemory(0)
 	defer m.Close()
 	h := hangingStore{m, make(chan struct{}), make(chan struct{})}

@@ -63,6 +63,7 @@ func TestSocketStaleOrLive(t *testing.T) {
 }
 
 func TestSetOwnerAndModeRejectsLinks(t *testing.T) {
+	testutil.NeedsLinux(t, "O_PATH")
 	needRoot(t)
 	dir := testutil.ShortDir(t)
 	target, link := filepath.Join(dir, "target"), filepath.Join(dir, "link")

@@ -288,6 +288,7 @@ func TestRulesChangeWhenInternalRecordsAreFull(t *testing.T) {
 }
 
 func TestRulesChangeOnAFullDisk(t *testing.T) {
+	testutil.NeedsLinux(t, "the free disk space")
 	testutil.Bubble(t, func(t *testing.T) {
 		s := newSite(t, 1, func(cfg *raftstore.Config) { cfg.DiskReserve = 1 << 60 })
 		c := s.direct("blog").connect()

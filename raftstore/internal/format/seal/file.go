@@ -21,11 +21,10 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 )
 
-// These are the default, minimum and maximum length of an epoch, the period covered by one encryption key.
+// These are the minimum and maximum length of an epoch, the period covered by one encryption key.
 const (
-	DefaultEpoch = time.Hour
-	MinEpoch     = time.Minute
-	MaxEpoch     = 24 * time.Hour
+	MinEpoch = time.Minute
+	MaxEpoch = 24 * time.Hour
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 // TestNewerKeyFile checks that a key file from a newer release is rejected with level.ErrLater and left unchanged.
 func TestNewerKeyFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
-	_, err := Create(path, DefaultEpoch, time.Now())
+	_, err := Create(path, time.Hour, time.Now())
 	testutil.OK(t, err)
 	b, err := os.ReadFile(path)
 	testutil.OK(t, err)
@@ -27,7 +27,7 @@ func TestNewerKeyFile(t *testing.T) {
 	b = append(b, "sum "+base64.StdEncoding.EncodeToString(sum[:12])+"\n"...)
 	testutil.OK(t, os.WriteFile(path, b, 0o600))
 	_, open := Open(path)
-	_, add := Add(path, DefaultEpoch, time.Now())
+	_, add := Add(path, time.Hour, time.Now())
 	for what, err := range map[string]error{"open": open, "add": add} {
 		if !errors.Is(err, level.ErrLater) {
 			t.Errorf("%s: %v", what, err)

@@ -99,6 +99,7 @@ func (f *overwritten) GetLog(index uint64, e *raft.Log) error {
 // TestUnreadableLog checks that an unreadable disk block stops the node with an error that names the file and offset,
 // for both reads and writes. Truncating the memory-mapped file simulates the unreadable block.
 func TestUnreadableLog(t *testing.T) {
+	testutil.NeedsLinux(t, "the file offset of a faulting address")
 	for what, use := range map[string]func(*disk) error{
 		"an entry": func(d *disk) error { return d.GetLog(500, new(raft.Log)) },
 		"a write":  func(d *disk) error { return d.StoreLogs(entries(1001, 1001)) },
