@@ -16,6 +16,7 @@ const (
 	// NotReady means that the node that was asked for its status is not ready to serve clients.
 	NotReady        = "not-ready"
 	kindDiverged    = "diverged" // the members' data differs
+	kindDamaged     = "damaged"  // a member has found damage in its files
 	kindClock       = "clock"
 	kindUnreachable = "unreachable"
 	kindNotServing  = "state" // a member does not vote, is not ready, or has no leader
@@ -103,6 +104,9 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 		}
 	default:
 		add(kindNotServing, "it is %s, %s", m.Role, who)
+	}
+	if m.Damage != "" {
+		add(kindDamaged, "%s", m.Damage)
 	}
 	if m.Divergence != "" {
 		add(kindDiverged, "the members' data has diverged: %s", m.Divergence)

@@ -33,6 +33,7 @@ func (r *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error 
 			FlushInterval: r.settings.Timing.Flush,
 			Failed:        func(err error) { fail(asFailure(err)) },
 			Full:          diskWatch{r}.logFlushError,
+			Damaged:       r.onDamage,
 			Flushed:       r.settings.Observer.ObserveFlush,
 			Dropped:       r.settings.Observer.ObserveDrop,
 			Received:      r.peers.OnSnapshotReceived,
@@ -61,6 +62,16 @@ func (r *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error 
 	}
 	r.Log = logs
 	return nil
+}
+
+// onDamage is called with the damage that has been found in the state file, and with nil once the file is intact again.
+func (r *Replica) onDamage(err error) {
+	r.Health.SetDamaged(err != nil)
+	if err != nil {
+		r.logger.Error("this node's state file is damaged", "error", err)
+	} else {
+		r.logger.Info("this node's state file is intact again")
+	}
 }
 
 // asFailure wraps a fatal state machine error in raftlog.ErrDisk, unless the cause is data from a newer version.

@@ -132,7 +132,9 @@ func (m *Machine) startAudit() {
 		a.total.Add(uint64(s.index.len()))
 	}
 	a.index = m.c.applied
-	_, a.stream, a.err = m.openStream(v.digest)
+	_, a.stream, a.err = m.openStream(func(_ context.Context, tx *bbolt.Tx, w io.Writer) error {
+		return v.digest(tx, w)
+	})
 	close(a.started)
 }
 

@@ -52,7 +52,7 @@ func (m *Machine) Compact(ctx context.Context) (before, after int64, err error) 
 	before = fileSize(c.from)
 	if err := c.run(own); err != nil {
 		c.end()
-		return 0, 0, fmt.Errorf("cannot compact state file %s: %w", m.path, err)
+		return 0, 0, m.noteDamage(fmt.Errorf("cannot compact state file %s: %w", m.path, err))
 	}
 	after = fileSize(c.to)
 	readers := m.streamsOf(c.from)
@@ -71,6 +71,7 @@ type compaction struct {
 	from *bbolt.DB
 	file *os.File // the old state file, kept open so that it can be truncated
 	to   *bbolt.DB
+	sum  fileSum // sum is the checksum of the new file.
 	// cancel aborts the compaction, and may be called at any time. Once the copy has replaced the state file, only the
 	// cleanup is cut short: the old file is closed at once instead of being truncated gradually.
 	cancel context.CancelFunc
@@ -144,6 +145,11 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err := c.copySessions(ctx); err != nil {
 		return err
 	}
+	// The copy gets a checksum of its own, which would conceal any items that damage has hidden from copySessions.
+	err = boltfile.View(c.from, func(tx *bbolt.Tx) error { return c.m.checkFile(ctx, boltfile.VersionOf(tx)) })
+	if err != nil {
+		return err
+	}
 	if err := c.catchUp(ctx, c.take); err != nil {
 		return err
 	}
@@ -197,7 +203,7 @@ func (c *compaction) rename(ctx context.Context) error {
 	if err := os.Rename(c.path, m.path); err != nil {
 		return errors.Join(err, old.Close())
 	}
-	m.db, c.file = c.to, old
+	m.db, m.c.fileSum, c.file = c.to, c.sum, old
 	return nil
 }
 

@@ -81,7 +81,7 @@ func (c *compaction) copyFrom(start []byte) (next []byte, err error) {
 		}
 		cur := c.ahead.Cursor(tx.Bucket(sessionsBucket))
 		k, v := cur.Seek(start)
-		err = c.put(func(b *bbolt.Bucket) (err error) {
+		err = c.put(sessionsBucket, func(b *summedBucket) (err error) {
 			for n := 0; k != nil && n < copyBytes && err == nil; k, v = cur.Next() {
 				n += len(v)
 				if _, seq := splitKey(k); g.find(generationOf(seq)) != nil {
@@ -97,12 +97,12 @@ func (c *compaction) copyFrom(start []byte) (next []byte, err error) {
 	return next, err
 }
 
-// put runs f in a write transaction on the new file's sessions bucket.
-func (c *compaction) put(f func(*bbolt.Bucket) error) error {
+// put runs f in a write transaction on the named bucket of the new file.
+func (c *compaction) put(bucket []byte, f func(*summedBucket) error) error {
+	before := c.sum
 	return boltfile.Update(c.to, c.path, func(tx *bbolt.Tx) error {
-		b := tx.Bucket(sessionsBucket)
-		b.FillPercent = fillPercent
-		return f(b)
+		c.sum = before // Update may roll back and try again.
+		return f(c.sum.track(tx, bucket))
 	})
 }
 
@@ -187,7 +187,7 @@ func (c *compaction) catchUp(ctx context.Context, take func() [][keySize]byte) e
 func (c *compaction) recopyBatch(keys [][keySize]byte) error {
 	return boltfile.View(c.from, func(tx *bbolt.Tx) error {
 		sessions := tx.Bucket(sessionsBucket)
-		return c.put(func(b *bbolt.Bucket) (err error) {
+		return c.put(sessionsBucket, func(b *summedBucket) (err error) {
 			for _, k := range keys {
 				if v := sessions.Get(k[:]); v != nil {
 					err = errors.Join(err, b.Put(k[:], v))
@@ -200,11 +200,21 @@ func (c *compaction) recopyBatch(keys [][keySize]byte) error {
 	})
 }
 
+// copyMeta copies the meta bucket, and completes the new file's checksum.
 func (c *compaction) copyMeta() error {
-	return boltfile.View(c.from, func(from *bbolt.Tx) error {
-		return boltfile.Update(c.to, c.path, func(to *bbolt.Tx) error {
-			b := to.Bucket(metaBucket)
-			return from.Bucket(metaBucket).ForEach(b.Put)
+	return boltfile.View(c.from, func(tx *bbolt.Tx) error {
+		from := tx.Bucket(metaBucket)
+		return c.put(metaBucket, func(to *summedBucket) error {
+			err := from.ForEach(func(key, value []byte) error {
+				if bytes.Equal(key, formatKey) || bytes.Equal(key, sumKey) {
+					return to.bucket.Put(key, value)
+				}
+				return to.Put(key, value)
+			})
+			if err != nil || from.Get(sumKey) == nil {
+				return err
+			}
+			return c.sum.store(to.bucket)
 		})
 	})
 }

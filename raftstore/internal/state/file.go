@@ -13,7 +13,7 @@ import (
 )
 
 // ErrForeign is wrapped by errors for a state file that distcache did not write, or whose format is not supported.
-var ErrForeign = errors.New("not a distcache state file")
+var ErrForeign = errors.New("damaged, or not a distcache state file")
 
 var (
 	sessionsBucket = []byte("sessions")

@@ -73,7 +73,7 @@ func generationsIn(meta *bbolt.Bucket) (g generations, err error) {
 // because a backup stores wall-clock times.
 func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadCloser, error) {
 	h.Time, h.Level = backup.Shift(now, -ahead), m.Level()
-	_, r, err := m.stream(true, func(tx *bbolt.Tx, w io.Writer) error {
+	_, r, err := m.stream(true, func(tx *bbolt.Tx, w io.Writer, checked func() error) error {
 		meta := tx.Bucket(metaBucket)
 		g, err := generationsIn(meta)
 		if err != nil {
@@ -111,6 +111,9 @@ func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadClose
 			} else if err := b.Add(&r); err != nil {
 				return err
 			}
+		}
+		if err := checked(); err != nil {
+			return err
 		}
 		return b.Close()
 	})

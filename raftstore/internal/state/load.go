@@ -31,14 +31,15 @@ type contents struct {
 	rings          ringNumbers
 	keySets        keySetChanges
 	garbage        garbage // garbage describes this node's file, and is not replicated.
+	fileSum        fileSum // fileSum is the checksum of this node's file as of the last flush, and is not replicated.
+	members        []byte  // members is the encoded Raft configuration; see members.go.
 	generations
 }
 
 // read validates the whole state file at path and returns its contents. empty is true if nothing has been written to
 // the file yet. It is also true if the file does not exist, in which case err wraps os.ErrNotExist.
 func read(path string) (c contents, empty bool, err error) {
-	l := loader{contents: contents{generations: newGenerations(), clientSessions: newClientSessions(),
-		level: level.First}, builders: make(map[*space]*builder)}
+	l := newLoader()
 	err = boltfile.Check(path, l.visit)
 	l.garbage.nextList = l.tombstones.next
 	duplicate := false
@@ -51,11 +52,10 @@ func read(path string) (c contents, empty bool, err error) {
 	if err == nil && !(l.spaces.rebuildTrees() && (l.staged == nil || l.staged.rebuildTrees())) {
 		err = fmt.Errorf("%s: %w: a page is malformed or has no database", path, boltfile.ErrDamaged)
 	}
-	if err == nil && l.buckets > 0 && !(l.ours && l.sessions) {
-		err = fmt.Errorf("%s: %w", path, ErrForeign)
-	}
-	if err == nil && l.damage != nil {
-		err = fmt.Errorf("%s: %w", path, l.damage)
+	if err == nil && l.buckets > 0 {
+		if err = l.finish(); err != nil {
+			err = fmt.Errorf("%s: %w", path, err)
+		}
 	}
 	if err != nil {
 		return l.contents, l.buckets == 0, fmt.Errorf("state file: %w", err)
@@ -80,6 +80,27 @@ type loader struct {
 	damage     error
 	builders   map[*space]*builder
 	tombstones tombstoneSet
+	storedSum  *uint64 // storedSum is the fileSum that the file claims to have, or nil.
+	checkOnly  bool    // checkOnly makes the loader verify the items without indexing them.
+}
+
+func newLoader() *loader {
+	return &loader{contents: contents{generations: newGenerations(), clientSessions: newClientSessions(),
+		level: level.First}, builders: make(map[*space]*builder)}
+}
+
+// finish makes the checks that are possible only after the whole file has been visited.
+func (l *loader) finish() error {
+	hasSum := l.storedSum != nil
+	switch {
+	case !l.ours || !l.sessions:
+		return ErrForeign
+	case l.damage != nil:
+		return l.damage
+	case hasSum != (l.level >= level.FileSums), hasSum && fileSum(*l.storedSum) != l.fileSum:
+		return errSum
+	}
+	return nil
 }
 
 func (l *loader) visit(bucket, key, value []byte) error {
@@ -91,10 +112,14 @@ func (l *loader) visit(bucket, key, value []byte) error {
 		if bytes.Equal(key, formatKey) {
 			return l.format(value)
 		}
+		if !bytes.Equal(key, sumKey) {
+			l.fileSum += metaTerm(key, value)
+		}
 		if err := l.meta(key, value); l.damage == nil {
 			l.damage = err
 		}
 	case bytes.Equal(bucket, sessionsBucket) && l.ours:
+		l.fileSum += itemTerm(key, value)
 		return l.session(key, value)
 	}
 	return nil
@@ -107,7 +132,7 @@ func (l *loader) format(value []byte) error {
 		if err := level.Check(number, level.Newest); err != nil {
 			return err
 		}
-		return fmt.Errorf("%w of a supported version (its format is %q)", ErrForeign, value)
+		return fmt.Errorf("%w of a supported version (its format is %.20q)", ErrForeign, value)
 	}
 	l.contents.level = levelOf(l.contents.format)
 	return nil
@@ -136,6 +161,11 @@ func (l *loader) meta(key, value []byte) error {
 		return l.generations.decodeDatabases(value)
 	case bytes.HasPrefix(key, listPrefix):
 		return l.tombstones.addList(key, value)
+	case bytes.Equal(key, sumKey):
+		l.storedSum = new(uint64)
+		return parseIntegers(key, value, l.storedSum)
+	case bytes.Equal(key, membersKey):
+		l.members = bytes.Clone(value)
 	case bytes.Equal(key, hashKey):
 		return parseIntegers(key, value, &l.hash)
 	case bytes.Equal(key, clusterKey):
@@ -192,6 +222,9 @@ func (l *loader) session(key, value []byte) error {
 	// reached yet, because a later write could get the same key in the file.
 	if v := versionOf(seq); v == 0 || v > l.seq {
 		return fmt.Errorf("%w: an item has an invalid sequence number", boltfile.ErrDamaged)
+	}
+	if l.checkOnly {
+		return nil
 	}
 	s := l.find(generationOf(seq))
 	if s == nil {

@@ -46,6 +46,8 @@ type Options struct {
 	// Full, if not nil, is called with the error when a flush fails because the disk is full, and with nil once that
 	// flush has succeeded. Changes are kept in memory meanwhile.
 	Full func(error)
+	// Damaged, if not nil, is called with the result of Machine.Damage when it changes. It must not call the Machine.
+	Damaged func(error)
 	// Flushed, if not nil, is called after each flush with its duration and the number of items written and deleted.
 	Flushed func(took time.Duration, writes, deletes int)
 	// Received, if not nil, is called before a snapshot from another node replaces the state file. If Received returns
@@ -125,6 +127,10 @@ type Machine struct {
 
 	// verified is a received snapshot that Machine.Check has accepted and that is not installed yet, or nil.
 	verified atomic.Pointer[verifiedSnapshot]
+
+	damage      atomic.Pointer[error] // see Damage
+	damageMu    sync.Mutex            // damageMu orders the calls of Options.Damaged.
+	nextMembers []byte                // see SetMembers
 
 	// compacting is the compaction in progress, or nil. It stays set until the old state file is closed.
 	compacting *compaction
@@ -334,6 +340,9 @@ func (m *Machine) Advance(index, term uint64) {
 
 func (m *Machine) advance(index, term uint64) {
 	m.c.applied, m.c.appliedTerm = index, term
+	if m.nextMembers != nil {
+		m.c.members = m.nextMembers
+	}
 	m.dirty.any = true
 	m.advanced.Notify()
 }

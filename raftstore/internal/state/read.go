@@ -78,13 +78,14 @@ func (m *Machine) fetch(f *lookup, d *Data) (there bool, err error) {
 		return false, nil
 	}
 	if err != nil {
-		err = fmt.Errorf("cannot read state file %s: %w", m.path, err)
+		err = m.noteDamage(fmt.Errorf("cannot read state file %s: %w", m.path, err))
 	}
 	return false, err
 }
 
 func (m *Machine) errMissing() error {
-	return fmt.Errorf("state file %s: %w: an indexed item is missing from the file", m.path, boltfile.ErrDamaged)
+	return m.noteDamage(
+		fmt.Errorf("state file %s: %w: an indexed item is missing from the file", m.path, boltfile.ErrDamaged))
 }
 
 // A lookup is the result of finding an item in memory: a copy of its attributes, and where its data is. The data can

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -20,12 +22,12 @@ import (
 //
 // Machine.Apply continues while the stream is read. The caller must close the stream. Closing the Machine aborts it.
 func (m *Machine) Stream() (size int64, r io.ReadCloser, err error) {
-	return m.stream(false, func(tx *bbolt.Tx, w io.Writer) error {
+	return m.stream(false, func(tx *bbolt.Tx, w io.Writer, checked func() error) error {
 		n, err := tx.WriteTo(w)
 		if errors.Is(err, unix.EIO) {
 			err = fmt.Errorf("%s: %w", m.path, &boltfile.UnreadableError{At: n})
 		}
-		return err
+		return cmp.Or(err, checked())
 	})
 }
 
@@ -34,19 +36,21 @@ func (m *Machine) Stream() (size int64, r io.ReadCloser, err error) {
 //
 // A full disk can prevent the flush. That is an error if mustBeCurrent is true. Otherwise stream reads the outdated
 // file.
-func (m *Machine) stream(mustBeCurrent bool, write func(*bbolt.Tx, io.Writer) error) (size int64,
-	r io.ReadCloser, err error) {
+func (m *Machine) stream(mustBeCurrent bool, write export) (size int64, r io.ReadCloser, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.flushUnlessFull(); err != nil && (mustBeCurrent || !errors.Is(err, errBehind)) {
 		return 0, nil, err
 	}
-	return m.openStream(write)
+	return m.openStream(func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error {
+		return m.runExport(ctx, tx, w, write)
+	})
 }
 
 // openStream runs write in a read transaction on a new goroutine. It returns the state file's size and a reader for
-// write's output. The caller must hold m.mu.
-func (m *Machine) openStream(write func(*bbolt.Tx, io.Writer) error) (size int64, r io.ReadCloser, err error) {
+// write's output. Closing the reader cancels write's context. The caller must hold m.mu.
+func (m *Machine) openStream(write func(context.Context, *bbolt.Tx, io.Writer) error) (size int64,
+	r io.ReadCloser, err error) {
 	if m.replacing {
 		return 0, nil, errors.New("a snapshot is being installed")
 	}
@@ -59,13 +63,14 @@ func (m *Machine) openStream(write func(*bbolt.Tx, io.Writer) error) (size int64
 		return 0, nil, fmt.Errorf("cannot read state file %s: %w", m.path, err)
 	}
 	out, in := io.Pipe()
-	s := &stream{PipeReader: out, m: m, db: m.db, done: make(chan struct{})}
+	ctx, cancel := context.WithCancel(context.Background())
+	s := &stream{PipeReader: out, cancel: cancel, m: m, db: m.db, done: make(chan struct{})}
 	m.streams[s] = struct{}{}
 	size = tx.Size()
 	go func() {
 		defer close(s.done)
 		// If write succeeds, the error is nil and the pipe's reader gets io.EOF.
-		in.CloseWithError(boltfile.Guard(m.path, func() error { return write(tx, in) }))
+		in.CloseWithError(m.noteDamage(boltfile.Guard(m.path, func() error { return write(ctx, tx, in) })))
 		tx.Rollback()
 	}()
 	return size, s, nil
@@ -74,9 +79,10 @@ func (m *Machine) openStream(write func(*bbolt.Tx, io.Writer) error) (size int64
 // A stream reads the state file in one transaction, for a snapshot, a backup or an audit.
 type stream struct {
 	*io.PipeReader
-	m    *Machine
-	db   *bbolt.DB // database that the stream reads
-	done chan struct{}
+	m      *Machine
+	db     *bbolt.DB // database that the stream reads
+	done   chan struct{}
+	cancel context.CancelFunc
 }
 
 // Close aborts the stream if it has not finished, and waits for its read transaction to end.
@@ -85,6 +91,7 @@ func (s *stream) Close() error {
 	delete(s.m.streams, s)
 	s.m.mu.Unlock()
 	s.PipeReader.CloseWithError(ErrClosed)
+	s.cancel()
 	<-s.done
 	return nil
 }
@@ -139,6 +146,7 @@ func (m *Machine) Install(received string) error {
 	m.feed.Reset(c.applied, m.feedStamp())
 	m.abortAudit(errAuditOvertaken)
 	m.cache.clear()
+	m.swapDamage(m.damage.Load(), nil)
 	return nil
 }
 

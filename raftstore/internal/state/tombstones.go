@@ -34,9 +34,9 @@ type tombstoneChanges struct {
 	dropBelow uint64     // The flush deletes the lists whose numbers are lower than dropBelow.
 }
 
-func (t *tombstoneChanges) commit(meta *bbolt.Bucket) error {
+func (t *tombstoneChanges) commit(meta *summedBucket) error {
 	var obsolete [][]byte
-	cur, end := meta.Cursor(), listKey(t.dropBelow)
+	cur, end := meta.bucket.Cursor(), listKey(t.dropBelow)
 	for k, _ := cur.Seek(listPrefix); k != nil && bytes.Compare(k, end) < 0; k, _ = cur.Next() {
 		obsolete = append(obsolete, k)
 	}

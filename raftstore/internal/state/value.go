@@ -2,9 +2,6 @@ package state
 
 import (
 	"encoding/binary"
-	"slices"
-
-	"go.etcd.io/bbolt"
 
 	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 	"github.com/distcache/distcache/wire"
@@ -134,9 +131,4 @@ func readRecord(key, record []byte) (x item, ok bool) {
 		return x, false
 	}
 	return itemOf(v)
-}
-
-// putMeta stores value, followed by a checksum, under key in the meta bucket.
-func putMeta(meta *bbolt.Bucket, key, value []byte) error {
-	return meta.Put(key, checksum.Append(slices.Clip(value), key))
 }

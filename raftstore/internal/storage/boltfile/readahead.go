@@ -32,7 +32,14 @@ type Cursor struct {
 
 // Cursor returns a cursor over the bucket b.
 func (r *ReadAhead) Cursor(b *bbolt.Bucket) *Cursor {
-	c := &Cursor{cursor: b.Cursor(), ahead: r, base: b.Tx().DB().Info().Data, size: uintptr(b.Tx().Size())}
+	c := r.over(b.Tx().DB().Info().Data, uintptr(b.Tx().Size()))
+	c.cursor = b.Cursor()
+	return c
+}
+
+// over returns a Cursor without a bucket, for the memory mapping with the given address and length.
+func (r *ReadAhead) over(base, size uintptr) *Cursor {
+	c := &Cursor{ahead: r, base: base, size: size}
 	if missing := int(c.size/readAheadBytes) + 1 - len(r.requested); missing > 0 {
 		r.requested = append(r.requested, make([]bool, missing)...)
 	}

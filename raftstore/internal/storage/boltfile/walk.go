@@ -49,13 +49,18 @@ func checkTree(f *os.File, m meta, visit Visit) (used int64, err error) {
 	if visit == nil {
 		visit = func(_, _, _ []byte) error { return nil }
 	}
-	w := walker{pageSize: uint64(m.pageSize), n: m.pages, seen: make([]bool, m.pages), visit: visit}
-	w.file, err = unix.Mmap(int(f.Fd()), 0, int(m.pages)*int(m.pageSize), unix.PROT_READ, unix.MAP_SHARED)
+	file, err := unix.Mmap(int(f.Fd()), 0, int(m.pages)*int(m.pageSize), unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
 		return 0, fmt.Errorf("cannot map the file into memory: %w", err)
 	}
-	defer func() { _ = unix.Munmap(w.file) }()
-	populate(w.file)
+	defer func() { _ = unix.Munmap(file) }()
+	populate(file)
+	return walkTree(file, m, visit)
+}
+
+// walkTree is like checkTree, for a file that is mapped into memory.
+func walkTree(file []byte, m meta, visit Visit) (used int64, err error) {
+	w := walker{file: file, pageSize: uint64(m.pageSize), n: m.pages, seen: make([]bool, m.pages), visit: visit}
 	err = Mapped(func() error {
 		if err := w.freelist(m.freelist); err != nil {
 			return err
@@ -126,7 +131,19 @@ func (w *walker) elements(id uint64, p []byte) (n int, err error) {
 	if pageHeader+n*elementSize > len(p) {
 		return 0, damaged(id, "has more elements than fit")
 	}
+	if len(p) >= pageHeader+elementSize && firstKeyOffset(p) != uint32(n*elementSize) {
+		return 0, damaged(id, "has a wrong number of elements")
+	}
 	return n, nil
+}
+
+// firstKeyOffset returns the offset in the first element of page p. bbolt writes the first key directly after the last
+// element, and leaves an empty page zeroed, so the offset confirms the number of elements.
+func firstKeyOffset(p []byte) uint32 {
+	if flags(p) == branchFlag {
+		return binary.NativeEndian.Uint32(p[pageHeader:])
+	}
+	return binary.NativeEndian.Uint32(p[pageHeader+4:])
 }
 
 // part returns e[offset:offset+length], or false if that range is out of bounds. e holds the bytes from one element of
@@ -140,13 +157,14 @@ func part(e []byte, offset uint64, length uint32) ([]byte, bool) {
 }
 
 // checkKey checks that key is non-empty, sorts after the previous key, and lies in the range [low, high). The before
-// parameter is the previous key.
+// parameter is the previous key. A page's first key must equal low, because bbolt uses it to find the page in its
+// parent, and would otherwise link the page twice at the next write.
 func checkKey(id uint64, key, before, low, high []byte) error {
 	switch {
 	case len(key) == 0:
 		return damaged(id, "has an empty key")
 	case before != nil && bytes.Compare(before, key) >= 0,
-		low != nil && bytes.Compare(low, key) > 0,
+		before == nil && low != nil && !bytes.Equal(low, key),
 		high != nil && bytes.Compare(key, high) >= 0:
 		return damaged(id, "has a key out of order")
 	}
