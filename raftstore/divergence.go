@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
 	"github.com/distcache/distcache/raftstore/internal/cluster/divergence"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
@@ -98,7 +99,8 @@ func (s *Store) watchDivergence() {
 func (s *Store) stopDiverged(n *replica.Replica, d *datadir.Divergence) {
 	n.Abort()
 	if err := s.dir.ChangeIfServer(n.ID, func(id *datadir.Identity) { id.Diverged = d }); err != nil {
-		s.log.Error("could not record that this node has diverged: empty its data directory before you start it again",
+		s.log.Error("could not record that this node has diverged: empty its data directory before you start it "+
+			"again"+errs.QuorumFirst,
 			"error", err)
 	}
 	// Close the node's files, so that even local reads cannot return the diverged data.

@@ -32,6 +32,9 @@ var ErrNoHistory = recoverer.ErrNoHistory
 // other nodes then join it as usual. Members of the old cluster stop with ErrRemoved when they find out. A node that
 // was removed from its cluster can be recovered too, because a faulty member may have removed all the others.
 //
+// A single survivor can be recovered even if its Raft log is damaged or missing. It keeps the data of its state file,
+// and of the readable log entries that directly follow.
+//
 // To continue with up to two survivors, or with new addresses, list the survivors in members. Call Recover for each
 // survivor, with the same members, before starting any of them.
 //

@@ -63,7 +63,7 @@ func recoverNode(ctx context.Context, c *call) error {
 			"data a node has.", program)
 	case errors.Is(err, raftstore.ErrLeft):
 		return config.Hint(err, "The cluster continued without this node. To join again, "+
-			"empty %s and start the node.", sanitize(c.data))
+			"check that the other nodes have a quorum, then empty %s and start the node.", sanitize(c.data))
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return errors.New("interrupted: nothing was changed")
 	case err != nil:

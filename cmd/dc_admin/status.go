@@ -100,6 +100,9 @@ func status(ctx context.Context, c *call) error {
 		if s.DiskReserve > 0 {
 			line("disk", "%s free, reserve %s", bytesize.Format(s.DiskFree), bytesize.Format(s.DiskReserve))
 		}
+		if s.Damage != "" {
+			line("trouble", "%s", sanitize(s.Damage))
+		}
 		if s.DiskTrouble != "" {
 			line("trouble", "%s", sanitize(s.DiskTrouble))
 		}

@@ -59,8 +59,10 @@ func TestBadFiles(t *testing.T) {
 		"log cut short":         {file("raft.db", cut(5000)), "raft.db: file is damaged", false},
 		"log zeroed":            {file("raft.db", zero), "raft.db: file is damaged", false},
 		"sessions changed":      {file("state.db", changed), "a stored item is corrupt", false},
-		"log entries changed":   {file("raft.db", changed), "is corrupt", false},
-		"log emptied":           {file("raft.db", cut(0)), "its votes are lost", true},
+		"unapplied log entries changed": {func(dir string) error {
+			return errors.Join(os.Remove(filepath.Join(dir, "state.db")), file("raft.db", changed)(dir))
+		}, "is corrupt", false},
+		"log emptied": {file("raft.db", cut(0)), "its votes are lost", true},
 		"log missing": {func(dir string) error { return os.Remove(filepath.Join(dir, "raft.db")) },
 			"its votes are lost", true},
 		"identity cut short": {file("node.json", cut(30)), "node.json is not readable", true},

@@ -41,7 +41,8 @@ const (
 
 // kindsByUrgency orders the kinds of problem: first outages, then causes of slowness, then problems that are not
 // urgent.
-var kindsByUrgency = []string{kindDiverged, NoLeader, kindUnreachable, NotReady, kindNotServing, kindSeal, kindFailures,
+var kindsByUrgency = []string{kindDiverged, NoLeader, kindDamaged, kindUnreachable, NotReady, kindNotServing,
+	kindSeal, kindFailures,
 	kindDisk, kindSlowDisk, kindNetwork, kindDominantClient, kindCPU, kindLag, kindCapacity, kindClock,
 	kindCertificate, kindLevel, kindVersion, kindInsecure}
 

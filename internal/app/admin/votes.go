@@ -55,8 +55,8 @@ func recoveryAdvice(l *raftstore.MajorityLoss) (text string) {
 		return ""
 	case l.Elsewhere:
 		text = fmt.Sprintf(". To keep this data, stop all nodes, run \"dc_admin recover\" on %s, start it, and then "+
-			"start the others with empty directories. To join the other cluster instead, empty this node's directory",
-			l.Best.Name)
+			"start the others with empty directories. To join the other cluster instead, check that it has a "+
+			"quorum, and empty this node's directory", l.Best.Name)
 	default:
 		text = ": stop it, run \"dc_admin recover\" there, and start it; then the others join it"
 	}

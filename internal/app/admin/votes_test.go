@@ -48,7 +48,8 @@ func TestVotes(t *testing.T) {
 				"directories, and with that a majority of the votes: no leader can be elected again. The nodes there " +
 				"now belong to another cluster. n1 has the sessions (8, up to log entry 40). To keep this data, stop " +
 				"all nodes, run \"dc_admin recover\" on n1, start it, and then start the others with empty " +
-				"directories. To join the other cluster instead, empty this node's directory. First check whether " +
+				"directories. To join the other cluster instead, check that it has a quorum, and " +
+				"empty this node's directory. First check whether " +
 				"the unreachable nodes (n4) can be brought back"},
 		{[]raftstore.Member{wiped("n1"), wiped("n2"), down("n3")},
 			"0 of 3 voters respond, but a quorum is 2; no response from n3; n1 and n2 have lost their directories, " +

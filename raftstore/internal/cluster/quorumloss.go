@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
@@ -66,6 +67,6 @@ func (d *quorumLossDetector) logTwoClusters(other string) {
 	if !d.twoClusters {
 		d.twoClusters = true
 		d.Logger.Error("there are two clusters: one was recovered from a member's data while the original kept "+
-			"running; stop one of the two, and empty its directories", "recovered from", other)
+			"running; stop one of the two, and empty its directories"+errs.QuorumFirst, "recovered from", other)
 	}
 }

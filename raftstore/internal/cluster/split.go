@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
@@ -112,7 +113,7 @@ func (w *splitWatch) Observe(all probe.Results) {
 			"; this node's cluster has never stored anything, and is merging into the other"
 		if failure := w.failure.Load(); failure != nil {
 			problem += ", which has failed so far: " + *failure + "; if that lasts, stop " + w.Names() +
-				", empty their data directories and start them again"
+				", empty their data directories and start them again" + errs.QuorumFirst
 		}
 		w.report(problem)
 		if w.merging.CompareAndSwap(false, true) {
@@ -131,7 +132,7 @@ func (w *splitWatch) Observe(all probe.Results) {
 	}
 	w.report(w.describe(others) + `; both have data or have had data, so choose the cluster to keep, save the ` +
 		`other with "dc_admin backup" if you need it, then stop all nodes of the other, empty their data directories ` +
-		"and start them again")
+		"and start them again" + errs.QuorumFirst)
 }
 
 // foreignMembers returns the nodes that have the same -cluster list as this node, but belong to a different cluster

@@ -47,6 +47,7 @@ func (r *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error 
 		Logger:      raftnode.Logger(r.settings.Logger),
 		DiskTimeout: r.settings.DiskTimeout,
 		Covered:     snapshots.Newest,
+		RecordsEnd:  func() bool { return r.Raft != nil && r.State.Level() >= level.FileSums },
 		Recovered:   r.recovered,
 		Fail:        fail,
 		Wrote:       r.settings.Observer.ObserveLogWrite,
@@ -127,12 +128,12 @@ func CheckFiles(m *state.Machine, log *raftlog.Log, kind raftlog.Kind, snapshots
 	}
 	applied, _ := m.Applied()
 	if first > applied+1 {
-		return fmt.Errorf("%w: %s ends at log entry %d, and %s begins at %d", raftlog.ErrForeign, datadir.StateFile,
-			applied, kind.File(), first)
+		return fmt.Errorf("%w: %s ends at log entry %d, and %s begins at %d: a file is damaged or lost",
+			raftlog.ErrForeign, datadir.StateFile, applied, kind.File(), first)
 	}
 	if snapshot > applied {
-		return fmt.Errorf("%w: %s ends at log entry %d, before the newest snapshot, %d", raftlog.ErrForeign,
-			datadir.StateFile, applied, snapshot)
+		return fmt.Errorf("%w: %s ends at log entry %d, before the newest snapshot, %d: a file is damaged or lost",
+			raftlog.ErrForeign, datadir.StateFile, applied, snapshot)
 	}
 	return nil
 }
@@ -167,11 +168,11 @@ func checkLogEnd(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store,
 		return fmt.Errorf("cannot access the Raft log: %w", err)
 	}
 	if applied, _ := m.Applied(); applied > max(last, snapshots.Ahead()) {
-		return fmt.Errorf("%w: %s holds log entry %d, and %s ends at %d: the disk has lost synced writes; if no "+
-			"other node has the data, run dc_admin recover -data %s to keep it; otherwise %s", raftlog.ErrForeign,
-			datadir.StateFile, applied, cfg.RaftLog.File(), last, cfg.Dir, cfg.ResetAdvice)
+		return fmt.Errorf("%w: %s holds log entry %d, and %s ends at %d: the disk has lost synced writes, or the "+
+			"log is damaged; if no other node has the data, run dc_admin recover -data %s to keep it; otherwise %s",
+			raftlog.ErrForeign, datadir.StateFile, applied, cfg.RaftLog.File(), last, cfg.Dir, cfg.ResetAdvice)
 	}
-	return nil
+	return log.CheckEnd()
 }
 
 // closeState closes the state file after Open has failed. If Open created the file (made is true) and the file is still

@@ -63,7 +63,7 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 	}
 	var r *recovery.Recovery
 	var refused error
-	s, err := inspect(ctx, dir, id, open, func(s *nodeState, m *state.Machine, log *raftlog.Log) error {
+	plan := func(s *nodeState, m *state.Machine, log *raftlog.Log) error {
 		if r, refused = s.planRecovery(id, members); refused != nil || !apply {
 			return nil
 		}
@@ -75,7 +75,13 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 		// gap after the log, which forces joining nodes to get a snapshot instead.
 		r.Ahead = s.last + 1
 		return m.Recover(r.Ahead, s.term)
-	})
+	}
+	s, err := inspect(ctx, dir, id, open, plan)
+	save := datadir.Identity.Save
+	if len(members) <= 1 && (IsSalvageable(err) || errors.Is(err, raftlog.ErrVotesLost)) {
+		s, err = salvage(ctx, dir, id, err, plan)
+		save = saveWithNewLog
+	}
 	if err != nil {
 		return found, err
 	}
@@ -97,7 +103,7 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 	if !apply {
 		return found, nil
 	}
-	if err := id.Save(dir); err != nil { // Saving the new identity is the step that commits the recovery.
+	if err := save(id, dir); err != nil { // Saving the new identity is the step that commits the recovery.
 		return found, err
 	}
 	found.Done = true
@@ -138,9 +144,7 @@ func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFile
 		return r, err
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
-	// Disable flushing: the log may contain uncommitted entries, which must not reach the state file.
-	m, err := state.Open(filepath.Join(dir, datadir.StateFile), state.Options{FlushInterval: math.MaxInt64,
-		FlushBytes: math.MaxInt, HoldBytes: math.MaxInt})
+	m, err := openState(dir)
 	if err != nil {
 		return r, err
 	}
@@ -179,18 +183,31 @@ func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFile
 	return r, end(&r, m, log)
 }
 
-// replay applies the Raft log entries that follow the newest snapshot to m.
+// openState opens the state file in dir with flushing disabled: the log may contain uncommitted entries, which must not
+// reach the file.
+func openState(dir string) (*state.Machine, error) {
+	return state.Open(filepath.Join(dir, datadir.StateFile), state.Options{FlushInterval: math.MaxInt64,
+		FlushBytes: math.MaxInt, HoldBytes: math.MaxInt})
+}
+
+func hasServer(servers []raft.Server, id serverid.ID) bool {
+	return slices.ContainsFunc(servers, func(m raft.Server) bool { return m.ID == raft.ServerID(id) })
+}
+
+// replay applies the Raft log entries that follow r.last to m.
 func (r *nodeState) replay(ctx context.Context, m *state.Machine, log *raftlog.Log, self serverid.ID) error {
-	first, last, err := log.RangeAfter(r.last)
+	_, last, err := log.RangeAfter(r.last)
 	if err != nil {
 		return err
 	}
-	for i := first; i <= last; i++ {
+	for i := r.last + 1; i <= last; i++ {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		var e raft.Log
-		if err := log.GetLog(i, &e); err != nil {
+		if err := log.GetLog(i, &e); errors.Is(err, raft.ErrLogNotFound) {
+			return fmt.Errorf("%w: the Raft log is damaged: entry %d is missing", raftlog.ErrDamaged, i)
+		} else if err != nil {
 			return fmt.Errorf("cannot replay entry %d of the Raft log: %w", i, err)
 		}
 		switch e.Type {
@@ -200,7 +217,7 @@ func (r *nodeState) replay(ctx context.Context, m *state.Machine, log *raftlog.L
 			}
 		case raft.LogConfiguration:
 			servers := raft.DecodeConfiguration(e.Data).Servers
-			if slices.ContainsFunc(servers, func(m raft.Server) bool { return m.ID == raft.ServerID(self) }) {
+			if hasServer(servers, self) {
 				r.members = servers
 			}
 		}

@@ -24,6 +24,10 @@ type Machine interface {
 	Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	// Advance moves the applied index past a configuration entry, which does not change the state.
 	Advance(index, term uint64)
+	// SetMembers sets the encoded configuration that is in effect from the next applied entry on.
+	SetMembers(configuration []byte)
+	// Members returns the encoded configuration as of the last applied entry, or nil if it is unknown.
+	Members() []byte
 	// Install replaces the state with a state file received from another node.
 	Install(file string) error
 	// Flush writes all applied changes to the state file.
@@ -52,6 +56,14 @@ type fsm struct {
 	// last caches the position of the state machine's last applied entry. The transport reads it here, because the
 	// transport must not block on the state machine.
 	last atomic.Pointer[position]
+	// passed is the index of the last entry that Raft has passed to the fsm, or skipped because of a snapshot.
+	passed atomic.Uint64
+}
+
+// resume notes that Raft continues after a snapshot with the given index and configuration.
+func (f *fsm) resume(index uint64, members raft.Configuration) {
+	f.m.SetMembers(raft.EncodeConfiguration(members))
+	f.passed.Store(index)
 }
 
 // noteApplied copies the state machine's last applied index and term to f.last.
@@ -76,10 +88,12 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 	defer f.noteApplied()
 	results := make([]any, len(ls))
 	for i, l := range ls {
+		f.passed.Store(l.Index)
 		switch l.Type {
 		case raft.LogCommand:
 			results[i] = f.Apply(l)
 		case raft.LogConfiguration:
+			f.m.SetMembers(l.Data)
 			f.m.Advance(l.Index, l.Term)
 			if f.onMembers != nil {
 				f.onMembers()
@@ -109,6 +123,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return err
 	}
 	f.noteApplied()
+	f.resume(received.Index, received.Members)
 	if err := f.log.DropConflicting(received.Index, received.Term); err != nil {
 		return err
 	}

@@ -126,6 +126,8 @@ type Node struct {
 	newest atomic.Pointer[newLeader]
 	// conflict is the latest leader request that contradicted an applied entry (see Conflict).
 	conflict atomic.Pointer[Conflict]
+	// unreadable is a damaged log entry that has not been trimmed yet, or nil; see damage.go.
+	unreadable atomic.Pointer[unreadableEntry]
 	observations
 	// proposeMu is held while an entry is passed to Raft, and throughout a leadership transfer.
 	proposeMu wait.Mutex
@@ -196,13 +198,27 @@ func (n *Node) undoBootstrap() error {
 	return n.logs.SetUint64([]byte("CurrentTerm"), 0)
 }
 
-// startRaft creates the Raft instance. Raft panics if it cannot read its log or write its term, and startRaft converts
-// that panic to an error.
-func (n *Node) startRaft() (err error) {
+// startRaft creates the Raft instance. If a damaged log entry prevents that, startRaft trims the log and tries again.
+func (n *Node) startRaft() error {
+	n.logs.OnUnreadable(n.onUnreadable)
+	err := n.newRaft()
+	if e := n.unreadable.Load(); err != nil && e != nil {
+		if err = n.skipUnreadable(e); err == nil {
+			err = n.newRaft()
+		}
+	}
+	return err
+}
+
+// newRaft makes one attempt to create the Raft instance. Raft panics if it cannot read its log or write its term, and
+// newRaft converts that panic to an error.
+func (n *Node) newRaft() (err error) {
 	defer func() {
 		p := recover()
 		if cause := n.logs.Broken(); cause != nil {
 			err = cause
+		} else if e := n.unreadable.Load(); e != nil && n.raft == nil {
+			err = e.cause
 		} else if p != nil {
 			panic(p)
 		}
@@ -229,6 +245,13 @@ func (n *Node) startRaft() (err error) {
 	}
 	n.fsm = &fsm{m: n.opts.Machine, log: n.logs, applied: n.opts.Applied, onMembers: n.opts.OnMembers}
 	n.fsm.noteApplied()
+	snapshots, err := n.opts.Snapshots.List()
+	if err != nil {
+		return err
+	}
+	for _, s := range snapshots {
+		n.fsm.resume(s.Index, s.Configuration)
+	}
 	n.raft, err = raft.NewRaft(c, n.fsm, n.logs, n.logs, n.opts.Snapshots, t)
 	return err
 }

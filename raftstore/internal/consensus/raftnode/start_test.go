@@ -32,6 +32,8 @@ func (m *machine) Apply(index, _ uint64, _ []byte) ([]entry.Result, error) {
 }
 func (m *machine) Advance(index, _ uint64)       { m.applied.Store(index) }
 func (m *machine) Install(string) error          { return errors.New("no snapshots") }
+func (m *machine) SetMembers([]byte)             {}
+func (m *machine) Members() []byte               { return nil }
 func (m *machine) Flush() error                  { return nil }
 func (m *machine) Applied() (index, term uint64) { return m.applied.Load(), 1 }
 func (m *machine) Bytes() uint64                 { return 0 }

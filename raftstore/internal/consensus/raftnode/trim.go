@@ -69,7 +69,9 @@ func (n *Node) trim(newest uint64) {
 		log.mark(last, grown, n.opts.LogBytes)
 		spare := less > 0 && last > log.snapshot.index && (spared < 0 || grown-spared >= less)
 		light := time.Since(trimmed) >= lightTrimPeriods*n.opts.Timing.Trim
-		if asked.done == nil && !spare && !log.due(last, grown, n.opts.LogBytes, light) {
+		_ = n.opts.Snapshots.AddChecksum() // After a failure, the next tick tries again.
+		damaged := min(n.takeUnreadable(), last)
+		if asked.done == nil && damaged == 0 && !spare && !log.due(last, grown, n.opts.LogBytes, light) {
 			continue
 		}
 		_, size := n.opts.Machine.Flushed()
@@ -94,6 +96,7 @@ func (n *Node) trim(newest uint64) {
 			from := log.oldestWithin(last, grown, keep)
 			behind = n.logs.IndexKeepingBytes(from.index, keep-(grown-from.grown))
 		}
+		behind = max(behind, damaged)
 		err := n.Snapshot(last - behind)
 		if spared = -1; less > 0 {
 			spared = grown

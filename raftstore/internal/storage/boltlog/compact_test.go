@@ -56,7 +56,7 @@ func TestCompact(t *testing.T) {
 	l = openAt(t, path)
 	m.check(t, l)
 	checkInUse(t, path)
-	size, used, err := check(path)
+	size, used, err := check(path, nil)
 	if err != nil || size > before.Size()-free || l.Free() != 0 || reclaimable(size, used) != 0 {
 		t.Errorf("compacted to %d bytes (%d used) from %d (%d free), error %v", size, used, before.Size(), free, err)
 	}

@@ -26,12 +26,14 @@ const (
 )
 
 // ErrForeign means that a bbolt file is not a Raft log.
-var ErrForeign = errors.New("not a Raft log")
+var ErrForeign = errors.New("damaged, or not a Raft log")
 
 // Options configures Open.
 type Options struct {
 	Compact bool         // Compact makes Open compact the file if more than half of it is free.
 	Logger  hclog.Logger // Logger receives log messages. If nil, they are discarded.
+	// CheckValue, if not nil, is called with each key and value of the stable store. An error makes Open fail.
+	CheckValue func(key, value []byte) error
 }
 
 // A Log is an open raft-boltdb store. It is safe for concurrent use. Call the methods that read the file inside
@@ -44,7 +46,7 @@ type Log struct {
 // Open opens the log at path, or creates it with mode 0600. If the file is damaged (boltfile.ErrDamaged) or is not a
 // Raft log (ErrForeign), Open fails without modifying it. A failure to compact the file is only logged.
 func Open(path string, opts Options) (*Log, error) {
-	size, used, err := check(path)
+	size, used, err := check(path, opts.CheckValue)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
@@ -73,19 +75,21 @@ func (l *Log) open(opts *bbolt.Options) (err error) {
 
 // check verifies that the file at path is an intact Raft log. It returns the total size of the file's pages and the
 // size of the pages in use, in bytes.
-func check(path string) (size, used int64, err error) {
+func check(path string, checkValue func(key, value []byte) error) (size, used int64, err error) {
 	buckets := make(map[string]bool)
 	size, used, err = boltfile.Measure(path, func(bucket, key, value []byte) error {
 		switch {
 		case bucket == nil && value == nil:
 			buckets[string(key)] = true
 			if name := string(key); name != logsBucket && name != confBucket {
-				return foreign("unexpected bucket %q", name)
+				return foreign("unexpected bucket %.8q", name)
 			}
 		case bucket == nil || value == nil:
 			return foreign("unexpected top-level key or nested bucket")
 		case string(bucket) == logsBucket && len(key) != indexSize:
 			return foreign("entry key is not a log index")
+		case string(bucket) == confBucket && checkValue != nil:
+			return checkValue(key, value)
 		}
 		return nil
 	})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/format/recovery"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
@@ -171,6 +172,9 @@ func Read(dir string) (id Identity, err error) {
 	var says struct{ Format int }
 	if json.Unmarshal(b, &says) == nil {
 		if err := level.Check(says.Format, level.Newest); err != nil {
+			if checksum.MismatchInJSON(b) {
+				err = fmt.Errorf("damaged, or %w", err)
+			}
 			return id, fmt.Errorf("%s: %w", path, err)
 		}
 	}
@@ -179,7 +183,13 @@ func Read(dir string) (id Identity, err error) {
 		err = id.keepUnknown(b)
 	}
 	if err != nil || id.Format != format && id.Format <= level.First || !id.ID().Valid() || !id.Phase.known() {
-		return Identity{}, fmt.Errorf("%w: %s is not readable as a node's identity", raftlog.ErrForeign, path)
+		return Identity{}, fmt.Errorf("%w: %s is not readable as a node's identity: it is damaged",
+			raftlog.ErrForeign, path)
+	}
+	if checksum.MismatchInJSON(b) {
+		return Identity{}, fmt.Errorf("%w: %s, which says that it belongs to node %s, is damaged: checksum mismatch; "+
+			"replace the node, or correct the file and delete its field %q", raftlog.ErrForeign, path, id.Name,
+			checksum.JSONField)
 	}
 	return id, nil
 }
@@ -189,6 +199,7 @@ func (id *Identity) keepUnknown(b []byte) error {
 	if err := json.Unmarshal(b, &id.unknown); err != nil {
 		return err
 	}
+	delete(id.unknown, checksum.JSONField)
 	for f := range reflect.TypeFor[Identity]().Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		delete(id.unknown, name)
@@ -201,7 +212,7 @@ func checkEmpty(dir string) error {
 	for _, name := range append(raftlog.Names(), StateFile) {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
 			return fmt.Errorf("%w: %s has %s but no %s: restore that file, or empty the directory, so that the node "+
-				"starts from scratch or joins its cluster",
+				"starts from scratch or joins its cluster"+errs.QuorumFirst,
 				raftlog.ErrForeign, dir, name, IdentityFile)
 		}
 	}
@@ -210,12 +221,18 @@ func checkEmpty(dir string) error {
 
 // Save atomically replaces node.json in dir.
 func (id Identity) Save(dir string) error {
-	b, err := json.MarshalIndent(id, "", "  ")
+	b, err := json.Marshal(id)
 	if err == nil && len(id.unknown) > 0 {
 		all := maps.Clone(id.unknown)
 		if err = json.Unmarshal(b, &all); err == nil {
-			b, err = json.MarshalIndent(all, "", "  ")
+			b, err = json.Marshal(all)
 		}
+	}
+	if err == nil && id.Format >= level.FileSums {
+		b = checksum.AddToJSON(b)
+	}
+	if err == nil {
+		b, err = json.MarshalIndent(json.RawMessage(b), "", "  ")
 	}
 	if err != nil {
 		return err
@@ -230,5 +247,6 @@ func (id Identity) Save(dir string) error {
 // Departed returns the error for a node that is no longer in its cluster. The error wraps the given cause and adds
 // instructions for rejoining.
 func Departed(why error, dir string) error {
-	return fmt.Errorf("%w; to join again, empty %s and start it with the address of a member to join", why, dir)
+	return fmt.Errorf("%w; to join again, empty %s and start it with the address of a member to join"+
+		errs.QuorumFirst, why, dir)
 }

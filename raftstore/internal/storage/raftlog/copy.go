@@ -153,9 +153,10 @@ func (c *conversion) findEntries(ctx context.Context, src *disk) error {
 	return nil
 }
 
-// stableKeys lists all keys that the log's stable store may hold: Raft's term and vote, and the ID of the server that
-// owns the log.
-var stableKeys = []string{"CurrentTerm", string(voteKey), voteTermKey, voteCandidateKey, string(ownerKey)}
+// stableKeys lists all keys that the log's stable store may hold: Raft's term and vote, the ID of the server that
+// owns the log, and the log's recorded end.
+var stableKeys = []string{"CurrentTerm", string(voteKey), voteTermKey, voteCandidateKey, string(ownerKey),
+	string(endKey)}
 
 // copyValues copies the stable store values with the given keys from src to dst. It fails on an unknown key rather than
 // risk losing its value.

@@ -42,6 +42,8 @@ type disk struct {
 	timeout time.Duration
 	fail    func(error)
 	wrote   func(bytes int, took time.Duration)
+	// dispensable is the function from Log.OnUnreadable, or nil.
+	dispensable func(index uint64, cause error) bool
 
 	latency latencyEWMA
 	began   atomic.Pointer[time.Time] // began is when the in-flight write started, or nil if there is none.
@@ -83,6 +85,7 @@ func (d *disk) Close() (err error) {
 	d.closing.Do(func() {
 		close(d.stop)
 		<-d.done
+		d.recordEnd()
 		d.swap.Lock()
 		defer d.swap.Unlock()
 		err = d.files.Close()
@@ -226,7 +229,8 @@ func (d *disk) unreadable(err error, what string, args ...any) error {
 	if err == nil || errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
-	return fmt.Errorf("%w: %s: cannot read %s: %w", ErrDamaged, d.path, fmt.Sprintf(what, args...), err)
+	return fmt.Errorf("%w: %s: cannot read %s, which is damaged: %w", ErrDamaged, d.path,
+		fmt.Sprintf(what, args...), err)
 }
 
 func (d *disk) corrupt(what string, args ...any) error {
@@ -291,6 +295,9 @@ func (d *disk) DeleteRange(first, last uint64) error {
 		return err
 	}
 	end, err := d.LastIndex()
+	if err == nil && last >= end {
+		err = d.forgetEnd()
+	}
 	if err == nil {
 		err = d.withFiles(func(f Files) error { return f.DeleteRange(first, last) })
 	}
@@ -302,9 +309,13 @@ func (d *disk) DeleteRange(first, last uint64) error {
 }
 
 // GetLog reads the entry at index into e. A corrupt entry stops the node, because a leader would otherwise replicate
-// the corruption.
+// the corruption. It counts as deleted instead if a snapshot covers it, or if d.dispensable says so.
 func (d *disk) GetLog(index uint64, e *raft.Log) error {
 	err := d.read(index, e)
+	if err != nil && d.dispensable != nil && d.dispensable(index, err) ||
+		errors.Is(err, ErrDisk) && d.opts.Covered != nil && index <= d.opts.Covered() {
+		return raft.ErrLogNotFound
+	}
 	if errors.Is(err, ErrDisk) {
 		d.markBroken(err)
 		d.exitRaftGoroutine()

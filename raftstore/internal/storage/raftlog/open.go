@@ -34,6 +34,8 @@ type Options struct {
 	// DiskTimeout is how long a write may take before Fail is called. Zero means no limit.
 	DiskTimeout time.Duration
 	Covered     func() uint64 // Covered, if not nil, returns the last log index that a snapshot covers.
+	// RecordsEnd, if not nil, reports whether Close may record where the log ends; see damage.go.
+	RecordsEnd func() bool
 	// Recovered describes the cluster's recovery from quorum loss, or is nil if there was none.
 	Recovered *recovery.Recovery
 	// Look is true if the caller is a tool that only inspects the log. Open then does not compact the log, because a
@@ -68,7 +70,7 @@ func Open(opts Options) (*Log, error) {
 		}
 	}
 	if err != nil {
-		return nil, wrapLogError(err)
+		return nil, wrapLogError(asDamaged(err))
 	}
 	return newLog(d, opts), nil
 }
@@ -149,8 +151,10 @@ func twoLogs(dir string) error {
 
 // OpenFiles opens or creates the storage backend of kind opts.Kind at path.
 func OpenFiles(path string, opts Options) (Files, error) {
+	var stable stableCheck
 	if opts.Kind == WAL {
-		return walfile.Open(path, walfile.Options{Logger: opts.Logger, Covered: opts.Covered})
+		return walfile.Open(path, walfile.Options{Logger: opts.Logger, Covered: opts.Covered, CheckValue: stable.visit,
+			Synced: func() uint64 { return stable.end }})
 	}
-	return boltlog.Open(path, boltlog.Options{Logger: opts.Logger, Compact: opts.compact})
+	return boltlog.Open(path, boltlog.Options{Logger: opts.Logger, Compact: opts.compact, CheckValue: stable.visit})
 }

@@ -41,6 +41,9 @@ func (l *Log) Claim(fresh bool) error {
 	case owner == l.self:
 		return nil
 	case l.recovered.Continues(owner):
+		if err := l.disk.forgetEnd(); err != nil { // The recovery has accepted the loss of any entries.
+			return err
+		}
 	case owner != "":
 		return fmt.Errorf("%w: its %s belongs to server %s, but its node.json belongs to server %s",
 			ErrForeign, l.kind.File(), owner, l.self)
@@ -59,9 +62,12 @@ func (l *Log) Owner() (serverid.ID, error) {
 	return serverid.ID(owner), nil
 }
 
+// ErrVotesLost is wrapped by the errors from VotesLost.
+var ErrVotesLost = errors.New("its votes are lost")
+
 // VotesLost returns the error for a node that may have voted but whose log, which records its votes, is missing.
 func VotesLost(kind Kind) error {
-	return fmt.Errorf("%w: this node's %s is missing or empty: its votes are lost", ErrForeign, kind.File())
+	return fmt.Errorf("%w: this node's %s is missing or empty: %w", ErrForeign, kind.File(), ErrVotesLost)
 }
 
 // isNonEmpty reports whether path is a non-empty file or directory.

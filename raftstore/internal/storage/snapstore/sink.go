@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // A Sink is a snapshot that is being created. It implements raft.SnapshotSink.
@@ -91,6 +92,9 @@ func (k *Sink) complete() error {
 	err := errors.Join(k.file.Sync(), k.file.Close())
 	if err == nil {
 		err = k.store.check(path, k.meta.Index)
+	}
+	if errors.Is(err, boltfile.ErrDamaged) {
+		err = fmt.Errorf("the leader's copy arrived damaged, and this node's own files are unaffected: %w", err)
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("received snapshot: %w", err), fsutil.Remove(path))

@@ -23,11 +23,13 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/format/recovery"
 )
@@ -37,6 +39,9 @@ const (
 	receivedFile = "received.db"
 	incomingFile = "incoming.db"
 )
+
+// ErrDamaged means that meta.json is corrupt.
+var ErrDamaged = errors.New("file is damaged")
 
 // A Live function returns a consistent point-in-time stream of the state file, and its exact size in bytes.
 type Live func() (size int64, r io.ReadCloser, err error)
@@ -49,6 +54,8 @@ type Store struct {
 
 	recovered *recovery.Recovery
 	level     func() int
+
+	index atomic.Uint64 // index is a copy of newest.Meta.Index.
 
 	mu     sync.Mutex
 	newest record // newest describes the newest snapshot. It is the zero value if there is none.
@@ -120,21 +127,18 @@ func (s *Store) load() error {
 	if later := level.Check(r.Format, level.Newest); later != nil {
 		return fmt.Errorf("%s: %w", s.path(metaFile), later)
 	}
-	if err != nil || r.Meta.ID == "" {
-		return fmt.Errorf("%s does not contain valid snapshot metadata", s.path(metaFile))
+	if err != nil || r.Meta.ID == "" || checksum.MismatchInJSON(b) {
+		return fmt.Errorf("%w: %s does not contain valid snapshot metadata", ErrDamaged, s.path(metaFile))
 	}
 	s.newest = r
+	s.index.Store(r.Meta.Index)
 	return nil
 }
 
 func (s *Store) path(name string) string { return filepath.Join(s.dir, name) }
 
-// Newest returns the index of the newest snapshot, or 0 if there is none.
-func (s *Store) Newest() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.newest.Meta.Index
-}
+// Newest returns the index of the newest snapshot, or 0 if there is none. It does not block.
+func (s *Store) Newest() uint64 { return s.index.Load() }
 
 // Unfinished returns the index and term of the newest snapshot. ok reports whether that snapshot was received from
 // another node and is not yet recorded as installed.
@@ -200,11 +204,28 @@ func (s *Store) save(r record) error {
 	if err != nil {
 		return err
 	}
+	if r.Format >= level.FileSums {
+		b = checksum.AddToJSON(b)
+	}
 	if err := fsutil.ReplaceReusingBlocks(s.path(metaFile), b); err != nil {
 		return err
 	}
 	s.newest = r
+	s.index.Store(r.Meta.Index)
 	return nil
+}
+
+// AddChecksum rewrites a meta.json from before level.FileSums, once the cluster has reached that level. It does nothing
+// while the store is busy, so call it periodically.
+func (s *Store) AddChecksum() error {
+	if !s.mu.TryLock() {
+		return nil
+	}
+	defer s.mu.Unlock()
+	if s.newest.Meta.ID == "" || s.newest.Format >= level.FileSums || s.level() < level.FileSums {
+		return nil
+	}
+	return s.save(s.newest)
 }
 
 // List returns the metadata of the newest snapshot, if there is one.
@@ -246,7 +267,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		return nil, nil, err
 	}
 	m.Size = fi.Size()
-	return &m, &Received{File: f, Index: m.Index, Term: m.Term, store: s}, nil
+	return &m, &Received{File: f, Index: m.Index, Term: m.Term, Members: m.Configuration, store: s}, nil
 }
 
 // Received is the open file of a snapshot received from another node. The state machine installs it by renaming the
@@ -254,6 +275,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 type Received struct {
 	*os.File
 	Index, Term uint64 // Index and Term identify the last log entry that the snapshot includes.
+	Members     raft.Configuration
 	store       *Store
 }
 

@@ -22,7 +22,7 @@ import (
 )
 
 // prepare validates all files of the log in dir, and repairs the last segment so that raft-wal can append to it.
-func prepare(dir string) error {
+func prepare(dir string, opts Options) error {
 	path := filepath.Join(dir, metadb.FileName)
 	segments, err := filepath.Glob(filepath.Join(dir, "*.wal"))
 	if err != nil {
@@ -37,15 +37,24 @@ func prepare(dir string) error {
 	case err != nil:
 		return err
 	}
-	db, err := boltfile.Open(path)
+	err = boltfile.Check(path, func(bucket, key, value []byte) error {
+		if string(bucket) != metadb.StableBucket || opts.CheckValue == nil {
+			return nil
+		}
+		return opts.CheckValue(key, value)
+	})
 	if err != nil {
 		return err
 	}
-	err = boltfile.Guard(path, func() error { return prepareWith(dir, db, len(segments)) })
+	db, err := boltfile.OpenChecked(path)
+	if err != nil {
+		return err
+	}
+	err = boltfile.Guard(path, func() error { return prepareWith(dir, db, len(segments), opts.Synced()) })
 	return errors.Join(err, db.Close())
 }
 
-func prepareWith(dir string, db *bbolt.DB, there int) error {
+func prepareWith(dir string, db *bbolt.DB, there int, synced uint64) error {
 	var state types.PersistentState
 	err := boltfile.View(db, func(tx *bbolt.Tx) error {
 		meta := tx.Bucket([]byte(metadb.MetaBucket))
@@ -70,7 +79,7 @@ func prepareWith(dir string, db *bbolt.DB, there int) error {
 	for _, si := range state.Segments {
 		path := filepath.Join(dir, segment.FileName(si))
 		if si.SealTime.IsZero() {
-			err = prepareTail(path, si, func(s scan) error { return rotate(db, state, s) })
+			err = prepareTail(path, si, synced, func(s scan) error { return rotate(db, state, s) })
 		} else {
 			err = checkSealed(path, si)
 		}
@@ -118,8 +127,8 @@ func checkSealed(path string, si types.SegmentInfo) error {
 }
 
 // prepareTail validates and repairs the newest segment file. A crash can leave that segment full but without a
-// successor; prepareTail then calls the function rotate to start one.
-func prepareTail(path string, si types.SegmentInfo, rotate func(scan) error) error {
+// successor; prepareTail then calls the function rotate to start one. synced is the result of Options.Synced.
+func prepareTail(path string, si types.SegmentInfo, synced uint64, rotate func(scan) error) error {
 	b, size, err := readFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil // A missing last segment is not damage, because raft-wal lists a segment before it creates the file.
@@ -131,6 +140,7 @@ func prepareTail(path string, si types.SegmentInfo, rotate func(scan) error) err
 	if err != nil {
 		return err
 	}
+	s = keepSynced(b, si, s, synced)
 	switch short := size < int64(si.SizeLimit); {
 	case short && s.end == 0 && s.torn == 0:
 		return os.Remove(path) // a crash interrupted the file's creation

@@ -58,6 +58,9 @@ func scanSegment(b []byte, si types.SegmentInfo) (s scan, err error) {
 	for {
 		w, ok := scanWrite(b, s.end, first)
 		if !ok {
+			w, ok = spanDamage(b, w, si.BaseIndex+s.entries, si.IndexStart)
+		}
+		if !ok {
 			break
 		}
 		if s.end == 0 {
@@ -119,6 +122,41 @@ func scanWrite(b []byte, start, first int) (w batch, ok bool) {
 		at += frameSize + (int(n)+frameSize-1)/frameSize*frameSize
 	}
 	return w, false
+}
+
+// spanDamage extends w, a write with a wrong checksum, over any such writes that follow it. ok is true if they are not
+// torn and their frames are intact, so that raft-wal finds every entry. The proof is a valid write that continues with
+// the right log index, or the table of entry offsets at indexStart. first is the log index of w's first entry.
+func spanDamage(b []byte, w batch, first, indexStart uint64) (_ batch, ok bool) {
+	for w.end > 0 && w.unknown == 0 {
+		if w.index > 0 {
+			return w, w.index == indexStart
+		}
+		next, valid := scanWrite(b, w.end, w.end)
+		if valid && next.entries > 0 {
+			index, _ := binary.Uvarint(b[w.end+frameSize:]) // An encoded entry begins with its index.
+			return w, index == first+w.entries
+		}
+		next.entries += w.entries
+		w = next
+	}
+	return w, false
+}
+
+// keepSynced handles a segment b whose last write looks torn according to s, but ends with the entry synced and is
+// therefore damaged. It corrects the write's checksum in b, because raft-wal would drop the write, and returns the
+// updated scan. The damaged entry's own checksum stays wrong.
+func keepSynced(b []byte, si types.SegmentInfo, s scan, synced uint64) scan {
+	if s.torn == 0 || s.end == 0 {
+		return s
+	}
+	w, _ := scanWrite(b, s.end, s.end)
+	if w.end < s.torn || w.entries == 0 || w.unknown != 0 || w.index > 0 ||
+		si.BaseIndex+s.entries+w.entries-1 != synced {
+		return s
+	}
+	binary.LittleEndian.PutUint32(b[w.end-4:], crc32.Checksum(b[s.end:w.end-frameSize], castagnoli))
+	return scan{entries: s.entries + w.entries, end: w.end}
 }
 
 // hasLaterWrite reports whether segment b has a valid write after the invalid write at offset at. A crash can tear only

@@ -9,7 +9,8 @@
 //   - A write whose fsync failed can still be read from the page cache, although it is not on disk.
 //
 // Open therefore reads the files before raft-wal does. It rejects damaged files, repairs the effects of a crash, and
-// rewrites the last segment.
+// rewrites the last segment. It accepts damage that leaves every entry in its place, because the entry may no longer be
+// needed. The caller must therefore verify each entry that it reads.
 package walfile
 
 import (
@@ -48,6 +49,11 @@ type Options struct {
 	// Covered, if not nil, returns the last log index that a snapshot covers. StoreLogs accepts an entry after a gap if
 	// the snapshot covers the gap; the log then restarts at that entry.
 	Covered func() uint64
+	// CheckValue, if not nil, is called with each key and value of the stable store. An error makes Open fail.
+	CheckValue func(key, value []byte) error
+	// Synced, if not nil, returns the last index of a write that is known to have been fsynced, and so cannot be torn.
+	// It is called after CheckValue.
+	Synced func() uint64
 
 	segment int // segment overrides SegmentSize, for tests.
 }
@@ -75,13 +81,16 @@ func Open(dir string, opts Options) (*Log, error) {
 	if opts.Covered == nil {
 		opts.Covered = func() uint64 { return 0 }
 	}
+	if opts.Synced == nil {
+		opts.Synced = func() uint64 { return 0 }
+	}
 	if opts.segment == 0 {
 		opts.segment = SegmentSize
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return nil, err
 	}
-	if err := prepare(dir); err != nil {
+	if err := prepare(dir, opts); err != nil {
 		return nil, err
 	}
 	if err := fsutil.Remove(filepath.Join(dir, spareTemp)); err != nil {

@@ -336,8 +336,19 @@ func openDamaged(t testing.TB, all map[string][]byte, name string, content []byt
 	if err != nil {
 		return err
 	}
-	checkEntries(t, l, 1, 63)
-	closeLog(t, l)
+	defer closeLog(t, l)
+	// Open may accept damage that is confined to one entry, because package raftlog detects it.
+	altered := 0
+	for i := uint64(1); i <= 63; i++ {
+		var e raft.Log
+		err := boltfile.Mapped(func() error { return l.GetLog(i, &e) })
+		if err != nil || e.Index != i || !bytes.Equal(e.Data, logEntry(i).Data) {
+			altered++
+		}
+	}
+	if last, err := l.LastIndex(); err != nil || last != 63 || altered > 1 {
+		t.Errorf("%s: opened with %d altered entries, and last index %d (%v)", name, altered, last, err)
+	}
 	return nil
 }
 
@@ -382,7 +393,9 @@ func TestDamage(t *testing.T) {
 			b := bytes.Clone(whole)
 			at := r.IntN(lastWrite)
 			b[at] ^= byte(1 + r.IntN(255))
-			checkDamaged(t, fmt.Sprintf("%s changed at %d of %d", name, at, used), openDamaged(t, all, name, b))
+			if err := openDamaged(t, all, name, b); err != nil {
+				checkDamaged(t, fmt.Sprintf("%s changed at %d of %d", name, at, used), err)
+			}
 		}
 	}
 }

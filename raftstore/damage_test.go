@@ -1,0 +1,158 @@
+package raftstore_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+)
+
+// damageLog flips a bit in every occurrence of pattern in the entries of a node's Raft log.
+func damageLog(t *testing.T, cfg raftstore.Config, pattern []byte) {
+	t.Helper()
+	path := filepath.Join(cfg.Dir, "raft.db")
+	if segments, _ := filepath.Glob(filepath.Join(cfg.Dir, "wal", "*.wal")); len(segments) > 0 {
+		path = segments[len(segments)-1]
+	}
+	testutil.Damage(t, path, pattern)
+}
+
+// clusterToDamage starts a cluster that has the test sessions 0 to 2 on every node.
+func clusterToDamage(t *testing.T, nodes int, kind raftstore.LogKind) *testcluster.Cluster {
+	c := testcluster.Start(t, nodes, func(cfg *raftstore.Config) { cfg.RaftLog = kind })
+	c.Newest()
+	for i := range 3 {
+		add(t, c.Leader().Store, i)
+	}
+	c.Agree()
+	return c
+}
+
+// TestAppliedEntryIsDispensable checks that a member restarts although applied log entries are damaged, even the last
+// entry or those that list the members.
+func TestAppliedEntryIsDispensable(t *testing.T) {
+	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
+		c := clusterToDamage(t, 3, kind)
+		for i, pattern := range [][]byte{data(2), []byte("Suffrage")} {
+			n := c.Followers()[i]
+			n.Stop()
+			damageLog(t, n.Config, pattern)
+			add(t, c.Leader().Store, 20+i)
+			n.Start()
+			n.Voters("n1", "n2", "n3")
+			c.Agree()
+			n.Restart()
+			wantSession(t, n.Store, 1)
+		}
+	})
+}
+
+// TestUndecodableEntriesAreDispensable checks that a node needs none of its applied entries, not even the last.
+func TestUndecodableEntriesAreDispensable(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		n := clusterToDamage(t, 1, raftstore.LogBolt).Leader()
+		n.Stop()
+		damageLog(t, n.Config, []byte("\xa4Data")) // the msgpack encoding of a field name
+		n.Start()
+		n.Restart()
+		wantSession(t, n.Store, 2)
+	})
+}
+
+// TestLeaderSendsSnapshotForDamagedEntry checks that a node can join a leader whose log is damaged while it runs.
+func TestLeaderSendsSnapshotForDamagedEntry(t *testing.T) {
+	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
+		c := clusterToDamage(t, 1, kind)
+		n1 := c.Leader()
+		n1.Restart() // This empties the cache of entries.
+		add(t, n1.Store, 3)
+		damageLog(t, n1.Config, data(1))
+		n2 := startNode(t, c, "n2")
+		mustJoin(t, n2, n1, false)
+		n2.Voters("n1", "n2")
+		c.Agree()
+		testutil.OK(t, n1.Store.Err())
+	})
+}
+
+// TestUnappliedEntryIsNeeded checks that a node refuses to start without an entry that its state file lacks, and that
+// Recover keeps everything before that entry. The damaged entry is the last, but the node was stopped cleanly.
+func TestUnappliedEntryIsNeeded(t *testing.T) {
+	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
+		n := clusterToDamage(t, 1, kind).Leader()
+		n.Stop()
+		state, older := filepath.Join(n.Config.Dir, "state.db"), filepath.Join(t.TempDir(), "older")
+		testutil.CopyFile(t, state, older)
+		n.Start()
+		add(t, n.Store, 3)
+		add(t, n.Store, 4)
+		n.Stop()
+		testutil.OK(t, os.Rename(older, state))
+		damageLog(t, n.Config, data(4))
+		err := wantOpenError(t, n.Config)
+		if !errors.Is(err, raftstore.ErrDisk) || !strings.Contains(err.Error(), "dc_admin recover") ||
+			!strings.Contains(err.Error(), "have a quorum") {
+			t.Errorf("got %v", err)
+		}
+		_, err = raftstore.Recover(t.Context(), n.Config.Dir, nil, true)
+		testutil.OK(t, err)
+		n.Start()
+		n.Restart()
+		wantSession(t, n.Store, 3)
+		wantNoSession(t, n.Store, 4)
+	})
+}
+
+// TestRecoverFromOldStateFileAlone checks that a state file from a level that does not list the members is enough to
+// recover a cluster, which others can then join.
+func TestRecoverFromOldStateFileAlone(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.New(t)
+		n1 := startNode(t, c, "n1", func(cfg *raftstore.Config) { cfg.HoldLevel = true })
+		add(t, n1.Store, 1)
+		n1.Stop()
+		testutil.OK(t, os.Remove(filepath.Join(n1.Config.Dir, "raft.db")))
+		_, err := raftstore.Recover(t.Context(), n1.Config.Dir, nil, true)
+		testutil.OK(t, err)
+		n1.Start()
+		n2 := startNode(t, c, "n2")
+		mustJoin(t, n2, n1, false)
+		n2.Voters("n1", "n2")
+		wantSession(t, n2.Store, 1)
+	})
+}
+
+// TestDamagedLeaderIsNamedAndYields checks that all members attribute damage to the node that has it, and that another
+// node takes over and serves the damaged item.
+func TestDamagedLeaderIsNamedAndYields(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := clusterToDamage(t, 3, raftstore.LogBolt)
+		bad := c.Leader()
+		testutil.OK(t, bad.Store.Backup(t.Context(), io.Discard))
+		testutil.Damage(t, filepath.Join(bad.Config.Dir, "state.db"), data(1))
+		if bad.Store.Backup(t.Context(), io.Discard) == nil {
+			t.Fatal("the backup of a damaged file succeeded")
+		}
+		testutil.Until(t, func() error {
+			if c.Leader() == bad {
+				return fmt.Errorf("%s still leads", bad.Config.Name)
+			}
+			return nil
+		})
+		members, err := c.Leader().Store.Members(t.Context())
+		testutil.OK(t, err)
+		for _, m := range members {
+			if (m.Damage != "") != (m.Name == bad.Config.Name) {
+				t.Errorf("%s reports the damage %q", m.Name, m.Damage)
+			}
+		}
+		wantSession(t, bad.Store, 1)
+	})
+}
