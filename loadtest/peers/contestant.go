@@ -57,9 +57,10 @@ const (
 
 // These say how to get the other servers. Each completes a sentence that starts with "install".
 const (
-	redisPackage  = "the Debian package redis-server"
-	etcdPackage   = "it with \"make bin/etcd\""
-	valkeyPackage = "the conda-forge or Debian package valkey-server"
+	redisPackage     = "the Debian package redis-server"
+	memcachedPackage = "the Debian package memcached"
+	etcdPackage      = "it with \"make bin/etcd\""
+	valkeyPackage    = "the conda-forge or Debian package valkey-server"
 )
 
 // kinds lists all server configurations, in the order of the report.
@@ -97,7 +98,7 @@ var kinds = []kind{
 	{name: "resp3-wal", about: "three dc_server -raft-log wal, Redis protocol", program: "dc_server",
 		version: "-version", new: newNodes(nodes, "-raft-log", "wal"), suites: frontSuite, speaks: redisProtocol,
 		comparedWith: []string{"redis-sync", "valkey"}},
-	{name: "memcached", about: "one memcached", program: "memcached", source: "the Debian package memcached",
+	{name: "memcached", about: "one memcached", program: "memcached", source: memcachedPackage,
 		version: "-V", new: newStandalone(memcachedText, memcachedFlags), suites: frontSuite, speaks: memcachedText},
 	{name: "redis-mem", about: "one redis-server without persistence", program: "redis-server", source: redisPackage,
 		version: "--version", new: newStandalone(redisProtocol, redisFlags()), suites: frontSuite,

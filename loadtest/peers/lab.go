@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
@@ -26,6 +27,7 @@ type subcommand struct {
 var subcommands = []subcommand{
 	{"collections", "the cost of commands by the size of a collection, beside Redis", 3, collectionsFlags},
 	{"failover", "the time until a cluster responds after its leader is killed", 100, failoverFlags},
+	{"hits", "hit ratios and lost logins of a full cache, beside Valkey and memcached", 3, hitsFlags},
 	{"messages", "pub/sub and blocking commands, beside Redis", 5, messagesFlags},
 	{"queues", "the jobs per second of Sidekiq and BullMQ, beside Redis", 5, queuesFlags},
 	{"scale", "rates, memory, restarts, joins and backups with many sessions", 5, scaleFlags},
@@ -200,4 +202,23 @@ func numbersFlag(set *config.Set, p *[]int, least, most int, name, usage string)
 		}
 		return nil
 	})
+}
+
+// worksFlag adds the flag -works, which selects workloads by name from those in *p.
+func worksFlag[T any](set *config.Set, p *[]T, nameOf func(T) string) {
+	all := *p
+	var names, given []string
+	for _, w := range all {
+		names = append(names, nameOf(w))
+	}
+	list := strings.Join(names, ", ")
+	set.List("works", "WORK,…", list+", or a comma-separated list of these", "workloads to run; the default is "+list,
+		func(word string) error {
+			if !slices.Contains(names, word) {
+				return fmt.Errorf("not %q", word)
+			}
+			given = append(given, word)
+			*p = slices.DeleteFunc(slices.Clone(all), func(w T) bool { return !slices.Contains(given, nameOf(w)) })
+			return nil
+		})
 }

@@ -88,17 +88,30 @@ func (l *lab) startProxied(flags ...string) (systems []*system) {
 	return append(systems, l.startRedis()...)
 }
 
-// startRedis starts one Redis server with appendfsync always. It returns no system if Redis is not installed.
-func (l *lab) startRedis(flags ...string) []*system {
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		l.logf("skipping Redis: redis-server is not in $PATH (install %s)", redisPackage)
-		return nil
+// installed reports whether program is in $PATH. If not, it prints that the program is skipped, and names its source.
+func (l *lab) installed(program, source string) bool {
+	_, err := exec.LookPath(program)
+	if err != nil {
+		l.logf("skipping %s: it is not in $PATH (install %s)", program, source)
 	}
+	return err == nil
+}
+
+// startOther starts a third-party server, and returns its process and its address. It does not wait for the server.
+func (l *lab) startOther(name string, flags func(port, dir string) []string, more ...string) (*procs.Process, string) {
 	at := l.freeAddress()
 	_, port, _ := strings.Cut(at, ":")
-	p := &procs.Process{Name: "redis", Command: slices.Concat([]string{"redis-server"},
-		redisFlags("--appendonly", "yes", "--appendfsync", "always")(port, l.tempDir()), flags)}
+	p := &procs.Process{Name: name, Command: slices.Concat([]string{name}, flags(port, l.tempDir()), more)}
 	l.start(p)
+	return p, at
+}
+
+// startRedis starts one Redis server with appendfsync always. It returns no system if Redis is not installed.
+func (l *lab) startRedis(flags ...string) []*system {
+	if !l.installed("redis-server", redisPackage) {
+		return nil
+	}
+	p, at := l.startOther("redis-server", redisFlags("--appendonly", "yes", "--appendfsync", "always"), flags...)
 	s := &system{lab: l, name: "Redis", servers: []*procs.Process{p}, producers: at, consumers: at}
 	s.awaitWrites()
 	return []*system{s}
