@@ -31,7 +31,7 @@ type kind struct {
 	program string // the name of the server binary
 	source  string // the package that provides the binary; "" for dc_server
 	version string // the flag that prints the program's version
-	new     func(program, dir string) (contestant, error)
+	new     constructor
 	// comparedWith names the other server configurations that the report compares with this configuration.
 	comparedWith []string
 	suites       suite // the suites that include this configuration by default
@@ -44,6 +44,9 @@ type kind struct {
 	// role, if set, makes workers connect only to the leader, or only to the followers.
 	role raftstore.Role
 }
+
+// A constructor configures servers on the network n, which run program and keep their files under dir.
+type constructor func(n *network, program, dir string) (contestant, error)
 
 // A suite is a set of server configurations that are benchmarked together. Suites can be combined as bit flags.
 type suite int

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/wire"
 	wireclient "github.com/distcache/distcache/wire/client"
 )
@@ -14,10 +13,9 @@ const distcacheConns = 1
 
 // newDistcache returns a function that configures a dc_server cluster with the given Raft log backend. It disables the
 // limit on cached sessions, because the other benchmarked servers have none.
-func newDistcache(log string) func(program, dir string) (contestant, error) {
-	return func(program, dir string) (c contestant, err error) {
-		cfg := procs.Config{Program: []string{program}, Dir: dir}
-		cluster, err := procs.NewCluster(cfg, nodes, "-raft-log", log, "-sessions", "0")
+func newDistcache(log string) constructor {
+	return func(n *network, program, dir string) (c contestant, err error) {
+		cluster, err := n.newCluster(program, dir, nodes, "-raft-log", log, "-sessions", "0")
 		c.cluster = cluster
 		for _, s := range cluster {
 			c.servers = append(c.servers, &s.Process)

@@ -20,27 +20,27 @@ const etcdQuota = 8 << 30
 const etcdConns = 2
 
 // newEtcd configures a three-node etcd cluster with its data under dir.
-func newEtcd(program, dir string) (c contestant, err error) {
-	free, err := procs.FreeAddresses(2 * nodes)
+func newEtcd(n *network, program, dir string) (c contestant, err error) {
+	free, public, err := n.addresses(2 * nodes)
 	if err != nil {
 		return c, err
 	}
 	var members []string
-	for i, peer := range free[nodes:] {
+	for i, peer := range public[nodes:] {
 		members = append(members, nodeName(i)+"=http://"+peer)
 	}
 	for i := range nodes {
 		name, clients, peers := nodeName(i), "http://"+free[i], "http://"+free[nodes+i]
 		c.servers = append(c.servers, &procs.Process{Name: name, Command: []string{program,
 			"--name", name, "--data-dir", filepath.Join(dir, name),
-			"--listen-client-urls", clients, "--advertise-client-urls", clients,
-			"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers,
+			"--listen-client-urls", clients, "--advertise-client-urls", "http://" + public[i],
+			"--listen-peer-urls", peers, "--initial-advertise-peer-urls", "http://" + public[nodes+i],
 			"--initial-cluster", strings.Join(members, ","), "--initial-cluster-state", "new",
 			"--quota-backend-bytes", fmt.Sprint(etcdQuota), "--logger", "zap"}})
 	}
-	c.addresses = map[string][]string{"": free[:nodes]}
-	c.connect = etcdConnector(etcdConns)(free[:nodes])
-	c.leader = func(ctx context.Context) (int, error) { return etcdLeader(ctx, free[:nodes]) }
+	c.addresses = map[string][]string{"": public[:nodes]}
+	c.connect = etcdConnector(etcdConns)(public[:nodes])
+	c.leader = func(ctx context.Context) (int, error) { return etcdLeader(ctx, public[:nodes]) }
 	return c, nil
 }
 

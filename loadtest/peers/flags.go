@@ -35,6 +35,7 @@ const (
 type options struct {
 	rounds     uint64
 	duration   time.Duration
+	delay      time.Duration
 	size       uint64
 	sessions   uint64
 	workloads  []workload
@@ -108,6 +109,7 @@ func newOptions() (*options, *config.Set) {
 	set.Uint64(&o.rules, maxRules, "rules", "also measure distcache with this number of access rules, one of which "+
 		"restricts the workers, and compare it with distcache without rules")
 	set.Group("Measurement")
+	delayFlag(set, &o.delay)
 	set.Bool(&o.restart, "restart", "after each workload, kill a dc_server follower with SIGKILL, restart it, and "+
 		"measure the time until it responds")
 	set.String(&o.chart, "chart", "FILE", "the path of a file", "draw the results of -steady as an SVG image in FILE")

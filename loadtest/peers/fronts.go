@@ -10,19 +10,19 @@ import (
 
 // newNodes returns a constructor for a cluster of count dc_server nodes that serve the distcache, memcached and Redis
 // protocols.
-func newNodes(count int, flags ...string) func(program, dir string) (contestant, error) {
-	return func(program, dir string) (c contestant, err error) {
+func newNodes(count int, flags ...string) constructor {
+	return func(n *network, program, dir string) (c contestant, err error) {
 		flags := append([]string{"-sessions", "0"}, flags...)
-		cluster, err := procs.NewCluster(procs.Config{Program: []string{program}, Dir: dir}, count, flags...)
+		cluster, err := n.newCluster(program, dir, count, flags...)
 		if err != nil {
 			return c, err
 		}
-		free, err := procs.FreeAddresses(2 * count)
+		free, public, err := n.addresses(2 * count)
 		if err != nil {
 			return c, err
 		}
 		c.cluster = cluster
-		c.addresses = map[string][]string{memcachedText.flag: free[:count], redisProtocol.flag: free[count:]}
+		c.addresses = map[string][]string{memcachedText.flag: public[:count], redisProtocol.flag: public[count:]}
 		for i, s := range cluster {
 			c.addresses[nativeProtocol.flag] = append(c.addresses[nativeProtocol.flag],
 				strings.TrimPrefix(s.Listen.String(), "IP:"))
@@ -36,9 +36,9 @@ func newNodes(count int, flags ...string) func(program, dir string) (contestant,
 
 // newStandalone returns a function that configures one third-party server for the benchmark. The server speaks protocol
 // p. The callback returns the server's arguments, given a port and a data directory.
-func newStandalone(p protocol, command func(port, dir string) []string) func(program, dir string) (contestant, error) {
-	return func(program, dir string) (c contestant, err error) {
-		free, err := procs.FreeAddresses(1)
+func newStandalone(p protocol, command func(port, dir string) []string) constructor {
+	return func(n *network, program, dir string) (c contestant, err error) {
+		free, public, err := n.addresses(1)
 		if err != nil {
 			return c, err
 		}
@@ -46,7 +46,7 @@ func newStandalone(p protocol, command func(port, dir string) []string) func(pro
 		name := nodeName(0)
 		c.servers = []*procs.Process{{Name: name,
 			Command: append([]string{program}, command(port, filepath.Join(dir, name))...)}}
-		c.connect = plainConnector(p, free)
+		c.connect = plainConnector(p, public)
 		return c, nil
 	}
 }

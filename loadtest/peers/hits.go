@@ -30,7 +30,8 @@ func hitsFlags(set *config.Set) func(*lab) {
 func measureHits(l *lab, t *comparison, steps []cacheStep, duration time.Duration) {
 	var replays []*replay
 	for _, c := range l.startCaches() {
-		replays = append(replays, &replay{c, map[string]float64{}, map[string]float64{}, map[string]bool{}})
+		replays = append(replays, &replay{cache: c, reads: map[string]float64{}, misses: map[string]float64{},
+			written: map[string]bool{}})
 	}
 	began, machine := time.Now(), readMachineTime()
 	for i, step := range steps {
@@ -43,6 +44,7 @@ func measureHits(l *lab, t *comparison, steps []cacheStep, duration time.Duratio
 		t.add(r.name, hitsFigure, 100-r.missedPercent(hitsFigure))
 		t.add(r.name, loginsFigure, r.missedPercent(loginsFigure))
 		t.add(r.name, locksFigure, r.missedPercent(locksFigure))
+		t.add(r.name, "refused writes", float64(r.refused))
 		t.add(r.name, "keys at the end", r.countKeys())
 		t.addWithheld(r.name, "replay", readMachineTime().since(machine).withheld())
 	}
@@ -53,6 +55,7 @@ type replay struct {
 	cache
 	reads, misses map[string]float64 // The key of both maps is a figure.
 	written       map[string]bool    // written holds the names of all keys that were stored.
+	refused       int                // refused counts the writes for which the cache had no space.
 }
 
 // send executes step. Its reads count only if measured is true.
@@ -79,7 +82,7 @@ func (r *replay) send(step cacheStep, measured bool) {
 		}
 	}
 	writes = append(writes, step.writes...)
-	r.set(writes)
+	r.refused += r.set(writes)
 	for _, key := range writes {
 		r.written[key.name] = true
 	}

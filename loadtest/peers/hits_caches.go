@@ -21,7 +21,8 @@ var cacheValue = make([]byte, 1000)
 type cache struct {
 	name string
 	get  func(keys []string) (found []bool)
-	set  func(keys []cacheKey)
+	// set stores keys, and returns how many of them the server refused for lack of space.
+	set func(keys []cacheKey) (refused int)
 }
 
 // startCaches starts a standalone node of each build, and Valkey and memcached if they are installed.
@@ -54,15 +55,22 @@ func (l *lab) redisCache(name, at string) (cache, *redis.Client) {
 		}
 		return found
 	}
-	set := func(keys []cacheKey) {
+	set := func(keys []cacheKey) (refused int) {
 		for part := range slices.Chunk(keys, maxCacheBatch) {
 			pipeline := client.Pipeline()
 			for _, key := range part {
 				pipeline.Set(l.ctx, key.name, cacheValue, key.ttl)
 			}
-			_, err := pipeline.Exec(l.ctx)
-			l.check(err)
+			results, _ := pipeline.Exec(l.ctx) // Each result has its own error.
+			for _, result := range results {
+				if redis.IsOOMError(result.Err()) {
+					refused++
+				} else {
+					l.check(result.Err())
+				}
+			}
 		}
+		return refused
 	}
 	return cache{name, get, set}, client
 }
@@ -99,11 +107,12 @@ func (l *lab) startMemcachedCache() cache {
 		}
 		return found
 	}
-	set := func(keys []cacheKey) {
+	set := func(keys []cacheKey) (refused int) {
 		for _, key := range keys {
 			ttl := min(key.ttl, 30*day) // memcached reads a larger number as a Unix time.
 			l.check(client.Set(&memcache.Item{Key: key.name, Value: cacheValue, Expiration: int32(ttl.Seconds())}))
 		}
+		return 0
 	}
 	return cache{"memcached", get, set}
 }

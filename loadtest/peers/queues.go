@@ -23,13 +23,22 @@ func queuesFlags(set *config.Set) func(*lab) {
 	set.Duration(&duration, "duration", "measurement time per round")
 	return func(l *lab) {
 		for _, f := range jobqueue.Frameworks() {
-			if i := slices.IndexFunc(f.Needs, isMissing); i >= 0 {
-				l.logf("skipping %s: %s is missing (.ci/install installs it)", f.Name, f.Needs[i])
-				continue
+			if l.install(&f) {
+				l.scope(func() { measureQueues(l, f, int(backlog), duration) })
 			}
-			l.scope(func() { measureQueues(l, f, int(backlog), duration) })
 		}
 	}
+}
+
+// install installs f until the end of the current scope. If f needs a missing program, install prints that f is
+// skipped, and returns false.
+func (l *lab) install(f *jobqueue.Framework) bool {
+	if i := slices.IndexFunc(f.Needs, isMissing); i >= 0 {
+		l.logf("skipping %s: %s is missing (.ci/install installs it)", f.Name, f.Needs[i])
+		return false
+	}
+	l.check(f.Install(l.ctx, l.tempDir()))
+	return true
 }
 
 // isMissing reports whether need is neither a program in $PATH nor the path of a file.
@@ -42,7 +51,6 @@ func isMissing(need string) bool {
 // measureQueues measures the jobs per second of one framework on each system. Only the workers of one system run at a
 // time. It fails if a job is lost or duplicated.
 func measureQueues(l *lab, f jobqueue.Framework, backlog int, duration time.Duration) {
-	l.check(f.Install(l.ctx, l.tempDir()))
 	systems, queues := l.startProxied("-timeout", "30s"), map[*system]*jobqueue.Queue{}
 	for _, s := range systems {
 		l.logf("filling the queue of %s on %s", f.Name, s.name)

@@ -14,20 +14,20 @@ import (
 )
 
 // newRedis configures a Redis master with two replicas, for workers that use go-redis.
-func newRedis(program, dir string) (contestant, error) {
-	c, master, err := newReplicated(program, dir)
+func newRedis(n *network, program, dir string) (contestant, error) {
+	c, master, err := newReplicated(n, program, dir)
 	c.connect = func(workers int) ([]client, error) { return connectRedis(master, workers) }
 	return c, err
 }
 
 // newReplicated configures a Redis or Valkey master, which is the first server, and its replicas. The master starts the
 // initial replication immediately; by default it would wait 5 seconds for more replicas.
-func newReplicated(program, dir string, flags ...string) (c contestant, masterAddress string, err error) {
-	free, err := procs.FreeAddresses(nodes)
+func newReplicated(n *network, program, dir string, flags ...string) (c contestant, masterAddress string, err error) {
+	free, public, err := n.addresses(nodes)
 	if err != nil {
 		return c, "", err
 	}
-	_, master, _ := strings.Cut(free[0], ":")
+	_, master, _ := strings.Cut(public[0], ":")
 	for i, address := range free {
 		_, port, _ := strings.Cut(address, ":")
 		command := []string{program, "--bind", "127.0.0.1", "--port", port, "--dir", filepath.Join(dir, nodeName(i)),
@@ -39,7 +39,8 @@ func newReplicated(program, dir string, flags ...string) (c contestant, masterAd
 		c.servers = append(c.servers, &procs.Process{Name: nodeName(i), Command: command})
 	}
 	c.ready = func(ctx context.Context) error { return replicated(ctx, free[0]) }
-	return c, free[0], nil
+	c.addresses = map[string][]string{redisProtocol.flag: public}
+	return c, public[0], nil
 }
 
 // replicated returns an error unless the Redis master reports that all its replicas are online.

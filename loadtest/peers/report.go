@@ -48,9 +48,16 @@ func (r *report) head() block {
 			"%d more clients write values of %s MiB; CPU time and disk bytes include them",
 			o.large, formatMiB(largeSize)))
 	}
-	b := block{lines: lines, title: "distcache compared: same workloads, one machine, in turns"}
+	lines = append(lines, r.delayLines()...)
+	return block{lines: lines, title: "distcache compared: same workloads, one machine, in turns"}
+}
 
-	return b
+// delayLines returns the line that describes -delay, or no line if there is no delay.
+func (r *report) delayLines() []string {
+	if r.options.delay == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%v between hosts; the load's CPU time includes the relays", r.options.delay)}
 }
 
 // workload returns the report section with the results of workload w.

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
 )
@@ -50,7 +51,7 @@ func compare(ctx context.Context, args []string, stdout, stderr io.Writer) error
 	}
 	defer os.RemoveAll(dir)
 	for i, e := range entrants {
-		entrants[i].release = e.askVersion(ctx)
+		entrants[i].release, entrants[i].delay = e.askVersion(ctx), opts.delay
 	}
 	r := &report{options: opts, entrants: entrants, machine: describeMachine(dir, entrants)}
 	for _, line := range r.machine {
@@ -79,6 +80,8 @@ type entrant struct {
 	proxies  int    // the number of dc_client processes in front of the servers
 	rules    int    // the number of access rules to set
 	release  string // the first line of the program's version information
+	// delay is the round-trip time to and between the servers.
+	delay time.Duration
 }
 
 // findPrograms locates the server binary for each configuration in list. It logs and skips third-party servers that are

@@ -41,6 +41,9 @@ func TestFlags(t *testing.T) {
 		"scale -parts all":     `not "all"`,
 		"collections -sizes 3": "numbers from 4 to",
 		"failover -rounds 0":   "from 1 to 1000",
+		"-delay -1ms":          "from 0 to 100ms",
+		"farm -delay 2":        "from 0 to 100ms",
+		"hits -works get":      `not "get"`,
 		"short -web":           "-web",
 		"more":                 `unexpected argument "more"`,
 	} {

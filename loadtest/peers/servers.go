@@ -13,6 +13,7 @@ import (
 // A serverGroup is the set of running server processes of one contestant.
 type serverGroup struct {
 	contestant
+	network *network
 	name    string
 	dir     string
 	strace  string           // path of strace if the servers run under it, otherwise ""
@@ -22,11 +23,13 @@ type serverGroup struct {
 
 // startServers starts the servers of e in dir, which must be empty, and waits until they are ready.
 func startServers(ctx context.Context, e entrant, dir, strace string) (*serverGroup, error) {
-	c, err := e.new(e.path, dir)
+	n := newNetwork(e.delay)
+	c, err := e.new(n, e.path, dir)
 	if err != nil {
+		n.close()
 		return nil, err
 	}
-	f := &serverGroup{contestant: c, name: e.name, dir: dir, strace: strace, usage: readUsage}
+	f := &serverGroup{contestant: c, network: n, name: e.name, dir: dir, strace: strace, usage: readUsage}
 	for _, p := range f.servers {
 		if e.rules > 0 {
 			p.Command = append(p.Command, "-listener-name", clientName)
@@ -104,4 +107,5 @@ func (f *serverGroup) stop() {
 	for _, p := range f.servers {
 		p.Kill()
 	}
+	f.network.close()
 }

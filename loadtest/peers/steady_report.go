@@ -11,6 +11,7 @@ func (r *report) steadyBlocks() []block {
 	head := block{title: "A steady run of " + w.String() + ": " + w.about(), lines: append(slices.Clone(r.machine),
 		fmt.Sprintf("one run of %v each; sessions of %d bytes, %d preloaded",
 			r.options.duration, r.options.size, r.options.sessions))}
+	head.lines = append(head.lines, r.delayLines()...)
 	speed := block{title: "Rate and latency",
 		lines: []string{fmt.Sprintf("values are the median (minimum–maximum) of the periods of %v", window)},
 		table: [][]string{{"", "ops/s", "p99 ms", "slowest ÷ median", "slowest ends at", "last ÷ first fifth"}}}

@@ -76,16 +76,20 @@ func (s *system) leader() *procs.Server {
 func (l *lab) startProxied(flags ...string) (systems []*system) {
 	for _, b := range l.builds {
 		s := l.startNodes(b, nodes, flags...)
-		s.producers, s.consumers = l.freeAddress(), l.freeAddress()
-		for i, at := range []string{s.producers, s.consumers} {
-			proxy := s.nodes.Proxy(fmt.Sprint("proxy", i+1), b.dir, append([]string{"-redis", "IP:" + at}, flags...)...)
-			s.proxies = append(s.proxies, proxy)
-			l.start(proxy)
-		}
+		s.producers, s.consumers = s.startProxy(b, s.nodes, flags...), s.startProxy(b, s.nodes, flags...)
 		s.awaitWrites()
 		systems = append(systems, s)
 	}
 	return append(systems, l.startRedis()...)
+}
+
+// startProxy starts a dc_client of b that prefers the servers in the given order, and returns its Redis address.
+func (s *system) startProxy(b build, servers procs.Cluster, flags ...string) string {
+	at, name := s.freeAddress(), fmt.Sprint("proxy", len(s.proxies)+1)
+	proxy := servers.Proxy(name, b.dir, append([]string{"-redis", "IP:" + at}, flags...)...)
+	s.proxies = append(s.proxies, proxy)
+	s.start(proxy)
+	return at
 }
 
 // installed reports whether program is in $PATH. If not, it prints that the program is skipped, and names its source.
@@ -118,9 +122,12 @@ func (l *lab) startRedis(flags ...string) []*system {
 }
 
 // awaitWrites waits until both Redis addresses of s accept writes to collections.
-func (s *system) awaitWrites() {
-	for _, at := range []string{s.producers, s.consumers} {
-		s.until(func() error {
+func (s *system) awaitWrites() { s.awaitWritesAt(s.producers, s.consumers) }
+
+// awaitWritesAt waits until each of the Redis addresses accepts writes to collections.
+func (l *lab) awaitWritesAt(addresses ...string) {
+	for _, at := range addresses {
+		l.until(func() error {
 			conn, err := redisconn.Dial(at, stepTimeout)
 			if err == nil {
 				_, err = conn.Do("HSET", "ready", "at", at)

@@ -28,8 +28,8 @@ var errNotDurable = errors.New("WAITAOF did not report the write on the disks of
 
 // newValkey configures a Valkey master with two replicas. It raises the frequency of the servers' timer from 10 to 100
 // per second, because an idle master notices the timeout of WAITAOF only when that timer fires.
-func newValkey(program, dir string) (contestant, error) {
-	c, master, err := newReplicated(program, dir, "--hz", "100")
+func newValkey(n *network, program, dir string) (contestant, error) {
+	c, master, err := newReplicated(n, program, dir, "--hz", "100")
 	c.connect = plainConnector(durableRedis, []string{master})
 	c.preload = plainConnector(redisProtocol, []string{master})
 	return c, err

@@ -74,6 +74,9 @@ type Queue struct {
 	// The workers connect to the Redis address WorkersAt, and all other clients to OthersAt. Both are on 127.0.0.1.
 	WorkersAt, OthersAt string
 	Stderr              io.Writer // Stderr receives the script's error messages.
+	// OneWorkerAt, if not empty, replaces the ten workers by one worker per address, each with its own connections. An
+	// address may occur several times. Only BullMQ supports it.
+	OneWorkerAt []string
 
 	done []string // done holds the numbers of the jobs that are done.
 }
@@ -148,6 +151,10 @@ func (q *Queue) Work(ctx context.Context, during func(*Workers) error) error {
 	ctx, kill := context.WithCancel(ctx)
 	defer kill()
 	process := q.command(ctx, "work", q.WorkersAt)
+	for _, address := range q.OneWorkerAt {
+		_, port, _ := net.SplitHostPort(address)
+		process.Args = append(process.Args, port)
+	}
 	stdout, err := process.StdoutPipe()
 	if err != nil {
 		return err

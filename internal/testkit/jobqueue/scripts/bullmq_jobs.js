@@ -1,14 +1,28 @@
-// A BullMQ queue with a constant backlog: bullmq_jobs.js fill|work|list PORT BACKLOG
+// A BullMQ queue with a constant backlog: bullmq_jobs.js fill|work|list PORT BACKLOG [WORKER_PORT]...
 // jobqueue.go describes the three actions.
 const {Queue, Worker} = require("bullmq"), Redis = require("ioredis");
-const action = process.argv[2], [port, backlog] = process.argv.slice(3).map(Number);
+const action = process.argv[2], [port, backlog, ...workerPorts] = process.argv.slice(3).map(Number);
 const connection = {host: "127.0.0.1", port};
 const queue = new Queue("jobs", {connection});
 const job = number => ({name: "job", data: {number}, opts: {jobId: `job${number}`, removeOnComplete: true}});
 
 function fail(error) {
-	console.error(error);
+	console.error(error.stack); // The whole error would include the text of a Lua script.
 	process.exit(1);
+}
+
+// workUntil runs a worker with its own connections until the promise stopped resolves.
+async function workUntil(stopped, connection, concurrency) {
+	const producer = new Queue("jobs", {connection});
+	const worker = new Worker("jobs", async ({data}) => {
+		const next = job(data.number + backlog);
+		await producer.add(next.name, next.data, next.opts);
+		console.log(data.number);
+	}, {connection, concurrency, lockDuration: 600000});
+	worker.on("error", fail).on("failed", (_, error) => fail(error));
+	await stopped;
+	await worker.close();
+	await producer.close();
 }
 
 const actions = {
@@ -32,14 +46,8 @@ const actions = {
 	},
 	async work() {
 		const stopped = new Promise(resolve => process.once("SIGTERM", resolve));
-		const worker = new Worker("jobs", async ({data}) => {
-			const next = job(data.number + backlog);
-			await queue.add(next.name, next.data, next.opts);
-			console.log(data.number);
-		}, {connection, concurrency: 10, lockDuration: 600000});
-		worker.on("error", fail).on("failed", (_, error) => fail(error));
-		await stopped;
-		await worker.close();
+		if (workerPorts.length === 0) await workUntil(stopped, connection, 10);
+		else await Promise.all(workerPorts.map(port => workUntil(stopped, {...connection, port}, 1)));
 	},
 	async list() {
 		for (let from = 0, count = await queue.getWaitingCount(); from < count; from += 5000) {
