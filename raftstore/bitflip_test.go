@@ -86,7 +86,7 @@ func imageValue(i int) []byte {
 func imagesOfNode(t *testing.T, cfg raftstore.Config) []nodeImage {
 	s, err := raftstore.Open(cfg)
 	testutil.OK(t, err)
-	testutil.OK(t, s.CheckReady(t.Context()))
+	testutil.Until(t, s.Ready)
 	for i := 3; i < imageSessions; i += 10 {
 		add(t, s, i)
 	}
