@@ -4,12 +4,11 @@ package fsutil
 
 import (
 	"errors"
-	"math"
 	"os"
 )
 
-// Space returns math.MaxInt64 as both the free space and the size, because disk space is measured only on Linux.
-func Space(string) (free, size int64, err error) { return math.MaxInt64, math.MaxInt64, nil }
+// Space returns UnmeasuredSpace as both the free space and the size, because disk space is measured only on Linux.
+func Space(string) (free, size int64, err error) { return UnmeasuredSpace, UnmeasuredSpace, nil }
 
 // Allocate returns errors.ErrUnsupported, because disk space is preallocated only on Linux.
 func Allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }
