@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"go.etcd.io/bbolt"
+
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
@@ -62,6 +64,29 @@ func TestUndecodableEntriesAreDispensable(t *testing.T) {
 		damageLog(t, n.Config, []byte("\xa4Data")) // the msgpack encoding of a field name
 		n.Start()
 		n.Restart()
+		wantSession(t, n.Store, 2)
+	})
+}
+
+// TestDamagedLastIndex checks that a node does not search forever for the entries before a huge last index.
+func TestDamagedLastIndex(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		n := clusterToDamage(t, 1, raftstore.LogBolt).Leader()
+		n.Stop()
+		db, err := bbolt.Open(filepath.Join(n.Config.Dir, "raft.db"), 0, nil)
+		testutil.OK(t, err)
+		err = db.Update(func(tx *bbolt.Tx) error {
+			logs := tx.Bucket([]byte("logs"))
+			key, value := logs.Cursor().Last()
+			return errors.Join(logs.Put(append([]byte{1}, key[1:]...), value), logs.Delete(key))
+		})
+		testutil.OK(t, errors.Join(err, db.Close()))
+		if err := wantOpenError(t, n.Config); !strings.Contains(err.Error(), "is corrupt") {
+			t.Errorf("got %v", err)
+		}
+		_, err = raftstore.Recover(t.Context(), n.Config.Dir, nil, true)
+		testutil.OK(t, err)
+		n.Start()
 		wantSession(t, n.Store, 2)
 	})
 }

@@ -148,8 +148,11 @@ func checkLevel(m *state.Machine, log *raftlog.Log) error {
 	}
 	for i := first; i <= last; i++ {
 		var e raft.Log
-		// Ignore read errors here; Raft reports them when it needs the entry.
-		if log.GetLog(i, &e) != nil || e.Type != raft.LogCommand {
+		// Leave read errors for Raft to report. Do not read on, because a damaged last index may be huge.
+		if log.GetLog(i, &e) != nil {
+			break
+		}
+		if e.Type != raft.LogCommand {
 			continue
 		}
 		if _, _, err := entry.ParseHeader(e.Data); errors.Is(err, level.ErrLater) {
