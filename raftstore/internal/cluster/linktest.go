@@ -29,6 +29,10 @@ const (
 type stallWatch struct {
 	*Member
 	detector memberhealth.StallDetector
+	// acked is the followers' progress at the time ackedAt, which lies within the current stall. It is nil between
+	// stalls.
+	acked   map[serverid.ID]raftnode.Acked
+	ackedAt time.Time
 }
 
 // A linkTestResult is the JSON response to peerrpc.OpTestLinks.
@@ -41,24 +45,51 @@ func (w *stallWatch) run() {
 	var nextTest time.Time
 	for range wait.Ticks(w.Context, w.Timing.Tick) {
 		term := w.Raft.Term()
-		if !w.stalled(term) || time.Now().Before(nextTest) || w.State.Level() < level.NamedVictims {
+		if !w.stalled(term) || w.State.Level() < level.NamedVictims {
+			w.acked = nil
 			continue
 		}
-		pause := w.Timing.Hello
-		if rival, took := w.findRival(); rival != "" {
-			began := time.Now()
-			if w.failsLinkTest(term, w.detector.TimeLimit(took)) {
-				w.Logger.Warn("giving up leadership: large messages do not reach a quorum in time; check the MTU and "+
-					"the bandwidth of this node's network", "waited", time.Since(began).Round(time.Millisecond),
-					"compared_with", rival.Name(), "took", took.Round(time.Millisecond))
-				w.detector.RecordYield()
-				w.Raft.Resign(term)
-			} else {
-				pause += testPauseFactor * time.Since(began)
-			}
+		if w.acked == nil {
+			w.acked, w.ackedAt = w.Raft.Acknowledged(), time.Now()
 		}
-		nextTest = time.Now().Add(pause)
+		if time.Now().After(nextTest) {
+			pause := w.compareLinks(term)
+			nextTest = time.Now().Add(w.Timing.Hello + pause)
+		}
 	}
+}
+
+// compareLinks resigns the leadership of term if another voter's links are far better. It returns how much longer than
+// usual the next comparison must wait.
+func (w *stallWatch) compareLinks(term uint64) (pause time.Duration) {
+	rival, took := w.findRival()
+	limit, began := w.detector.TimeLimit(took), time.Now()
+	if w.replicatesFastEnough(limit) || rival == "" {
+		return 0
+	}
+	if !w.failsLinkTest(term, limit) {
+		return testPauseFactor * time.Since(began)
+	}
+	w.Logger.Warn("giving up leadership: large messages do not reach a quorum in time; check the MTU and the "+
+		"bandwidth of this node's network", "waited", limit.Round(time.Millisecond), "compared_with", rival.Name(),
+		"took", took.Round(time.Millisecond))
+	w.detector.RecordYield()
+	w.Raft.Resign(term)
+	return 0
+}
+
+// replicatesFastEnough reports whether a quorum has received log entries, since the previous call, at a rate that would
+// pass the link test within limit. Test data would then only take bandwidth from the clients.
+func (w *stallWatch) replicatesFastEnough(limit time.Duration) bool {
+	before, needed := w.acked, peerrpc.TestBytes*time.Since(w.ackedAt).Seconds()/limit.Seconds()
+	w.acked, w.ackedAt = w.Raft.Acknowledged(), time.Now()
+	fast := []serverid.ID{w.ID}
+	for id, has := range w.acked {
+		if float64(has.Bytes-before[id].Bytes) > needed {
+			fast = append(fast, id)
+		}
+	}
+	return raftnode.Majority(w.Raft.Members(), fast...)
 }
 
 // stalled reports whether this node leads in term, and its commits are slow.
