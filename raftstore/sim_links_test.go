@@ -75,6 +75,8 @@ func (s *sim) writeLarge() bool {
 // expectYield applies r to the leader's links, and checks that another node takes over and commits.
 func (s *sim) expectYield(leader *simNode, r *rule) {
 	s.setRule([]*simNode{leader}, r)
+	// A long outage would leave more calls with an unknown outcome than the linearizability checker can handle.
+	defer time.AfterFunc(s.slowdown*10*simHeartbeat, func() { s.pauseClients(s.recoveryTimeout / 2) }).Stop()
 	if !s.waitUntil(s.recoveryTimeout/2, "another node commits", func() bool {
 		replaced := s.leader() != leader
 		return s.writeLarge() && replaced

@@ -19,7 +19,9 @@ import (
 
 const (
 	// nearerPolls is the number of consecutive polls that must agree before two round trips count as different.
-	nearerPolls = 10
+	nearerPolls = 8
+	// filterPolls is the number of polls whose minimum is a node's round trip. A busy CPU only ever adds time.
+	filterPolls = 3
 	// roundTripNoise is the part of a round trip that a busy CPU may explain.
 	roundTripNoise = 10 * time.Millisecond
 	// yieldMemory is the longest time for which a former leader reports the round trip for which it yielded.
@@ -31,6 +33,7 @@ const (
 // A distance holds a node's measurements of the network.
 type distance struct {
 	polled map[serverid.ID]time.Duration // polled holds the round trips to the members since the last EndPoll.
+	recent []time.Duration               // recent holds the round trips to a quorum of the last filterPolls polls.
 	// nearer counts, on the leader, the consecutive polls in which each member was much nearer to a quorum.
 	nearer map[serverid.ID]int
 
@@ -55,7 +58,9 @@ func (m *Members) EndPoll(self, leader serverid.ID, members []raftnode.Member, n
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.polled[self] = 0
-	measured := quorumRoundTrip(m.polled, members)
+	m.recent = append(m.recent, quorumRoundTrip(m.polled, members))
+	m.recent = m.recent[max(0, len(m.recent)-filterPolls):]
+	measured := slices.Min(m.recent)
 	clear(m.polled)
 	if leader == self {
 		m.own.RoundTrip = measured

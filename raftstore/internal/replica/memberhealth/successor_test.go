@@ -63,6 +63,15 @@ func TestOneFastPollKeepsTheLeader(t *testing.T) {
 	}
 }
 
+func TestDelayedPollsAreIgnored(t *testing.T) {
+	m, near, far := New(), at(2, 1), at(80, 1)
+	poll(m, 1, "n2/1", near, near, near)
+	poll(m, filterPolls-1, "n2/1", far, near, near)
+	if got := m.State().RoundTrip; got != near.RoundTrip {
+		t.Errorf("the node reports %v", got)
+	}
+}
+
 func TestFormerLeaderRemembersItsRoundTrip(t *testing.T) {
 	m, near, far := New(), at(2, 1), at(80, 1)
 	poll(m, nearerPolls, "n1/1", far, near, near)
