@@ -51,6 +51,7 @@ func init() {
 			})
 			if l := s.leader(); l != nil {
 				scenario(s, l)
+				s.pauseClients(0)
 				s.setRule(s.nodes, nil)
 			}
 		}
@@ -120,7 +121,6 @@ func (s *sim) burdenEveryLeader(*simNode) {
 func (s *sim) expectCatchUp(leader *simNode) {
 	follower := slices.DeleteFunc(s.members(), func(n *simNode) bool { return n == leader })[0]
 	s.pauseClients(s.recoveryTimeout)
-	defer s.pauseClients(0)
 	follower.kill(false)
 	for range 8 {
 		s.writeLarge()
