@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// TestVivifyHasOneWinner checks that of concurrent clients on different servers, one is told to compute a missing value,
+// TestVivifyHasOneWinner checks that one of several clients on different servers is told to compute a missing value,
 // and one more when the placeholder has expired.
 func TestVivifyHasOneWinner(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {

@@ -136,8 +136,9 @@ func TestDumpLikeRedis(t *testing.T) {
 			both("HSET", "hash", text, texts[len(texts)-1-i])
 			both("ZADD", "zset", strconv.Itoa(i*i*i-1000)+".5", text)
 			both("XADD", "stream", "1-"+strconv.Itoa(i+1), "field", text)
-			for _, most := range []int{1<<15 - 1, 1<<31 - 1, 1<<63 - 1} {
-				both("SADD", "ints"+strconv.Itoa(most), strconv.Itoa(i*most/len(texts)), strconv.Itoa(-i))
+			for _, most := range []int64{1<<15 - 1, 1<<31 - 1, 1<<63 - 1} {
+				member := strconv.FormatInt(int64(i)*most/int64(len(texts)), 10)
+				both("SADD", "ints"+strconv.FormatInt(most, 10), member, strconv.Itoa(-i))
 			}
 			exchange("string" + strconv.Itoa(i))
 		}

@@ -537,7 +537,7 @@ func TestWaitingRequestsHoldLittle(t *testing.T) {
 		b := make([]byte, 0, 1<<15)
 		putBuffer(&b)
 	}
-	i := start(t, "tcp inline", Limits{RequestTimeout: time.Hour, MaxUntaken: 4 * many * maxConnBuffer})
+	i := start(t, "tcp inline", Limits{RequestTimeout: time.Hour, MaxUntaken: 1<<31 - 1})
 	p := i.dial(t)
 	var burst []byte
 	for k := range many {

@@ -229,8 +229,10 @@ func TestDiskFullChild(t *testing.T) {
 	held, _ := m.Flushed()
 	fi, err := os.Stat(path)
 	testutil.OK(t, err)
-	limit := uint64(fi.Size())
-	testutil.OK(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: limit, Max: limit}))
+	var limit syscall.Rlimit
+	setRlimitField(&limit.Cur, fi.Size())
+	limit.Max = limit.Cur
+	testutil.OK(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
 	for i := 0; ; i++ {
 		index, _ := m.Applied()
 		e := encode(at(1), addOp(fmt.Sprint(i), 1000, string(make([]byte, 30000))))
@@ -260,3 +262,6 @@ func TestDiskFullChild(t *testing.T) {
 	}
 	t.Log("stopped cleanly")
 }
+
+// setRlimitField sets a field of a [syscall.Rlimit], which is signed on FreeBSD and unsigned elsewhere.
+func setRlimitField[T int64 | uint64](field *T, n int64) { *field = T(n) }

@@ -29,7 +29,7 @@ func TestOldFileStaysWhenNameIsUncertain(t *testing.T) {
 	var limit syscall.Rlimit
 	testutil.OK(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit))
 	few := limit
-	few.Cur = uint64(next[2])
+	setRlimitField(&few.Cur, int64(next[2]))
 	testutil.OK(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &few))
 	_, _, err := m.Compact(t.Context())
 	testutil.OK(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit))

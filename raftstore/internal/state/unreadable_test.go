@@ -18,6 +18,7 @@ import (
 // that operations on the whole file report its offset. The test truncates the file, which looks like a read error
 // through mmap.
 func TestUnreadableBlock(t *testing.T) {
+	testutil.NeedsLinux(t, "the file offset of a faulting address")
 	failed := make(chan error, 1)
 	opts := manualFlush
 	opts.Failed = func(err error) { failed <- err }

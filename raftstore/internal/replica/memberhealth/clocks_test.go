@@ -13,7 +13,7 @@ import (
 // TestMedianClock checks that Median returns the median of the voters' clocks, but only if a majority of the voters has
 // reported recently.
 func TestMedianClock(t *testing.T) {
-	const unknown, noon = 1 << 40, 1_700_000_000_000
+	const unknown, noon = 1 << 30, 1_700_000_000_000
 	for _, c := range []struct {
 		voters []int // each voter's clock, in seconds after noon
 		// want is the expected median, in seconds after noon, or the constant unknown if there is no median.
@@ -44,11 +44,12 @@ func TestMedianClock(t *testing.T) {
 			id := serverid.ID(fmt.Sprint("n", i+1))
 			servers = append(servers, raftnode.Member{ID: id, Voter: true})
 			if s != unknown {
-				v.Record(id, logtime.Moment{MS: uint64(noon + s*1000 - 2000), At: now.Add(-2 * time.Second)}, State{})
+				ms := noon + int64(s)*1000 - 2000
+				v.Record(id, logtime.Moment{MS: uint64(ms), At: now.Add(-2 * time.Second)}, State{})
 			}
 		}
 		got, offsets, ok := v.Median(servers, now)
-		if ok != (c.want != unknown) || ok && got != uint64(noon+c.want*1000) {
+		if ok != (c.want != unknown) || ok && got != uint64(noon+int64(c.want)*1000) {
 			t.Errorf("voters %v agree on noon %+d, %v; want %+d", c.voters, int64(got)-noon, ok, c.want*1000)
 		}
 		for _, o := range offsets {
