@@ -27,7 +27,7 @@ func (s *sim) throttled() *rule {
 }
 
 // distant returns the rule of a long link, whose round trip is still short enough for heartbeats.
-func (s *sim) distant() *rule { return &rule{kinds: msgAll, delay: s.slowdown * simHeartbeat / 5} }
+func (s *sim) distant() *rule { return &rule{kinds: msgAll, delay: s.slowdown * simHeartbeat / 4} }
 
 // linkScenarios holds the faults that last until the cluster has dealt with them. Each runs without other faults, so
 // that it can check who leads.
@@ -74,11 +74,12 @@ func (s *sim) writeLarge() bool {
 }
 
 // expectYield applies r to the leader's links, and checks that another node takes over and commits.
+// It allows for a failed transfer, whose pause of five seconds the simulation does not shorten.
 func (s *sim) expectYield(leader *simNode, r *rule) {
 	s.setRule([]*simNode{leader}, r)
 	// A long outage would leave more calls with an unknown outcome than the linearizability checker can handle.
-	defer time.AfterFunc(s.slowdown*10*simHeartbeat, func() { s.pauseClients(s.recoveryTimeout / 2) }).Stop()
-	if !s.waitUntil(s.recoveryTimeout/2, "another node commits", func() bool {
+	defer time.AfterFunc(s.slowdown*10*simHeartbeat, func() { s.pauseClients(2 * s.recoveryTimeout) }).Stop()
+	if !s.waitUntil(2*s.recoveryTimeout, "another node commits", func() bool {
 		replaced := s.leader() != leader
 		return s.writeLarge() && replaced
 	}) {
