@@ -73,7 +73,7 @@ UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 .PHONY: help build demo cluster test lint check run demo-secure install uninstall dist caddy clean record \
 	race stress sim sim-mutants soak upgrade interop docs-check limits attack fuzz cross dist-check \
 	bench bench-peers bench-steady bench-queues bench-short bench-scale bench-collections bench-messages bench-failover \
-	bench-programs test-programs test-skipped kube-check manifest help-all powercut endurance
+	bench-farm bench-hits bench-programs test-programs test-skipped kube-check manifest help-all powercut endurance
 
 # The text after "##" describes a target, and a line that starts with "##@" is a heading in "make help-all".
 EVERYDAY := build demo cluster test lint check run install clean
@@ -275,6 +275,12 @@ bench-collections: bench-programs ## compare collections of SIZES (100,10000,100
 
 bench-messages: bench-programs ## compare pub/sub and blocking commands with Redis and OTHER in ROUNDS (5) rounds
 	@$(SUBCOMMAND) -rounds $(ROUNDS) $(PEERFLAGS)
+
+bench-hits: bench-programs ## compare hit ratios and lost logins with Valkey, memcached and OTHER, for ROUNDS (5) seeds
+	@$(SUBCOMMAND) -rounds $(ROUNDS) $(PEERFLAGS)
+
+bench-farm: bench-programs ## compare shared keys through 1, 4 and 16 proxies, 2 ms from the nodes, with Valkey and OTHER
+	@$(SUBCOMMAND) -rounds $(ROUNDS) -duration $(DURATION) $(PEERFLAGS)
 
 bench-failover: bench-programs ## kill the leader FAILOVERS (100) times; OTHER=path compares another dc_server
 	@$(SUBCOMMAND) -rounds $(FAILOVERS) $(if $(LOGS),-logs) $(PEERFLAGS)
