@@ -55,6 +55,10 @@ var mutants = []struct {
 	{"unordered pipelines", &mutant.UnorderedPipes, "delay", "pipeline", workload.OutOfOrder},
 	{"no reservations", &mutant.NoReservations, "transfer", workload.Starvation, workload.Starved},
 
+	{"a stalled leader stays", &mutant.StalledLeaderStays, "mtu-leader,slow-leader", "", "unfit leader"},
+	{"yields are forgotten", &mutant.ForgetYields, "busy-leaders", "", "circling leadership"},
+	{"fixed deadlines", &mutant.FixedDeadlines, "slow-follower", "", "left behind"},
+
 	{"proxies use any cluster", &mutant.AnyCluster, "emptied,stale,foreign", "", "stale read"},
 	{"claims are ignored", &mutant.IgnoreClaims, "emptied", "", "not rejoined"},
 	{"an empty cluster dissolves", &mutant.DissolveWhenEmpty, "stale", "", "dissolved"},

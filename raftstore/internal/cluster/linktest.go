@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
@@ -45,7 +46,7 @@ func (w *stallWatch) run() {
 	var nextTest time.Time
 	for range wait.Ticks(w.Context, w.Timing.Tick) {
 		term := w.Raft.Term()
-		if !w.stalled(term) || w.State.Level() < level.NamedVictims {
+		if !w.stalled(term) || w.State.Level() < level.LinkTests {
 			w.acked = nil
 			continue
 		}
@@ -94,7 +95,7 @@ func (w *stallWatch) replicatesFastEnough(limit time.Duration) bool {
 
 // stalled reports whether this node leads in term, and its commits are slow.
 func (w *stallWatch) stalled(term uint64) bool {
-	return w.Raft.Role() == raftnode.Leader && w.Raft.Term() == term &&
+	return w.Raft.Role() == raftnode.Leader && w.Raft.Term() == term && !mutant.StalledLeaderStays &&
 		w.detector.Observe(term, w.Raft.LastIndex(), w.Raft.CommitIndex(), time.Now())
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/base/rawconn"
 )
 
@@ -72,7 +73,7 @@ func (c *progressConn) mayContinue(d *renewableDeadline, err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now, delivered := time.Now(), c.written.Load()-int64(rawconn.Unacknowledged(c.Conn))
-	if c.checked.After(d.began) && delivered != c.delivered {
+	if c.checked.After(d.began) && delivered != c.delivered && !mutant.FixedDeadlines {
 		c.progressed = now
 	}
 	c.delivered, c.checked = delivered, now

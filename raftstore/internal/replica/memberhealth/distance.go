@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
@@ -71,7 +72,7 @@ func (m *Members) EndPoll(self, leader serverid.ID, members []raftnode.Member, n
 	if m.outdone++; !muchNearer(m.reports[leader].RoundTrip, m.yieldedFor) {
 		m.outdone = 0
 	}
-	if m.outdone >= nearerPolls || now.Sub(m.yieldedAt) > yieldMemory {
+	if m.outdone >= nearerPolls || now.Sub(m.yieldedAt) > yieldMemory || mutant.ForgetYields {
 		m.yieldedFor = 0
 	}
 	m.own.RoundTrip = max(measured, m.yieldedFor)
