@@ -202,6 +202,31 @@ func TestHalfBrokenSuccessor(t *testing.T) {
 	}
 }
 
+// TestTrimDuringAStall checks that a leader that has truncated its log while an entry was uncommitted keeps its
+// last applied entry, to which the next leader's entries may have to attach.
+func TestTrimDuringAStall(t *testing.T) {
+	testutil.Large(t)
+	t.Parallel()
+	opts := newSimOptions(t, "mtu-leader", "")
+	opts.script = func(s *sim) {
+		s.pauseClients(2 * s.recoveryTimeout)
+		defer s.pauseClients(0)
+		leader := s.leader()
+		n := leader.running().node.Load()
+		s.waitUntil(s.recoveryTimeout, "the level is raised", func() bool { return n.State.Level() == level.Newest })
+		s.setRule(s.nodes, smallOnly())
+		s.writeLarge()
+		applied, _ := n.State.Applied()
+		err := n.Raft.Snapshot(1)
+		if first, _ := n.Log.FirstIndex(); err != nil || first > applied || n.Raft.LastIndex() == applied {
+			s.fail("left behind", "log from %d to %d, applied %d: %v", first, n.Raft.LastIndex(), applied, err)
+		}
+	}
+	if s := runSim(t, 3, opts, new(simCount)); s.broken() != "" {
+		t.Error(s.broken())
+	}
+}
+
 // TestSimLinks runs each of the linkScenarios once.
 func TestSimLinks(t *testing.T) {
 	testutil.Large(t)

@@ -149,10 +149,14 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot. There is nothing to release.
 func (snapshot) Release() {}
 
-// Snapshot takes a snapshot and truncates the log, keeping the given number of trailing entries, but at least one.
+// Snapshot takes a snapshot and truncates the log, keeping the given number of trailing entries.
+//
+// It also keeps the last applied entry. A new leader may replace all later entries, and hashicorp/raft then looks for
+// the preceding entry only in the log. Without that entry, it would reject every request until it got a snapshot.
 func (n *Node) Snapshot(entries uint64) error {
 	c := n.raft.ReloadableConfig()
-	c.TrailingLogs = max(entries, 1)
+	applied, _ := n.opts.Machine.Applied()
+	c.TrailingLogs = max(entries, max(n.raft.LastIndex(), applied)-applied+1)
 	if err := n.raft.ReloadConfig(c); err != nil {
 		return err
 	}
