@@ -172,7 +172,7 @@ func TestSim(t *testing.T) {
 		first, count, parallel = uint64(envNumber("SIM_SEED", 0)), max(count, 1), 1
 	case long > 0:
 		first, deadline = uint64(time.Now().Unix()%1e5)*1e5, time.Now().Add(long)
-		count = envNumber("SIM_COUNT", 1<<31)
+		count = envNumber("SIM_COUNT", 1<<31-1)
 	case count == 0:
 		t.Skip("set SIM to a duration, or run make sim")
 	}

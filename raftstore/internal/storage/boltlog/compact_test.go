@@ -111,14 +111,14 @@ func TestCompactDiskFull(t *testing.T) {
 	path, m := newHalfFreeLog(t)
 	var old unix.Rlimit
 	testutil.OK(t, unix.Getrlimit(unix.RLIMIT_FSIZE, &old))
-	for _, room := range []uint64{0, 1 << 20} {
+	for _, limit := range []unix.Rlimit{{Cur: 0, Max: old.Max}, {Cur: 1 << 20, Max: old.Max}} {
 		var said strings.Builder
-		testutil.OK(t, unix.Setrlimit(unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: room, Max: old.Max}))
+		testutil.OK(t, unix.Setrlimit(unix.RLIMIT_FSIZE, &limit))
 		err := compact(path, hclog.New(&hclog.LoggerOptions{Output: &said}))
 		testutil.OK(t, errors.Join(err, unix.Setrlimit(unix.RLIMIT_FSIZE, &old)))
 		if !strings.Contains(said.String(), "cannot compact") ||
 			!strings.Contains(said.String(), unix.EFBIG.Error()) {
-			t.Errorf("file size limit %d: logged %q, want a warning with EFBIG", room, said.String())
+			t.Errorf("file size limit %d: logged %q, want a warning with EFBIG", limit.Cur, said.String())
 		}
 		checkNoCopy(t, path)
 		l, err := Open(path, Options{})
