@@ -84,6 +84,7 @@ type Chooser struct {
 	t       *Table
 	records Sizes // records counts the records that have not been chosen.
 	chosen  map[int]bool
+	filter  [filterBits / 8]byte // filter is a Bloom filter with one hash function, which saves most lookups in chosen.
 	random  rand.PCG
 	misses  [Groups]int     // misses counts the random slots that held no candidate of a group.
 	lists   map[Group][]int // lists holds the slots of the groups that are too rare to be found at random.
@@ -112,17 +113,29 @@ func (c *Chooser) Choose(recycle bool, weights *Sizes) (victim int, ok bool) {
 	coldest := int64(-1)
 	for g := first; g <= last; g++ {
 		var buffer [samples]int
-		for _, slot := range c.sample(buffer[:0], g) {
-			if coldness := c.t.coldness(slot); coldness > coldest {
-				victim, coldest = slot, coldness
+		var coldness [samples]int64
+		slots := c.sample(buffer[:0], g)
+		for i, slot := range slots { // In a loop without branches, the cache misses overlap.
+			coldness[i] = c.t.coldness(slot)
+		}
+		for i, slot := range slots {
+			if coldness[i] > coldest {
+				victim, coldest = slot, coldness[i]
 			}
 		}
 	}
 	if ok = coldest >= 0; ok {
 		c.chosen[victim] = true
+		c.filter[victim%filterBits/8] |= 1 << (victim % 8)
 		c.records.Add(Group(c.t.groups[victim]), -1)
 	}
 	return victim, ok
+}
+
+const filterBits = 4096
+
+func (c *Chooser) isChosen(slot int) bool {
+	return c.filter[slot%filterBits/8]&(1<<(slot%8)) != 0 && c.chosen[slot]
 }
 
 // slotsPerMiss is about how many slots a sequential search covers in the time that one random access takes.
@@ -138,16 +151,24 @@ func (c *Chooser) sample(dst []int, g Group) []int {
 		return dst
 	}
 	for left > samples && c.misses[g] < left+len(groups)/slotsPerMiss {
-		if slot := c.intN(len(groups)); Group(groups[slot]) != g || c.chosen[slot] {
-			c.misses[g]++
-		} else if dst = append(dst, slot); len(dst) == samples {
-			return dst
+		var slots [samples]int
+		var found [samples]byte
+		for i := range slots {
+			slots[i] = c.intN(len(groups))
+			found[i] = groups[slots[i]]
+		}
+		for i, slot := range slots {
+			if Group(found[i]) != g || c.isChosen(slot) {
+				c.misses[g]++
+			} else if dst = append(dst, slot); len(dst) == samples {
+				return dst
+			}
 		}
 	}
 	list := c.list(g)
 	for i := 0; i < len(list) && len(dst) < samples; { // a partial Fisher-Yates shuffle
 		j := i + c.intN(len(list)-i)
-		if list[i], list[j] = list[j], list[i]; c.chosen[list[i]] {
+		if list[i], list[j] = list[j], list[i]; c.isChosen(list[i]) {
 			list[i], list = list[len(list)-1], list[:len(list)-1]
 		} else {
 			dst, i = append(dst, list[i]), i+1
