@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"strconv"
+	"time"
 
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/internal/base/dblimit"
@@ -20,6 +21,7 @@ import (
 //  2. The limit is at least half of the default reserve. A smaller store is not what fills the disk.
 //  3. The limit ends when the disks are no longer tight, or with the leadership.
 //  4. A store without any limit never evicts, and gets no disk limit either.
+//  5. There is no limit while a quorum has room, because one full disk does not stop the cluster.
 
 // fragmentationDivisor determines the disk space that a store of constant size may still need: its size divided by
 // fragmentationDivisor. Eviction leaves partly filled pages in the state file.
@@ -35,9 +37,9 @@ func isTight(size, room, reserve int64) bool {
 }
 
 // updateDiskLimit sets or lifts the disk limit.
-func (w diskWatch) updateDiskLimit(tight bool) {
-	applies := tight && w.Leads() && w.State.Level() >= level.NamedVictims &&
-		(w.settings.Sessions != 0 || w.settings.MaxBytes != 0)
+func (w diskWatch) updateDiskLimit() {
+	applies := w.Leads() && w.State.Level() >= level.NamedVictims &&
+		(w.settings.Sessions != 0 || w.settings.MaxBytes != 0) && w.Health.Tight(w.ID, w.Raft.Members(), time.Now())
 	if !applies {
 		w.diskLimit.Store(0)
 	} else if _, reserve := w.Health.Space(); w.diskLimit.Load() == 0 {

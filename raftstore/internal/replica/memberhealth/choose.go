@@ -26,11 +26,7 @@ func (m *Members) CheckWritable(self serverid.ID, members []raftnode.Member, now
 			continue
 		}
 		voters++
-		rep := m.reports[member.ID]
-		if member.ID == self {
-			rep = report{State: m.own, clock: logtime.Moment{At: now}}
-		}
-		switch {
+		switch rep := m.reportOf(member.ID, self, now); {
 		case !rep.isRecent(now):
 		case rep.Low:
 			low = append(low, member.ID.Name())
@@ -47,6 +43,33 @@ func (m *Members) CheckWritable(self serverid.ID, members []raftnode.Member, now
 	}
 	m.refuses.set(refuses, now)
 	return refuses
+}
+
+// Tight reports whether the store must stop growing: a voter's disk is tight, and the reachable voters with room are no
+// quorum. self is this node's server ID.
+func (m *Members) Tight(self serverid.ID, members []raftnode.Member, now time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	anyTight := false
+	var withRoom []serverid.ID
+	for _, member := range members {
+		switch rep := m.reportOf(member.ID, self, now); {
+		case !member.Voter || !rep.isRecent(now):
+		case rep.Tight:
+			anyTight = true
+		default:
+			withRoom = append(withRoom, member.ID)
+		}
+	}
+	return anyTight && !raftnode.Majority(members, withRoom...)
+}
+
+// reportOf returns the latest report of the member id, which may be this node, self. The caller must hold m.mu.
+func (m *Members) reportOf(id, self serverid.ID, now time.Time) report {
+	if id == self {
+		return report{State: m.own, clock: logtime.Moment{At: now}}
+	}
+	return m.reports[id]
 }
 
 // LongestSilent returns the voter that has gone longest without responding, and for how long. It ignores self. If a

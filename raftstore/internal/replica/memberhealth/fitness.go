@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// A Fitness is the part of a node's report that says how well it could lead, apart from its disk's space and speed.
+// A Fitness is the part of a node's report that says how well it could lead, and whether it has room for more data.
 // Releases up to 0.5.0 do not report it.
 type Fitness struct {
 	Damaged  bool // Damaged is set if the node knows of damage in its files.
 	WrongKey bool // WrongKey is set if the node lacks the seal key that the other members use.
+	Tight    bool // Tight is set if the node's disk has no room for a larger store; see capacity.go in package replica.
 	// RoundTrip is the time in which the node gets responses from a quorum, or 0 if that is unknown.
 	RoundTrip time.Duration
 }
@@ -22,6 +23,7 @@ const FitnessSize = 5
 const (
 	flagDamaged = 1 << iota
 	flagWrongKey
+	flagTight
 )
 
 // Append appends the wire encoding of f to dst.
@@ -33,12 +35,15 @@ func (f Fitness) Append(dst []byte) []byte {
 	if f.WrongKey {
 		flags |= flagWrongKey
 	}
+	if f.Tight {
+		flags |= flagTight
+	}
 	return binary.BigEndian.AppendUint32(append(dst, flags), uint32(min(f.RoundTrip.Microseconds(), math.MaxUint32)))
 }
 
 // ParseFitness decodes the first FitnessSize bytes of b.
 func ParseFitness(b []byte) Fitness {
-	return Fitness{Damaged: b[0]&flagDamaged != 0, WrongKey: b[0]&flagWrongKey != 0,
+	return Fitness{Damaged: b[0]&flagDamaged != 0, WrongKey: b[0]&flagWrongKey != 0, Tight: b[0]&flagTight != 0,
 		RoundTrip: time.Duration(binary.BigEndian.Uint32(b[1:])) * time.Microsecond}
 }
 
@@ -56,4 +61,11 @@ func (m *Members) SetWrongKey(wrong bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.own.WrongKey = wrong
+}
+
+// SetTight records whether this node's disk has no room for a larger store.
+func (m *Members) SetTight(tight bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.own.Tight = tight
 }
