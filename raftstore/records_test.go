@@ -84,13 +84,13 @@ func testTimeLeftAtNewNode(t *testing.T) {
 	}
 }
 
-// TestExpiringRecordRefusedWhenFull checks that a store full of keys without a TTL refuses a new key that has a TTL.
-// The new key would be evicted immediately. If it were a lock, two clients could then hold it.
-func TestExpiringRecordRefusedWhenFull(t *testing.T) {
-	testutil.Bubble(t, testExpiringRecordRefusedWhenFull)
+// TestFullStoreKeepsALock checks that a store full of keys without a TTL makes room for a lock.
+// If it evicted the lock instead, two clients could hold it.
+func TestFullStoreKeepsALock(t *testing.T) {
+	testutil.Bubble(t, testFullStoreKeepsALock)
 }
 
-func testExpiringRecordRefusedWhenFull(t *testing.T) {
+func testFullStoreKeepsALock(t *testing.T) {
 	s, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1", Sessions: 2})
 	testutil.OK(t, err)
 	defer s.Close()
@@ -102,10 +102,12 @@ func testExpiringRecordRefusedWhenFull(t *testing.T) {
 	add(t, s, 1)
 	testutil.OK(t, put("a", 0))
 	testutil.OK(t, put("b", 0))
-	if err := put("lock", time.Minute); err != store.ErrFull {
-		t.Errorf("Put of the lock: got %v, want ErrFull", err)
-	}
+	testutil.OK(t, put("lock", time.Minute))
+	time.Sleep(time.Second) // On the bubble's clock, this lets the leader finish evicting.
 	if n := s.Len(); n != 2 {
 		t.Errorf("Len is %d, want 2", n)
+	}
+	if err := put("lock", time.Minute); err == nil {
+		t.Error("a second client has taken the lock")
 	}
 }

@@ -200,7 +200,7 @@ end
 local function readStore(m, tvb, at, keepsExpiry)
 	if tvb:len() < at + 16 then return nil end
 	local exact = tvb(at + 4, 1):uint() >= 0x80 -- an exact expiry time of 8 bytes precedes the value
-	local flags, timeout = tvb(at, 4):uint(), tvb(at + 4, 4):uint() % 2 ^ 31 * 2 ^ 32 + tvb(at + 8, 4):uint()
+	local flags, timeout = tvb(at, 4):uint(), tvb(at + 4, 4):uint() % 2 ^ 30 * 2 ^ 32 + tvb(at + 8, 4):uint()
 	say(m, true, keepsExpiry and "expiry kept" or timeout == 0 and "no expiry" or "timeout " .. duration(timeout))
 	say(m, flags > 0, "flags " .. flags)
 	local from, size = at + (exact and 24 or 16), tvb(at + 12, 4):uint()

@@ -147,7 +147,9 @@ func adminRoutes(t *testing.T) (routes []string) {
 		source = bytes.ReplaceAll(source, append([]byte(`"+`), constant[1]...), constant[2])
 	}
 	for _, call := range regexp.MustCompile(`\.Handle(?:Func)?\("([^"]*)"`).FindAllSubmatch(source, -1) {
-		routes = append(routes, strings.TrimSuffix(string(call[1]), "{$}"))
+		if string(call[1]) != "/" { // With this pattern, a node that waits for its seal key refuses all requests.
+			routes = append(routes, strings.TrimSuffix(string(call[1]), "{$}"))
+		}
 	}
 	if !slices.Contains(routes, "POST /v1/access") || len(routes) < 30 {
 		t.Fatalf("found only these routes: %q", routes)

@@ -368,10 +368,15 @@ func TestRedisCountsOmitOtherApplications(t *testing.T) {
 			strings.Contains(stats, "keys.count 11") || strings.Contains(stats, "dataset.bytes") {
 			t.Errorf("MEMORY STATS: %s", stats)
 		}
-		for _, field := range []string{"used_memory:", "expired_keys:", "cmdstat_xadd:calls=2"} {
-			if strings.Contains(blog.do("INFO everything"), field) {
-				t.Errorf("INFO has the field %s", field)
+		// Status pages need these fields, so they are 0 instead of missing.
+		info := blog.do("INFO everything")
+		for _, field := range []string{"used_memory:", "used_memory_rss:", "used_memory_peak:", "expired_keys:"} {
+			if strings.Contains(info, field) && !strings.Contains(info, field+"0\r") {
+				t.Errorf("INFO has a count in the field %s", field)
 			}
+		}
+		if strings.Contains(info, "cmdstat_xadd:calls=2") {
+			t.Error("INFO counts the shop's commands")
 		}
 	})
 }
