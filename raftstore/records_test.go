@@ -9,6 +9,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -99,14 +100,12 @@ func testFullStoreKeepsALock(t *testing.T) {
 		_, err := s.Put(ctxFor(t, requestTimeout), []byte(key), r, c)
 		return err
 	}
+	testutil.Eventually(t, "the level rises", func() bool { return s.Status().Level >= level.NamedVictims })
 	add(t, s, 1)
 	testutil.OK(t, put("a", 0))
 	testutil.OK(t, put("b", 0))
 	testutil.OK(t, put("lock", time.Minute))
-	time.Sleep(time.Second) // On the bubble's clock, this lets the leader finish evicting.
-	if n := s.Len(); n != 2 {
-		t.Errorf("Len is %d, want 2", n)
-	}
+	testutil.Eventually(t, "the store is within its limit", func() bool { return s.Len() == 2 })
 	if err := put("lock", time.Minute); err == nil {
 		t.Error("a second client has taken the lock")
 	}

@@ -198,9 +198,9 @@ func TestLateCommitIsCorrected(t *testing.T) {
 		late("EVAL redis.call('INCR','rate');redis.call('EXPIRE','rate',1);return(redis.call('LPOP','jobs')) 0", "job")
 
 		c.do("EXPIRE lt 900 LT", ":1") // The proxy reads the cluster's clock.
-		want := time.Now().Add(500 * time.Second).Unix()
+		want := time.Now().Add(500 * time.Second).UnixMilli()
 		late("EXPIRE lt 500 LT", ":1")
-		c.do("EXPIRETIME lt", fmt.Sprint(":", want))
+		c.do("PEXPIRETIME lt", fmt.Sprint(":", want))
 
 		for _, deliver := range []struct{ line, reply string }{
 			{"XREADGROUP GROUP g first BLOCK 0 STREAMS x >", "x 1-1 f v"},
