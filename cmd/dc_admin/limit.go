@@ -84,7 +84,7 @@ func limit(ctx context.Context, c *call) error {
 	return err
 }
 
-// confirmEviction asks the user if req would evict keys. If nobody can be asked, it prints a warning instead.
+// confirmEviction asks the user if req would evict keys. Without a terminal, it prints a warning instead.
 func (c *call) confirmEviction(ctx context.Context, req *admin.LimitRequest) error {
 	status, err := c.node.Status(ctx)
 	if err != nil {

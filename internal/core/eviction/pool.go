@@ -8,7 +8,7 @@ package eviction
 //  2. Evictable records may always use a tenth of the limit, even if the total then exceeds the limit. So spared
 //     records never lock out logins.
 //  3. Spared records grow into free space, and at the expense of a database that is at least as large. Otherwise their
-//     growth is refused. Two margins above the limit let consumers work off a queue, and let others go on meanwhile.
+//     growth is refused. Two margins above the limit let consumers work off a queue, and let others keep writing.
 //  4. Spared records are evicted in one case, which keeps a cache of hashes working. If a database has the pool to
 //     itself, has no Queues, and exceeds the limit with its Objects alone, new Objects replace idle ones (recycling).
 //  5. A write is refused if rule 1 would evict the very records that it stores.
@@ -92,7 +92,7 @@ func (p *Pool) Allows(db int, g Group) bool {
 }
 
 // Victim returns the index of the database that must lose a record, and whether that record must be one of its Objects.
-// ok is false if nothing is to be evicted.
+// ok is false if nothing must be evicted.
 func (p *Pool) Victim() (db int, recycle, ok bool) {
 	if db, _ = p.largest(); p.Allows(db, timed) {
 		return db, false, true

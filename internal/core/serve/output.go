@@ -270,7 +270,7 @@ func (c outputSource) Wrote(n int, err error) {
 		c.countSlowReceiver()
 	}
 	if c.s.cfg.Ordered && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)) {
-		c.gone.Store(true) // Drop the responses, but go on to execute what the client has sent before it closed.
+		c.gone.Store(true) // Drop the responses, but still execute what the client has sent before it closed.
 	} else if err != nil {
 		c.fail(err)
 	}

@@ -210,7 +210,7 @@ func (o outage) run(t *testing.T, runs []*appRun, length time.Duration) {
 		end()
 	}
 	if !o.restart {
-		load(runs, 4*loadInterval) // The senders go on while the backlog drains.
+		load(runs, 4*loadInterval) // The senders continue while the backlog drains.
 	}
 	gap := length > feed.MaxAge/2 // Nodes do not keep the last messages from before a long outage.
 	forEachRun(runs, func(r *appRun) { r.check(t, o.name, o.restart, gap) })

@@ -106,7 +106,7 @@ func TestQueueIsNeverEvicted(t *testing.T) {
 			m.Databases(m.h, m.h.Stamp+refusingMillis)[0].Refusing != "" {
 			m.t.Errorf("got %+v, want refusals that are reported for a while", d)
 		}
-		// Locks, caches, consumers and the first hash of another database go on.
+		// Locks, caches, consumers and the first hash of another database are accepted.
 		m.change(wire.OK, storeIn(0, "lock", 100, time.Minute))
 		m.fill(1, 200, 100, time.Hour)
 		shorter := collection(0, "queue", wire.TypeList)

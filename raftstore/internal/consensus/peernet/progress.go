@@ -15,7 +15,7 @@ import (
 // progressChecks is how many times per timeout a blocked progressConn checks for progress.
 const progressChecks = 8
 
-// A progressConn is an outgoing connection whose deadlines start anew whenever the peer has received more bytes.
+// A progressConn is an outgoing connection whose deadlines restart whenever the peer has received more bytes.
 //
 // hashicorp/raft gives each request a fixed time. On a slow link, it would time out and resend the same large request
 // forever. The read deadline is renewed too, because a request may still be in the kernel's send buffer when the wait
