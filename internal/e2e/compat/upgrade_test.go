@@ -321,6 +321,7 @@ func checkDowngradeRefused(t *testing.T, bin string, f *upgradeCluster) {
 	b, err := os.ReadFile(path)
 	testutil.OK(t, err)
 	b = regexp.MustCompile(`"format": \d+`).ReplaceAll(b, []byte(`"format": 2`))
+	b = regexp.MustCompile(`,\s*"checksum": "\w+"`).ReplaceAll(b, nil)
 	testutil.OK(t, os.WriteFile(path, b, 0o600))
 	try("state file", serve...)
 	try("recover by the state file", "dc_admin", "recover", "-data", n1.Dir)
