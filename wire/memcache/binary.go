@@ -188,7 +188,7 @@ func (s *session) readExtras(b []byte) {
 	}
 	rest := len(b) - 4
 	expiry := binary.BigEndian.Uint32(b[rest:])
-	o.timeout = timeout(int64(expiry), s.conn.Arrival())
+	o.timeout = lifetimeOf(int64(expiry), s.conn.Arrival())
 	switch o.command {
 	case Increment, Decrement:
 		o.delta, o.initial = binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])

@@ -255,9 +255,9 @@ func (o *op) storageMode(mode byte) (refusal staticReply) {
 	return ""
 }
 
-func parseTTL(expiry []byte) (time.Duration, bool) {
+func parseTTL(expiry []byte) (lifetime, bool) {
 	e, ok := parseInt(expiry)
-	return timeout(e, time.Now()), ok
+	return lifetimeOf(e, time.Now()), ok
 }
 
 // decodeKey decodes a base64-encoded key, and reports whether it is valid.

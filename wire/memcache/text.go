@@ -256,7 +256,7 @@ func (s *session) expiry(word []byte) bool {
 		s.reply(badExpiry)
 		return false
 	}
-	s.current.timeout = timeout(expiry, s.conn.Arrival())
+	s.current.timeout = lifetimeOf(expiry, s.conn.Arrival())
 	return true
 }
 
@@ -285,7 +285,7 @@ func (s *session) store(c Command, t [][]byte, b []byte) int {
 		return 0
 	}
 	o.key = t[1]
-	o.flags, o.timeout = uint32(flags), timeout(expiry, s.conn.Arrival())
+	o.flags, o.timeout = uint32(flags), lifetimeOf(expiry, s.conn.Arrival())
 	return s.value(int(size), b)
 }
 
@@ -371,7 +371,7 @@ func (s *session) flushAll(args [][]byte) {
 		if !s.expiry(args[0]) {
 			return
 		}
-		if s.current.timeout > 0 {
+		if s.current.timeout.ttl > 0 {
 			s.reply(noDelay)
 			return
 		}
