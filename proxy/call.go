@@ -7,6 +7,7 @@ import (
 	"github.com/distcache/distcache/internal/base/ilist"
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/core/clientsession"
+	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
@@ -161,7 +162,7 @@ func (c *call) reply(payload []byte, err error) {
 // handleResponse decodes the response received on l, and either completes the call or retries it.
 func (c *call) handleResponse(l *link, payload []byte) {
 	payload, recorded := c.cutMark(l, payload)
-	result, err := client.Decode(c.op, payload)
+	result, err := c.decode(payload)
 	switch {
 	case err != nil:
 		l.conn.Abort(err)
@@ -181,6 +182,8 @@ func (c *call) handleResponse(l *link, payload []byte) {
 	case c.outcomeUnknown && !recorded && !mutant.ForgetUnknown:
 		l.good.Add(1)
 		c.refuse()
+	case c.op == forward.OpExecute && result.Err == forward.ErrUnavailable: // This is no sign of a healthy server.
+		c.finish(result)
 	case result.Err == wire.Full:
 		l.good.Add(1)
 		c.fail(store.ErrFull)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/core/clientsession"
+	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -118,6 +119,9 @@ func (c *call) request() (op wire.Op, payload []byte) {
 		return c.op, c.message[wire.OnceOverhead:]
 	}
 	id := wire.Identity{Client: c.session.ID, Number: c.number, Lowest: c.session.Lowest()}
+	if c.op == forward.OpExecute && c.outcomeUnknown {
+		return wire.OpOnce, wire.AppendOnce(nil, id, forward.OpSettle)
+	}
 	wire.AppendOnce(c.message[:0], id, c.op)
 	return wire.OpOnce, c.message
 }

@@ -129,22 +129,26 @@ func (s *Store) Register(ctx context.Context) (client uint64, err error) {
 
 // applyClientIdentities copies client-supplied request IDs from ctx into ops, and reports whether ctx had an ID for
 // every operation.
-//
-// Request numbers are doubled: the client's request n becomes 2n in the Raft log. This leaves 2n+1 free for one retry
-// with re-encrypted data, which must not be mistaken for a duplicate.
-func applyClientIdentities(ctx context.Context, ops []entry.Op) (bool, error) {
+func applyClientIdentities(ctx context.Context, ops []entry.Op) (has bool, err error) {
 	ids := store.Identities(ctx)
 	if len(ids) < len(ops) {
 		return false, nil
 	}
-	for i := range ops {
-		id := ids[i]
-		if id.Number >= 1<<62 || id.Lowest > id.Number || 2*(id.Number-id.Lowest)+1 >= state.MaxWindow {
-			return true, wire.UnknownClient
-		}
-		ops[i].Identity = entry.Identity{Origin: id.Client, Counter: 2 * id.Number, Low: 2 * id.Lowest}
+	for i := 0; i < len(ops) && err == nil; i++ {
+		ops[i].Identity, err = logIdentity(ids[i])
 	}
-	return true, nil
+	return true, err
+}
+
+// logIdentity converts a client-supplied request ID to its form in the Raft log.
+//
+// Request numbers are doubled: the client's request n becomes 2n in the Raft log. This leaves 2n+1 free for one retry
+// with re-encrypted data, which must not be mistaken for a duplicate.
+func logIdentity(id wire.Identity) (entry.Identity, error) {
+	if id.Number >= 1<<62 || id.Lowest > id.Number || 2*(id.Number-id.Lowest)+1 >= state.MaxWindow {
+		return entry.Identity{}, wire.UnknownClient
+	}
+	return entry.Identity{Origin: id.Client, Counter: 2 * id.Number, Low: 2 * id.Lowest}, nil
 }
 
 // useResealCounter gives op a new request number, so that a retry with re-encrypted data is not mistaken for a

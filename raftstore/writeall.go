@@ -9,6 +9,7 @@ import (
 	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/clientsession"
+	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/replica"
@@ -44,6 +45,8 @@ func errorOf(s wire.Status) error {
 	switch s {
 	case state.NotKept:
 		return store.ErrFull
+	case state.ReplyRefused:
+		return forward.ErrReplyRefused
 	case state.SharedTree:
 		return wire.OtherVersion
 	case state.SealAgain:

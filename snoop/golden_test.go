@@ -117,7 +117,7 @@ func TestNoSecrets(t *testing.T) {
 	secrets := []string{"68656c", "hello", "b5b5", "\xb5\xb5", "30313233343536", "0123456", "636f756e746572",
 		"112233"}
 	for _, format := range []string{Text, JSON} {
-		for _, rec := range []string{"conversation.rec", "malformed.rec", "state.rec", "watch.rec"} {
+		for _, rec := range []string{"conversation.rec", "malformed.rec", "state.rec", "watch.rec", "proxy.rec"} {
 			got := replay(t, rec, Config{Format: format, Stats: true})
 			for _, secret := range secrets {
 				if strings.Contains(got, secret) {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 )
@@ -149,7 +150,8 @@ func (l *messageLine) readRequest(m *message) (id []byte, err error) {
 	case wire.OpErase:
 		id, l.cond, err = wire.ParseErase(m.payload)
 	case wire.OpClear:
-	case wire.OpRead, wire.OpChange, wire.OpScan, wire.OpCount, wire.OpRegister, wire.OpOnce, wire.OpWatch:
+	case wire.OpRead, wire.OpChange, wire.OpScan, wire.OpCount, wire.OpRegister, wire.OpOnce, wire.OpWatch,
+		forward.OpExecute, forward.OpSettle:
 		return l.readExtendedRequest(m), nil
 	default:
 		l.id = newSessionID(m.payload, m.size)

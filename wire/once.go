@@ -19,6 +19,13 @@ const (
 	OpOnce     = Op(ClassState)<<8 + 9
 )
 
+// With these writes, which exist only inside a ONCE, a proxy has the leader execute Redis commands. Their payloads are
+// internal to this module.
+const (
+	opExecute = OpWatch + 1
+	opSettle  = OpWatch + 2
+)
+
 // An Identity is the request ID of a write. The server uses it to detect retries. The zero Identity means that the
 // write has no request ID.
 type Identity struct {

@@ -17,7 +17,7 @@ local classes = { [0] = "sessions", [1] = "records", [0x70] = "between nodes" }
 local operations = {
 	[0] = { [0] = "ADD", "GET", "REMOVE", "HAVE" },
 	[1] = { [0] = "LOAD", "STORE", "ERASE", "CLEAR", "READ", "CHANGE", "SCAN", "COUNT", "REGISTER", "ONCE",
-		"WATCH" },
+		"WATCH", "EXECUTE", "SETTLE" },
 	[0x70] = { [0] = "WRITE", "READ", "TERM", "INDEX", "HELLO", "JOIN", "MOVE", "DROP", "TRANSFER", "MEMBER", "FOUND",
 		"CLOCK", "GRANTED" },
 }
@@ -27,7 +27,7 @@ local statuses = {
 	[107] = "OTHER_TYPE", [108] = "FULL", [109] = "UNKNOWN_CLIENT", [110] = "MISSED", [111] = "DENIED",
 }
 local once = 9 -- ONCE wraps a retryable write, which is shown instead
-local writes = { [0] = { [0] = true, [2] = true }, [1] = { true, true, true, [5] = true } }
+local writes = { [0] = { [0] = true, [2] = true }, [1] = { true, true, true, [5] = true, [11] = true, [12] = true } }
 local change, watch = 5, 10
 local actions = { [0] = "check", "store", "erase", "empty", "publish", "touch" }
 local kinds = { "stored", "deleted", "moved", "expired", "evicted", "emptied", "published", "session-added",
@@ -270,7 +270,7 @@ local function readRecordRequest(m, tvb)
 	elseif m.operation == watch then
 		readWatchRequest(m, tvb)
 	elseif m.operation > 3 then
-		m.id = m.operation == 7 and "-" or "?" -- the remaining operations show only their name and size
+		m.id = (m.operation == 7 or m.operation > watch) and "-" or "?" -- the remaining operations show only their name and size
 	elseif m.operation == 0 then -- LOAD
 		if size < 1 or tvb(0, 1):uint() > 1 then return false end
 		m.id = id(tvb, 1, size - 1)

@@ -152,6 +152,7 @@ func (w *blockedCall) Do(ctx context.Context) {
 			w.Out = w.AppendNullArray(w.Out)
 		}
 	}
+	w.client.popped.Store(w.err == nil && w.Outcome == wire.OK)
 	w.Prepaid = w.lease.Detach(command.ReplyCopies * len(w.Out))
 	keyspace.Finish(&w.Call, &w.call)
 	w.Free()
@@ -264,7 +265,7 @@ func (w *blockedCall) serveQueue(ctx context.Context) bool {
 		clear(w.company[1:])
 		w.company = w.company[:1]
 	}()
-	results = w.s.engine.DoChain(ctx, first, func(tx *keyspace.Tx, i int) *keyspace.Txn {
+	results = w.s.engine.DoChain(ctx, first, w.claimForLeader(), func(tx *keyspace.Tx, i int) *keyspace.Txn {
 		source, took := w.company[i].waiter.Source()
 		if !took || w.company[i].Outcome != wire.OK {
 			return nil
@@ -272,16 +273,21 @@ func (w *blockedCall) serveQueue(ctx context.Context) bool {
 		if rest, _ := tx.Look(source); rest == nil {
 			return nil
 		}
-		if i+1 == len(w.company) {
-			next := w.company[i].waiter.ClaimNext()
-			if next == nil {
-				return nil
-			}
-			w.company = append(w.company, next.Tag.(*blockedCall))
+		if i+1 == len(w.company) && !w.claimNext() {
+			return nil
 		}
 		return w.company[i+1].Txn()
 	})
 	return len(results) > 0
+}
+
+// claimNext adds the command that waits behind the last one of w.company to that list, and reports whether it did.
+func (w *blockedCall) claimNext() bool {
+	next := w.company[len(w.company)-1].waiter.ClaimNext()
+	if next != nil {
+		w.company = append(w.company, next.Tag.(*blockedCall))
+	}
+	return next != nil
 }
 
 // MayTake implements [command.WaitQueue].

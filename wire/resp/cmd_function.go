@@ -55,7 +55,7 @@ func (c *call) functions() (*functions, error) {
 	if r == nil {
 		return newFunctions(0, nil), nil
 	}
-	cache := &c.s.scripts.functions.last
+	cache := &c.lua().functions.last
 	last := cache.Load()
 	if last == nil {
 		last = newFunctions(0, nil)
@@ -103,7 +103,7 @@ func (c *call) compileLibrary(l *script.Library) error {
 	if c.Reserve(2*compileCost(len(l.Text))) != nil {
 		return script.ErrMemory
 	}
-	return c.s.scripts.Compile(c.Tx.Context(), l, func(n int) error {
+	return c.lua().Compile(c.Tx.Context(), l, func(n int) error {
 		if c.Reserve(n) != nil {
 			return script.ErrMemory
 		}
@@ -143,7 +143,7 @@ func (c *call) fcall() error {
 	}
 	return c.runScript(f.Name, f.Flags, keys, func(sc *script.Call) ([]byte, error) {
 		sc.Function = f.Name
-		return c.s.scripts.CallFunction(c.Tx.Context(), f, sc, c.Out)
+		return c.lua().CallFunction(c.Tx.Context(), f, sc, c.Out)
 	})
 }
 

@@ -3,6 +3,7 @@ package resp
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire/resp/internal/command"
@@ -75,11 +76,32 @@ func (s *scripts) find(sum []byte) *script.Script {
 	return s.release[strings.ToLower(string(sum))]
 }
 
+// lua returns the Lua state in which c runs scripts.
+func (c *call) lua() *scripts {
+	if c.forwarded != nil {
+		return c.forwarded.scripts
+	}
+	return c.s.scripts
+}
+
+// maxScriptTime returns the limit on the run time of c's scripts. It leaves time to commit, and for the sender to
+// repeat a forwarded script.
+func (c *call) maxScriptTime() time.Duration {
+	if c.forwarded == nil {
+		return c.s.Limits().RequestTimeout * 3 / 4
+	}
+	deadline, _ := c.Tx.Context().Deadline()
+	return max(1, min(maxForwardedScriptTime, deadline.Sub(c.arrival)/8))
+}
+
 const noSuchScript = reply.Static("-NOSCRIPT No matching script. Please use EVAL.\r\n")
 
 // script returns the compiled script for an EVAL or EVALSHA command. For EVAL, it compiles and caches the source if
 // necessary.
 func (c *call) script() (*script.Script, error) {
+	if c.forwarded != nil {
+		return c.forwarded.bySum[string(c.Args[1])], nil
+	}
 	if strings.HasPrefix(c.command.Name, "evalsha") {
 		if s := c.s.scripts.find(c.Args[1]); s != nil {
 			return s, nil
@@ -125,21 +147,25 @@ func (c *call) keyCount(noNumber reply.Static) (int, error) {
 	return int(keys), nil
 }
 
+// parseEval returns the script and the number of keys of an EVAL or EVALSHA command.
+func (c *call) parseEval() (s *script.Script, keys int, err error) {
+	if strings.HasPrefix(c.command.Name, "evalsha") && len(c.Args[1]) != script.SumSize {
+		return nil, 0, noSuchScript
+	}
+	if keys, err = c.keyCount(reply.NotInteger); err == nil {
+		s, err = c.script()
+	}
+	return s, keys, err
+}
+
 // eval executes "EVAL script numkeys [key ...] [arg ...]", EVALSHA, and their read-only forms.
 func (c *call) eval() error {
-	if strings.HasPrefix(c.command.Name, "evalsha") && len(c.Args[1]) != script.SumSize {
-		return noSuchScript
-	}
-	keys, err := c.keyCount(reply.NotInteger)
-	if err != nil {
-		return err
-	}
-	s, err := c.script()
+	s, keys, err := c.parseEval()
 	if err != nil {
 		return err
 	}
 	return c.runScript(s.Sum, s.Flags, keys, func(sc *script.Call) ([]byte, error) {
-		return c.s.scripts.Run(c.Tx.Context(), s, sc, c.Out)
+		return c.lua().Run(c.Tx.Context(), s, sc, c.Out)
 	})
 }
 
@@ -180,7 +206,7 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	sc := &script.Call{
 		Keys: c.Args[3 : 3+keys], Args: c.Args[3+keys:], Command: c.Args, RESP3: c.RESP3,
 		Reserve: c.reserveForScript, Spent: c.scriptTime,
-		MaxRunTime: c.s.Limits().RequestTimeout * 3 / 4, // This leaves time to commit.
+		MaxRunTime: c.maxScriptTime(),
 		Do: func(args [][]byte, resp3 bool) (answer []byte, err error) {
 			answer, failed = c.fromScript(args, reply.Dialect{RESP3: resp3}, readOnly, rights)
 			return answer, failed
@@ -243,6 +269,8 @@ func (c *call) fromScript(args [][]byte, d reply.Dialect, readOnly bool, r *perm
 			"command arguments\r\n"
 	case !r.mayUseChannels(cmd, args):
 		refused = "-ERR The user executing the script can't publish to the channel mentioned in the command\r\n"
+	case !c.forwarded.allows(cmd):
+		return nil, errNotPortable
 	default:
 		// Prefetch the command's keys. Ignore a memory limit error here, because executing the command produces the
 		// proper error reply.

@@ -41,6 +41,7 @@ type tableRow struct {
 	// onStrings and onKeys mark the commands on strings, such as SET and SETBIT, and on whole keys, such as DEL.
 	onStrings, onKeys bool
 
+	portable    bool                 // whether the leader may execute the command for another server
 	functions   bool                 // whether the command reads the record that stores the FUNCTION libraries
 	singleRead  bool                 // whether the command only reads the key in its first argument
 	subcommands map[string]*tableRow // subcommands by lower-case name, or nil if there are none
@@ -121,7 +122,7 @@ func newCommandTable() map[string]*tableRow {
 // finish initializes the fields of c that are derived from its definition, such as its statistics counters and ACL
 // categories. category is the ACL category that c shares with related commands, such as "hash", or "" for none.
 func (c *tableRow) finish(category string) {
-	c.stats = new(commandCounter)
+	c.stats, c.portable = new(commandCounter), c.isPortable(category)
 	c.singleRead = !c.Writes && c.Keys == command.OneKey && c.MoreKeys == nil && !c.MetaOnly && !c.UndeclaredKeys
 	if c.categories = strings.Fields(c.ACL); c.subcommands != nil && c.run == nil {
 		return // A command such as CONFIG, which only groups subcommands, gets no ACL categories of its own.

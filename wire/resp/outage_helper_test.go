@@ -1,8 +1,11 @@
 package resp_test
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -30,16 +33,24 @@ type outageRig struct {
 	server  *resp.Server
 	store   store.Records
 	connect func() fronttest.Client
+
+	nodeServers []*server.Server
 	// down is true during an outage. Requests then still arrive, but their responses are held back.
-	down  atomic.Bool
-	armed atomic.Bool // whether the next commit begins an outage
+	down     atomic.Bool
+	armed    atomic.Bool  // whether the next commit begins an outage
+	requests atomic.Int64 // the number of round trips that proxies have made for records
+	delay    atomic.Int64 // how long the next commit takes to reach its node, as a time.Duration
 }
 
-// onEveryServer runs test in a bubble with a server on a proxy, on the leader and on a follower.
+// These are the places of a server whose store has no wrapper.
+const forwardingProxy, forwardingFollower = "forwarding proxy", "forwarding follower"
+
+// onEveryServer runs test in a bubble with a server on a proxy, on the leader and on a follower. Their stores have
+// wrappers, so they execute all commands themselves. A fourth server, on a plain proxy, forwards commands.
 func onEveryServer(t *testing.T, test func(*testing.T, *outageRig), configure ...func(*resp.Config)) {
-	for _, where := range []string{"proxy", "leader", "follower"} {
+	for _, where := range []string{"proxy", forwardingProxy, "leader", "follower"} {
 		testutil.RunBubble(t, where, func(t *testing.T) {
-			if where != "proxy" && testing.Short() {
+			if !strings.HasSuffix(where, "proxy") && testing.Short() {
 				t.Skip("simulating the elections is slow")
 			}
 			test(t, newOutageRig(t, where, configure...))
@@ -54,15 +65,21 @@ func likeDaemons(cfg *resp.Config) { cfg.OutageWait, cfg.QueueWait = 0, outageWa
 func newOutageRig(t *testing.T, where string, configure ...func(*resp.Config)) *outageRig {
 	r := &outageRig{t: t}
 	r.cluster = testcluster.Start(t, 3, func(cfg *raftstore.Config) {
-		if cfg.Heartbeat = time.Second; where != "proxy" { // Behind a proxy, the cluster keeps applying its writes.
-			cfg.Network = stallingNetwork{cfg.Network, &r.down}
+		// Behind a proxy, the cluster keeps applying its writes.
+		if cfg.Heartbeat = time.Second; !strings.HasSuffix(where, "proxy") {
+			cfg.Network = stallingNetwork{cfg.Network, r}
 		}
 	})
 	t.Cleanup(func() { r.down.Store(false) })
 	r.cluster.Newest()
+	r.serveNodes()
 	switch where {
 	case "proxy":
 		r.store = hookedProxy{r.startProxy(), r}
+	case forwardingProxy:
+		r.store = r.startProxy()
+	case forwardingFollower:
+		r.store = r.cluster.Followers()[0].Store
 	case "leader":
 		r.store = hookedNode{r.cluster.Leader().Store, r}
 	default:
@@ -80,17 +97,36 @@ func newOutageRig(t *testing.T, where string, configure ...func(*resp.Config)) *
 	return r
 }
 
-func (r *outageRig) startProxy() *proxy.Proxy {
-	var cfg proxy.Config
-	for _, n := range r.cluster.Running() {
-		s, err := server.New(server.Config{Store: n.Store})
+// serveNodes starts the servers that proxies need on all nodes. They keep their addresses when it is called again.
+func (r *outageRig) serveNodes() {
+	for i, n := range r.cluster.Running() {
+		serveInBubble(r.t, n.Store) // This server executes forwarded commands.
+		s, err := server.New(server.Config{Store: n.Store, AllowClear: true})
 		testutil.OK(r.t, err)
-		network := testutil.NetworkOf(r.t)
-		l, err := network.Listen("127.0.0.1:0")
+		l, err := testutil.NetworkOf(r.t).Listen(nodeAddress(i))
 		testutil.OK(r.t, err)
 		testutil.Serve(r.t, l, s)
+		r.nodeServers = append(r.nodeServers, s)
+	}
+}
+
+func nodeAddress(i int) string { return fmt.Sprint("127.0.0.1:", 9001+i) }
+
+// restartCluster stops all nodes, and starts them again.
+func (r *outageRig) restartCluster() {
+	for _, s := range r.nodeServers {
+		s.Close()
+	}
+	r.cluster.Stop()
+	r.cluster.Start()
+	r.serveNodes()
+}
+
+func (r *outageRig) startProxy() *proxy.Proxy {
+	var cfg proxy.Config
+	for i := range r.cluster.Running() {
 		cfg.Servers = append(cfg.Servers, proxy.Server{Dial: func(ctx context.Context) (net.Conn, error) {
-			return stallingNetwork{network, &r.down}.Dial(ctx, l.Addr().String())
+			return stallingNetwork{testutil.NetworkOf(r.t), r}.Dial(ctx, nodeAddress(i))
 		}})
 	}
 	p, err := proxy.New(cfg)
@@ -99,10 +135,10 @@ func (r *outageRig) startProxy() *proxy.Proxy {
 	return p
 }
 
-// A stallingNetwork is a network whose outgoing connections receive nothing while down is set.
+// A stallingNetwork is a network whose outgoing connections receive nothing during an outage.
 type stallingNetwork struct {
 	raftstore.Network
-	down *atomic.Bool
+	r *outageRig
 }
 
 func (n stallingNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
@@ -110,24 +146,44 @@ func (n stallingNetwork) Dial(ctx context.Context, address string) (net.Conn, er
 	if err != nil {
 		return nil, err
 	}
-	return &stallingConn{Conn: nc, down: n.down}, nil
+	return &stallingConn{Conn: nc, r: n.r}, nil
 }
 
 type stallingConn struct {
 	net.Conn
-	down   *atomic.Bool
+	r      *outageRig
 	closed atomic.Bool
 }
 
 func (c *stallingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	for err == nil && c.down.Load() && !c.closed.Load() {
+	for err == nil && c.r.down.Load() && !c.closed.Load() {
 		time.Sleep(100 * time.Millisecond)
 	}
 	if c.closed.Load() {
 		return 0, net.ErrClosed
 	}
 	return n, err
+}
+
+// Write counts a proxy's requests for records, and treats each ONCE request as a commit.
+func (c *stallingConn) Write(b []byte) (int, error) {
+	rules := wire.Requests.WithState()
+	for rest := b; ; {
+		var m wire.Message
+		n, err := rules.Parse(&m, bytes.Clone(rest))
+		if n == 0 || err != nil {
+			break
+		}
+		if rest = rest[n:]; m.Op == wire.OpOnce {
+			c.r.beforeCommit()
+			time.Sleep(time.Duration(c.r.delay.Swap(0)))
+		}
+		if m.Op.Class() == wire.ClassState && m.Op != wire.OpWatch {
+			c.r.requests.Add(1)
+		}
+	}
+	return c.Conn.Write(b)
 }
 
 func (c *stallingConn) Close() error {

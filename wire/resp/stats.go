@@ -135,11 +135,15 @@ type nestedResult struct {
 // noteResult records the outcome of a command that ran inside a transaction or script. The outcome is added to the
 // server's statistics when the transaction or script replies.
 func (c *call) noteResult(e nestedResult, answer []byte) {
+	e.code = codeOf(answer)
+	c.addResults(e, 1)
+}
+
+func (c *call) addResults(e nestedResult, n int) {
 	if c.results == nil {
 		c.results = make(map[nestedResult]int)
 	}
-	e.code = codeOf(answer)
-	c.results[e]++
+	c.results[e] += n
 }
 
 // count adds the finished command c to the server's statistics. If c is a transaction or script, count also adds the

@@ -36,8 +36,9 @@ type trackedCall struct {
 	clock *changeClock
 	start uint64 // the logical time before the command read anything
 	// tracker is the tracker of the command's connection. It is nil if that connection does not track.
-	tracker *tracker
-	caches  bool // whether the client may cache what the command reads
+	tracker          *tracker
+	ignoresOwnWrites bool // whether the connection has the option NOLOOP
+	caches           bool // whether the client may cache what the command reads
 	// scriptKeys holds the declared keys of the running script until it first reads. Redis then tracks all of them.
 	scriptKeys [][]byte
 
@@ -59,6 +60,7 @@ func (cc *clientConn) track(clock *changeClock, c *tableRow, args [][]byte) *tra
 	}
 	t := &trackedCall{clock: clock, tracker: tr}
 	if tr != nil {
+		t.ignoresOwnWrites = tr.noLoop
 		t.caches = !tr.optIn && !tr.optOut || tr.optIn == cc.caching
 	}
 	if t.caches && cc.readsLaggingKey(clock, c, args) {

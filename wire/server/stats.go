@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 )
@@ -35,11 +36,11 @@ type Stats struct {
 	extended [extendedOps][10]uint64
 }
 
-const extendedOps = wire.StateOpsWatch - wire.StateOps + 1
+const extendedOps = int(forward.OpSettle-wire.OpRead) + 2
 
 // extendedIndex returns the row of the array Stats.extended that counts the responses to the operation op.
 func extendedIndex(op wire.Op) int {
-	if op < wire.OpRead || op >= wire.ClassState.Op(wire.StateOpsWatch) {
+	if op < wire.OpRead || op > forward.OpSettle {
 		return extendedOps - 1
 	}
 	return int(op - wire.OpRead)

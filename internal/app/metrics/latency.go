@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -27,7 +28,7 @@ type Latency struct {
 }
 
 // endOfOps is one more than the highest operation code that clients send.
-const endOfOps = wire.OpLoad + wire.StateOpsNow
+const endOfOps = forward.OpSettle + 1
 
 // NewLatency returns a Latency whose metrics are registered with reg.
 func NewLatency(reg prometheus.Registerer) *Latency {

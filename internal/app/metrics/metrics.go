@@ -77,7 +77,7 @@ func AddServer(reg prometheus.Registerer, stats func() server.Stats) {
 		statuses := append(slices.Clone(server.Statuses()), wire.Full)
 		for op := wire.OpRead; op < endOfOps; op++ {
 			for i, one := range statuses {
-				if n := s.Answered(op, one); n > 0 {
+				if n := s.Answered(op, one); n > 0 && op != wire.OpWatch { // A WATCH is a long poll.
 					out.Counter("requests_total", requestsHelp, float64(n),
 						"operation", operation(op), "status", status(i))
 				}

@@ -28,6 +28,7 @@ type identity struct {
 // An account is the entry of one identity in the table. Guard.accountsMu guards the fields that are not atomic.
 type account struct {
 	clients  map[*Client]struct{} // the open connections
+	relayed  *Client              // see Relayed
 	left     time.Time            // when a connection last closed
 	used     atomic.Uint32        // bit n stands for database n, followed by the constants below
 	refusals atomic.Uint64
@@ -50,18 +51,23 @@ type Usage struct {
 func (g *Guard) open(c *Client) {
 	g.accountsMu.Lock()
 	defer g.accountsMu.Unlock()
-	if c.account = g.accounts[c.identity]; c.account == nil {
-		c.account = &account{clients: make(map[*Client]struct{})}
-		g.accounts[c.identity] = c.account
-	}
+	c.account = g.accountOf(c.identity)
 	c.account.clients[c], c.opened = struct{}{}, time.Now()
-	if c.name != "" && !g.sweeping && g.ctx.Err() == nil {
+}
+
+// accountOf returns the account of id, and creates it if necessary. The caller holds accountsMu.
+func (g *Guard) accountOf(id identity) *account {
+	if g.accounts[id] == nil {
+		g.accounts[id] = &account{clients: make(map[*Client]struct{})}
+	}
+	if id.name != "" && !g.sweeping && g.ctx.Err() == nil {
 		g.sweeping = true
 		g.done.Go(func() {
 			for wait.For(g.ctx, Lease) && g.sweep() {
 			}
 		})
 	}
+	return g.accounts[id]
 }
 
 // update calls change with the table's lock held, unless c is nil.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/core/optional"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/wire"
@@ -98,6 +99,9 @@ func (s *storeClient) announce(ctx context.Context, names []store.Name, how stor
 func (s *storeClient) commit(ctx context.Context, c *commit, write *resend.Write, indivisible bool) (version uint64,
 	err error) {
 	withWrite := resend.With(ctx, write)
+	if c.replies != nil {
+		return s.commitWide(forward.WithReplies(withWrite, c.replies), c.parts)
+	}
 	if len(c.parts) == 1 {
 		if r, ok := singleRequest(&c.parts[0]); ok {
 			return s.doSingle(withWrite, r)

@@ -39,6 +39,7 @@ type batch struct {
 	// expectsWrite is true if this attempt may use tentative reads, for which the leader skips its quorum check; see
 	// tentative.go. tentative is true once the attempt has used one.
 	expectsWrite, tentative bool
+	isFirstAttempt          bool // isFirstAttempt stays false if the store is in memory.
 
 	pages batchPages
 	scout *scout // the scouting state of the running transaction, or nil if the transaction may not scout
@@ -60,8 +61,12 @@ type batch struct {
 	running []*Txn
 	// corrections holds the functions that transactions have passed to Tx.IfLate.
 	corrections []func(*Tx) error
-	sent        bool // whether the attempt has sent a commit
-	inDoubt     bool // whether the store may have applied all or a part of a commit that has failed
+	renewals    []renewal // the TTLs that the commit has set; see late.go
+	// forwarded holds the forwarded requests that have written, and replyBytes is the size of their results.
+	forwarded  []*incoming
+	replyBytes int
+	sent       bool // whether the attempt has sent a commit
+	inDoubt    bool // whether the store may have applied all or a part of a commit that has failed
 
 	readBytes int // total size in bytes of the values read from the store
 	// written is the total size in bytes of the uncommitted values, including older values kept for rollback.

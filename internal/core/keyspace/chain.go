@@ -15,12 +15,17 @@ import (
 // transaction, or nil to end the chain. The chain also ends when a transaction fails or the commit is full. After a
 // conflict, the chain is built again from the start.
 //
+// If the chain is forwarded, next is not called. The leader then executes first and the transactions in behind.
+//
 // DoChain returns the result of each executed transaction, as [Engine.Do] would. The transactions after those had no
 // effect. If the result is empty, the caller must execute first by itself.
-func (e *Engine) DoChain(ctx context.Context, first *Txn, next func(tx *Tx, i int) *Txn) (results []error) {
+func (e *Engine) DoChain(ctx context.Context, first *Txn, behind []*Txn,
+	next func(tx *Tx, i int) *Txn) (results []error) {
 	var ran []*Txn
 	whole := &Txn{group: true, Names: first.Names, Reads: first.Reads, Writes: true, Brief: first.Brief,
 		Speculative: first.Speculative, Memory: first.Memory, Client: first.Client, Resend: first.Resend}
+	whole.members = append([]*Txn{first}, behind...)
+	whole.setExecuted = func(n int) { ran = whole.members[:n] }
 	whole.Abandoned = func() bool {
 		return slices.ContainsFunc(ran, func(txn *Txn) bool { return txn.err == nil && txn.isAbandoned() })
 	}

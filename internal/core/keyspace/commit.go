@@ -5,6 +5,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -19,6 +20,8 @@ type commit struct {
 	unconditional bool // unconditional is true if the commit checks no record versions.
 	wide          bool // wide is true if a part can only be sent in a wide request.
 	size          int  // an upper bound for the encoded size of parts
+
+	replies []forward.Reply // the replies to forwarded requests, which the commit stores
 
 	notifies bool   // whether the parts carry keyspace notifications
 	codes    []byte // storage for the parts' notifications
@@ -100,6 +103,11 @@ func (b *batch) commit() error {
 // commitChanges sends c, a result of batch.changes, to the store. If c writes nothing, commitChanges only validates the
 // batch's reads. It returns errConflict if a record that the batch read has changed.
 func (b *batch) commitChanges(c *commit) error {
+	// Forwarded writes need their replies stored even if they cancel each other out, as a push and a pop do. Otherwise
+	// one of them could be settled as not executed, after the other has reported its effect.
+	if len(b.forwarded) > 0 && len(c.parts) > 0 {
+		c.changes++
+	}
 	switch trees := b.changedTrees(c); {
 	case c.changes == 0 && b.needsValidation(c):
 		err := b.validate(c.entries)
@@ -133,10 +141,19 @@ func (b *batch) send(c *commit) error {
 			b.e.noteSize(e.name, e.writtenSize())
 		}
 	}
+	if len(b.forwarded) > 0 {
+		b.addReplies(c)
+	}
 	write := newWrite(b.running)
 	version, err := b.store.commit(access.WithClients(b.ctx, b.clients...), c, write, b.shared)
 	if err == nil && version != 0 {
 		c.setVersions(version)
+	}
+	if err == nil && write.Enabled() {
+		b.renewals = append(b.renewals, c.renewals(version)...)
+	}
+	for _, in := range b.forwarded {
+		in.response.Version = version
 	}
 	b.sent, b.inDoubt = true, resend.NoResponse(err) && !write.Unsent()
 	return err

@@ -83,7 +83,16 @@ type Txn struct {
 	// Client is the client to whose rights the transaction is limited, or nil if there are no limits.
 	Client *access.Client
 
-	group   bool // whether Run executes the transactions of several commands
+	// Command, if not nil, lets the engine have the leader execute the transaction, instead of calling Run.
+	Command Forwardable
+
+	group bool // whether Run executes the transactions of several commands
+	// members lists those transactions if they are known in advance. If the leader executes the first n of them,
+	// setExecuted is called instead of Run.
+	members     []*Txn
+	setExecuted func(n int)
+	incoming    *incoming // the forwarded request that the transaction belongs to, or nil
+
 	mayLock bool // see Tx.mayLock
 	ctx     context.Context
 	err     error
@@ -101,6 +110,8 @@ type Engine struct {
 	pageCache  *pageCache
 	writeHints writeHints
 	absences   absences
+	forwarder  forwarder
+	mergers    [wire.Databases]readMerger
 
 	// contested tracks the keys that recently had write conflicts. It is indexed by key hash. Each element is the time,
 	// in Unix nanoseconds, until which other nodes are assumed to be writing that key too.
@@ -154,6 +165,9 @@ func (e *Engine) try(ctx context.Context, txn *Txn) error {
 		e.execute(func() []*Txn { return []*Txn{txn} })
 		return txn.err
 	}
+	if e.forwardAlone(txn, keyHashes[0]) {
+		return txn.err
+	}
 	if !e.combiner.Do(ctx, keyHashes, txn, e.execute, (*Txn).failAfterPanic) {
 		return ErrNotExecuted
 	}
@@ -179,14 +193,11 @@ func (e *Engine) Load(ctx context.Context, client *access.Client, n store.Name) 
 	if err := b.checkName(n); err != nil {
 		return wire.Record{}, err
 	}
-	records, err := b.fetch([]store.Name{n}, store.Values)
+	r, err := b.load(n)
 	if err == errNotWide {
 		err = ErrKeyLength
 	}
-	if err != nil {
-		return wire.Record{}, err
-	}
-	return records[0], nil
+	return r, err
 }
 
 // Versions returns the current version of each named record, or 0 for a record that does not exist.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/combiner"
 	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -29,8 +30,12 @@ const (
 // transactions, followed by any that have arrived since.
 func (e *Engine) execute(waiting func() []*Txn) int {
 	txns := waiting()
+	if n := e.forward(txns); n > 0 {
+		return n
+	}
 	b := e.newBatch(txns[0].ctx)
 	b.retry.takeTurn = txns[0].Writes && e.isContested(txns)
+	b.isFirstAttempt = !e.store.inMemory
 	var wroteNothing *atomic.Bool
 	if txns[0].Writes && !e.store.inMemory {
 		wroteNothing = e.wroteNothing(txns[0])
@@ -86,7 +91,7 @@ func (txn *Txn) isNearlyOverdue() bool {
 // err. If it returns true, the failed batch had no effect.
 func mayFitAlone(err error) bool {
 	return errors.Is(err, ErrTooLarge) || errors.Is(err, ErrNeedsUpgrade) || errors.Is(err, store.ErrFull) ||
-		errors.Is(err, wire.Denied)
+		errors.Is(err, wire.Denied) || errors.Is(err, forward.ErrReplyRefused)
 }
 
 // attempt makes one try at executing the batch: it runs txns in order until the batch is full, and commits their
@@ -97,7 +102,7 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 	defer cancel()
 	b.ctx, b.started, b.waited = ctx, time.Now(), 0
 	resends := txns[0].Resend.Enabled()
-	for n < len(txns) && b.failed == nil && (n == 0 || !b.isFull() && txns[n].Resend.Enabled() == resends) {
+	for n < len(txns) && b.failed == nil && (n == 0 || !b.isFull() && txns[n].mayShareCommit(resends)) {
 		b.last = n == len(txns)-1
 		b.run(txns[n])
 		n++
@@ -130,11 +135,16 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 	return n, err
 }
 
+// mayShareCommit reports whether txn may be part of a commit that is resent through an outage, or of one that is not.
+func (txn *Txn) mayShareCommit(resends bool) bool {
+	return txn.Resend.Enabled() == resends || resends && txn.mayBeLate()
+}
+
 // isFull reports whether the batch has reached a size or time limit, and should be committed before another transaction
 // runs.
 func (b *batch) isFull() bool {
 	return b.producedBytes > maxBatchBytes || len(b.entries)+len(b.messages) >= maxBatchRecords ||
-		b.notifications.size() > maxNotificationBytes/2 ||
+		b.notifications.size() > maxNotificationBytes/2 || b.replyBytes > forward.MaxReplyBytes ||
 		time.Since(b.started) > min(maxBatchRunTime+b.waited, maxBatchTime)
 }
 

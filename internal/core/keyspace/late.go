@@ -7,6 +7,7 @@ import (
 
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
 )
 
 // This file corrects the times in a late commit, which is a commit that was resent through an outage and confirmed only
@@ -19,7 +20,11 @@ import (
 //  3. The functions passed to Tx.IfLate correct the times that are part of a value.
 
 // MayBeLate reports whether the transaction's commit can be resent after its timeout.
-func (t *Tx) MayBeLate() bool { return t.txn.Resend.Enabled() }
+func (t *Tx) MayBeLate() bool { return t.txn.mayBeLate() }
+
+func (txn *Txn) mayBeLate() bool {
+	return txn.Resend.Enabled() || txn.incoming != nil && txn.incoming.Waits
+}
 
 // IfLate has correct run in a new transaction if this transaction's commit is confirmed only after its timeout. correct
 // must check that the change is still there: other clients may have written since, and a rollback does not cancel it.
@@ -31,51 +36,82 @@ func (t *Tx) mayLock() bool {
 		!slices.ContainsFunc(t.undo, func(was entry) bool { return !was.published && was.name != t.undo[0].name })
 }
 
+// A renewal describes a record to which a commit has given a TTL.
+type renewal struct {
+	name    store.Name
+	ttl     time.Duration
+	version uint64
+	mayLock bool // whether rule 2 applies
+	by      *Txn
+}
+
+// renewals lists the TTLs that c sets for transactions that may be late. version is as for setVersions.
+func (c *commit) renewals(version uint64) (list []renewal) {
+	for i, e := range slices.Backward(c.entries) {
+		if !c.parts[i].Do.SetsExpiry() {
+			continue
+		}
+		if e != nil && e.changedBy.mayBeLate() {
+			if r := e.current; r.Timeout > 0 && !r.ExactExpiry && (!e.inReadSet || r.Timeout != e.ttl) {
+				mayLock := e.inReadSet && e.changedBy.mayLock
+				list = append(list, renewal{e.name, r.Timeout, version, mayLock, e.changedBy})
+			}
+		}
+		version--
+	}
+	return list
+}
+
 // correctTimes corrects the times in the batch's late commit, which was first sent at the given time.
 func (b *batch) correctTimes(sent time.Time) {
-	if mutant.ArrivalTime {
-		return
-	}
 	first := b.running[0]
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(b.ctx), first.Resend.Timeout)
 	defer cancel()
 	b.releaseReservation(ctx)
-	txn := &Txn{Writes: true, Brief: true, Memory: first.Memory, Client: first.Client}
-	renewed := make(map[*entry]bool) // has a key for each record to which the commit gave an expiry
-	for _, e := range b.entries {
-		r := e.current
-		if e.changed && r != nil && r.Timeout > 0 && !r.ExactExpiry && (!e.inReadSet || r.Timeout != e.ttl) {
-			renewed[e], txn.Reads = false, append(txn.Reads, e.name)
-		}
+	// The sender of a forwarded request renews its TTLs.
+	own := slices.DeleteFunc(b.renewals, func(r renewal) bool { return r.by.incoming != nil })
+	b.e.correctTimes(first, sent, own, b.corrections)
+}
+
+// correctTimes applies renewals and corrections for a late commit, whose first transaction is first.
+func (e *Engine) correctTimes(first *Txn, sent time.Time, renewals []renewal, corrections []func(*Tx) error) {
+	if mutant.ArrivalTime {
+		return
 	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(first.ctx), first.Resend.Timeout)
+	defer cancel()
+	txn := &Txn{Writes: true, Brief: true, Memory: first.Memory, Client: first.Client}
+	for _, r := range renewals {
+		txn.Reads = append(txn.Reads, r.name)
+	}
+	renewed := make([]bool, len(renewals))
 	txn.Run = func(tx *Tx) (err error) {
-		for e := range renewed {
-			if renewed[e], err = tx.renew(e); err != nil {
+		for i, r := range renewals {
+			if renewed[i], err = tx.renew(r); err != nil {
 				return err
 			}
 		}
-		for _, correct := range b.corrections {
+		for _, correct := range corrections {
 			if err := correct(tx); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
-	err := b.e.try(ctx, txn)
-	for e, ok := range renewed {
-		if (err != nil || !ok) && e.inReadSet && e.changedBy.mayLock && e.current.Timeout <= time.Since(sent) {
-			e.changedBy.err = wire.Disconnected
+	err := e.try(ctx, txn)
+	for i, r := range renewals {
+		if (err != nil || !renewed[i]) && r.mayLock && r.ttl <= time.Since(sent) {
+			r.by.err = wire.Disconnected
 		}
 	}
 }
 
-// renew restores the full TTL of the record e, which a late commit has written. It reports whether the
-// record still has the version of that commit.
-func (t *Tx) renew(e *entry) (unchanged bool, err error) {
-	want := touchPart(e.current)
-	stored, err := t.Look(e.name)
-	if err != nil || stored == nil || stored.Version != e.current.Version {
+// renew restores the full TTL of a record that a late commit has written. It reports whether the record still has the
+// version of that commit.
+func (t *Tx) renew(r renewal) (unchanged bool, err error) {
+	stored, err := t.Look(r.name)
+	if err != nil || stored == nil || stored.Version != r.version {
 		return false, err
 	}
-	return true, t.SetExpiry(e.name, &want)
+	return true, t.SetExpiry(r.name, &wire.Record{Timeout: r.ttl})
 }

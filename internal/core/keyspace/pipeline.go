@@ -109,16 +109,10 @@ func combine[T any, O interface {
 		if j.txn.Resend == nil { // The write of a command that does not wait must never be sent late.
 			whole.Resend = nil
 		}
-		if j.txn.Writes {
-			whole.Names = append(whole.Names, j.txn.Names...)
-		} else {
-			whole.Reads = append(whole.Reads, j.txn.Names...)
-		}
-		whole.Reads = append(whole.Reads, j.txn.Reads...)
-		whole.Writes = whole.Writes || j.txn.Writes
-		whole.Publishes = whole.Publishes || j.txn.Publishes
-		whole.Brief = whole.Brief && j.txn.Brief
+		whole.addNames(j.txn)
+		whole.members = append(whole.members, j.txn)
 	}
+	whole.setExecuted = func(executed int) { *n = executed }
 	whole.Run = func(tx *Tx) error {
 		b, responses := tx.b, 0
 		// More pipelined commands may follow and read what a command writes. Clearing the field last makes Tx.Put keep
@@ -138,6 +132,22 @@ func combine[T any, O interface {
 		return b.failed
 	}
 	return whole
+}
+
+// addNames makes the group txn lock and prefetch the records of one of its members.
+func (txn *Txn) addNames(member *Txn) {
+	names := &txn.Reads
+	if member.Writes {
+		names = &txn.Names
+	}
+	*names = append(*names, member.Names...)
+	for n := range member.Watched {
+		*names = append(*names, n)
+	}
+	txn.Reads = append(txn.Reads, member.Reads...)
+	txn.Writes = txn.Writes || member.Writes
+	txn.Publishes = txn.Publishes || member.Publishes
+	txn.Brief = txn.Brief && member.Brief
 }
 
 // hasRoom reports whether the connection's output buffer has space for the responses of jobs. The parameter size is

@@ -31,7 +31,7 @@ type sharedRead interface {
 	readDone(store.Result)
 }
 
-// mutantResults holds the latest result for each engine and key. Only mutant.ReuseSharedRead uses it.
+// mutantResults holds the latest result for each engine and key. Only mutants use it.
 var mutantResults sync.Map
 
 // DoBatch implements [serve.Batched].

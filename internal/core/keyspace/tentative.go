@@ -51,7 +51,8 @@ func (b *batch) readMode(values bool) (how store.How) {
 	if values {
 		how = store.Values
 	}
-	if b.expectsWrite {
+	// After a second read, the batch must commit or validate anyway. A retry reads normally, or it could starve.
+	if b.expectsWrite || b.readCount > 1 && b.isFirstAttempt {
 		how |= store.Tentative
 	}
 	return how

@@ -80,3 +80,30 @@ func TestCommitAfterOutdatedRead(t *testing.T) {
 		}
 	}
 }
+
+// TestLongReaderReadsTentatively checks that a transaction that discovers its keys one by one costs the leader no quorum
+// check per key. Its retry must read normally.
+func TestLongReaderReadsTentatively(t *testing.T) { synctest.Test(t, testLongReaderReadsTentatively) }
+
+func testLongReaderReadsTentatively(t *testing.T) {
+	_, c := newEngine(t)
+	s := &recordingStore{countingStore: c}
+	const tentative, normal = store.Tentative, store.How(0)
+	runs := 0
+	testutil.OK(t, keyspace.New(s, 64<<20, nil).Do(t.Context(), &keyspace.Txn{Run: func(tx *keyspace.Tx) error {
+		for _, n := range names("a b c d") {
+			if _, err := tx.Look(n); err != nil {
+				return err
+			}
+		}
+		if runs++; runs == 1 {
+			put(t, c, "d", "changed")
+		}
+		return nil
+	}}))
+	// Each run ends with a read that validates the others.
+	want := []store.How{normal, normal, tentative, tentative, normal, normal, normal, normal, normal, normal}
+	if !slices.Equal(s.modes, want) {
+		t.Errorf("reads %v, want %v", s.modes, want)
+	}
+}

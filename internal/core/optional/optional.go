@@ -8,6 +8,7 @@ package optional
 import (
 	"github.com/distcache/distcache/internal/base/clusterid"
 	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/core/topology"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -28,6 +29,8 @@ type Interfaces struct {
 	Sequencer   store.Sequencer
 	// Batcher is nil if Async is set, because asynchronous requests are not batched.
 	Batcher store.Batcher
+	Sender  forward.Sender
+	Node    forward.Node
 
 	// These interfaces describe the store and its cluster.
 	Counter  store.Counter
@@ -55,6 +58,8 @@ func Of(s any) (i Interfaces) {
 		i.Batcher, _ = s.(store.Batcher)
 	}
 	i.Sequencer, _ = s.(store.Sequencer)
+	i.Sender = forward.SenderOf(s)
+	i.Node, _ = i.Sender.(forward.Node)
 	i.Counter, _ = s.(store.Counter)
 	i.Expiring, _ = s.(ExpiringCounter)
 	i.Guide, _ = s.(store.Guide)

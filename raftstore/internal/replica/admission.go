@@ -98,7 +98,7 @@ func (a *admission) Admit(op *entry.Op) bool {
 	if g.addTrees(); !g.drains() {
 		return false
 	}
-	need := writeAmplification * int64(len(op.Data)+g.touched)
+	need := writeAmplification * int64(len(op.Data)+len(op.Replies)+g.touched)
 	// Require extra free disk space for a write that grows the data or publishes, so that such writes cannot use up the
 	// space that deletions need.
 	if g.bytes > 0 || g.publishes {

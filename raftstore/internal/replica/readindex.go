@@ -69,14 +69,14 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) error {
 	return err
 }
 
-// recentCommit is the default of Timing.RecentCommit, the time for which a commit lets the leader skip the quorum check
-// of tentative reads.
+// recentCommit is the default of Timing.RecentCommit, the time for which a commit or a quorum check lets the leader
+// skip the quorum check of tentative reads.
 const recentCommit = 100 * time.Millisecond
 
 // MaySkipQuorumCheck reports whether the leader may serve a read with the flags how without confirming its leadership.
 // The read must have the flag store.Tentative, which means that its caller confirms the result itself.
 //
-// The leader must also have committed an entry recently, although consistency does not depend on that. A leader that
+// The leader must also have heard from a quorum recently, although consistency does not depend on that. A leader that
 // has lost its quorum would otherwise answer the read, and then be sent a write whose outcome would be unknown. If the
 // read fails instead, the write is never sent, and the client can safely try another node.
 func (r *Replica) MaySkipQuorumCheck(how store.How) bool {
@@ -84,6 +84,7 @@ func (r *Replica) MaySkipQuorumCheck(how store.How) bool {
 		return false
 	}
 	stamp, _ := r.State.Clock()
+	stamp = max(stamp, r.confirmedAt.Load())
 	return r.Clock.Read() < stamp+uint64(r.settings.Timing.RecentCommit.Milliseconds()) && r.Leads()
 }
 
@@ -137,6 +138,7 @@ func (r *Replica) verifyLeadership(ctx context.Context) error {
 	if !r.Leads() || r.Serving.Load() != term {
 		return batch.ErrRetry
 	}
+	r.confirmedAt.Store(r.Clock.Read())
 	return nil
 }
 

@@ -64,6 +64,8 @@ type clientSession struct {
 	versions []version
 	// pruneAt is the length of the versions slice at which old elements are dropped. It is at most maxVersions.
 	pruneAt int
+
+	replies storedReplies
 }
 
 // A version pairs a request number with the version of the record that the request stored.
@@ -134,6 +136,7 @@ func (s *clientSession) trim(low uint64) {
 	if low <= s.low {
 		return
 	}
+	s.replies.drop(s.low, min(low, s.low+uint64(len(s.window))))
 	if n := low - s.low; n < uint64(len(s.window)) {
 		s.window = s.window[n:]
 	} else {
@@ -229,14 +232,15 @@ func (cs *clientSessions) remove(id uint64) {
 //
 //	size  field
 //	2+n   the owner, if any, as in a record (value.go)
-//	8     lastSeen, with the hasVersions bit set if versions follow
+//	8     lastSeen, with the bits hasReplies and hasVersions
 //	8     low
+//	…     replies (only with hasReplies); see storedReplies.append
 //	8     number of versions n (only with hasVersions)
 //	16*n  request number and record version (only with hasVersions)
 //	…     window
 const clientSessionKeySize = 9
 
-const hasVersions = 1 << 63
+const hasVersions, hasReplies = 1 << 63, 1 << 62
 
 func clientSessionKey(id uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{'o'}, id)
@@ -245,10 +249,18 @@ func clientSessionKey(id uint64) []byte {
 func (s *clientSession) encode() []byte {
 	versions := s.liveVersions()
 	b := appendOwner(make([]byte, 0, 26+len(s.owner)+16*len(versions)+len(s.window)), s.owner)
-	if len(versions) == 0 {
-		return append(appendIntegers(b, s.lastSeen, s.low), s.window...)
+	head := s.lastSeen
+	if len(versions) > 0 {
+		head |= hasVersions
 	}
-	b = appendIntegers(b, s.lastSeen|hasVersions, s.low, uint64(len(versions)))
+	if s.replies.size > 0 {
+		b = s.replies.append(appendIntegers(b, head|hasReplies, s.low))
+	} else {
+		b = appendIntegers(b, head, s.low)
+	}
+	if len(versions) > 0 {
+		b = appendIntegers(b, uint64(len(versions)))
+	}
 	for _, v := range versions {
 		b = appendIntegers(b, v.counter, v.version)
 	}
@@ -262,6 +274,13 @@ func decodeClientSession(b []byte) (*clientSession, bool) {
 	}
 	o := &clientSession{lastSeen: binary.BigEndian.Uint64(b), low: binary.BigEndian.Uint64(b[8:]), owner: owner}
 	b = b[16:]
+	if o.lastSeen&hasReplies != 0 {
+		o.lastSeen &^= hasReplies
+		var ok bool
+		if b, ok = o.replies.parse(b); !ok {
+			return nil, false
+		}
+	}
 	if o.lastSeen&hasVersions != 0 {
 		o.lastSeen &^= hasVersions
 		if len(b) < 8 || binary.BigEndian.Uint64(b) > uint64(len(b)-8)/16 {

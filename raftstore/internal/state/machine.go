@@ -399,7 +399,7 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 		r.Version = uint64(m.clear(Sessions))
 		m.emit(wire.Emptied, Sessions, nil)
 	case entry.Change:
-		r = m.applyChange(op, h)
+		r = m.applyWithReplies(op, h)
 	default:
 		r = m.applyWrite(op, h)
 	}

@@ -208,6 +208,7 @@ func parseWrite(b []byte, clusterLevel int) (ops []entry.Op, err error) {
 			return nil, wire.Corrupt
 		}
 		if clusterLevel < level.Wide && op.Wide() || clusterLevel < level.Notifications && op.Notifies() ||
+			clusterLevel < level.Forwarding && len(op.Replies) > 0 ||
 			clusterLevel < level.Fencing && op.Rules != 0 || op.Kind == entry.Identify || op.Kind == entry.Evict {
 			return nil, wire.Corrupt
 		}

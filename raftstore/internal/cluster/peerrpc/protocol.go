@@ -29,6 +29,7 @@ import (
 //	OpClients   ignored                                  JSON, a list of access.Usage
 //	OpHint      a list of entry.Ref                      nothing
 //	OpTestLinks JSON                                     JSON, see package cluster
+//	OpExecute   see Forwarded                            a forward.Response
 //
 // The status code is a wire.Status or one of the Code constants.
 //
@@ -57,6 +58,7 @@ const (
 	OpHint    // OpHint tells a member which records the sender has read. It requires format level level.NamedVictims.
 	// OpTestLinks asks a voter to time the delivery of test data to a quorum. It requires format level level.LinkTests.
 	OpTestLinks
+	OpExecute // OpExecute has the leader execute commands. It requires format level level.Forwarding.
 
 	opCount = iota
 )

@@ -40,7 +40,7 @@ func (b *Batcher) gather(l *lane, now time.Time) (x *batch, late []*Proposal) {
 		for i := range p.ops {
 			x.buf = entry.AppendOp(x.buf, &p.ops[i])
 			if b.diskFull.Load() && p.ops[i].Stores() {
-				x.admitted += len(p.ops[i].Data)
+				x.admitted += len(p.ops[i].Data) + len(p.ops[i].Replies)
 			}
 		}
 		x.count += p.count

@@ -50,7 +50,7 @@ type lane struct {
 // sizeOf returns an upper bound on the encoded size of ops, in bytes.
 func sizeOf(ops []entry.Op) (n int) {
 	for i := range ops {
-		n += entry.Size(len(ops[i].ID), len(ops[i].Data)) + len(ops[i].Owner)
+		n += entry.Size(len(ops[i].ID), len(ops[i].Data)) + len(ops[i].Owner) + len(ops[i].Replies)
 	}
 	return n
 }

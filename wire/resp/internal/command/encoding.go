@@ -20,12 +20,20 @@ func NewEncodings() Encodings {
 		"zset-max-listpack-entries": 128, "zset-max-listpack-value": 64,
 		// The two list settings are accepted but have no effect.
 		"list-max-listpack-size": -2, "list-compress-depth": 0,
-		"stream-node-max-entries": 100,
+		"stream-node-max-entries": defaultStreamNodeEntries,
 	} {
 		e[name] = new(atomic.Int64)
 		e[name].Store(value)
 	}
 	return e
+}
+
+const defaultStreamNodeEntries = 100
+
+// HasDefaultStreamNodes reports whether stream-node-max-entries has its default value. The other settings affect only
+// OBJECT ENCODING.
+func (e Encodings) HasDefaultStreamNodes() bool {
+	return e.streamNodeEntries() == defaultStreamNodeEntries
 }
 
 // maxEmbstr is the length in bytes of the longest string that Redis stores with the "embstr" encoding.

@@ -17,10 +17,10 @@ import (
 // A Script is a compiled Lua script, as used by EVAL and EVALSHA.
 type Script struct {
 	Sum   string // hex SHA-1 digest of the source, by which clients refer to the script
+	Text  string
 	Flags Flags
 
 	program *lua.Program
-	size    int
 }
 
 // Flags is the set of flags that a script declares in its shebang line, such as "#!lua flags=no-writes".
@@ -78,7 +78,7 @@ type cache struct {
 
 func (c *cache) scripts() *simplelru.LRU[string, *Script] {
 	if c.bySum == nil {
-		c.bySum, _ = simplelru.NewLRU(maxScripts, func(_ string, s *Script) { c.size -= s.size })
+		c.bySum, _ = simplelru.NewLRU(maxScripts, func(_ string, s *Script) { c.size -= len(s.Text) })
 	}
 	return c.bySum
 }
@@ -110,8 +110,8 @@ func (r *Runner) Load(text []byte) (*Script, error) {
 	if len(text) > lua.MaxText {
 		return nil, limitError(fmt.Sprintf("a script has up to %d bytes here", lua.MaxText))
 	}
-	s := &Script{Sum: sum, size: len(text)}
-	rest, err := s.readFlags(string(text))
+	s := &Script{Sum: sum, Text: string(text)}
+	rest, err := s.readFlags(s.Text)
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (r *Runner) Load(text []byte) (*Script, error) {
 		return s, nil // a concurrent Load has already cached the script
 	}
 	c.bySum.Add(sum, s)
-	for c.size += s.size; c.size > cmp.Or(c.limit, maxCachedSourceBytes); {
+	for c.size += len(text); c.size > cmp.Or(c.limit, maxCachedSourceBytes); {
 		c.bySum.RemoveOldest()
 	}
 	return s, nil

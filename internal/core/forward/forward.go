@@ -1,0 +1,96 @@
+package forward
+
+import (
+	"context"
+	"errors"
+
+	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/wire"
+)
+
+// These operations are valid only inside a ONCE request. The payload of OpExecute is a [Request], and that of OpSettle
+// is empty. After the status OK, the response to either is a [Response].
+const (
+	OpExecute = wire.OpWatch + 1
+	OpSettle  = wire.OpWatch + 2
+)
+
+// ErrUnavailable is the status of an EXECUTE that had no effect, because no leader was able to execute it.
+const ErrUnavailable = wire.NotOK
+
+// ErrReplyRefused means that a commit had no effect, because one of its replies could not be stored. The request has
+// been canceled, its client session has expired, or there is no room for the reply.
+var ErrReplyRefused = errors.New("the cluster does not accept the reply to a forwarded request")
+
+// A Sender is the side of a store that sends requests to the leader. It is safe for concurrent use.
+type Sender interface {
+	// CanForward reports, without blocking, whether another process may be there to execute requests.
+	CanForward() bool
+	// Forward sends an encoded Request for client, which may be nil, and settles it if necessary. It returns an encoded
+	// Response. It honors the resend.Write of ctx. Any error but an unknown outcome means that nothing has changed.
+	Forward(ctx context.Context, client *access.Client, request []byte) (response []byte, err error)
+}
+
+// A Node is the side of a cluster node that also receives requests.
+type Node interface {
+	Sender
+	// Execute serves an EXECUTE. A follower passes the request on to the leader.
+	Execute(ctx context.Context, from Origin, request []byte) (response []byte, err error)
+	// Settle serves a SETTLE.
+	Settle(ctx context.Context, id wire.Identity) (response []byte, err error)
+	// SetExecutor makes the node execute requests with e, until remove is called.
+	SetExecutor(e Executor) (remove func())
+}
+
+// An Origin says whose request is being executed.
+type Origin struct {
+	ID     wire.Identity
+	Client *access.Client
+}
+
+// An Executor executes a request at the leader. now is the cluster's time, in Unix milliseconds. Any error but
+// wire.Disconnected means that nothing has changed.
+type Executor func(ctx context.Context, from Origin, now uint64, request []byte) (response []byte, err error)
+
+// adapters holds one function per type of store that has a Sender.
+var adapters []func(store any) Sender
+
+// Register declares that the stores of type S have a Sender. Call it from an init function.
+func Register[S any](senderOf func(S) Sender) {
+	adapters = append(adapters, func(store any) Sender {
+		if s, ok := store.(S); ok {
+			return senderOf(s)
+		}
+		return nil
+	})
+}
+
+// SenderOf returns the Sender of store, or nil if it has none. It goes by the store's exact type and not by a method,
+// because a wrapper that embeds the store would inherit that method, and would no longer see all reads and writes.
+func SenderOf(store any) Sender {
+	for _, adapt := range adapters {
+		if s := adapt(store); s != nil {
+			return s
+		}
+	}
+	return nil
+}
+
+// A Reply holds the encrypted results of the request with the given ID.
+type Reply struct {
+	ID   wire.Identity
+	Data []byte
+}
+
+type repliesKey struct{}
+
+// WithReplies returns a context with which a node's Commit method also stores replies (invariant 2).
+func WithReplies(ctx context.Context, replies []Reply) context.Context {
+	return context.WithValue(ctx, repliesKey{}, replies)
+}
+
+// RepliesOf returns the replies that [WithReplies] has attached to ctx.
+func RepliesOf(ctx context.Context) []Reply {
+	replies, _ := ctx.Value(repliesKey{}).([]Reply)
+	return replies
+}

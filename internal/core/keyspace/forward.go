@@ -1,0 +1,233 @@
+package keyspace
+
+import (
+	"context"
+	"crypto/rand"
+	"hash/maphash"
+	"sync/atomic"
+	"time"
+
+	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/forward"
+	"github.com/distcache/distcache/internal/core/resend"
+	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file sends a batch to the leader instead of executing it; package forward has the invariants. The batch keeps
+// its key locks meanwhile. So a sender has one request per key in flight, and a backlog travels in large requests.
+
+// A Forwardable is a command that the leader may be able to execute.
+type Forwardable interface {
+	// RunsScript reports whether the command may read records that its transaction does not name.
+	RunsScript() bool
+	// Encode encodes the command for a [Decoder], with the source of its scripts if withScripts is true. It returns nil
+	// if the command must be executed here. After the leader has declined a command, the engine stops forwarding those
+	// of the same class for a while.
+	Encode(withScripts bool) (command []byte, class string)
+	// SetResult takes the place of Txn.Run. It reports whether result is a valid encoding.
+	SetResult(result []byte) bool
+}
+
+// A class of commands that the leader has declined is not forwarded for minPause, plus pauseFactor times the run time
+// that the leader has wasted, but at most for maxPause.
+const (
+	minPause    = time.Second
+	pauseFactor = 50
+	maxPause    = 30 * time.Second
+)
+
+// A forwarder holds what an engine has learned from the leader's responses.
+type forwarder struct {
+	clock atomic.Pointer[clockReading] // nil until the cluster has been asked
+	// pauses holds the time until which commands are not forwarded. It is indexed by a hash of their class and client.
+	pauses [1024]pause
+	alone  [1024]atomic.Int32 // counts the calls of forwardAlone in progress, by key hash
+}
+
+type pause = atomic.Pointer[time.Time]
+
+// A clockReading says at what cluster time, in Unix milliseconds, a request has reached the leader. That time is 0 if
+// the cluster is too old for forwarding.
+type clockReading struct {
+	sent    time.Time
+	arrival uint64
+}
+
+// An outgoing is a request that is being forwarded.
+type outgoing struct {
+	forward.Request
+	txns     []*Txn   // the transactions of the batch that the request covers
+	commands []*Txn   // the same transactions, with each group replaced by its members
+	pauses   []*pause // the pause of each command's class
+	size     int
+}
+
+// commands returns the members of txn if it is a group, and otherwise txn itself.
+func (txn *Txn) commands() []*Txn {
+	if txn.members != nil {
+		return txn.members
+	}
+	return []*Txn{txn}
+}
+
+// needsSeveralRequests reports whether executing txn here would probably take more than one request to the store.
+func (txn *Txn) needsSeveralRequests() bool {
+	for _, c := range txn.commands() {
+		if c.Command != nil && (txn.Writes && len(c.Names)+len(c.Watched) > 0 || c.Command.RunsScript()) {
+			return true
+		}
+	}
+	return false
+}
+
+// CanForward reports whether another process may be there to execute the engine's commands.
+func (e *Engine) CanForward() bool { return e.store.Sender != nil && e.store.Sender.CanForward() }
+
+// maxAlone is how many transactions per key are forwarded at once, instead of waiting for a batch.
+const maxAlone = 4
+
+// forwardAlone forwards txn without taking its locks, unless its first key is too busy. It reports whether txn is
+// finished.
+func (e *Engine) forwardAlone(txn *Txn, keyHash uint64) bool {
+	count := &e.forwarder.alone[keyHash%uint64(len(e.forwarder.alone))]
+	defer count.Add(-1)
+	return count.Add(1) <= maxAlone && e.forward([]*Txn{txn}) == 1
+}
+
+// forward has the leader execute the first transactions of txns, and returns how many are finished. If that is none,
+// nothing has had an effect, and the caller must execute them.
+func (e *Engine) forward(txns []*Txn) int {
+	if !txns[0].needsSeveralRequests() || !e.CanForward() {
+		return 0
+	}
+	for _, withScripts := range [...]bool{false, true} {
+		o := outgoing{Request: forward.Request{Arrival: e.expectedArrival(txns[0].ctx)}}
+		for i := 0; o.Arrival != 0 && i < len(txns) && e.include(&o, txns[i], withScripts); {
+			i++
+		}
+		if len(o.txns) == 0 {
+			break
+		}
+		sent := time.Now()
+		response, known := e.exchange(&o)
+		if response.Arrival != 0 {
+			e.forwarder.clock.Store(&clockReading{sent, response.Arrival})
+		}
+		if !known {
+			return o.failInDoubt()
+		}
+		switch response.Outcome {
+		case forward.Executed, forward.Stored:
+			return e.deliver(&o, &response, sent)
+		case forward.Denied:
+			txns[0].err = wire.Denied
+			return 1
+		case forward.NeedsScripts:
+			continue
+		case forward.Late:
+			e.forwarder.clock.Store(nil)
+		case forward.Declined:
+			o.pauses[response.Cause].Store(new(time.Now().Add(min(minPause+pauseFactor*response.Spent, maxPause))))
+		}
+		break
+	}
+	return 0
+}
+
+// expectedArrival returns the cluster time at which a request would reach the leader, or 0 if none may be sent.
+func (e *Engine) expectedArrival(ctx context.Context) uint64 {
+	r := e.forwarder.clock.Load()
+	if r == nil || r.arrival == 0 && time.Since(r.sent) > minPause {
+		r = &clockReading{sent: time.Now()}
+		// The record exists from the cluster level on that also brings forwarding.
+		if records, err := e.store.Keyspace.Read(ctx, []store.Name{{Key: virtualkey.Clock}}, store.Roots); err == nil {
+			r.arrival = records[0].Version
+		}
+		e.forwarder.clock.Store(r)
+	}
+	if r.arrival == 0 {
+		return 0
+	}
+	return r.arrival + uint64(time.Since(r.sent).Milliseconds())
+}
+
+// include adds txn to o if all of its commands can be forwarded in that request, and reports whether it did.
+func (e *Engine) include(o *outgoing, txn *Txn, withScripts bool) bool {
+	const headerSize, lengthSize = 128, 4 // upper bounds for the encoding of a request
+	if txn.ctx.Err() != nil || txn.isNearlyOverdue() ||
+		len(o.txns) > 0 && (txn.Resend.Enabled() != o.Waits || !access.SameIdentity(txn.Client, o.txns[0].Client)) {
+		return false
+	}
+	next := *o
+	for _, c := range txn.commands() {
+		if c.Command == nil || c.isAbandoned() || len(next.commands) == forward.MaxCommands {
+			return false
+		}
+		encoded, class := c.Command.Encode(withScripts)
+		if next.size += lengthSize + len(encoded); encoded == nil || headerSize+next.size > forward.MaxRequestBytes {
+			return false
+		}
+		pauses := &e.forwarder.pauses
+		p := &pauses[maphash.Comparable(e.seed, [2]string{class, c.Client.Name()})%uint64(len(pauses))]
+		if until := p.Load(); until != nil && time.Now().Before(*until) || !access.SameIdentity(c.Client, txn.Client) {
+			return false
+		}
+		next.Commands, next.commands = append(next.Commands, encoded), append(next.commands, c)
+		next.pauses = append(next.pauses, p)
+	}
+	next.txns, next.Waits = append(next.txns, txn), txn.Resend.Enabled()
+	*o = next
+	return true
+}
+
+// exchange sends o to the leader, and reports whether its outcome is known.
+func (e *Engine) exchange(o *outgoing) (response forward.Response, known bool) {
+	ctx, cancel := sharedContext(o.txns)
+	defer cancel()
+	deadline, _ := ctx.Deadline()
+	o.Timeout = max(time.Until(deadline), 0)
+	rand.Read(o.Key[:])
+	write := newWrite(o.txns)
+	switch b, err := e.store.Sender.Forward(resend.With(ctx, write), o.txns[0].Client, o.Encode()); {
+	case err == nil:
+		return forward.ParseResponse(b, &o.Request)
+	case resend.NoResponse(err) && !write.Unsent():
+		return response, false
+	}
+	return forward.Response{Outcome: forward.Declined}, true
+}
+
+// failInDoubt gives an unknown outcome to the transactions of o that may write, and returns the number of transactions.
+func (o *outgoing) failInDoubt() int {
+	for _, txn := range o.txns {
+		if txn.err = wire.Disconnected; !txn.Writes {
+			txn.err = ErrNotExecuted
+		}
+		if txn.members != nil {
+			txn.setExecuted(len(txn.members))
+		}
+	}
+	return len(o.txns)
+}
+
+// deliver passes the leader's results to the commands of o, and returns the number of finished transactions.
+func (e *Engine) deliver(o *outgoing, response *forward.Response, sent time.Time) (finished int) {
+	left, renewals, ok := parseReply(response.Reply, o.commands, response.Version)
+	if !ok {
+		return o.failInDoubt()
+	}
+	for ; left > 0; finished++ {
+		txn := o.txns[finished]
+		n := min(left, len(txn.commands()))
+		if left -= n; txn.members != nil {
+			txn.err = nil
+			txn.setExecuted(n)
+		}
+	}
+	if o.Waits && time.Since(sent) > o.txns[0].Resend.Timeout {
+		e.correctTimes(o.txns[0], sent, renewals, nil)
+	}
+	return finished
+}

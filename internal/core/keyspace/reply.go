@@ -1,0 +1,52 @@
+package keyspace
+
+import (
+	"slices"
+	"time"
+
+	"github.com/distcache/distcache/internal/core/forward"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file encodes the reply to a forwarded request. It has two lists:
+//
+//	results   one per executed command, as the front end has encoded it; empty if the command's WATCH has failed
+//	renewals  see late.go: database, key, TTL, version (counted back from the commit's), lock flag, index of the command
+
+// encodeReply returns the reply with the given results of commands. It includes those renewals that belong to commands.
+// Their versions must be those of a commit with the version 0.
+func encodeReply(results [][]byte, commands []*Txn, renewals []renewal) []byte {
+	var w forward.Writer
+	w.List(results)
+	renewals = slices.DeleteFunc(slices.Clone(renewals), func(r renewal) bool { return !slices.Contains(commands, r.by) })
+	w.Int(len(renewals))
+	for _, r := range renewals {
+		w.Int(int(r.name.DB))
+		w.Text(r.name.Key)
+		w.Uint(uint64(r.ttl))
+		w.Uint(-r.version)
+		w.Bool(r.mayLock)
+		w.Int(slices.Index(commands, r.by))
+	}
+	return w
+}
+
+// parseReply passes the results in reply to the first n of commands. version is the version of their commit.
+func parseReply(reply []byte, commands []*Txn, version uint64) (n int, renewals []renewal, ok bool) {
+	r := forward.NewReader(reply)
+	results := r.List(len(commands))
+	for i, result := range results {
+		if commands[i].err = nil; len(result) == 0 {
+			commands[i].err = ErrWatched
+		} else if !commands[i].Command.SetResult(result) {
+			return 0, nil, false
+		}
+	}
+	for range r.Len(wire.MaxWideParts) {
+		renewals = append(renewals, renewal{name: store.Name{DB: uint8(r.Int(wire.Databases - 1)), Key: r.Text()},
+			ttl: time.Duration(r.Uint()), version: version - r.Uint(), mayLock: r.Bool(),
+			by: commands[r.Int(len(commands)-1)]})
+	}
+	return len(results), renewals, r.Done() && len(results) > 0
+}

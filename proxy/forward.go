@@ -1,0 +1,35 @@
+package proxy
+
+import (
+	"context"
+
+	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/forward"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/client"
+	"github.com/distcache/distcache/wire/store"
+)
+
+func init() { forward.Register(func(p *Proxy) forward.Sender { return sender{p} }) }
+
+// A sender implements [forward.Sender]. An EXECUTE request is a write like any other, except that it is resent as a
+// SETTLE request once its outcome is unknown; see call.request.
+type sender struct{ p *Proxy }
+
+func (s sender) CanForward() bool {
+	l := s.p.current.Load()
+	return l != nil && l.marks && s.p.client.Load() != nil
+}
+
+func (s sender) Forward(ctx context.Context, _ *access.Client, request []byte) ([]byte, error) {
+	message := make([]byte, wire.OnceOverhead, wire.OnceOverhead+len(request))
+	return s.p.executeExtended(ctx, forward.OpExecute, append(message, request...))
+}
+
+// decode decodes the payload of the response to c.
+func (c *call) decode(payload []byte) (store.Result, error) {
+	if c.op == forward.OpExecute {
+		return client.Decode(wire.OpRead, payload) // Both responses are a status, followed by data.
+	}
+	return client.Decode(c.op, payload)
+}

@@ -1,0 +1,58 @@
+package server
+
+import (
+	"context"
+
+	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/forward"
+	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// A forwardedRequest is an EXECUTE or SETTLE request; see package forward.
+type forwardedRequest struct {
+	serve.Call
+	reply
+	payload []byte
+	client  *access.Client
+}
+
+// beginForwarded starts executing the current request, which is an EXECUTE or a SETTLE.
+func (sess *session) beginForwarded(payload []byte) error {
+	if sess.s.store.Node == nil || sess.current.id.Client == 0 {
+		return wire.UnknownRequest
+	}
+	if len(payload) > forward.MaxRequestBytes {
+		return wire.DataRange
+	}
+	r := &forwardedRequest{reply: sess.current, client: sess.conn.Client()}
+	r.payload, r.Waits = r.Keep(payload), true
+	sess.lastKey++
+	sess.conn.Begin(r, sess.lastKey)
+	return nil
+}
+
+// Do implements [serve.Request].
+func (r *forwardedRequest) Do(ctx context.Context) {
+	response, err := r.execute(ctx)
+	// HasRoom may have the request run again, which is safe only for SETTLE.
+	if r.op == forward.OpExecute || r.HasRoom(len(response)) {
+		r.set(store.Result{Data: response, Err: err})
+		r.Finish()
+	}
+}
+
+func (r *forwardedRequest) execute(ctx context.Context) ([]byte, error) {
+	// An outdated policy does no harm here, because each read and commit is checked again. Waiting for a leader would
+	// leave the outcome unknown to the proxy.
+	switch err := r.authorizeID(r.client.Recent()); {
+	case err != nil:
+		return nil, err
+	case r.op == forward.OpSettle:
+		return r.s.store.Node.Settle(ctx, r.id)
+	case r.Crowded():
+		return nil, forward.ErrUnavailable
+	}
+	return r.s.store.Node.Execute(ctx, forward.Origin{ID: r.id, Client: r.client}, r.payload)
+}
