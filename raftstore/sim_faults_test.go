@@ -43,6 +43,7 @@ var simFaults = map[string]fault{
 	"full":     (*sim).fillSome,
 	"resend":   (*sim).resend,
 	"stall":    (*sim).stall,
+	"noreply":  (*sim).killBeforeReply,
 	"rekey":    (*sim).rekey,
 	"compact":  (*sim).compactOne,
 	"wipe":     (*sim).wipeOne,

@@ -42,6 +42,8 @@ var mutants = []struct {
 	{"tentative reads are trusted", &mutant.TrustTentativeReads, "lease", "handover", workload.StaleResponse},
 	{"guesses are trusted", &mutant.TrustGuesses, "delay", "probe", workload.StaleResponse},
 	{"a shared read is reused", &mutant.ReuseSharedRead, "delay", "reads", workload.StaleResponse},
+	{"a merged read is reused", &mutant.ReuseMergedRead, "delay", "reads", workload.StaleResponse},
+	{"replies are forgotten", &mutant.ForgetReplies, "noreply", "append", workload.WrongOutcome},
 	{"a joining node trusts its own level", &mutant.OwnLevel, "wipe,join", "append,flush", workload.OldLevel},
 	{"unknown outcomes are forgotten", &mutant.ForgetUnknown, "resend", "append", workload.WrongOutcome},
 	{"disconnected clients pop", &mutant.GoneWaiterPops, "delay", "queue", workload.NotOnce},

@@ -216,6 +216,34 @@ func (s *sim) atOwnLevel() bool {
 	})
 }
 
+// killBeforeReply kills the leader after it has committed forwarded commands, and before their senders have the replies.
+// The senders must then get the stored replies from the next leader; see package forward.
+func (s *sim) killBeforeReply() {
+	time.Sleep(s.slowdown * simRequestTimeout / 4) // Let the clients get busy after the previous fault.
+	l := s.leader()
+	if l == nil {
+		return
+	}
+	s.logf("responses of leader %s are held back, and then it is killed", l.name)
+	responses := &rule{kinds: msgPeer, holds: true}
+	toProxies := func(how func(*link)) {
+		for _, machine := range simProxies {
+			s.fabric.change(l.name, machine, how)
+		}
+	}
+	s.changeLinks([]*simNode{l}, s.nodes, false, func(k *link) { k.rule.Store(responses) })
+	toProxies(func(k *link) { k.held.Store(true) })
+	time.Sleep(s.slowdown * 5 * simRedisPause)
+	toProxies(func(k *link) { k.refuse.Store(true) }) // refusing connections also resets the open ones
+	l.kill(true)
+	toProxies(func(k *link) {
+		k.refuse.Store(false)
+		k.held.Store(false)
+	})
+	s.changeLinks([]*simNode{l}, s.nodes, false, func(k *link) { k.rule.CompareAndSwap(responses, nil) })
+	s.later(s.randomDuration(), func() { s.logf("start %s", l.name); l.restart() })
+}
+
 // resend injects a fault that tests retries on full disks. It drops the responses to the proxies while the disks fill
 // up, and then resets the proxies' connections. The proxies then retry writes that were already applied, on nodes that
 // now refuse new writes.

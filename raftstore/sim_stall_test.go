@@ -52,7 +52,7 @@ func (s *sim) diskTimeout() time.Duration {
 // delayingFaults are the kinds of faults after which a server can always find out what became of a write. Others can
 // make that impossible, for example a full disk, which refuses the resent write, or a hung disk, which stops the node.
 var delayingFaults = []string{"stall", "cut", "oneway", "refuse", "delay", "drop", "transfer", "hasten", "lease",
-	"lag", "kill", "power", "killall"}
+	"lag", "kill", "power", "killall", "noreply"}
 
 // outcomesAreKnown reports whether all faults of this run are delayingFaults.
 func (s *sim) outcomesAreKnown() bool {

@@ -133,6 +133,7 @@ func TestSimShort(t *testing.T) {
 		{7, 2, "kill,transfer", "messages,tracking"},
 		{59, 3, "emptied,stale,foreign", ""},
 		{7, 1, "stall", "queue,append"},
+		{7, 3, "noreply", "queue,append"},
 		{27, 0, "backup", ""}, // This seed has a size limit, so its backups include the limits of databases.
 	} {
 		t.Run(fmt.Sprint("seed ", c.seed), func(t *testing.T) {

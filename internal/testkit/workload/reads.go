@@ -10,6 +10,7 @@ import (
 // to one node at the same instant, so that they arrive before, during and after each other's batches.
 func readsRound(c *client) bool {
 	const writes, readers = 5, 4
+	c.db = []int{0, 5}[c.rng.IntN(2)] // Outside database 0, another mechanism forms the batches.
 	var checked atomic.Bool
 	// startReads starts concurrent reads, which must return at least the number acknowledged.
 	startReads := func(acknowledged int) (wait func()) {

@@ -2,7 +2,7 @@
 // use it while they inject faults.
 //
 // A workload repeats a short round. Each round uses new keys and checks its own history, so a write with an unknown
-// outcome cannot disturb a later round. The workloads use databases 0, 3 and 4. They assume that every node runs this
+// outcome cannot disturb a later round. The workloads use databases 0 and 3 to 5. They assume that every node runs this
 // build, that FLUSHDB is allowed, and that nothing else deletes, evicts or restores their records.
 package workload
 
