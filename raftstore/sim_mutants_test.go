@@ -40,7 +40,6 @@ var mutants = []struct {
 
 	{"old reads are trusted", &mutant.TrustOldReads, "delay", "noop", workload.StaleResponse},
 	{"tentative reads are trusted", &mutant.TrustTentativeReads, "lease", "handover", workload.StaleResponse},
-	{"guesses are trusted", &mutant.TrustGuesses, "delay", "probe", workload.StaleResponse},
 	{"a shared read is reused", &mutant.ReuseSharedRead, "delay", "reads", workload.StaleResponse},
 	{"a merged read is reused", &mutant.ReuseMergedRead, "delay", "reads", workload.StaleResponse},
 	{"replies are forgotten", &mutant.ForgetReplies, "noreply", "append", workload.WrongOutcome},

@@ -250,7 +250,7 @@ func (b *batch) read(names []store.Name, how store.How) error {
 	} else {
 		hasNew = true
 	}
-	if b.guessAbsent(missing, how) || b.scout.skipRead(missing, how) {
+	if b.scout.skipRead(missing, how) {
 		return b.failed
 	}
 	if turn != 0 && slices.ContainsFunc(missing, b.isReadOnly) {
@@ -276,7 +276,6 @@ func (b *batch) read(names []store.Name, how store.How) error {
 			b.readCount++
 		}
 		for i := range records {
-			b.countAbsence(chunk[i], how, &records[i])
 			b.recordRead(b.entry(chunk[i]), &records[i], how&store.Values != 0)
 		}
 	}

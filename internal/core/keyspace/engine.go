@@ -109,7 +109,6 @@ type Engine struct {
 	sizes      sizeHints
 	pageCache  *pageCache
 	writeHints writeHints
-	absences   absences
 	forwarder  forwarder
 	mergers    [wire.Databases]readMerger
 

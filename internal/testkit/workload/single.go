@@ -80,29 +80,6 @@ func handoverRound(c *client) bool {
 	return checked.Load()
 }
 
-// probeScript returns 1 if the key ARGV[1] .. ":0" exists. It first probes ARGV[2] absent keys of the same shape, and
-// writes a key if ARGV[3] is 1. It declares no keys, so that it may need no read at all.
-const probeScript = `for i = 1, tonumber(ARGV[2]) do redis.call('EXISTS', ARGV[1] .. ':' .. i) end
-	if ARGV[3] == '1' then redis.call('INCR', ARGV[1]) end
-	return redis.call('EXISTS', ARGV[1] .. ':0')`
-
-// probeRound checks that a script finds a key although the engine has learned to guess that such keys are absent.
-func probeRound(c *client) bool {
-	const absences = 40 // enough for the engine to start guessing
-	writer := c.anywhere()
-	if _, err := c.do(c.home, command{"EVAL", probeScript, 0, c.key, absences, 1}); err != nil {
-		return false
-	}
-	if _, err := c.do(writer, command{"SET", c.key + ":0", "v"}); err != nil {
-		return false
-	}
-	got, err := c.do(c.home, command{"EVAL", probeScript, 0, c.key, 0, c.rng.IntN(2)})
-	if err == nil && got.text != "1" {
-		c.Fail(StaleResponse, "a script at %s missed the SET of %s:0 at %s", c.home.Name, c.key, writer.Name)
-	}
-	return err == nil
-}
-
 // flushRound checks that an acknowledged FLUSHDB really empties Redis database 4. It catches a node that wrongly
 // believes that its cluster still runs the first release. That release has only database 0, so such a node would
 // acknowledge the command and do nothing.

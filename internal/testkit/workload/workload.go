@@ -50,7 +50,6 @@ const Backlog = "backlog"
 var rounds = map[string]func(*client) bool{
 	"noop":     noopRound,
 	"handover": handoverRound,
-	"probe":    probeRound,
 	"reads":    readsRound,
 	"flush":    flushRound,
 	"append":   appendRound,
