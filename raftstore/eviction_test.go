@@ -55,6 +55,36 @@ func TestReadsCountOnEveryNode(t *testing.T) {
 	})
 }
 
+// TestRestartedNodeLearnsOfReads makes a node the leader right after its restart, as a rolling upgrade does.
+func TestRestartedNodeLearnsOfReads(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		const logins = 20
+		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.Sessions = 1000 })
+		c.Newest()
+		leader, successor := c.Leader(), c.Followers()[0]
+		crawl := func(phase string, rounds int) {
+			for round := range rounds {
+				putMany(t, leader.Store, fmt.Sprint(phase, round, "."), 200, 1)
+				time.Sleep(100 * time.Millisecond) // The leader evicts.
+				for i := range logins {
+					if _, err := leader.Load(t.Context(), fmt.Append(nil, "login", i), true); err != nil {
+						t.Fatalf("%s, round %d, login %d: %v", phase, round, i, err)
+					}
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
+		}
+		putMany(t, leader.Store, "login", logins, 1)
+		successor.Stop()
+		crawl("while it is down", 7)
+		successor.Start()
+		c.Agree()
+		crawl("after its start", 4)
+		testutil.OK(t, leader.Transfer(ctxFor(t, requestTimeout), successor.Config.Name))
+		crawl("while it leads", 3)
+	})
+}
+
 // TestEvictionKeepsPace writes values that each displace more records than one log entry can name.
 func TestEvictionKeepsPace(t *testing.T) {
 	testutil.Large(t)

@@ -13,7 +13,8 @@ const (
 	hintInterval = 50 * time.Millisecond
 	// hintTimeout is how long such a request may take, and so bounds the requests in flight.
 	hintTimeout = time.Second
-	// hintPause is how long a member gets no hints after a failed request. A slow link is needed for the Raft log.
+	// hintPause is how long a member gets no hints after a request has timed out, because a slow link is needed for the
+	// Raft log. Other failures cause no pause: a member that has just restarted needs hints most, and may soon lead.
 	hintPause = 5 * time.Second
 )
 
@@ -35,7 +36,7 @@ func (r *Replica) sendHints() {
 			r.wg.Go(func() {
 				ctx, cancel := context.WithTimeout(r.Context, hintTimeout)
 				defer cancel()
-				if r.peers.Hint(ctx, r.Raft.Peer(m), hints) != nil {
+				if r.peers.Hint(ctx, r.Raft.Peer(m), hints) != nil && ctx.Err() != nil {
 					paused.Store(m.ID, true)
 					wait.For(r.Context, hintPause)
 					paused.Delete(m.ID)
