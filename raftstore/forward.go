@@ -45,11 +45,12 @@ func (f forwarder) CanForward() bool {
 	return ok
 }
 
-// otherLeader returns the leader, and reports whether that is another node, to which requests may be forwarded.
+// otherLeader returns the leader, and reports whether that is another node, to which requests may be forwarded. A
+// node with ReadLocal forwards none, because the scripts that only read must not depend on the leader.
 func (f forwarder) otherLeader() (leader peernet.Peer, ok bool) {
 	n := f.node.Load()
 	leader, ok = n.Raft.Leader()
-	return leader, ok && leader.ID != n.ID && n.State.Level() >= level.Forwarding
+	return leader, ok && leader.ID != n.ID && n.State.Level() >= level.Forwarding && f.cfg.Reads != ReadLocal
 }
 
 func (f forwarder) Forward(ctx context.Context, client *access.Client, request []byte) ([]byte, error) {

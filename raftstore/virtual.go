@@ -60,6 +60,10 @@ func (s *Store) readFlushable(ctx context.Context) ([]wire.Record, error) {
 
 // readClock returns the record virtualkey.Clock.
 func (s *Store) readClock(ctx context.Context) ([]wire.Record, error) {
+	// A proxy reads the record before a script, which a node with ReadLocal serves without a leader.
+	if _, ok := s.node.Load().Raft.Leader(); !ok && s.cfg.Reads == ReadLocal {
+		return []wire.Record{{}}, nil
+	}
 	n, at, err := s.catchUp(ctx)
 	if err != nil {
 		return nil, wire.Disconnected

@@ -9,7 +9,8 @@
 // Transactions share reads and commits in two ways. Concurrent transactions on the same records form a batch, which one
 // goroutine executes (flat combining, see package combiner). Consecutive commands of one connection form a group, which
 // takes part in a batch as a single transaction (pipeline.go). So do blocked commands that are served together
-// (chain.go).
+// (chain.go). On a proxy or follower, a batch that needs several requests is sent to the leader's engine if possible
+// (forward.go), where the same invariants apply.
 //
 // # Invariants
 //

@@ -16,7 +16,7 @@ import (
 )
 
 // This file sends a batch to the leader instead of executing it; package forward has the invariants. The batch keeps
-// its key locks meanwhile. So a sender has one request per key in flight, and a backlog travels in large requests.
+// its key locks meanwhile. So a sender has few requests per key in flight, and a backlog travels in large requests.
 
 // A Forwardable is a command that the leader may be able to execute.
 type Forwardable interface {
@@ -85,7 +85,8 @@ func (txn *Txn) needsSeveralRequests() bool {
 // CanForward reports whether another process may be there to execute the engine's commands.
 func (e *Engine) CanForward() bool { return e.store.Sender != nil && e.store.Sender.CanForward() }
 
-// maxAlone is how many transactions per key are forwarded at once, instead of waiting for a batch.
+// maxAlone is how many transactions per key are forwarded at once, instead of waiting for a batch. With 16 clients of
+// four proxies, 2 ms from the leader, that makes a counter or a queue 1.5 times as fast.
 const maxAlone = 4
 
 // forwardAlone forwards txn without taking its locks, unless its first key is too busy. It reports whether txn is

@@ -12,7 +12,7 @@ import (
 )
 
 // This file merges concurrent reads of single records in one database into one read of the store. Through a proxy, a
-// GET outside database 0 then takes 0.6 of the leader's CPU time.
+// GET outside database 0 then takes 0.7 of the leader's CPU time.
 //
 //  1. A merged read is closed before it is sent, so it begins after all of its commands have arrived (invariant 1 in
 //     doc.go). It never waits for an earlier read.

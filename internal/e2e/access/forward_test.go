@@ -100,3 +100,21 @@ func TestRelayedCommandsAreSealed(t *testing.T) {
 		}
 	})
 }
+
+// TestLocalReadsNeedNoLeader checks that a script that only reads is served by a node with ReadLocal that is alone.
+func TestLocalReadsNeedNoLeader(t *testing.T) {
+	eachRoute(t, func(t *testing.T, via route) {
+		s := newSite(t, 2, func(cfg *raftstore.Config) { cfg.Reads = raftstore.ReadLocal })
+		s.Newest()
+		leader, follower := s.Leader(), s.Followers()[0]
+		s.direct("", leader).connect("SET k v")
+		early, late := via(s, "", follower).connect(), via(s, "", follower).connect()
+		const script = "EVAL_RO return~redis.call('GET','k') 0"
+		s.Agree()
+		early.want(script, "v")
+		leader.Isolate()
+		early.want(script, "v")
+		testutil.Eventually(t, "the follower has no leader", func() bool { return follower.Status().Leader == "" })
+		late.want(script, "v")
+	})
+}
