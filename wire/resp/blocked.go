@@ -63,6 +63,7 @@ type blockedCall struct {
 	refused reply.Static // error reply that ended the wait, or "" for a timeout
 	// yielded is true if the latest attempt found data, but left it to clients that have waited longer.
 	yielded   bool
+	sawData   bool           // sawData is true once an attempt has found data, even if it could not take them.
 	overdue   bool           // overdue is true during a final attempt after the timeout.
 	stalled   bool           // stalled is true if the store did not respond to the latest attempt.
 	attempted time.Time      // when the current attempt began
@@ -292,6 +293,7 @@ func (w *blockedCall) claimNext() bool {
 
 // MayTake implements [command.WaitQueue].
 func (w *blockedCall) MayTake(name store.Name, n int) bool {
+	w.sawData = true
 	spare := 0
 	if w.overdue {
 		spare = n - 1

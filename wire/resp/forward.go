@@ -163,7 +163,7 @@ const maxForwardedWaiters = 32
 //
 // An idle worker's attempt is not forwarded. It takes only one read, and can end at its timeout in an outage.
 func (w *blockedCall) mayPopAtLeader() bool {
-	if w.command.Blocks == command.BlockOption || w.stalled || !w.Waited && !w.client.popped.Load() {
+	if w.command.Blocks == command.BlockOption || w.stalled || !w.Waited && !w.sawData && !w.client.popped.Load() {
 		return false
 	}
 	for _, key := range slices.Backward(w.keys) { // The first key ends up as the waiter's source.

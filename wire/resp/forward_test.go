@@ -140,6 +140,22 @@ func TestDeclinedCommandRunsOnce(t *testing.T) {
 	}
 }
 
+// TestLostPopGoesToTheLeader checks a connection's first pop, which is not forwarded, after it has lost a conflict. If it
+// took turns instead, it would hold up the commands of all other proxies.
+func TestLostPopGoesToTheLeader(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		r := newForwardingRig(t, forwardingProxy)
+		worker, before := r.dial("RPUSH q a b c"), r.forwarded()
+		r.delay.Store(int64(100 * time.Millisecond))
+		worker.do("BLPOP q 0")
+		time.Sleep(50 * time.Millisecond)
+		r.direct().do("LPOP q", "a")
+		if worker.do("LRANGE q 0 -1", "q b", "c"); r.forwarded() != before+1 {
+			t.Errorf("%d requests were forwarded, want 1", r.forwarded()-before)
+		}
+	})
+}
+
 func TestWatchWithForwarding(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		r := newForwardingRig(t, forwardingProxy)

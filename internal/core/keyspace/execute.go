@@ -60,6 +60,12 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 				wroteNothing.Store(!b.sent)
 			}
 			return n
+		case err == errConflict && b.retry.conflicts == 1 && !b.retry.reserved:
+			// A blocking command becomes forwardable once it has found data.
+			b.free()
+			if n := e.forward(txns); n > 0 {
+				return n
+			}
 		case err == errConflict, err == errUnconfirmed, err == errFallBack:
 		case len(txns) > 1 && mayFitAlone(err):
 			alone, txns = true, txns[:1]
