@@ -24,6 +24,7 @@ type slowFeed struct {
 	feed                          store.Feed
 	older                         atomic.Bool // whether the store rejects requests for events
 	reads, values, turns, commits atomic.Int64
+	polls                         atomic.Int64 // the number of requests for events
 }
 
 func newSlowFeed(t *testing.T) *slowFeed {
@@ -51,7 +52,7 @@ func (s *slowFeed) Commit(ctx context.Context, parts []wire.Part) (uint64, error
 
 func (s *slowFeed) Events(ctx context.Context, after wire.Position, of []wire.Filter) ([]wire.Event, wire.Position,
 	error) {
-	if s.older.Load() {
+	if s.polls.Add(1); s.older.Load() {
 		return nil, wire.Position{}, wire.UnknownRequest
 	}
 	defer time.Sleep(time.Millisecond)
@@ -214,6 +215,27 @@ func TestIdleWaitersReadNothing(t *testing.T) {
 		}
 		dial().do("RPUSH l a")
 		waiter.want("[l a]")
+	})
+}
+
+// TestBusyWorkerNeedsFewEvents checks that a server whose workers always find a job does not follow every change of
+// their queue, and still notices a job at once when a worker waits.
+func TestBusyWorkerNeedsFewEvents(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		const jobs = 200
+		s := newSlowFeed(t)
+		dial := clientsOf(t, s)
+		worker := dial()
+		for range jobs {
+			worker.do("RPUSH l a")
+			worker.do("BLPOP l 0")
+		}
+		if n := s.polls.Load(); n > jobs/10 {
+			t.Errorf("%d requests for events during %d jobs", n, jobs)
+		}
+		worker.block("BLPOP l 0.05")
+		dial().do("RPUSH l b")
+		worker.want("[l b]")
 	})
 }
 

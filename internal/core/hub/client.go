@@ -112,6 +112,9 @@ func (c *Client) activate(s *Subscription, after wire.Position) {
 	c.active[s], h.clients[c] = struct{}{}, struct{}{}
 	h.index.add(s)
 	h.widen(s.Topic)
+	if c != h.waiting {
+		h.demanded.Notify()
+	}
 }
 
 // Unsubscribe ends subs. They receive no events after it has returned. It ignores subscriptions that are not active.

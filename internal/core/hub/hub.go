@@ -11,6 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/base/tick"
 	"github.com/distcache/distcache/internal/base/wait"
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/feed"
@@ -69,6 +70,8 @@ type Hub struct {
 	done   sync.WaitGroup
 	policy *access.Policy // the rules of the latest delivery; used only by the goroutine that requests events
 
+	demanded tick.Signal // signaled when somebody begins to wait for events; see demand.go
+
 	mu      sync.Mutex
 	running bool                 // whether the goroutine that requests events exists
 	clients map[*Client]struct{} // the clients that have subscriptions
@@ -104,7 +107,7 @@ type Hub struct {
 // New returns a Hub for cfg. It sends no request until it has a subscription. The caller must call [Hub.Close].
 func New(cfg Config) *Hub {
 	h := &Hub{cfg: cfg, clients: make(map[*Client]struct{}), index: newIndex(), filter: newFilter(),
-		queues: make(map[queueName]*queue)}
+		queues: make(map[queueName]*queue), demanded: tick.NewSignal()}
 	if h.feed = optional.Of(cfg.Store).Feed; h.feed == nil {
 		h.feed = noFeed{}
 	}
@@ -258,6 +261,9 @@ func (h *Hub) advance(coarsen bool) error {
 	h.finishDelivery(next)
 	if len(events) == 0 && (longPolling || next == after) {
 		wait.For(h.ctx, minEmptyInterval-time.Since(began))
+	}
+	if len(events) > 0 {
+		h.awaitDemand()
 	}
 	return nil
 }

@@ -57,6 +57,7 @@ func (h *Hub) Sync(ctx context.Context, since time.Time) error {
 	}
 	h.startAt(goal)
 	h.syncing++
+	h.demanded.Notify()
 	defer func() { h.syncing-- }()
 	for epoch := h.epoch; h.running && h.delivered.Compare(goal) < 0; {
 		if h.longPolling {

@@ -151,6 +151,7 @@ func (w *Waiter) Sleep() <-chan struct{} {
 	w.h.mu.Lock()
 	defer w.h.mu.Unlock()
 	w.setParked(true)
+	w.h.demanded.Notify()
 	w.asleep <- struct{}{}
 	return w.woken
 }
