@@ -98,16 +98,29 @@ func (c *clientSessions) markExpired(session *clientsession.Session) {
 // maxRegistrationLimiters is the number of client names for which a node remembers the rate of registrations.
 const maxRegistrationLimiters = 4096
 
+// registrationBurst is how many proxies with the same name can register at once. It is an eighth of the client sessions
+// that the state machine keeps.
+const registrationBurst = 256
+
+// A registrant identifies a limiter of registrations.
+type registrant struct {
+	owner string
+	burst int
+}
+
 // mayRegister reports whether the client of ctx is within its rate of registrations. The client sessions without an
-// owner share one limiter. They also count towards the leader's limit for this node, which must register itself in
-// order to write. A limiter therefore allows only half of the leader's limit.
+// owner share one limiter. At a follower, they also count towards the leader's limit for this node, which must register
+// itself in order to write. They therefore get only half of the leader's limit.
 func (s *Store) mayRegister(ctx context.Context) bool {
-	owner := access.ClientsOf(ctx).Owner()
-	if s.node.Load().State.Level() < level.Owners {
-		owner = ""
+	n, r := s.node.Load(), registrant{access.ClientsOf(ctx).Owner(), registrationBurst}
+	if n.State.Level() < level.Owners {
+		r.owner = ""
 	}
-	fresh := rate.NewLimiter(rate.Every(2*peerrpc.SessionEvery), peerrpc.SessionBurst/2)
-	limiter, _, _ := s.registrations.PeekOrAdd(owner, fresh)
+	if r.owner == "" && !n.Leads() {
+		r.burst = peerrpc.SessionBurst / 2
+	}
+	fresh := rate.NewLimiter(rate.Every(2*peerrpc.SessionEvery), r.burst)
+	limiter, _, _ := s.registrations.PeekOrAdd(r, fresh)
 	return cmp.Or(limiter, fresh).Allow()
 }
 

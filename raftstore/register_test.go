@@ -103,3 +103,23 @@ func testManyClientsRegister(t *testing.T) {
 	}
 	t.Error("a thousand clients were registered at once")
 }
+
+// TestFarmRegistersAtOnce checks that all proxies of a large farm get client sessions when they start together. Without
+// one, a proxy can neither retry a write nor forward a command.
+func TestFarmRegistersAtOnce(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3)
+		for n, want := range map[*testcluster.Node]int{c.Leader(): 256, c.Followers()[0]: 32} {
+			accepted := 0
+			for range 300 {
+				if _, err := n.Register(ctxFor(t, requestTimeout)); err == nil {
+					accepted++
+				}
+			}
+			if accepted != want {
+				t.Errorf("%s accepted %d registrations, want %d", n.Config.Name, accepted, want)
+			}
+			testutil.OK(t, n.Add(ctxFor(t, requestTimeout), id(want), data(1), time.Hour))
+		}
+	})
+}
