@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -20,6 +21,7 @@ import (
 //     alone, after its command has reserved the memory (sizes.go).
 //  3. If it fails or omits a value, the affected commands read again separately. So one client's refusal, timeout or
 //     disconnect fails no other client.
+//  4. It takes no reserved keys, because a store computes a virtual record only for a read of nothing else.
 
 const maxMergedReads = 64
 
@@ -39,7 +41,8 @@ type mergedRead struct {
 
 // load reads the record n with its value, together with concurrent reads if possible.
 func (b *batch) load(n store.Name) (wire.Record, error) {
-	if b.store.Keyspace != nil && !b.store.inMemory && !wire.IsWideName(n.DB, n.Key) && b.e.sizeHint(n) == 0 {
+	if b.store.Keyspace != nil && !b.store.inMemory && !wire.IsWideName(n.DB, n.Key) &&
+		!internalkey.IsReserved(n.Key) && b.e.sizeHint(n) == 0 {
 		m := &b.e.mergers[n.DB]
 		defer m.loads.Add(-1)
 		if m.loads.Add(1) > 1 {

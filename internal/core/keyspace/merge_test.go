@@ -5,10 +5,13 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -55,4 +58,35 @@ func TestConcurrentLoads(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A virtualStore has a record that, like a node's virtual records, exists only for a read of nothing else.
+type virtualStore struct{ *countingStore }
+
+func (s virtualStore) Read(_ context.Context, names []store.Name, _ store.How) ([]wire.Record, error) {
+	time.Sleep(time.Millisecond)
+	records := make([]wire.Record, len(names))
+	if len(names) == 1 {
+		records[0].Version = 1
+	}
+	return records, nil
+}
+
+func TestVirtualRecordsAreReadAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, s := newEngine(t)
+		e := keyspace.New(virtualStore{s}, 64<<20, nil)
+		var loads sync.WaitGroup
+		var missed atomic.Int64
+		for range 200 {
+			loads.Go(func() {
+				if r, _ := e.Load(t.Context(), nil, store.Name{Key: virtualkey.NoEviction}); r.Version == 0 {
+					missed.Add(1)
+				}
+			})
+		}
+		if loads.Wait(); missed.Load() > 0 {
+			t.Errorf("%d loads have missed the record", missed.Load())
+		}
+	})
 }
