@@ -208,7 +208,7 @@ func TestWhatClientsHoldIsAccountedToTheirNames(t *testing.T) {
 		// Together these clients exceed the rate at which the leader lets a follower open client sessions.
 		for _, name := range []string{"blog1", "blog2", "blog3"} {
 			c := s.direct(name, n).raw()
-			for range 32 {
+			for range 256 {
 				c.register()
 			}
 			c.want(request{op: wire.OpRegister}, wire.Full)
