@@ -60,7 +60,7 @@ func (c *call) RunsScript() bool {
 	return slices.ContainsFunc(c.steps(), func(st step) bool { return st.runsScript() })
 }
 
-// mayForward reports whether the leader would execute c just as this server does.
+// mayForward reports whether c may be sent to the leader, which must execute it just as this server does.
 func (c *call) mayForward() bool {
 	size := 0
 	for _, st := range c.steps() {
@@ -75,6 +75,10 @@ func (c *call) mayForward() bool {
 	}
 	// NOLOOP must know of every write that shares its commit; see tracking_call.go.
 	if t := c.tracked; t != nil && t.ignoresOwnWrites {
+		return false
+	}
+	// The stored reply to GETEX would copy each session that is read into the Raft log.
+	if c.Is("getex") {
 		return false
 	}
 	return size > 0 && c.MaxRemoved == 0 && c.s.hasDefaultBehavior() && (c.blocked == nil || c.blocked.mayPopAtLeader())

@@ -79,6 +79,17 @@ func TestCommandsTakeOneRoundTrip(t *testing.T) {
 	})
 }
 
+// TestSlidingSessionStaysOutOfTheLog checks that GETEX is not forwarded, because its stored reply would hold the value.
+func TestSlidingSessionStaysOutOfTheLog(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		r := newForwardingRig(t, forwardingProxy)
+		c, before := r.dial("SET session v"), r.forwarded()
+		if c.do("GETEX session EX 100", "v"); r.forwarded() != before {
+			t.Error("GETEX was forwarded")
+		}
+	})
+}
+
 func TestPipelinedTransactionsShareACommit(t *testing.T) {
 	onEveryServer(t, func(t *testing.T, r *outageRig) {
 		c, request, want := r.dial("INCR first"), "", ""
