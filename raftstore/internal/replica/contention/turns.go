@@ -13,6 +13,9 @@
 //
 // A proxy that is connected to the leader counts as a node of its own; see package caller.
 //
+// Turns serve the commands that are not sent to the leader (see package forward). Through four proxies of version
+// 0.5.0, 2 ms from the leader, they make a shared counter three times as fast.
+//
 // A transaction that keeps losing despite turns requests a reservation, which delays all other writes (see package
 // reservation). The leader keeps the reservations here too.
 package contention
