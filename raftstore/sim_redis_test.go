@@ -216,8 +216,8 @@ func (s *sim) atOwnLevel() bool {
 	})
 }
 
-// killBeforeReply kills the leader after it has committed forwarded commands, and before their senders have the replies.
-// The senders must then get the stored replies from the next leader; see package forward.
+// killBeforeReply kills the leader after it has committed forwarded commands, and before their senders have the
+// replies. The senders must then get the stored replies from the next leader; see package forward.
 func (s *sim) killBeforeReply() {
 	time.Sleep(s.slowdown * simRequestTimeout / 4) // Let the clients get busy after the previous fault.
 	l := s.leader()

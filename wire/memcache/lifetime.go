@@ -17,8 +17,8 @@ const maxRelativeExpiry = 30 * 24 * 60 * 60
 // A lifetime says when a record expires.
 type lifetime struct {
 	ttl time.Duration // ttl is 0 for no expiry, and alreadyExpired for an expiry in the past.
-	// deadline is the expiry time in Unix milliseconds, or 0 if the client gave no timestamp. The store keeps it even if
-	// the write is late.
+	// deadline is the expiry time in Unix milliseconds, or 0 if the client gave no timestamp. The store keeps it even
+	// if the write is late.
 	deadline int64
 }
 

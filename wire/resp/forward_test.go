@@ -151,8 +151,8 @@ func TestDeclinedCommandRunsOnce(t *testing.T) {
 	}
 }
 
-// TestLostPopGoesToTheLeader checks a connection's first pop, which is not forwarded, after it has lost a conflict. If it
-// took turns instead, it would hold up the commands of all other proxies.
+// TestLostPopGoesToTheLeader checks a connection's first pop, which is not forwarded, after it has lost a conflict. If
+// it took turns instead, it would hold up the commands of all other proxies.
 func TestLostPopGoesToTheLeader(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		r := newForwardingRig(t, forwardingProxy)

@@ -20,7 +20,7 @@ import (
 // commands share this server's engine, but neither its scripts nor its users or statistics.
 
 const (
-	// maxForwardedScriptTime is the run time after which a script is left to its sender, where SCRIPT KILL can reach it.
+	// maxForwardedScriptTime is the run time after which a script is left to its sender, where SCRIPT KILL works.
 	maxForwardedScriptTime = 150 * time.Millisecond
 	// maxForwardedVersions is for how many values of Config.Version the leader keeps its senders' scripts.
 	maxForwardedVersions = 4

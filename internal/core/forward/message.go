@@ -10,8 +10,8 @@ import (
 const (
 	MaxCommands     = 512
 	MaxRequestBytes = 256 << 10
-	// MaxResultBytes limits the result of one command, and MaxReplyBytes those of all commands. Results go into the Raft
-	// log, where a large value would cost more than the saved round trip.
+	// MaxResultBytes limits the result of one command, and MaxReplyBytes those of all commands. Results go into the
+	// Raft log, where a large value would cost more than the saved round trip.
 	MaxResultBytes = 8 << 10
 	MaxReplyBytes  = 64 << 10
 )

@@ -46,8 +46,8 @@ type Txn struct {
 	// may be set only if Writes is true.
 	Publishes bool
 	// Speculative is true if Run may well find nothing to do, like a blocked command that competes with other servers
-	// for one element, or if its retry may be forwarded. Its first lost conflict does not make it ask for a lease on its
-	// keys, because the lease would probably go unused and delay other writers.
+	// for one element, or if its retry may be forwarded. Its first lost conflict does not make it ask for a lease on
+	// its keys, because the lease would probably go unused and delay other writers.
 	Speculative bool
 	// Unconditional is true if Run writes whatever it reads, as SET with GET does. Such a write takes no lock.
 	Unconditional bool

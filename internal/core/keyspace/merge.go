@@ -17,8 +17,8 @@ import (
 //
 //  1. A merged read is closed before it is sent, so it begins after all of its commands have arrived (invariant 1 in
 //     doc.go). It never waits for an earlier read.
-//  2. It takes only records that are expected to fit into the budget.Allowance of their commands. A larger value is read
-//     alone, after its command has reserved the memory (sizes.go).
+//  2. It takes only records that are expected to fit into the budget.Allowance of their commands. A larger value is
+//     read alone, after its command has reserved the memory (sizes.go).
 //  3. If it fails or omits a value, the affected commands read again separately. So one client's refusal, timeout or
 //     disconnect fails no other client.
 //  4. It takes no reserved keys, because a store computes a virtual record only for a read of nothing else.

@@ -12,14 +12,15 @@ import (
 // This file encodes the reply to a forwarded request. It has two lists:
 //
 //	results   one per executed command, as the front end has encoded it; empty if the command's WATCH has failed
-//	renewals  see late.go: database, key, TTL, version (counted back from the commit's), lock flag, index of the command
+//	renewals  see late.go: database, key, TTL, version (counted back from the commit's), lock flag, command index
 
 // encodeReply returns the reply with the given results of commands. It includes those renewals that belong to commands.
 // Their versions must be those of a commit with the version 0.
 func encodeReply(results [][]byte, commands []*Txn, renewals []renewal) []byte {
 	var w forward.Writer
 	w.List(results)
-	renewals = slices.DeleteFunc(slices.Clone(renewals), func(r renewal) bool { return !slices.Contains(commands, r.by) })
+	isForeign := func(r renewal) bool { return !slices.Contains(commands, r.by) }
+	renewals = slices.DeleteFunc(slices.Clone(renewals), isForeign)
 	w.Int(len(renewals))
 	for _, r := range renewals {
 		w.Int(int(r.name.DB))

@@ -81,8 +81,8 @@ func TestCommitAfterOutdatedRead(t *testing.T) {
 	}
 }
 
-// TestLongReaderReadsTentatively checks that a transaction that discovers its keys one by one costs the leader no quorum
-// check per key. Its retry must read normally.
+// TestLongReaderReadsTentatively checks that a transaction that discovers its keys one by one costs the leader no
+// quorum check per key. Its retry must read normally.
 func TestLongReaderReadsTentatively(t *testing.T) { synctest.Test(t, testLongReaderReadsTentatively) }
 
 func testLongReaderReadsTentatively(t *testing.T) {

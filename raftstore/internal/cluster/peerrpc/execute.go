@@ -30,7 +30,8 @@ func (p *Peers) Execute(ctx context.Context, leader peernet.Peer, f Forwarded) (
 // execute handles an OpExecute request.
 func (r *request) execute(payload []byte) {
 	in := forward.NewReader(payload)
-	f := Forwarded{wire.Identity{Client: in.Uint(), Number: in.Uint(), Lowest: in.Uint()}, in.Text(), in.Text(), in.Bytes()}
+	id := wire.Identity{Client: in.Uint(), Number: in.Uint(), Lowest: in.Uint()}
+	f := Forwarded{ID: id, Name: in.Text(), Role: in.Text(), Request: in.Bytes()}
 	if !in.Done() || max(len(f.Name), len(f.Role)) > wire.MaxID {
 		r.respond(nil, wire.Corrupt)
 		return

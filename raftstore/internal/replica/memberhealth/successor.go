@@ -21,9 +21,9 @@ const (
 	minSpeedup = 2
 )
 
-// Successor returns the voter that should take over leadership, and the reason. Of the voters that are healthier than the
-// leader, it picks the voter with the lowest disk latency plus round trip to a quorum. self is the leader's server ID.
-// Successor returns empty values if the leader should stay.
+// Successor returns the voter that should take over leadership, and the reason. Of the voters that are healthier than
+// the leader, it picks the voter with the lowest disk latency plus round trip to a quorum. self is the leader's server
+// ID. Successor returns empty values if the leader should stay.
 func (m *Members) Successor(self serverid.ID, members []raftnode.Member, now time.Time) (to serverid.ID, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
