@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -78,6 +79,7 @@ func newOutageRig(t *testing.T, where string, configure ...func(*resp.Config)) *
 		r.store = hookedProxy{r.startProxy(), r}
 	case forwardingProxy:
 		r.store = r.startProxy()
+		testutil.Eventually(t, "the proxy has a client session", forward.SenderOf(r.store).CanForward)
 	case forwardingFollower:
 		r.store = r.cluster.Followers()[0].Store
 	case "leader":

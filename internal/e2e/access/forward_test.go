@@ -89,7 +89,9 @@ func TestRelayedCommandsAreSealed(t *testing.T) {
 		s.Newest()
 		s.direct("", s.Leader()) // This starts the leader's servers.
 		follower := s.direct("", s.Followers()[0])
-		c := s.proxied("", s.Followers()[0]).connect("RPUSH q "+secret, "RPUSH q "+secret)
+		proxied := s.proxied("", s.Followers()[0])
+		testutil.Eventually(t, "the proxy has a client session", forward.SenderOf(proxied.proxy).CanForward)
+		c := proxied.connect("RPUSH q "+secret, "RPUSH q "+secret)
 		c.want("LPOP q", secret)
 		follower.connect().want("LPOP q", secret)
 		if stats := follower.wire.(*server.Server).Stats(); stats.Answered(forward.OpExecute, wire.OK) == 0 {
