@@ -101,20 +101,25 @@ func (s *sim) expectNoYield(r *rule) {
 }
 
 // burdenEveryLeader delays the messages of whichever node leads, as an overload does. It checks that leadership does
-// not return to a node that has yielded.
+// not return to a node that has yielded. An election, which a busy machine causes, may return it to such a node, and so
+// allows one more yield.
 func (s *sim) burdenEveryLeader(*simNode) {
 	length := time.Duration(len(s.members())) * s.recoveryTimeout / 5
 	s.pauseClients(length)
 	var burdened *simNode
+	leaders, yields, earlier := 0, 0, s.yields.Load()
 	if s.waitUntil(length, "every node has yielded", func() bool {
-		if l := s.leader(); l != nil && l != burdened {
-			burdened = l
-			s.setRule(s.nodes, nil)
-			s.setRule([]*simNode{l}, s.distant())
+		l := s.leader()
+		if l == nil || l == burdened {
+			return false
 		}
-		return int(s.yields.Load()) >= len(s.members())
+		burdened, leaders, yields = l, leaders+1, int(s.yields.Load()-earlier)
+		s.setRule(s.nodes, nil)
+		s.setRule([]*simNode{l}, s.distant())
+		elections := max(0, leaders-1-yields)
+		return yields >= len(s.members())+elections
 	}) {
-		s.failUnlessOverloaded("circling leadership", "leaders have yielded %d times", s.yields.Load())
+		s.failUnlessOverloaded("circling leadership", "%d of %d leaders have yielded", yields, leaders)
 	}
 }
 
