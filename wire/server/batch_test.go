@@ -152,7 +152,11 @@ func TestBatchesWaitForNothing(t *testing.T) {
 				MaxInFlight: map[bool]int{true: 2}[name == "in-flight limit"]})
 			c := i.dial(t)
 			c.write(slices.Concat(two, behind))
-			if got := c.readResponses(2); got[1] != "\x01" || got[2] != "\x01" {
+			n := 2
+			if name == "in-flight limit" {
+				n = 3 // The third response may overtake the second.
+			}
+			if got := c.readResponses(n); got[1] != "\x01" || got[2] != "\x01" {
 				t.Errorf("unexpected responses %q and %q", got[1], got[2])
 			}
 		})
