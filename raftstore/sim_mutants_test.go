@@ -44,7 +44,7 @@ var mutants = []struct {
 	{"a merged read is reused", &mutant.ReuseMergedRead, "delay", "reads", workload.StaleResponse},
 	{"replies are forgotten", &mutant.ForgetReplies, "noreply", "append", workload.WrongOutcome},
 	{"a joining node trusts its own level", &mutant.OwnLevel, "wipe,join", "append,flush", workload.OldLevel},
-	{"unknown outcomes are forgotten", &mutant.ForgetUnknown, "resend", "append", workload.WrongOutcome},
+	{"unknown outcomes are forgotten", &mutant.ForgetUnknown, "resend", "handover", workload.WrongOutcome},
 	{"disconnected clients pop", &mutant.GoneWaiterPops, "delay", "queue", workload.NotOnce},
 	{"pops time out", &mutant.PopTimesOut, "stall", "queue", workload.NotOnce},
 	{"commands start after their client has gone", &mutant.GoneClientWrites, "stall", "waiting",

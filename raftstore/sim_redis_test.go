@@ -121,10 +121,15 @@ func (s *sim) newProxy(i int) *proxy.Proxy {
 	return orPanic(proxy.New(cfg))
 }
 
-// startProxy starts a proxy that serves clients on machine simProxies[i].
+// startProxy starts a proxy that serves clients on machine simProxies[i]. With an even seed, the second proxy has a
+// wrapper, so it executes all commands itself instead of forwarding them to the leader.
 func (s *sim) startProxy(i int) (p *proxy.Proxy, stop func()) {
 	p = s.newProxy(i)
-	stopServing := s.serveClients(s.fabric.port(simProxies[i]), p)
+	var st store.Records = p
+	if i > 0 && s.seed%2 == 0 {
+		st = struct{ *proxy.Proxy }{p}
+	}
+	stopServing := s.serveClients(s.fabric.port(simProxies[i]), st)
 	return p, func() {
 		stopServing()
 		p.Close()

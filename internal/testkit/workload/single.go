@@ -53,7 +53,8 @@ func noopRound(c *client) bool {
 
 // handoverRound checks that a write command does not trust a read that a deposed leader has answered without a quorum
 // check. Each server has a client that creates keys, which must then be found by a GETDEL at any server. A deposed
-// leader blocks its clients, so the clients do not wait for each other, or for their GETDEL commands.
+// leader blocks its clients, so the clients do not wait for each other, or for their GETDEL commands. It also checks
+// that a refused SET has had no effect.
 func handoverRound(c *client) bool {
 	const steps = 50
 	var checked atomic.Bool
@@ -61,15 +62,17 @@ func handoverRound(c *client) bool {
 		writer := c.Endpoints[i]
 		for step := 0; step < steps && (step == 0 || c.ctx.Err() == nil); step++ {
 			key := fmt.Sprint(c.key, ":", i, ":", step)
-			if _, err := c.do(writer, command{"SET", key, "v"}); err == nil {
+			if _, setErr := c.do(writer, command{"SET", key, "v"}); setErr == nil || refused(setErr) {
 				wait := c.spawn(1, func(c *client, _ int) {
 					at := c.anywhere()
 					got, err := c.do(at, command{"GETDEL", key})
 					if err != nil {
 						return
 					}
-					if checked.Store(true); got.text != "v" {
+					if checked.Store(true); setErr == nil && got.text != "v" {
 						c.Fail(StaleResponse, "GETDEL %s at %s missed the SET at %s", key, at.Name, writer.Name)
+					} else if setErr != nil && !got.null {
+						c.Fail(WrongOutcome, "SET %s at %s was applied, but %v", key, writer.Name, setErr)
 					}
 				})
 				defer wait()
