@@ -307,6 +307,21 @@ func TestServerLeaves(t *testing.T) {
 	})
 }
 
+// TestServerRestarts checks that the proxy stops avoiding a server once its announced shutdown is over.
+func TestServerRestarts(t *testing.T) {
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
+		time.Sleep(2 * time.Minute)
+		for _, step := range []func(){w.servers[0].sayFarewell, w.servers[0].stop} {
+			step()
+			time.Sleep(500 * time.Millisecond)
+			w.wantUsed("b")
+		}
+		w.servers[0].start()
+		time.Sleep(3 * time.Second)
+		w.wantUsed("a")
+	})
+}
+
 // TestServerRefuses checks that the proxy fails over from a server that immediately responds with Disconnected, and
 // that no read fails in the meantime.
 func TestServerRefuses(t *testing.T) {

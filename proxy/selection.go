@@ -61,7 +61,7 @@ func (p *Proxy) markConnectFailed(u *upstream, err error) {
 	} else {
 		u.log.Debug("server is still down", "error", err)
 	}
-	u.err, u.failedAt = err, time.Now()
+	u.err, u.failedAt, u.stopping = err, time.Now(), false
 	p.signalTrouble()
 	p.markTried(u)
 }
@@ -142,9 +142,7 @@ func (p *Proxy) drop(l *link, why error) {
 		u.failbackDelay = maxFailbackIntervals * p.timing.interval
 	}
 	if why == errLeaving {
-		// Wait longer before using this server again, because a server that is shutting down may keep accepting
-		// connections for a while.
-		u.failbackDelay = maxFailbackIntervals / 2 * p.timing.interval
+		u.stopping = true
 	}
 	moved := p.selectServer()
 	p.mu.Unlock()
@@ -321,7 +319,7 @@ func (p *Proxy) selectServer() (moved []*call) {
 	switch {
 	case best != nil && cur != nil && best == cur.u:
 	case best != nil:
-		best.chosenAt = now
+		best.chosenAt, best.stopping = now, false
 		best.log.Info("using server", "state", best.state)
 		p.current.Store(best.link)
 		if cur != nil && cur.u.state == Waiting {
@@ -356,7 +354,7 @@ func (p *Proxy) bestReady(cur *link, now time.Time) (best *upstream) {
 		switch {
 		case u.state != Ready || best != nil:
 		case cur == nil || u == cur.u,
-			cur.u.state == Ready && u.index < cur.u.index && now.Sub(u.since) >= u.failbackDelay,
+			cur.u.state == Ready && u.index < cur.u.index && u.mayFailBack(now),
 			cur.u.state == Waiting && !u.healthyAt.Before(cur.u.suspectSince) && now.Sub(u.since) >= p.timing.tick:
 			best = u
 		}
@@ -377,6 +375,16 @@ func (p *Proxy) bestWaiting(cur *link) *upstream {
 		}
 	}
 	return nil
+}
+
+// mayFailBack reports whether the server u has been ready for long enough that the proxy may return to it. The caller
+// must hold Proxy.mu.
+func (u *upstream) mayFailBack(now time.Time) bool {
+	delay := u.failbackDelay
+	if u.stopping { // A server that is shutting down may keep accepting connections for a while.
+		delay = max(delay, maxFailbackIntervals/2*u.p.timing.interval)
+	}
+	return now.Sub(u.since) >= delay
 }
 
 // demote updates u.failbackDelay after the server u has failed. This delay is how long u must be healthy again before

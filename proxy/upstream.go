@@ -35,6 +35,7 @@ type upstream struct {
 	suspectSince  time.Time     // when the server first appeared unable to serve requests; zero if it is healthy
 	chosenAt      time.Time     // when the proxy last switched to this server
 	failbackDelay time.Duration // how long the server must be ready before the proxy returns to it
+	stopping      bool          // whether the server has announced its shutdown, and may not have finished it
 	err           error         // most recent reason why the server was down
 	stalledAt     time.Time     // when a connection last stalled although a new connection worked
 	failedAt      time.Time     // when an attempt to connect last failed
