@@ -4,20 +4,19 @@
 //
 // # Invariants
 //
-//  1. An update is executed only by a goroutine that holds all of the update's key locks. An update has one lock per
-//     key, up to maxLocks.
-//  2. Key locks are acquired in ascending order of key hash, so there is no deadlock.
-//  3. A waiting update is queued on its first lock only. The goroutine that removes the update from that queue owns it,
-//     so no update is executed twice.
-//  4. A lock holder takes only queued updates whose locks it already holds. Before it unlocks, it marks each of them as
-//     done or returns it to the front of its queue.
+//  1. While an update is executed, each of its key locks is held by its own goroutine or by the goroutine that executes
+//     the batch. An update has one lock per key, up to maxLocks.
+//  2. A goroutine waits for key locks only in ascending order of key hash, so there is no deadlock.
+//  3. An update is queued only on the lock for which it is waiting. The goroutine that removes the update from that
+//     queue owns it, so no update is executed twice.
+//  4. A lock holder takes only queued updates whose missing locks it holds, or can acquire without waiting. Before it
+//     unlocks their queue's lock, it marks each of them as done or returns it to the front of that queue.
 //  5. Do returns false only if the update was not executed and never will be. Once another goroutine has taken the
 //     update, Do waits for the outcome even if its context expires.
 //  6. A panic during a batch releases the locks and fails every update of the batch, so no caller is left waiting.
 package combiner
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -31,15 +30,10 @@ import (
 // checking versions when it commits.
 const maxLocks = 256
 
-// maxScan is the number of updates at the front of a queue that a batch may take at a time. It keeps the cost of a
-// batch independent of the backlog.
-const maxScan = 1024
-
 // A Combiner serializes updates of type W per key, and executes queued updates in batches. Create one with [New].
 type Combiner[W any] struct{ locks lockTable[W] }
 
-// A keyLock is the lock of one key. It also has a queue of waiting updates. An update that needs several locks waits in
-// the queue of its first lock.
+// A keyLock is the lock of one key. It also has a queue of the updates that are waiting for it.
 type keyLock[W any] struct {
 	held    chan struct{} // a semaphore: contains one element while the lock is held
 	mu      sync.Mutex
@@ -53,10 +47,11 @@ type keyLock[W any] struct {
 type waiter[W any] struct {
 	update W
 	locks  []*keyLock[W]  // the locks that the update needs, in acquisition order (ascending key hash)
+	held   int            // how many of locks the update's own goroutine has acquired
 	done   chan struct{}  // closed when the update has been executed
 	inline [2]*keyLock[W] // backing array for locks, which avoids an allocation for up to two keys
 
-	// The remaining fields are guarded by the mutex of the first lock.
+	// The remaining fields are guarded by the mutex of locks[held].
 	queued bool
 	ilist.Links[waiter[W]]
 }
@@ -69,9 +64,9 @@ func New[W any]() *Combiner[W] { return new(Combiner[W]) }
 //
 // The goroutine that acquires the locks calls its own execute function, so update may be executed by another call of
 // Do. execute receives a function that returns the current batch: the lock holder's update, followed by the queued
-// updates that need no other keys. Calling that function again appends the updates that have arrived since. execute
-// returns how many updates of the batch it has executed, at least one; the remaining updates go back to the queue. If
-// execute panics, onPanic is called for every update of the batch.
+// updates that can join it (invariant 4). Calling that function again appends the updates that have arrived since.
+// execute returns how many updates of the batch it has executed, at least one; the remaining updates go back to the
+// queue. If execute panics, onPanic is called for every update of the batch.
 func (c *Combiner[W]) Do(ctx context.Context, keyHashes []uint64, update W, execute func(all func() []W) int,
 	onPanic func(W)) bool {
 	u := &waiter[W]{update: update, done: make(chan struct{})}
@@ -82,36 +77,33 @@ func (c *Combiner[W]) Do(ctx context.Context, keyHashes []uint64, update W, exec
 		u.locks = append(u.locks, c.locks.pin(hash))
 	}
 	defer c.locks.unpin(u.locks)
-	first := u.locks[0]
-	first.enqueue(u)
-	select {
-	// The lock was free. This fast path avoids calling ctx.Done, which may start a timer.
-	case first.held <- struct{}{}:
-	default:
-		if locked, done := first.wait(ctx, u); !locked {
+	defer func() { release(u.locks[:u.held]) }()
+	for ; u.held < len(u.locks); u.held++ {
+		l := u.locks[u.held]
+		if l.tryLock() { // This fast path avoids calling ctx.Done, which may start a timer.
+			continue
+		}
+		l.enqueue(u)
+		if locked, done := l.wait(ctx, u); !locked {
 			return done
 		}
-	}
-	if !first.dequeue(u) { // Another goroutine has taken this update, and has executed it or is executing it.
-		<-first.held
-		<-u.done
-		return true
-	}
-	for i, l := range u.locks[1:] {
-		select {
-		case l.held <- struct{}{}:
-		default:
-			select {
-			case l.held <- struct{}{}:
-			case <-ctx.Done():
-				c.release(u.locks[:i+1])
-				return false
-			}
+		if !l.dequeue(u) { // The previous holder of l has executed this update.
+			<-l.held
+			return true
 		}
 	}
-	defer c.release(u.locks)
-	c.combine(u, execute, onPanic)
+	combine(u, execute, onPanic)
 	return true
+}
+
+// tryLock acquires l if it is free, and reports whether it did.
+func (l *keyLock[W]) tryLock() bool {
+	select {
+	case l.held <- struct{}{}:
+		return true
+	default:
+		return false
+	}
 }
 
 // wait blocks until one of three things happens:
@@ -133,40 +125,10 @@ func (l *keyLock[W]) wait(ctx context.Context, u *waiter[W]) (locked, done bool)
 	}
 }
 
-func (c *Combiner[W]) release(held []*keyLock[W]) {
+func release[W any](held []*keyLock[W]) {
 	for _, l := range held {
 		<-l.held
 	}
-}
-
-// combine executes the update u in one batch with the queued updates that need no locks other than u's. It then wakes
-// the callers of the executed updates, and requeues the remaining updates. The caller holds all of u's locks.
-func (c *Combiner[W]) combine(u *waiter[W], execute func(func() []W) int, onPanic func(W)) {
-	batch, updates := []*waiter[W]{u}, []W(nil)
-	n := 0
-	defer func() {
-		if n == 0 { // n is still 0 only if the execute callback panicked
-			n = len(batch)
-			for _, u := range batch {
-				onPanic(u.update)
-			}
-		}
-		for _, u := range batch[:n] {
-			close(u.done)
-		}
-		for _, u := range slices.Backward(batch[n:]) {
-			u.locks[0].requeue(u)
-		}
-	}()
-	n = execute(func() []W {
-		for _, l := range u.locks {
-			batch = l.takeCovered(batch, u.locks)
-		}
-		for _, u := range batch[len(updates):] {
-			updates = append(updates, u.update)
-		}
-		return updates
-	})
 }
 
 func (l *keyLock[W]) enqueue(u *waiter[W]) {
@@ -175,28 +137,6 @@ func (l *keyLock[W]) enqueue(u *waiter[W]) {
 	u.queued = true
 	l.mu.Unlock()
 }
-
-// takeCovered moves waiting updates from l's queue to the end of the slice "all", and returns that slice. It moves an
-// update only if the slice "held" contains every lock that the update needs.
-func (l *keyLock[W]) takeCovered(all []*waiter[W], held []*keyLock[W]) []*waiter[W] {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	isMissing := func(needed *keyLock[W]) bool {
-		_, ok := slices.BinarySearchFunc(held, needed, compareLocks)
-		return !ok
-	}
-	for u, n := l.waiting.First(), 0; u != nil && n < maxScan; n++ {
-		next := l.waiting.Next(u)
-		if !slices.ContainsFunc(u.locks, isMissing) {
-			l.waiting.Remove(u)
-			all, u.queued = append(all, u), false
-		}
-		u = next
-	}
-	return all
-}
-
-func compareLocks[W any](a, b *keyLock[W]) int { return cmp.Compare(a.hash, b.hash) }
 
 // requeue puts u back at the front of l's queue, after u was taken into a batch but not executed.
 func (l *keyLock[W]) requeue(u *waiter[W]) {

@@ -6,7 +6,7 @@
 // runs the transaction again. So a transaction must have no side effects except through its [Tx], and must rebuild its
 // response on every run.
 //
-// Transactions share reads and commits in two ways. Concurrent transactions on the same records form a batch, which one
+// Transactions share reads and commits in two ways. Concurrent transactions that share a record form a batch, which one
 // goroutine executes (flat combining, see package combiner). Consecutive commands of one connection form a group, which
 // takes part in a batch as a single transaction (pipeline.go). So do blocked commands that are served together
 // (chain.go). On a proxy or follower, a batch that needs several requests is sent to the leader's engine if possible

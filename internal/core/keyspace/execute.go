@@ -121,6 +121,9 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 		if slices.ContainsFunc(txns[:n], func(txn *Txn) bool { return txn.err == nil && txn.isAbandoned() }) {
 			return n, errConflict // A client has disconnected, so retry the batch without its transaction.
 		}
+		if b.exhausted && len(txns) > 1 {
+			return n, ErrTooLarge // The first transaction is retried alone.
+		}
 		if n == 1 && txns[0].err == ErrTooLarge && b.pages.newTree {
 			// The retry may fit, because it does not split large values into pages.
 			return n, b.confirmRefusal(ErrTooLarge)
@@ -151,7 +154,7 @@ func (txn *Txn) mayShareCommit(resends bool) bool {
 func (b *batch) isFull() bool {
 	return b.producedBytes > maxBatchBytes || len(b.entries)+len(b.messages) >= maxBatchRecords ||
 		b.notifications.size() > maxNotificationBytes/2 || b.replyBytes > forward.MaxReplyBytes ||
-		time.Since(b.started) > min(maxBatchRunTime+b.waited, maxBatchTime)
+		b.readBytes > maxReadBytes/4 || time.Since(b.started) > min(maxBatchRunTime+b.waited, maxBatchTime)
 }
 
 // run runs the transaction txn and stores its error in txn.err. txn sees the changes of the batch's earlier

@@ -34,6 +34,13 @@ type charge struct {
 	size  int
 }
 
+// mayRead reports whether the batch may keep another value or page of the given size in bytes.
+func (b *batch) mayRead(size int) bool {
+	fits := b.readBytes+size <= maxReadBytes
+	b.exhausted = b.exhausted || !fits
+	return fits
+}
+
 // reserveMemory charges the running transaction for the memory that the batch has allocated since the previous charge.
 // The argument is a further number of bytes that are about to be allocated. It fails with [budget.ErrBusy] or
 // ErrMemoryLimit.
@@ -49,6 +56,7 @@ func (b *batch) reserveMemory(extra int) error {
 	switch err := b.payer.Grow(size); err {
 	case nil:
 	case budget.ErrTooLarge:
+		b.exhausted = true
 		return ErrMemoryLimit
 	default:
 		return err

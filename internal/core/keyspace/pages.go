@@ -265,7 +265,7 @@ func (b *batch) readPages(tree treeID, secrets []collection.Secret, indexes []in
 
 // retainPage keeps a stored page for the rest of the batch, and charges its memory.
 func (b *batch) retainPage(s pageID, page []byte) error {
-	if b.readBytes+len(page) > maxReadBytes {
+	if !b.mayRead(len(page)) {
 		return ErrMemoryLimit
 	}
 	if err := b.reserveMemory(len(page) + pageCost); err != nil {
