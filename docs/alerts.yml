@@ -61,6 +61,12 @@ groups:
         annotations:
           summary: "Members of {{ $labels.job }} have different data"
           description: "Run dc_admin check to identify them. A member that differs from the majority has stopped, and its log shows the command to rejoin the cluster."
+      - alert: DistcacheDamaged
+        expr: distcache_state_damaged == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The state file of {{ $labels.instance }} is damaged"
+          description: "The node cannot restart. Check with dc_admin members that the others have a quorum, and then replace it."
       - alert: DistcacheCannotDecrypt
         expr: distcache_undecryptable_items > 0
         for: 1m

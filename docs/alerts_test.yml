@@ -20,6 +20,21 @@ tests:
               description: "Run dc_admin check to identify them. A member that differs from the majority has stopped, and its log shows the command to rejoin the cluster."
       - {eval_time: 6m, alertname: DistcacheDiverged}
 
+  - name: n2 finds damage, and is replaced
+    interval: 15s
+    input_series:
+      - {series: 'distcache_state_damaged{job="distcache", instance="n1"}', values: '0x40'}
+      - {series: 'distcache_state_damaged{job="distcache", instance="n2"}', values: '0x7 1x11 0x20'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: DistcacheDamaged
+        exp_alerts:
+          - exp_labels: {severity: critical, job: distcache, instance: n2}
+            exp_annotations:
+              summary: "The state file of n2 is damaged"
+              description: "The node cannot restart. Check with dc_admin members that the others have a quorum, and then replace it."
+      - {eval_time: 6m, alertname: DistcacheDamaged}
+
   - name: one of five is down, then a second, a third, and all
     interval: 15s
     input_series:

@@ -60,6 +60,7 @@ func status(out metrics.Out, s raftstore.Status) {
 		s.LevelHeldSince != nil)
 	out.Bool("raft_diverged", "1 if this node has detected that members hold different data.",
 		s.Divergence != "")
+	out.Bool("state_damaged", "1 if this node has found damage in its state file.", s.Damage != "")
 	out.Gauge("records", "Unexpired records (Redis and memcached keys). They are included in distcache_sessions.",
 		float64(s.Records))
 	out.Gauge("records_bytes", "Size of the keys and values of all records.", float64(s.RecordsBytes))
