@@ -110,6 +110,10 @@ func (f forwarder) executeRelayed(ctx context.Context, r peerrpc.Forwarded) ([]b
 	if err != nil {
 		return nil, forward.ErrUnavailable
 	}
+	// The follower may promise linearizable reads, although this node's own reads skip the quorum check.
+	if f.cfg.Reads != ReadLinearizable && f.node.Load().ConfirmLeadership(ctx) != nil {
+		return nil, forward.ErrUnavailable
+	}
 	client := access.Relayed(f.guard, r.Name, r.Role)
 	response, err := f.executeHere(access.WithClients(ctx, client), forward.Origin{ID: r.ID, Client: client}, request)
 	if err != nil {
