@@ -73,9 +73,10 @@ func TestRandomOverlaps(t *testing.T) {
 			})
 		}
 		wg.Wait()
+		isHeld := func(l *keyLock[*update]) bool { return len(l.held) > 0 }
 		for i := range c.locks.shards {
 			s := &c.locks.shards[i]
-			if len(s.inUse) > 0 || slices.ContainsFunc(s.free, func(l *keyLock[*update]) bool { return len(l.held) > 0 }) {
+			if len(s.inUse) > 0 || slices.ContainsFunc(s.free, isHeld) {
 				t.Errorf("shard %d still has a lock in use", i)
 			}
 		}
