@@ -86,8 +86,8 @@ func (txn *Txn) needsSeveralRequests() bool {
 func (e *Engine) CanForward() bool { return e.store.Sender != nil && e.store.Sender.CanForward() }
 
 // maxAlone is how many transactions per key are forwarded at once, instead of waiting for a batch. With 16 clients of
-// four proxies, 2 ms from the leader, that makes a counter or a queue 1.5 times as fast.
-const maxAlone = 4
+// one proxy, 2 ms from the leader, a counter is 1.4 times as fast as with 4. More clients are faster in batches.
+const maxAlone = 16
 
 // forwardAlone forwards txn without taking its locks, unless its first key is too busy. It reports whether txn is
 // finished.
