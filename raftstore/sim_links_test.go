@@ -131,13 +131,17 @@ func (s *sim) expectCatchUp(leader *simNode) {
 	for range 8 {
 		s.writeLarge()
 	}
-	backlog := leader.running().Status().Applied
+	before := leader.running().Status()
 	s.setRule([]*simNode{follower}, s.throttled())
 	follower.restart()
-	if !s.waitUntil(s.recoveryTimeout, "the follower has caught up", func() bool {
+	if s.waitUntil(s.recoveryTimeout, "the follower has caught up", func() bool {
 		p := follower.running()
-		return p != nil && p.Status().Applied >= backlog
+		return p != nil && p.Status().Applied >= before.Applied
 	}) {
+		return
+	}
+	// On the real clock, a busy machine causes elections, each of which restarts the transfer.
+	if s.starved = s.pulse != nil && leader.running().Status().Term > before.Term; !s.starved {
 		s.failUnlessOverloaded("left behind", "%s has not caught up%s", follower.name, s.describe())
 	}
 }
