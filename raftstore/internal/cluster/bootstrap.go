@@ -220,10 +220,10 @@ func (b bootstrapper) propose(v *listSurvey) (done bool, err error) {
 	for _, l := range v.fresh {
 		if l.Name() < b.Name || l.Founder != "" && l.Founder != b.ID {
 			// Another node will bootstrap the cluster or is already doing so. Abandon this node's own attempt.
-			return false, b.promiseTo("")
+			return false, b.swapPromise(b.ID, "")
 		}
 	}
-	if err := b.promiseTo(b.ID); err != nil {
+	if err := b.swapPromise("", b.ID); err != nil || b.Dir.Identity().Founder != b.ID {
 		return false, err
 	}
 	voters := []raftnode.Member{{ID: b.ID, Address: b.Address}}
@@ -247,13 +247,18 @@ func (b bootstrapper) propose(v *listSurvey) (done bool, err error) {
 	return true, nil
 }
 
-// promiseTo persists this node's promise to bootstrap a cluster only with the server founder. An empty founder clears
-// the promise.
-func (b bootstrapper) promiseTo(founder serverid.ID) error {
-	if b.Dir.Identity().Founder == founder {
-		return nil
+// swapPromise changes the founder that this node has promised to follow to next, provided that it is still previous. An
+// empty ID means no promise. It is a compare-and-swap because handlePromiseRequest runs concurrently, and a promise to
+// another node must stay (rules 1 and 3).
+func (b bootstrapper) swapPromise(previous, next serverid.ID) error {
+	if b.Dir.Identity().Founder != previous {
+		return nil // Avoid rewriting node.json.
 	}
-	return b.Dir.ChangeIfServer(b.ID, func(id *datadir.Identity) { id.Founder = founder })
+	return b.Dir.ChangeIfServer(b.ID, func(id *datadir.Identity) {
+		if id.Founder == previous {
+			id.Founder = next
+		}
+	})
 }
 
 // requestPromise asks the new node l to promise that it will bootstrap only with founder, and reports whether l agreed.

@@ -3,8 +3,11 @@ package cluster
 import (
 	"testing"
 
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
@@ -27,5 +30,30 @@ func TestHasStarted(t *testing.T) {
 		if got := v.hasStarted(voters); got != c.want {
 			t.Errorf("%s: hasStarted = %v, want %v", name, got, c.want)
 		}
+	}
+}
+
+// TestProposeKeepsPromise checks that a node keeps a promise that it has given to another founder since it decided to
+// propose. Without the promise, a restart would discard the Raft log of a voter.
+func TestProposeKeepsPromise(t *testing.T) {
+	t.Parallel()
+	const founder serverid.ID = "n1/00000001"
+	for name, v := range map[string]listSurvey{
+		"the survey found the founder":  {fresh: []listedNode{{Hello: probe.Hello{ID: founder}}}},
+		"the survey missed the founder": {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, err := datadir.Open(t.TempDir())
+			testutil.OK(t, err)
+			defer dir.Close()
+			testutil.OK(t, dir.Load("n2"))
+			testutil.OK(t, dir.Change(func(id *datadir.Identity) { id.Founder = founder }))
+			b := bootstrapper{&Member{Options: &Options{Replica: &replica.Replica{ID: dir.Identity().ID()}, Dir: dir,
+				Name: "n2", Cluster: make([]Listed, 3)}}}
+			done, err := b.propose(&v)
+			if got := dir.Identity().Founder; done || err != nil || got != founder {
+				t.Errorf("propose = %v, %v, and the node follows %q; want it to follow %q", done, err, got, founder)
+			}
+		})
 	}
 }
