@@ -143,20 +143,30 @@ func spanDamage(b []byte, w batch, first, indexStart uint64) (_ batch, ok bool) 
 	return w, false
 }
 
-// keepSynced handles a segment b whose last write looks torn according to s, but ends with the entry synced and is
-// therefore damaged. It corrects the write's checksum in b, because raft-wal would drop the write, and returns the
-// updated scan. The damaged entry's own checksum stays wrong.
+// keepSynced handles a segment b whose last writes look torn according to s, but end with the entry synced and are
+// therefore damaged. It corrects their checksums in b, because raft-wal would drop the last write, and returns the
+// updated scan. A damaged entry's own checksum stays wrong.
 func keepSynced(b []byte, si types.SegmentInfo, s scan, synced uint64) scan {
-	if s.torn == 0 || s.end == 0 {
+	if s.torn == 0 || len(b) < headerSize || checkHeader(b, si) != nil {
 		return s
 	}
-	w, _ := scanWrite(b, s.end, s.end)
-	if w.end < s.torn || w.entries == 0 || w.unknown != 0 || w.index > 0 ||
-		si.BaseIndex+s.entries+w.entries-1 != synced {
+	kept := scan{entries: s.entries, end: s.end}
+	sums := make(map[int]uint32) // by offset in b
+	for kept.end < s.torn {
+		w, _ := scanWrite(b, kept.end, max(kept.end, headerSize))
+		if w.end == 0 || w.entries == 0 || w.unknown != 0 || w.index > 0 {
+			return s
+		}
+		sums[w.end-crc32.Size] = crc32.Checksum(b[kept.end:w.end-frameSize], castagnoli)
+		kept.entries, kept.end = kept.entries+w.entries, w.end
+	}
+	if si.BaseIndex+kept.entries-1 != synced {
 		return s
 	}
-	binary.LittleEndian.PutUint32(b[w.end-4:], crc32.Checksum(b[s.end:w.end-frameSize], castagnoli))
-	return scan{entries: s.entries + w.entries, end: w.end}
+	for at, sum := range sums {
+		binary.LittleEndian.PutUint32(b[at:], sum)
+	}
+	return kept
 }
 
 // hasLaterWrite reports whether segment b has a valid write after the invalid write at offset at. A crash can tear only

@@ -400,6 +400,31 @@ func TestDamage(t *testing.T) {
 	}
 }
 
+// TestDamagedLastWrites checks that damaged writes at the end of the log are kept if they are known to be synced, and
+// dropped as torn otherwise.
+func TestDamagedLastWrites(t *testing.T) {
+	t.Parallel()
+	const last = 4
+	for from := uint64(1); from <= last; from++ {
+		for synced, want := range map[uint64]uint64{last: last, from - 1: from - 1} {
+			dir := t.TempDir()
+			l := open(t, dir)
+			store(t, l, 1, last)
+			closeLog(t, l)
+			for i := from; i <= last; i++ {
+				testutil.Damage(t, segments(t, dir)[0], logEntry(i).Data)
+			}
+			l, err := Open(dir, Options{segment: testSegmentSize, Synced: func() uint64 { return synced }})
+			testutil.OK(t, err)
+			if got, err := l.LastIndex(); err != nil || got != want {
+				t.Errorf("damaged from %d, synced to %d: last index %d (%v), want %d", from, synced, got, err, want)
+			}
+			store(t, l, want+1, want+1)
+			closeLog(t, l)
+		}
+	}
+}
+
 func checkDamaged(t *testing.T, what string, err error) {
 	t.Helper()
 	if !errors.Is(err, ErrDamaged) && !errors.Is(err, boltfile.ErrDamaged) && !errors.Is(err, level.ErrLater) {
