@@ -17,7 +17,8 @@ func TestAsksConnectedServersAgain(t *testing.T) {
 	unknown := clusterid.Info{Unknown: true}
 	withClusters(t, "new cluster", []clusterid.Info{ours, unknown, unknown}, func(w *testEnv) {
 		w.open(proxy.Config{})
-		w.wantRequestsAt("a", time.Second)
+		// Stop between two periodic reports. On the fake clock, a report could otherwise have the time of the failure.
+		w.wantRequestsAt("a", 500*time.Millisecond)
 		for _, f := range w.servers[1:] {
 			f.freeze() // as during an election
 			f.report(ours)

@@ -239,9 +239,12 @@ func TestMessageTimeoutExcludesBackpressure(t *testing.T) {
 		_, err := io.WriteString(p, "do a\ndo b\nsay he")
 		testutil.OK(t, err)
 		long := strings.Repeat("x", 3*maxConnBuffer)
-		for _, j := range lines.next(2) {
+		jobs := lines.next(2)
+		synctest.Wait() // The server must be reading before the responses pile up, or it would not take the next byte.
+		for _, j := range jobs {
 			j.complete(long)
 		}
+		synctest.Wait()
 		_, err = io.WriteString(p, "l")
 		testutil.OK(t, err)
 		time.Sleep(time.Minute)
