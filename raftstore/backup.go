@@ -27,16 +27,18 @@ var (
 // The node keeps serving. Its state file may grow, because the space of deleted data cannot be reused until Backup
 // returns.
 func (s *Store) Backup(ctx context.Context, w io.Writer) error {
-	n, now, err := s.upToDateNode(ctx)
+	var r io.ReadCloser
+	err := s.inspect(ctx, func(n *node, now uint64) (err error) {
+		r, err = n.State.Backup(now, n.logTimeAhead(), backup.Header{Node: s.cfg.Name, Version: s.cfg.Version,
+			MaxItems: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes})
+		return err
+	})
+	if r != nil {
+		defer r.Close()
+	}
 	if err != nil {
 		return err
 	}
-	r, err := n.State.Backup(now, n.logTimeAhead(), backup.Header{Node: s.cfg.Name, Version: s.cfg.Version,
-		MaxItems: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes})
-	if err != nil {
-		return err
-	}
-	defer r.Close()
 	s.backups.Add(1)
 	defer s.backups.Add(-1)
 	defer context.AfterFunc(ctx, func() { r.Close() })()

@@ -18,11 +18,15 @@ type Databases = dblimit.Databases
 
 // Databases is like the field of [Status], but sees all writes that were acknowledged before the call.
 func (s *Store) Databases(ctx context.Context) (Databases, error) {
-	n, _, err := s.upToDateNode(ctx)
+	var list Databases
+	err := s.inspect(ctx, func(n *node, _ uint64) error {
+		list = n.Databases()
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}
-	return n.Databases(), nil
+	return list, nil
 }
 
 // ChangeLimit changes the limit of database db for the whole cluster. It calls edit with the current limit, and again

@@ -19,11 +19,15 @@ func (s *Store) ListPages(ctx context.Context, db uint8) ([]string, error) {
 	if db >= wire.Databases {
 		return nil, wire.IDRange
 	}
-	n, now, err := s.upToDateNode(ctx)
+	var keys []string
+	err := s.inspect(ctx, func(n *node, now uint64) (err error) {
+		keys, err = n.State.Pages(db, now)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
-	return n.State.Pages(db, now)
+	return keys, nil
 }
 
 // localPages reads the named items from this node's state without asking the leader, if they are all pages and the node

@@ -32,21 +32,33 @@ func (s *Store) Session(ctx context.Context, id []byte, withData bool) (Session,
 	if err := wire.CheckID(id); err != nil {
 		return Session{}, err
 	}
-	n, now, err := s.upToDateNode(ctx)
+	var found Session
+	err := s.inspect(ctx, func(n *node, now uint64) (err error) {
+		found, err = s.lookUp(n, id, now, withData)
+		return err
+	})
 	if err != nil {
 		return Session{}, err
 	}
-	return s.lookUp(n, id, now, withData)
+	return found, nil
 }
 
 // List returns at most limit sessions whose IDs begin with prefix, sorted by ID. more reports whether further sessions
 // match. List sees all writes that were acknowledged before the call.
 func (s *Store) List(ctx context.Context, prefix []byte, limit int, withData bool) (list []Session, more bool,
 	err error) {
-	n, now, err := s.upToDateNode(ctx)
+	err = s.inspect(ctx, func(n *node, now uint64) (err error) {
+		list, more, err = s.listSessions(n, prefix, now, limit, withData)
+		return err
+	})
 	if err != nil {
 		return nil, false, err
 	}
+	return list, more, nil
+}
+
+func (s *Store) listSessions(n *node, prefix []byte, now uint64, limit int, withData bool) (list []Session, more bool,
+	err error) {
 	limit = min(max(limit, 0), math.MaxInt-1)
 	ids, err := n.State.List(state.Sessions, prefix, now, limit+1)
 	if err != nil {

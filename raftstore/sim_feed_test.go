@@ -346,4 +346,8 @@ func (s *sim) lag() {
 	s.logf("%s applies entries slowly", n.name)
 	n.applyDelay.Store(int64(time.Duration(5+s.rng.IntN(30)) * time.Millisecond))
 	s.later(s.randomDuration(), func() { n.applyDelay.Store(0) })
+	// In schedules with proxies, a node may belong to another cluster, so clients must not read from it directly.
+	if other := s.pick(); other != nil && s.proxies == nil {
+		s.globalOps.Go(func() { s.history.inspectDuringLag(other, n) })
+	}
 }

@@ -34,6 +34,7 @@ var mutants = []struct {
 	{"expiry by log time only", &mutant.ExpireByLogTimeOnly, "hangall", "", "expired returned"},
 	{"no comparison of states", &mutant.NoComparison, "rollback2,rollbackall", "", "diverged silently"},
 	{"events without a read index", &mutant.EventsWithoutReadIndex, "lag", "", "read behind event"},
+	{"followers read ahead of the leader", &mutant.ReadAheadOfLeader, "lag", "", "stale read"},
 	{"tombstones are ignored", &mutant.IgnoreTombstones, "kill", "", "start"},
 	{"limits are forgotten", &mutant.ForgetLimits, "kill,stop", "", "state mismatch"},
 	{"each node chooses its own victims", &mutant.OwnVictims, "kill,transfer", "", "state mismatch"},
@@ -88,8 +89,9 @@ func TestSimMutants(t *testing.T) {
 			if found == nil {
 				t.Fatalf("mutant not detected: no violation of %q in %d schedules", m.rule, count)
 			}
+			summary, _, _ := strings.Cut(found.broken(), "\n")
 			t.Logf("found in %d schedules, %s: seed %d %s", count, time.Since(began).Round(100*time.Millisecond),
-				found.seed, found.broken())
+				found.seed, summary)
 			simulate(t, opts, count, func(s *sim) bool {
 				if s.broken() != "" {
 					t.Errorf("failure even with the mechanism enabled: seed %d %s", s.seed, s.broken())

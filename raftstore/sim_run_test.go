@@ -98,9 +98,6 @@ func (s *sim) fail(rule, format string, args ...any) {
 			return
 		}
 	}
-	if line, _, more := strings.Cut(text, "\n"); more && !s.verbose && os.Getenv("SIM_STORY") == "" {
-		text = line + " (replay the seed for details)"
-	}
 	s.fails = append(s.fails, rule+": "+text)
 }
 
@@ -223,11 +220,9 @@ func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *s
 	select {
 	case <-ended:
 	case <-time.After(15 * time.Second):
-		s.fail("goroutines", "goroutines of killed nodes are still running after 15s")
-		if os.Getenv("SIM_STORY") != "" {
-			stacks := make([]byte, 1<<24)
-			fmt.Printf("%s\n", stacks[:runtime.Stack(stacks, true)])
-		}
+		stacks := make([]byte, 1<<24)
+		s.fail("goroutines", "goroutines of killed nodes are still running after 15s\n%s",
+			stacks[:runtime.Stack(stacks, true)])
 	}
 	s.fabric.close()
 	if s.checkFeed != nil {
@@ -255,8 +250,8 @@ func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *s
 	return s
 }
 
-// broken returns a summary of the violated correctness rules, or "" if the simulation passed. The summary is normally
-// one line. It also includes a call history if a seed is being replayed or SIM_STORY is set.
+// broken describes the violated correctness rules, or returns "" if the simulation passed. The first violation has all
+// its details, such as the calls on the affected key, because a replay may not reproduce it.
 func (s *sim) broken() string {
 	if len(s.fails) == 0 || s.void {
 		return ""

@@ -29,7 +29,6 @@ import (
 //	SIM_WORKLOADS=queue,append       use only these Redis workloads; see package internal/testkit/workload
 //	SIM_CLOCK=fake                   use the fake clock of testing/synctest, on which computation takes no time
 //	SIM_PARALLEL=8, SIM_COUNT=100    the number of concurrent schedules, and the total number
-//	SIM_STORY=1                      print details of each failure, such as the calls on the affected key
 //
 // "go test" runs the few schedules of TestSimShort, on the fake clock. "make sim-mutants" disables each safety
 // mechanism in turn, and checks that the simulation finds the resulting violation.
@@ -54,6 +53,7 @@ import (
 //	sim_scenarios_test.go                fixed sequences of faults that target specific bugs
 //	sim_links_test.go                    slow, long and half-broken links; with rules of its own about who leads
 //	sim_client_test.go                   clients, and the history of calls on each key
+//	sim_lag_test.go                      reads on a node that is ahead of the leader
 //	sim_records_test.go                  helpers for conditional calls on records
 //	sim_accounts_test.go                 clients that update several records atomically
 //	sim_counter_test.go                  clients that increment one contended record, like Redis INCR
