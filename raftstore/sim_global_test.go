@@ -159,7 +159,7 @@ func (s *sim) backUpAll() {
 		s.history.recordGlobal(func(id int) (lincheck.Op, bool) {
 			o, c := read, backupValue{}
 			c, o.OK = all[string(simKey(id))]
-			o.Value = c.value
+			o.Value, o.Backup = c.value, isRecord(id)
 			return o, true
 		})
 		if to == nil {

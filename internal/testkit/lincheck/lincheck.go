@@ -47,6 +47,10 @@ type Op struct {
 	// backup was taken.
 	Since, Until time.Duration
 
+	// Backup is set on a GET that stands for a record's presence in a backup. A backup omits an expired record without
+	// waiting for its deletion, so a conditional write that began in time and is still in flight may yet succeed.
+	Backup bool
+
 	// List, if not 0, is an ID shared by the operations that were sent together in one request. Such operations have
 	// the same start time and must take effect in order.
 	List uint64
@@ -307,6 +311,9 @@ func (c *checker) step(x item, i int) (item, bool) {
 	case wire.OpGet:
 		if o.OK {
 			return x, there && c.ops[x.storedBy].Value == o.Value
+		}
+		if o.Backup {
+			return x, gone
 		}
 	case wire.OpHave:
 		if o.OK {

@@ -187,3 +187,28 @@ func TestVerdicts(t *testing.T) {
 		}
 	}
 }
+
+// TestBackupOmitsExpiredRecord checks that a backup, unlike a read, may miss an expired record that a conditional write
+// in flight then replaces. It may miss neither a live record nor an acknowledged write.
+func TestBackupOmitsExpiredRecord(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		at         time.Duration
+		backup, ok bool
+	}{
+		{"backup after the expiry", 60, true, true},
+		{"read after the expiry", 60, false, false},
+		{"backup before the expiry", 45, true, false},
+		{"backup after the write", 80, true, false},
+	} {
+		got := Verdict([]Op{
+			{Kind: wire.OpStore, Value: 1, OK: true, Timeout: 50, Call: 0, Ret: 1},
+			{Kind: wire.OpStore, Value: 2, OK: true, Timeout: Forever, Call: 40, Ret: 70,
+				Cond: wire.Condition{If: wire.IfPresent}},
+			{Kind: wire.OpGet, Backup: c.backup, Call: c.at, Ret: c.at + 1},
+		}, 0, 0)
+		if (got == OK) != c.ok {
+			t.Errorf("%s: the verdict is %q, want a pass: %v", c.name, got, c.ok)
+		}
+	}
+}
