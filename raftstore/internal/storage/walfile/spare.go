@@ -97,11 +97,11 @@ func (p *segmentFS) useSpare(name string) (types.WritableFile, error) {
 }
 
 // Delete deletes a segment file. If the spare segment, which is kept for a full disk, has been used, Delete recycles
-// the file as the new spare segment instead.
+// the file as the new spare segment instead, unless it has been shrunk.
 func (p *segmentFS) Delete(dir, name string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.needsSpare {
+	if info, err := os.Stat(p.path(name)); !p.needsSpare || err != nil || info.Size() < p.segment {
 		return p.FS.Delete(dir, name)
 	}
 	if err := os.Rename(p.path(name), p.path(spareTemp)); err != nil {

@@ -212,7 +212,8 @@ type segmentFS struct {
 	needsSpare bool
 }
 
-// Create creates a segment file of the given size. If the disk is full, it uses the spare segment instead.
+// Create creates a segment file of the given size. If the disk is full, it uses the spare segment instead, or else the
+// unused space of the other segments.
 func (p *segmentFS) Create(_, name string, size uint64) (types.WritableFile, error) {
 	f, err := p.create(name, size)
 	if fsutil.IsDiskFull(err) && int64(size) == p.segment {
@@ -221,6 +222,7 @@ func (p *segmentFS) Create(_, name string, size uint64) (types.WritableFile, err
 		if spare, spareErr := p.useSpare(name); spareErr == nil {
 			return spare, nil
 		}
+		f, err = p.createSparse(name)
 	}
 	if err != nil {
 		return nil, p.failed.note(err)
