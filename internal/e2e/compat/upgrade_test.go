@@ -26,6 +26,7 @@ const (
 	third  = "5bf64413"
 	fourth = "88d1bfd1"
 	fifth  = "3c4219ba"
+	sixth  = "3b5ff025"
 )
 
 // TestUpgrades checks that a rolling upgrade loses no data and fails no request while clients write through dc_client.
@@ -62,6 +63,15 @@ func TestUpgrades(t *testing.T) {
 			}
 		})
 	}
+	// The sixth release has the current level, so its nodes can still join and open the data.
+	t.Run("sixth to now", func(t *testing.T) {
+		before := build(t, sourceOf(t, sixth), sixth)
+		t.Run("bolt", func(t *testing.T) { checkRollback(before, upgrade(t, before, now, "bolt", false)) })
+		t.Run("wal, sealed, with certificates", func(t *testing.T) {
+			checkRollback(before, upgrade(t, before, now, "wal", true))
+		})
+		t.Run("full and sealed", func(t *testing.T) { upgradeFull(t, before, now) })
+	})
 	t.Run("now to next", func(t *testing.T) {
 		next := build(t, testutil.SourcePath("."), "next", "-tags", "next")
 		t.Run("bolt, sealed, with certificates", func(t *testing.T) {
@@ -282,6 +292,17 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 		testutil.OK(t, s.Stop())
 	}
 	return f
+}
+
+// checkRollback checks that the older programs in bin can start the upgraded cluster f, and read its backup.
+func checkRollback(bin string, f *upgradeCluster) {
+	f.t.Helper()
+	for _, s := range f.servers {
+		s.Command[0] = filepath.Join(bin, "dc_server")
+	}
+	f.start(f.servers...)
+	f.admin(f.leader().Dir, "-connect", "UNIX:admin.sock", "verify")
+	f.admin(f.leader().Dir, "backup", "-verify", f.newerBackup)
 }
 
 // checkDowngradeRefused checks that the older programs in bin refuse to open the files of the upgraded cluster f. They
