@@ -171,10 +171,10 @@ func TestStartOfOutage(t *testing.T) {
 		library.do("INFO persistence")
 		web.do("GET session")
 		web.Want(loading)
-		library.do("", "# Persistence\r\nloading:1\r\n")
+		library.do("", "# Persistence\r\nloading:1\r\n"+noRedisFiles)
 		r.endAfter(shortOutage)
 		job.do("", ":1")
-		library.do("INFO persistence", "# Persistence\r\nloading:0\r\n")
+		library.do("INFO persistence", "# Persistence\r\nloading:0\r\n"+noRedisFiles)
 	})
 }
 
