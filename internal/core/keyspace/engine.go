@@ -164,9 +164,6 @@ func (e *Engine) try(ctx context.Context, txn *Txn) error {
 		e.execute(func() []*Txn { return []*Txn{txn} })
 		return txn.err
 	}
-	if e.forwardAlone(txn, keyHashes[0]) {
-		return txn.err
-	}
 	if !e.combiner.Do(ctx, keyHashes, txn, e.execute, (*Txn).failAfterPanic) {
 		return ErrNotExecuted
 	}

@@ -43,7 +43,6 @@ type forwarder struct {
 	clock atomic.Pointer[clockReading] // nil until the cluster has been asked
 	// pauses holds the time until which commands are not forwarded. It is indexed by a hash of their class and client.
 	pauses [1024]pause
-	alone  [1024]atomic.Int32 // counts the calls of forwardAlone in progress, by key hash
 }
 
 type pause = atomic.Pointer[time.Time]
@@ -84,18 +83,6 @@ func (txn *Txn) needsSeveralRequests() bool {
 
 // CanForward reports whether another process may be there to execute the engine's commands.
 func (e *Engine) CanForward() bool { return e.store.Sender != nil && e.store.Sender.CanForward() }
-
-// maxAlone is how many transactions per key are forwarded at once, instead of waiting for a batch. With 16 clients of
-// one proxy, 2 ms from the leader, a counter is 1.4 times as fast as with 4. More clients are faster in batches.
-const maxAlone = 16
-
-// forwardAlone forwards txn without taking its locks, unless its first key is too busy. It reports whether txn is
-// finished.
-func (e *Engine) forwardAlone(txn *Txn, keyHash uint64) bool {
-	count := &e.forwarder.alone[keyHash%uint64(len(e.forwarder.alone))]
-	defer count.Add(-1)
-	return count.Add(1) <= maxAlone && e.forward([]*Txn{txn}) == 1
-}
 
 // forward has the leader execute the first transactions of txns, and returns how many are finished. If that is none,
 // nothing has had an effect, and the caller must execute them.
