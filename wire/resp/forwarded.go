@@ -40,7 +40,8 @@ type commandDecoder struct {
 
 // A forwardedCall holds what a call takes from its sender instead of from this server.
 type forwardedCall struct {
-	clockOffset time.Duration // how far the sender's clock is ahead
+	// clockOffset is how far the sender's clock is ahead, less the request's time in transit. It is 0 for a script.
+	clockOffset time.Duration
 	settings    command.Settings
 	scripts     *scripts
 	bySum       map[string]*script.Script // the scripts of this call, which the cache may evict meanwhile
@@ -89,6 +90,10 @@ func (d *commandDecoder) decode(encoded []byte, memory *budget.Lease) (*keyspace
 		c.setCommand(d.s.table["exec"], nil)
 	default:
 		c.setCommand(t.steps[0].tableRow, t.steps[0].args)
+	}
+	if c.RunsScript() {
+		// Scripts compare their TIME with the TIME that earlier scripts have stored, so they all need the same clock.
+		f.clockOffset = 0
 	}
 	return c.bareTxn(c.allNames()), c.encodeResult, nil
 }
@@ -168,7 +173,8 @@ func (f *forwardedCall) allows(cmd *tableRow) bool {
 	return f == nil || cmd.portable || cmd.Name == "time" || cmd.Name == "select"
 }
 
-// now returns the time of the server that has received the command from its client. f may be nil.
+// now returns the time that a command sees. A forwarded command sees its sender's clock, unless it runs a script. f is
+// nil if the command was not forwarded.
 func (f *forwardedCall) now() time.Time {
 	if f == nil {
 		return time.Now()
