@@ -92,6 +92,8 @@ type Txn struct {
 	members     []*Txn
 	setExecuted func(n int)
 	incoming    *incoming // the forwarded request that the transaction belongs to, or nil
+	// changedBytes is the result of Tx.changedBytes after the latest run. It is set only if incoming is not nil.
+	changedBytes int
 
 	mayLock bool // see Tx.mayLock
 	ctx     context.Context

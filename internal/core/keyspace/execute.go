@@ -174,6 +174,9 @@ func (b *batch) run(txn *Txn) {
 		txn.err = b.failure(txn.err)
 	}
 	txn.mayLock = t.mayLock()
+	if txn.incoming != nil {
+		txn.changedBytes = t.changedBytes()
+	}
 	t.keepPages(0)
 }
 

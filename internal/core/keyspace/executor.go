@@ -142,15 +142,23 @@ func (in *incoming) decode(decode Decoder, memory *budget.Lease) (*Txn, error) {
 
 // run runs the request's commands in order, until the batch is full or one of them must be declined.
 func (in *incoming) run(tx *Tx) error {
-	b, size := tx.b, 0
-	b.last, in.results, in.response.Reply = false, in.results[:0], nil
+	b := tx.b
+	b.last = false
+	in.results = in.results[:0]
+	in.response.Reply = nil
 	if in.share.Tokens() <= 0 {
 		return budget.ErrBusy
 	}
-	began, waited, writes, corrections := time.Now(), b.waited, b.writes, len(b.corrections)
-	defer func() { in.charge(time.Since(began) - (b.waited - waited)) }()
+	began, waitedBefore := time.Now(), b.waited
+	defer func() { in.charge(time.Since(began) - (b.waited - waitedBefore)) }()
+
+	writesBefore, correctionsBefore := b.writes, len(b.corrections)
+	size := 0
+	largeRead := -1 // the index of a command whose result must stay out of the Raft log
 	for i, txn := range in.commands {
-		if b.run(txn); b.failed != nil {
+		writesBeforeCommand := b.writes
+		b.run(txn)
+		if b.failed != nil {
 			break
 		}
 		if txn.err == wire.Denied && i == 0 {
@@ -160,20 +168,37 @@ func (in *incoming) run(tx *Tx) error {
 		if txn.err == nil {
 			result = in.encoders[i]()
 		}
+		size += len(result)
+		hasNoResult := result == nil && txn.err != ErrWatched
 		// Only the sender learns that a commit is late, and it cannot be given the functions of Tx.IfLate.
-		if size += len(result); result == nil && txn.err != ErrWatched || len(b.corrections) > corrections ||
-			len(result) > forward.MaxResultBytes || size > forward.MaxReplyBytes {
-			in.response.Outcome, in.response.Cause = forward.Declined, i
+		needsCorrection := len(b.corrections) > correctionsBefore
+		isTooLarge := len(result) > forward.MaxResultBytes || size > forward.MaxReplyBytes
+		if hasNoResult || needsCorrection || isTooLarge {
+			in.decline(i)
 			break
 		}
-		if in.results = append(in.results, result); b.isFull() {
+		if isLargeRead(len(result), txn.changedBytes, b.writes-writesBeforeCommand) {
+			largeRead = i
+		}
+		if largeRead >= 0 && b.writes > writesBefore { // Only a request that writes has its reply stored.
+			in.decline(largeRead)
+			break
+		}
+		in.results = append(in.results, result)
+		if b.isFull() {
 			break
 		}
 	}
-	if b.writes > writes {
-		b.forwarded, b.replyBytes = append(b.forwarded, in), b.replyBytes+size
+	if b.writes > writesBefore {
+		b.forwarded = append(b.forwarded, in)
+		b.replyBytes += size
 	}
 	return b.failed
+}
+
+// decline leaves the whole request to its sender, because of the command with the index cause.
+func (in *incoming) decline(cause int) {
+	in.response.Outcome, in.response.Cause = forward.Declined, cause
 }
 
 // addReplies adds to c the replies to the batch's forwarded requests that have written.

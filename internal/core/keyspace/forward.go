@@ -41,11 +41,37 @@ const (
 // A forwarder holds what an engine has learned from the leader's responses.
 type forwarder struct {
 	clock atomic.Pointer[clockReading] // nil until the cluster has been asked
-	// pauses holds the time until which commands are not forwarded. It is indexed by a hash of their class and client.
-	pauses [1024]pause
+	// pauses is a direct-mapped cache of the latest pauses, indexed by their keys.
+	pauses [1024]atomic.Pointer[pause]
 }
 
-type pause = atomic.Pointer[time.Time]
+// A pause is a period in which the commands that resemble a declined command are not forwarded.
+type pause struct {
+	key   uint64 // see Engine.pauseKey
+	until time.Time
+}
+
+// pause starts a pause for the commands with the given key. wasted is the leader's run time for the declined request.
+func (f *forwarder) pause(key uint64, wasted time.Duration) {
+	until := time.Now().Add(min(minPause+pauseFactor*wasted, maxPause))
+	f.pauses[key%uint64(len(f.pauses))].Store(&pause{key, until})
+}
+
+// isPaused reports whether the commands with the given key must not be forwarded now.
+func (f *forwarder) isPaused(key uint64) bool {
+	p := f.pauses[key%uint64(len(f.pauses))].Load()
+	return p != nil && p.key == key && time.Now().Before(p.until)
+}
+
+// pauseKey returns a hash that is the same for all commands that are paused together with command: those of the same
+// class and client name. A read is paused only in pipelines whose first write also has the same class, firstWrite.
+// Otherwise a site that sends GET and EXPIRE for large values would keep every pipeline with a GET from the leader.
+func (e *Engine) pauseKey(command *Txn, class, firstWrite string) uint64 {
+	if command.Writes {
+		firstWrite = ""
+	}
+	return maphash.Comparable(e.seed, [...]string{command.Client.Name(), class, firstWrite})
+}
 
 // A clockReading says at what cluster time, in Unix milliseconds, a request has reached the leader. That time is 0 if
 // the cluster is too old for forwarding.
@@ -57,10 +83,10 @@ type clockReading struct {
 // An outgoing is a request that is being forwarded.
 type outgoing struct {
 	forward.Request
-	txns     []*Txn   // the transactions of the batch that the request covers
-	commands []*Txn   // the same transactions, with each group replaced by its members
-	pauses   []*pause // the pause of each command's class
-	size     int
+	txns      []*Txn   // the transactions of the batch that the request covers
+	commands  []*Txn   // the same transactions, with each group replaced by its members
+	pauseKeys []uint64 // the result of Engine.pauseKey for each command
+	size      int
 }
 
 // commands returns the members of txn if it is a group, and otherwise txn itself.
@@ -117,7 +143,7 @@ func (e *Engine) forward(txns []*Txn) int {
 		case forward.Late:
 			e.forwarder.clock.Store(nil)
 		case forward.Declined:
-			o.pauses[response.Cause].Store(new(time.Now().Add(min(minPause+pauseFactor*response.Spent, maxPause))))
+			e.forwarder.pause(o.pauseKeys[response.Cause], response.Spent)
 		}
 		break
 	}
@@ -141,31 +167,53 @@ func (e *Engine) expectedArrival(ctx context.Context) uint64 {
 	return r.arrival + uint64(time.Since(r.sent).Milliseconds())
 }
 
+// accepts reports whether txn may be added to o. A request has one client identity, and either all or none of its
+// transactions wait through an outage.
+func (o *outgoing) accepts(txn *Txn) bool {
+	if txn.ctx.Err() != nil || txn.isNearlyOverdue() {
+		return false
+	}
+	if len(o.txns) == 0 {
+		return true
+	}
+	return txn.Resend.Enabled() == o.Waits && access.SameIdentity(txn.Client, o.txns[0].Client)
+}
+
 // include adds txn to o if all of its commands can be forwarded in that request, and reports whether it did.
 func (e *Engine) include(o *outgoing, txn *Txn, withScripts bool) bool {
 	const headerSize, lengthSize = 128, 4 // upper bounds for the encoding of a request
-	if txn.ctx.Err() != nil || txn.isNearlyOverdue() ||
-		len(o.txns) > 0 && (txn.Resend.Enabled() != o.Waits || !access.SameIdentity(txn.Client, o.txns[0].Client)) {
+	commands := txn.commands()
+	if !o.accepts(txn) || len(o.commands)+len(commands) > forward.MaxCommands {
 		return false
 	}
 	next := *o
-	for _, c := range txn.commands() {
-		if c.Command == nil || c.isAbandoned() || len(next.commands) == forward.MaxCommands {
+	classes := make([]string, 0, 16)
+	firstWrite := "" // the class of the first command that may write
+	for _, c := range commands {
+		if c.Command == nil || c.isAbandoned() || !access.SameIdentity(c.Client, txn.Client) {
 			return false
 		}
 		encoded, class := c.Command.Encode(withScripts)
-		if next.size += lengthSize + len(encoded); encoded == nil || headerSize+next.size > forward.MaxRequestBytes {
+		next.size += lengthSize + len(encoded)
+		if encoded == nil || headerSize+next.size > forward.MaxRequestBytes {
 			return false
 		}
-		pauses := &e.forwarder.pauses
-		p := &pauses[maphash.Comparable(e.seed, [2]string{class, c.Client.Name()})%uint64(len(pauses))]
-		if until := p.Load(); until != nil && time.Now().Before(*until) || !access.SameIdentity(c.Client, txn.Client) {
-			return false
+		next.Commands = append(next.Commands, encoded)
+		classes = append(classes, class)
+		if c.Writes && firstWrite == "" {
+			firstWrite = class
 		}
-		next.Commands, next.commands = append(next.Commands, encoded), append(next.commands, c)
-		next.pauses = append(next.pauses, p)
 	}
-	next.txns, next.Waits = append(next.txns, txn), txn.Resend.Enabled()
+	for i, c := range commands {
+		key := e.pauseKey(c, classes[i], firstWrite)
+		if e.forwarder.isPaused(key) {
+			return false
+		}
+		next.pauseKeys = append(next.pauseKeys, key)
+	}
+	next.commands = append(next.commands, commands...)
+	next.txns = append(next.txns, txn)
+	next.Waits = txn.Resend.Enabled()
 	*o = next
 	return true
 }
