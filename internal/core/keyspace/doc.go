@@ -39,7 +39,7 @@
 //  10. A missing page is a conflict if the read set has changed, and damage otherwise (pages.go).
 //  11. A root becomes visible only together with all of its pages. The commit that stores a root deletes the pages
 //     that the root no longer reaches, or replaces the whole tree (pagecommit.go).
-//  12. No result depends on a run in which a record was assumed to be absent without being read (scout.go).
+//  12. No result depends on a run that has skipped the read of a record or page (scout.go, scoutpages.go).
 //  13. A message is a write: it is published exactly if its transaction's changes are committed, and a rollback takes
 //     it back. A commit lists messages and changed records in the order of their first writes, so watchers never see
 //     a message before an earlier change. Several changes of one record in a commit make one event (messages.go).

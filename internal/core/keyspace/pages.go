@@ -92,7 +92,7 @@ func check(err error) {
 
 // Get implements [collection.Pages].
 func (p *Pages) Get(secrets []collection.Secret) [][]byte {
-	pages, err := p.t.b.getPages(p.tree, secrets)
+	pages, err := p.t.getPages(p.tree, secrets)
 	check(err)
 	return pages
 }
@@ -188,33 +188,67 @@ func (t *Tx) undoPages(depth int) {
 	}
 }
 
-// getPages returns the given pages of a tree. It looks in the batch first, then in the engine's cache, and then in the
-// store.
-func (b *batch) getPages(tree treeID, secrets []collection.Secret) ([][]byte, error) {
+// A pageRef holds what is needed to read one page from the store.
+type pageRef struct {
+	tree   treeID
+	secret collection.Secret
+}
+
+// getPages returns the given pages of a tree. It reads those that are not in memory from the store.
+func (t *Tx) getPages(tree treeID, secrets []collection.Secret) (pages [][]byte, err error) {
+	b := t.b
 	if b.failed == nil && b.ctx.Err() != nil {
 		b.failed = wire.Disconnected
 	}
-	pages := make([][]byte, len(secrets))
-	var missing []int // indexes into secrets
+	pages = make([][]byte, len(secrets))
+	var missing []pageRef
 	for i, secret := range secrets {
-		s := tree.page(secret)
-		if pages[i] = b.pages.changes[s].data; pages[i] != nil {
-			continue
-		}
-		if pages[i] = b.pages.read[s]; pages[i] != nil {
-			continue
-		}
-		if pages[i] = b.e.pageCache.get(s); pages[i] == nil {
-			missing = append(missing, i)
-		} else if err := b.retainPage(s, pages[i]); err != nil {
-			return nil, err
-		}
-	}
-	for limit := maxPagesPerRead; len(missing) > 0 && b.failed == nil; {
-		chunk := missing[:min(len(missing), limit)]
-		leftOut, err := b.readPages(tree, secrets, chunk, pages)
+		pages[i], err = b.pageInMemory(tree.page(secret))
 		if err != nil {
 			return nil, err
+		}
+		if pages[i] == nil {
+			missing = append(missing, pageRef{tree, secret})
+		}
+	}
+	if len(missing) == 0 || b.failed != nil {
+		return pages, b.failed
+	}
+	if tree.number == 0 {
+		return nil, collection.ErrCorrupt
+	}
+	if err := t.readOrSkipPages(missing); err != nil {
+		return nil, err
+	}
+	for i, secret := range secrets {
+		if pages[i] == nil {
+			pages[i] = b.pages.read[tree.page(secret)]
+		}
+	}
+	return pages, nil
+}
+
+// pageInMemory returns the page s if the batch or the engine's cache has it, and otherwise nil.
+func (b *batch) pageInMemory(s pageID) ([]byte, error) {
+	if page := b.pages.changes[s].data; page != nil {
+		return page, nil
+	}
+	if page := b.pages.read[s]; page != nil {
+		return page, nil
+	}
+	if page := b.e.pageCache.get(s); page != nil {
+		return page, b.retainPage(s, page)
+	}
+	return nil, nil
+}
+
+// readPages reads the missing pages into b.pages.read, with as few store requests as possible. It overwrites missing.
+func (b *batch) readPages(missing []pageRef) error {
+	for limit := maxPagesPerRead; len(missing) > 0 && b.failed == nil; {
+		chunk := missing[:min(len(missing), limit)]
+		leftOut, err := b.requestPages(chunk)
+		if err != nil {
+			return err
 		}
 		// The store leaves out the values that exceed its limit for one response. Ask for fewer pages from now on.
 		if len(leftOut) > 0 {
@@ -223,40 +257,38 @@ func (b *batch) getPages(tree treeID, secrets []collection.Secret) ([][]byte, er
 		missing = missing[len(chunk)-len(leftOut):]
 		copy(missing, leftOut)
 	}
-	return pages, b.failed
+	return b.failed
 }
 
-// readPages reads secrets[i] into pages[i] for each i in indexes, with one store request. It returns the indexes of the
-// pages that the store left out.
-func (b *batch) readPages(tree treeID, secrets []collection.Secret, indexes []int, pages [][]byte) (leftOut []int,
-	err error) {
-	if tree.number == 0 {
-		return nil, collection.ErrCorrupt
-	}
-	if err := b.reserveMemory(len(indexes) * typicalPageSize); err != nil {
+// requestPages reads pages into b.pages.read with one store request. It returns the pages that the store left out.
+func (b *batch) requestPages(refs []pageRef) (leftOut []pageRef, err error) {
+	if err := b.reserveMemory(len(refs) * typicalPageSize); err != nil {
 		return nil, err
 	}
-	names := make([]store.Name, len(indexes))
-	for k, i := range indexes {
-		names[k] = tree.pageName(secrets[i])
+	names := make([]store.Name, len(refs))
+	for i, ref := range refs {
+		names[i] = ref.tree.pageName(ref.secret)
 	}
 	records, err := b.store.read(b.ctx, names, store.Values, true)
 	if err != nil {
 		b.failed = err
 		return nil, err
 	}
-	for k, i := range indexes {
-		if records[k].LeftOut && len(indexes) > 1 {
-			leftOut = append(leftOut, i)
+	for i, ref := range refs {
+		if records[i].LeftOut && len(refs) > 1 {
+			leftOut = append(leftOut, ref)
 			continue
 		}
-		if pages[i], err = secrets[i].Open(records[k].Value); err == nil {
-			b.e.pageCache.add(tree.page(secrets[i]), pages[i])
-			err = b.retainPage(tree.page(secrets[i]), pages[i])
-		}
+		page, err := ref.secret.Open(records[i].Value)
 		if errors.Is(err, collection.ErrMissingPage) {
 			return nil, b.explainMissingPage()
-		} else if err != nil {
+		}
+		if err != nil {
+			return nil, err
+		}
+		id := ref.tree.page(ref.secret)
+		b.e.pageCache.add(id, page)
+		if err := b.retainPage(id, page); err != nil {
 			return nil, err
 		}
 	}

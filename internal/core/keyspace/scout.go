@@ -2,6 +2,8 @@ package keyspace
 
 import (
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/wire/store"
@@ -19,6 +21,8 @@ import (
 //
 // At a proxy 2 ms from the leader, a script that reads 1,000 keys takes 0.2 s with scouting. Without it, the script
 // exceeds its time limit after 2.3 s.
+//
+// scoutpages.go does the same for the pages of large collections.
 
 const (
 	readsBeforeScouting = 64
@@ -37,6 +41,7 @@ type scout struct {
 	lookups   int
 	// names maps each record that the scouting run lacks to whether its value is needed. It is nil in a normal run.
 	names map[store.Name]bool
+	pages pageScout
 }
 
 // runScouting runs t's transaction until a run completes without scouting, and returns that run's error.
@@ -45,30 +50,53 @@ func (b *batch) runScouting(t *Tx) error {
 	if b.store.inMemory || t.txn.group {
 		return t.txn.Run(t)
 	}
-	for limit := readsBeforeScouting; ; limit *= 2 {
+	reads, pageReads := readsBeforeScouting, pageReadsBeforeScouting
+	for {
 		s := &t.scout
-		*s, b.scout = scout{readsLeft: limit}, s
+		*s = scout{readsLeft: reads, pages: pageScout{readsLeft: pageReads}}
+		b.scout = s
 		err := t.txn.Run(t)
-		if b.scout = nil; s.names == nil {
+		b.scout = nil
+		if s.names == nil && s.pages.skipped == nil {
 			return err
 		}
 		t.rollBack()
-		var names [2][]store.Name // the records whose values are not needed, and the others
-		for n, value := range s.names {
-			if value {
-				names[1] = append(names[1], n)
-			} else {
-				names[0] = append(names[0], n)
-			}
+		if s.names != nil {
+			reads *= 2
 		}
-		for i, values := range [...]bool{false, true} {
-			// At the memory limit, the next run reads the remaining records itself, if it needs them.
-			if err := b.read(names[i], b.readMode(values)); b.failed != nil || err == budget.ErrBusy {
-				return err
-			}
+		if err := b.prefetchScouted(s.names); err != nil {
+			return err
+		}
+		err = b.readPages(slices.Collect(maps.Keys(s.pages.skipped)))
+		if b.endsTransaction(err) {
+			return err
+		}
+		// Each level of a tree takes one scouting run, so the limit stays low while scouting finds many pages.
+		if err != nil || len(s.pages.skipped) < pageReads {
+			pageReads *= 2
 		}
 	}
 }
+
+// prefetchScouted reads the records that a scouting run has noted in scout.names.
+func (b *batch) prefetchScouted(noted map[store.Name]bool) error {
+	for _, withValues := range [...]bool{false, true} {
+		var names []store.Name
+		for n, needsValue := range noted {
+			if needsValue == withValues {
+				names = append(names, n)
+			}
+		}
+		if err := b.read(names, b.readMode(withValues)); b.endsTransaction(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// endsTransaction reports whether err, the result of prefetching after a scouting run, ends the transaction. After any
+// other error, such as the memory limit, the next run reads the remaining data itself, if it needs them.
+func (b *batch) endsTransaction(err error) bool { return b.failed != nil || err == budget.ErrBusy }
 
 // skipRead reports whether the read of names must be skipped because the transaction is scouting. s may be nil.
 func (s *scout) skipRead(names []store.Name, how store.How) bool {
@@ -90,9 +118,10 @@ func (s *scout) skipRead(names []store.Name, how store.How) bool {
 // isScouting reports whether the current run is a scouting run. s may be nil.
 func (s *scout) isScouting() bool { return s != nil && s.names != nil }
 
-// countLookup counts a lookup of an unread record in a scouting run. It returns errScouted if the run must end.
+// countLookup counts a lookup of an unread record or page in a scouting run. It returns errScouted if the run must end.
 func (s *scout) countLookup() error {
-	if s.lookups++; s.lookups > scoutingLookups+lookupsPerName*len(s.names) {
+	s.lookups++
+	if s.lookups > scoutingLookups+lookupsPerName*(len(s.names)+len(s.pages.skipped)) {
 		return errScouted
 	}
 	return nil

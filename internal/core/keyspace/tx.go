@@ -47,7 +47,11 @@ func (t *Tx) get(n store.Name, value bool) (*wire.Record, error) {
 	if err := t.Rights().Record(n.DB, n.Key, access.Read); err != nil {
 		return nil, err
 	}
-	return t.b.get(n, value)
+	r, err := t.b.get(n, value)
+	if t.scout.pages.hidesTrees && r != nil && r.Tree != 0 {
+		return nil, err
+	}
+	return r, err
 }
 
 // Fetch prefetches the named records in one read, so that later calls of Get and Look need no round trip. It reads
