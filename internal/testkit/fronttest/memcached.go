@@ -86,7 +86,8 @@ func converseMemcached(t *testing.T, c *Conversation, addr string, codec Codec, 
 	b := make([]byte, 1<<16)
 	for {
 		n, err := p.Read(b)
-		if got = append(got, b[:n]...); err != nil {
+		got = append(got, b[:n]...)
+		if err != nil {
 			// The server has closed the connection. The read fails with a connection reset instead of EOF if the server
 			// left requests unread.
 			break
@@ -148,7 +149,9 @@ func (Binary) Request(line string) string {
 		return b
 	}
 	h := make([]byte, 24)
-	h[0], h[1], h[15] = 0x80, must(words[0])[0], byte(len(line))
+	h[0] = 0x80
+	h[1] = must(words[0])[0]
+	h[15] = byte(len(line))
 	var key, extras, value string
 	body := -1
 	for _, w := range words[1:] {
@@ -188,7 +191,9 @@ func (Binary) Answer(b []byte, v *Versions) string {
 	var out strings.Builder
 	for len(b) >= 24 {
 		h := b[:24]
-		extras, key, body := int(h[4]), int(binary.BigEndian.Uint16(h[2:])), int(binary.BigEndian.Uint32(h[8:]))
+		extras := int(h[4])
+		key := int(binary.BigEndian.Uint16(h[2:]))
+		body := int(binary.BigEndian.Uint32(h[8:]))
 		if len(b) < 24+body {
 			break
 		}

@@ -37,7 +37,8 @@ func Redis(addr, password string, slowly bool) Partner {
 		b := make([]byte, 1<<16)
 		for {
 			n, err := p.Read(b)
-			if got = append(got, b[:n]...); err != nil {
+			got = append(got, b[:n]...)
+			if err != nil {
 				// The server has closed the connection. The read fails with a connection reset instead of EOF if the
 				// server left requests unread.
 				break

@@ -14,8 +14,9 @@ func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 	holds, done := holds(o, x), o.OK || o.Unknown
 	switch {
 	case o.Kind == wire.OpLoad && o.OK:
-		if !there || c.ops[x.storedBy].Value != o.Value || x.version != 0 && x.version != o.Version ||
-			!c.ttlPlausible(x, o) {
+		hasValue := there && c.ops[x.storedBy].Value == o.Value
+		mayHaveVersion := x.version == 0 || x.version == o.Version
+		if !hasValue || !mayHaveVersion || !c.ttlPlausible(x, o) {
 			return x, false
 		}
 		x.version = o.Version
@@ -27,7 +28,9 @@ func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 	case o.Swap && o.OK:
 		return item{i, i, o.Version}, gone
 	case o.Kind == wire.OpStore && done:
-		return item{i, i, o.Version}, there && holds && !o.Keep || gone && o.Cond.If <= wire.IfAbsent
+		mayReplace := there && holds && !o.Keep
+		mayCreate := gone && o.Cond.If <= wire.IfAbsent
+		return item{i, i, o.Version}, mayReplace || mayCreate
 	case o.Kind == wire.OpErase && done:
 		return none, there && holds
 	case o.Kind == wire.OpStore:
@@ -41,7 +44,9 @@ func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 // have succeeded on x.
 func (c *checker) stepKeepTTL(x item, i int) (item, bool) {
 	o := c.ops[i]
-	if !o.Keep || o.Kind != wire.OpStore || !o.OK && !o.Unknown || !c.mayExist(x, o) || !holds(o, x) {
+	keepsTTL := o.Kind == wire.OpStore && o.Keep
+	mayHaveSucceeded := o.OK || o.Unknown
+	if !keepsTTL || !mayHaveSucceeded || !c.mayExist(x, o) || !holds(o, x) {
 		return x, false
 	}
 	return item{i, x.expiryFrom, o.Version}, true
@@ -50,7 +55,8 @@ func (c *checker) stepKeepTTL(x item, i int) (item, bool) {
 // holds reports whether the conditional write o may proceed on x, the modeled content of a key. It is false if the key
 // is absent.
 func holds(o Op, x item) bool {
-	return x.storedBy >= 0 && o.Cond.Check(x.version) == nil && (o.Cond.If != wire.IfVersion || o.Cond.Version > 0)
+	requiresVersionZero := o.Cond.If == wire.IfVersion && o.Cond.Version == 0
+	return x.storedBy >= 0 && o.Cond.Check(x.version) == nil && !requiresVersionZero
 }
 
 // ttlPlausible reports whether the remaining TTL returned by o, a LOAD call, is consistent with the expiry time of the
@@ -64,8 +70,9 @@ func (c *checker) ttlPlausible(x item, o Op) bool {
 		return o.Timeout >= Forever && end.Timeout >= Forever
 	}
 	from, to := end.since()
-	return o.Ret+o.Timeout >= from+end.Timeout-c.early &&
-		(to == never || o.Call+o.Timeout <= to+end.Timeout+c.late)
+	isTooShort := o.Ret+o.Timeout < from+end.Timeout-c.early
+	isTooLong := to != never && o.Call+o.Timeout > to+end.Timeout+c.late
+	return !isTooShort && !isTooLong
 }
 
 // CheckVersionsUnique returns an error if the same record version was seen with two different values, even on different

@@ -42,7 +42,8 @@ func Search[S comparable](calls []Span, start S, step func(s S, i int) []S) stri
 		Init: func() []any { return []any{start} },
 		Hash: func(s any) uint64 { return maphash.Comparable(seed, s.(S)) },
 		Step: func(s, i, _ any) (next []any) {
-			if stepsLeft--; stepsLeft < 0 {
+			stepsLeft--
+			if stepsLeft < 0 {
 				return nil // Abort the search by rejecting every further step.
 			}
 			for _, n := range step(s.(S), i.(int)) {

@@ -48,7 +48,9 @@ func (p *Process) Start() error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	p.cmd, p.log, p.exited = cmd, log, make(chan struct{})
+	p.cmd = cmd
+	p.log = log
+	p.exited = make(chan struct{})
 	go func(done chan struct{}) {
 		cmd.Wait()
 		close(done)
@@ -87,7 +89,8 @@ func (p *Process) Kill() {
 // KillOnCleanup kills the process when the test ends. If the test failed, it logs the output of the process.
 func (p *Process) KillOnCleanup(t testing.TB) {
 	t.Cleanup(func() {
-		if p.Kill(); t.Failed() {
+		p.Kill()
+		if t.Failed() {
 			t.Logf("output of %s:\n%s", p.Name, p.Log())
 		}
 	})

@@ -54,7 +54,9 @@ func NextEvents(t testing.TB, s store.Store, after wire.Position, n int, of ...w
 		if e.Compare(after) <= 0 {
 			t.Fatalf("event %v follows position %v", e, after)
 		}
-		if after, events = e.Position, append(events, e); len(events) == n {
+		after = e.Position
+		events = append(events, e)
+		if len(events) == n {
 			break
 		}
 	}
@@ -95,7 +97,9 @@ func write(do wire.Do, db uint8, key string) wire.Part {
 
 // feedKinds checks the events of each kind of write, and that all clients see them at the same positions.
 func feedKinds(t *testing.T, clients []store.Keyspace) {
-	s, ctx, long := clients[0], t.Context(), strings.Repeat("k", wire.MaxWideKey)
+	s := clients[0]
+	ctx := t.Context()
+	long := strings.Repeat("k", wire.MaxWideKey)
 	start := Now(t, clients[len(clients)-1])
 	_, err := s.Put(ctx, []byte("a"), wire.Record{Value: []byte("value")}, wire.Condition{})
 	testutil.OK(t, err)

@@ -83,7 +83,8 @@ func commits(t *testing.T, clients []store.Keyspace) {
 					p.Timeout = time.Hour
 				}
 				r := p.Record
-				if r.KeepExpiry = false; p.KeepExpiry && found {
+				r.KeepExpiry = false
+				if p.KeepExpiry && found {
 					r.Timeout = old.Timeout
 				}
 				next[n] = r
@@ -100,7 +101,8 @@ func commits(t *testing.T, clients []store.Keyspace) {
 					delete(stored, names[i])
 				case wire.DoStore:
 					r := next[names[i]]
-					if r.Version = version; version <= newest {
+					r.Version = version
+					if version <= newest {
 						t.Fatalf("commit %d: got version %d, want more than %d", i, version, newest)
 					}
 					version--
@@ -141,8 +143,9 @@ func commits(t *testing.T, clients []store.Keyspace) {
 				}
 			}
 		}
-		if c.Records != want.Records || c.Expiring != want.Expiring || (c.Left > 0) != (want.Expiring > 0) ||
-			c.Left > time.Hour+slack {
+		countsMatch := c.Records == want.Records && c.Expiring == want.Expiring
+		ttlMatches := (c.Left > 0) == (want.Expiring > 0) && c.Left <= time.Hour+slack
+		if !countsMatch || !ttlMatches {
 			t.Errorf("database %d: %+v, want %+v", db, c, want)
 		}
 	}
@@ -159,10 +162,7 @@ func checkRecords(ctx context.Context, s store.Keyspace, names []store.Name, sto
 		}
 		for i, r := range got {
 			want := stored[names[i]]
-			if r.Version != want.Version || r.Flags != want.Flags || r.Type != want.Type || r.LeftOut ||
-				how&store.Values != 0 && string(r.Value) != string(want.Value) ||
-				how&store.Values == 0 && len(r.Value) > 0 ||
-				(r.Timeout > 0) != (want.Timeout > 0) || r.Timeout > want.Timeout+slack {
+			if !matchesRecord(r, want, how&store.Values != 0) || r.Type != want.Type || r.LeftOut {
 				return fmt.Errorf("reading %v: got %+v, want %+v", names[i], r, want)
 			}
 		}
@@ -347,7 +347,8 @@ func scan(t *testing.T, clients []store.Keyspace) {
 				t.Fatal(err)
 			}
 			for _, f := range keys {
-				if found[f.Key]++; !strings.HasPrefix(f.Key, prefix) || f.Type != wire.TypeString {
+				found[f.Key]++
+				if !strings.HasPrefix(f.Key, prefix) || f.Type != wire.TypeString {
 					t.Errorf("Scan returned %+v, want only strings with the prefix %q", f, prefix)
 				}
 			}

@@ -107,13 +107,26 @@ func checkRecord(ctx context.Context, s store.Records, key string, want wire.Rec
 			}
 			continue
 		}
-		if err != nil || got.Version != want.Version || got.Flags != want.Flags ||
-			value && string(got.Value) != string(want.Value) || !value && len(got.Value) > 0 ||
-			(got.Timeout > 0) != (want.Timeout > 0) || got.Timeout > want.Timeout+slack {
+		if err != nil || !matchesRecord(got, want, value) {
 			return fmt.Errorf("loading a record: got %+v, %v; want %+v", got, err, want)
 		}
 	}
 	return nil
+}
+
+// matchesRecord reports whether got, the result of a read, has the version, flags, value and TTL of want. If withValue
+// is false, got must have no value instead.
+func matchesRecord(got, want wire.Record, withValue bool) bool {
+	if !withValue {
+		want.Value = nil
+	}
+	contentMatches := got.Flags == want.Flags && string(got.Value) == string(want.Value)
+	return got.Version == want.Version && contentMatches && matchesTTL(got.Timeout, want.Timeout)
+}
+
+// matchesTTL reports whether left can be the remaining TTL of a record that was stored with the TTL stored.
+func matchesTTL(left, stored time.Duration) bool {
+	return (left > 0) == (stored > 0) && left <= stored+slack
 }
 
 // namespaces checks that a session and a record with the same name are independent, and that Clear keeps the session.
@@ -183,8 +196,9 @@ func sequences(t *testing.T, clients []store.Records) {
 					r.If.Version = before[1]
 				}
 				want := store.Do(t.Context(), one, &r)
-				if got.Err != want.Err || (got.Version > 0) != (want.Version > 0) || got.Version > 0 &&
-					got.Version <= now[0] {
+				isSameOutcome := got.Err == want.Err && (got.Version > 0) == (want.Version > 0)
+				isOldVersion := got.Version > 0 && got.Version <= now[0]
+				if !isSameOutcome || isOldVersion {
 					t.Fatalf("%+v: version %d after %d, %v, want %v", r.If, got.Version, now[0], got.Err, want.Err)
 				}
 				if got.Version > 0 {
@@ -287,7 +301,9 @@ func keepExpiry(t *testing.T, s store.Records) {
 // bounds checks that the store accepts the longest key with the largest value, and that a record with a TTL of 1 ms
 // expires.
 func bounds(t *testing.T, s store.Records) {
-	ctx, key, want := t.Context(), make([]byte, wire.MaxKey), patternValue(wire.MaxValue)
+	ctx := t.Context()
+	key := make([]byte, wire.MaxKey)
+	want := patternValue(wire.MaxValue)
 	if _, err := s.Put(ctx, key, wire.Record{Value: want}, wire.Condition{}); err != nil {
 		t.Fatal(err)
 	}

@@ -30,12 +30,14 @@ func touch(t *testing.T, writer, reader store.Keyspace) {
 			t.Fatal(err)
 		}
 		for i, r := range mustRead(t, reader, store.Values|store.Roots, namesOf(parts)...) {
-			if old := before[i]; string(r.Value) != string(old.Value) || r.Flags != old.Flags || r.Type != old.Type ||
-				r.Tree != old.Tree {
+			old := before[i]
+			keepsMetadata := r.Flags == old.Flags && r.Type == old.Type && r.Tree == old.Tree
+			if !keepsMetadata || string(r.Value) != string(old.Value) {
 				t.Errorf("%s: a touch has changed the value, the flags, the type or the tree", parts[i].Key)
 			}
-			if r.Version != version-1+uint64(i) || r.Version <= before[i].Version ||
-				(r.Timeout > 0) != (timeout > 0) || r.Timeout > timeout+slack || r.Timeout < timeout-time.Hour {
+			hasNewVersion := r.Version == version-1+uint64(i) && r.Version > old.Version
+			hasNewTTL := matchesTTL(r.Timeout, timeout) && r.Timeout >= timeout-time.Hour
+			if !hasNewVersion || !hasNewTTL {
 				t.Errorf("%s: version %d and TTL %v after a touch with TTL %v that returned version %d",
 					parts[i].Key, r.Version, r.Timeout, timeout, version)
 			}

@@ -135,15 +135,17 @@ func flat(t *testing.T, writer, reader store.Keyspace) {
 	small, large := NewTree(1, 1, 300), NewTree(1, 2, store.MaxRead/100+1)
 	mustCommit(t, writer, append(small.Parts("small"), large.Parts("large")...)...)
 	names := []store.Name{{DB: 1, Key: "small"}, {DB: 1, Key: "large"}}
-	if r := mustRead(t, reader, store.Values|store.Roots, names...)[1]; r.Tree != 2 || r.Type != wire.TypeHash ||
-		!slices.Equal(r.Value, large.Root) {
-		t.Errorf("with Roots: got a %v of %d bytes with tree %d, want the root", r.Type, len(r.Value), r.Tree)
+	root := mustRead(t, reader, store.Values|store.Roots, names...)[1]
+	if root.Tree != 2 || root.Type != wire.TypeHash || !slices.Equal(root.Value, large.Root) {
+		t.Errorf("with Roots: got a %v of %d bytes with tree %d, want the root", root.Type, len(root.Value), root.Tree)
 	}
 	if r := mustRead(t, reader, 0, names...)[0]; r.Tree != 0 || r.Flags != 0 || r.Type != wire.TypeHash {
 		t.Errorf("without values: got %+v, want a hash without a tree", r)
 	}
-	if r := mustRead(t, reader, store.Values, names...); len(r[0].Value) != 1+100*small.Fields || !r[1].LeftOut ||
-		len(r[1].Value) > 0 || r[1].Tree != 0 {
+	r := mustRead(t, reader, store.Values, names...)
+	smallIsFlat := len(r[0].Value) == 1+100*small.Fields
+	largeIsOmitted := r[1].LeftOut && len(r[1].Value) == 0 && r[1].Tree == 0
+	if !smallIsFlat || !largeIsOmitted {
 		t.Errorf("got values of %d and %d bytes, want the first flat and the second omitted", len(r[0].Value),
 			len(r[1].Value))
 	}
@@ -178,7 +180,8 @@ func wideKeys(t *testing.T, writer, reader store.Keyspace) {
 		for _, f := range found {
 			got = append(got, f.Key)
 		}
-		if slices.Sort(got); err != nil || !slices.Equal(got, want) {
+		slices.Sort(got)
+		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("Scan with a prefix of %d bytes = %d keys, %v; want %d", len(prefix), len(got), err, len(want))
 		}
 	}

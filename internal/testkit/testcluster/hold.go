@@ -98,7 +98,9 @@ func peerClosed(c net.Conn) (closed bool) {
 	}
 	err = raw.Control(func(fd uintptr) {
 		n, _, err := unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_PEEK|unix.MSG_DONTWAIT)
-		closed = n == 0 && err == nil || err != nil && err != unix.EAGAIN && err != unix.EINTR
+		isEOF := n == 0 && err == nil
+		hasFailed := err != nil && err != unix.EAGAIN && err != unix.EINTR
+		closed = isEOF || hasFailed
 	})
 	return closed || err != nil
 }

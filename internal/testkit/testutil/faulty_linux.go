@@ -170,7 +170,10 @@ func (d *FaultyDisk) extents(path string, from, length int64) (list []extent) {
 			_                         [3]uint32
 		}
 	}
-	m.start, m.length, m.flags, m.count = uint64(from), uint64(length), synced, maxExtents
+	m.start = uint64(from)
+	m.length = uint64(length)
+	m.flags = synced
+	m.count = maxExtents
 	f, err := os.Open(path)
 	OK(d.t, err)
 	defer f.Close()

@@ -61,7 +61,10 @@ func appendRound(c *client) bool {
 			}
 			t.Call = time.Since(began)
 			got, err := c.do(e, listCommands(c.key, t.ops, c.rng.IntN(2) == 0)...)
-			t.Ret, t.replies, t.err, t.via = time.Since(began), got.items, err, e.Name
+			t.Ret = time.Since(began)
+			t.replies = got.items
+			t.err = err
+			t.via = e.Name
 		}
 	})()
 	last := txn{via: "final read"}
@@ -113,7 +116,8 @@ func checkAppends(history []txn) string {
 	for list, r := range history[len(history)-1].replies {
 		final[list] = r.texts()
 		for _, value := range final[list] {
-			if copies[value]++; copies[value] > 1 {
+			copies[value]++
+			if copies[value] > 1 {
 				return WrongOutcome
 			}
 		}
@@ -149,7 +153,9 @@ func checkAppends(history []txn) string {
 				continue
 			}
 			n[op.list]++
-			if len(next) == 0 || next[0] != op.value || t.err == nil && t.replies[j].text != strconv.Itoa(n[op.list]) {
+			isNextValue := len(next) > 0 && next[0] == op.value
+			returnedWrongLength := t.err == nil && t.replies[j].text != strconv.Itoa(n[op.list])
+			if !isNextValue || returnedWrongLength {
 				return nil
 			}
 		}

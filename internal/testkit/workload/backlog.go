@@ -39,7 +39,9 @@ func job(i int) string { return fmt.Sprintf("%0*d", jobSize, i) }
 // backlogRound checks that a queue with a large backlog delivers each job exactly once. Two consumers run a script that
 // moves jobs from the queue to an archive, while readers check that every job is in exactly one of the two collections.
 func backlogRound(c *client) bool {
-	queue, done, a := c.key+":queue", c.key+":done", archives[c.rng.IntN(len(archives))]
+	queue := c.key + ":queue"
+	done := c.key + ":done"
+	a := archives[c.rng.IntN(len(archives))]
 	fill := []command{{"RPUSH", queue}}
 	for i := range backlogJobs {
 		fill[0] = append(fill[0], job(i))

@@ -145,7 +145,8 @@ func readReply(in *bufio.Reader, onError func(message string)) (r reply, err err
 	case kind == '_', n < 0:
 		r.null = true
 	case kind == '*', kind == '>', kind == '~', kind == '%': // an array, push, set or map
-		if r.items = []reply{}; kind == '%' {
+		r.items = []reply{}
+		if kind == '%' {
 			n *= 2
 		}
 		for ; n > 0 && err == nil; n-- {

@@ -43,7 +43,8 @@ func messagesRound(c *client) bool {
 				return
 			}
 			last = r.items[len(r.items)-1].text
-			if received[i] = append(received[i], last); last == earlyMessage || strings.HasPrefix(last, endMessage) {
+			received[i] = append(received[i], last)
+			if last == earlyMessage || strings.HasPrefix(last, endMessage) {
 				continue
 			}
 			e := c.anywhere()
@@ -130,7 +131,8 @@ func trackingRound(c *client) (checked bool) {
 		for ok && cached.items != nil { // An invalidation that arrives before the value does not apply to it.
 			cached, ok = s.next()
 		}
-		if awaitWriter(); !ok || writeErr != nil {
+		awaitWriter()
+		if !ok || writeErr != nil {
 			return checked
 		}
 		invalidated := false
@@ -147,7 +149,8 @@ func trackingRound(c *client) (checked bool) {
 				kind = r.items[0].text
 			}
 		}
-		if checked = true; cached.text != value && !invalidated {
+		checked = true
+		if cached.text != value && !invalidated {
 			c.Fail(StaleCache, "%s: a client of %s still caches %q after %q was written at %s",
 				c.key, c.home.Name, cached.text, value, writer.Name)
 		}

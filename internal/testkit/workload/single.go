@@ -69,7 +69,8 @@ func handoverRound(c *client) bool {
 					if err != nil {
 						return
 					}
-					if checked.Store(true); setErr == nil && got.text != "v" {
+					checked.Store(true)
+					if setErr == nil && got.text != "v" {
 						c.Fail(StaleResponse, "GETDEL %s at %s missed the SET at %s", key, at.Name, writer.Name)
 					} else if setErr != nil && !got.null {
 						c.Fail(WrongOutcome, "SET %s at %s was applied, but %v", key, writer.Name, setErr)

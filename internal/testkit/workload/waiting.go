@@ -115,7 +115,8 @@ func checkClock(c *client) (checked bool) {
 			if !ok {
 				return checked
 			}
-			if replies = append(replies, r); started.IsZero() {
+			replies = append(replies, r)
+			if started.IsZero() {
 				started = time.Now().Add(-c.slack())
 			}
 		}
@@ -126,7 +127,8 @@ func checkClock(c *client) (checked bool) {
 		var pending reply
 		if pending, ok = s.do(command{"XPENDING", c.key, "g", id, id, 1}); ok && len(pending.items) == 1 {
 			idle, _ := time.ParseDuration(pending.items[0].items[2].text + "ms")
-			if checked = true; idle > time.Since(started) {
+			checked = true
+			if idle > time.Since(started) {
 				c.Fail(WrongTime, "%s: an entry is idle for %v, %v after its delivery", c.key, idle,
 					time.Since(started))
 			}
