@@ -60,7 +60,8 @@ func resolveTarget(path string) (string, error) {
 // Write writes p to the temporary file. It fsyncs the file after every maxUnsyncedBytes.
 func (f *File) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
-	if f.unsynced += n; err == nil && f.unsynced >= maxUnsyncedBytes {
+	f.unsynced += n
+	if err == nil && f.unsynced >= maxUnsyncedBytes {
 		f.unsynced, err = 0, f.Sync()
 	}
 	return n, err

@@ -91,5 +91,7 @@ func (l *Lease) Detach(n int) int {
 // Release returns all memory of the lease to the pool. The lease may be used again.
 func (l *Lease) Release() {
 	l.pool.Give(l.held)
-	l.used, l.held, l.wanted = 0, 0, 0
+	l.used = 0
+	l.held = 0
+	l.wanted = 0
 }

@@ -14,7 +14,7 @@ import (
 // pool.
 const overtakingShare = 64
 
-// claimDelay is how long a request waits for free memory before it takes memory from a name that holds more.
+// claimDelay is how long a request waits for free memory before it takes memory from another client; see Pool.claim.
 const claimDelay = 250 * time.Millisecond
 
 // A Pool is a number of bytes that concurrent requests share. All methods may be called concurrently.
@@ -104,7 +104,8 @@ func (p *Pool) try(n, total int, ticket *uint64) bool {
 	return !behind && p.taken.Take(p.holder, n, p.limit)
 }
 
-// claim takes n bytes ahead of all waiters, if necessary from a name that holds more. It reports whether it succeeded.
+// claim takes n bytes ahead of all waiters, and reports whether it succeeded. If the bytes are not free, it takes them
+// from a client that holds more memory than the caller's client; see [fair.Quota.Claim].
 func (p *Pool) claim(n int) bool { return p.holder != nil && p.taken.Claim(p.holder, n, p.limit) }
 
 // wait blocks until all older waiters have been served and n bytes are free, and takes those bytes. It returns ErrBusy
@@ -144,7 +145,8 @@ func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
 	return ErrBusy
 }
 
-// evictFor serves w out of turn if the memory is not free, but a client name that holds more can give way.
+// evictFor serves w ahead of the older waiters, if the pool lacks the memory for w and Pool.claim can take that memory
+// from another client.
 func (p *Pool) evictFor(w *waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -76,7 +76,8 @@ func (b *batch[W]) tryLockFor(u *waiter[W]) bool {
 		if _, ok := slices.BinarySearchFunc(b.members[0].locks, l, compareLocks); ok || slices.Contains(b.extra, l) {
 			continue
 		}
-		if keys++; keys > maxExtraKeys || !l.tryLock() {
+		keys++
+		if keys > maxExtraKeys || !l.tryLock() {
 			release(b.extra[before:])
 			b.extra = b.extra[:before]
 			return false

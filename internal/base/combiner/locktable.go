@@ -44,7 +44,8 @@ func (t *lockTable[W]) unpin(locks []*keyLock[W]) {
 	for _, l := range locks {
 		s := &t.shards[l.hash%shardCount]
 		s.mu.Lock()
-		if l.users--; l.users == 0 {
+		l.users--
+		if l.users == 0 {
 			delete(s.inUse, l.hash)
 			if len(s.free) < maxFreeLocks {
 				s.free = append(s.free, l)

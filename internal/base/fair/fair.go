@@ -53,7 +53,8 @@ func (s *Conns[C]) Remove(c C) {
 	delete(s.elements, c)
 	from := at.Value.(entry[C]).from
 	l := s.bySource[from]
-	if l.Remove(at); l.Len() == 0 {
+	l.Remove(at)
+	if l.Len() == 0 {
 		delete(s.bySource, from)
 	}
 }

@@ -90,7 +90,8 @@ func (q *Quota) Give(h *Holder, n int) {
 }
 
 func (q *Quota) add(h *Holder, n int) {
-	if q.used += n; h == nil {
+	q.used += n
+	if h == nil {
 		return
 	}
 	if q.names == nil {
@@ -100,11 +101,13 @@ func (q *Quota) add(h *Holder, n int) {
 	if s.holders == nil {
 		s = share{privileged: h.Privileged, holders: make(map[*Holder]int)}
 	}
-	if s.holders[h] += n; s.holders[h] == 0 {
+	s.holders[h] += n
+	if s.holders[h] == 0 {
 		delete(s.holders, h)
 	}
 	s.total += n
-	if q.names[h.Name] = s; s.total == 0 {
+	q.names[h.Name] = s
+	if s.total == 0 {
 		delete(q.names, h.Name)
 	}
 }

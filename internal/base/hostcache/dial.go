@@ -103,7 +103,8 @@ func dialAny(ctx context.Context, addresses []netip.Addr, moved <-chan struct{},
 			if r.err == nil {
 				return r
 			}
-			if failed++; failed == 1 {
+			failed++
+			if failed == 1 {
 				firstErr = r.err
 			}
 		case <-next:

@@ -57,8 +57,8 @@ func read(path string) (records []record, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if json.Unmarshal(data, &records) != nil || len(records) > maxNames ||
-		slices.ContainsFunc(records, record.unusable) {
+	err = json.Unmarshal(data, &records)
+	if err != nil || len(records) > maxNames || slices.ContainsFunc(records, record.unusable) {
 		return nil, errors.New("the file is damaged")
 	}
 	return records, nil
@@ -68,8 +68,10 @@ func read(path string) (records []record, err error) {
 // wildcard such as 0.0.0.0 is invalid, so that no file can make a listener accept connections on all interfaces.
 func (r record) unusable() bool {
 	invalid := func(ip netip.Addr) bool { return !ip.IsValid() || ip.WithZone("").Unmap().IsUnspecified() }
-	return len(r.Addresses) == 0 || len(r.Addresses) > maxAddresses || slices.ContainsFunc(r.Addresses, invalid) ||
-		r.Worked.IsValid() && invalid(r.Worked)
+	if r.Worked.IsValid() && invalid(r.Worked) {
+		return true
+	}
+	return len(r.Addresses) == 0 || len(r.Addresses) > maxAddresses || slices.ContainsFunc(r.Addresses, invalid)
 }
 
 // SaveIn makes c save its addresses in the directory dir, in the background, whenever they have changed. No file is

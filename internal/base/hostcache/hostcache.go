@@ -166,7 +166,9 @@ func (c *Cache) add(r record) *entry {
 func (c *Cache) evict() bool {
 	var victim *entry
 	for _, e := range c.entries {
-		if (e.lookup == nil || !e.lookup.ended.IsZero()) && (victim == nil || !e.Worked.IsValid()) {
+		isIdle := e.lookup == nil || !e.lookup.ended.IsZero()
+		neverWorked := !e.Worked.IsValid()
+		if isIdle && (victim == nil || neverWorked) {
 			victim = e
 		}
 	}

@@ -98,6 +98,7 @@ func (u Usage) AllowsStaging(growth Usage, storeBytes uint64) bool {
 }
 
 func (u Usage) within(growth, limit Usage) bool {
-	return (growth.Records <= 0 || u.Records+growth.Records <= limit.Records) &&
-		(growth.Bytes <= 0 || u.Bytes+growth.Bytes <= limit.Bytes)
+	recordsFit := growth.Records <= 0 || u.Records+growth.Records <= limit.Records
+	bytesFit := growth.Bytes <= 0 || u.Bytes+growth.Bytes <= limit.Bytes
+	return recordsFit && bytesFit
 }

@@ -44,7 +44,9 @@ func (l limiters) get(key string, interval time.Duration, burst int) *rate.Limit
 		maps.DeleteFunc(l, func(_ string, old *rate.Limiter) bool { return old.Tokens() >= float64(old.Burst()) })
 	}
 	if l[key] == nil && len(l) >= maxLimiters {
-		key, interval, burst = "", time.Second, 1
+		key = ""
+		interval = time.Second
+		burst = 1
 	}
 	if l[key] == nil {
 		l[key] = rate.NewLimiter(rate.Every(interval), burst)

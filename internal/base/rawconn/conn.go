@@ -96,6 +96,13 @@ type transfer struct {
 	try func(fd uintptr) (done bool)
 }
 
+// reset prepares t for a new read into b, or a new write of b.
+func (t *transfer) reset(b []byte) {
+	t.b = b
+	t.n = 0
+	t.err = nil
+}
+
 func newStream(raw syscall.RawConn) *stream {
 	s := &stream{raw: raw}
 	s.in.try, s.out.try = s.in.read, s.out.write
@@ -108,7 +115,7 @@ func (s *stream) Read(b []byte) (int, error) {
 		return 0, nil
 	}
 	t := &s.in
-	t.b, t.n, t.err = b, 0, nil
+	t.reset(b)
 	err := s.raw.Read(t.try)
 	t.b = nil
 	switch {
@@ -139,7 +146,11 @@ func PeerClosed(nc net.Conn) (closed bool) {
 		return PeerClosed(wrapper.NetConn())
 	}
 	c := Of(nc)
-	return c != nil && (c.raw.Control(func(fd uintptr) { closed = peerClosed(fd) }) != nil || closed)
+	if c == nil {
+		return false
+	}
+	err := c.raw.Control(func(fd uintptr) { closed = peerClosed(fd) })
+	return err != nil || closed
 }
 
 func readNow(fd uintptr, b []byte) (int, error) {
@@ -157,7 +168,7 @@ func readNow(fd uintptr, b []byte) (int, error) {
 
 func (s *stream) Write(b []byte) (int, error) {
 	t := &s.out
-	t.b, t.n, t.err = b, 0, nil
+	t.reset(b)
 	err := s.raw.Write(t.try)
 	t.b = nil
 	if err == nil && t.err != nil {
@@ -170,7 +181,7 @@ func (s *stream) Write(b []byte) (int, error) {
 // not report errors; the next Write does. It writes nothing once the write deadline has passed.
 func (s *stream) WriteNow(b []byte) int {
 	t := &s.out
-	t.b, t.n, t.err = b, 0, nil
+	t.reset(b)
 	_ = s.raw.Write(s.writeOnce)
 	t.b = nil
 	return t.n

@@ -44,7 +44,10 @@ type Writer struct {
 // Init prepares w to write data from src to nc. timeout is the write timeout for each 64 KiB. mu is the lock that w
 // shares with its owner.
 func (w *Writer) Init(nc Destination, timeout time.Duration, mu sync.Locker, src Source) {
-	w.nc, w.timeout, w.mu, w.src = nc, timeout, mu, src
+	w.nc = nc
+	w.timeout = timeout
+	w.mu = mu
+	w.src = src
 	w.nonBlocking, _ = nc.(interface{ WriteNow(b []byte) int })
 }
 
@@ -119,7 +122,8 @@ func (w *Writer) writeNow() {
 
 // write writes the rest of w.out. It tries a non-blocking write first, because setting a write deadline costs a timer.
 func (w *Writer) write() error {
-	if w.writeNow(); w.written == len(w.out) {
+	w.writeNow()
+	if w.written == len(w.out) {
 		return nil
 	}
 	for w.written < len(w.out) {

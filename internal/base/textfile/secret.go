@@ -30,7 +30,8 @@ func parseSecret(line, what string) (string, error) {
 		return "", &Error{1, "is empty, but must contain the " + what}
 	}
 	problem := secretAmbiguity(line)
-	if n > 2 && line[0] == '"' && line[n-1] == '"' && secretAmbiguity(line[1:n-1]) != "" {
+	isQuoted := n > 2 && line[0] == '"' && line[n-1] == '"'
+	if isQuoted && secretAmbiguity(line[1:n-1]) != "" {
 		return line[1 : n-1], nil
 	}
 	if problem != "" {

@@ -137,11 +137,12 @@ const (
 func normalizeLines(b []byte) ([]byte, error) {
 	out := b[:0]
 	for i := 0; i < len(b); i++ {
+		atLineStart := len(out) == 0 || out[len(out)-1] == '\n'
 		switch {
 		case b[i] == '\r' && i+1 < len(b) && b[i+1] == '\n':
 		case b[i] == '\r':
 			out = append(out, '\n')
-		case (len(out) == 0 || out[len(out)-1] == '\n') && bytes.HasPrefix(b[i:], []byte(byteOrderMark)):
+		case atLineStart && bytes.HasPrefix(b[i:], []byte(byteOrderMark)):
 			i += len(byteOrderMark) - 1
 		case b[i] == escape && i+1 < len(b) && b[i+1] == '[': // Skip an ANSI color sequence, which ends in a letter.
 			for i++; i+1 < len(b) && !isLetter(b[i]); i++ {

@@ -109,7 +109,9 @@ func Value(s string) (string, error) {
 // word.
 func Command(s string) string {
 	s = strings.TrimSpace(s)
-	if n := len(s); n > 1 && (s[0] == '"' || s[0] == '\'') && strings.IndexByte(s[1:], s[0]) == n-2 {
+	n := len(s)
+	startsWithQuote := n > 1 && (s[0] == '"' || s[0] == '\'')
+	if startsWithQuote && strings.IndexByte(s[1:], s[0]) == n-2 {
 		return s[1 : n-1]
 	}
 	return s

@@ -177,9 +177,12 @@ func (g *Guard) renew() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	confirmed := g.confirmed.Load().leasedAt()
-	if time.Since(confirmed) >= renewAfter && g.ctx.Err() == nil &&
-		(g.inFlight == 0 || time.Since(g.started) >= Lease) {
-		if g.inFlight, g.started = g.inFlight+1, time.Now(); !g.trying.After(confirmed) {
+	isDue := time.Since(confirmed) >= renewAfter
+	hasJustStarted := g.inFlight != 0 && time.Since(g.started) < Lease
+	if isDue && !hasJustStarted && g.ctx.Err() == nil {
+		g.inFlight++
+		g.started = time.Now()
+		if !g.trying.After(confirmed) {
 			g.trying = g.started
 		}
 		g.done.Go(g.readInBackground)

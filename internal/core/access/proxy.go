@@ -4,7 +4,8 @@ package access
 // HAVE request, and only to a server that has reported a [Standing].
 const Introduction = "distcache: this connection belongs to a proxy, and the version of that proxy is "
 
-// OldProxy is the version of the proxies that take a refusal for an outage.
+// OldProxy is the version that is shown for proxies that predate access rules. Such a proxy mistakes a denied request
+// for an outage of the server.
 const OldProxy = "0.3.0 or older"
 
 // A Standing tells a proxy what the access rules mean for it. It is the byte that follows the clusterid.Info in the
@@ -18,7 +19,8 @@ const (
 	Blocked
 )
 
-// Standing returns the client's standing, or 0 if c is nil. It may wait briefly, but only if the client is blocked.
+// Standing reports whether the access rules serve, refuse or block the client. It returns 0 if c is nil. It may wait
+// briefly, but only if the client is blocked.
 func (c *Client) Standing() Standing {
 	switch r := c.Latest(); {
 	case r == nil:

@@ -14,7 +14,10 @@ func IdentityOf(c *Client) (name, role string) { return c.name, string(c.role) }
 
 // SameIdentity reports whether a and b, which may be nil, have the same name and role.
 func SameIdentity(a, b *Client) bool {
-	return a == b || a != nil && b != nil && a.identity == b.identity
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.identity == b.identity
 }
 
 // Relayed returns a Client without a connection, for a request that another member has received from a client with the
@@ -24,7 +27,8 @@ func Relayed(g *Guard, name, role string) *Client {
 	g.accountsMu.Lock()
 	defer g.accountsMu.Unlock()
 	a := g.accountOf(id)
-	if a.left = time.Now(); a.relayed == nil {
+	a.left = time.Now()
+	if a.relayed == nil {
 		a.relayed = &Client{guard: g, identity: id, account: a}
 	}
 	return a.relayed

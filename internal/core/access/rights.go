@@ -174,7 +174,8 @@ func (r *Rights) MayUseRecord(db uint8, key string, m Mode) bool {
 	case r == nil:
 		return true
 	case isOrdinary(db, key):
-		return r.MayUseDatabase(db, m) || m == Read && db == wire.PageDB(0) && key == virtualkey.MissingPage
+		readsMissingPage := m == Read && db == wire.PageDB(0) && key == virtualkey.MissingPage
+		return r.MayUseDatabase(db, m) || readsMissingPage
 	case key == internalkey.Access, internalkey.IsLimit(key):
 		return false
 	case r.all:
@@ -272,8 +273,10 @@ func (r *Rights) Flush(ctx context.Context, db uint8) error {
 // MayDelay reports whether the client may announce a write to the named record (see store.ToChange), which makes other
 // clients' writes to the record wait. A client may do so if it may write the record.
 func (r *Rights) MayDelay(db uint8, key string) bool {
-	return r.MayUseRecord(db, key, Write) || key == virtualkey.KeySet && r.MayUseDatabase(db, Write) ||
-		reservation.IsMarker(key)
+	if r.MayUseRecord(db, key, Write) || reservation.IsMarker(key) {
+		return true
+	}
+	return key == virtualkey.KeySet && r.MayUseDatabase(db, Write)
 }
 
 // Scoped returns the key under which the node stores the record that the client calls key. The two keys differ only for
@@ -292,9 +295,11 @@ func (r *Rights) Scoped(key string) string {
 // (Write). A rule's channel prefixes never give access to the channels of keyspace notifications, because their names
 // contain keys.
 func (r *Rights) MayUseChannel(channel string, m Mode) bool {
+	if r.Unrestricted() {
+		return true
+	}
 	covers := func(prefix string) bool { return strings.HasPrefix(channel, prefix) }
-	return r.Unrestricted() ||
-		slices.ContainsFunc(r.grants[m].channels, covers) && !slices.ContainsFunc(serverChannels, covers)
+	return slices.ContainsFunc(r.grants[m].channels, covers) && !slices.ContainsFunc(serverChannels, covers)
 }
 
 // Channel returns wire.Denied unless the client may access channel in the mode m.

@@ -155,13 +155,16 @@ func (r *Ring) scan(ctx context.Context, after wire.Position, upTo uint64, filte
 	if after.Index > upTo || !c.skipTo(after) {
 		return nil, after, false, wire.Missed
 	}
-	kinds, smallOnly, size, comparisons := wire.KindsOf(filters), IsSmallOnly(ctx), 0, 0
+	var size, comparisons int
+	kinds := wire.KindsOf(filters)
+	smallOnly := IsSmallOnly(ctx)
 	selector := selectorOf(ctx)
 	for next = after; c.advance(); next = c.at {
 		if c.at.Number == 0 || c.kind&kinds == 0 {
 			continue
 		}
-		if comparisons += len(filters); comparisons > maxComparisons {
+		comparisons += len(filters)
+		if comparisons > maxComparisons {
 			return events, next, true, nil
 		}
 		if !selector.matches(filters, &c.event) {

@@ -156,7 +156,9 @@ func (r *Ring) Commit(index, stamp uint64) {
 		r.appendEntry(index, stamp)
 		r.wakeMatching()
 	}
-	if r.pending, r.pendingKinds = r.pending[:0], 0; cap(r.pending) > maxPendingBytes {
+	r.pending = r.pending[:0]
+	r.pendingKinds = 0
+	if cap(r.pending) > maxPendingBytes {
 		r.pending = nil
 	}
 }
@@ -244,7 +246,9 @@ func (r *Ring) Close() {
 
 // discardAll discards all events and wakes all watchers.
 func (r *Ring) discardAll() {
-	r.chunks, r.stats.Bytes, r.stats.Events = nil, 0, 0
+	r.chunks = nil
+	r.stats.Bytes = 0
+	r.stats.Events = 0
 	for w := r.waiters.First(); w != nil; w = r.waiters.First() {
 		r.wake(w)
 	}

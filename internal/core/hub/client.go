@@ -108,7 +108,9 @@ func (c *Client) activate(s *Subscription, after wire.Position) {
 		return
 	}
 	h := c.h
-	s.client, s.after, s.epoch = c, after, h.epoch
+	s.client = c
+	s.after = after
+	s.epoch = h.epoch
 	c.active[s], h.clients[c] = struct{}{}, struct{}{}
 	h.index.add(s)
 	h.widen(s.Topic)
@@ -134,7 +136,8 @@ func (c *Client) deactivate(s *Subscription) {
 	h := c.h
 	s.client, h.tooWide = nil, true
 	h.index.remove(s)
-	if delete(c.active, s); len(c.active) == 0 {
+	delete(c.active, s)
+	if len(c.active) == 0 {
 		delete(h.clients, c)
 	}
 }

@@ -89,7 +89,8 @@ func (c *Counts) Add(class Class, name string, delta int) {
 		c.own[class][name] = own
 		c.oldest.Push(own)
 	}
-	if own.n += delta; own.n <= 0 {
+	own.n += delta
+	if own.n <= 0 {
 		delete(c.own[class], name)
 		c.oldest.Remove(own)
 	}
@@ -138,7 +139,8 @@ func (c *Counts) Receivers(ctx context.Context, class Class, channel string) int
 	}
 	if time.Since(others.read) < countsTTL {
 		for _, server := range others.servers {
-			if n += server.counts[class][channel]; class == Channel {
+			n += server.counts[class][channel]
+			if class == Channel {
 				n += c.matching(server.counts[Pattern], channel)
 			}
 		}

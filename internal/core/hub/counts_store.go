@@ -88,8 +88,9 @@ func (c *Counts) read(ctx context.Context, maxAge time.Duration) (*view, error) 
 	c.mu.Unlock()
 	err := c.fill(ctx, v, old)
 	c.mu.Lock()
+	c.readEnded = time.Now()
 	// A server that hides internal records rejects their keys with IDRange. Subscribers are then counted only locally.
-	if c.readEnded = time.Now(); err != nil && !errors.Is(err, wire.IDRange) {
+	if err != nil && !errors.Is(err, wire.IDRange) {
 		return nil, err
 	}
 	c.others = v
@@ -107,7 +108,9 @@ func (c *Counts) fill(ctx context.Context, v, old *view) error {
 	if err != nil {
 		return err
 	}
-	if v.directory, v.ids = versions[0], old.ids; v.directory != old.directory {
+	v.directory = versions[0]
+	v.ids = old.ids
+	if v.directory != old.directory {
 		r, err := e.Load(ctx, nil, directoryName)
 		if err != nil {
 			return err
@@ -165,8 +168,12 @@ func parseCounts(r *wire.Record) *serverCounts {
 		s.counts[class] = make(map[string]int)
 	}
 	for b, room := r.Value, maxServerBytes; len(b) >= countHeader; {
-		class, n, length := Class(b[0]), binary.BigEndian.Uint32(b[1:]), int(binary.BigEndian.Uint16(b[5:]))
-		if b, room = b[countHeader:], room-length-nameCost; length > len(b) || room < 0 {
+		class := Class(b[0])
+		n := binary.BigEndian.Uint32(b[1:])
+		length := int(binary.BigEndian.Uint16(b[5:]))
+		b = b[countHeader:]
+		room -= length + nameCost
+		if length > len(b) || room < 0 {
 			break
 		}
 		if class < classes && n > 0 && n <= math.MaxInt32 {
@@ -183,7 +190,8 @@ func (c *Counts) encode(servers int) (b []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for own := c.oldest.First(); own != nil && room >= nameCost; own = c.oldest.Next(own) {
-		if room -= nameCost; len(own.name) > min(room, math.MaxUint16) {
+		room -= nameCost
+		if len(own.name) > min(room, math.MaxUint16) {
 			continue
 		}
 		room -= len(own.name)
@@ -214,7 +222,8 @@ func (c *Counts) keepWriting() {
 			pruned = began
 		}
 		pause := max(writeInterval, time.Duration(size)*time.Second/writeRate) - time.Since(began)
-		if wait.For(c.ctx, pause); c.stopWriting() {
+		wait.For(c.ctx, pause)
+		if c.stopWriting() {
 			return
 		}
 		renew := time.NewTimer(next - max(pause, 0))

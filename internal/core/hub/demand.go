@@ -2,9 +2,9 @@ package hub
 
 import "time"
 
-// This file saves requests for events that nobody waits for. A busy worker finds a job at its first attempt, so its
-// server need not follow the queue, and each commit would otherwise cost one request per server. No event is lost by
-// the pause, because the hub keeps its position.
+// This file pauses the hub's requests for events while no client waits for an event. For example, the worker of a busy
+// job queue finds a job at its first attempt and never blocks. Without the pause, each commit to that queue would still
+// cost one request per server. No event is lost, because the hub resumes at its position in the change feed.
 
 // maxIdlePause limits the pause, and so the events that the hub must catch up with when a client begins to wait.
 const maxIdlePause = 250 * time.Millisecond

@@ -159,7 +159,9 @@ var errAbandoned = errors.New("the request was abandoned")
 
 // run requests and distributes events until the hub is closed or has no subscriptions.
 func (h *Hub) run() {
-	abandoned, supported, succeeded := 0, time.Now(), time.Now()
+	abandoned := 0
+	supported := time.Now()
+	succeeded := time.Now()
 	for h.ctx.Err() == nil && h.sweep() {
 		err := h.advance(abandoned >= maxAbandoned)
 		if err == errAbandoned {
@@ -201,7 +203,8 @@ func (h *Hub) sweep() bool {
 	if time.Since(h.swept) < sweepInterval {
 		return true
 	}
-	if h.swept = time.Now(); h.tooWide {
+	h.swept = time.Now()
+	if h.tooWide {
 		h.narrow()
 	}
 	if len(h.clients) == 0 {
@@ -229,8 +232,11 @@ func (h *Hub) advance(coarsen bool) error {
 		h.filter.shorten()
 		h.tooWide = true
 	}
-	after, filters, longPolling := h.position, h.filter.list(), h.syncing == 0
-	if h.longPolling = longPolling; !after.IsZero() {
+	after := h.position
+	filters := h.filter.list()
+	longPolling := h.syncing == 0
+	h.longPolling = longPolling
+	if !after.IsZero() {
 		h.abandon = cancel
 	}
 	h.mu.Unlock()
@@ -248,9 +254,10 @@ func (h *Hub) advance(coarsen bool) error {
 	h.mu.Lock()
 	if h.abandon == nil {
 		err = errAbandoned
-	} else if h.abandon = nil; err == nil {
+	} else if err == nil {
 		h.position = next
 	}
+	h.abandon = nil
 	h.mu.Unlock()
 	if err != nil {
 		return err
@@ -303,7 +310,8 @@ func (h *Hub) finishDelivery(p wire.Position) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, c := range h.served {
-		if c.served = false; !c.closed {
+		c.served = false
+		if !c.closed {
 			c.listener.OnDelivered()
 		}
 	}
@@ -338,7 +346,8 @@ func (h *Hub) losePosition(report bool) {
 	}
 	h.position, h.present = wire.Position{}, snapshot{}
 	h.setDelivered(h.position)
-	if h.epoch++; report {
+	h.epoch++
+	if report {
 		h.reportGap()
 	}
 }

@@ -36,7 +36,8 @@ func (x *index) add(s *Subscription) {
 	b := x.buckets[name]
 	if b == nil {
 		b = new(bucket)
-		if x.buckets[name] = b; s.Prefix {
+		x.buckets[name] = b
+		if s.Prefix {
 			x.countPrefix(len(s.Key), 1)
 		}
 	}
@@ -47,10 +48,12 @@ func (x *index) add(s *Subscription) {
 func (x *index) remove(s *Subscription) {
 	name := bucketName{s.Key, s.Prefix}
 	b := x.buckets[name]
-	if b.Remove(s); b.First() != nil {
+	b.Remove(s)
+	if b.First() != nil {
 		return
 	}
-	if delete(x.buckets, name); s.Prefix {
+	delete(x.buckets, name)
+	if s.Prefix {
 		x.countPrefix(len(s.Key), -1)
 	}
 }
@@ -110,7 +113,8 @@ func (b *bucket) visit(e *wire.Event, yield func(*Subscription) bool) bool {
 		return true
 	}
 	for s := b.First(); s != nil; s = b.Next(s) {
-		if s.Kinds&e.Kind != 0 && (s.DB == e.DB || s.DB == AnyDB) && !yield(s) {
+		isWanted := s.Kinds&e.Kind != 0 && (s.DB == e.DB || s.DB == AnyDB)
+		if isWanted && !yield(s) {
 			return false
 		}
 	}

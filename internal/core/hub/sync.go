@@ -25,8 +25,9 @@ type snapshot struct {
 // epoch (see Hub.epoch). The caller holds h.mu, which is released during any wait for the store. If a request is
 // needed, the error is wire.Denied if the access rules forbid the events of subs.
 func (h *Hub) now(ctx context.Context, since time.Time, subs []*Subscription) (wire.Position, error) {
-	if h.present.asked.After(since) && time.Since(h.present.asked) <= maxSnapshotAge &&
-		(len(subs) == 0 || !h.isSuspicious()) {
+	isRecent := h.present.asked.After(since) && time.Since(h.present.asked) <= maxSnapshotAge
+	mayBeDenied := len(subs) > 0 && h.isSuspicious()
+	if isRecent && !mayBeDenied {
 		return h.present.position, nil
 	}
 	for {
@@ -75,7 +76,8 @@ func (h *Hub) Sync(ctx context.Context, since time.Time) error {
 		case <-h.ctx.Done():
 			err = h.ctx.Err()
 		}
-		if h.mu.Lock(); err != nil {
+		h.mu.Lock()
+		if err != nil {
 			return err
 		}
 		if epoch != h.epoch {
@@ -88,7 +90,8 @@ func (h *Hub) Sync(ctx context.Context, since time.Time) error {
 // setDelivered records that all events up to p have been delivered, and wakes the callers of Sync. The caller holds
 // h.mu.
 func (h *Hub) setDelivered(p wire.Position) {
-	if h.delivered = p; h.progress != nil {
+	h.delivered = p
+	if h.progress != nil {
 		close(h.progress)
 		h.progress = nil
 	}

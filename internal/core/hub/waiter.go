@@ -45,7 +45,7 @@ type queue struct {
 	ilist.List[place, *place]
 	name         queueName
 	subscription Subscription
-	parked       int // the number of parked waiters in the queue
+	parked       int // the number of waiters in the queue that have tried and found nothing
 
 	// version is the key's version at the last poll. It is valid only if polled is true.
 	version uint64
@@ -70,7 +70,7 @@ type Waiter struct {
 
 	// The following fields are guarded by h.mu.
 	places []*place
-	parked bool
+	parked bool    // whether the waiter has tried and found nothing
 	source *place  // the place for which MayTake last returned true
 	leader *Waiter // the waiter that has claimed this waiter, or this waiter itself
 	rank   int     // the waiter's position among the waiters that its leader has claimed; 0 for the leader
@@ -95,8 +95,10 @@ func (h *Hub) Wait(names []store.Name, demand Demand, tag any) *Waiter {
 		}
 		if !joined[q] {
 			p := &place{waiter: w, queue: q}
+			joined[q] = true
 			// The key may change and change back between two polls, and the new waiter may see the state in between.
-			joined[q], q.polled, w.places = true, false, append(w.places, p)
+			q.polled = false
+			w.places = append(w.places, p)
 			q.Push(p)
 		}
 	}
@@ -119,7 +121,8 @@ func (w *Waiter) Leave() {
 	for _, p := range w.places {
 		q := p.queue
 		wasFirst := q.First() == p
-		switch q.Remove(p); {
+		q.Remove(p)
+		switch {
 		case q.First() == nil:
 			delete(h.queues, q.name)
 			h.waiting.deactivate(&q.subscription)
@@ -136,7 +139,8 @@ func (w *Waiter) setParked(parked bool) {
 		return
 	}
 	delta := -1
-	if w.parked = parked; parked {
+	w.parked = parked
+	if parked {
 		delta = 1
 	}
 	w.h.parked += delta
@@ -169,14 +173,15 @@ func (w *Waiter) wake() {
 // wake wakes the first consumer or all observers of q, which is not empty.
 func (q *queue) wake() {
 	for p := q.First(); p != nil; p = q.Next(p) {
-		if p.waiter.wake(); q.name.Consumes {
+		p.waiter.wake()
+		if q.name.Consumes {
 			return
 		}
 	}
 }
 
-// MayTake reports whether the consumer w may take the data that it has found in the record n (invariant 4). It may
-// overtake up to spare parked consumers, if it leaves enough data for them.
+// MayTake reports whether the consumer w may take the data that it has found in the record n (invariant 4). spare is
+// the number of other consumers for which w leaves enough data. w may overtake that many consumers in the queue.
 func (w *Waiter) MayTake(n store.Name, spare int) bool {
 	w.h.mu.Lock()
 	defer w.h.mu.Unlock()
@@ -190,7 +195,8 @@ func (w *Waiter) MayTake(n store.Name, spare int) bool {
 			w.source = p
 			return true
 		case other.parked && (other.leader != w.leader || other.rank > w.rank):
-			if spare--; spare < 0 {
+			spare--
+			if spare < 0 {
 				return false
 			}
 		}
@@ -198,7 +204,7 @@ func (w *Waiter) MayTake(n store.Name, spare int) bool {
 	return true
 }
 
-// HasCompany reports whether another parked waiter shares a queue with w.
+// HasCompany reports whether w shares a queue with another waiter that has already tried and found nothing.
 func (w *Waiter) HasCompany() bool {
 	w.h.mu.Lock()
 	defer w.h.mu.Unlock()
@@ -242,7 +248,8 @@ func (w *Waiter) ClaimNext() *Waiter {
 	}
 }
 
-// Release ends the claim on w. If finished is true, w's command has its result, and w is woken to deliver it.
+// Release gives up the ownership of w that [Waiter.ClaimNext] took. If finished is true, w's command has its result,
+// and w is woken to deliver it.
 func (w *Waiter) Release(finished bool) {
 	w.h.mu.Lock()
 	defer w.h.mu.Unlock()

@@ -84,12 +84,13 @@ func Decode(payload []byte, maxBytes int, reserve func(bytes int) error) (wire.T
 	}
 	r := &reader{b: payload[1:size:size], quota: q, version: version}
 	kind, value := r.value(payload[0])
+	isEmptyCollection := kind != wire.TypeString && len(value) == 0
 	switch {
 	case q.err != nil:
 		return 0, nil, q.err
 	case q.left < 0 || len(value) > maxBytes:
 		return 0, nil, ErrTooLarge
-	case r.corrupt || len(r.b) > 0 || kind != wire.TypeString && len(value) == 0 || !isValid(kind, value):
+	case r.corrupt, len(r.b) > 0, isEmptyCollection, !isValid(kind, value):
 		return 0, nil, ErrFormat
 	}
 	return kind, value, nil
@@ -302,7 +303,8 @@ func (r *reader) decompress(packed []byte, size uint64) []byte {
 			n += in.big(1)
 		}
 		from := len(all) - 1 - int(first&0x1f<<8|in.big(1))
-		if n += 2; from < 0 || in.corrupt || n > size-uint64(len(all)) {
+		n += 2
+		if from < 0 || in.corrupt || n > size-uint64(len(all)) {
 			r.corrupt = true
 			return nil
 		}

@@ -30,7 +30,8 @@ func Encode(kind wire.Type, value []byte) ([]byte, error) {
 			wire.TypeSortedSet: plainSorted}[kind]
 		b = appendLength(b, uint64(c.Len()))
 		for _, e := range c.All() {
-			switch b = appendText(b, e.Key); kind {
+			b = appendText(b, e.Key)
+			switch kind {
 			case wire.TypeHash:
 				b = appendText(b, e.Value)
 			case wire.TypeSortedSet:

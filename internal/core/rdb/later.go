@@ -68,7 +68,8 @@ func (r *reader) expiringPackedHash() (value []byte) {
 	r.take(8)
 	n := 0
 	for e := range r.entries(listpack) {
-		if n++; n%3 != 0 {
+		n++
+		if n%3 != 0 {
 			value = collection.Append(value, e)
 		} else if string(e) != "0" {
 			r.refuse(errFieldExpiry)

@@ -93,7 +93,8 @@ func (r *reader) quickList(kind byte) []byte {
 func (r *reader) intSet() (value []byte) {
 	in := reader{b: r.text()}
 	size, n := in.little(4), in.little(4)
-	if size != 2 && size != 4 && size != 8 || n*size != uint64(len(in.b)) {
+	isValidWidth := size == 2 || size == 4 || size == 8
+	if !isValidWidth || n*size != uint64(len(in.b)) {
 		r.corrupt = true
 		return nil
 	}

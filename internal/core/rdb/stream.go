@@ -36,7 +36,8 @@ func (r *reader) stream(kind byte) []byte {
 	r.corrupt = r.corrupt || r.length() != uint64(s.Len())
 	last := collection.ID{MS: r.length(), Seq: r.length()}
 	r.corrupt = r.corrupt || last.Compare(s.Top()) < 0
-	if s.Last = last; kind != stream5 {
+	s.Last = last
+	if kind != stream5 {
 		r.length() // Skip the ID of the stream's first entry, which is stored as two integers.
 		r.length()
 		s.Deleted = collection.ID{MS: r.length(), Seq: r.length()}
@@ -99,7 +100,8 @@ func (r *reader) streamNode(s *collection.Stream) {
 
 func (r *reader) group(s *collection.Stream, kind byte) {
 	g := &collection.Group{Name: r.text(), Last: collection.ID{MS: r.length(), Seq: r.length()}}
-	if g.Read = s.Distance(g.Last); kind != stream5 {
+	g.Read = s.Distance(g.Last)
+	if kind != stream5 {
 		g.Read = int64(r.length())
 	}
 	pending := make(map[collection.ID]collection.Pending)
@@ -112,7 +114,8 @@ func (r *reader) group(s *collection.Stream, kind byte) {
 			r.corrupt = true
 		}
 		c, _ := g.Consumer(name, true)
-		if c.Seen = int64(r.little(8)); kind >= stream72 {
+		c.Seen = int64(r.little(8))
+		if kind >= stream72 {
 			r.little(8) // skip the time of the consumer's last successful read
 		}
 		for n := r.length(); n > 0 && !r.corrupt; n-- {
@@ -127,7 +130,8 @@ func (r *reader) group(s *collection.Stream, kind byte) {
 	if kind >= stream88 {
 		r.releasedEntries()
 	}
-	if i := len(s.Groups); len(pending) > 0 || i > 0 && bytes.Compare(g.Name, s.Groups[i-1].Name) <= 0 {
+	isOutOfOrder := len(s.Groups) > 0 && bytes.Compare(g.Name, s.Groups[len(s.Groups)-1].Name) <= 0
+	if len(pending) > 0 || isOutOfOrder {
 		r.corrupt = true
 	}
 	s.AddGroup(g)

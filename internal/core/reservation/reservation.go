@@ -161,7 +161,8 @@ func (t *Table) enqueue(marker Marker, names iter.Seq[Name]) (r *reservation, ea
 	r = &reservation{token: marker.token, names: make(map[Name]struct{}), released: make(chan struct{}),
 		removed: make(chan struct{})}
 	for n := range names {
-		if r.names[n] = struct{}{}; !internalkey.Is(n.Key) || n.Key == virtualkey.KeySet {
+		r.names[n] = struct{}{}
+		if !internalkey.Is(n.Key) || n.Key == virtualkey.KeySet {
 			r.db = max(r.db, 1+int(n.DB))
 		}
 	}
@@ -334,7 +335,8 @@ func (d *Delay) Done() {
 	d.table.mu.Lock()
 	defer d.table.mu.Unlock()
 	for _, r := range d.holders {
-		if r.delayed--; r.delayed == 0 && isClosed(r.released) {
+		r.delayed--
+		if r.delayed == 0 && isClosed(r.released) {
 			d.table.remove(r)
 		}
 	}

@@ -161,8 +161,13 @@ func (call *Call) Deadline() time.Time { return call.ctx.deadline }
 // Limits.MaxRequests are already in flight, r gets its failure response instead.
 func (c *Conn) Begin(r Request, key uint64) {
 	s, k := c.s, r.call()
-	k.c, k.request, k.key, k.arrival = c, r, key, c.in.arrival
-	k.ctx, k.first.watched, k.first.client = &k.first, true, c.Client()
+	k.c = c
+	k.request = r
+	k.key = key
+	k.arrival = c.in.arrival
+	k.ctx = &k.first
+	k.first.watched = true
+	k.first.client = c.Client()
 	if k.kept == nil {
 		k.Keep()
 	}
@@ -236,11 +241,20 @@ func (call *Call) Crowded() bool { return call.c.s.overSoftLimit() }
 
 // begin starts the request on a worker, or on the calling goroutine if Config.Inline allows that.
 func (call *Call) begin() {
-	if call.c.s.cfg.Inline && !call.Waits && !(call.Leads && call.hasFollower()) {
+	if call.mayRunInline() {
 		call.execute(false)
 	} else {
 		call.c.s.workers.run(call)
 	}
+}
+
+// mayRunInline reports whether the request may execute on the calling goroutine instead of a worker.
+func (call *Call) mayRunInline() bool {
+	if !call.c.s.cfg.Inline || call.Waits {
+		return false
+	}
+	leadsGroup := call.Leads && call.hasFollower()
+	return !leadsGroup
 }
 
 // hasFollower reports whether a later request with the same key is queued behind call.
@@ -284,7 +298,11 @@ func (call *Call) joinFollowers() *Context {
 	for next := call.follower; next != nil; last, next = next, next.follower {
 		next.extendDeadline(last.ctx.deadline)
 		// During an outage, call may have been given a new timeout, which next must not share unless it may wait.
-		if next.responded || next.MaxWait == 0 && c.waiting.Load() || !next.prepare() || !j.Join(next.request) {
+		wouldGainTime := next.MaxWait == 0 && c.waiting.Load()
+		if next.responded || wouldGainTime {
+			break
+		}
+		if !next.prepare() || !j.Join(next.request) {
 			break
 		}
 		last.joined, next.deadlinePaused = true, false
@@ -363,7 +381,11 @@ func (call *Call) HasRoom(n int) bool {
 	}
 	call.size = n
 	at, _ := slices.BinarySearchFunc(c.calls.deferred, call, func(a, b *Call) int { return a.number - b.number })
-	if (at == 0 || n <= smallResponse) && c.reserve(call) || call.Prepaid > 0 && c.isDue(call) {
+	mayGoFirst := at == 0 || n <= smallResponse
+	if mayGoFirst && c.reserve(call) {
+		return true
+	}
+	if call.Prepaid > 0 && c.isDue(call) {
 		return true
 	}
 	call.prepays = call.Prepaid > 0

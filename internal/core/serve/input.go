@@ -81,8 +81,15 @@ func (in *inbox) read(c *Conn) error {
 // does not grow the buffer for a large request, because that may block waiting for memory.
 func (in *inbox) readRest(c *Conn) bool {
 	now, ok := c.nc.(nonBlockingReader)
-	if !ok || c.watch.size > 0 || in.to < len(in.buf) || in.from == 0 && in.to >= budget.Allowance ||
-		in.ensureSpace(c) != nil {
+	if !ok || c.watch.size > 0 {
+		return false
+	}
+	isFull := in.to >= len(in.buf)
+	holdsLargeRequest := in.from == 0 && in.to >= budget.Allowance
+	if !isFull || holdsLargeRequest {
+		return false
+	}
+	if err := in.ensureSpace(c); err != nil {
 		return false
 	}
 	n, _ := now.ReadNow(in.buf[in.to:]) // Any error is reported again by the next blocking read.
@@ -168,7 +175,9 @@ func (in *inbox) move(c *Conn, size int) {
 	// not subtract it again.
 	in.large = 0
 	in.release(c)
-	in.buf, in.to, in.large = grown, to, size
+	in.buf = grown
+	in.to = to
+	in.large = size
 }
 
 // canKeepBusyBuffer reports whether a busy connection may have an enlarged read buffer, which lets it read many small
@@ -188,5 +197,7 @@ func (in *inbox) release(c *Conn) {
 		c.budget.Input.Give(in.borrowed)
 		in.borrowed = 0
 	}
-	in.small, in.buf, in.from, in.to, in.large = nil, nil, 0, 0, 0
+	in.small, in.buf = nil, nil
+	in.from, in.to = 0, 0
+	in.large = 0
 }

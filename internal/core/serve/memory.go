@@ -149,7 +149,11 @@ func (c *Conn) refund(prepaid *int) {
 // to the server's memory budget. It returns false if n is 0, or if the connection would hold too much of that budget.
 // The caller holds c.mu.
 func (c *Conn) keepPaid(n int) bool {
-	if n == 0 || c.out.paid > 0 && c.out.paid+n > min(maxPaid, c.budget.Work.Limit()/4) {
+	if n == 0 {
+		return false
+	}
+	limit := min(maxPaid, c.budget.Work.Limit()/4)
+	if c.out.paid > 0 && c.out.paid+n > limit {
 		return false
 	}
 	c.out.paid += n

@@ -21,7 +21,8 @@ func (c *Conn) admit(l net.Listener) bool {
 		c.logClosed(errEvicted, "client", client.Name())
 		c.abort()
 	}}
-	if c.client.Store(client); !client.Latest().HasAny() {
+	c.client.Store(client)
+	if !client.Latest().HasAny() {
 		return c.s.slots.Take(&c.holder, 1, c.s.cfg.MaxConns)
 	}
 	return c.s.slots.Claim(&c.holder, 1, c.s.cfg.MaxConns)

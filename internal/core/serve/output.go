@@ -64,7 +64,8 @@ func (o *outbox) seal() {
 // dropFirst removes the oldest segment.
 func (o *outbox) dropFirst() {
 	o.full[0] = segment{} // Clear the slot, so that its contents can be garbage collected.
-	if o.full = o.full[1:]; len(o.full) == 0 {
+	o.full = o.full[1:]
+	if len(o.full) == 0 {
 		o.full = nil
 	}
 }
@@ -240,7 +241,8 @@ type outputSource struct{ *Conn }
 
 func (c outputSource) Take() []byte {
 	o := &c.out
-	if c.collectPushes(false); !o.queued() || c.broken != nil {
+	c.collectPushes(false)
+	if !o.queued() || c.broken != nil {
 		return nil
 	}
 	switch {

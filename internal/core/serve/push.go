@@ -139,8 +139,11 @@ func (c *Conn) collectPushes(beforeResponse bool) {
 	}
 	q.mu.Lock()
 	ready := q.pushes
-	if q.pushes = nil; q.holding {
-		ready, q.pushes, q.heldFrom = slices.Clip(ready[:q.heldFrom]), ready[q.heldFrom:], 0
+	q.pushes = nil
+	if q.holding {
+		q.pushes = ready[q.heldFrom:]
+		ready = slices.Clip(ready[:q.heldFrom])
+		q.heldFrom = 0
 		q.holding = !beforeResponse
 	}
 	q.pending.Store(q.holding || len(q.pushes) > 0)
@@ -161,7 +164,9 @@ func (c *Conn) collectPushes(beforeResponse bool) {
 // those reach flushSize. The caller holds c.mu.
 func (c *Conn) copyPushes() {
 	o := &c.out
-	out, pushes, done := *o.writing, o.full[0].pushes, 0
+	out := *o.writing
+	pushes := o.full[0].pushes
+	done := 0
 	for done < len(pushes) && len(out) < flushSize {
 		p := pushes[done]
 		if o.pushOffset == 0 {
@@ -169,14 +174,18 @@ func (c *Conn) copyPushes() {
 		}
 		rest := p.body.data[o.pushOffset-len(p.head):]
 		n := min(len(rest), max(0, flushSize-len(out)))
-		if out, o.pushOffset = append(out, rest[:n]...), o.pushOffset+n; n == len(rest) {
-			done, o.pushOffset = done+1, 0
+		out = append(out, rest[:n]...)
+		o.pushOffset += n
+		if n == len(rest) {
+			done++
+			o.pushOffset = 0
 		}
 	}
 	c.s.counters.untaken.Add(int64(len(out) - len(*o.writing)))
 	*o.writing = out
 	c.releasePushes(pushes[:done])
-	if o.full[0].pushes = pushes[done:]; done == len(pushes) {
+	o.full[0].pushes = pushes[done:]
+	if done == len(pushes) {
 		o.dropFirst()
 	}
 }
@@ -187,7 +196,9 @@ func (c *Conn) discardPushes() {
 	q, o := &c.pushes, &c.out
 	q.mu.Lock()
 	c.releasePushes(q.pushes)
-	q.pushes, q.heldFrom, q.closed = nil, 0, true
+	q.pushes = nil
+	q.heldFrom = 0
+	q.closed = true
 	q.mu.Unlock()
 	for i := range o.full {
 		pushes, keep := o.full[i].pushes, 0

@@ -66,7 +66,8 @@ func (p *pusher) run() {
 			p.mu.Unlock()
 			return
 		}
-		round, p.due, p.again = p.due, round[:0], false
+		round, p.due = p.due, round[:0]
+		p.again = false
 		p.mu.Unlock()
 		for _, c := range round {
 			c.flushPushes()
@@ -115,7 +116,8 @@ func (p *pusher) shed() {
 		}
 		c.countSlowReceiver()
 		c.mu.Lock()
-		if c.endSlow(); c.pushes.backlog.Load() > flushSize && !p.charge() {
+		c.endSlow()
+		if c.pushes.backlog.Load() > flushSize && !p.charge() {
 			c.fail(errSlowReceiver) // Finishing the partly written push would keep its memory in use.
 		}
 		c.mu.Unlock()

@@ -54,7 +54,9 @@ type sharedBatch struct {
 }
 
 func (q *sharedReads) init(w *workers) {
-	q.workers, q.maxRunners, q.waiting.owner = w, max(1, runtime.GOMAXPROCS(0)/2), q
+	q.workers = w
+	q.maxRunners = max(1, runtime.GOMAXPROCS(0)/2)
+	q.waiting.owner = q
 	q.ctx, q.cancel = context.WithCancel(context.Background())
 }
 

@@ -123,7 +123,8 @@ func (call *Call) timeLeft() time.Duration {
 	if call.responded || c.broken != nil {
 		return 0
 	}
-	if c.recovered = (time.Time{}); !c.waiting.Swap(true) {
+	c.recovered = time.Time{}
+	if !c.waiting.Swap(true) {
 		c.wakeReader() // It must now watch for a disconnect.
 	}
 	if c.Closing() || c.mayBeGone() {

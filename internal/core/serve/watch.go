@@ -122,7 +122,9 @@ func (c *Conn) wakeReader() {
 // readBacklog reads from the connection once, and appends the bytes to the backlog. The backlog has the same limits as
 // a read buffer.
 func (c *Conn) readBacklog() {
-	s, w, buf := c.s, &c.watch, readBuffers.Get().(*[readBuffer]byte)
+	s := c.s
+	w := &c.watch
+	buf := readBuffers.Get().(*[readBuffer]byte)
 	defer readBuffers.Put(buf)
 	n, err := c.nc.Read(buf[:])
 	if n == 0 {
@@ -132,9 +134,11 @@ func (c *Conn) readBacklog() {
 		return
 	}
 	s.counters.bytesIn.Add(uint64(n))
-	w.backlog, w.size = append(w.backlog, chunk{bytes.Clone(buf[:n]), time.Now()}), w.size+n+chunkCost
+	w.backlog = append(w.backlog, chunk{bytes.Clone(buf[:n]), time.Now()})
+	w.size += n + chunkCost
 	all := s.counters.unfinished.Add(int64(n + chunkCost))
-	w.backlogged.Store(w.size >= s.cfg.MaxMessage || all > int64(s.cfg.MaxHeld) && w.size > c.fairShare(s.cfg.MaxHeld))
+	exceedsFairShare := all > int64(s.cfg.MaxHeld) && w.size > c.fairShare(s.cfg.MaxHeld)
+	w.backlogged.Store(w.size >= s.cfg.MaxMessage || exceedsFairShare)
 }
 
 // takeBacklog moves bytes of the backlog's oldest chunk to dst, and returns their number and their time of arrival.
@@ -143,11 +147,15 @@ func (c *Conn) takeBacklog(dst []byte) (n int, arrival time.Time) {
 	oldest := &w.backlog[0]
 	n, arrival = copy(dst, oldest.data), oldest.arrival
 	freed := n
-	if oldest.data = oldest.data[n:]; len(oldest.data) == 0 {
-		oldest.data, w.backlog, freed = nil, w.backlog[1:], n+chunkCost
+	oldest.data = oldest.data[n:]
+	if len(oldest.data) == 0 {
+		oldest.data = nil
+		w.backlog = w.backlog[1:]
+		freed = n + chunkCost
 	}
 	c.s.counters.unfinished.Add(int64(-freed))
-	if w.size -= freed; w.size == 0 {
+	w.size -= freed
+	if w.size == 0 {
 		w.backlog = nil
 		w.backlogged.Store(false)
 	}
@@ -156,7 +164,8 @@ func (c *Conn) takeBacklog(dst []byte) (n int, arrival time.Time) {
 
 // setIdle records whether the reading goroutine has run out of input to parse.
 func (c *Conn) setIdle(idle bool) {
-	if c.watch.idle.Store(idle); idle && c.waiting.Load() {
+	c.watch.idle.Store(idle)
+	if idle && c.waiting.Load() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.endWaitIfDone()

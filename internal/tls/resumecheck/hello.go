@@ -84,7 +84,9 @@ func withID(hello, id []byte) ([]byte, error) {
 	n := len(b) - recordHeader
 	binary.BigEndian.PutUint16(b[3:], uint16(n))
 	n -= messageHeader
-	b[recordHeader+1], b[recordHeader+2], b[recordHeader+3] = byte(n>>16), byte(n>>8), byte(n)
+	b[recordHeader+1] = byte(n >> 16)
+	b[recordHeader+2] = byte(n >> 8)
+	b[recordHeader+3] = byte(n)
 	return b, nil
 }
 

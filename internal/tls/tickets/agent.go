@@ -183,7 +183,8 @@ func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 	t, now := &a.opts.Targets[i], a.opts.now()
 	f := a.findSet(t.Set)
 	r, shared, next := f.Ring(now)
-	if !shared && !f.known && now.Sub(a.started) < startupGracePeriod && !t.missing(r, now) {
+	awaitsFirstResponse := !f.known && now.Sub(a.started) < startupGracePeriod
+	if !shared && awaitsFirstResponse && !t.missing(r, now) {
 		// The store has not responded since the agent started. Do not replace the key files with random keys yet,
 		// because they may still hold the cluster's keys from before the restart.
 		return earlier(next, a.started.Add(startupGracePeriod))
@@ -201,7 +202,9 @@ func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 	}
 	// Run the reload commands for the new keys immediately, even if they are backing off after an earlier failure.
 	if changed {
-		a.commandsPending, a.retryDelay, a.retryAt = true, 0, time.Time{}
+		a.commandsPending = true
+		a.retryDelay = 0
+		a.retryAt = time.Time{}
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -214,7 +217,9 @@ func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 	if err != nil && s.Problem == "" {
 		a.opts.Logger.Error("cannot deliver ticket keys to the server", "set", t.Set, "file", t.File, "error", err)
 	}
-	s.Shared, s.Key, s.Problem = shared, r.Current.ID, ""
+	s.Shared = shared
+	s.Key = r.Current.ID
+	s.Problem = ""
 	if err != nil {
 		s.Problem = err.Error()
 		next = earlier(next, now.Add(minRetryDelay))

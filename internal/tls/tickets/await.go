@@ -45,7 +45,8 @@ func search(ctx context.Context, s store.Keyspace, cursor *uint64) bool {
 				return true
 			}
 		}
-		if *cursor = next; next == 0 {
+		*cursor = next
+		if next == 0 {
 			break
 		}
 	}

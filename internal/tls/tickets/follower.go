@@ -76,7 +76,8 @@ func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (ne
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	set, version, err := f.read(ctx, s, now)
-	if f.readOnly = false; err == nil && set != nil && set.Rotate(now) != set {
+	f.readOnly = false
+	if err == nil && set != nil && set.Rotate(now) != set {
 		read := set
 		set, err = Change(ctx, s, f.name, func(old *Set, _ bool) (*Set, error) {
 			if old == nil {
@@ -85,12 +86,16 @@ func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (ne
 			return old.Rotate(now), nil
 		})
 		if errors.Is(err, wire.Denied) { // this machine may only read the set, and leaves the rotation to others
-			set, err, f.readOnly = read, nil, true
+			set = read
+			err = nil
+			f.readOnly = true
 		}
 		version = 0 // force the next poll to fetch the whole set
 	}
 	if errors.Is(err, ErrNoSet) {
-		set, version, err = nil, 0, nil
+		set = nil
+		version = 0
+		err = nil
 	}
 	if err != nil {
 		if f.lastErr == nil {
@@ -109,7 +114,10 @@ func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (ne
 		f.log.Warn("there is no such set of ticket keys, so each TLS server can resume only its own "+
 			"tickets; create the set with \"dc_admin tickets create\"", "set", f.name)
 	}
-	f.missingLogged, f.known, f.lastErr, f.retryDelay = set == nil, true, nil, 0
+	f.missingLogged = set == nil
+	f.known = true
+	f.lastErr = nil
+	f.retryDelay = 0
 	f.set, f.version = set, version
 	look := f.pollInterval()
 	f.nextPoll = now.Add(look - rand.N(look/10+1)) // add jitter, so that agents do not all poll at once

@@ -54,8 +54,8 @@ var usageNames = map[x509.ExtKeyUsage]string{
 
 // permits reports whether c allows an extended key usage. A certificate that lists no usages allows all of them.
 func permits(c *x509.Certificate, use x509.ExtKeyUsage) bool {
-	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 || slices.Contains(c.ExtKeyUsage, use) ||
-		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
+	listsNone := len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0
+	return listsNone || slices.Contains(c.ExtKeyUsage, use) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
 }
 
 // checkUsage returns an error if peers would refuse m's certificate for the given extended key usage. Like a peer, it

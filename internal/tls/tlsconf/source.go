@@ -292,7 +292,9 @@ func (s *Source) reload(stat string) error {
 	if old := s.current.Swap(m); !m.pool.Equal(old.pool) {
 		s.closeUntrusted(m)
 	}
-	s.loadedStat, s.failedStat, s.failureLogged = stat, "", false
+	s.loadedStat = stat
+	s.failedStat = ""
+	s.failureLogged = false
 	s.reloadErr.Store(nil)
 	if m.cert != nil {
 		s.log.Info("certificate loaded", "identity", m.identity, "serial", fmt.Sprintf("%x", m.cert.Leaf.SerialNumber),
@@ -348,8 +350,8 @@ func (s *Source) poll() {
 		}
 	}
 	now, period := s.now(), WarningPeriod(s.NotBefore(), s.NotAfter())
-	if s.current.Load().cert != nil && s.NotAfter().Sub(now) < period &&
-		now.Sub(s.lastExpiryWarning) > min(period, 24*time.Hour) {
+	expiresSoon := s.current.Load().cert != nil && s.NotAfter().Sub(now) < period
+	if expiresSoon && now.Sub(s.lastExpiryWarning) > min(period, 24*time.Hour) {
 		s.lastExpiryWarning = now
 		s.log.Warn("the certificate is about to expire", "identity", s.Identity(), "days", int(s.DaysLeft()), "expires",
 			s.NotAfter().UTC().Format(time.RFC3339))
