@@ -139,7 +139,8 @@ func (a Address) Family() int {
 // AllInterfaces reports whether listening on a accepts connections on every network interface.
 func (a Address) AllInterfaces() bool {
 	ip, err := netip.ParseAddr(a.host)
-	return a.Network() == "tcp" && (a.host == "" || err == nil && ip.IsUnspecified())
+	isWildcard := err == nil && ip.IsUnspecified()
+	return a.Network() == "tcp" && (a.host == "" || isWildcard)
 }
 
 // Loopback reports whether the host of a is "localhost" or a loopback IP address.

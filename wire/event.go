@@ -132,13 +132,16 @@ func MatchesAny[K string | []byte](filters []Filter, kind Kinds, db uint8, key K
 }
 
 func matches[K string | []byte](f *Filter, kind Kinds, db uint8, key K) bool {
+	isOtherDatabase := kind&SessionKinds == 0 && f.DB != AnyDB && f.DB != db
 	switch n := len(f.Prefix); {
-	case f.Kinds&kind == 0, kind&SessionKinds == 0 && f.DB != AnyDB && f.DB != db:
+	case f.Kinds&kind == 0, isOtherDatabase:
 		return false
 	case kind&(Emptied|SessionsEmptied) != 0:
 		return true
+	case f.Exact:
+		return string(key) == f.Prefix
 	default:
-		return (len(key) == n || len(key) > n && !f.Exact) && string(key[:n]) == f.Prefix
+		return len(key) >= n && string(key[:n]) == f.Prefix
 	}
 }
 

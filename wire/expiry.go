@@ -5,8 +5,9 @@ package wire
 // ExactExpiry of [Record]. The store uses that time only if it is close to the result of the TTL. So a writer whose
 // clock is wrong still gets the lifetime that it intended.
 //
-// A late write looks like that of a writer whose clock is slow. So the first proxy or node that knows the store's time
-// makes that decision at once, and marks the result with the field FixedExpiry.
+// A store cannot tell a write that was delayed from the write of a client whose clock is slow. So the first proxy or
+// node that knows the store's time compares the two times as soon as the write arrives. It then sets the field
+// FixedExpiry, which tells the store to keep the expiry time however late the write is applied.
 
 const (
 	// maxExpiryDelay is how many milliseconds an exact expiry time may be later than the result of the TTL. It must
@@ -29,8 +30,9 @@ func (r *Record) HasExactExpiry() bool { return r.ExactExpiry && r.Timeout > 0 &
 // Both times are in Unix milliseconds. The result is always after now, and is meaningless if r.Timeout is 0.
 func (r *Record) Expiry(now int64) (expiry int64, exact bool) {
 	expiry = now + r.Timeout.Milliseconds()
-	if r.HasExactExpiry() && (r.FixedExpiry || r.ExpiresAt >= expiry-maxExpiryAdvance) &&
-		r.ExpiresAt <= expiry+maxExpiryDelay {
+	isTooEarly := !r.FixedExpiry && r.ExpiresAt < expiry-maxExpiryAdvance
+	isTooLate := r.ExpiresAt > expiry+maxExpiryDelay
+	if r.HasExactExpiry() && !isTooEarly && !isTooLate {
 		return max(r.ExpiresAt, now+1), r.ExpiresAt > now
 	}
 	return expiry, false

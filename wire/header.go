@@ -56,9 +56,13 @@ func (r *Rules) bounds(op Op) (ops, payload int, known bool) {
 	c := op.Class()
 	switch {
 	case c == r.Class:
-		ops, payload, known = r.Ops, r.MaxPayload, true
+		ops = r.Ops
+		payload = r.MaxPayload
+		known = true
 	case c == ClassState && r.State:
-		ops, payload, known = StateOpsWatch, MaxStatePayload, true
+		ops = StateOpsWatch
+		payload = MaxStatePayload
+		known = true
 		if op >= OpRead {
 			payload = MaxLaterPayload
 		}

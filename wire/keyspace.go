@@ -96,7 +96,8 @@ func ParseRead(b []byte) (r Record, rest []byte, err error) {
 	r.Timeout = decodeTTL(binary.BigEndian.Uint64(b[10:]))
 	r.DecodeType(Type(b[1]), binary.BigEndian.Uint32(b[18:]))
 	n := uint64(binary.BigEndian.Uint32(b[22:]))
-	if b = b[fixed:]; r.Version == 0 || uint64(len(b)) < n {
+	b = b[fixed:]
+	if r.Version == 0 || uint64(len(b)) < n {
 		return Record{}, nil, ErrState
 	}
 	r.Value = b[:n:n]

@@ -118,9 +118,9 @@ const storeFields = 4 + 8 + 4
 // Check validates p for a CHANGE that every server supports. It returns nil, or the [Status] with which the oldest such
 // server rejects p. See also [Part.CheckWide].
 func (p *Part) Check() error {
+	isOutOfRange := p.Do > DoEmpty || p.DB >= Databases || p.Type >= numTypes || p.If.If > IfVersion
 	switch {
-	case p.Do > DoEmpty || p.DB >= Databases || p.Type >= numTypes || p.If.If > IfVersion || len(p.Notifications) > 0,
-		p.Do == DoStore && (p.Tree != 0 || p.HasExactExpiry()):
+	case isOutOfRange, p.hasWideFields():
 		return Corrupt
 	case p.Do == DoEmpty && (len(p.Key) > 0 || p.If.If != Always):
 		return Corrupt
@@ -167,7 +167,8 @@ func AppendPart(dst []byte, p *Part) []byte {
 		dst = binary.BigEndian.AppendUint32(dst, flags)
 		timeout := uint64((p.Timeout + time.Millisecond - 1) / time.Millisecond)
 		if p.HasExactExpiry() {
-			if timeout |= exactExpiryBit; p.FixedExpiry {
+			timeout |= exactExpiryBit
+			if p.FixedExpiry {
 				timeout |= fixedExpiryBit
 			}
 		}
@@ -201,7 +202,8 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 		p.Do, p.Moved = DoErase, true
 	}
 	p.If.If = If(b[2])
-	if b = b[3:]; p.If.If == IfVersion {
+	b = b[3:]
+	if p.If.If == IfVersion {
 		if len(b) < 8+1 {
 			return p, nil, ErrState
 		}
@@ -227,10 +229,14 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	const maxTimeout = uint64(MaxRecordTimeout / time.Millisecond)
 	timeout, size := binary.BigEndian.Uint64(b[4:]), uint64(binary.BigEndian.Uint32(b[12:]))
 	b = b[storeFields:]
-	if t := timeout &^ fixedExpiryBit; t > exactExpiryBit && t <= exactExpiryBit+maxTimeout && !p.KeepExpiry &&
-		len(b) >= 8 {
-		p.FixedExpiry, timeout = t != timeout, t-exactExpiryBit
-		p.ExactExpiry, p.ExpiresAt, b = true, int64(binary.BigEndian.Uint64(b)), b[8:]
+	t := timeout &^ fixedExpiryBit
+	announcesExactExpiry := t > exactExpiryBit && t <= exactExpiryBit+maxTimeout && !p.KeepExpiry
+	if announcesExactExpiry && len(b) >= 8 {
+		p.FixedExpiry = timeout&fixedExpiryBit != 0
+		timeout = t - exactExpiryBit
+		p.ExactExpiry = true
+		p.ExpiresAt = int64(binary.BigEndian.Uint64(b))
+		b = b[8:]
 	}
 	// Cap the TTL at 1 ms over the limit. This avoids overflow, and validation still rejects it.
 	p.Timeout = time.Duration(min(timeout, maxTimeout+1)) * time.Millisecond

@@ -58,7 +58,9 @@ func (r *Reader) Read(m *Message) error {
 			return err
 		}
 	}
-	m.Response, m.UID, m.Op = r.rules.Response, h.UID, h.Op
+	m.Response = r.rules.Response
+	m.UID = h.UID
+	m.Op = h.Op
 	return nil
 }
 

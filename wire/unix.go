@@ -88,7 +88,8 @@ func lockDirectory(ctx context.Context, path string) (unlock func()) {
 	}
 	for until := time.Now().Add(lockTimeout); ; {
 		err := unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		if err == nil || !errors.Is(err, unix.EWOULDBLOCK) || ctx.Err() != nil || time.Now().After(until) {
+		isHeldByOther := errors.Is(err, unix.EWOULDBLOCK)
+		if !isHeldByOther || ctx.Err() != nil || time.Now().After(until) {
 			return func() { dir.Close() }
 		}
 		time.Sleep(retryInterval)

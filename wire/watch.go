@@ -145,7 +145,9 @@ func parseEvent(b []byte) (e Event, rest []byte, err error) {
 	e.Position, e.Kind = decodePosition(b), Kinds(binary.BigEndian.Uint16(b[positionSize:]))
 	var key []byte
 	e.DB, key, b, err = ParseName(b[positionSize+2:])
-	if err != nil || bits.OnesCount16(uint16(e.Kind)) != 1 || e.DB >= Databases || len(key) > MaxWideKey {
+	hasOneKind := bits.OnesCount16(uint16(e.Kind)) == 1
+	hasValidName := e.DB < Databases && len(key) <= MaxWideKey
+	if err != nil || !hasOneKind || !hasValidName {
 		return e, nil, ErrState
 	}
 	e.Key = string(key)

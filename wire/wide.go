@@ -47,7 +47,9 @@ func PageTree[K string | []byte](key K) uint32 {
 
 // CheckName returns IDRange unless a wide request may name the record with the given database and key.
 func CheckName[K string | []byte](db uint8, key K) error {
-	if db < Databases && len(key) <= MaxWideKey || IsPageDB(db) && PageTree(key) != 0 {
+	isRecord := db < Databases && len(key) <= MaxWideKey
+	isPage := IsPageDB(db) && PageTree(key) != 0
+	if isRecord || isPage {
 		return nil
 	}
 	return IDRange
@@ -73,9 +75,13 @@ func (r *Record) EncodeType() (t Type, flags uint32) {
 
 // DecodeType sets r.Type, r.Flags and r.Tree from the fields that [Record.EncodeType] returns.
 func (r *Record) DecodeType(t Type, flags uint32) {
-	r.Type, r.Flags, r.Tree = t, flags, 0
+	r.Type = t
+	r.Flags = flags
+	r.Tree = 0
 	if t > rootBit && t < rootBit+numTypes && flags != 0 {
-		r.Type, r.Flags, r.Tree = t-rootBit, 0, flags
+		r.Type = t - rootBit
+		r.Flags = 0
+		r.Tree = flags
 	}
 }
 
@@ -90,7 +96,9 @@ func PackDB(db uint8, t Type) byte {
 
 // UnpackDB is the inverse of [PackDB].
 func UnpackDB(b byte) (db uint8, t Type) {
-	if db, t = b&0xf, Type(b>>4); t == typePage {
+	db = b & 0xf
+	t = Type(b >> 4)
+	if t == typePage {
 		return PageDB(db), TypeString
 	}
 	return db, t
@@ -121,7 +129,8 @@ func parseKey(b []byte) (key, rest []byte, err error) {
 		return nil, nil, ErrState
 	}
 	n := int(b[0])
-	if b = b[1:]; n == longKey {
+	b = b[1:]
+	if n == longKey {
 		if len(b) < 2 || binary.BigEndian.Uint16(b) < longKey {
 			return nil, nil, ErrState
 		}
@@ -135,8 +144,16 @@ func parseKey(b []byte) (key, rest []byte, err error) {
 
 // IsWide reports whether only a wide CHANGE can carry p.
 func (p *Part) IsWide() bool {
-	return p.Do == DoPublish || p.Do == DoTouch || p.Do != DoEmpty && IsWideName(p.DB, p.Key) ||
-		p.Do == DoStore && (p.Tree != 0 || p.HasExactExpiry()) || len(p.Notifications) > 0
+	hasWideName := p.Do != DoEmpty && IsWideName(p.DB, p.Key)
+	return p.Do == DoPublish || p.Do == DoTouch || hasWideName || p.hasWideFields()
+}
+
+// hasWideFields reports whether p sets a field that only a wide CHANGE can encode.
+func (p *Part) hasWideFields() bool {
+	if len(p.Notifications) > 0 {
+		return true
+	}
+	return p.Do == DoStore && (p.Tree != 0 || p.HasExactExpiry())
 }
 
 // CheckWide is like [Part.Check], but accepts the parts of a wide CHANGE too.
@@ -144,14 +161,7 @@ func (p *Part) CheckWide() error {
 	switch {
 	case !p.IsWide():
 		return p.Check()
-	case p.Do == DoPublish && (p.DB >= Databases || p.Type != TypeString || p.If.If != Always || p.KeepExpiry),
-		p.Do == DoTouch && (p.DB >= Databases || p.If.If < IfPresent || len(p.Value) > 0 || p.Type != TypeString ||
-			internalkey.IsReserved(p.Key)),
-		len(p.Notifications) > 0 && (p.Do == DoEmpty || p.Do == DoPublish || p.DB >= Databases),
-		len(p.Notifications) > MaxNotifications,
-		p.Do > DoTouch || p.DB >= 2*Databases || p.Type >= numTypes || p.If.If > IfVersion,
-		p.Do == DoStore && p.Tree != 0 && (p.Type == TypeString || internalkey.Is(p.Key)),
-		IsPageDB(p.DB) && (p.Do == DoCheck || p.Type != TypeString || p.If.If != Always || p.Timeout != 0):
+	case !p.hasValidWideFields():
 		return Corrupt
 	case CheckName(p.DB, p.Key) != nil:
 		return IDRange
@@ -159,6 +169,34 @@ func (p *Part) CheckWide() error {
 		return p.Record.checkValue()
 	}
 	return nil
+}
+
+// hasValidWideFields reports whether the fields of p, a part of a wide CHANGE, are in range and agree with each other.
+func (p *Part) hasValidWideFields() bool {
+	isOutOfRange := p.Do > DoTouch || p.DB >= 2*Databases || p.Type >= numTypes || p.If.If > IfVersion
+	if isOutOfRange || len(p.Notifications) > MaxNotifications {
+		return false
+	}
+	isPage := IsPageDB(p.DB)
+	mayNotify := !isPage && p.Do != DoEmpty && p.Do != DoPublish
+	if len(p.Notifications) > 0 && !mayNotify {
+		return false
+	}
+	isUnconditionalString := p.Type == TypeString && p.If.If == Always
+	switch {
+	case p.Do == DoPublish:
+		return !isPage && isUnconditionalString && !p.KeepExpiry
+	case p.Do == DoTouch:
+		isClientRecord := !isPage && !internalkey.IsReserved(p.Key)
+		mustExist := p.If.If >= IfPresent
+		hasNoValue := len(p.Value) == 0 && p.Type == TypeString
+		return isClientRecord && mustExist && hasNoValue
+	case p.Do == DoStore && p.Tree != 0: // the root of a paged collection
+		return !isPage && p.Type != TypeString && !internalkey.Is(p.Key)
+	case isPage:
+		return isUnconditionalString && p.Do != DoCheck && p.Timeout == 0
+	}
+	return true
 }
 
 // Size returns the number of bytes that [AppendPart] writes for p.

@@ -64,11 +64,15 @@ func Decode(op wire.Op, payload []byte) (r store.Result, err error) {
 	case wire.OpLoad:
 		var l wire.Record
 		l, r.Err = wire.ParseLoaded(payload)
-		r.Data, r.Version, r.Timeout, r.Flags = l.Value, l.Version, l.Timeout, l.Flags
+		r.Data = l.Value
+		r.Version = l.Version
+		r.Timeout = l.Timeout
+		r.Flags = l.Flags
 	case wire.OpStore:
 		r.Version, r.Err = wire.ParseStored(payload)
 	case wire.OpRead, wire.OpChange, wire.OpScan, wire.OpCount, wire.OpWatch:
-		if r.Err = wire.Disconnected; len(payload) > 0 {
+		r.Err = wire.Disconnected
+		if len(payload) > 0 {
 			r.Data, r.Err = payload[1:], wire.Status(payload[0]).Err()
 		}
 	default:

@@ -168,7 +168,8 @@ func (c *Conn) read() {
 			<-c.slots
 			c.finish(k, m.Payload, nil)
 		}
-		if small++; len(m.Payload) > wire.MaxPayload {
+		small++
+		if len(m.Payload) > wire.MaxPayload {
 			small = 0
 		}
 		if small == largeBufferRetention {
@@ -183,7 +184,8 @@ func (c *Conn) matchResponse(m *wire.Message) (*call, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := c.pending[m.UID]
-	if k == nil && c.farewellUID != 0 && m.UID == c.farewellUID && wire.ParseStatus(m.Payload) == wire.Disconnected {
+	answersFarewell := k == nil && c.farewellUID != 0 && m.UID == c.farewellUID
+	if answersFarewell && wire.ParseStatus(m.Payload) == wire.Disconnected {
 		c.farewellUID = 0
 		close(c.leaving)
 		return nil, nil

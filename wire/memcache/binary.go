@@ -129,7 +129,9 @@ func (s *session) parseBinary(b []byte) (int, error) {
 	case len(b) < headerSize:
 		return 0, nil
 	}
-	code, extras, key := b[1], int(b[4]), int(binary.BigEndian.Uint16(b[2:]))
+	code := b[1]
+	extras := int(b[4])
+	key := int(binary.BigEndian.Uint16(b[2:]))
 	body := int64(binary.BigEndian.Uint32(b[8:]))
 	reply := binaryReply{opcode: code, opaque: binary.BigEndian.Uint32(b[12:])}
 	size := body - int64(key+extras)
@@ -137,8 +139,9 @@ func (s *session) parseBinary(b []byte) (int, error) {
 		return s.replyAndClose(reply, statusUnknown)
 	}
 	c, forKey := opcodes[code]
+	fitsCommand := key > 0 && extras == c.extras && (c.value || size == 0)
 	switch {
-	case key > wire.MaxKey, forKey && (key == 0 || extras != c.extras || !c.value && size > 0):
+	case key > wire.MaxKey, forKey && !fitsCommand:
 		return s.replyAndClose(reply, statusInvalid)
 	case !forKey:
 		return s.parseKeyless(b, reply, extras, key, body)
@@ -158,7 +161,9 @@ func (s *session) parseBinary(b []byte) (int, error) {
 	s.current = op{replyFormat: replyFormat{appendReply: (*op).appendBinary, quiet: c.quiet, withKey: c.withKey,
 		binaryReply: reply}}
 	o := &s.current
-	o.command, o.key, o.version = c.command, b[value-key:value], binary.BigEndian.Uint64(b[16:])
+	o.command = c.command
+	o.key = b[value-key : value]
+	o.version = binary.BigEndian.Uint64(b[16:])
 	o.checkVersion = o.version != 0 && !c.command.returnsValue() && c.command != Touch
 	s.readExtras(b[headerSize : headerSize+extras])
 	if large {
@@ -238,7 +243,8 @@ func (s *session) parseKeyless(b []byte, reply binaryReply, extras, key int, bod
 	case opQuit:
 		s.quit()
 	case opVersion:
-		if reply.value = version; store.Ready(s.server.cfg.Store) != nil {
+		reply.value = version
+		if store.Ready(s.server.cfg.Store) != nil {
 			reply.status = statusUnavailable
 		}
 	case opFlush, opFlushQuiet:
@@ -312,11 +318,22 @@ func (r *binaryReply) appendHeader(dst []byte, extras, key, value int, version u
 	return binary.BigEndian.AppendUint64(dst, version)
 }
 
-// appendBinary appends the binary protocol response for the given outcome to dst. A quiet get sends no response to a
-// miss, and other quiet commands send no response on success.
+// omitsResponse reports whether o is a quiet command that sends no response for the outcome out. A quiet get sends no
+// response to a miss, and other quiet commands send no response on success.
+func (o *op) omitsResponse(out *outcome) bool {
+	if !o.quiet {
+		return false
+	}
+	if o.command.returnsValue() {
+		return out.err == wire.NotOK
+	}
+	return out.err == nil
+}
+
+// appendBinary appends the binary protocol response for the given outcome to dst.
 func (o *op) appendBinary(dst []byte, out *outcome) []byte {
 	get := o.command.returnsValue()
-	if o.quiet && (get && out.err == wire.NotOK || !get && out.err == nil) {
+	if o.omitsResponse(out) {
 		return dst
 	}
 	s := o.binaryReply

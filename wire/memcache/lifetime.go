@@ -37,5 +37,7 @@ func lifetimeOf(expiry int64, now time.Time) lifetime {
 
 // applyTo gives r the lifetime l.
 func (l lifetime) applyTo(r *wire.Record) {
-	r.Timeout, r.ExpiresAt, r.ExactExpiry = l.ttl, l.deadline, l.deadline != 0
+	r.Timeout = l.ttl
+	r.ExpiresAt = l.deadline
+	r.ExactExpiry = l.deadline != 0
 }

@@ -56,7 +56,10 @@ func (s *session) meta(letter byte, line []byte, t [][]byte, b []byte) int {
 		return 0
 	}
 	o := &s.current
-	o.appendReply, o.key, o.rawKey, o.metaFlags = (*op).appendMeta, t[1], t[1], skipWords(line, 2)
+	o.appendReply = (*op).appendMeta
+	o.key = t[1]
+	o.rawKey = t[1]
+	o.metaFlags = skipWords(line, 2)
 	if letter != 's' {
 		if refusal := o.readFlags(letter); refusal != "" {
 			s.conn.Answer(refusal)
@@ -148,7 +151,7 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 			touch, o.updateTimeout = true, true
 			o.timeout, ok = parseTTL(f[1:])
 			// The TTL from the T flag also applies if the command creates the item, unless an N flag follows.
-			// In ms, the N flag always decides.
+			// In the meta set command (ms), only the N flag sets that TTL.
 			if letter != 's' {
 				o.initialTimeout = o.timeout
 			}
@@ -171,7 +174,9 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 			o.checkVersion = letter != 'g'
 			o.version, ok = parseUint(f[1:])
 		case 'M':
-			if ok, wrong = len(f) == 2, badMode; ok {
+			ok = len(f) == 2
+			wrong = badMode
+			if ok {
 				mode = f[1]
 			}
 		case 'J':
@@ -274,7 +279,9 @@ func (s *session) metaDebug(t [][]byte) {
 		return
 	}
 	o := &s.current
-	o.appendReply, o.key, o.rawKey = (*op).appendDebug, t[1], t[1]
+	o.appendReply = (*op).appendDebug
+	o.key = t[1]
+	o.rawKey = t[1]
 	if len(t) > 2 && string(t[2]) == "b" {
 		var ok bool
 		if o.key, ok = decodeKey(t[1]); !ok {
@@ -310,7 +317,7 @@ func secondsLeft(out *outcome) int64 {
 // appendMeta appends the response to a meta command to dst.
 func (o *op) appendMeta(dst []byte, out *outcome) []byte {
 	get, counts := o.command.returnsValue(), o.command.isArithmetic()
-	if o.quiet && (get && out.err == wire.NotOK || !get && out.err == nil) {
+	if o.omitsResponse(out) {
 		return dst
 	}
 	status := o.metaStatus(out.err)

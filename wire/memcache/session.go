@@ -35,7 +35,8 @@ func (s *session) Next(b []byte) (taken int, err error) {
 	case s.expectCRLF && len(b) < 2:
 		return 0, nil
 	case s.expectCRLF:
-		if s.expectCRLF = false; string(b[:2]) != "\r\n" {
+		s.expectCRLF = false
+		if string(b[:2]) != "\r\n" {
 			s.closeErr = errSize
 			return 0, s.closeErr
 		}

@@ -140,8 +140,13 @@ func (s *session) handleLine(line []byte, t [][]byte, b []byte) int {
 		return 0
 	}
 	o.quiet = args > 0 && string(t[args]) == "noreply"
-	switch c := storageCommand(name); {
-	case c == CompareAndSet && (args == 5 || args == 6), c != Get && c != CompareAndSet && (args == 4 || args == 5):
+	c := storageCommand(name)
+	required := 4 // the arguments of a storage command, without "noreply"
+	if c == CompareAndSet {
+		required++
+	}
+	switch {
+	case c != Get && (args == required || args == required+1):
 		return s.store(c, t, b)
 	case c != Get:
 		o.quiet = false
@@ -266,16 +271,16 @@ func (s *session) expiry(word []byte) bool {
 func (s *session) store(c Command, t [][]byte, b []byte) int {
 	o := &s.current
 	o.command, o.checkVersion = c, c == CompareAndSet
-	flags, ok := parseUint(t[2])
-	expiry, ok2 := parseInt(t[3])
-	size, ok3 := parseInt(t[4])
+	flags, flagsOK := parseUint(t[2])
+	expiry, expiryOK := parseInt(t[3])
+	size, sizeOK := parseInt(t[4])
+	versionOK := true
 	if o.checkVersion {
-		var ok4 bool
-		o.version, ok4 = parseUint(t[5])
-		ok = ok && ok4
+		o.version, versionOK = parseUint(t[5])
 	}
+	areNumbers := flagsOK && expiryOK && sizeOK && versionOK
 	switch {
-	case !ok || !ok2 || !ok3 || size < 0 || size > maxSize:
+	case !areNumbers || size < 0 || size > maxSize:
 		// Close the connection, because the declared value size cannot be trusted. The key may contain a space, which
 		// shifts all later fields.
 		s.refuse(badFormat, unknownSize)
@@ -332,14 +337,23 @@ func (s *session) refuseLarge() {
 // refuseWithError responds to the current command with err, without executing the command.
 func (s *session) refuseWithError(err error) {
 	o := &s.current
-	o.s, o.arrival, o.err = s.server, s.conn.Arrival(), err
+	o.s = s.server
+	o.arrival = s.conn.Arrival()
+	o.err = err
 	s.conn.Answer(o)
 }
 
 // delete handles the text command "delete KEY [0] [noreply]". Old clients send the 0.
 func (s *session) delete(t [][]byte) {
 	zero := len(t) > 2 && string(t[2]) == "0"
-	if len(t) == 3 && !zero && !s.current.quiet || len(t) == 4 && !(zero && s.current.quiet) {
+	isValid := true
+	switch len(t) {
+	case 3:
+		isValid = zero || s.current.quiet
+	case 4:
+		isValid = zero && s.current.quiet
+	}
+	if !isValid {
 		s.reply(badDelete)
 		return
 	}

@@ -26,8 +26,8 @@ func (r *request) Join(next serve.Request) bool {
 	}
 	together := r.s.store.Sequencer != nil && n.Request.Op.Changes() && n.id.Client == r.id.Client
 	if !r.Request.Op.Changes() {
-		together = r.s.store.Async == nil && n.Request.Op == r.Request.Op && n.Brief == r.Brief &&
-			bytes.Equal(n.ID, r.ID)
+		isSameRead := n.Request.Op == r.Request.Op && n.Brief == r.Brief && bytes.Equal(n.ID, r.ID)
+		together = r.s.store.Async == nil && isSameRead
 	}
 	if together {
 		r.joined = append(r.joined, n)
@@ -45,7 +45,9 @@ func (r *request) changeAll(ctx context.Context) {
 		for i, result := range results {
 			all[i].(*request).Done(result)
 		}
-		all, requests, ids = all[len(results):], requests[len(results):], ids[len(results):]
+		all = all[len(results):]
+		requests = requests[len(results):]
+		ids = ids[len(results):]
 	}
 	for _, overdue := range all {
 		overdue.(*request).Done(store.Result{Err: wire.Disconnected})

@@ -20,6 +20,8 @@ func (s *Server) isPrivate(key []byte) bool { return s.cfg.PrivateRecords && int
 // If Config.PrivateRecords is set, the records that distcache stores for its own use are hidden. A few of them contain
 // no secrets and stay readable, because proxies need them for Redis transactions and Lua functions.
 func (s *Server) mayRead(key []byte) bool {
-	return !s.isPrivate(key) || virtualkey.Is(string(key)) || string(key) == internalkey.Functions ||
-		reservation.IsMarker(string(key))
+	if !s.isPrivate(key) {
+		return true
+	}
+	return virtualkey.Is(string(key)) || string(key) == internalkey.Functions || reservation.IsMarker(string(key))
 }

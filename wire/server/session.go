@@ -79,7 +79,8 @@ func (uid shutdownNotice) AppendAnswer(dst []byte) []byte {
 	return wire.AppendMessage(dst, &m)
 }
 
-// An agreement is the status OK for a HAVE request with a reserved ID. Its value is the UID of that request.
+// An agreement is the response OK to a HAVE request whose reserved session ID asks for a protocol extension. Its value
+// is the UID of that request.
 type agreement uint32
 
 // AppendAnswer implements [serve.Answer].
@@ -100,7 +101,9 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 	}
 	s := sess.s
 	sess.followHandshake(&m)
-	sess.current.uid, sess.current.op, sess.current.isLookup = m.UID, m.Op, false
+	sess.current.uid = m.UID
+	sess.current.op = m.Op
+	sess.current.isLookup = false
 	sess.current.id, sess.current.arrival = wire.Identity{}, sess.conn.Arrival()
 	if m.Op == wire.OpHave && string(m.Payload) == wire.Farewell {
 		sess.farewellUID.Store(uint64(m.UID) + 1)
@@ -159,7 +162,8 @@ func (sess *session) handle(m *wire.Message) (err error) {
 		sess.begin(r, key, client)
 		return nil
 	}
-	if sess.current.id.Client != 0 || !s.store.IsNonBlocking(r.Op) || sess.conn.MustBegin(key) || r.Op == store.Clear {
+	mayBlock := sess.current.id.Client != 0 || !s.store.IsNonBlocking(r.Op)
+	if mayBlock || sess.conn.MustBegin(key) || r.Op == store.Clear {
 		sess.begin(r, key, nil)
 		return nil
 	}
@@ -186,7 +190,10 @@ func (s *Server) parse(m *wire.Message) (r store.Request, err error) {
 	case wire.OpStore:
 		var p wire.Record
 		r.ID, p, r.If, err = wire.ParseStore(m.Payload)
-		r.Data, r.Timeout, r.Flags, r.KeepExpiry = p.Value, p.Timeout, p.Flags, p.KeepExpiry
+		r.Data = p.Value
+		r.Timeout = p.Timeout
+		r.Flags = p.Flags
+		r.KeepExpiry = p.KeepExpiry
 	case wire.OpErase:
 		r.ID, r.If, err = wire.ParseErase(m.Payload)
 	case wire.OpClear:
@@ -196,7 +203,8 @@ func (s *Server) parse(m *wire.Message) (r store.Request, err error) {
 	default:
 		err = wire.CheckID(r.ID)
 	}
-	if err == nil && (r.Op == store.Load || r.Op == store.Put || r.Op == store.Erase) && s.isPrivate(r.ID) {
+	namesRecord := r.Op == store.Load || r.Op == store.Put || r.Op == store.Erase
+	if err == nil && namesRecord && s.isPrivate(r.ID) {
 		err = errPrivate
 	}
 	return r, err
@@ -359,8 +367,9 @@ func (r *reply) append(dst []byte, status wire.Status) []byte {
 	}
 	switch {
 	case status != wire.OK && r.marks && r.id.Client != 0:
+		head = append(head, byte(status), 0)
 		// After a timeout, another goroutine may still be setting r.write.
-		if head = append(head, byte(status), 0); status != wire.Disconnected && r.write.Recorded() {
+		if status != wire.Disconnected && r.write.Recorded() {
 			head[1] = 1
 		}
 	case status != wire.OK:

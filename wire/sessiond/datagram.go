@@ -43,8 +43,8 @@ type datagram struct {
 }
 
 func (d *datagram) valid() bool {
-	return d.size >= headerSize+keySize && d.size <= maxSize &&
-		d.bytes[0] == protocolVersion && d.bytes[1] < numCommands
+	hasValidSize := d.size >= headerSize+keySize && d.size <= maxSize
+	return hasValidSize && d.bytes[0] == protocolVersion && d.bytes[1] < numCommands
 }
 
 func (d *datagram) command() command { return command(d.bytes[1]) }
@@ -58,7 +58,9 @@ func (d *datagram) timeout() time.Duration {
 // receive reads the next datagram from c into d.
 func (d *datagram) receive(c *net.UDPConn) error {
 	n, oobLen, _, from, err := c.ReadMsgUDPAddrPort(d.bytes[:], d.oob[:])
-	d.size, d.from, d.arrival = n, from, time.Now()
+	d.size = n
+	d.from = from
+	d.arrival = time.Now()
 	d.waited = queueDelay(d.oob[:oobLen], d.arrival)
 	return err
 }
@@ -66,7 +68,8 @@ func (d *datagram) receive(c *net.UDPConn) error {
 // response overwrites the request in d with its response, and returns the encoded bytes. ok says whether the session
 // was found.
 func (d *datagram) response(ok bool, value []byte) []byte {
-	if d.bytes[1] = notFound; ok {
+	d.bytes[1] = notFound
+	if ok {
 		d.bytes[1] = found
 	}
 	n := copy(d.bytes[headerSize+keySize:], value)

@@ -121,7 +121,8 @@ func (d *database) scan(cursor uint64, count int, prefix string, now time.Durati
 		} else {
 			b := t.bucket(cursor)
 			for x := b.First(); x != nil; x = b.Next(x) {
-				if count--; x.expiry > now && strings.HasPrefix(x.id, prefix) {
+				count--
+				if x.expiry > now && strings.HasPrefix(x.id, prefix) {
 					found = append(found, Found{Key: x.id, Type: x.kind})
 					size += scanorder.Cost(len(x.id))
 				}

@@ -30,8 +30,8 @@ func ReadFlat(ctx context.Context, s Keyspace, names []Name, how How) ([]wire.Re
 		case ctx.Err() != nil:
 			return nil, wire.Disconnected
 		}
-		// Drop two flags for the next read. The first read has already taken the lease that ToChange asks for. Another
-		// tentative read could return the same outdated root.
+		// Drop two flags for the next read. The first read has already taken the lease that ToChange asks for.
+		// Tentative allows a stale result, so the next read could return the same outdated root.
 		how &^= ToChange | Tentative
 		f.earlier, f.pages = f.pages, nil
 	}
@@ -61,7 +61,8 @@ func (f *flattener) flatten(ctx context.Context, names []Name, records []wire.Re
 	for i := range records {
 		r := &records[i]
 		tree := r.Tree
-		if r.Tree = 0; tree == 0 || !values || r.LeftOut {
+		r.Tree = 0
+		if tree == 0 || !values || r.LeftOut {
 			continue
 		}
 		r.Value, err = collection.Flatten(r.Type, r.Value, tree, room, func(keys []string) ([][]byte, error) {

@@ -181,8 +181,10 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 	if err := m.check(x.itemKey, c, now); err != nil {
 		return 0, err
 	}
-	if x.isInternal() && !m.internal.Allows(m.growth(x.itemKey, len(x.data))) ||
-		x.isStaging() && !m.stagingUsage().AllowsStaging(m.growth(x.itemKey, len(x.data)), 0) {
+	if x.isInternal() && !m.internal.Allows(m.growth(x.itemKey, len(x.data))) {
+		return 0, ErrFull
+	}
+	if x.isStaging() && !m.stagingUsage().AllowsStaging(m.growth(x.itemKey, len(x.data)), 0) {
 		return 0, ErrFull
 	}
 	if x.isRecord() && !m.admits([]wire.Part{{Do: wire.DoStore, Key: []byte(x.id)}}) {
@@ -412,7 +414,9 @@ func (m *Memory) Close() error {
 	}
 	clear(m.items)
 	clear(m.trees)
-	m.bytes, m.noExpirySessions, m.internal = 0, 0, internalkey.Usage{}
+	m.bytes = 0
+	m.noExpirySessions = 0
+	m.internal = internalkey.Usage{}
 	m.queues = [queueCount]expiryQueue{}
 	m.databases = [wire.Databases]database{}
 	return nil

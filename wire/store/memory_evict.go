@@ -47,10 +47,12 @@ func (c *candidates) add(x, old *item, g eviction.Group) {
 
 func (c *candidates) remove(x *item) {
 	c.Remove(int(x.slot))
-	x.group, c.slots[x.slot], c.free = eviction.None, nil, append(c.free, x.slot)
+	x.group = eviction.None
+	c.slots[x.slot] = nil
+	c.free = append(c.free, x.slot)
 }
 
-// pool returns the store's limit and its usage, which it stores in usages.
+// pool describes the store's limit and its usage for the eviction policy. It adds each database's usage to usages.
 func (m *Memory) pool(usages *[wire.Databases]eviction.Usage) eviction.Pool {
 	inUse := 0
 	for db := range usages {

@@ -28,7 +28,9 @@ func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record
 	if m.closed {
 		return nil, wire.Disconnected
 	}
-	all, now, size := make([]wire.Record, len(names)), m.now(), 0
+	all := make([]wire.Record, len(names))
+	now := m.now()
+	size := 0
 	for i, n := range names {
 		r := &all[i]
 		if wire.IsPageDB(n.DB) {

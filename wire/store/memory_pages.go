@@ -75,7 +75,8 @@ func (m *Memory) releaseTree(id treeID) {
 		return
 	}
 	t := m.trees[id]
-	if t.refs--; t.refs == 0 {
+	t.refs--
+	if t.refs == 0 {
 		m.bytes -= t.bytes
 		delete(m.trees, id)
 	}

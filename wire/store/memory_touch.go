@@ -24,7 +24,11 @@ func (m *Memory) expandTouches(parts []wire.Part) (expanded []wire.Part, ok bool
 			if x == nil || emptied[p.DB] {
 				return nil, false
 			}
-			p.Do, p.Value, p.Flags, p.Type, p.Tree = wire.DoStore, x.data, x.flags, x.kind, x.tree
+			p.Do = wire.DoStore
+			p.Value = x.data
+			p.Flags = x.flags
+			p.Type = x.kind
+			p.Tree = x.tree
 		}
 	}
 	return expanded, true

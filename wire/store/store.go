@@ -143,7 +143,10 @@ func doRecord(ctx context.Context, s Records, r *Request) (result Result) {
 	case Load:
 		var l wire.Record
 		l, result.Err = s.Load(ctx, r.ID, !r.Brief)
-		result.Data, result.Version, result.Timeout, result.Flags = l.Value, l.Version, l.Timeout, l.Flags
+		result.Data = l.Value
+		result.Version = l.Version
+		result.Timeout = l.Timeout
+		result.Flags = l.Flags
 	case Put:
 		p := wire.Record{Value: r.Data, Flags: r.Flags, Timeout: r.Timeout, KeepExpiry: r.KeepExpiry}
 		result.Version, result.Err = s.Put(ctx, r.ID, p, r.If)

@@ -83,7 +83,9 @@ func applyUpdates(s Records, updates []*update) (n int) {
 			if err == nil && next != nil {
 				err = wire.CheckStore(u.key, next)
 			}
-			if u.version, u.err = 0, err; err != nil {
+			u.version = 0
+			u.err = err
+			if err != nil {
 				continue
 			}
 			last, old = u, nil

@@ -41,7 +41,8 @@ func (m *Matcher) Matches(s string) bool {
 	star, from := -1, 0
 	p, i := 0, 0
 	for i < len(s) {
-		if m.stepsLeft--; m.stepsLeft < 0 {
+		m.stepsLeft--
+		if m.stepsLeft < 0 {
 			return false
 		}
 		if p < len(pattern) && pattern[p] == '*' {
@@ -50,7 +51,8 @@ func (m *Matcher) Matches(s string) bool {
 			continue
 		}
 		n, ok := matchOne(pattern[p:], s[i])
-		if m.stepsLeft -= n; ok {
+		m.stepsLeft -= n
+		if ok {
 			p += n
 			i++
 			continue

@@ -152,7 +152,8 @@ func (s *Sketch) appendSparse(dst []byte) (_ []byte, fits bool) {
 		for n < len(rest) && rest[n] == value && (value == 0 || n < maxValueRun) {
 			n++
 		}
-		switch rest = rest[n:]; {
+		rest = rest[n:]
+		switch {
 		case value > maxSparseValue:
 			return nil, false
 		case value > 0:
@@ -198,7 +199,8 @@ func sigma(x float64) float64 {
 	for y, z := 1.0, x; ; y += y {
 		x *= x
 		previous := z
-		if z += float64(x * y); z == previous {
+		z += float64(x * y)
+		if z == previous {
 			return z
 		}
 	}
@@ -212,7 +214,8 @@ func tau(x float64) float64 {
 	for y, z := 0.5, 1-x; ; y /= 2 {
 		x = math.Sqrt(x)
 		previous := z
-		if z -= float64((1 - x) * (1 - x) * y); z == previous {
+		z -= float64((1 - x) * (1 - x) * y)
+		if z == previous {
 			return z / 3
 		}
 	}

@@ -9,7 +9,8 @@ import "math"
 // describes the problem.
 func (t *Thread) ArgError(i int, what string) {
 	if !t.byNative && t.depth > 0 && t.frames[t.depth-1].method {
-		if i--; i < 0 {
+		i--
+		if i < 0 {
 			t.Fail("calling '%s' on bad self (%s)", t.native.name, what)
 		}
 	}

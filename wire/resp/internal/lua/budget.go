@@ -44,7 +44,8 @@ func (b *budget) Abort(err error) { panic(abortError{err}) }
 // Spend deducts the given number of interpreter steps from the budget. It periodically checks the limits, and aborts
 // the program if one is exceeded.
 func (b *budget) Spend(steps int) {
-	if b.stepsUntilCheck -= steps; b.stepsUntilCheck < 0 {
+	b.stepsUntilCheck -= steps
+	if b.stepsUntilCheck < 0 {
 		b.checkLimits()
 	}
 }

@@ -281,7 +281,9 @@ func (c *compiler) assignment(s *assign) step {
 }
 
 func (c *compiler) numericFor(s *numericFor) step {
-	start, end, set := c.expr(s.start), c.expr(s.end), c.declare(s.v)
+	start := c.expr(s.start)
+	end := c.expr(s.end)
+	set := c.declare(s.v)
 	width := func(*frame) Value { return smallIntegers[1] }
 	if s.stepSize != nil {
 		width = c.expr(s.stepSize)
@@ -298,7 +300,9 @@ func (c *compiler) numericFor(s *numericFor) step {
 			}
 			limits[i] = n
 		}
-		i, last, by := limits[0], limits[1], limits[2]
+		i := limits[0]
+		last := limits[1]
+		by := limits[2]
 		for ; by > 0 && i <= last || by <= 0 && i >= last; i += by {
 			f.t.Spend(1)
 			set(f, number(i))
@@ -321,7 +325,9 @@ func (c *compiler) genericFor(s *genericFor) step {
 		stack, top := f.t.stack, f.t.top
 		state := f.vars[s.state : s.state+3]
 		all := values(f)
-		state[0], state[1], state[2] = arg(all, 0), arg(all, 1), arg(all, 2)
+		state[0] = arg(all, 0)
+		state[1] = arg(all, 1)
+		state[2] = arg(all, 2)
 		f.t.stack, f.t.top = stack, top
 
 		// Fast path for pairs(t).

@@ -18,7 +18,8 @@ func stringFormat(t *Thread, args []Value) []Value {
 			out.WriteByte(format[i])
 			continue
 		}
-		if i++; i < len(format) && format[i] == '%' {
+		i++
+		if i < len(format) && format[i] == '%' {
 			out.WriteByte('%')
 			continue
 		}

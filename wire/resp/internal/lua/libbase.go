@@ -259,7 +259,9 @@ func baseRawGet(t *Thread, args []Value) []Value {
 }
 
 func baseRawSet(t *Thread, args []Value) []Value {
-	table, key, value := t.TableArg(args, 0), t.AnyArg(args, 1), t.AnyArg(args, 2)
+	table := t.TableArg(args, 0)
+	key := t.AnyArg(args, 1)
+	value := t.AnyArg(args, 2)
 	t.rawSet(table, key, value)
 	return t.Return(table)
 }

@@ -65,7 +65,9 @@ func mathLibrary() *Table {
 // that 10^-23 differs from 1e-23. pow avoids them with double-double arithmetic (Dekker, 1971).
 func pow(x, y float64) float64 {
 	rough := math.Pow(x, y)
-	if y != math.Trunc(y) || math.Abs(y) > 1024 || !(math.Abs(rough) > 1e-290 && math.Abs(rough) < 1e290) {
+	isSmallInteger := y == math.Trunc(y) && math.Abs(y) <= 1024
+	isInSafeRange := math.Abs(rough) > 1e-290 && math.Abs(rough) < 1e290
+	if !isSmallInteger || !isInSafeRange {
 		return rough
 	}
 	// A pair holds a number as the sum of a rounded value and its rounding error.

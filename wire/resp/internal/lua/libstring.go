@@ -122,7 +122,8 @@ func (t *Thread) find(args []Value, places bool) []Value {
 	s, pattern := t.StringArg(args, 0), t.StringArg(args, 1)
 	at := min(max(absolutePosition(len(s), t.OptInt(args, 2, 1)), 1)-1, len(s))
 	t.Spend(len(pattern) / 32)
-	if places && (isTruthy(arg(args, 3)) || !strings.ContainsAny(pattern, "^$*+?.([%-")) {
+	isPlainSearch := places && (isTruthy(arg(args, 3)) || !strings.ContainsAny(pattern, "^$*+?.([%-"))
+	if isPlainSearch {
 		t.Spend((len(s) - at) / longString)
 		i := strings.Index(s[at:], pattern)
 		if i < 0 {
@@ -144,14 +145,17 @@ func (t *Thread) find(args []Value, places bool) []Value {
 }
 
 func stringGmatch(t *Thread, args []Value) []Value {
-	s, pattern, at := t.StringArg(args, 0), t.StringArg(args, 1), 0
+	s := t.StringArg(args, 0)
+	pattern := t.StringArg(args, 1)
+	at := 0
 	return t.Return(t.NewClosure("gmatch", t.NewTable(s, pattern), func(t *Thread, _ []Value) []Value {
 		m := matcher{t: t, src: s, pat: pattern}
 		for ; at <= len(s); at++ {
 			m.level = 0
 			if end := m.match(at, 0); end >= 0 {
 				from := at
-				if at = end; end == from {
+				at = end
+				if end == from {
 					at++
 				}
 				t.results = m.values(t.results[:0], from, end, true)
@@ -163,7 +167,9 @@ func stringGmatch(t *Thread, args []Value) []Value {
 }
 
 func stringGsub(t *Thread, args []Value) []Value {
-	s, pattern, by := t.StringArg(args, 0), t.StringArg(args, 1), arg(args, 2)
+	s := t.StringArg(args, 0)
+	pattern := t.StringArg(args, 1)
+	by := arg(args, 2)
 	switch v := by.(type) {
 	case float64:
 		by = FormatNumber(v)
@@ -180,7 +186,7 @@ func stringGsub(t *Thread, args []Value) []Value {
 		t.Charge(3 * len(piece))
 		out.WriteString(piece)
 	}
-	at, n, copied := 0, 0, 0
+	var at, n, copied int
 	for n < limit {
 		// Count one interpreter step per iteration, so that even an empty pattern is subject to the step limit.
 		t.Spend(1)

@@ -9,8 +9,11 @@ var tableLibrary = library{
 	"concat": tableConcat,
 	"foreach": func(t *Thread, args []Value) []Value {
 		table, f := t.TableArg(args, 0), t.functionArg(args, 1)
-		for at, k, v := cursor(0), Value(nil), Value(nil); ; {
-			if k, v, at = t.next(table, at); k == nil {
+		var at cursor
+		for {
+			var k, v Value
+			k, v, at = t.next(table, at)
+			if k == nil {
 				return nil
 			}
 			if ret := t.Call1(f, k, v); ret != nil {

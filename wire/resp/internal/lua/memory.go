@@ -60,7 +60,8 @@ func (t *Thread) Charge(bytes int) {
 	if m.used+bytes > min(m.traceAt, m.reserved) {
 		t.makeRoom(bytes)
 	}
-	if m.used += bytes; t.native != nil {
+	m.used += bytes
+	if t.native != nil {
 		t.nativeBytes += bytes
 	}
 	if bytes >= longString {

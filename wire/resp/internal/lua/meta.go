@@ -168,7 +168,8 @@ func (t *Thread) callable(v Value, args []Value, at *call) (*Function, []Value) 
 	if !is {
 		var n node
 		if at != nil {
-			if n = at.f; at.method != "" {
+			n = at.f
+			if at.method != "" {
 				n = at
 			}
 		}

@@ -121,7 +121,8 @@ func (p *parser) expectName() string {
 // nest increments the parser's nesting depth, and reports a syntax error if the depth exceeds maxNesting. The caller
 // must call p.leave afterwards.
 func (p *parser) nest() {
-	if p.nesting++; p.nesting > maxNesting {
+	p.nesting++
+	if p.nesting > maxNesting {
 		p.fail(p.t.line, "chunk has too many syntax levels", "")
 	}
 }
@@ -138,7 +139,8 @@ func (p *parser) declare(name string) *variable {
 
 func (p *parser) allocSlots(slots int) int {
 	first := p.fn.used
-	if p.fn.used += slots; p.fn.used > maxLocals {
+	p.fn.used += slots
+	if p.fn.used > maxLocals {
 		p.tooMany(p.fn, maxLocals, "local variables")
 	}
 	p.fn.slots = max(p.fn.slots, p.fn.used)

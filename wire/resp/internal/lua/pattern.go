@@ -35,7 +35,8 @@ const (
 // match matches m.pat[p:] against m.src[s:]. It returns the offset in m.src at which the match ends, or -1 if there is
 // no match.
 func (m *matcher) match(s, p int) int {
-	if m.depth++; m.depth > maxPatternDepth {
+	m.depth++
+	if m.depth > maxPatternDepth {
 		m.t.Fail("pattern too complex")
 	}
 	defer func() { m.depth-- }()
@@ -203,7 +204,8 @@ func (m *matcher) balanced(s, p int) int {
 	for i := s + 1; i < len(m.src); i++ {
 		switch m.src[i] {
 		case m.pat[p+1]:
-			if open--; open == 0 {
+			open--
+			if open == 0 {
 				m.t.Spend((i - s) / 16)
 				return i + 1
 			}
@@ -309,7 +311,8 @@ func inClass(c, class byte) bool {
 	case 'x':
 		is = isDigit(c) || c|0x20 >= 'a' && c|0x20 <= 'f'
 	case 'p':
-		is = c > ' ' && c < 0x7f && (!isLetter(c) || c == '_') && !isDigit(c)
+		isVisible := c > ' ' && c < 0x7f
+		is = isVisible && !inClass(c, 'w')
 	case 'c':
 		is = c < ' ' || c == 0x7f
 	case 'z':

@@ -78,7 +78,8 @@ func (s *scanner) next() token {
 			s.at++
 		}
 		t.text = s.src[from:s.at]
-		if t.kind = nameToken; reserved[t.text] {
+		t.kind = nameToken
+		if reserved[t.text] {
 			t.kind = t.text
 		}
 	case isDigit(c) || c == '.' && isDigit(s.peek(1)):

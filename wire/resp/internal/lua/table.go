@@ -170,7 +170,9 @@ func (t *Table) compact() {
 		}
 	}
 	clear(t.pairs[len(left):])
-	t.pairs, t.deleted, t.first = left, 0, 0
+	t.pairs = left
+	t.deleted = 0
+	t.first = 0
 	if t.index != nil {
 		t.reindex()
 	}

@@ -145,14 +145,21 @@ func (t *Thread) mark() mark {
 }
 
 func (t *Thread) reset(m mark) {
-	t.depth, t.levels, t.top, t.stack, t.native, t.byNative = m.depth, m.levels, m.top, m.stack, m.native, m.byNative
-	t.nativeDepth, t.nativeBytes = m.nativeDepth, m.nativeBytes
+	t.depth = m.depth
+	t.levels = m.levels
+	t.top = m.top
+	t.stack = m.stack
+	t.native = m.native
+	t.byNative = m.byNative
+	t.nativeDepth = m.nativeDepth
+	t.nativeBytes = m.nativeBytes
 }
 
 // enter increases the thread's nesting depth by the given amount, and charges the memory budget for any growth of the
 // Go stack. The caller must subtract the same amount from t.levels afterwards.
 func (t *Thread) enter(levels int) {
-	if t.levels += levels; t.levels <= t.peak {
+	t.levels += levels
+	if t.levels <= t.peak {
 		return
 	}
 	if t.levels > maxLevels {
@@ -164,7 +171,8 @@ func (t *Thread) enter(levels int) {
 
 // enterNative is like [Thread.enter], but for levels that a library function uses. Call leaveNative afterwards.
 func (t *Thread) enterNative(levels int) {
-	if t.nativeDepth += levels; t.nativeDepth > maxNativeLevels {
+	t.nativeDepth += levels
+	if t.nativeDepth > maxNativeLevels {
 		t.Throw("C stack overflow")
 	}
 	t.enter(levels)
@@ -180,7 +188,10 @@ func (t *Thread) call(fn *Function, args []Value) []Value {
 	if fn.native != nil {
 		return t.callNative(fn, args, false)
 	}
-	stack, top, levels, native := t.stack, t.top, t.levels, t.native
+	stack := t.stack
+	top := t.top
+	levels := t.levels
+	native := t.native
 	t.native = nil
 	for {
 		t.Spend(1)
@@ -208,7 +219,9 @@ func (t *Thread) call(fn *Function, args []Value) []Value {
 		}
 		how := p.body(f)
 		t.depth--
-		t.stack, t.top, t.levels = stack, top, levels
+		t.stack = stack
+		t.top = top
+		t.levels = levels
 		if how != tailCall {
 			t.native = native
 			if how != returned {
@@ -253,11 +266,15 @@ func (t *Thread) push(fn *Function) *frame {
 
 func (t *Thread) callNative(fn *Function, args []Value, byNative bool) []Value {
 	t.Spend(1)
-	before, was, bytes := t.native, t.byNative, t.nativeBytes
+	outerNative := t.native
+	outerByNative := t.byNative
+	outerBytes := t.nativeBytes
 	t.native, t.byNative = fn, byNative
 	ret := fn.native(t, args)
 	t.Spend(len(ret) / 16)
-	t.native, t.byNative, t.nativeBytes = before, was, bytes
+	t.native = outerNative
+	t.byNative = outerByNative
+	t.nativeBytes = outerBytes
 	return ret
 }
 
@@ -302,7 +319,9 @@ func (t *Thread) Protect(v Value, args ...Value) (ret []Value, err *Error) {
 			return
 		}
 		_ = recover()
-		ret, err, t.thrown = nil, t.thrown, nil
+		ret = nil
+		err = t.thrown
+		t.thrown = nil
 		t.reset(m)
 	}()
 	return t.Call(v, args...), nil
@@ -488,7 +507,9 @@ func (e *Environment) Compile(name, src string) (p *Program, err error) {
 // is [ErrSteps], [ErrMemory], or the error returned by Limits.Interrupt or Limits.Reserve.
 func (p *Program) Run(l Limits, host any, done func(t *Thread, result Value), variables ...Value) (err error) {
 	t := p.env.thread()
-	t.budget, t.memory, t.Host = newBudget(l), newMemoryAccount(l), host
+	t.budget = newBudget(l)
+	t.memory = newMemoryAccount(l)
+	t.Host = host
 	t.main, t.variables = t, len(variables)
 	for i, v := range variables {
 		t.globals.pairs[i].value = v

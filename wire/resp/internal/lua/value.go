@@ -95,7 +95,10 @@ func number(f float64) Value {
 
 // FormatNumber formats f as Lua does, with up to 14 significant digits.
 func FormatNumber(f float64) string {
-	if i := int64(f); float64(i) == f && i > -1e14 && i < 1e14 && (i != 0 || !math.Signbit(f)) {
+	i := int64(f)
+	isShortInteger := float64(i) == f && i > -1e14 && i < 1e14
+	isNegativeZero := f == 0 && math.Signbit(f)
+	if isShortInteger && !isNegativeZero {
 		return strconv.FormatInt(i, 10)
 	}
 	return FormatG(f, 14)
@@ -138,7 +141,8 @@ func parseNumber(s string) (float64, bool) {
 	}
 	s = strings.Trim(s, whitespace)
 	digits := strings.TrimLeft(s, "+-")
-	if len(digits) > 2 && digits[0] == '0' && digits[1]|0x20 == 'x' && !strings.ContainsAny(digits, "pP") {
+	isHexadecimal := len(digits) > 2 && digits[0] == '0' && digits[1]|0x20 == 'x'
+	if isHexadecimal && !strings.ContainsAny(digits, "pP") {
 		s += "p0" // ParseFloat requires an exponent in hexadecimal numbers
 	}
 	f, err := strconv.ParseFloat(s, 64)
