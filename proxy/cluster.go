@@ -20,7 +20,8 @@ func (p *Proxy) takeCensus() (c census) {
 		if u.removed {
 			continue
 		}
-		if c.listed++; u.cluster.Unknown {
+		c.listed++
+		if u.cluster.Unknown {
 			continue
 		}
 		group := p.home.groupOf(u.cluster)
@@ -35,7 +36,8 @@ func (p *Proxy) takeCensus() (c census) {
 			i, c.groups = len(c.groups), append(c.groups, tally{group: group, predecessor: u.cluster.Predecessor})
 		}
 		t := &c.groups[i]
-		if t.servers++; group != independent || !u.cluster.Unused {
+		t.servers++
+		if group != independent || !u.cluster.Unused {
 			t.votes++
 		}
 		if u.clusterSince.After(t.since) {
@@ -45,7 +47,8 @@ func (p *Proxy) takeCensus() (c census) {
 	return c
 }
 
-// updateHome moves the home if one of the rules requires it. The caller must hold p.mu.
+// updateHome switches the proxy to another group of servers if a rule in home.go requires it. The caller must hold
+// p.mu.
 func (p *Proxy) updateHome(now time.Time) {
 	t := homeTiming{startup: p.timing.interval, followAfter: p.timing.followAfter, redial: p.cfg.Timeout}
 	p.applyDecision(chooseHome(p.home, p.takeCensus(), now, t))
@@ -106,7 +109,7 @@ func (p *Proxy) noteCluster(u *upstream, c clusterid.Info) {
 }
 
 // limitState returns the state of the connected server u, given its health. A server is not ready until the proxy knows
-// that it belongs to the home. The caller must hold p.mu.
+// that it belongs to p.home, the group of servers in use. The caller must hold p.mu.
 func (p *Proxy) limitState(u *upstream) State {
 	switch {
 	case !p.home.chosen, mutant.AnyCluster, p.isAtHome(u):

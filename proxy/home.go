@@ -85,7 +85,8 @@ type census struct {
 func (c census) largest(ok func(tally) bool) (best tally) {
 	for _, t := range c.groups {
 		winsTie := best.group == independent || best.succeeds(t.group)
-		if ok(t) && (best.servers == 0 || t.votes > best.votes || t.votes == best.votes && winsTie) {
+		beatsBest := t.votes > best.votes || t.votes == best.votes && winsTie
+		if ok(t) && (best.servers == 0 || beatsBest) {
 			best = t
 		}
 	}
@@ -197,7 +198,9 @@ func (h home) moveToBest(c census, now time.Time) decision {
 
 // moveTo makes group the home, for the given reason.
 func (h home) moveTo(group clusterid.ID, now time.Time, reason string) decision {
-	h.group, h.used, h.predecessor = group, group, 0
+	h.group = group
+	h.used = group
+	h.predecessor = 0
 	h.chosen, h.chosenAt = true, now
 	return decision{home: h, reason: reason}
 }

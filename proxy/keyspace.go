@@ -21,7 +21,8 @@ type keyspace struct {
 // Read implements [store.Keyspace].
 func (k keyspace) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
 	// A node of version 0.5.0 would take the read of an unknown virtual record for a violation of its access rules.
-	if l := k.p.current.Load(); len(names) == 1 && virtualkey.IsRecent(names[0].Key) && l != nil && l.isOldNode() {
+	readsRecentVirtualKey := len(names) == 1 && virtualkey.IsRecent(names[0].Key)
+	if l := k.p.current.Load(); readsRecentVirtualKey && l != nil && l.isOldNode() {
 		return make([]wire.Record, 1), nil
 	}
 	return k.forwarded.Read(ctx, names, how)

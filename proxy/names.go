@@ -75,7 +75,9 @@ func NewNames(addresses []wire.Address) *Names { return &Names{addresses: addres
 // lazyInit creates the unexported fields, so that the zero Names is usable.
 func (n *Names) lazyInit() {
 	n.once.Do(func() {
-		n.hosts, n.found, n.changed = hosts, map[string]lookupResult{}, make(chan struct{}, 1)
+		n.hosts = hosts
+		n.found = map[string]lookupResult{}
+		n.changed = make(chan struct{}, 1)
 		if n.Resolver != nil {
 			n.hosts = hostcache.New(n.Resolver, nil)
 		}

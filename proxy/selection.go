@@ -61,7 +61,9 @@ func (p *Proxy) markConnectFailed(u *upstream, err error) {
 	} else {
 		u.log.Debug("server is still down", "error", err)
 	}
-	u.err, u.failedAt, u.stopping = err, time.Now(), false
+	u.err = err
+	u.failedAt = time.Now()
+	u.stopping = false
 	p.signalTrouble()
 	p.markTried(u)
 }
@@ -69,7 +71,10 @@ func (p *Proxy) markConnectFailed(u *upstream, err error) {
 // markConnected records l as the new connection to the server u, and decides again which server is active.
 func (p *Proxy) markConnected(u *upstream, l *link) {
 	p.mu.Lock()
-	u.link, u.health, u.suspectSince, u.clusterSince = l, Waiting, time.Now(), time.Now()
+	u.link = l
+	u.health = Waiting
+	u.suspectSince = time.Now()
+	u.clusterSince = time.Now()
 	u.log.Info("connected to server")
 	p.noteCluster(u, l.cluster)
 	p.markTried(u)
@@ -128,7 +133,10 @@ func (p *Proxy) drop(l *link, why error) {
 		p.mu.Unlock()
 		return
 	}
-	u.link, u.state, u.since, u.err = nil, Down, time.Now(), why
+	u.link = nil
+	u.state = Down
+	u.since = time.Now()
+	u.err = why
 	if !p.closed {
 		u.log.Warn("lost connection to server", "error", u.err)
 		p.signalTrouble()
@@ -170,7 +178,10 @@ func (p *Proxy) expectsServer() bool {
 // awaitsReport reports whether a connected server has not said which cluster it belongs to since the proxy lost its
 // active server. Its last report may predate the cluster's ID. The caller must hold p.mu.
 func (p *Proxy) awaitsReport() bool {
-	return !p.closed && !p.shouldFailFast(time.Now()) && slices.ContainsFunc(p.upstreams, func(u *upstream) bool {
+	if p.closed || p.shouldFailFast(time.Now()) {
+		return false
+	}
+	return slices.ContainsFunc(p.upstreams, func(u *upstream) bool {
 		return u.link != nil && u.link.leaderHint.Load() != nil && u.reportedAt.Before(p.lostAt)
 	})
 }
@@ -241,7 +252,8 @@ func (p *Proxy) setState(l *link, s State) {
 		p.mu.Unlock()
 		return
 	}
-	if u.health = s; s == Waiting && u.suspectSince.IsZero() {
+	u.health = s
+	if s == Waiting && u.suspectSince.IsZero() {
 		u.suspectSince = now
 	}
 	p.updateState(u)
@@ -258,7 +270,9 @@ func (p *Proxy) updateState(u *upstream) {
 	if u.link == nil || s == before {
 		return
 	}
-	u.state, u.since, u.reportedForeign = s, time.Now(), false
+	u.state = s
+	u.since = time.Now()
+	u.reportedForeign = false
 	switch {
 	case s == Ready:
 		u.log.Info("server is ready")
@@ -303,7 +317,8 @@ func (p *Proxy) selectServer() (moved []*call) {
 	}
 	defer p.wakeSettle()
 	cur, now := p.current.Load(), time.Now()
-	if p.updateHome(now); !p.home.chosen && !mutant.AnyCluster {
+	p.updateHome(now)
+	if !p.home.chosen && !mutant.AnyCluster {
 		return nil
 	}
 	p.reportForeign(now)

@@ -241,8 +241,9 @@ func (w *watcher) check(now time.Time) (next *link, done bool) {
 			return next, true
 		}
 	}
-	if !w.checkSentAt.IsZero() && now.Sub(w.checkSentAt) >= w.p.timing.probeTimeout &&
-		now.Sub(w.goodAt) >= w.p.timing.probeTimeout && !w.l.conn.Midway() {
+	isCheckOverdue := !w.checkSentAt.IsZero() && now.Sub(w.checkSentAt) >= w.p.timing.probeTimeout
+	hasRecentSuccess := now.Sub(w.goodAt) < w.p.timing.probeTimeout
+	if isCheckOverdue && !hasRecentSuccess && !w.l.conn.Midway() {
 		w.p.setState(w.l, Waiting)
 	}
 	if now.Sub(w.goodAt) >= w.p.timing.interval && now.Sub(w.refusedAt) >= w.p.timing.interval {

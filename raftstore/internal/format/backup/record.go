@@ -163,7 +163,8 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 		return nil, fmt.Errorf("%w: truncated", ErrFormat)
 	}
 	n := uint64(binary.BigEndian.Uint32(b))
-	if b = b[lengthSize:]; n > uint64(len(b)) {
+	b = b[lengthSize:]
+	if n > uint64(len(b)) {
 		return nil, fmt.Errorf("%w: truncated", ErrFormat)
 	}
 	b, rest = b[:n:n], b[n:]
@@ -172,9 +173,13 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 	}
 	kind := b[0]
 	*r = Record{State: kind != kindSession}
-	minData, maxID, maxData := 1, wire.MaxID, wire.MaxData
+	minData := 1
+	maxID := wire.MaxID
+	maxData := wire.MaxData
 	if r.State {
-		minData, maxID, maxData = 0, wire.MaxWideKey, wire.MaxLongValue
+		minData = 0
+		maxID = wire.MaxWideKey
+		maxData = wire.MaxLongValue
 	}
 	if n < fixedSize || b[1] > 1 {
 		return nil, fmt.Errorf("%w: its fields do not match its kind", ErrFormat)
@@ -186,7 +191,8 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 	} else if id == longID {
 		id = maxID + 1
 	}
-	if id == 0 && !r.State || id > maxID || len(b) < id+4 {
+	isSessionWithoutID := id == 0 && !r.State
+	if isSessionWithoutID || id > maxID || len(b) < id+4 {
 		return nil, fmt.Errorf("%w: invalid ID length %d", ErrFormat, id)
 	}
 	r.ID, b = b[:id:id], b[id:]
@@ -218,7 +224,8 @@ func (r *Record) readDBAndType(b []byte) (before []byte, err error) {
 	}
 	r.DB, r.Type = wire.UnpackDB(b[last])
 	r.Flags = binary.BigEndian.Uint32(b[last-flagsSize:])
-	if p := r.part(); p.CheckWide() != nil || r.kind() != kindTyped || r.IsPage() && r.Expiry != math.MaxUint64 {
+	isExpiringPage := r.IsPage() && r.Expiry != math.MaxUint64
+	if p := r.part(); p.CheckWide() != nil || r.kind() != kindTyped || isExpiringPage {
 		return nil, fmt.Errorf("%w: invalid value type %d for database %d", ErrFormat, r.Type, r.DB)
 	}
 	return b[:last], nil

@@ -90,7 +90,8 @@ func NextPart(b []byte) (p Part, rest []byte, err error) {
 	if wire.IsPageDB(p.DB) && p.If.If <= wire.IfVersion {
 		other.If.If = wire.Always // clients cannot put a condition on a page, but re-encryption does
 	}
-	if err := other.CheckWide(); err != nil || len(p.Value) > maxSize || p.Do == wire.DoTouch && !p.isValidTouch() {
+	isInvalidTouch := p.Do == wire.DoTouch && !p.isValidTouch()
+	if other.CheckWide() != nil || len(p.Value) > maxSize || isInvalidTouch {
 		return p, nil, fmt.Errorf("%w: a part of a CHANGE operation has an invalid field or size", ErrFormat)
 	}
 	return p, rest, nil
@@ -129,7 +130,8 @@ func (op *Op) Wide() bool {
 	case Change:
 		n := 0
 		for p := range Parts(op.Data) {
-			if n++; n > wire.MaxParts || p.IsWide() || p.Moved {
+			n++
+			if n > wire.MaxParts || p.IsWide() || p.Moved {
 				return true
 			}
 		}

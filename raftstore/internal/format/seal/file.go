@@ -155,8 +155,8 @@ func decode(b []byte) (rings []*ring, err error) {
 		if r.id, err = ParseRing(id); err != nil {
 			return nil, err
 		}
-		if r.length < uint64(MinEpoch/time.Second) || r.length > uint64(MaxEpoch/time.Second) ||
-			r.epoch > maxEnd/r.length/1000 {
+		isValidLength := r.length >= uint64(MinEpoch/time.Second) && r.length <= uint64(MaxEpoch/time.Second)
+		if !isValidLength || r.epoch > maxEnd/r.length/1000 {
 			return nil, errors.New("a key ring's epoch length or epoch number is out of range")
 		}
 		r.length *= 1000
@@ -387,7 +387,8 @@ func Merge(path, from string) error {
 				merged = append(merged, other)
 			}
 		}
-		if merged = append(merged, rings...); len(merged) > maxRings {
+		merged = append(merged, rings...)
+		if len(merged) > maxRings {
 			return nil, fmt.Errorf("%s would have %d key rings, and the maximum is %d; drop some first", path,
 				len(merged), maxRings)
 		}

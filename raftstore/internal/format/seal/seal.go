@@ -193,7 +193,8 @@ func (k *Keys) adopt(rings []*ring) error {
 	for _, r := range known { // Erase the key rings that were in memory but are no longer in the key file.
 		r.wipe()
 	}
-	if k.rings = list; k.ring(k.active) == nil {
+	k.rings = list
+	if k.ring(k.active) == nil {
 		k.active = list[len(list)-1].id
 	}
 	return nil
