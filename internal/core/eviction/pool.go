@@ -12,6 +12,10 @@ package eviction
 //  4. Spared records are evicted in one case, which keeps a cache of hashes working. If a database has the pool to
 //     itself, has no Queues, and exceeds the limit with its Objects alone, new Objects replace idle ones (recycling).
 //  5. A write is refused if rule 1 would evict the very records that it stores.
+//  6. A database gives way to the spared records of other databases only up to half of the limit. So a queue that has
+//     filled the store leaves half of the limit to the logins in another database.
+//
+// The total is therefore at most 1.6 times the limit: 1.1 for spared records with their margin, and half for the rest.
 type Pool struct {
 	Limit int64
 	// Sessions and Kept are the usage of TLS sessions and of kept databases, as far as it counts towards Limit.
@@ -50,7 +54,8 @@ const (
 func (p *Pool) totals() (fixed, evictable int64) {
 	fixed = p.Kept
 	for i := range p.Databases {
-		fixed, evictable = fixed+p.Databases[i].Spared, evictable+p.Databases[i].Evictable
+		fixed += p.Databases[i].Spared
+		evictable += p.Databases[i].Evictable
 	}
 	return fixed, evictable
 }
@@ -91,10 +96,18 @@ func (p *Pool) Allows(db int, g Group) bool {
 	return g.Evictable() && evictable > p.room(fixed)
 }
 
+// withinHalf reports whether rule 6 protects the database with index db: all usage except the spared records of other
+// databases fits in half of the limit.
+func (p *Pool) withinHalf(db int) bool {
+	_, evictable := p.totals()
+	return p.Sessions+p.Kept+p.Databases[db].Spared+evictable <= p.Limit/2
+}
+
 // Victim returns the index of the database that must lose a record, and whether that record must be one of its Objects.
 // ok is false if nothing must be evicted.
 func (p *Pool) Victim() (db int, recycle, ok bool) {
-	if db, _ = p.largest(); p.Allows(db, timed) {
+	db, _ = p.largest()
+	if p.Allows(db, timed) && !p.withinHalf(db) {
 		return db, false, true
 	}
 	for db := range p.Databases {
@@ -117,8 +130,11 @@ func (p *Pool) Admits(kept Write) bool {
 	}
 	for i := range p.Databases {
 		u := &p.Databases[i]
-		if u.Write.SparedGrowth > 0 && !p.admitsSpared(u) ||
-			u.Write.Growth > 0 && u.Write.Evictable > 0 && p.needed(u) > p.room(fixed) {
+		if u.Write.SparedGrowth > 0 && !p.admitsSpared(u) {
+			return false
+		}
+		addsEvictable := u.Write.Growth > 0 && u.Write.Evictable > 0
+		if addsEvictable && p.needed(u) > p.room(fixed) { // rule 5
 			return false
 		}
 	}
@@ -137,12 +153,18 @@ func (p *Pool) withinMargin(fixed int64, consumes bool) bool {
 // admitsSpared reports whether the spared records of u may grow although the limit is exceeded (rules 3 and 4).
 func (p *Pool) admitsSpared(u *Usage) bool {
 	fixed, _ := p.totals()
-	if _, rank := p.largest(); rank >= u.Spared && p.Sessions+fixed+p.room(fixed) <= p.Limit {
+	_, largestRank := p.largest()
+	largerGivesWay := largestRank >= u.Spared
+	evictionMakesRoom := p.Sessions+fixed+p.room(fixed) <= p.Limit
+	if largerGivesWay && evictionMakesRoom {
+		return true
+	}
+	if p.recycles(u) && u.Write.Spared <= p.Limit {
 		return true
 	}
 	consumes := u.Write.Consumes || u.Write.Growth <= 0 // Removing a TTL adds no data.
-	return p.recycles(u) && u.Write.Spared <= p.Limit ||
-		(consumes || u.Spared <= p.Limit/smallShare) && p.withinMargin(fixed, consumes)
+	mayUseMargin := consumes || u.Spared <= p.Limit/smallShare
+	return mayUseMargin && p.withinMargin(fixed, consumes)
 }
 
 // needed returns how much evictable data is left when eviction reaches the records that the write stores in u.

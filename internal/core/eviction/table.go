@@ -105,10 +105,7 @@ func (c *Chooser) Choose(recycle bool, weights *Sizes) (victim int, ok bool) {
 	}
 	first, last := Objects, Objects
 	if !recycle {
-		first = largest(&c.records, weights)
-		if last = first; first == None {
-			first, last = untimed, Groups-1
-		}
+		first, last = largest(&c.records, weights)
 	}
 	coldest := int64(-1)
 	for g := first; g <= last; g++ {
@@ -124,12 +121,13 @@ func (c *Chooser) Choose(recycle bool, weights *Sizes) (victim int, ok bool) {
 			}
 		}
 	}
-	if ok = coldest >= 0; ok {
-		c.chosen[victim] = true
-		c.filter[victim%filterBits/8] |= 1 << (victim % 8)
-		c.records.Add(Group(c.t.groups[victim]), -1)
+	if coldest < 0 {
+		return 0, false
 	}
-	return victim, ok
+	c.chosen[victim] = true
+	c.filter[victim%filterBits/8] |= 1 << (victim % 8)
+	c.records.Add(Group(c.t.groups[victim]), -1)
+	return victim, true
 }
 
 const filterBits = 4096
@@ -160,7 +158,10 @@ func (c *Chooser) sample(dst []int, g Group) []int {
 		for i, slot := range slots {
 			if Group(found[i]) != g || c.isChosen(slot) {
 				c.misses[g]++
-			} else if dst = append(dst, slot); len(dst) == samples {
+				continue
+			}
+			dst = append(dst, slot)
+			if len(dst) == samples {
 				return dst
 			}
 		}
@@ -168,10 +169,13 @@ func (c *Chooser) sample(dst []int, g Group) []int {
 	list := c.list(g)
 	for i := 0; i < len(list) && len(dst) < samples; { // a partial Fisher-Yates shuffle
 		j := i + c.intN(len(list)-i)
-		if list[i], list[j] = list[j], list[i]; c.isChosen(list[i]) {
-			list[i], list = list[len(list)-1], list[:len(list)-1]
+		list[i], list[j] = list[j], list[i]
+		if c.isChosen(list[i]) {
+			list[i] = list[len(list)-1]
+			list = list[:len(list)-1]
 		} else {
-			dst, i = append(dst, list[i]), i+1
+			dst = append(dst, list[i])
+			i++
 		}
 	}
 	c.lists[g] = list

@@ -14,18 +14,19 @@ import (
 //     entry. So the entries in flight may exceed a limit.
 //  2. The history of use and the grouping by TTL differ between nodes, and Apply never depends on them.
 //  3. Apply evicts a victim only if it still has the named version, and a limit still calls for its eviction. So a
-//     stale choice, as by a deposed leader or for two entries in flight, does no harm.
+//     stale choice, as by a deposed leader or for two entries in flight, never takes the store below its limit. It
+//     can take databases beside a full queue slightly below their half, because only the leader knows that rule.
 //  4. Sessions and expired items need no choice, so Apply removes them by itself; see chooseVictim.
 
 // namesVictims reports whether the cluster's format level lets the leader choose the records to evict.
 func (c *contents) namesVictims() bool { return c.level >= level.NamedVictims }
 
 // groupOf returns the group of a record with the given encoded type and expiry time, which was written at the log time
-// written.
+// written. It rounds the TTL up, because after a restart written is an estimate that can be some milliseconds late.
 func groupOf(kind wire.Type, expiry, written uint64) eviction.Group {
 	seconds := uint64(eviction.NoTTL)
 	if expiry != never {
-		seconds = (expiry - min(written, expiry)) / 1000
+		seconds = (expiry - min(written, expiry) + 999) / 1000
 	}
 	var r wire.Record
 	r.DecodeType(kind, 1) // The type of a root is valid only with a tree number.
@@ -84,7 +85,7 @@ type chooser struct {
 
 func newChooser(s *space) *chooser {
 	c := &chooser{s.index.uses.Chooser(), s, s.index.groupBytes}
-	for g := range eviction.Group(eviction.Groups) {
+	for g := range eviction.Groups {
 		c.bytes.Add(g, s.forest.groupBytes.Of(g))
 	}
 	return c

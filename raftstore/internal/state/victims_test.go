@@ -113,9 +113,42 @@ func TestQueueIsNeverEvicted(t *testing.T) {
 		shorter.Value = shorter.Value[1:]
 		m.change(wire.OK, shorter, collection(0, "active", wire.TypeList))
 		m.addHashes(2, 5, 1)
-		m.settle(0, 102, 9, 1)
+		m.settle(0, 102, 49, 1)
 		m.wantKeys(0, "lock")
 	})
+}
+
+func TestQueueLeavesHalfToOtherDatabases(t *testing.T) {
+	withNamedVictims(t, func(m *sharedMachine) {
+		m.change(wire.OK, collection(1, "finished", wire.TypeList))
+		m.addHashes(1, 120, 99)
+		m.fill(0, 20, 100, 1440*time.Second)
+		m.settle(0, 20, 100)
+		m.fill(2, 200, 100, time.Hour) // A cache gets what the logins leave of the half.
+		m.settle(0, 20, 100, 30)
+		m.addHashes(1, 5, 0)
+	})
+}
+
+// TestLoginsSurviveACacheWithASimilarTTL uses TTLs between the same two powers of two. The shortest TTL of a band must
+// stay in that band through a restart, although a burst of writes takes the versions ahead of the log time.
+func TestLoginsSurviveACacheWithASimilarTTL(t *testing.T) {
+	for _, ttl := range []struct{ login, cache time.Duration }{{1440, 1200}, {1440, 1800}, {1280, 1200}} {
+		withNamedVictims(t, func(m *sharedMachine) {
+			m.fill(0, 90, 100, ttl.cache*time.Second)
+			logins := []string{"ann", "bob", "eve"}
+			for _, key := range logins {
+				m.change(wire.OK, storeIn(0, key, 100, ttl.login*time.Second))
+			}
+			m.h.Stamp += 240_000 // A login of 1,440 s now has 1,200 s left.
+			for range 2 {
+				m.fill(0, 500, 100, ttl.cache*time.Second)
+				m.settle(0, 100)
+				m.wantKeys(0, logins...)
+				m.Machine = reopen(m.t, m.Machine)
+			}
+		})
+	}
 }
 
 func TestQueueGrowsToItsShare(t *testing.T) {
