@@ -119,22 +119,54 @@ func TestBackupAboveTheLimitRestores(t *testing.T) {
 	})
 }
 
+// TestBackupWithAFullQueueRestores backs up a store at 1.5 times its limit: a queue fills the limit, and logins in
+// another database have their half.
+func TestBackupWithAFullQueueRestores(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		const limit = 20
+		s := openWithDatabases(t, raftstore.Config{Sessions: limit})
+		for i := range limit {
+			_, err := s.Commit(t.Context(), []wire.Part{{Do: wire.DoStore, DB: 1, Key: fmt.Append(nil, "queue", i),
+				Record: wire.Record{Type: wire.TypeList, Value: []byte("job")}}})
+			testutil.OK(t, err)
+		}
+		for i := range limit / 2 {
+			putMany(t, s, fmt.Sprint("login", i), 1, 1)
+		}
+		var backup bytes.Buffer
+		testutil.OK(t, s.Backup(t.Context(), &backup))
+		other := openWithDatabases(t, raftstore.Config{Sessions: limit})
+		_, err := other.Restore(t.Context(), &backup, true)
+		testutil.OK(t, err)
+		time.Sleep(time.Second) // The leader would evict a surplus.
+		if got, want := other.Len(), limit+limit/2; got != want {
+			t.Errorf("got %d records after the restore, want %d", got, want)
+		}
+	})
+}
+
 func TestDiskLimit(t *testing.T) {
 	const reserve, size = 64 << 10, 1000
+	const smallDisk, largeDisk = 300 << 10, 1 << 30
 	for name, c := range map[string]struct {
 		sessions     uint64
+		disk         int64
+		keep         bool
 		before, want int
 	}{
-		"a cache":       {1000, 100, 100},
-		"no limit":      {0, 100, 110},
-		"a small store": {1000, 10, 20},
+		"a cache that fills its disk": {sessions: 1000, disk: smallDisk, before: 100, want: 100},
+		"a properly sized store":      {sessions: 1000, disk: largeDisk, before: 100, want: 110},
+		"a kept database":             {sessions: 1000, disk: smallDisk, keep: true, before: 100, want: 110},
+		"no limit":                    {disk: smallDisk, before: 100, want: 110},
+		"a small store":               {sessions: 1000, disk: smallDisk, before: 10, want: 20},
 	} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			var free atomic.Int64
-			free.Store(1 << 30)
+			free.Store(c.disk)
 			cfg := raftstore.Config{Sessions: c.sessions, DiskReserve: reserve}
-			raftstore.SetDiskSpace(&cfg, func() (int64, int64) { return free.Load(), 1 << 30 })
+			raftstore.SetDiskSpace(&cfg, func() (int64, int64) { return free.Load(), c.disk })
 			s := openWithDatabases(t, cfg)
+			testutil.OK(t, s.ChangeLimit(t.Context(), 0, func(l *raftstore.Limit) { l.Keep = c.keep }))
 			wantAfterAWhile := func(when string, want int) {
 				if time.Sleep(3 * time.Second); s.Len() != want {
 					t.Fatalf("%s: got %d records, want %d", when, s.Len(), want)
@@ -151,7 +183,7 @@ func TestDiskLimit(t *testing.T) {
 			if limit := s.Status().DiskLimit; (limit != 0) != (c.want == c.before) {
 				t.Errorf("the status has the disk limit %d", limit)
 			}
-			free.Store(1 << 30)
+			free.Store(c.disk)
 			wantAfterAWhile("with space again", c.want)
 			putMany(t, s, "c", 10, size)
 			wantAfterAWhile("after writes with space", c.want+10)

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"strconv"
 	"time"
 
@@ -22,6 +21,8 @@ import (
 //  3. The limit ends when the disks are no longer tight, or with the leadership.
 //  4. A store without any limit never evicts, and gets no disk limit either.
 //  5. There is no limit while a quorum has room, because one full disk does not stop the cluster.
+//  6. A disk counts as tight only if the store is too large for it; see outgrowsDisk. So other programs' files never
+//     cost a properly sized store a key. Its writes are refused once the disk reaches the reserve.
 
 // fragmentationDivisor determines the disk space that a store of constant size may still need: its size divided by
 // fragmentationDivisor. Eviction leaves partly filled pages in the state file.
@@ -30,19 +31,34 @@ const fragmentationDivisor = 2
 // diskMargin returns the disk space above the reserve that the Raft log and dead items may still take.
 func diskMargin(reserve int64) int64 { return min(reserve, defaultReserve) / 2 }
 
-// isTight reports whether a store of the given size must stop growing. room is the free disk space, including the
-// reusable space in the state file.
-func isTight(size, room, reserve int64) bool {
-	return room < reserve+diskMargin(reserve)+size/fragmentationDivisor
+// isTight reports whether the store must stop growing on this node's disk, which has the size total. room is the free
+// disk space, including the reusable space in the state file.
+func (w diskWatch) isTight(total, room, reserve int64) bool {
+	needed := reserve + diskMargin(reserve) + int64(w.State.Bytes())/fragmentationDivisor
+	return room < needed && w.outgrowsDisk(total)
+}
+
+// outgrowsDisk reports whether the data outside kept databases take more than a quarter of a disk of the size total.
+// The capacity guide asks for a disk of more than seven times the data.
+func (w diskWatch) outgrowsDisk(total int64) bool {
+	data := int64(w.State.Bytes())
+	for _, d := range w.Databases() {
+		if d.Keep {
+			data -= d.Bytes
+		}
+	}
+	return data > total/4
 }
 
 // updateDiskLimit sets or lifts the disk limit.
 func (w diskWatch) updateDiskLimit() {
-	applies := w.Leads() && w.State.Level() >= level.NamedVictims &&
-		(w.settings.Sessions != 0 || w.settings.MaxBytes != 0) && w.Health.Tight(w.ID, w.Raft.Members(), time.Now())
+	hasLimit := w.settings.Sessions != 0 || w.settings.MaxBytes != 0
+	choosesVictims := w.Leads() && w.State.Level() >= level.NamedVictims
+	applies := hasLimit && choosesVictims && w.Health.Tight(w.ID, w.Raft.Members(), time.Now())
 	if !applies {
 		w.diskLimit.Store(0)
-	} else if _, reserve := w.Health.Space(); w.diskLimit.Load() == 0 {
+	} else if w.diskLimit.Load() == 0 {
+		_, reserve := w.Health.Space()
 		w.diskLimit.Store(max(int64(w.State.Bytes()), diskMargin(reserve)))
 	}
 	if limit := w.DiskLimit(); limit != 0 {
@@ -54,17 +70,28 @@ func (w diskWatch) updateDiskLimit() {
 // DiskLimit returns the disk limit if it is the tightest byte limit and the store is near it, and otherwise 0.
 func (r *Replica) DiskLimit() int64 {
 	limit := r.diskLimit.Load()
-	if limit == 0 || r.limits().Bytes == uint64(r.settings.MaxBytes) || int64(r.State.Bytes()) < limit/4*3 {
-		return 0
+	isTightest := r.limits().Bytes != uint64(r.settings.MaxBytes)
+	if isTightest && int64(r.State.Bytes()) >= limit/4*3 {
+		return limit
 	}
-	return limit
+	return 0
 }
 
 // limits returns a header that has only the limits of this node's next log entry.
 func (r *Replica) limits() entry.Header {
-	configured, disk := r.settings.MaxBytes, r.diskLimit.Load()
-	return entry.Header{Capacity: r.settings.Sessions,
-		Bytes: uint64(min(cmp.Or(configured, disk), cmp.Or(disk, configured)))}
+	bytes := tighterLimit(r.settings.MaxBytes, r.diskLimit.Load())
+	return entry.Header{Capacity: r.settings.Sessions, Bytes: uint64(bytes)}
+}
+
+// tighterLimit returns the smaller of two limits, where 0 means no limit.
+func tighterLimit(a, b int64) int64 {
+	switch {
+	case a == 0:
+		return b
+	case b == 0:
+		return a
+	}
+	return min(a, b)
 }
 
 // Databases returns the limits and usage of the databases.

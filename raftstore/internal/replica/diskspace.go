@@ -134,7 +134,7 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	}
 	w.measureDrainSpace(min(usable, defaultReserve), free, log, state)
 	w.Health.RecordSpace(free, reserve, log, state, time.Now())
-	w.Health.SetTight(isTight(int64(w.State.Bytes()), free+state, reserve))
+	w.Health.SetTight(w.isTight(all, free+state, reserve))
 	w.updateDiskLimit()
 	w.State.LimitGarbage((free - reserve) / garbageDivisor)
 	low = w.Health.SpaceWarning(false, time.Now()) != ""
