@@ -217,6 +217,8 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		},
 	}
 	out, err := run(sc)
+	c.ReadAhead.Release(c.Memory)
+	c.ReadAhead = nil
 	switch c.scriptTime = sc.Spent; {
 	case failed != nil: // A command that the script called has failed in the store, or must wait for memory.
 		return failed

@@ -33,6 +33,8 @@ type Call struct {
 	// uses the reservation of the enclosing EXEC or script call.
 	Memory *budget.Lease
 	Queue  WaitQueue // nil unless the command may block, as BLPOP does
+	// ReadAhead is nil until a script calls SCAN, HSCAN, SSCAN or ZSCAN. The script's later commands then share it.
+	ReadAhead *ReadAhead
 	// MaxRemoved, unless it is 0, limits the number of members that a ZREMRANGEBY command removes. It is set when a
 	// large removal is split into several commits (pieces.go).
 	MaxRemoved int
@@ -188,7 +190,9 @@ func (c *Call) putAnySize(key []byte, r *wire.Record, events ...notify.Code) err
 	if err := c.Tx.Put(n, r); err != nil {
 		return err
 	}
-	if c.Tx.Notify(n, events...); c.ListsWrites {
+	c.ReadAhead.noteWrite(n)
+	c.Tx.Notify(n, events...)
+	if c.ListsWrites {
 		c.Written = append(c.Written, Write{Key: n.Key, Deleted: r == nil})
 	}
 	return nil

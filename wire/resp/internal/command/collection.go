@@ -430,12 +430,17 @@ func (c *Call) scanCollection(kind wire.Type) error {
 	m := glob.NewMatcher(o.pattern)
 	count, cost := h.Len(), elementCost
 	if h.IsPaged() {
-		count, cost = int(min(o.count, int64(count), maxScanElements)), 3*elementCost // The result grows by appending.
+		count, cost = int(min(o.count, int64(count), maxScanElements)), scannedElementCost
 	}
 	if err := c.Reserve(count * cost); err != nil {
 		return err
 	}
 	all, next := h.Scan(cursor, count, maxScanBytes)
+	if c.ReadAhead != nil && h.IsPaged() {
+		if err := c.readElementsAhead(h, cursor, next, len(all)); err != nil {
+			return err
+		}
+	}
 	all = slices.DeleteFunc(all, func(e collection.Element) bool {
 		return o.pattern != "*" && !m.Matches(string(e.Key))
 	})

@@ -246,6 +246,7 @@ func (c *Call) flush() error {
 	}
 	for db := range uint8(wire.Databases) {
 		if db == c.DB || c.Is("flushall") {
+			c.ReadAhead.dropKeys()
 			if err := c.Tx.Empty(db); err != nil {
 				return err
 			}

@@ -30,6 +30,8 @@ const (
 	SliceCost      = 24       // bytes per slice header
 	streamItemCost = 96       // bytes of memory per stream entry in a growing slice
 	foundCost      = 320      // bytes of memory per key returned by a scan
+	// scannedElementCost is the memory in bytes per element that a scan of a paged collection appends to its result.
+	scannedElementCost = 3 * elementCost
 	// maxScanCost is the memory in bytes reserved for the largest possible result of one scan request.
 	maxScanCost = 16 << 20
 )

@@ -24,6 +24,9 @@ type scanOptions struct {
 	kind    string // value of the TYPE option, or "" for any type
 }
 
+// keysPerStep returns the number of keys that a SCAN with these options asks for.
+func (o scanOptions) keysPerStep() int { return int(min(o.count, maxScanCount)) }
+
 // scanOptions parses the options [MATCH pattern] [COUNT count] [TYPE type].
 func (c *Call) scanOptions(args [][]byte) (o scanOptions, err error) {
 	o = scanOptions{pattern: "*", count: defaultScanCount}
@@ -59,29 +62,47 @@ func (c *Call) scan() error {
 	if err != nil {
 		return err
 	}
-	if err := c.Reserve(int(min(o.count, maxScanCount)) * foundCost); err != nil {
-		return err
+	var found []store.Found
+	var next uint64
+	if c.ReadAhead != nil {
+		found, next, err = c.scanWithReadAhead(cursor, o)
+	} else {
+		found, next, err = c.scanMatches(cursor, o.keysPerStep(), o)
 	}
-	found, next, err := c.scanStep(cursor, int(min(o.count, maxScanCount)), glob.PrefixOf(o.pattern))
 	if err != nil {
 		return err
 	}
-	all, m := found[:0], glob.NewMatcher(o.pattern)
-	for _, f := range found {
-		if (o.kind == "" || o.kind == f.Type.String()) && m.Matches(f.Key) {
-			all = append(all, f)
-		}
-	}
-	if m.GaveUp() {
-		return reply.SlowPattern
-	}
 	c.Array(2)
 	c.Text(strconv.FormatUint(next, 10))
-	c.Array(len(all))
-	for _, f := range all {
+	c.Array(len(found))
+	for _, f := range found {
 		c.Text(f.Key)
 	}
 	return nil
+}
+
+// scanMatches examines about count keys from cursor on. It returns the keys that match the pattern and the type in o,
+// and the next cursor.
+func (c *Call) scanMatches(cursor uint64, count int, o scanOptions) (matches []store.Found, next uint64, err error) {
+	if err := c.Reserve(count * foundCost); err != nil {
+		return nil, 0, err
+	}
+	found, next, err := c.scanStep(cursor, count, glob.PrefixOf(o.pattern))
+	if err != nil {
+		return nil, 0, err
+	}
+	matches = found[:0]
+	m := glob.NewMatcher(o.pattern)
+	for _, f := range found {
+		hasType := o.kind == "" || o.kind == f.Type.String()
+		if hasType && m.Matches(f.Key) {
+			matches = append(matches, f)
+		}
+	}
+	if m.GaveUp() {
+		return nil, 0, reply.SlowPattern
+	}
+	return matches, next, nil
 }
 
 // scanStep returns one page of keys from the selected database, and the cursor for the next page.
