@@ -31,6 +31,7 @@ type clientInfo struct {
 
 // A clientRegistry tracks a server's open connections by client ID.
 type clientRegistry struct {
+	// mu is taken while a reply is encoded, under the lock of a connection. So take no other lock while holding mu.
 	mu     sync.Mutex
 	lastID int64 // most recently assigned client ID
 	byID   map[int64]*clientConn

@@ -26,8 +26,7 @@ func typeFilter(name []byte) (func(*clientConn) bool, reply.Static) {
 	return nil, reply.Error("Unknown client type '" + string(name) + "'")
 }
 
-// killFilter returns a function that selects clients by one option of CLIENT KILL, or an error reply. The function
-// needs the lock of the client registry.
+// killFilter returns a function that selects clients by one option of CLIENT KILL, or an error reply.
 func (s *Server) killFilter(option, value []byte) (func(*clientConn) bool, reply.Static) {
 	switch {
 	case command.ArgIs(option, "ID"):
@@ -42,7 +41,10 @@ func (s *Server) killFilter(option, value []byte) (func(*clientConn) bool, reply
 		if s.users.permissionsOf(string(value)) == nil {
 			return nil, reply.Error("No such user '" + string(value) + "'")
 		}
-		return func(c *clientConn) bool { return c.user.name == string(value) }, ""
+		return func(c *clientConn) (matches bool) {
+			s.clients.withLock(func() { matches = c.user.name == string(value) })
+			return matches
+		}, ""
 	case command.ArgIs(option, "ADDR"), command.ArgIs(option, "LADDR"):
 		return func(c *clientConn) bool {
 			addr, local := c.conn.Addrs()
@@ -82,18 +84,16 @@ func (cc *clientConn) clientKill(args [][]byte) reply.Static {
 		return "-FORBIDDEN this server does not let clients disconnect other clients\r\n"
 	}
 	killed := 0
-	cc.s.clients.withLock(func() {
-		for _, c := range cc.s.clients.byID {
-			selected := c != cc || !skipSelf
-			for _, filter := range filters {
-				selected = selected && filter(c)
-			}
-			if selected {
-				c.conn.End("")
-				killed++
-			}
+	for _, c := range cc.s.clients.all() {
+		selected := c != cc || !skipSelf
+		for _, filter := range filters {
+			selected = selected && filter(c)
 		}
-	})
+		if selected {
+			c.conn.End("")
+			killed++
+		}
+	}
 	switch {
 	case !byAddr:
 		return reply.Static(reply.AppendHeader(nil, ':', killed))

@@ -117,12 +117,15 @@ func (cc *clientConn) configGet(args [][]byte) reply.Static {
 	return reply.Static(append(cc.AppendMap(nil, found), all...))
 }
 
-// newTunables returns the integer settings that any client may change, by name. It shares the values of e.
-func newTunables(e command.Encodings) map[string]*atomic.Int64 {
+// newTunables returns the integer settings that any client may change, by name. It shares the values of e and
+// slow.
+func newTunables(e command.Encodings, slow *slowLog) map[string]*atomic.Int64 {
 	limit := new(atomic.Int64)
 	limit.Store(defaultBusyMillis)
 	all := maps.Clone(e)
 	all["lua-time-limit"], all["busy-reply-threshold"] = limit, limit // Redis 7 has two names for this setting.
+	all[slowThresholdSetting] = &slow.thresholdMicros
+	all[slowLogLenSetting] = &slow.maxLen
 	return all
 }
 
@@ -157,6 +160,13 @@ func (cc *clientConn) configSet(args [][]byte) reply.Static {
 			return reply.CodedError(reply.CodeForbidden, failed+"clients can't set this here")
 		case cc.s.tunables[name] != nil && !isNumber:
 			return reply.Error(failed + "argument couldn't be parsed into an integer")
+		case name == slowThresholdSetting && number < -1:
+			return reply.Error(failed + "argument must be between -1 and 9223372036854775807 inclusive")
+		case name == slowLogLenSetting && number < 0:
+			return reply.Error(failed + "argument must be between 0 and 9223372036854775807 inclusive")
+		case name == slowLogLenSetting && number > maxSlowLogLen:
+			return reply.CodedError(reply.CodeLimit,
+				failed+"the slow log has up to "+strconv.Itoa(maxSlowLogLen)+" entries here")
 		case cc.s.tunables[name] != nil:
 			changes[name] = number
 		}
@@ -170,6 +180,8 @@ func (cc *clientConn) configSet(args [][]byte) reply.Static {
 			cc.s.maxMemory.Store(value)
 		case trackedKeysSetting:
 			cc.s.tracking.setMaxKeys(value)
+		case slowLogLenSetting:
+			cc.s.slowLog.setMaxLen(value)
 		case minReplicas:
 			cc.s.minReplicas.Store(value)
 		default:

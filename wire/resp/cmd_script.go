@@ -257,6 +257,7 @@ func (c *call) fromScript(args [][]byte, d reply.Dialect, readOnly bool, r *perm
 	cmd, refused := c.s.find(args)
 	switch {
 	case cmd == nil:
+		cmd = findUnsupported(args)
 		refused = reply.CodedError(codeOf([]byte(refused)), "Unknown Redis command called from script")
 	case refused != "":
 		refused = "-ERR Wrong number of args calling Redis command from script\r\n"
@@ -293,10 +294,7 @@ const maxScriptKeys = 1000
 // prefetch reads all keys of cmd, a command that a script has issued, from the store at once. It also adds the keys to
 // c.scriptKeys, so that a retry of the script can read them in advance.
 func (c *call) prefetch(cmd *tableRow, args [][]byte) error {
-	savedCommand, savedArgs := c.command, c.Args
-	c.setCommand(cmd, args)
-	names := c.names(nil)
-	c.setCommand(savedCommand, savedArgs)
+	names := cmd.appendNames(nil, c.DB, args)
 	for _, n := range names {
 		if len(c.scriptKeys) < maxScriptKeys && !slices.Contains(c.scriptKeys[max(0, len(c.scriptKeys)-10):], n) {
 			c.scriptKeys = append(c.scriptKeys, n)

@@ -116,15 +116,8 @@ func (cc *clientConn) lastSave([][]byte) reply.Static {
 
 const emptyArray = reply.Static("*0\r\n")
 
-// The server replies like a Redis server without modules, whose slow log and latency monitor are turned off.
+// The server replies like a Redis server without modules, whose latency monitor is turned off.
 var (
-	slowLogSubcommands = newSubcommands("slowlog",
-		&tableRow{Spec: command.Spec{Name: "get", Arity: -2, ACL: "admin dangerous"}, reach: ownClient,
-			run: constant(emptyArray)},
-		&tableRow{Spec: command.Spec{Name: "len", Arity: 2, ACL: "admin dangerous"}, reach: ownClient,
-			run: constant(reply.Zero)},
-		&tableRow{Spec: command.Spec{Name: "reset", Arity: 2, ACL: "admin dangerous"}, reach: ownClient,
-			run: constant(reply.OK)})
 	latencySubcommands = newSubcommands("latency",
 		&tableRow{Spec: command.Spec{Name: "latest", Arity: 2, ACL: "admin dangerous"}, reach: ownClient,
 			run: constant(emptyArray)})

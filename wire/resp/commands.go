@@ -53,6 +53,10 @@ type tableRow struct {
 	// is called only if run returns an empty reply. Inside a transaction or script, only the store handler is called.
 	run func(n *clientConn, args [][]byte) reply.Static
 
+	// mayRunLong is true if the handler tableRow.run can take long enough for the slow log, as for SCRIPT LOAD, CLIENT
+	// LIST or SUBSCRIBE.
+	mayRunLong bool
+
 	// scratch, if not nil, returns how many bytes of temporary memory the handler tableRow.run needs for args. The
 	// result excludes a few copies of the arguments, which are always reserved.
 	scratch func(s *Server, args [][]byte) int
@@ -123,6 +127,7 @@ func newCommandTable() map[string]*tableRow {
 // categories. category is the ACL category that c shares with related commands, such as "hash", or "" for none.
 func (c *tableRow) finish(category string) {
 	c.stats, c.portable = new(commandCounter), c.isPortable(category)
+	c.mayRunLong = c.scratch != nil || c.changesSubscriptions() || strings.HasPrefix(c.Name, "sentinel|")
 	c.singleRead = !c.Writes && c.Keys == command.OneKey && c.MoreKeys == nil && !c.MetaOnly && !c.UndeclaredKeys
 	if c.categories = strings.Fields(c.ACL); c.subcommands != nil && c.run == nil {
 		return // A command such as CONFIG, which only groups subcommands, gets no ACL categories of its own.
@@ -234,7 +239,7 @@ func (s *Server) find(args [][]byte) (c *tableRow, refused reply.Static) {
 	if c.subcommands != nil && len(args) > 1 {
 		p := c.subcommands[strings.ToLower(string(args[1]))]
 		if p == nil {
-			return nil, reply.CodedError(unknownCode(c.Name+"|", args[1]),
+			return nil, reply.CodedError(unknownCode(args),
 				fmt.Sprintf("unknown subcommand '%.128s'. Try %s HELP.", args[1], strings.ToUpper(c.Name)))
 		}
 		c = p
@@ -280,7 +285,7 @@ func unknownCommand(args [][]byte) reply.Static {
 		}
 		rest = fmt.Appendf(rest, "'%s' ", shown(arg, 128-len(rest)))
 	}
-	return reply.CodedError(unknownCode("", args[0]),
+	return reply.CodedError(unknownCode(args),
 		fmt.Sprintf("unknown command '%s', with args beginning with: %s", shown(args[0], 128), rest))
 }
 

@@ -2,7 +2,6 @@ package resp
 
 import (
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/distcache/distcache/internal/base/budget"
@@ -108,13 +107,33 @@ var unsupportedCommands = strings.Fields(`
 	sentinel|config sentinel|debug sentinel|flushconfig sentinel|info-cache sentinel|is-master-down-by-addr
 	sentinel|monitor sentinel|pending-scripts sentinel|remove sentinel|reset sentinel|set sentinel|simulate-failure`)
 
+// findUnsupported returns a row for the element of unsupportedCommands that args names, or nil if there is none. The
+// row has no handler. It lets a log message name the command without quoting the client, whose words may be secrets.
+func findUnsupported(args [][]byte) *tableRow {
+	for _, row := range unsupportedRows {
+		name, subcommand, isSubcommand := strings.Cut(row.Name, "|")
+		if !command.ArgIs(args[0], name) {
+			continue
+		}
+		if !isSubcommand || len(args) > 1 && command.ArgIs(args[1], subcommand) {
+			return row
+		}
+	}
+	return nil
+}
+
+// unsupportedRows holds a row for each element of unsupportedCommands. No server reports the rows' statistics.
+var unsupportedRows = func() (rows []*tableRow) {
+	for _, name := range unsupportedCommands {
+		rows = append(rows, &tableRow{Spec: command.Spec{Name: name}, stats: new(commandCounter)})
+	}
+	return rows
+}()
+
 // unknownCode returns the error code for a command that is not in the command table: UNSUPPORTED if Redis has the
-// command, and ERR otherwise. prefix is empty for a command, and has the form "client|" for a subcommand.
-func unknownCode(prefix string, name []byte) string {
-	if slices.ContainsFunc(unsupportedCommands, func(known string) bool {
-		rest, found := strings.CutPrefix(known, prefix)
-		return found && command.ArgIs(name, rest)
-	}) {
+// command, and ERR otherwise.
+func unknownCode(args [][]byte) string {
+	if findUnsupported(args) != nil {
 		return reply.CodeUnsupported
 	}
 	return "ERR"

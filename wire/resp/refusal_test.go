@@ -63,3 +63,20 @@ func TestRefusals(t *testing.T) {
 		t.Errorf("want one log message about FLUSHDB, and no keys or values; got:\n%s", logged)
 	}
 }
+
+func TestLogNamesUnsupportedCommands(t *testing.T) {
+	var log testutil.Buffer
+	_, addr := start(t, resp.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	dialPush(t, addr, "GeoRadiusByMember_RO secret", "CLIENT PAUSE 1", "secret", "CLIENT secret", "client|unpause",
+		"EVAL redis.call('geopos','secret') 0", "EVAL redis.pcall('geodist','secret') 0", "MULTI", "SWAPDB 0 1")
+	logged := log.String()
+	names := []string{"georadiusbymember_ro", "client|pause", "geopos", "geodist", "swapdb"}
+	for _, name := range names {
+		if !strings.Contains(logged, "code=UNSUPPORTED command="+name+" ") {
+			t.Errorf("the log does not name %s", name)
+		}
+	}
+	if strings.Count(logged, "command=") != len(names) || strings.Contains(logged, "secret") {
+		t.Errorf("the log has other commands, or arguments:\n%s", logged)
+	}
+}

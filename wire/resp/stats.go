@@ -174,6 +174,9 @@ func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
 		outcome = wire.DataRange
 	}
 	s.countOne(c.command, outcome, took)
+	if s.slowLog.isSlow(took) {
+		c.logSlow(took)
+	}
 }
 
 func (s *Server) countOne(c *tableRow, outcome wire.Status, took time.Duration) {

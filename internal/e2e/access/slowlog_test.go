@@ -1,0 +1,29 @@
+package access
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+func TestSlowLogOmitsOtherApplications(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := newRuledSite(t, 1)
+		root := s.direct("root").connect("SLOWLOG RESET", "CONFIG SET slowlog-log-slower-than 0", "STRLEN k")
+		blog := s.direct("blog").connect("SELECT 3", "HLEN k")
+		root.do("CONFIG SET slowlog-log-slower-than -1")
+
+		for _, get := range []string{"SLOWLOG GET", "EVAL return~redis.call('SLOWLOG','GET') 0"} {
+			if log := blog.do(get); !strings.Contains(log, "HLEN") || strings.Contains(log, "STRLEN") {
+				t.Errorf("%s: the blog sees %s, want only its own commands", get, log)
+			}
+		}
+		blog.want("SLOWLOG LEN", "2")
+		root.want("SLOWLOG LEN", "3")
+		blog.want("CONFIG SET slowlog-max-len 0", noPerm)
+		blog.do("SLOWLOG RESET")
+		blog.want("SLOWLOG LEN", "0")
+		root.want("SLOWLOG LEN", "1")
+	})
+}
