@@ -226,6 +226,10 @@ func (c *Call) Execute(handle func() error) (rejected bool, err error) {
 	c.ReplyFull, c.Outcome, c.copied = false, wire.OK, 0
 	scratch := c.Scratch
 	err = handle()
+	if err == keyspace.ErrPageSkipped { // This run only finds out which pages to prefetch; see keyspace/scoutpages.go.
+		c.Out = c.Out[:from]
+		err = c.Tx.GuessReply(handle)
+	}
 	c.ReleaseScratch(scratch)
 	if c.Starved {
 		return false, budget.ErrBusy
