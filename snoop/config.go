@@ -44,8 +44,8 @@ type Config struct {
 	Quiet bool
 	// Ops, if not empty, limits the output to messages of these operations. Lines about connections are then omitted.
 	Ops []wire.Op
-	// IDPrefix, if not empty, limits the output to messages whose session ID or record key starts with it. Lines about
-	// connections are then omitted.
+	// IDPrefix, if not empty, limits the output to messages whose session ID or record key starts with it. A request
+	// with forwarded Redis commands is shown if any of their keys does. Lines about connections are then omitted.
 	IDPrefix []byte
 	// Stats prints a summary of all traffic, including filtered traffic, when Run ends.
 	Stats bool

@@ -3,6 +3,7 @@ package snoop
 import (
 	"fmt"
 
+	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -12,7 +13,7 @@ const tlsHandshake = 0x16
 // A message is a complete request or response, reassembled from its frames.
 type message struct {
 	wire.Header // Header is the frame header of the message's last frame.
-	// payload is the start of the message's payload, at most decoder.keep bytes. It is valid until the next call to
+	// payload is the start of the message's payload; see decoder.takeData. It is valid until the next call to
 	// decoder.feed.
 	payload []byte
 	size    int // size is the length of the full payload.
@@ -112,12 +113,23 @@ func (d *decoder) takeHeader(p []byte) int {
 	return n
 }
 
-// takeData adds frame data p to the current message, retaining at most d.keep payload bytes.
+// takeData adds frame data p to the current message, retaining at most d.keep payload bytes. It retains a whole
+// EXECUTE request, because the keys of its commands lie between their values.
 func (d *decoder) takeData(p []byte) {
 	d.left -= len(p)
 	d.offset += int64(len(p))
 	d.msg.size += len(p)
-	d.msg.payload = append(d.msg.payload, p[:min(len(p), d.keep-len(d.msg.payload))]...)
+	rest := d.msg.retain(p, d.keep)
+	if len(rest) > 0 && d.msg.isExecute() {
+		d.msg.retain(rest, wire.OnceOverhead+forward.MaxRequestBytes)
+	}
+}
+
+// retain appends p to m.payload until the payload has limit bytes, and returns the rest of p.
+func (m *message) retain(p []byte, limit int) (rest []byte) {
+	n := min(len(p), max(0, limit-len(m.payload)))
+	m.payload = append(m.payload, p[:n]...)
+	return p[n:]
 }
 
 // endFrame finishes decoding the current frame. If the frame completes a message, endFrame passes the message to the
@@ -133,5 +145,8 @@ func (d *decoder) endFrame(found func(*message) error) {
 		return
 	}
 	d.have, d.before = 0, nil
+	if len(d.msg.payload) > d.keep { // An idle connection must not hold the buffer of a large EXECUTE request.
+		d.msg.payload = nil
+	}
 	d.msg = message{payload: d.msg.payload[:0], start: d.offset}
 }

@@ -70,6 +70,9 @@ type jsonMessage struct {
 	Data    hexBytes `json:"payload,omitempty"` // Data is the payload, included only if Config.Data is set.
 	// Notifications names the keyspace notifications of Part, or of the first event of a WATCH response.
 	Notifications []string `json:"notifications,omitempty"`
+	// Commands lists the Redis commands of an EXECUTE request, and Outcome says in a response what has become of them.
+	Commands []shownCommand `json:"commands,omitempty"`
+	Outcome  string         `json:"outcome,omitempty"`
 	watchFields
 }
 
@@ -81,6 +84,7 @@ func (l *messageLine) MarshalJSON() ([]byte, error) {
 		Database: l.db, Part: l.part, Others: l.others, Number: l.number, Moved: l.moved, watchFields: l.watch,
 		Kept: l.record.KeepExpiry, Flags: l.record.Flags, Brief: l.brief, Notifications: l.notifications,
 		Condition: conditions[l.cond.If], Version: max(l.record.Version, l.cond.Version),
+		Commands: l.commands, Outcome: l.outcome,
 	}
 	if l.known {
 		id := hex.EncodeToString(l.id.shown())

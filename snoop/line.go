@@ -74,12 +74,16 @@ type (
 		dir direction
 		uid uint32
 		// op is the operation. For a ONCE request (a retryable write), it is the operation of the wrapped write.
-		op      wire.Op
-		number  uint64 // number is the sequence number of a ONCE (retryable write) request.
-		db      uint8  // db is the database number.
-		part    string // part is the action, such as "store", on the first record of a CHANGE request.
-		moved   bool   // moved is true if part is an erasure that belongs to a renaming.
-		watch   watchFields
+		op     wire.Op
+		number uint64 // number is the sequence number of a ONCE (retryable write) request.
+		db     uint8  // db is the database number.
+		part   string // part is the action, such as "store", on the first record of a CHANGE request.
+		moved  bool   // moved is true if part is an erasure that belongs to a renaming.
+		watch  watchFields
+
+		commands []shownCommand // commands lists the Redis commands of an EXECUTE request.
+		outcome  string         // outcome says what has become of an EXECUTE request, such as "declined".
+
 		others  bool // others is true if the message has several records, filters or events.
 		known   bool // known is false for a response whose session ID or key is unknown.
 		id      sessionID
@@ -133,8 +137,9 @@ type (
 )
 
 // readRequest fills in the output line l from the request m. It returns the session ID or key, which aliases m.payload
-// and may be truncated. An invalid request is parsed as far as possible.
-func (l *messageLine) readRequest(m *message) (id []byte, err error) {
+// and may be truncated. An invalid request is parsed as far as possible. Among the keys of forwarded commands,
+// readRequest chooses the first that starts with prefix.
+func (l *messageLine) readRequest(m *message, prefix []byte) (id []byte, err error) {
 	l.known = true
 	switch m.Op {
 	case wire.OpAdd:
@@ -150,8 +155,10 @@ func (l *messageLine) readRequest(m *message) (id []byte, err error) {
 	case wire.OpErase:
 		id, l.cond, err = wire.ParseErase(m.payload)
 	case wire.OpClear:
+	case forward.OpExecute:
+		return l.readExecute(m, prefix), nil
 	case wire.OpRead, wire.OpChange, wire.OpScan, wire.OpCount, wire.OpRegister, wire.OpOnce, wire.OpWatch,
-		forward.OpExecute, forward.OpSettle:
+		forward.OpSettle:
 		return l.readExtendedRequest(m), nil
 	default:
 		l.id = newSessionID(m.payload, m.size)

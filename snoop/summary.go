@@ -32,8 +32,8 @@ func (s *summary) text(p style, dst []byte) []byte {
 	if all.requests+all.answers == 0 {
 		return dst
 	}
-	dst = p.paint(dst, dim, fmt.Sprintf("%-6s %9s %9s %9s %9s %9s %9s %9s  %s",
-		"", "requests", "answers", "-> bytes", "<- bytes", "p50 ms", "p99 ms", "max ms", "answered"), 0)
+	dst = p.paint(dst, dim, fmt.Sprintf("%-*s %9s %9s %9s %9s %9s %9s %9s  %s",
+		opWidth, "", "requests", "answers", "-> bytes", "<- bytes", "p50 ms", "p99 ms", "max ms", "answered"), 0)
 	dst = append(dst, '\n')
 	for op := range s.ops {
 		if c := &s.ops[op]; c.requests+c.answers > 0 {
@@ -44,7 +44,7 @@ func (s *summary) text(p style, dst []byte) []byte {
 }
 
 func (p style) row(dst []byte, name string, c *opCounts) []byte {
-	dst = fmt.Appendf(dst, "%-6s %9d %9d %9s %9s", name, c.requests, c.answers,
+	dst = fmt.Appendf(dst, "%-*s %9d %9d %9s %9s", opWidth, name, c.requests, c.answers,
 		amount(c.bytes[toServer]), amount(c.bytes[toClient]))
 	if c.latencies == nil {
 		dst = fmt.Appendf(dst, " %9s %9s %9s  ", "-", "-", "-")

@@ -49,6 +49,9 @@ func (p style) paint(dst []byte, colour, text string, width int) []byte {
 
 const clock = "15:04:05.000000"
 
+// opWidth is the width of the column of operations, which is the length of the longest name.
+const opWidth = len("REGISTER")
+
 // begin appends the prefix of every line about a connection: the time, connection number and direction arrow.
 func (p style) begin(dst []byte, at place, arrow string) []byte {
 	dst = p.paint(dst, dim, at.At.Format(clock), len(clock))
@@ -76,7 +79,7 @@ func finish(dst []byte) []byte {
 
 func (l *opened) text(p style, dst []byte) []byte {
 	dst = p.begin(dst, l.place, "--")
-	return finish(p.paint(dst, dim, "open   from "+l.Client+" on "+l.Listener, 0))
+	return finish(p.paint(dst, dim, "open     from "+l.Client+" on "+l.Listener, 0))
 }
 
 func (l *messageLine) text(p style, dst []byte) []byte {
@@ -85,7 +88,7 @@ func (l *messageLine) text(p style, dst []byte) []byte {
 	if l.dir == toServer {
 		colour = cyan
 	}
-	dst = p.paint(dst, colour, l.op.String(), 6)
+	dst = p.paint(dst, colour, l.op.String(), opWidth)
 	dst = fmt.Appendf(dst, " uid=%-10d id=%-14s ", l.uid, idText(l))
 	size := ""
 	if l.data > 0 {
@@ -121,6 +124,10 @@ func (l *messageLine) terms() string {
 			terms = append(terms, fmt.Sprintf(format, args...))
 		}
 	}
+	for i := range l.commands {
+		terms = append(terms, l.commands[i].text())
+	}
+	say(l.outcome != "", "%s", l.outcome)
 	r := &l.record
 	say(l.part != "", "%s", l.part)
 	say(l.moved, "moved")
@@ -145,18 +152,23 @@ func (l *messageLine) terms() string {
 // conditions maps each kind of write precondition to its name in the output.
 var conditions = [...]string{wire.IfAbsent: "absent", wire.IfPresent: "present", wire.IfVersion: "version"}
 
-// idText returns the first bytes of l's session ID in hex, followed by ".." if the ID is longer. It returns "?" for an
-// unknown ID and "-" for an empty one.
+// idText returns l's session ID or key for the text format, or "?" if it is unknown.
 func idText(l *messageLine) string {
-	switch {
-	case !l.known:
+	if !l.known {
 		return "?"
-	case l.id.size == 0:
-		return "-"
-	case l.id.size > shortID:
-		return hex.EncodeToString(l.id.shown()) + ".."
 	}
-	return hex.EncodeToString(l.id.shown())
+	return l.id.text()
+}
+
+// text returns the first bytes of the ID in hex, followed by ".." if the ID is longer. It returns "-" for an empty ID.
+func (s *sessionID) text() string {
+	switch {
+	case s.size == 0:
+		return "-"
+	case s.size > shortID:
+		return hex.EncodeToString(s.shown()) + ".."
+	}
+	return hex.EncodeToString(s.shown())
 }
 
 func statusColour(s wire.Status) string {
@@ -217,12 +229,12 @@ func (l *malformed) text(p style, dst []byte) []byte {
 
 func (l *failed) text(p style, dst []byte) []byte {
 	dst = p.begin(dst, l.place, "--")
-	return finish(p.paint(dst, loud, "FAILED "+l.Reason, 0))
+	return finish(p.paint(dst, loud, "FAILED   "+l.Reason, 0))
 }
 
 func (l *closed) text(p style, dst []byte) []byte {
 	dst = p.begin(dst, l.place, "--")
-	text := fmt.Sprintf("close  %s after %s: %s (%d B), %s (%d B)", l.Reason, span(time.Duration(l.Lasted)),
+	text := fmt.Sprintf("close    %s after %s: %s (%d B), %s (%d B)", l.Reason, span(time.Duration(l.Lasted)),
 		count(l.Requests, "request"), l.ToServer, count(l.Answers, "answer"), l.ToClient)
 	dst = p.paint(dst, dim, text, 0)
 	if l.Unanswered > 0 {

@@ -108,7 +108,7 @@ func (w *connTracer) found(dir direction, m *message, at time.Time) error {
 			return err
 		}
 		l.op, l.number = in.Op, number
-		id, err := l.readRequest(in)
+		id, err := l.readRequest(in, w.cfg.IDPrefix)
 		if err != nil {
 			return err
 		}

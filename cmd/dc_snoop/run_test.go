@@ -49,8 +49,9 @@ func TestRun(t *testing.T) {
 	c.Close()
 	testutil.Eventually(t, "the connection's end", func() bool { return strings.Contains(d.Out.String(), "close  ") })
 	testutil.OK(t, d.Stop())
-	want := []string{"open   from ", "-> ADD    uid=1          id=cafe               5 B  timeout 1m",
-		"<- ADD    uid=1          id=cafe                    OK ", "close  by the client", "1 new connection, 0 open"}
+	want := []string{"open     from ", "-> ADD      uid=1          id=cafe               5 B  timeout 1m",
+		"<- ADD      uid=1          id=cafe                    OK ", "close    by the client",
+		"1 new connection, 0 open"}
 	lines := strings.Split(d.Out.String(), "\n")
 	for i, part := range want {
 		if len(lines) <= i || !strings.Contains(lines[i], part) {

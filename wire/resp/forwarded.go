@@ -58,17 +58,41 @@ func (s *Server) executeForwarded() (stop func()) {
 	return s.store.Node.SetExecutor(s.engine.NewExecutor(d.decode, s.Limits().RequestTimeout))
 }
 
+// A senderState holds the settings and the connection's state with which a forwarded command begins; see forward.go.
+type senderState struct {
+	now      time.Time
+	version  string
+	maxValue int
+	db       uint8
+
+	resp3, waited, tracked, caches bool
+}
+
+func readSenderState(r *forward.Reader) (s senderState) {
+	s.now = time.UnixMicro(int64(r.Uint()))
+	s.version = r.Text()
+	s.maxValue = r.Int(wire.MaxLongValue)
+	s.db = uint8(r.Int(wire.Databases - 1))
+	s.resp3 = r.Bool()
+	s.waited = r.Bool()
+	s.tracked = r.Bool()
+	s.caches = r.Bool()
+	return s
+}
+
 // decode is a [keyspace.Decoder].
 func (d *commandDecoder) decode(encoded []byte, memory *budget.Lease) (*keyspace.Txn, func() []byte, error) {
 	r := forward.NewReader(encoded)
-	f := &forwardedCall{clockOffset: time.Until(time.UnixMicro(int64(r.Uint())))}
-	version := r.Text()
-	f.settings = command.Settings{MaxValue: r.Int(wire.MaxLongValue), Encodings: d.s.dataSettings.Encodings}
+	sender := readSenderState(r)
+	f := &forwardedCall{clockOffset: time.Until(sender.now)}
+	f.settings = command.Settings{MaxValue: sender.maxValue, Encodings: d.s.dataSettings.Encodings}
 	c := &call{s: d.s, client: &d.client, user: &d.user, forwarded: f, arrival: time.Now()}
 	c.Settings, c.Memory = &f.settings, memory
-	c.DB, c.RESP3, c.Waited = uint8(r.Int(wire.Databases-1)), r.Bool(), r.Bool()
-	if tracked, caches := r.Bool(), r.Bool(); tracked {
-		c.tracked = &trackedCall{caches: caches}
+	c.DB = sender.db
+	c.RESP3 = sender.resp3
+	c.Waited = sender.waited
+	if sender.tracked {
+		c.tracked = &trackedCall{caches: sender.caches}
 	}
 	if err := c.decodeWatched(r); err != nil {
 		return nil, nil, err
@@ -76,7 +100,7 @@ func (d *commandDecoder) decode(encoded []byte, memory *budget.Lease) (*keyspace
 	t := new(transaction)
 	c.InMulti = r.Bool()
 	for range r.Len(maxArguments) {
-		q, err := d.decodeStep(r, c, version)
+		q, err := d.decodeStep(r, c, sender.version)
 		if err != nil {
 			return nil, nil, err
 		}
