@@ -40,6 +40,7 @@ var linkScenarios = map[string]func(s *sim, leader *simNode){
 	"far-all":       func(s *sim, l *simNode) { s.expectNoYield(s.distant()) },
 	"busy-leaders":  (*sim).burdenEveryLeader,
 	"slow-follower": (*sim).expectCatchUp,
+	"trim-in-stall": (*sim).trimInStall,
 }
 
 func init() {

@@ -60,6 +60,7 @@ var mutants = []struct {
 	{"a stalled leader stays", &mutant.StalledLeaderStays, "mtu-leader,slow-leader", "", "unfit leader"},
 	{"yields are forgotten", &mutant.ForgetYields, "busy-leaders", "", "circling leadership"},
 	{"fixed deadlines", &mutant.FixedDeadlines, "slow-follower", "", "left behind"},
+	{"a trim deletes the snapshot's last entry", &mutant.TrimSnapshotEntry, "trim-in-stall", "", "left behind"},
 
 	{"proxies use any cluster", &mutant.AnyCluster, "emptied,stale,foreign", "", "stale read"},
 	{"claims are ignored", &mutant.IgnoreClaims, "emptied", "", "not rejoined"},

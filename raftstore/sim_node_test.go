@@ -99,6 +99,8 @@ type simNode struct {
 	// outsider is the machine name of a node that is not part of the simulated cluster. It is empty for regular nodes.
 	// An outsider is exempt from the Raft safety checks. Only simForeignMachine accepts clients.
 	outsider string
+	// duringSnapshot holds a fault to inject in the middle of each snapshot, or nil.
+	duringSnapshot atomic.Pointer[func()]
 }
 
 // A process is one run of a simulated node, from its start until it is stopped or killed.
@@ -176,7 +178,7 @@ func (n *simNode) start() error {
 			p.machines = append(p.machines, m)
 			replicas++
 			w := &nodeWatch{w: n.s.watch, who: fmt.Sprintf("%s/%d", p.who, replicas), Machine: m, m: m,
-				delay: &n.applyDelay}
+				delay: &n.applyDelay, duringSnapshot: &n.duringSnapshot}
 			watches[m] = w
 			if n.outsider != "" {
 				return m, func(uint64) {}

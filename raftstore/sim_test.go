@@ -52,6 +52,7 @@ import (
 //	sim_proxied_test.go                  the proxies that all clients use during those faults
 //	sim_scenarios_test.go                fixed sequences of faults that target specific bugs
 //	sim_links_test.go                    slow, long and half-broken links; with rules of its own about who leads
+//	sim_trim_test.go                     a leader that trims its Raft log while it cannot commit
 //	sim_client_test.go                   clients, and the history of calls on each key
 //	sim_lag_test.go                      reads on a node that is ahead of the leader
 //	sim_records_test.go                  helpers for conditional calls on records

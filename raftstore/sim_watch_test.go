@@ -62,6 +62,8 @@ type nodeWatch struct {
 	m   *state.Machine
 	raftnode.Machine
 	delay *atomic.Int64 // how long each entry waits before it is applied, in nanoseconds
+	// duringSnapshot points to simNode.duringSnapshot.
+	duringSnapshot *atomic.Pointer[func()]
 
 	mu      sync.Mutex
 	raft    *raftnode.Node        // the replica's Raft node; nil until Raft has started

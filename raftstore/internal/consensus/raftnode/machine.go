@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/state"
@@ -149,15 +150,32 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot. There is nothing to release.
 func (snapshot) Release() {}
 
-// Snapshot takes a snapshot and truncates the log, keeping the given number of trailing entries.
+// An anchoredLog is the log store that Raft uses. It keeps the last entry of the snapshot when Raft trims the log.
 //
-// It also keeps the last applied entry. A new leader may replace all later entries, and hashicorp/raft then looks for
-// the preceding entry only in the log. Without that entry, it would reject every request until it got a snapshot.
+// A new leader may replace all later entries, and hashicorp/raft then looks for the preceding entry only in the log.
+// Without that entry, it would reject every request until it got a snapshot. Raft's setting TrailingLogs cannot protect
+// the entry, because it counts from the end of the log, which moves while the snapshot is taken.
+type anchoredLog struct {
+	*raftlog.Log
+	snapshots *snapstore.Store
+}
+
+// DeleteRange implements raft.LogStore. A trim ends at or before the snapshot's last entry. A range of conflicting
+// entries ends after that entry, and is deleted in full.
+func (l anchoredLog) DeleteRange(first, last uint64) error {
+	if last != l.snapshots.Newest() || mutant.TrimSnapshotEntry {
+		return l.Log.DeleteRange(first, last)
+	}
+	if first == last {
+		return nil
+	}
+	return l.Log.DeleteRange(first, last-1)
+}
+
+// Snapshot takes a snapshot and truncates the log. It keeps the given number of trailing entries, and at least the
+// entries from the snapshot's last entry on.
 func (n *Node) Snapshot(entries uint64) error {
-	c := n.raft.ReloadableConfig()
-	applied, _ := n.opts.Machine.Applied()
-	c.TrailingLogs = max(entries, max(n.raft.LastIndex(), applied)-applied+1)
-	if err := n.raft.ReloadConfig(c); err != nil {
+	if err := n.reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = max(entries, 1) }); err != nil {
 		return err
 	}
 	err := n.await(n.raft.Snapshot())

@@ -131,6 +131,7 @@ type Node struct {
 	observations
 	// proposeMu is held while an entry is passed to Raft, and throughout a leadership transfer.
 	proposeMu wait.Mutex
+	configMu  sync.Mutex      // configMu serializes the calls of reconfigure.
 	rejectLog *ratelog.Logger // rejectLog rate-limits warnings about invalid Raft requests.
 
 	trimAsked chan trimRequest
@@ -252,8 +253,17 @@ func (n *Node) newRaft() (err error) {
 	for _, s := range snapshots {
 		n.fsm.resume(s.Index, s.Configuration)
 	}
-	n.raft, err = raft.NewRaft(c, n.fsm, n.logs, n.logs, n.opts.Snapshots, t)
+	n.raft, err = raft.NewRaft(c, n.fsm, anchoredLog{n.logs, n.opts.Snapshots}, n.logs, n.opts.Snapshots, t)
 	return err
+}
+
+// reconfigure applies change to the settings of the running Raft instance.
+func (n *Node) reconfigure(change func(*raft.ReloadableConfig)) error {
+	n.configMu.Lock()
+	defer n.configMu.Unlock()
+	c := n.raft.ReloadableConfig()
+	change(&c)
+	return n.raft.ReloadConfig(c)
 }
 
 func (n *Node) newTransport() transport {
