@@ -3,6 +3,7 @@ package memberhealth
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
@@ -21,44 +22,82 @@ const (
 	minSpeedup = 2
 )
 
-// Successor returns the voter that should take over leadership, and the reason. Of the voters that are healthier than
-// the leader, it picks the voter with the lowest disk latency plus round trip to a quorum. self is the leader's server
-// ID. Successor returns empty values if the leader should stay.
+// Successor returns the voter that should take over leadership, and the reason. self is the leader's server ID.
+// Successor returns empty values if the leader should stay.
+//
+// If the leader has a reason to yield to any voter, Successor picks the voter with the lowest disk latency plus round
+// trip to a quorum. That voter has no reason to yield in turn, so leadership comes to rest.
 func (m *Members) Successor(self serverid.ID, members []raftnode.Member, now time.Time) (to serverid.ID, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, member := range members {
-		rep := m.reports[member.ID]
-		if !member.Voter || member.ID == self || !rep.isRecent(now) || !rep.mayLead(now) ||
-			to != "" && m.latency(rep.State) >= m.latency(m.reports[to].State) {
-			continue
-		}
-		if reason := m.reasonToYield(member.ID, now); reason != "" {
-			to, why = member.ID, reason
+	eligible := m.eligibleVoters(self, members, now)
+	for _, id := range eligible {
+		if reason := m.reasonToYield(id, now); reason != "" {
+			return eligible[0], reason
 		}
 	}
-	return to, why
+	return "", ""
+}
+
+// eligibleVoters returns the voters other than self that could lead, fastest first. The caller must hold m.mu.
+func (m *Members) eligibleVoters(self serverid.ID, members []raftnode.Member, now time.Time) []serverid.ID {
+	var eligible []serverid.ID
+	for _, member := range members {
+		rep := m.reports[member.ID]
+		isOtherVoter := member.Voter && member.ID != self
+		if isOtherVoter && rep.isRecent(now) && rep.mayLead(now) {
+			eligible = append(eligible, member.ID)
+		}
+	}
+	slices.SortStableFunc(eligible, func(a, b serverid.ID) int {
+		return cmp.Compare(m.latency(m.reports[a].State), m.latency(m.reports[b].State))
+	})
+	return eligible
 }
 
 // reasonToYield returns why the voter id would be a better leader than this node, or "" if it would not. The caller
 // must hold m.mu.
 func (m *Members) reasonToYield(id serverid.ID, now time.Time) string {
 	other := m.reports[id].State
-	faster := m.latency(other) < m.latency(m.own)
+	commitsFaster := m.latency(other) < m.latency(m.own)
+	hasMuchFasterDisk := minSpeedup*other.Write <= m.own.Write
+	ownDiskIsDegraded := !m.degradedSince.IsZero() && now.Sub(m.degradedSince) >= degradedGracePeriod
 	switch {
 	case m.own.Damaged:
 		return "this node's files are damaged"
-	case faster && m.nearer[id] >= nearerPolls:
-		return fmt.Sprintf("this node is far from the others: a round trip to a quorum takes %v, and %v from %s",
-			m.own.RoundTrip.Round(time.Millisecond), other.RoundTrip.Round(time.Millisecond/10), id.Name())
+	case commitsFaster && m.nearer[id] >= nearerPolls:
+		return "this node is far from the others: " + m.roundTripText(id)
 	case now.Sub(m.transferred) < diskYieldPause:
+		return ""
 	case m.own.Low && now.Sub(m.fullSince) >= fullGracePeriod:
 		return m.lowText()
-	case faster && minSpeedup*other.Write <= m.own.Write && !m.degradedSince.IsZero() &&
-		now.Sub(m.degradedSince) >= degradedGracePeriod:
+	case ownDiskIsDegraded && hasMuchFasterDisk && commitsFaster:
 		return m.slowText()
 	}
 	return ""
+}
+
+// FarWarning compares the round trip of this node, self, with that of a much nearer voter to which it would yield as
+// the leader. It returns "" if there is no such voter.
+func (m *Members) FarWarning(self serverid.ID, members []raftnode.Member, now time.Time) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.own.RoundTrip == noQuorum {
+		return ""
+	}
+	for _, id := range m.eligibleVoters(self, members, now) {
+		other := m.reports[id].State
+		if muchNearer(other.RoundTrip, m.own.RoundTrip) && m.latency(other) < m.latency(m.own) {
+			return m.roundTripText(id)
+		}
+	}
+	return ""
+}
+
+// roundTripText compares this node's round trip to a quorum with that of the member id. The caller must hold m.mu.
+func (m *Members) roundTripText(id serverid.ID) string {
+	return fmt.Sprintf("a round trip to a quorum takes %v, and %v from %s",
+		m.own.RoundTrip.Round(time.Millisecond), m.reports[id].RoundTrip.Round(time.Millisecond/10), id.Name())
 }
 
 // RecordTransfer records that this node has transferred leadership to the result of Successor.

@@ -54,6 +54,25 @@ func TestSuccessor(t *testing.T) {
 	}
 }
 
+func TestFarWarning(t *testing.T) {
+	for name, c := range map[string]struct {
+		own, others State
+		want        string
+	}{
+		"far":                    {at(80, 1), at(2, 1), "a round trip to a quorum takes 80ms, and 2ms from n2"},
+		"near":                   {at(9, 1), at(1, 1), ""},
+		"the others are slow":    {at(80, 1), at(2, 90), ""},
+		"the others are damaged": {at(80, 1), damaged(at(2, 1)), ""},
+		"no quorum":              {at(noQuorum/time.Millisecond, 1), at(2, 1), ""},
+	} {
+		m := New()
+		poll(m, 1, "n2/1", c.own, c.others, c.others)
+		if got := m.FarWarning("n1/1", makeMembers(3), time.Now()); got != c.want {
+			t.Errorf("%s: the warning is %q, want %q", name, got, c.want)
+		}
+	}
+}
+
 func TestOneFastPollKeepsTheLeader(t *testing.T) {
 	m, near, far := New(), at(2, 1), at(80, 1)
 	for range 3 {
