@@ -69,7 +69,7 @@ func (n *Node) admits(rpc raft.RPC) bool {
 		err = n.checkApplied(from, rpc.Command)
 	}
 	if err != nil {
-		n.rejectLog.Warn("a node's Raft request was refused", "from", from, "error", err)
+		n.rateLog.Warn("a node's Raft request was refused", "from", from, "error", err)
 		reject(rpc, errInvalidRequest)
 		return false
 	}
@@ -97,6 +97,7 @@ func (n *Node) admits(rpc raft.RPC) bool {
 			return false
 		}
 		n.peers.HandedOver(n.raft.CurrentTerm() + 1)
+		n.noteElection(n.raft.CurrentTerm() + 1)
 		return true
 	}
 	reject(rpc, errSender)
@@ -175,6 +176,7 @@ func (n *Node) vote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteRequest
 	a := n.peers.CallLocal(raft.RPC{Command: req})
 	resp, ok := a.Response.(*raft.RequestVoteResponse)
 	n.health.voted(from, ok && a.Error == nil && resp.Granted, time.Now())
+	n.noteElection(n.Term())
 	rpc.Respond(a.Response, a.Error)
 }
 
@@ -193,6 +195,9 @@ func (n *Node) handlePreVote(rpc raft.RPC, from serverid.ID, req *raft.RequestPr
 		return
 	}
 	resp.Granted = n.health.grantPreVote(n.id < from && !longer, n.opts.Heartbeat/2)
+	if resp.Granted {
+		n.holdBack(req.Term)
+	}
 }
 
 // hasLeader reports whether this node has a live leader other than candidate. The leader may be this node itself, the

@@ -176,22 +176,33 @@ func (h *leaderHealth) grantPreVote(first bool, window time.Duration) bool {
 	return true
 }
 
-// A preVoteTransport wraps the transport to intercept the pre-vote requests that the Raft library sends after an
-// election timeout. It lets this node give way to a rival candidate, as in the elections that this package starts
-// itself.
-type preVoteTransport struct {
+// An electionTransport intercepts the requests that the Raft library sends as a candidate. It lets this node give way
+// to a rival candidate, as in the elections that this package starts itself, and keeps the election timeout up to date.
+type electionTransport struct {
 	*peernet.Transport
-	health *leaderHealth
+	node *Node
+}
+
+// RequestVote sends a vote request.
+func (t electionTransport) RequestVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestVoteRequest,
+	resp *raft.RequestVoteResponse) error {
+	t.node.noteElection(req.Term)
+	defer t.node.updateElectionTimeout() // Storing the vote may have revealed that a disk is slow.
+	return t.Transport.RequestVote(id, address, req, resp)
 }
 
 // RequestPreVote sends a pre-vote request. It treats the pre-vote as refused if this node has yielded to a rival
-// candidate in the meantime.
-func (t preVoteTransport) RequestPreVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestPreVoteRequest,
+// candidate.
+func (t electionTransport) RequestPreVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestPreVoteRequest,
 	resp *raft.RequestPreVoteResponse) error {
+	t.node.updateElectionTimeout()
+	if t.node.holdsBack() {
+		return nil // The empty response is a refusal.
+	}
 	began := time.Now()
-	t.health.noteCampaign(began)
+	t.node.health.noteCampaign(began)
 	err := t.Transport.RequestPreVote(id, address, req, resp)
-	if err == nil && t.health.yieldedSince(began) {
+	if err == nil && t.node.health.yieldedSince(began) {
 		resp.Granted = false
 	}
 	return err
@@ -300,7 +311,10 @@ func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
 // a candidate or the leader.
 func (n *Node) StartElection(ctx context.Context) {
 	began, term := time.Now(), n.Term()
-	if n.Role() != Follower || n.hasLeader(n.id) || !n.health.beginCampaign(began, n.opts.Timing.Stagger) {
+	if n.Role() != Follower || n.hasLeader(n.id) || n.holdsBack() {
+		return
+	}
+	if !n.health.beginCampaign(began, n.opts.Timing.Stagger) {
 		return
 	}
 	granted := n.preVotes(ctx)
@@ -309,6 +323,7 @@ func (n *Node) StartElection(ctx context.Context) {
 	}
 	n.log.Info("a majority has no leader: starting an election", "term", n.Term()+1)
 	n.health.noteCampaign(time.Now())
+	n.noteElection(term + 1)
 	if err := n.transport.Campaign(); err != nil {
 		n.log.Debug("cannot start an election", "error", err)
 	}

@@ -122,7 +122,7 @@ type observations struct {
 	mu      sync.Mutex
 	changed chan struct{} // changed is closed and replaced at each leader change (see LeaderChanged).
 
-	leaderTerm atomic.Uint64 // leaderTerm is the term for which Options.OnLeader was last called.
+	leaderTerm atomic.Uint64 // leaderTerm is the newest term whose leader this node knows.
 }
 
 func (n *Node) observe() {
@@ -158,13 +158,24 @@ func (n *Node) observes(o *raft.Observation) bool {
 		}
 		return true
 	case raft.LeaderObservation:
-		// Raft also reports a leader that returns after a heartbeat timeout. A new leader has a new term.
-		if term := o.Raft.CurrentTerm(); d.LeaderID != "" && n.opts.OnLeader != nil && n.leaderTerm.Swap(term) != term {
-			n.opts.OnLeader(serverid.ID(d.LeaderID))
+		if d.LeaderID != "" {
+			n.noteLeader(serverid.ID(d.LeaderID), o.Raft.CurrentTerm())
 		}
 		return true
 	}
 	return false
+}
+
+// noteLeader records that the server id leads in term.
+func (n *Node) noteLeader(id serverid.ID, term uint64) {
+	previous := n.leaderTerm.Swap(term)
+	if previous == term { // Raft also reports a leader that returns after a heartbeat timeout.
+		return
+	}
+	n.updateElectionTimeout()
+	if n.opts.OnLeader != nil {
+		n.opts.OnLeader(id)
+	}
 }
 
 // LeaderChanged returns a channel that is closed at the next change of the leader or of this node's knowledge about the

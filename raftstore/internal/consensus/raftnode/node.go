@@ -69,6 +69,9 @@ type Options struct {
 	CheckSnapshotReadable func(id serverid.ID, address string) error
 	// OnRollback is called when a member's log has lost entries that the member had acknowledged. It must not block.
 	OnRollback func(id serverid.ID, acked, last uint64)
+	// WriteTime returns the latency of Raft log writes that another member has reported, or false if it has not
+	// reported recently. It must not block, and may be nil.
+	WriteTime func(serverid.ID) (time.Duration, bool)
 	// Applied is called with the time taken to apply each batch of committed entries. It may be nil.
 	Applied func(took time.Duration)
 
@@ -121,6 +124,7 @@ type Node struct {
 	started   atomic.Bool        // started is set once the raft field may be used.
 
 	health   leaderHealth
+	pace     electionPace
 	leaderAt atomic.Pointer[knownLeader] // leaderAt caches the result of Leader.
 	// newest is the leader with the highest term that has sent this node a request.
 	newest atomic.Pointer[newLeader]
@@ -132,7 +136,7 @@ type Node struct {
 	// proposeMu is held while an entry is passed to Raft, and throughout a leadership transfer.
 	proposeMu wait.Mutex
 	configMu  sync.Mutex      // configMu serializes the calls of reconfigure.
-	rejectLog *ratelog.Logger // rejectLog rate-limits warnings about invalid Raft requests.
+	rateLog   *ratelog.Logger // rateLog rate-limits the warnings about invalid Raft requests and slow disks.
 
 	trimAsked chan trimRequest
 	ctx       context.Context // ctx is canceled when the node begins to stop.
@@ -154,7 +158,7 @@ type transport interface {
 func Start(opts Options) (*Node, error) {
 	opts.Timing = opts.Timing.withDefaults()
 	n := &Node{opts: opts, id: opts.ID, log: opts.Logger, logs: opts.Log,
-		trimAsked: make(chan trimRequest), rejectLog: ratelog.New(opts.Logger)}
+		trimAsked: make(chan trimRequest), rateLog: ratelog.New(opts.Logger)}
 	n.ctx, n.end = context.WithCancel(context.Background())
 	n.health.skip = make(chan struct{}, 1)
 	n.observations.changed = make(chan struct{})
@@ -242,7 +246,7 @@ func (n *Node) newRaft() (err error) {
 	}
 	var t raft.Transport = n.transport
 	if n.peers != nil {
-		t = preVoteTransport{n.peers, &n.health}
+		t = electionTransport{n.peers, n}
 	}
 	n.fsm = &fsm{m: n.opts.Machine, log: n.logs, applied: n.opts.Applied, onMembers: n.opts.OnMembers}
 	n.fsm.noteApplied()

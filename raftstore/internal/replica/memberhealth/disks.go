@@ -6,10 +6,12 @@ package memberhealth
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
@@ -207,6 +209,22 @@ func (m *Members) RecordWriteLatency(write, limit time.Duration, now time.Time) 
 	trackSince(&m.slowSince, write > limit, now)
 	trackSince(&m.degradedSince, write > limit/degradedDivisor, now)
 	return m.isSlow(now)
+}
+
+// WriteTime returns the latency of Raft log writes that the member id has reported, and whether the report is recent.
+func (m *Members) WriteTime(id serverid.ID) (write time.Duration, recent bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.reports[id].Write, m.reports[id].isRecent(time.Now())
+}
+
+// HasDegradedVoter reports whether any voter's disk is so slow that, as the leader, the voter would yield to a faster
+// disk. limit is as for RecordWriteLatency.
+func (m *Members) HasDegradedVoter(members []raftnode.Member, limit time.Duration) bool {
+	return slices.ContainsFunc(members, func(member raftnode.Member) bool {
+		write, recent := m.WriteTime(member.ID)
+		return member.Voter && recent && write > limit/degradedDivisor
+	})
 }
 
 // trackSince maintains *t as the time since which a condition has been true, or zero while the condition is false. The

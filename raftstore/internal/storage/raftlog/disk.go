@@ -162,6 +162,9 @@ type latencyEWMA struct {
 const (
 	latencyWeight = 4                // each new sample contributes 1/latencyWeight of the average
 	latencyTTL    = 10 * time.Second // the average resets to 0 after this long without a write
+	// After latencyStale without a write, one fast write shows that the disk has recovered. The rare writes of an idle
+	// cluster would otherwise take a minute to lower the average.
+	latencyStale = 2 * time.Second
 )
 
 func (p *latencyEWMA) observe(began, ended time.Time) {
@@ -170,8 +173,19 @@ func (p *latencyEWMA) observe(began, ended time.Time) {
 	if ended.Sub(p.last) > latencyTTL {
 		p.average = 0
 	}
-	p.average += (ended.Sub(began) - p.average) / latencyWeight
+	took := ended.Sub(began)
+	if began.Sub(p.last) > latencyStale {
+		p.average = min(p.average, took)
+	}
+	p.average += (took - p.average) / latencyWeight
 	p.last = ended
+}
+
+// age returns the time since the most recent write finished.
+func (p *latencyEWMA) age(now time.Time) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return now.Sub(p.last)
 }
 
 func (p *latencyEWMA) value(now time.Time) time.Duration {

@@ -104,6 +104,11 @@ func (l *Log) Size() (size, free int64) {
 // WriteTime returns the recent latency of log writes, or 0 if there has been no recent write.
 func (l *Log) WriteTime() time.Duration { return l.disk.writeTime() }
 
+// WriteTimeExpiresSoon reports whether the log has been idle for half the time after which WriteTime returns 0.
+func (l *Log) WriteTimeExpiresSoon() bool {
+	return l.disk.began.Load() == nil && l.disk.latency.age(time.Now()) >= latencyTTL/2
+}
+
 // Preallocate tries to reserve disk space so that the log can grow by the given number of bytes even if the disk fills
 // up. It returns how many bytes can be written without allocating more disk space. A non-nil error explains why no more
 // could be reserved.

@@ -1,0 +1,252 @@
+package raftstore_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+)
+
+// All tests in this file run on the fake clock.
+
+const defaultHeartbeat = 500 * time.Millisecond
+
+// A slowCluster is a cluster of three nodes with the default timeouts, whose disks and links a test can slow down.
+type slowCluster struct {
+	*testcluster.Cluster
+	t     *testing.T
+	log   testutil.Buffer
+	fsync map[string]*atomic.Int64 // fsync holds the duration of an fsync on each node.
+	// distance holds, for each node, the delay of what it sends on the connections that it has dialed.
+	distance map[string]*atomic.Int64
+}
+
+// startSlowCluster starts an idle slowCluster that n1 leads, and in which nothing is slow yet.
+func startSlowCluster(t *testing.T) *slowCluster {
+	c := &slowCluster{t: t, fsync: map[string]*atomic.Int64{}, distance: map[string]*atomic.Int64{}}
+	c.Cluster = testcluster.Start(t, 3, func(cfg *raftstore.Config) {
+		c.fsync[cfg.Name] = raftstore.DelayFsync(cfg)
+		c.distance[cfg.Name] = new(atomic.Int64)
+		cfg.Network = distantNetwork{cfg.Network, c.distance[cfg.Name]}
+		cfg.Heartbeat = defaultHeartbeat
+		cfg.Logger = slog.New(slog.NewTextHandler(&c.log, nil)).With("on", cfg.Name)
+	})
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(c.log.String())
+		}
+		// Let the delayed writes finish. Closing a node waits for them on a mutex, which stops the fake clock.
+		for name := range c.Nodes {
+			c.distance[name].Store(0)
+			time.Sleep(2 * time.Duration(c.fsync[name].Swap(0)))
+		}
+	})
+	c.Newest()
+	testutil.OK(t, c.Leader().Transfer(t.Context(), "n1"))
+	c.Agree()
+	return c
+}
+
+// A distantNetwork delays each write to the connections that it dials.
+type distantNetwork struct {
+	raftstore.Network
+	delay *atomic.Int64
+}
+
+func (n distantNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := n.Network.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return newDelayedConn(conn, n.delay), nil
+}
+
+// A delayedConn delivers each write after a delay, in order, and without blocking the writer.
+type delayedConn struct {
+	net.Conn
+	delay    *atomic.Int64
+	previous chan struct{} // previous is closed once the latest write has been delivered.
+}
+
+func newDelayedConn(conn net.Conn, delay *atomic.Int64) *delayedConn {
+	c := &delayedConn{Conn: conn, delay: delay, previous: make(chan struct{})}
+	close(c.previous)
+	return c
+}
+
+func (c *delayedConn) Write(p []byte) (int, error) {
+	data := string(p)
+	previous, delivered := c.previous, make(chan struct{})
+	c.previous = delivered
+	time.AfterFunc(time.Duration(c.delay.Load()), func() {
+		defer close(delivered)
+		<-previous
+		_, _ = c.Conn.Write([]byte(data)) // The reader notices a broken connection.
+	})
+	return len(p), nil
+}
+
+// setFsync sets the duration of an fsync on the nodes in names, which are separated by spaces.
+func (c *slowCluster) setFsync(names string, d time.Duration) {
+	for name := range strings.FieldsSeq(names) {
+		c.fsync[name].Store(int64(d))
+	}
+}
+
+// within fails the test unless the condition becomes true within limit.
+func (c *slowCluster) within(limit time.Duration, what string, condition func() bool) {
+	c.t.Helper()
+	began := time.Now()
+	for !condition() {
+		if time.Since(began) > limit {
+			c.t.Fatalf("waited %v until %s", limit, what)
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+	c.t.Logf("%s after %v", what, time.Since(began))
+}
+
+// awaitLeaderAfter returns the node that has committed an entry as the leader of a term after the given term. It fails
+// the test if there is none within limit.
+func (c *slowCluster) awaitLeaderAfter(term uint64, limit time.Duration) (leader *testcluster.Node) {
+	c.t.Helper()
+	c.within(limit, "a new leader serves", func() bool {
+		for _, n := range c.Running() {
+			if n.Leads() && n.Status().Term > term {
+				leader = n
+			}
+		}
+		return leader != nil
+	})
+	return leader
+}
+
+// TestSlowDisksElectALeader checks that a cluster finds a leader with any set of slow disks, however it lost its
+// leader. The disks become slow at that moment, so no node has measured them yet.
+func TestSlowDisksElectALeader(t *testing.T) {
+	testutil.Large(t)
+	losses := map[string]func(leader *testcluster.Node){
+		"death":     (*testcluster.Node).Stop,
+		"partition": (*testcluster.Node).Isolate,
+		// The transfer may time out, or another node may win.
+		"transfer": func(n *testcluster.Node) { _ = n.Transfer(context.Background(), "n3") },
+	}
+	for _, fsync := range []time.Duration{100 * time.Millisecond, 300 * time.Millisecond} {
+		for _, slow := range []string{"n1", "n2", "n3", "n1 n2", "n1 n3", "n2 n3", "n1 n2 n3"} {
+			for loss, lose := range losses {
+				testutil.RunBubble(t, fmt.Sprintf("%v on %s, %s", fsync, slow, loss), func(t *testing.T) {
+					c := startSlowCluster(t)
+					term := c.Nodes["n1"].Status().Term
+					c.setFsync(slow, fsync)
+					deadline := time.Now().Add(30 * time.Second)
+					lose(c.Nodes["n1"])
+					leader := c.awaitLeaderAfter(term, time.Until(deadline))
+					if time.Now().After(deadline) {
+						t.Errorf("the leader is %v late", time.Since(deadline))
+					}
+					add(t, leader.Store, 1)
+				})
+			}
+		}
+	}
+}
+
+// TestElectionTimeoutIsReset checks that slow disks lengthen the election timeout only until there is a leader.
+func TestElectionTimeoutIsReset(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := startSlowCluster(t)
+		c.setFsync("n2 n3", 300*time.Millisecond)
+		c.Nodes["n1"].Stop()
+		c.within(30*time.Second, "the timeout is longer", func() bool { return c.electionTimeout() > defaultHeartbeat })
+		c.awaitLeaderAfter(0, 30*time.Second)
+		if got := c.electionTimeout(); got != defaultHeartbeat {
+			t.Errorf("the election timeout is still %v", got)
+		}
+	})
+}
+
+// electionTimeout returns the longest election timeout of the running nodes.
+func (c *slowCluster) electionTimeout() (longest time.Duration) {
+	for _, n := range c.Running() {
+		longest = max(longest, n.ElectionTimeout())
+	}
+	return longest
+}
+
+// TestHopelessDisksAreNamed checks that the election timeout has a limit, and that the nodes log which disks need more.
+func TestHopelessDisksAreNamed(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := startSlowCluster(t)
+		c.setFsync("n2 n3", 2*time.Second)
+		c.Nodes["n1"].Stop()
+		warning := regexp.MustCompile(`slow disks may prevent the election of a leader.*writes="n2 [^,]+, n3 [^,"]+"`)
+		c.within(30*time.Second, "the disks are named", func() bool { return warning.MatchString(c.log.String()) })
+		if got := c.electionTimeout(); got != 10*defaultHeartbeat {
+			t.Errorf("the election timeout is %v", got)
+		}
+		c.setFsync("n2 n3", 0)
+		c.awaitLeaderAfter(0, 30*time.Second)
+	})
+}
+
+// TestLateVotesDoNotSlowFailover checks that votes that were held up for seconds, by something other than a slow disk,
+// leave no long election timeout behind.
+func TestLateVotesDoNotSlowFailover(t *testing.T) {
+	const outage = 4 * time.Second
+	for cause, hold := range map[string]func(*slowCluster, time.Duration){
+		"network":                  func(c *slowCluster, d time.Duration) { c.distance["n3"].Store(int64(d)) },
+		"voter frozen in an fsync": func(c *slowCluster, d time.Duration) { c.setFsync("n2", d/2) },
+	} {
+		testutil.RunBubble(t, cause, func(t *testing.T) {
+			c := startSlowCluster(t)
+			hold(c, outage)
+			testutil.OK(t, c.Nodes["n3"].TakeOver())
+			time.Sleep(outage - time.Millisecond)
+			hold(c, 0)
+			time.Sleep(2 * time.Second)
+			c.Agree()
+			if got := c.electionTimeout(); got != defaultHeartbeat {
+				t.Errorf("the election timeout is %v", got)
+			}
+			c.Leader().Stop()
+			c.awaitLeaderAfter(0, defaultHeartbeat)
+		})
+	}
+}
+
+// TestIdleDisksKeepTheirLatency checks that a far leader does not yield to near nodes whose slow disks are idle, and
+// that it does yield once those disks have recovered, although no client writes.
+func TestIdleDisksKeepTheirLatency(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := startSlowCluster(t)
+		far := c.Nodes["n1"]
+		term := far.Status().Term
+		c.setFsync("n2 n3", 120*time.Millisecond)
+		for i := range 8 {
+			add(t, far.Store, i)
+		}
+		c.distance["n1"].Store(int64(80 * time.Millisecond))
+		time.Sleep(30 * time.Second)
+		if far.Status().Term != term {
+			t.Fatal("the leadership has moved to a slow disk")
+		}
+
+		c.setFsync("n2 n3", 0)
+		near := c.awaitLeaderAfter(term, 10*time.Second)
+		c.Agree()
+		last := near.Status().LastIndex
+		time.Sleep(7 * time.Second)
+		if near.Status().LastIndex != last {
+			t.Error("an idle cluster with fast disks has written to its Raft log")
+		}
+	})
+}
