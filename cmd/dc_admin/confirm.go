@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -19,12 +20,22 @@ func terminalInput(stderr io.Writer) io.Reader {
 	return os.Stdin
 }
 
-// confirm prints text as a yes/no prompt and returns an error unless the user agrees. It returns nil without prompting
-// if -yes was given or there is no terminal.
-func (c *call) confirm(text string) error {
+// confirm asks the user to agree to text, and then calls action. The time that the user takes does not count against
+// the command's timeout: action gets a new one. With -yes, or without a terminal, confirm calls action at once.
+func (c *call) confirm(ctx context.Context, text string, action func(context.Context) error) error {
 	if c.yes || c.promptInput == nil {
-		return nil
+		return action(ctx)
 	}
+	if err := c.prompt(text); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.untimed, c.timeout)
+	defer cancel()
+	return action(ctx)
+}
+
+// prompt prints text as a yes/no question, and returns an error unless the user agrees.
+func (c *call) prompt(text string) error {
 	defer c.activity.pause()()
 	fmt.Fprintf(c.stderr, "%s Continue? [y/N] ", text)
 	answer, err := bufio.NewReader(c.promptInput).ReadString('\n')

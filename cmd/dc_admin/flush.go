@@ -34,24 +34,27 @@ func flush(ctx context.Context, c *call) error {
 	if len(c.operands) != 1 || c.operands[0] != "sessions" && c.operands[0] != "records" {
 		return config.Usagef(`"flush" takes one argument: sessions or records`)
 	}
-	what, records := c.operands[0], c.operands[0] == "records"
-	if !c.yes {
-		s, err := c.node.Status(ctx)
-		if err != nil {
-			return err
-		}
-		does := fmt.Sprintf("flush sessions deletes all %d TLS sessions", s.Sessions-s.Records)
-		if records {
-			does = fmt.Sprintf("flush records deletes all %d records, such as logins and locks", s.Records)
-		}
-		if c.promptInput == nil {
-			return config.Usagef("%s: add -yes to confirm", does)
-		}
-		if err := c.confirm(does + "."); err != nil {
-			return err
-		}
+	if c.yes {
+		return c.deleteAll(ctx)
 	}
-	n, err := c.node.Flush(ctx, records)
+	s, err := c.node.Status(ctx)
+	if err != nil {
+		return err
+	}
+	does := fmt.Sprintf("flush sessions deletes all %d TLS sessions", s.Sessions-s.Records)
+	if c.operands[0] == "records" {
+		does = fmt.Sprintf("flush records deletes all %d records, such as logins and locks", s.Records)
+	}
+	if c.promptInput == nil {
+		return config.Usagef("%s: add -yes to confirm", does)
+	}
+	return c.confirm(ctx, does+".", c.deleteAll)
+}
+
+// deleteAll deletes all sessions or all records, as the operand says.
+func (c *call) deleteAll(ctx context.Context) error {
+	what := c.operands[0]
+	n, err := c.node.Flush(ctx, what == "records")
 	if err != nil {
 		return err
 	}

@@ -26,17 +26,19 @@ func leave(ctx context.Context, c *call) error {
 	if err := c.checkNoOperands("leave"); err != nil {
 		return err
 	}
-	if c.promptInput != nil {
-		s, err := c.node.Status(ctx)
-		if err != nil {
-			return err
-		}
-		err = c.confirm(fmt.Sprintf("This removes %s (%s) from its cluster and stops it.", sanitize(s.Node),
-			formatState(s)))
-		if err != nil {
-			return err
-		}
+	if c.promptInput == nil {
+		return c.leaveCluster(ctx)
 	}
+	s, err := c.node.Status(ctx)
+	if err != nil {
+		return err
+	}
+	question := fmt.Sprintf("This removes %s (%s) from its cluster and stops it.", sanitize(s.Node), formatState(s))
+	return c.confirm(ctx, question, c.leaveCluster)
+}
+
+// leaveCluster removes the connected node from its cluster.
+func (c *call) leaveCluster(ctx context.Context) error {
 	c.warnIfLeaderless(ctx)
 	if err := c.node.Leave(ctx); err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -36,9 +35,9 @@ func TestLeaveAsksForConfirmation(t *testing.T) {
 		opts.yes = test.yes
 		var notes strings.Builder
 		at := testutil.Address(t, os.Getenv("DC_ADMIN_CONNECT"))
-		c := &call{options: opts, node: admin.NewClient(at.Dial), out: io.Discard, stderr: &notes,
-			promptInput: strings.NewReader(test.answer)}
-		err := leave(t.Context(), c)
+		opts.connect = append(opts.connect[:0], at)
+		c := &call{options: opts, out: io.Discard, stderr: &notes, promptInput: strings.NewReader(test.answer)}
+		err := c.execute(t.Context(), leaveCommand(), at)
 		if (err == nil) != test.done || (node.lastCall == "leave") != test.done {
 			t.Errorf("%+v: %v, got call %q", test, err, node.lastCall)
 		}

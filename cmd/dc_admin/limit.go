@@ -26,6 +26,9 @@ func limitCommand() *command {
 that would exceed its limit fail with OOM. Together, the kept databases may use 80% of the cluster's
 limits. Flags that you omit keep their values. On a terminal, limit asks before it evicts anything.
 
+The limit of a cache with tags must hold all of its tags, which are sets without a TTL. Otherwise
+tags are evicted, and their entries can no longer be invalidated.
+
   limit list                      show each database's limits and usage
   limit 1 -max-bytes 2GiB         limit a cache
   limit 1 -allow-flush            let clients clear that cache with FLUSHDB
@@ -63,11 +66,38 @@ func limit(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	if req != nil {
-		if err := c.confirmEviction(ctx, req); err != nil {
-			return err
-		}
+	if req == nil {
+		return c.applyLimit(ctx, nil)
 	}
+	status, err := c.node.Status(ctx)
+	if err != nil {
+		return err
+	}
+	current, err := c.node.Limits(ctx, nil)
+	if err != nil {
+		return err
+	}
+	d := findDatabase(current.Databases, *req.DB)
+	if req.AllowFlush != nil && !*req.AllowFlush && !d.AllowFlush {
+		req.AllowFlush = nil // A node of version 0.5.0 would refuse the unknown field.
+	}
+	if declaresCache(d.Limit, req) {
+		fmt.Fprintf(c.stderr, "%s: note: if this cache has tags (sets without a TTL), the limit must hold them all. "+
+			"Otherwise tags are evicted, and their entries can no longer be invalidated.\n", program)
+	}
+	apply := func(ctx context.Context) error { return c.applyLimit(ctx, req) }
+	loss := describeLoss(d, req, &status)
+	if loss == "" {
+		return apply(ctx)
+	}
+	if c.yes || c.promptInput == nil {
+		fmt.Fprintf(c.stderr, "%s: warning: this change evicts %s\n", program, loss)
+	}
+	return c.confirm(ctx, "This change evicts "+loss+".", apply)
+}
+
+// applyLimit makes the change req, unless it is nil, and prints the limits and usage of all databases.
+func (c *call) applyLimit(ctx context.Context, req *admin.LimitRequest) error {
 	result, err := c.node.Limits(ctx, req)
 	switch {
 	case err != nil:
@@ -84,36 +114,30 @@ func limit(ctx context.Context, c *call) error {
 	return err
 }
 
-// confirmEviction asks the user if req would evict keys. Without a terminal, it prints a warning instead.
-func (c *call) confirmEviction(ctx context.Context, req *admin.LimitRequest) error {
-	status, err := c.node.Status(ctx)
-	if err != nil {
-		return err
+// findDatabase returns the database db. If list does not have it, the database has neither keys nor a limit.
+func findDatabase(list dblimit.Databases, db uint8) dblimit.Database {
+	for _, d := range list {
+		if d.DB == db {
+			return d
+		}
 	}
-	current, err := c.node.Limits(ctx, nil)
-	i := slices.IndexFunc(current.Databases, func(d dblimit.Database) bool { return d.DB == *req.DB })
-	if req.AllowFlush != nil && !*req.AllowFlush && (i < 0 || !current.Databases[i].AllowFlush) {
-		req.AllowFlush = nil // A node of version 0.5.0 would refuse the unknown field.
-	}
-	if err != nil || i < 0 {
-		return err
-	}
-	loss := describeLoss(current.Databases[i], req, &status)
-	switch {
-	case loss == "":
-	case c.yes || c.promptInput == nil:
-		fmt.Fprintf(c.stderr, "%s: warning: this change evicts %s\n", program, loss)
-	default:
-		return c.confirm("This change evicts " + loss + ".")
-	}
-	return nil
+	return dblimit.Database{DB: db}
+}
+
+// declaresCache reports whether req makes a database that has the limit old start to evict at a limit of its own.
+func declaresCache(old dblimit.Limit, req *admin.LimitRequest) bool {
+	isCache := func(l dblimit.Limit) bool { return !l.Keep && (l.MaxKeys != 0 || l.MaxBytes != 0) }
+	changed := old
+	req.Apply(&changed)
+	return isCache(changed) && !isCache(old)
 }
 
 // describeLoss says how much of the database d the change req may evict, or returns "" if req evicts nothing. It
 // assumes that all keys have the same size. s has the cluster's limits.
 func describeLoss(d dblimit.Database, req *admin.LimitRequest, s *raftstore.Status) string {
 	l, lost := d.Limit, 0.0 // lost is a fraction of the database.
-	if req.Apply(&l); l.Keep || d.Keys == 0 {
+	req.Apply(&l)
+	if l.Keep || d.Keys == 0 {
 		return ""
 	}
 	// check takes into account a limit that is new for the database, which has a part of the limit's usage.
@@ -155,7 +179,8 @@ func (c *call) limitRequest() (*admin.LimitRequest, error) {
 	}
 	list := !remove && (len(operands) == 0 || len(operands) == 1 && operands[0] == "list")
 	db, err := strconv.ParseUint(strings.Join(operands, " "), 10, 8)
-	switch given := c.given("max-keys") || c.given("max-bytes") || c.given("keep") || c.given("allow-flush"); {
+	given := c.given("max-keys") || c.given("max-bytes") || c.given("keep") || c.given("allow-flush")
+	switch {
 	case list && !given:
 		return nil, nil
 	case err != nil || db >= wire.Databases:

@@ -40,3 +40,21 @@ func TestDescribeLoss(t *testing.T) {
 		}
 	}
 }
+
+func TestDeclaresCache(t *testing.T) {
+	for name, c := range map[string]struct {
+		old  dblimit.Limit
+		req  admin.LimitRequest
+		want bool
+	}{
+		"first limit":    {req: admin.LimitRequest{MaxKeys: new(int64(9))}, want: true},
+		"no longer kept": {dblimit.Limit{MaxBytes: 9, Keep: true}, admin.LimitRequest{Keep: new(false)}, true},
+		"higher limit":   {old: dblimit.Limit{MaxKeys: 5}, req: admin.LimitRequest{MaxKeys: new(int64(9))}},
+		"kept":           {req: admin.LimitRequest{MaxKeys: new(int64(9)), Keep: new(true)}},
+		"only flushes":   {req: admin.LimitRequest{AllowFlush: new(true)}},
+	} {
+		if got := declaresCache(c.old, &c.req); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

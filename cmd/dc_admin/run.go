@@ -87,6 +87,7 @@ type call struct {
 	promptInput io.Reader         // source of replies to confirmation prompts; nil without a terminal
 	explain     func(error) error // explain adds a troubleshooting hint to an error from the admin client.
 	screen      *os.File          // standard output if it is a terminal, otherwise nil
+	untimed     context.Context   // untimed is the command's context without its timeout. A signal cancels it.
 	activity    activity
 	// The field interrupted holds the hint to print if the command is interrupted or times out. The hint tells the
 	// operator whether anything has changed.
@@ -195,6 +196,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 // execute runs cmd with its timeout, and adds hints to any error. The parameter usual is the address that the operator
 // expects dc_admin to connect to. If dc_admin connects to another address, execute prints a notice.
 func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) error {
+	c.untimed = ctx
 	c.timeout = cmp.Or(c.timeout, cmd.timeout)
 	conn := &connector{addresses: c.connect, preferFor: preferenceWait}
 	if c.timeout > 0 {
@@ -231,7 +233,7 @@ func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) er
 		return explain(err, conn.address(), c.timeout, c.interrupted)
 	}
 	if !quiet {
-		defer c.reportWaits(ctx, conn)()
+		defer c.reportWaits(c.untimed, conn)()
 	}
 	return c.explain(cmd.run(ctx, c))
 }
