@@ -184,7 +184,27 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has records at {{ $value | humanizePercentage }} of its limit"
-          description: "At the limit, the largest database loses keys, such as logins, and its new locks are rejected. Limit a cache with dc_admin limit, or raise -sessions or -max-bytes on every node."
+          description: "At the limit, the largest database loses keys, such as logins. Limit a cache with dc_admin limit, or raise -sessions or -max-bytes on every node."
+      - alert: DistcacheKeysEvicted
+        # A cache that evicts at a limit of its own does not set this metric, unless it loses its tags.
+        expr: max by (job, db) (distcache_database_evicting) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "Database {{ $labels.db }} of {{ $labels.job }} is losing keys"
+          description: "Logins or a cache's tags may be among them. Run dc_admin check for the limit and the remedy."
+      - alert: DistcacheWritesRefused
+        expr: max by (job, db) (increase(distcache_database_refused_total[5m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Database {{ $labels.db }} of {{ $labels.job }} is refusing writes"
+          description: "Writes that add data fail with OOM. Run dc_admin check for the cause and the remedy."
+      - alert: DistcacheDiskLimit
+        expr: max by (job) (distcache_disk_limit_bytes) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disks of {{ $labels.job }} hold only {{ $value | humanize1024 }}B of data"
+          description: "Further writes evict keys. Enlarge the disks, or set -max-bytes below that size."
       - alert: DistcacheKeptDatabaseNearlyFull
         expr: distcache_database_full_ratio > 0.8 and distcache_database_kept == 1
         for: 1m

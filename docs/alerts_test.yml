@@ -122,7 +122,7 @@ tests:
           - exp_labels: {severity: warning, instance: many}
             exp_annotations:
               summary: "many has records at 90% of its limit"
-              description: &full "At the limit, the largest database loses keys, such as logins, and its new locks are rejected. Limit a cache with dc_admin limit, or raise -sessions or -max-bytes on every node."
+              description: &full "At the limit, the largest database loses keys, such as logins. Limit a cache with dc_admin limit, or raise -sessions or -max-bytes on every node."
           - exp_labels: {severity: warning, instance: large}
             exp_annotations:
               summary: "large has records at 85% of its limit"
@@ -202,3 +202,38 @@ tests:
             exp_annotations:
               summary: "n2 is not ready: catching-up"
               description: "Load balancers send no requests to this node. Run dc_admin status on it for the details."
+
+  - name: on tight disks, logins are evicted and jobs are refused, beside a cache at its own limit
+    interval: 15s
+    input_series:
+      - {series: 'distcache_database_evicting{job="distcache", instance="n1", db="0"}', values: '0x8 1x20'}
+      - {series: 'distcache_database_evicting{job="distcache", instance="n2", db="0"}', values: '0x8 1x20'}
+      - {series: 'distcache_database_evicting{job="distcache", instance="n1", db="1"}', values: '0x29'}
+      - {series: 'distcache_database_evicted_total{job="distcache", instance="n1", db="1"}', values: '0+100x29'}
+      - {series: 'distcache_database_refused_total{job="distcache", instance="n1", db="2"}', values: '7x8 8+1x20'}
+      - {series: 'distcache_disk_limit_bytes{job="distcache", instance="n1"}', values: '0x8 1073741824x20'}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: DistcacheKeysEvicted}
+      - {eval_time: 2m, alertname: DistcacheWritesRefused}
+      - {eval_time: 2m, alertname: DistcacheDiskLimit}
+      - eval_time: 5m
+        alertname: DistcacheKeysEvicted
+        exp_alerts:
+          - exp_labels: {severity: warning, job: distcache, db: "0"}
+            exp_annotations:
+              summary: "Database 0 of distcache is losing keys"
+              description: "Logins or a cache's tags may be among them. Run dc_admin check for the limit and the remedy."
+      - eval_time: 5m
+        alertname: DistcacheWritesRefused
+        exp_alerts:
+          - exp_labels: {severity: critical, job: distcache, db: "2"}
+            exp_annotations:
+              summary: "Database 2 of distcache is refusing writes"
+              description: "Writes that add data fail with OOM. Run dc_admin check for the cause and the remedy."
+      - eval_time: 5m
+        alertname: DistcacheDiskLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, job: distcache}
+            exp_annotations:
+              summary: "The disks of distcache hold only 1GiB of data"
+              description: "Further writes evict keys. Enlarge the disks, or set -max-bytes below that size."

@@ -175,6 +175,6 @@ func (c *counters) ObserveLeaderChange(serverid.ID) { c.update(func(m *Metrics) 
 
 func (c *counters) ObserveDrop(expired, evicted, records int) {
 	c.expired.Add(uint64(expired))
+	c.evictedRecords.Add(uint64(records)) // first, so that the difference never overstates the evicted sessions
 	c.evicted.Add(uint64(evicted))
-	c.evictedRecords.Add(uint64(records))
 }

@@ -30,6 +30,10 @@ problem and exits with status 1. It detects:
   a certificate that is about to expire, or a new one that was refused
   a seal key that cannot decrypt the data, or differs between the nodes
   a peer port without TLS
+  a database that refuses writes, or soon will
+
+It also names a database that has lost keys to the cluster's limit in the last ten minutes, or sets
+that may be a cache's tags. That warning alone leaves the exit status 0.
 
 With -alive or -ready it checks only this process, for container health checks.
 
@@ -77,17 +81,18 @@ func check(ctx context.Context, c *call) error {
 	if err = c.explain(err); err != nil {
 		found = append(found, loadstats.Problem{Kind: kindError, Text: err.Error()})
 	}
+	failed := slices.ContainsFunc(found, func(p loadstats.Problem) bool { return p.Kind != admin.Eviction })
 	if c.json {
 		err = c.printJSON(struct {
 			OK       bool                `json:"ok"`
 			Problems []loadstats.Problem `json:"problems"`
-		}{len(found) == 0, append([]loadstats.Problem{}, found...)})
+		}{!failed, append([]loadstats.Problem{}, found...)})
 	} else {
 		for _, p := range found {
 			_, err = fmt.Fprintln(c.out, problemLine(p))
 		}
 	}
-	if err == nil && len(found) > 0 {
+	if err == nil && failed {
 		err = config.ErrAlreadyReported
 	}
 	return err

@@ -44,6 +44,19 @@ func healthyNode() *fakeNode {
 	return f
 }
 
+func TestEvictionWarningKeepsTheExitStatus(t *testing.T) {
+	for refusing, want := range map[string]int{"": 0, "it is full": 1} {
+		node := healthyNode()
+		node.status.Databases = &raftstore.Databases{{DB: 1, Evicted: 9}, {DB: 2, Refusing: refusing},
+			{DB: 3, Evicted: 9, Evicting: "the cause"}}
+		serve(t, node)
+		out, status := runCheck(t)
+		if !strings.Contains(out, "evicted from database 3") || strings.Contains(out, "database 1") || status != want {
+			t.Errorf("got the exit status %d, want %d and a warning for database 3:\n%s", status, want, out)
+		}
+	}
+}
+
 func TestCheck(t *testing.T) {
 	for name, try := range map[string]struct {
 		spoil func(f *fakeNode)

@@ -36,9 +36,11 @@ type backend struct {
 	reload   func() error
 	register func(prometheus.Registerer) // register registers the store's Prometheus metrics.
 	// setRecent passes the daemon's latest load statistics to the store, for its status report.
-	setRecent   func(*raftstore.Recent)
-	dropped     func() (expired, evicted uint64)
-	beforeLeave func() // beforeLeave redirects clients to other nodes just before this node leaves its cluster.
+	setRecent func(*raftstore.Recent)
+	// unloggedEvictions returns the number of evictions of which the store does not warn by itself. A replicated store
+	// warns of records, for which it can name the database.
+	unloggedEvictions func() uint64
+	beforeLeave       func() // beforeLeave redirects clients to other nodes just before this node leaves its cluster.
 }
 
 func openBackend(opts *options, log *slog.Logger) (*backend, error) {
@@ -66,7 +68,10 @@ func openMemory(opts *options) *backend {
 			metrics.AddFeed(reg, store)
 		},
 		setRecent: recent.Store,
-		dropped:   store.Dropped,
+		unloggedEvictions: func() uint64 {
+			_, evicted := store.Dropped()
+			return evicted
+		},
 	}
 }
 
@@ -135,7 +140,11 @@ func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 			node.Add(reg, store)
 		},
 		setRecent: store.SetRecent,
-		dropped:   store.Dropped,
+		unloggedEvictions: func() uint64 {
+			// Read the total first, so that a record that is evicted meanwhile never passes for a session.
+			_, evicted := store.Dropped()
+			return evicted - min(evicted, store.EvictedRecords())
+		},
 	}
 	back.node = durableNode{store, back}
 	return back, nil

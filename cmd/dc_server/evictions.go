@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/base/tick"
 )
 
@@ -14,8 +15,9 @@ const (
 )
 
 // watchEvictions logs a warning when the store starts to evict entries, and repeats the warning once per hour while
-// evictions continue. It returns when ctx is done.
-func watchEvictions(ctx context.Context, dropped func() (expired, evicted uint64), limit uint64, log *slog.Logger) {
+// evictions continue. count returns the number of evictions so far, or a little less while the store is evicting.
+// watchEvictions returns when ctx is done.
+func watchEvictions(ctx context.Context, count func() uint64, limit uint64, log *slog.Logger) {
 	var warned time.Time
 	var reported, seen uint64
 	for {
@@ -24,13 +26,11 @@ func watchEvictions(ctx context.Context, dropped func() (expired, evicted uint64
 			return
 		case <-tick.After(evictionPollInterval):
 		}
-		_, evicted := dropped()
+		evicted := count()
 		evicting := evicted > seen
-		seen = evicted
+		seen = max(seen, evicted)
 		if evicting && (warned.IsZero() || time.Since(warned) >= evictionWarnInterval) {
-			log.Warn("evicting unexpired sessions or records to stay within -sessions or -max-bytes, or a "+
-				"database's limit",
-				"evicted", evicted-reported, "limit", limit)
+			log.Warn(dblimit.EvictionMessage, "evicted", evicted-reported, "limit", limit)
 			warned, reported = time.Now(), evicted
 		}
 	}

@@ -16,8 +16,7 @@ func TestWarnsOfEvictions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var evicted atomic.Uint64
 		log := new(testutil.Buffer)
-		dropped := func() (uint64, uint64) { return 7, evicted.Load() }
-		go watchEvictions(t.Context(), dropped, 100, slog.New(slog.NewTextHandler(log, nil)))
+		go watchEvictions(t.Context(), evicted.Load, 100, slog.New(slog.NewTextHandler(log, nil)))
 		is := func(after time.Duration, more uint64, warnings int, last string) {
 			t.Helper()
 			for end := time.Now().Add(after); time.Now().Before(end); time.Sleep(evictionPollInterval) {

@@ -10,9 +10,25 @@ import (
 // uses the same threshold.
 const nearlyFull = 0.8
 
-// capacityProblems returns the databases that refuse writes or soon will, as seen by the node whose status is s, and
-// reports if the disks limit the store's size.
+// Eviction is the Kind of a warning that a database has lost keys. A full cache serves as designed, so this is the one
+// problem for which "dc_admin check" does not fail.
+const Eviction = "eviction"
+
+// evictionProblems returns a warning for each database that has recently lost keys that it should keep.
+func evictionProblems(list raftstore.Databases) (found []loadstats.Problem) {
+	for _, d := range list {
+		if d.Evicting != "" {
+			found = append(found, warning("", Eviction, "keys were evicted from database %d in the last ten "+
+				"minutes: %s", d.DB, d.Evicting))
+		}
+	}
+	return found
+}
+
+// capacityProblems returns the databases that lose keys, refuse writes or soon will, as seen by the node whose status
+// is s. It also reports if the disks limit the store's size.
 func capacityProblems(s raftstore.Status, members []raftstore.Member) (found []loadstats.Problem) {
+	found = evictionProblems(s.Databases.List())
 	for _, d := range s.Databases.List() {
 		switch {
 		case d.Refusing != "":

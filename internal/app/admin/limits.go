@@ -32,7 +32,7 @@ func (req LimitRequest) String() string {
 // Limits is the response of GET and POST /v1/limits.
 type Limits struct {
 	Databases dblimit.Databases `json:"databases"`
-	Warnings  []string          `json:"warnings,omitempty"` // the ways in which the limits exceed the cluster's
+	Warnings  []string          `json:"warnings,omitempty"` // limits that exceed the cluster's, and recent losses
 }
 
 func (s *Server) handleLimits() {
@@ -66,7 +66,11 @@ func (s *Server) limits(ctx context.Context, req *LimitRequest) (result Limits, 
 		}
 	}
 	list, err := node.Databases(ctx)
-	return Limits{append(dblimit.Databases{}, list...), overcommitted(list, s.node.Status())}, err
+	warnings := overcommitted(list, s.node.Status())
+	for _, p := range evictionProblems(list) {
+		warnings = append(warnings, p.Text)
+	}
+	return Limits{append(dblimit.Databases{}, list...), warnings}, err
 }
 
 // Apply makes the requested change to l.
@@ -80,7 +84,8 @@ func overcommitted(list dblimit.Databases, s raftstore.Status) (warnings []strin
 	check := func(flag string, cluster int64, format func(int64) string, limitOf func(dblimit.Database) int64) {
 		var all, kept float64 // Sums of integers could overflow.
 		for _, d := range list {
-			if all += float64(limitOf(d)); d.Keep {
+			all += float64(limitOf(d))
+			if d.Keep {
 				kept += float64(limitOf(d))
 			}
 		}

@@ -43,7 +43,7 @@ const (
 // urgent.
 var kindsByUrgency = []string{kindDiverged, NoLeader, kindDamaged, kindUnreachable, NotReady, kindNotServing,
 	kindSeal, kindFailures,
-	kindDisk, kindSlowDisk, kindNetwork, kindDominantClient, kindCPU, kindLag, kindCapacity, kindClock,
+	kindDisk, kindSlowDisk, kindNetwork, kindDominantClient, kindCPU, kindLag, kindCapacity, Eviction, kindClock,
 	kindCertificate, kindLevel, kindVersion, kindInsecure}
 
 // rank returns the sort key of p for the list Overview.Problems.

@@ -39,7 +39,14 @@ type Database struct {
 	// has happened in the last minute.
 	Refused  uint64 `json:"refused,omitempty"`
 	Refusing string `json:"refusing,omitempty"`
+	// Evicting is the cause and the remedy if the database has lost keys to the cluster's limit in the last ten
+	// minutes, or sets without a TTL to any limit.
+	Evicting string `json:"evicting,omitempty"`
 }
+
+// EvictionMessage is the log message for evictions that an operator has not asked for. Operators alert on its text.
+const EvictionMessage = "evicting unexpired sessions or records to stay within -sessions or -max-bytes, or a " +
+	"database's limit"
 
 // Databases lists the databases that have keys, a limit or evictions, in ascending order.
 type Databases []Database

@@ -97,12 +97,16 @@ func tighterLimit(a, b int64) int64 {
 // Databases returns the limits and usage of the databases.
 func (r *Replica) Databases() dblimit.Databases { return r.State.Databases(r.limits(), r.Clock.Read()) }
 
-// logRefusals logs the databases that refuse writes for lack of space.
-func (w diskWatch) logRefusals() {
+// logFullDatabases logs the databases that refuse writes for lack of space, or lose keys that they should keep.
+func (w diskWatch) logFullDatabases() {
 	for _, d := range w.Databases() {
+		db := strconv.Itoa(int(d.DB))
 		if d.Refusing != "" {
-			w.capacityLog.WarnOf(strconv.Itoa(int(d.DB)), "a database is full, and refuses writes", "db", d.DB,
+			w.capacityLog.WarnOf(db, "a database is full, and refuses writes", "db", d.DB,
 				"refused", d.Refused, "reason", d.Refusing)
+		}
+		if d.Evicting != "" {
+			w.capacityLog.WarnOf(db, dblimit.EvictionMessage, "db", d.DB, "evicted", d.Evicted, "reason", d.Evicting)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func (w diskWatch) run() {
 		}
 		slow = w.checkLatency(slow)
 		low = w.checkFreeSpace(low)
-		w.logRefusals()
+		w.logFullDatabases()
 		full := w.Health.CheckWritable(w.ID, w.Raft.Members(), time.Now()) != ""
 		w.Batcher.SetDiskFull(full)
 		if why := w.Health.RefusalReason(time.Now()); w.Leads() && (why != "") != refuses {

@@ -19,11 +19,13 @@ type surplus struct {
 	// maxItems and maxBytes are how many more items and bytes this round of eviction may remove. If the store is over
 	// its byte limit, the round may continue until both allowances are used up.
 	maxItems, maxBytes int
+	limit              amount // limit is the cluster's limit.
 }
 
 func (m *Machine) surplus(h entry.Header, maxItems, maxBytes int) surplus {
 	items, bytes := m.c.clientUsage()
-	return surplus{excess(uint64(items), h.Capacity), excess(bytes, h.Bytes), maxItems, maxBytes}
+	return surplus{excess(uint64(items), h.Capacity), excess(bytes, h.Bytes), maxItems, maxBytes,
+		limitAmount(h.Capacity, h.Bytes)}
 }
 
 // Limited reports whether the last log entry applied since Open had a capacity limit.
@@ -62,27 +64,33 @@ func (m *Machine) evict(x surplus) {
 		if !m.expired(s, r) {
 			s, r = m.c.evictionCandidate()
 		}
+		why := cause{dim: byItems, limit: x.limit.items}
+		if x.bytes > 0 {
+			why = cause{dim: byBytes, limit: x.limit.bytes}
+		}
 		// Count only clients' items as freed capacity, because the others do not count towards the limits.
 		if !m.c.exempt(s, r) {
 			x.evicted(1, s.weight(r))
 		}
-		m.dropVictim(s, r)
+		m.dropVictim(s, r, why)
 	}
 }
 
 // dropVictim removes item r of s to make room, and counts it as expired or as evicted.
-func (m *Machine) dropVictim(s *space, r ref) {
+func (m *Machine) dropVictim(s *space, r ref, why cause) {
 	if m.expired(s, r) {
 		m.drop(s, r, wire.Expired)
 		m.countDropped(1, 0, 0)
 		return
 	}
-	m.drop(s, r, wire.Evicted)
-	if m.evicted[s.at]++; s.at == Sessions {
-		m.countDropped(0, 1, 0)
-	} else {
-		m.countDropped(0, 1, 1)
+	records := 0
+	if s.at != Sessions {
+		records = 1
+		m.lost[s.at].note(s.index.at(r), why, m.c.limitOf(s.at), m.c.stamp)
 	}
+	m.drop(s, r, wire.Evicted)
+	m.evicted[s.at]++
+	m.countDropped(0, 1, records)
 }
 
 // A demand is the capacity required by a group of records that are stored atomically.

@@ -155,6 +155,7 @@ func (m *Machine) Databases(h entry.Header, now uint64) (list dblimit.Databases)
 		if now < m.refused[at].last+refusingMillis && m.refused[at].limit == d.Limit {
 			d.Refusing = m.refused[at].why
 		}
+		d.Evicting = m.lost[at].describe(&d, now)
 		own, spared := limitAmount(d.MaxKeys, d.MaxBytes), l.used[at].minus(l.evictable[at])
 		if d.Full = fraction(l.used[at], own); d.Keep {
 			d.Full = max(d.Full, fraction(l.kept, l.keptShare))

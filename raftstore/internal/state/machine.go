@@ -103,6 +103,7 @@ type Machine struct {
 
 	ledger    ledger             // ledger holds the usage during the eviction for one write or log entry; see share.go.
 	evicted   [firstPages]uint64 // evicted counts the items evicted from each namespace since Open.
+	lost      [firstPages]losses
 	refused   [firstPages]refusals
 	nearLimit bool // nearLimit is true if records may soon be evicted, so that reads cause hints.
 	hints     readHints

@@ -56,7 +56,7 @@ func (l *ledger) pool(s scope) eviction.Pool {
 	}
 	clear(p.Databases)
 	for _, at := range l.databases {
-		if at == s.at || s.at == Sessions && !l.isKept[at] {
+		if l.covers(s, at) {
 			u := &p.Databases[at.DB()]
 			u.Evictable, u.Recyclable = l.evictable[at].in(s.dim), l.recyclable[at]
 			u.Spared = l.used[at].in(s.dim) - u.Evictable
@@ -77,16 +77,40 @@ func (l *ledger) nextVictim() (at Space, dim dimension, recycle, ok bool) {
 	return 0, 0, false, false
 }
 
-// allows reports whether a limit calls for the eviction of a record of group g from the database at.
-func (l *ledger) allows(at Space, g eviction.Group) bool {
+// covers reports whether the limit s can cost the database at a record.
+func (l *ledger) covers(s scope, at Space) bool {
+	return s.at == at || s.at == Sessions && !l.isKept[at]
+}
+
+// causeOf describes the limit s.
+func (l *ledger) causeOf(s scope) cause {
+	if s.at == Sessions {
+		return cause{dim: s.dim, limit: l.cluster.in(s.dim)}
+	}
+	return cause{isOwn: true, dim: s.dim, limit: l.ownLimit[s.at].in(s.dim)}
+}
+
+// firstCause returns the first exceeded limit that covers the namespace at.
+func (l *ledger) firstCause(at Space) cause {
 	for s := range l.exceeded {
-		if s.at == at || s.at == Sessions && !l.isKept[at] {
-			if p := l.pool(s); p.Allows(int(at.DB()), g) {
-				return true
-			}
+		if l.covers(s, at) {
+			return l.causeOf(s)
 		}
 	}
-	return false
+	return cause{}
+}
+
+// allows reports whether a limit calls for the eviction of a record of group g from the database at, and which.
+func (l *ledger) allows(at Space, g eviction.Group) (cause, bool) {
+	for s := range l.exceeded {
+		if !l.covers(s, at) {
+			continue
+		}
+		if p := l.pool(s); p.Allows(int(at.DB()), g) {
+			return l.causeOf(s), true
+		}
+	}
+	return cause{}, false
 }
 
 // ownSurplus estimates how much the database at must lose to get within l.limit.

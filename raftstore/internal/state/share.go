@@ -210,10 +210,11 @@ func (m *Machine) evictFairly(most int, newest uint64) {
 		if r == 0 {
 			return
 		}
+		why := m.ledger.firstCause(s.at)
 		if !m.c.exempt(s, r) {
 			m.ledger.subtract(s, r)
 		}
-		m.dropVictim(s, r)
+		m.dropVictim(s, r, why)
 	}
 }
 

@@ -113,14 +113,18 @@ func (m *Machine) applyEvict(data []byte, h entry.Header) {
 	l.open(&m.c, h, nil)
 	for victim := range entry.Refs(data) {
 		s, r := m.c.findRef(victim)
-		if r == 0 || versionOf(s.index.at(r).seq) != victim.Version || !l.allows(s.at, s.index.at(r).group) {
+		if r == 0 || versionOf(s.index.at(r).seq) != victim.Version {
+			continue
+		}
+		why, ok := l.allows(s.at, s.index.at(r).group)
+		if !ok {
 			continue
 		}
 		if mutant.OwnVictims {
 			r = newChooser(s).choose(byItems, !s.index.at(r).group.Evictable())
 		}
 		l.subtract(s, r)
-		m.dropVictim(s, r)
+		m.dropVictim(s, r, why)
 	}
 }
 

@@ -70,6 +70,8 @@ func status(out metrics.Out, s raftstore.Status) {
 	out.Gauge("state_file_bytes", "Size of the state file.", float64(s.StateSize))
 	out.Gauge("disk_free_bytes", "Free space on the data directory's disk.", float64(s.DiskFree))
 	out.Gauge("disk_reserve_bytes", "Disk space that the node keeps free as a reserve.", float64(s.DiskReserve))
+	out.Gauge("disk_limit_bytes", "Size of the data at which this leader evicts because the disks have no more room, "+
+		"or 0.", float64(s.DiskLimit))
 	out.Bool("disk_nearly_full", "1 if this node's free disk space is below the reserve, or if it is the leader and "+
 		"rejects new sessions because other voters are low on disk space.", s.DiskTrouble != "")
 	out.Bool("disk_slow", "1 if Raft log writes take longer than -slow-disk.", s.DiskSlow != "")
@@ -87,6 +89,8 @@ func databases(out metrics.Out, list raftstore.Databases) {
 		out.Gauge("database_full_ratio", "Used fraction of the database's tightest limit.", d.Full, db...)
 		out.Bool("database_kept", "1 if the database's keys are never evicted.", d.Keep, db...)
 		out.Counter("database_evicted_total", "Keys evicted from the database.", float64(d.Evicted), db...)
+		out.Bool("database_evicting", "1 if, in the last ten minutes, the database has lost keys to the cluster's "+
+			"limit, or sets without a TTL to any limit.", d.Evicting != "", db...)
 		out.Counter("database_refused_total", "Writes to the database that a limit refused.", float64(d.Refused), db...)
 	}
 }

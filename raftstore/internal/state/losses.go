@@ -1,0 +1,67 @@
+package state
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/internal/core/eviction"
+	"github.com/distcache/distcache/wire"
+)
+
+// This file remembers the evictions that an operator has not asked for, so that the node can warn of them. None of
+// this is replicated state.
+
+// lossMillis is how long a loss is reported. It is long enough for a check that cron runs every five minutes.
+const lossMillis = 10 * 60_000
+
+// A cause is the limit that calls for an eviction.
+type cause struct {
+	isOwn bool // isOwn is true for a database's own limit, and false for the cluster's.
+	dim   dimension
+	limit int64
+}
+
+// losses describes the latest evictions from one database that deserve a warning. Evictions at the database's own limit
+// do not, because that limit declares it a cache. Sets without a TTL always do, because they may be the cache's tags.
+type losses struct {
+	own       dblimit.Limit // own is the database's limit at the time. A new limit ends the warnings.
+	cluster   cause         // cluster is the cluster's limit at which the database last lost a key.
+	keysUntil uint64        // keysUntil is the log time until which the loss of that key is reported.
+	setsUntil uint64        // setsUntil is the same for the last set without a TTL.
+}
+
+// note records that the record x is evicted at the log time now, from a database that has the limit own.
+func (l *losses) note(x *session, why cause, own dblimit.Limit, now uint64) {
+	if l.own != own {
+		*l = losses{own: own}
+	}
+	if !why.isOwn {
+		l.cluster, l.keysUntil = why, now+lossMillis
+	}
+	if x.group == eviction.Objects && x.decoded().Type == wire.TypeSet {
+		l.setsUntil = now + lossMillis
+	}
+}
+
+// describe returns the cause and the remedy of the recent losses of the database d, or "" if there are none.
+func (l *losses) describe(d *dblimit.Database, now uint64) string {
+	if l.own != d.Limit {
+		return ""
+	}
+	var reasons []string
+	if now < l.keysUntil {
+		limit, remedy := fmt.Sprint(l.cluster.limit, " keys"), "raise -sessions on every node"
+		if l.cluster.dim == byBytes {
+			limit, remedy = bytesize.Format(l.cluster.limit), "raise -max-bytes on every node if the disks have room"
+		}
+		reasons = append(reasons, fmt.Sprintf("the cluster reached its limit of %s; %s, or, if the database is a "+
+			"cache, give it a lower limit with dc_admin limit %d", limit, remedy, d.DB))
+	}
+	if now < l.setsUntil {
+		reasons = append(reasons, "sets without a TTL were evicted; if they are a cache's tags, its entries can no "+
+			"longer be invalidated, so flush the database, and raise the limit until all tags fit")
+	}
+	return strings.Join(reasons, "; also, ")
+}
