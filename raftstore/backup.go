@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
+	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
 var (
@@ -27,9 +29,29 @@ var (
 // The node keeps serving. Its state file may grow, because the space of deleted data cannot be reused until Backup
 // returns.
 func (s *Store) Backup(ctx context.Context, w io.Writer) error {
+	return s.writeBackup(ctx, w, (*state.Machine).Backup)
+}
+
+// Salvage is like [Store.Backup], but also works if this node's state file is damaged. It leaves out the sessions and
+// records that cannot be read, and returns their number. Call it before you close a store that reports Status.Damage
+// and has the only copy of the data, because Open refuses a damaged file. Requests wait while Salvage lists the items.
+func (s *Store) Salvage(ctx context.Context, w io.Writer) (lost uint64, err error) {
+	var count atomic.Uint64
+	open := func(m *state.Machine, now uint64, ahead int64, h backup.Header) (io.ReadCloser, error) {
+		return m.Salvage(now, ahead, h, &count)
+	}
+	err = s.writeBackup(ctx, w, open)
+	return count.Load(), err
+}
+
+// A backupOpener starts a backup of m. state.Machine.Backup describes the arguments.
+type backupOpener func(m *state.Machine, now uint64, ahead int64, h backup.Header) (io.ReadCloser, error)
+
+// writeBackup waits until this node has applied all acknowledged writes, and copies the stream from open to w.
+func (s *Store) writeBackup(ctx context.Context, w io.Writer, open backupOpener) error {
 	var r io.ReadCloser
 	err := s.inspect(ctx, func(n *node, now uint64) (err error) {
-		r, err = n.State.Backup(now, n.logTimeAhead(), backup.Header{Node: s.cfg.Name, Version: s.cfg.Version,
+		r, err = open(n.State, now, n.logTimeAhead(), backup.Header{Node: s.cfg.Name, Version: s.cfg.Version,
 			MaxItems: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes})
 		return err
 	})

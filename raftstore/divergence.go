@@ -32,10 +32,14 @@ const (
 	VerdictUndecided = divergence.Undecided
 	// VerdictUnverified means that the member is down, is too far behind, or could not read its data.
 	VerdictUnverified = divergence.Unverified
+	// VerdictDamaged means that the member's state file is damaged. The member keeps running, but cannot restart.
+	VerdictDamaged = divergence.Damaged
 )
 
 // Verify checks that all members have the same data at one log index. The cluster keeps serving, and Status shows the
 // progress. A difference is not an error: it is reported in the result and in Status.Divergence.
+//
+// Each member also checks its state file as it would at startup, and sets or clears its Status.Damage.
 //
 // Verify returns ErrNoLeader, the error of ctx, or ErrRefused if another verification is running or the cluster's
 // format level is too low.

@@ -53,9 +53,9 @@ func testLostLogIsRefused(t *testing.T, kind raftstore.LogKind) {
 			join []string
 			says string
 		}{
-			{"", nil, "; empty " + cfg.Dir + " and start the node again: it starts with no data"},
-			{peer, nil, "; empty " + cfg.Dir + " and start the node with the address of another member to join"},
-			{peer, []string{"127.0.0.1:1"}, "; empty " + cfg.Dir +
+			{"", nil, "otherwise empty " + cfg.Dir + " and start the node again: it starts with no data"},
+			{peer, nil, "otherwise empty " + cfg.Dir + " and start the node with the address of another member to join"},
+			{peer, []string{"127.0.0.1:1"}, "otherwise empty " + cfg.Dir +
 				" and start the node again: it rejoins its cluster"},
 		} {
 			testutil.OK(t, errors.Join(os.RemoveAll(log), lose()))
@@ -63,7 +63,7 @@ func testLostLogIsRefused(t *testing.T, kind raftstore.LogKind) {
 			cfg.Peer, cfg.Join = where.peer, where.join
 			err := wantOpenError(t, cfg)
 			if !errors.Is(err, raftstore.ErrForeign) ||
-				!strings.Contains(err.Error(), "its votes are lost"+where.says) {
+				!strings.Contains(err.Error(), "dc_admin recover -data "+cfg.Dir+" to keep it; "+where.says) {
 				t.Errorf("%s, with peer %q and join %q: %v", name, where.peer, where.join, err)
 			}
 			if after := readDirContents(t, cfg.Dir); !maps.Equal(before, after) {

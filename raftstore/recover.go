@@ -33,7 +33,7 @@ var ErrNoHistory = recoverer.ErrNoHistory
 // was removed from its cluster can be recovered too, because a faulty member may have removed all the others.
 //
 // A single survivor can be recovered even if its Raft log is damaged or missing. It keeps the data of its state file,
-// and of the readable log entries that directly follow.
+// and of the readable log entries that directly follow. A damaged or missing node.json is rebuilt from the Raft log.
 //
 // To continue with up to two survivors, or with new addresses, list the survivors in members. Call Recover for each
 // survivor, with the same members, before starting any of them.
@@ -46,7 +46,7 @@ var ErrNoHistory = recoverer.ErrNoHistory
 // again. Recover returns ErrInUse, ErrForeign, ErrLeft, ErrNoHistory, ErrRefused if members is invalid, or a file
 // error.
 func Recover(ctx context.Context, dir string, members []Node, do bool) (Recovery, error) {
-	lock, err := datadir.LockNode(dir)
+	lock, err := datadir.LockForRecovery(dir)
 	if err != nil {
 		return Recovery{}, err
 	}

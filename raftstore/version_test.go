@@ -42,7 +42,7 @@ func testEarlierStateIsRefused(t *testing.T) {
 	}
 	_, err = raftstore.Open(n.Config)
 	if err == nil || !strings.Contains(err.Error(), "of a supported version") ||
-		!strings.Contains(err.Error(), "; empty "+n.Config.Dir) {
+		!strings.Contains(err.Error(), "move state.db and snapshots out of "+n.Config.Dir) {
 		t.Errorf("Open returned %v", err)
 	}
 }

@@ -27,9 +27,12 @@ FILE is replaced only when the backup is complete. Its mode is 0600 because, lik
 it contains TLS secrets and logins. Sealed (encrypted) data stays sealed, so you need the seal key
 to restore it.
 
+A backup fails if the node's state file is damaged. With -salvage, it leaves out the sessions and
+records that cannot be read, and reports their number. Use this if no other node has the data.
+
 With -verify, the command contacts no node. It reads FILE, checks that it is intact, and summarizes
 its contents.`,
-		flags: []string{"verify"},
+		flags: []string{"salvage", "verify"},
 		run:   backup,
 	}
 }
@@ -39,6 +42,9 @@ func backup(ctx context.Context, c *call) error {
 		return config.Usagef(`"backup" takes one file, or - for standard output`)
 	}
 	path := c.operands[0]
+	if c.verify && c.salvage {
+		return config.Usagef("-salvage writes a backup and -verify reads one: give only one of them")
+	}
 	if c.verify {
 		return c.verifyBackup(ctx, path)
 	}
@@ -51,23 +57,10 @@ func backup(ctx context.Context, c *call) error {
 	}
 	var info raftstore.BackupInfo
 	write := func(to io.Writer) error {
-		from, err := c.node.Backup(ctx)
-		if err != nil {
+		return c.requestBackup(ctx, func(from io.Reader) (err error) {
+			info, err = c.copyBackup(ctx, to, from)
 			return err
-		}
-		defer from.Close()
-		// Validate the backup while writing it, so that a truncated or damaged backup is never reported as a success.
-		read := io.TeeReader(from, progressWriter{to, &c.activity})
-		all := c.sessionCount(ctx)
-		info, err = raftstore.ReadBackup(read, c.progressPrinter(func(n uint64) string {
-			return fmt.Sprintf("%d of about %d sessions", n, max(all, n))
-		}))
-		c.clearProgress()
-		if errors.Is(err, raftstore.ErrBackupDamaged) && ctx.Err() == nil {
-			return fmt.Errorf("backup incomplete: the node stopped sending after %d sessions and records; see its "+
-				"log for the cause", info.Sessions)
-		}
-		return errors.Join(ctx.Err(), err)
+		})
 	}
 	if path == "-" {
 		if err := write(c.out); err != nil {
@@ -84,6 +77,39 @@ func backup(ctx context.Context, c *call) error {
 	}
 	return c.printSuccess("Backed up %s "+
 		"(%s) to %s.", backupContents(info), bytesize.Format(int64(info.Bytes)), sanitize(path))
+}
+
+// requestBackup asks the node for a backup, and passes the stream to receive.
+func (c *call) requestBackup(ctx context.Context, receive func(io.Reader) error) error {
+	if c.salvage {
+		lost, err := c.node.Salvage(ctx, receive)
+		if err == nil {
+			fmt.Fprintf(c.stderr, "Damaged sessions and records left out: %d.\n", lost)
+		}
+		return err
+	}
+	from, err := c.node.Backup(ctx)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	return receive(from)
+}
+
+// copyBackup copies a backup from the node and returns its summary. It validates the backup on the way, so that a
+// truncated or damaged backup is never reported as a success.
+func (c *call) copyBackup(ctx context.Context, to io.Writer, from io.Reader) (raftstore.BackupInfo, error) {
+	read := io.TeeReader(from, progressWriter{to, &c.activity})
+	all := c.sessionCount(ctx)
+	info, err := raftstore.ReadBackup(read, c.progressPrinter(func(n uint64) string {
+		return fmt.Sprintf("%d of about %d sessions", n, max(all, n))
+	}))
+	c.clearProgress()
+	if errors.Is(err, raftstore.ErrBackupDamaged) && ctx.Err() == nil {
+		return info, fmt.Errorf("backup incomplete: the node stopped sending after %d sessions and records; see its "+
+			"log for the cause", info.Sessions)
+	}
+	return info, errors.Join(ctx.Err(), err)
 }
 
 // backupContents returns text that says how many TLS sessions and records (Redis and memcached keys) the backup b

@@ -24,8 +24,11 @@ reports what data the node has.
 
 With -yes the node becomes the only member of a cluster with a new cluster ID. Start it as usual, then
 start the other nodes with empty data directories and with -cluster or -join; they will join it.
-Writes acknowledged after the node's last log entry are lost. If the command is interrupted, the node
-is either unchanged or fully recovered.
+Writes acknowledged after the node's last log entry are lost. If the command is interrupted, run it
+again.
+
+The command also keeps the data of a standalone node whose Raft log, snapshot metadata or node.json
+is damaged or missing.
 
 Make sure that the lost nodes stay down. A single node that returns learns that it is no longer a
 member, and exits with status 3. But a returning majority would form a separate cluster.

@@ -115,6 +115,7 @@ type options struct {
 	discard bool
 	force   bool
 	verify  bool
+	salvage bool
 	yes     bool
 	data    string
 	to      string
@@ -308,6 +309,7 @@ func newOptions() (*options, *config.Set) {
 	set.Bool(&opts.discard, "discard", "delete the existing sessions and records: this node's for join, the whole "+
 		"cluster's for restore")
 	set.Group("Flags for backup")
+	set.Bool(&opts.salvage, "salvage", "leave damaged sessions and records out of a backup, instead of failing")
 	set.Bool(&opts.verify, "verify", "check an existing backup file and summarize it, without contacting a node")
 	set.Group("Flags for leave, flush, recover, access and limit")
 	set.Bool(&opts.yes, "yes", "proceed without asking for confirmation")

@@ -14,17 +14,21 @@ import (
 func verifyCommand() *command {
 	return &command{
 		name:    "verify",
-		summary: "compare the contents of all members",
+		summary: "check and compare the data of all members",
 		about: `Every member reads all sessions and records in its state file, as of the same log index, and computes
-a digest. The cluster keeps serving meanwhile, and each member uses at most half of one CPU.
+a digest. It then checks the file as it would at startup. A standalone node does the same. The
+cluster keeps serving meanwhile, and each member uses at most half of one CPU.
 
-The exit status is 0 if all members have the same contents. It is 1 if members differ, or if a member
-is down or too far behind; the other members are still compared. The results are
+The exit status is 0 if all members are intact and have the same contents. It is 1 if members differ,
+or if a member is damaged, down or too far behind; the others are still compared. The results are
 
   ok          the member agrees with a majority, or with all verified members
+  damaged     the member cannot restart from its file: "check" says what to do
   differs     a majority of the voters has different contents: the member stops
   undecided   no majority agrees: no member stops, and "check" fails
   unverified  the member delivered no digest
+
+A member that had reported damage stops doing so if its file passes.
 
 One verification runs at a time. Interrupting dc_admin cancels it. The cluster's format level
 must be at least 11.`,
@@ -53,13 +57,19 @@ func verifyMembers(ctx context.Context, c *call) error {
 	fmt.Fprintln(table, "NAME\tRESULT\tITEMS\tDIGEST")
 	for _, m := range v.Members {
 		items := fmt.Sprint(m.Items)
-		if m.Verdict == raftstore.VerdictUnverified {
+		if m.Verdict == raftstore.VerdictUnverified || m.Verdict == raftstore.VerdictDamaged {
 			items = "-"
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", sanitize(m.Name), sanitize(string(m.Verdict)), items, orDash(m.Digest))
 	}
 	if err := table.Flush(); err != nil {
 		return err
+	}
+	for _, m := range v.Members {
+		if m.Verdict == raftstore.VerdictAgrees && !m.FileChecked {
+			fmt.Fprintf(c.out, "%s was compared, but reported no check of its file: that needs version 0.7.0 there and "+
+				"on the node that you asked.\n", sanitize(m.Name))
+		}
 	}
 	if v.OK {
 		return c.printSuccess("All members have the same contents at log index %d.", v.Index)
@@ -77,6 +87,10 @@ func verifyFailure(v raftstore.Verification) error {
 		switch m.Verdict {
 		case raftstore.VerdictUnverified:
 			hints = append(hints, sanitize(m.Name+" was not verified: "+m.Error))
+		case raftstore.VerdictDamaged:
+			what = "a state file is damaged"
+			hints = append(hints, sanitize(m.Name+": "+m.Error),
+				fmt.Sprintf(`Do not stop %s yet. Run "%s check", which says what to do.`, sanitize(m.Name), program))
 		case raftstore.VerdictDiffers:
 			what = differ
 			hints = append(hints, sanitize(m.Name)+" stops. See its log for the command to rejoin the cluster.")

@@ -19,7 +19,7 @@
 //	POST /v1/session   {"id", "data"}            raftstore.Session
 //	POST /v1/sessions  {"prefix", "limit", "data"}  SessionList
 //	POST /v1/end       {"id"}                    {}
-//	POST /v1/backup    {}                        the bytes of a backup
+//	POST /v1/backup    {"salvage": BOOL}         the bytes of a backup
 //	POST /v1/restore?discard=BOOL  the backup    raftstore.Restored
 //	POST /v1/records         {"db", "prefix", "limit"}  RecordList
 //	POST /v1/records/get     {"db", "key", "data"}  Record

@@ -49,7 +49,9 @@ type (
 	flushResponse struct {
 		Dropped int `json:"dropped"`
 	}
-	backupRequest  struct{}
+	backupRequest struct {
+		Salvage bool `json:"salvage,omitempty"` // Salvage leaves out damaged items instead of failing.
+	}
 	sessionRequest struct {
 		ID   string `json:"id"` // ID is the session ID, in hex.
 		Data bool   `json:"data,omitempty"`
@@ -147,15 +149,22 @@ func sessionError(err error) error {
 // backup streams a backup to the client. Once the first byte is sent, an error can only be signaled by aborting the
 // connection; the client then detects the truncated backup.
 func (s *Server) backup(w http.ResponseWriter, r *http.Request) {
-	if err := decode(r.Body, new(backupRequest)); err != nil {
+	var request backupRequest
+	if err := decode(r.Body, &request); err != nil {
 		respondError(w, err)
 		return
 	}
 	ctx, cancel := s.streamContext(r)
 	defer cancel()
-	log := s.logRequest(r, backupRequest{})
+	log := s.logRequest(r, request)
 	out := &idleTimeoutStream{w: w, control: http.NewResponseController(w)}
-	err := s.explainNoLeader(ctx, s.node.Backup(ctx, out))
+	var err error
+	if request.Salvage {
+		err = s.salvage(ctx, out, w.Header())
+	} else {
+		err = s.node.Backup(ctx, out)
+	}
+	err = s.explainNoLeader(ctx, err)
 	switch {
 	case err == nil:
 		log.Info("admin request completed", "bytes", out.bytes)

@@ -18,6 +18,31 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
+var (
+	// ErrLogIsComplete is wrapped by the error about a damaged or lost state file if the node can rebuild that file.
+	ErrLogIsComplete = errors.New("the Raft log still has every write")
+	// errStateOutdated is wrapped by the error about a state file that is intact, but older than the other files.
+	errStateOutdated = errors.New("a file is damaged or outdated")
+)
+
+// IsSalvageable reports whether the startup error err leaves a usable state file, whose data a recovery can keep.
+func IsSalvageable(err error) bool {
+	isLogUnusable := errors.Is(err, raftlog.ErrDamaged) || errors.Is(err, raftlog.ErrVotesLost)
+	return isLogUnusable || errors.Is(err, snapstore.ErrDamaged) || errors.Is(err, errStateOutdated)
+}
+
+// noteCompleteLog adds ErrLogIsComplete to err if replaying the Raft log into an empty state file restores all data.
+// That is so until the log is first trimmed, or data reaches the state file by a snapshot or a recovery.
+func noteCompleteLog(err error, log *raftlog.Log, snapshots *snapstore.Store) error {
+	first, indexErr := log.FirstIndex()
+	_, _, isInstalling := snapshots.Unfinished()
+	hasOtherSource := isInstalling || snapshots.Ahead() > 0
+	if indexErr != nil || first != 1 || hasOtherSource || log.CheckOwner() != nil {
+		return err
+	}
+	return fmt.Errorf("%w; %w", err, ErrLogIsComplete)
+}
+
 // openFiles opens the state file and the Raft log concurrently, because each is verified in full, which takes a while.
 func (r *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error {
 	// Fsync the directories first: a rename by the previous process may not be durable yet.
@@ -53,8 +78,12 @@ func (r *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error 
 		Wrote:       r.settings.Observer.ObserveLogWrite,
 		OpenFiles:   r.settings.Hooks.LogFiles,
 	})
-	switch stateErr := <-opened; {
+	stateErr := <-opened
+	switch {
 	case stateErr != nil && err == nil:
+		if state.IsDamage(stateErr) {
+			stateErr = noteCompleteLog(stateErr, logs, snapshots)
+		}
 		return errors.Join(stateErr, logs.Close())
 	case stateErr != nil:
 		return stateErr
@@ -106,14 +135,18 @@ func RecoverState(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store
 	return nil
 }
 
-// CheckFiles returns an error if the state file, the Raft log and the snapshots do not belong together. It checks three
+// CheckFiles returns an error if the state file, the Raft log and the snapshots do not belong together. It checks four
 // things:
 //
+//   - The log does not belong to another server.
 //   - A node that is a cluster member still has its stored Raft term.
 //   - There is no gap between the state file's last applied entry and the start of the log.
 //   - The state file is not older than the newest snapshot.
 func CheckFiles(m *state.Machine, log *raftlog.Log, kind raftlog.Kind, snapshots *snapstore.Store,
 	member bool) error {
+	if err := log.CheckOwner(); err != nil {
+		return err
+	}
 	snapshot := snapshots.Newest()
 	term, err := log.Term()
 	if err != nil {
@@ -127,13 +160,17 @@ func CheckFiles(m *state.Machine, log *raftlog.Log, kind raftlog.Kind, snapshots
 		return fmt.Errorf("cannot access the Raft log: %w", err)
 	}
 	applied, _ := m.Applied()
+	cause := errStateOutdated
+	if applied == 0 {
+		cause = noteCompleteLog(errors.New("a file is damaged or lost"), log, snapshots)
+	}
 	if first > applied+1 {
-		return fmt.Errorf("%w: %s ends at log entry %d, and %s begins at %d: a file is damaged or lost",
-			raftlog.ErrForeign, datadir.StateFile, applied, kind.File(), first)
+		return fmt.Errorf("%w: %s ends at log entry %d, and %s begins at %d: %w",
+			raftlog.ErrForeign, datadir.StateFile, applied, kind.File(), first, cause)
 	}
 	if snapshot > applied {
-		return fmt.Errorf("%w: %s ends at log entry %d, before the newest snapshot, %d: a file is damaged or lost",
-			raftlog.ErrForeign, datadir.StateFile, applied, snapshot)
+		return fmt.Errorf("%w: %s ends at log entry %d, before the newest snapshot, %d: %w",
+			raftlog.ErrForeign, datadir.StateFile, applied, snapshot, cause)
 	}
 	return nil
 }

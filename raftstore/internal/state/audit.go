@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,8 @@ import (
 //     in the file yet. This takes time in proportion to the unflushed changes, not to the size of the state.
 //  3. The digest covers the unflushed values, and the live items in the file that no such change affects. It is a sum,
 //     so it depends neither on the order of the items, nor on which of them were flushed, nor on the file's garbage.
+//  4. An item with a wrong checksum makes the audit fail with boltfile.ErrDamaged. Members with the same damage thus
+//     cannot outvote an intact member.
 type Audit struct {
 	marker []byte
 	// marked is true if the log entry being applied is the entry that starts this audit. It is guarded by Machine.mu.
@@ -49,6 +52,28 @@ type auditTotals struct{ Items, Digest uint64 }
 
 // auditBatchBytes is the number of bytes that an audit reads from the state file between two pauses.
 const auditBatchBytes = 256 << 10
+
+// A scanProgress counts the items that a scan of the state file reads, and reports the totals to followScan.
+type scanProgress struct {
+	reports         io.Writer
+	totals          auditTotals
+	unreportedBytes int
+}
+
+// add counts one item. After every auditBatchBytes it writes a report, which blocks while followScan pauses.
+func (p *scanProgress) add(key, value []byte) error {
+	p.totals.Items++
+	p.unreportedBytes += len(key) + len(value)
+	if p.unreportedBytes < auditBatchBytes {
+		return nil
+	}
+	return p.report()
+}
+
+func (p *scanProgress) report() error {
+	p.unreportedBytes = 0
+	return binary.Write(p.reports, binary.BigEndian, p.totals)
+}
 
 var errAuditOvertaken = errors.New("the node installed a snapshot during the verification")
 
@@ -91,24 +116,35 @@ func (m *Machine) RunAudit(ctx context.Context, a *Audit) (AuditResult, error) {
 	if a.err != nil {
 		return AuditResult{}, a.err
 	}
-	defer a.stream.Close()
+	totals, err := followScan(ctx, a.stream, &a.done)
+	if err != nil {
+		return AuditResult{}, err
+	}
+	return AuditResult{Index: a.index, Items: totals.Items, Digest: totals.Digest}, nil
+}
+
+// followScan reads the progress reports of a scan of the state file, and returns the last report. It keeps the number
+// of items read so far in done, and closes reports at the end.
+func followScan(ctx context.Context, reports io.ReadCloser, done *atomic.Uint64) (auditTotals, error) {
+	defer reports.Close()
 	var totals auditTotals
 	for ctx.Err() == nil {
 		began := time.Now()
-		switch err := binary.Read(a.stream, binary.BigEndian, &totals); {
+		err := binary.Read(reports, binary.BigEndian, &totals)
+		switch {
 		case err == io.EOF:
-			return AuditResult{Index: a.index, Items: totals.Items, Digest: totals.Digest}, nil
+			return totals, nil
 		case errors.Is(err, io.ErrClosedPipe):
-			return AuditResult{}, errors.New("the state file was closed or replaced during the verification")
+			return totals, errors.New("the state file was closed or replaced during the verification")
 		case err != nil:
-			return AuditResult{}, err
+			return totals, err
 		}
-		a.done.Store(totals.Items)
-		// Pause so that the audit uses at most half of one CPU. The reading goroutine runs one batch ahead and so keeps
+		done.Store(totals.Items)
+		// Pause so that the scan uses at most half of one CPU. The reading goroutine runs one batch ahead and so keeps
 		// working for part of the pause, which is why the pause is doubled.
 		boltfile.Pause(ctx, 2*time.Since(began))
 	}
-	return AuditResult{}, ctx.Err()
+	return totals, ctx.Err()
 }
 
 // noteRemoval checks whether id, the ID of a session being removed, is the signal to start the pending audit. If so,
@@ -133,7 +169,10 @@ func (m *Machine) startAudit() {
 	}
 	a.index = m.c.applied
 	_, a.stream, a.err = m.openStream(func(_ context.Context, tx *bbolt.Tx, w io.Writer) error {
-		return v.digest(tx, w)
+		if err := v.digest(tx, w); err != nil {
+			return fmt.Errorf("state file %s: %w", m.path, err)
+		}
+		return nil
 	})
 	close(a.started)
 }
@@ -184,40 +223,32 @@ func (m *Machine) newAuditView(salt []byte) *auditView {
 	return v
 }
 
-// auditedValue returns the bytes to hash for the record that the file holds under key. If the checksum is wrong, these
-// are the raw bytes, so that the corruption changes the digest.
-func auditedValue(key, record []byte) []byte {
-	if value, ok := checksum.Cut(record, key); ok {
-		return value
-	}
-	return record
-}
-
 // digest hashes all items. After every auditBatchBytes of data, it writes a progress report (auditTotals) to w.
 func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
-	totals, batch := auditTotals{Digest: v.meta}, 0
+	progress := scanProgress{reports: w, totals: auditTotals{Digest: v.meta}}
 	h, buf := sha256.New(), make([]byte, 0, sha256.Size)
 	add := func(key, value []byte) error {
 		h.Reset()
 		h.Write(v.salt)
 		h.Write(key)
 		h.Write(value)
-		totals.Items++
-		totals.Digest += binary.BigEndian.Uint64(h.Sum(buf))
-		if batch += len(key) + len(value); batch < auditBatchBytes {
-			return nil
-		}
-		batch = 0
-		return binary.Write(w, binary.BigEndian, totals)
+		progress.totals.Digest += binary.BigEndian.Uint64(h.Sum(buf))
+		return progress.add(key, value)
 	}
 	items := tx.Bucket(sessionsBucket)
 	skip := make(map[[keySize]byte]bool, len(v.stale)+len(v.unflushed))
 	for i := range v.unflushed {
-		if x := &v.unflushed[i]; !skip[x.key] {
-			skip[x.key] = true
-			if err := add(x.key[:], x.valueIn(items)); err != nil {
-				return err
-			}
+		x := &v.unflushed[i]
+		if skip[x.key] {
+			continue
+		}
+		skip[x.key] = true
+		value, intact := x.valueIn(items)
+		if !intact {
+			return errRecord
+		}
+		if err := add(x.key[:], value); err != nil {
+			return err
 		}
 	}
 	for _, key := range v.stale {
@@ -228,14 +259,22 @@ func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
 		return err
 	}
 	err = new(boltfile.ReadAhead).Cursor(items).ForEach(func(key, record []byte) error {
-		if dead.has(key) || len(key) == keySize &&
-			(skip[[keySize]byte(key)] || !v.generations[generationOf(binary.BigEndian.Uint64(key[8:]))]) {
+		if len(key) != keySize {
+			return errRecord
+		}
+		_, seq := splitKey(key)
+		isDeleted := dead.has(key) || !v.generations[generationOf(seq)]
+		if isDeleted || skip[[keySize]byte(key)] {
 			return nil
 		}
-		return add(key, auditedValue(key, record))
+		value, intact := checksum.Cut(record, key)
+		if !intact {
+			return errRecord
+		}
+		return add(key, value)
 	})
 	if err != nil {
 		return err
 	}
-	return binary.Write(w, binary.BigEndian, totals)
+	return progress.report()
 }

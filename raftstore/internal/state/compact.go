@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -146,7 +147,9 @@ func (c *compaction) run(ctx context.Context) (err error) {
 		return err
 	}
 	// The copy gets a checksum of its own, which would conceal any items that damage has hidden from copySessions.
-	err = boltfile.View(c.from, func(tx *bbolt.Tx) error { return c.m.checkFile(ctx, boltfile.VersionOf(tx)) })
+	err = boltfile.View(c.from, func(tx *bbolt.Tx) error {
+		return c.m.checkFile(ctx, boltfile.VersionOf(tx), io.Discard)
+	})
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 
 	"go.etcd.io/bbolt"
 	"golang.org/x/sync/errgroup"
@@ -18,6 +19,11 @@ import (
 //  2. The machine remembers any damage that it encounters, and keeps serving the items that are intact.
 //  3. While damage is known, no byte of a snapshot or backup is sent until the file has passed those tests again. It
 //     can pass, because the damaged item may have been deleted meanwhile.
+
+// IsDamage reports whether err says that the state file is damaged, possibly beyond recognition.
+func IsDamage(err error) bool {
+	return errors.Is(err, boltfile.ErrDamaged) || errors.Is(err, ErrForeign)
+}
 
 // Damage returns the damage that has been found in the state file since it last passed a full check, or nil. It does
 // not block.
@@ -45,13 +51,32 @@ func (m *Machine) swapDamage(old, next *error) {
 	}
 }
 
-// checkFile verifies the structure and all checksums of a version of the open state file, and updates Damage.
-func (m *Machine) checkFile(ctx context.Context, file boltfile.Version) error {
+// VerifyFile flushes the state, and then checks the state file as a startup does. It sets or clears Damage, and returns
+// an error that wraps boltfile.ErrDamaged if the file fails the check. It keeps the number of keys checked so far in
+// done, and uses at most half of one CPU.
+func (m *Machine) VerifyFile(ctx context.Context, done *atomic.Uint64) error {
+	_, reports, err := m.flushAndStream(false, func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error {
+		return m.checkFile(ctx, boltfile.VersionOf(tx), w)
+	})
+	if err != nil {
+		return err
+	}
+	_, err = followScan(ctx, reports, done)
+	return err
+}
+
+// checkFile verifies the structure and all checksums of a version of the open state file, and updates Damage. It writes
+// progress reports for followScan to reports.
+func (m *Machine) checkFile(ctx context.Context, file boltfile.Version, reports io.Writer) error {
+	progress := scanProgress{reports: reports}
 	known, l := m.damage.Load(), newLoader()
 	l.checkOnly = true
 	err := file.Check(func(bucket, key, value []byte) error {
 		if err := ctx.Err(); err != nil {
 			return err
+		}
+		if err := progress.add(key, value); err != nil {
+			return context.Canceled // The reader of the reports has gone.
 		}
 		return l.visit(bucket, key, value)
 	})
@@ -63,6 +88,8 @@ func (m *Machine) checkFile(ctx context.Context, file boltfile.Version) error {
 		m.swapDamage(known, nil)
 		return nil
 	case errors.Is(err, boltfile.ErrDamaged):
+	case errors.Is(err, context.Canceled):
+		return err
 	case ctx.Err() != nil:
 		return ctx.Err()
 	default: // The file had a supported format when it was opened.
@@ -84,7 +111,7 @@ func (m *Machine) runExport(ctx context.Context, tx *bbolt.Tx, w io.Writer, writ
 	var check errgroup.Group
 	defer check.Wait()
 	suspect, file := m.Damage() != nil, boltfile.VersionOf(tx)
-	check.Go(func() error { return m.checkFile(ctx, file) })
+	check.Go(func() error { return m.checkFile(ctx, file, io.Discard) })
 	if suspect && check.Wait() != nil {
 		return check.Wait()
 	}

@@ -101,11 +101,7 @@ func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadClose
 			if !ok {
 				return errRecord
 			}
-			r := backup.Record{State: x.record, Expiry: backup.Shift(expiry, -ahead),
-				Sealed: x.sealed, Flags: x.flags, Type: x.kind, ID: x.id, Data: x.data}
-			if x.record {
-				r.DB = at.DB()
-			}
+			r := x.backupRecord(at, backup.Shift(expiry, -ahead))
 			if expiry <= now {
 				b.Omit(&r)
 			} else if err := b.Add(&r); err != nil {
@@ -118,4 +114,14 @@ func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadClose
 		return b.Close()
 	})
 	return r, err
+}
+
+// backupRecord returns x, an item of the namespace in, as a backup stores it. expiry is a wall-clock time.
+func (x *item) backupRecord(in Space, expiry uint64) backup.Record {
+	r := backup.Record{State: x.record, Expiry: expiry, Sealed: x.sealed, Flags: x.flags, Type: x.kind, ID: x.id,
+		Data: x.data}
+	if x.record {
+		r.DB = in.DB()
+	}
+	return r
 }

@@ -31,26 +31,35 @@ func (m *Machine) Stream() (size int64, r io.ReadCloser, err error) {
 	})
 }
 
-// stream flushes the state and then calls the function write in one read transaction. It returns the state file's size
-// and a reader for that function's output.
-//
-// A full disk can prevent the flush. That is an error if mustBeCurrent is true. Otherwise stream reads the outdated
-// file.
+// stream is like flushAndStream, but checks the state file while the function write runs.
 func (m *Machine) stream(mustBeCurrent bool, write export) (size int64, r io.ReadCloser, err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if err := m.flushUnlessFull(); err != nil && (mustBeCurrent || !errors.Is(err, errBehind)) {
-		return 0, nil, err
-	}
-	return m.openStream(func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error {
+	return m.flushAndStream(mustBeCurrent, func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error {
 		return m.runExport(ctx, tx, w, write)
 	})
 }
 
+// A streamFunc reads the state file in the transaction tx, and writes the bytes of a stream to w.
+type streamFunc func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error
+
+// flushAndStream flushes the state and then calls the function write in one read transaction. It returns the state
+// file's size and a reader for that function's output.
+//
+// A full disk can prevent the flush. That is an error if mustBeCurrent is true. Otherwise write reads the outdated
+// file.
+func (m *Machine) flushAndStream(mustBeCurrent bool, write streamFunc) (size int64, r io.ReadCloser, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	err = m.flushUnlessFull()
+	acceptsOutdated := errors.Is(err, errBehind) && !mustBeCurrent
+	if err != nil && !acceptsOutdated {
+		return 0, nil, err
+	}
+	return m.openStream(write)
+}
+
 // openStream runs write in a read transaction on a new goroutine. It returns the state file's size and a reader for
 // write's output. Closing the reader cancels write's context. The caller must hold m.mu.
-func (m *Machine) openStream(write func(context.Context, *bbolt.Tx, io.Writer) error) (size int64,
-	r io.ReadCloser, err error) {
+func (m *Machine) openStream(write streamFunc) (size int64, r io.ReadCloser, err error) {
 	if m.replacing {
 		return 0, nil, errors.New("a snapshot is being installed")
 	}

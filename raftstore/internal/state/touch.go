@@ -1,12 +1,14 @@
 package state
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/distcache/distcache/internal/core/notify"
+	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 	"github.com/distcache/distcache/wire"
@@ -24,6 +26,12 @@ import (
 //  4. Whether a touch is refused depends only on the replicated state, never on where the value is.
 //  5. An encrypted value keeps its encryption key. So a touch is refused unless the old and the new expiry time call
 //     for the same key.
+//  6. If the value at the origin is damaged or missing, the flush stores lostValue under the new key. The record is
+//     then as unreadable as before, and the machine keeps serving the other items.
+
+// lostValue stands in the state file for a value that was already damaged when its record was touched. It is too short
+// to contain a checksum, so every read and every check of the file reports it as damage.
+var lostValue = []byte{0}
 
 // needsValue is the status of a Change that was refused because of a touch. The client must store the value instead.
 const needsValue = wire.OtherType
@@ -93,8 +101,8 @@ func (m *Machine) touch(p *entry.Part, s *space, r ref) (version uint64) {
 	return versionOf(next.seq)
 }
 
-// loadTouched reads the values that the writes of set lack from their origins, and keeps them in memory. The caller
-// must hold flushMu, but not m.mu.
+// loadTouched reads the values that the writes of set lack from their origins, and keeps them in memory. A write
+// whose value is damaged stays without a value. The caller must hold flushMu, but not m.mu.
 func (m *Machine) loadTouched(set *flushSet) error {
 	var origins [][keySize]byte
 	for i := range set.writes {
@@ -105,40 +113,61 @@ func (m *Machine) loadTouched(set *flushSet) error {
 	if len(origins) == 0 {
 		return nil
 	}
-	values := make([][]byte, len(origins))
-	err := boltfile.View(m.db, func(tx *bbolt.Tx) (err error) {
-		items := tx.Bucket(sessionsBucket)
-		prefetch(items, m.path, slices.SortedFunc(slices.Values(origins), compareKeys))
-		for i := 0; i < len(origins) && err == nil; i++ {
-			if _, values[i], err = itemIn(items, origins[i]); err == nil && values[i] == nil {
-				err = m.errMissing()
-			}
-		}
-		return err
-	})
+	values, err := m.readOrigins(origins)
 	if err != nil {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i := range set.writes {
-		if w := &set.writes[i]; w.value == nil {
-			w.value, values = values[0], values[1:]
-			// The record may have been touched again since the flush began. It then still has the same origin.
-			if s := m.c.find(generationOf(w.seq)); s != nil && s.origins[w.r] == w.origin {
-				s.unflushed[w.r] = w.value
-				delete(s.origins, w.r)
-			}
+		w := &set.writes[i]
+		if w.value != nil {
+			continue
+		}
+		w.value = values[0]
+		values = values[1:]
+		// The record may have been touched again since the flush began. It then still has the same origin.
+		s := m.c.find(generationOf(w.seq))
+		if w.value != nil && s != nil && s.origins[w.r] == w.origin {
+			s.unflushed[w.r] = w.value
+			delete(s.origins, w.r)
 		}
 	}
 	return nil
 }
 
-// valueIn returns the value that w writes. If that value is not in memory, valueIn reads it from w's origin in items,
-// and the result is valid only during that bucket's transaction.
-func (w *write) valueIn(items *bbolt.Bucket) []byte {
-	if w.value != nil {
-		return w.value
+// readOrigins returns the values that the state file holds under the given keys. For a value that is damaged or
+// missing, it returns nil and records the damage. It fails only if a whole page of the file is unreadable.
+func (m *Machine) readOrigins(keys [][keySize]byte) ([][]byte, error) {
+	values := make([][]byte, len(keys))
+	err := boltfile.View(m.db, func(tx *bbolt.Tx) error {
+		items := tx.Bucket(sessionsBucket)
+		prefetch(items, m.path, slices.SortedFunc(slices.Values(keys), compareKeys))
+		for i, key := range keys {
+			_, value, err := itemIn(items, key)
+			if err != nil || value == nil {
+				m.noteDamage(fmt.Errorf("state file %s: %w", m.path, errRecord))
+			}
+			values[i] = value
+		}
+		return nil
+	})
+	return values, err
+}
+
+// stored returns the bytes that the flush puts into the state file for w. loadTouched must have run.
+func (w *write) stored() []byte {
+	if w.value == nil {
+		return lostValue
 	}
-	return auditedValue(w.origin[:], items.Get(w.origin[:]))
+	return recordOf(w.key, w.value)
+}
+
+// valueIn returns the value that w writes, and reports whether it is intact. If the value is not in memory, valueIn
+// reads it from w's origin in items, and the result is valid only during that bucket's transaction.
+func (w *write) valueIn(items *bbolt.Bucket) (value []byte, intact bool) {
+	if w.value != nil {
+		return w.value, true
+	}
+	return checksum.Cut(items.Get(w.origin[:]), w.origin[:])
 }

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 const (
@@ -18,8 +20,8 @@ const (
 	auditLease = 15 * time.Second
 )
 
-// An audit is this node's part of a cluster-wide data verification: it computes a digest of the local state. Monitor.mu
-// guards its fields.
+// An audit is this node's part of a cluster-wide data verification: it computes a digest of the local state, and then
+// checks the state file. Monitor.mu guards its fields.
 type audit struct {
 	*state.Audit
 	replica     *replica.Replica
@@ -28,15 +30,20 @@ type audit struct {
 	renewed     time.Time
 	ended       bool
 	status      auditStatus
+	checked     atomic.Uint64 // checked is the number of keys that the check of the state file has read.
 }
 
 // An auditStatus is one member's progress and result in a data verification.
 type auditStatus struct {
 	Marker []byte             `json:"marker,omitempty"`
 	Done   uint64             `json:"done,omitempty"`  // Done is the number of items read so far.
-	Total  uint64             `json:"total,omitempty"` // Total is the number of items to read.
+	Total  uint64             `json:"total,omitempty"` // Total is the number of items to read, in both passes.
 	Result *state.AuditResult `json:"result,omitempty"`
 	Error  string             `json:"error,omitempty"`
+	// Damaged is set if Error describes damage to the member's state file.
+	Damaged bool `json:"damaged,omitempty"`
+	// FileChecked is set if the member's state file has passed the check. Releases before 0.7.0 make no such check.
+	FileChecked bool `json:"file_checked,omitempty"`
 }
 
 // beginAudit prepares this node for the cluster-wide data verification that marker identifies. It returns an error
@@ -53,21 +60,31 @@ func (m *Monitor) beginAudit(n *replica.Replica, coordinator serverid.ID, marker
 	ctx, cancel := context.WithCancel(n.Context)
 	a := &audit{Audit: n.State.NewAudit(marker), replica: n, coordinator: coordinator, cancel: cancel,
 		renewed: time.Now(), status: auditStatus{Marker: marker}}
-	if !n.Go(func() {
-		result, err := n.State.RunAudit(ctx, a.Audit)
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if err != nil {
-			a.status.Error = err.Error()
-		} else {
-			a.status.Result = &result
-		}
-	}) {
+	started := n.Go(func() { m.runAudit(ctx, a) })
+	if !started {
 		cancel()
 		return errs.ErrClosed
 	}
 	m.audit = a
 	return nil
+}
+
+// runAudit reads this node's data twice, and stores the outcome in a.status. The first pass computes the digest. The
+// second pass checks the state file, because the digest covers neither the file's structure nor its stored metadata.
+func (m *Monitor) runAudit(ctx context.Context, a *audit) {
+	result, err := a.replica.State.RunAudit(ctx, a.Audit)
+	if err == nil {
+		err = a.replica.State.VerifyFile(ctx, &a.checked)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err != nil {
+		a.status.Error = err.Error()
+		a.status.Damaged = errors.Is(err, boltfile.ErrDamaged)
+		return
+	}
+	a.status.Result = &result
+	a.status.FileChecked = true
 }
 
 // renewAudit keeps the data verification that marker identifies from expiring for another auditLease.
@@ -113,6 +130,8 @@ func (m *Monitor) auditStatus(n *replica.Replica) (status auditStatus, ended boo
 		return auditStatus{}, false
 	}
 	status = m.audit.status
-	status.Done, status.Total = m.audit.Progress()
+	hashed, items := m.audit.Progress()
+	status.Done = hashed + m.audit.checked.Load()
+	status.Total = 2 * items
 	return status, m.audit.ended
 }

@@ -40,6 +40,7 @@ const (
 	// Undecided means that the members' data differs, and no majority has the same data.
 	Undecided  Verdict = "undecided"
 	Unverified Verdict = "unverified" // Unverified means that the member did not return a digest of its data.
+	Damaged    Verdict = "damaged"    // Damaged means that the member could not restart from its state file.
 )
 
 // A Report is the result of comparing the data of all members.
@@ -58,6 +59,9 @@ type MemberReport struct {
 	// Digest is a hash of the member's contents. It is comparable only within one report.
 	Digest string `json:"digest,omitempty"`
 	Error  string `json:"error,omitempty"` // Error explains why the member could not be verified.
+	// FileChecked is set if the member's state file has passed the checks of a startup. It is false if the member or
+	// the coordinating node runs a release before 0.7.0.
+	FileChecked bool `json:"file_checked,omitempty"`
 }
 
 // A participant is the coordinator's record of one member's progress in a data verification.
@@ -173,9 +177,12 @@ func (m *Monitor) report(n *replica.Replica, all []raftnode.Member, parts []part
 	_, majority := quorumValue(all, digests)
 	r.OK = len(digests) == len(parts) && len(distinct) == 1
 	for _, p := range parts {
-		one := MemberReport{Name: p.ID.Name(), Verdict: Unverified}
+		one := MemberReport{Name: p.ID.Name(), Verdict: Unverified, FileChecked: p.FileChecked}
 		digest, verified := digests[p.ID]
 		switch {
+		case p.Damaged:
+			one.Verdict = Damaged
+			one.Error = p.Error
 		case !verified:
 			one.Error = cmp.Or(p.Error, "the node skipped the log entry at which the others were compared")
 		case len(distinct) == 1 || slices.Contains(majority, p.ID):

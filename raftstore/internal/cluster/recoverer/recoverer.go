@@ -54,7 +54,7 @@ type OpenFiles = func(string, raftlog.Options) (raftlog.Files, error)
 // Recover inspects the data directory dir, which the caller must have locked. If apply is true, it also rewrites the
 // node's identity for a recovered cluster that consists of members, or of this node alone if members is empty.
 func Recover(ctx context.Context, dir string, members []Member, apply bool, open OpenFiles) (found Found, err error) {
-	id, err := datadir.Read(dir)
+	id, err := readIdentity(dir)
 	if err != nil {
 		return found, err
 	}
@@ -78,7 +78,7 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 	}
 	s, err := inspect(ctx, dir, id, open, plan)
 	save := datadir.Identity.Save
-	if len(members) <= 1 && (IsSalvageable(err) || errors.Is(err, raftlog.ErrVotesLost)) {
+	if len(members) <= 1 && replica.IsSalvageable(err) {
 		s, err = salvage(ctx, dir, id, err, plan)
 		save = saveWithNewLog
 	}
@@ -107,7 +107,7 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 		return found, err
 	}
 	found.Done = true
-	return found, nil
+	return found, chownLikeState(dir, datadir.IdentityFile)
 }
 
 // A nodeState summarizes a node's files after its whole Raft log has been applied.

@@ -69,3 +69,11 @@ func LockNode(dir string) (*fsutil.Flocked, error) {
 	}
 	return Lock(dir)
 }
+
+// LockForRecovery is like LockNode, but also accepts a directory that has a state file and has lost its node.json.
+func LockForRecovery(dir string) (*fsutil.Flocked, error) {
+	if hasState, _ := fsutil.Exists(filepath.Join(dir, StateFile)); hasState {
+		return Lock(dir)
+	}
+	return LockNode(dir)
+}

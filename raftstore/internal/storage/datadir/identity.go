@@ -32,6 +32,15 @@ const (
 	SnapshotDir  = "snapshots"
 )
 
+// ErrIdentityLost is wrapped by the errors about a node.json that is damaged, or is missing beside a node's data.
+var ErrIdentityLost = errors.New("the node's identity is lost")
+
+// identityLost returns ErrIdentityLost with instructions for the operator.
+func identityLost(dir string) error {
+	return fmt.Errorf("%w; if no other node has the data, run dc_admin recover -data %s to keep it; otherwise empty "+
+		"the directory, so that the node joins its cluster again"+errs.QuorumFirst, ErrIdentityLost, dir)
+}
+
 // An Identity is the contents of node.json: the node's name, its server ID and its cluster membership state.
 type Identity struct {
 	Format int    `json:"format"`
@@ -183,13 +192,13 @@ func Read(dir string) (id Identity, err error) {
 		err = id.keepUnknown(b)
 	}
 	if err != nil || id.Format != format && id.Format <= level.First || !id.ID().Valid() || !id.Phase.known() {
-		return Identity{}, fmt.Errorf("%w: %s is not readable as a node's identity: it is damaged",
-			raftlog.ErrForeign, path)
+		return Identity{}, fmt.Errorf("%w: %s is not readable as a node's identity: it is damaged: %w",
+			raftlog.ErrForeign, path, identityLost(dir))
 	}
 	if checksum.MismatchInJSON(b) {
 		return Identity{}, fmt.Errorf("%w: %s, which says that it belongs to node %s, is damaged: checksum mismatch; "+
-			"replace the node, or correct the file and delete its field %q", raftlog.ErrForeign, path, id.Name,
-			checksum.JSONField)
+			"if you have edited the file, delete its field %q; if not, %w", raftlog.ErrForeign, path, id.Name,
+			checksum.JSONField, identityLost(dir))
 	}
 	return id, nil
 }
@@ -211,9 +220,8 @@ func (id *Identity) keepUnknown(b []byte) error {
 func checkEmpty(dir string) error {
 	for _, name := range append(raftlog.Names(), StateFile) {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
-			return fmt.Errorf("%w: %s has %s but no %s: restore that file, or empty the directory, so that the node "+
-				"starts from scratch or joins its cluster"+errs.QuorumFirst,
-				raftlog.ErrForeign, dir, name, IdentityFile)
+			return fmt.Errorf("%w: %s has %s but no %s: unless you restore that file, %w",
+				raftlog.ErrForeign, dir, name, IdentityFile, identityLost(dir))
 		}
 	}
 	return nil

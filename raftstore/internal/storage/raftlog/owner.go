@@ -45,12 +45,24 @@ func (l *Log) Claim(fresh bool) error {
 			return err
 		}
 	case owner != "":
-		return fmt.Errorf("%w: its %s belongs to server %s, but its node.json belongs to server %s",
-			ErrForeign, l.kind.File(), owner, l.self)
+		return l.CheckOwner()
 	case !fresh:
 		return VotesLost(l.kind)
 	}
 	return l.Set(ownerKey, []byte(l.self))
+}
+
+// CheckOwner returns an error that wraps ErrForeign and ErrOtherServer if the log belongs to another server.
+func (l *Log) CheckOwner() error {
+	owner, err := l.Owner()
+	if err != nil {
+		return err
+	}
+	if owner == "" || owner == l.self || l.recovered.Continues(owner) {
+		return nil
+	}
+	return fmt.Errorf("%w: its %s belongs to server %s, but its node.json belongs to server %s: %w",
+		ErrForeign, l.kind.File(), owner, l.self, ErrOtherServer)
 }
 
 // Owner returns the ID of the server that owns the log, or "" if the log has no owner yet.
@@ -61,6 +73,9 @@ func (l *Log) Owner() (serverid.ID, error) {
 	}
 	return serverid.ID(owner), nil
 }
+
+// ErrOtherServer is wrapped by the error about a log that another server owns.
+var ErrOtherServer = errors.New("the files of two nodes are mixed")
 
 // ErrVotesLost is wrapped by the errors from VotesLost.
 var ErrVotesLost = errors.New("its votes are lost")
