@@ -73,7 +73,7 @@ func commands() []*command {
 		transferCommand(), compactCommand(), verifyCommand(), backupCommand(), restoreCommand(), flushCommand(),
 		listCommand(), getCommand(), haveCommand(), removeSessionCommand(), recordsCommand(), watchCommand(),
 		convertCommand(), recoverCommand(), rejoinCommand(), certsCommand(), sealKeyCommand(), ticketsCommand(),
-		accessCommand(), clientsCommand(), limitCommand(), completionCommand(), versionCommand()}
+		accessCommand(), clientsCommand(), limitCommand(), redisCommand(), completionCommand(), versionCommand()}
 }
 
 // A call holds the state of one dc_admin invocation: its flags, arguments, output streams and admin client.
@@ -107,6 +107,7 @@ type options struct {
 	sessionOptions
 	ticketOptions
 	limitOptions
+	redisOptions
 	rule access.Rule // the rule for "access allow"
 
 	once    bool
@@ -178,7 +179,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err := checkCommandFlags(cmd, set); err != nil {
 		return err
 	}
-	if len(opts.db) > 1 && cmd.name != "access" {
+	if len(opts.db) > 1 && cmd.name != "access" && cmd.name != "redis" {
 		return config.Usagef("-db takes only one number for %s", cmd.name)
 	}
 	if err := opts.checkConnect(cmd); err != nil {
@@ -315,18 +316,21 @@ func newOptions() (*options, *config.Set) {
 	set.Bool(&opts.yes, "yes", "proceed without asking for confirmation")
 	set.Group("Flags for list, get, have, remove-session, records and watch")
 	set.Bool(&opts.raw, "raw", "read the ID or prefix as literal text instead of hex")
-	set.Bool(&opts.withData, "with-data", "also show session data or record values, which may be secret")
+	set.Bool(&opts.withData, "with-data", "also show session data or record values, which may be secret; for "+
+		"redis, show the keys that have failed")
 	set.String(&opts.prefix, "prefix", "P", "a prefix of an ID or key", "list only IDs or keys with this prefix")
 	set.Count(&opts.limit, admin.MaxList, "limit", "maximum number of sessions or records to list; watch has no "+
 		"limit unless this flag is set")
-	set.Group("Flags for records, watch and access")
+	set.Group("Flags for records, watch, access and redis")
 	set.Func("db", "N", databasesSyntax, "0", "the number of the database that holds the records; for access, a "+
-		"comma-separated list of the databases that the client may read and write", opts.setDatabases)
+		"comma-separated list of the databases that the client may read and write; for redis, a list of the "+
+		"databases to copy or compare instead of all", opts.setDatabases)
 	set.Group("Flags for watch")
 	set.String(&opts.kinds, "kinds", "KIND,…", "a comma-separated list of kinds of event",
 		"print only these kinds of event")
-	set.Group("Flags for remove and certs")
-	set.Bool(&opts.force, "force", "remove the node even if it is running; overwrite an existing certificate")
+	set.Group("Flags for remove, certs and redis")
+	set.Bool(&opts.force, "force", "remove the node even if it is running; overwrite an existing certificate; "+
+		"copy into a target that has keys")
 	set.Group("Flags for certs")
 	set.String(&opts.name, "name", "CLUSTER", "the name of a cluster", "the cluster name to put in the certificates")
 	set.Count(&opts.days, 825, "days", "the certificate's lifetime in days")
@@ -349,6 +353,7 @@ func newOptions() (*options, *config.Set) {
 	set.Bool(&opts.dropOld, "drop-old", "replace all keys, which invalidates all existing tickets")
 	addRuleFlags(set, &opts.rule)
 	opts.addLimitFlags(set)
+	opts.addRedisFlags(set)
 	// Do not read command-specific flags from environment variables. A forgotten variable would silently affect later
 	// commands.
 	for name := range commandsByFlag() {

@@ -38,7 +38,7 @@ func checkUsageErrors(t *testing.T, lines map[string]string) {
 func TestUsageErrors(t *testing.T) {
 	const all = "status, members, top, check, join, grant, leave, remove, transfer, compact, verify, backup, " +
 		"restore, flush, list, get, have, remove-session, records, watch, convert-log, recover, rejoin, certs, " +
-		"seal-key, tickets, access, clients, limit, completion, version"
+		"seal-key, tickets, access, clients, limit, redis, completion, version"
 	checkUsageErrors(t, map[string]string{
 		"":                 "missing command: give one of " + all,
 		"-json":            "missing command: give one of " + all,
@@ -53,7 +53,7 @@ func TestUsageErrors(t *testing.T) {
 		"status now":            `"status" takes no arguments, but was given "now"`,
 		"members all":           `"members" takes no arguments, but was given "all"`,
 		"status -colour":        "unknown flag -colour",
-		"leave -force":          "-force applies only to remove and certs",
+		"leave -force":          "-force applies only to remove, certs and redis",
 		"leave -discard":        "-discard applies only to join and restore",
 		"join a:1 -to wal":      "-to applies only to convert-log",
 		"status -timeout never": `-timeout takes a duration above 0 such as 2s or 500ms, not "never"`,

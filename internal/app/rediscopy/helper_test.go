@@ -1,0 +1,77 @@
+package rediscopy
+
+import (
+	"net"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire/resp"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// startDistcache connects to a new in-memory distcache.
+func startDistcache(t *testing.T) *Conn {
+	records := store.NewMemory(100_000)
+	t.Cleanup(func() { records.Close() })
+	server, err := resp.New(resp.Config{Store: records, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
+	testutil.OK(t, err)
+	listener := testutil.Listen(t, "tcp")
+	testutil.Serve(t, listener, server)
+	return NewConn(testutil.Dial(t, "tcp", listener.Addr().String()), "distcache", testutil.Timeout)
+}
+
+// startRedis connects to a new redis-server.
+func startRedis(t *testing.T) *Conn {
+	testutil.Needs(t, "redis-server")
+	socket := filepath.Join(testutil.ShortDir(t), "redis")
+	server := procs.Process{Name: "redis", Command: []string{"redis-server", "--port", "0", "--unixsocket", socket,
+		"--save", "", "--databases", "20", "--enable-debug-command", "local"}}
+	server.KillOnCleanup(t)
+	testutil.OK(t, server.Start())
+	var nc net.Conn
+	testutil.Until(t, func() (err error) {
+		nc, err = net.Dial("unix", socket)
+		return err
+	})
+	t.Cleanup(func() { nc.Close() })
+	return NewConn(nc, "Redis", testutil.Timeout)
+}
+
+// execute runs commands that are separated by semicolons, and returns the last reply.
+func execute(t *testing.T, c *Conn, script string) reply {
+	t.Helper()
+	var commands []command
+	for line := range strings.SplitSeq(script, ";") {
+		commands = append(commands, strings.Fields(line))
+	}
+	return mustDo(t, c, commands...)
+}
+
+// mustDo runs commands, and returns the last reply.
+func mustDo(t *testing.T, c *Conn, commands ...command) reply {
+	t.Helper()
+	replies, err := c.doAll(commands)
+	testutil.OK(t, err)
+	return replies[len(replies)-1]
+}
+
+// expectProblems runs Copy or Compare, and checks that it reports one problem that starts with each of reasons.
+func expectProblems(t *testing.T, operation func() (Report, error), reasons ...refusal) {
+	t.Helper()
+	report, err := operation()
+	testutil.OK(t, err)
+	if len(report.Problems) != len(reasons) {
+		t.Fatalf("the problems are %.100v, want %q", report.Problems, reasons)
+	}
+	for i, problem := range report.Problems {
+		if !strings.HasPrefix(problem.Reason, string(reasons[i])) {
+			t.Errorf("the problem is %q, want %q", problem.Reason, reasons[i])
+		}
+	}
+}
+
+// library is the source code of a function library.
+const library = "#!lua name=greetings\nredis.register_function('greet', function() return 'hello' end)"

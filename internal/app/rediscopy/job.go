@@ -1,0 +1,97 @@
+package rediscopy
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+)
+
+// maxDatabases limits the search for a server's last database.
+const maxDatabases = 1 << 16
+
+// A Job copies or compares the data of two servers.
+type Job struct {
+	Source, Target *Conn
+	// Databases lists the databases to work on. If it is nil, the job covers all databases and the function libraries.
+	Databases []int
+	// Progress, if set, is called after each batch with the number of keys that Copy or Compare has read so far.
+	Progress func(keys int)
+}
+
+// usedDatabases returns those of the job's databases that have keys on the server c.
+func (j *Job) usedDatabases(c *Conn) ([]int, error) {
+	var used []int
+	for db := range maxDatabases {
+		if j.Databases != nil && !slices.Contains(j.Databases, db) {
+			continue
+		}
+		err := c.selectDatabase(db)
+		if isRefusal(err, "ERR DB index is out of range") {
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		size, err := c.do("DBSIZE")
+		if err != nil {
+			return nil, err
+		}
+		if size.text != "0" {
+			used = append(used, db)
+		}
+	}
+	return used, nil
+}
+
+func (c *Conn) selectDatabase(db int) error {
+	if _, err := c.do("SELECT", strconv.Itoa(db)); err != nil {
+		return fmt.Errorf("database %d: %w", db, err)
+	}
+	return nil
+}
+
+// forEachBatch passes all keys of the server c to visit, in batches. During each call, both servers have selected the
+// database of the keys, and place names that database.
+func (j *Job) forEachBatch(c *Conn, report *Report, visit func(place string, keys []reply) error) error {
+	databases, err := j.usedDatabases(c)
+	if err != nil {
+		return err
+	}
+	for _, db := range databases {
+		for _, server := range []*Conn{j.Source, j.Target} {
+			if err := server.selectDatabase(db); err != nil {
+				return err
+			}
+		}
+		err := c.scan(command{"SCAN"}, func(keys []reply) error {
+			err := visit(fmt.Sprintf("database %d", db), keys)
+			if j.Progress != nil {
+				j.Progress(report.Keys)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// functionsPlace is the Place of problems with function libraries.
+const functionsPlace = "functions"
+
+// libraries returns the source code of the function libraries that the job covers on the server c, by name.
+func (j *Job) libraries(c *Conn) (map[string]string, error) {
+	if j.Databases != nil {
+		return nil, nil
+	}
+	list, err := c.do("FUNCTION", "LIST", "WITHCODE")
+	if isRefusal(err, "ERR unknown command") { // Redis 7.0 introduced functions.
+		return nil, nil
+	}
+	code := make(map[string]string)
+	for _, library := range list.items {
+		code[library.field("library_name")] = library.field("library_code")
+	}
+	return code, err
+}
