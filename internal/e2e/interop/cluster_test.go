@@ -79,7 +79,7 @@ func newTestClusterFrom(t *testing.T, bin string, nodes, machines int, settings 
 	f := &testCluster{}
 	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
 	var err error
-	f.nodes, err = procs.NewCluster(cfg, nodes, append(settings, "-allow-flush")...)
+	f.nodes, err = procs.NewCluster(cfg, nodes, append([]string{"-allow-flush"}, settings...)...)
 	testutil.OK(t, err)
 	f.nodes.KillOnCleanup(t)
 	for _, n := range f.nodes {
