@@ -83,11 +83,14 @@ func (cc *clientConn) beginBlocking(c *call) {
 		w.keys = w.keys[:1] // Wait only on the source key; the second key is the destination.
 	}
 	w.Overhead = w.call.Own(w.Keep)
-	w.blocked, w.Queue, w.Waits = w, w, true
+	w.blocked = w
+	w.Queue = w
+	w.Waits = true
 	w.MaxWait, w.Call.Writes = command.Forever, c.command.Writes // Do decides when to stop waiting.
 	w.wait.resend = cc.s.resendWhile(w.awaitsOutcome)
 	cc.join(&cc.s.workers[cc.db])
-	if cc.drainFirst = mutant.GoneWaiterPops; !cc.drainFirst {
+	cc.drainFirst = mutant.GoneWaiterPops
+	if !cc.drainFirst {
 		w.interrupted = cc.conn.Suspend()
 	}
 	cc.conn.Begin(w, keyspace.Queue)
@@ -117,7 +120,9 @@ func (w *blockedCall) demand() hub.Demand {
 		d.Class = "zset"
 	} else if w.command.Blocks == command.BlockOption {
 		group := command.ConsumerGroup(w.Args)
-		if d.Consumes, d.Class = group != nil, "group "+string(group); d.Consumes {
+		d.Consumes = group != nil
+		d.Class = "group " + string(group)
+		if d.Consumes {
 			d.Kinds = wire.RecordKinds // XREADGROUP fails when its stream disappears.
 		}
 	}
@@ -126,7 +131,8 @@ func (w *blockedCall) demand() hub.Demand {
 
 // Do implements [serve.Request]. It retries the command until the command finds data, fails, times out or is unblocked.
 func (w *blockedCall) Do(ctx context.Context) {
-	if w.err = cmp.Or(w.checkPop(), w.s.hub.CheckKeys(ctx, w.keys)); w.err != nil {
+	w.err = cmp.Or(w.checkPop(), w.s.hub.CheckKeys(ctx, w.keys))
+	if w.err != nil {
 		w.Outcome = wire.DataRange
 	} else if w.s.blockedCalls.add(w) {
 		w.waiter = w.s.hub.Wait(w.keys, w.demand(), w)
@@ -137,9 +143,12 @@ func (w *blockedCall) Do(ctx context.Context) {
 		w.Outcome, w.Out = wire.DataRange, []byte(tooManyBlocked)
 	}
 	if w.err == keyspace.ErrAbandoned {
-		w.err, w.Outcome, w.refused = nil, wire.NotOK, cmp.Or(w.user.check(w.command, w.Args), hungUp)
+		w.err = nil
+		w.Outcome = wire.NotOK
+		w.refused = cmp.Or(w.user.check(w.command, w.Args), hungUp)
 	}
-	if w.err == nil && w.Outcome == wire.OK && w.removesElements() && w.client.conn.Gone() && !mutant.GoneWaiterPops {
+	tookElements := w.err == nil && w.Outcome == wire.OK && w.removesElements()
+	if tookElements && w.client.conn.Gone() && !mutant.GoneWaiterPops {
 		w.putBack()
 		w.Outcome, w.refused = wire.NotOK, hungUp
 	}
@@ -167,7 +176,8 @@ func (w *blockedCall) retry(ctx context.Context) {
 	timeout := time.NewTimer(w.ExtraTimeout)
 	defer timeout.Stop()
 	for again := true; again; {
-		if w.attempt(ctx); !w.foundNothing() || w.overdue {
+		w.attempt(ctx)
+		if !w.foundNothing() || w.overdue {
 			return
 		}
 		w.Free() // Release the command's memory before waiting, so that other commands can use it.
@@ -204,7 +214,8 @@ func (w *blockedCall) await(ctx context.Context, timeout <-chan time.Time) bool 
 			w.refused = hungUp
 		}
 	}
-	switch w.waiter.Resume(); {
+	w.waiter.Resume()
+	switch {
 	case !w.foundNothing(), unblocked:
 		return false
 	case timedOut:
@@ -228,7 +239,8 @@ func (w *blockedCall) attempt(ctx context.Context) {
 	if !w.command.Writes || !w.waiter.HasCompany() || !w.serveQueue(ctx) {
 		w.call.Do(ctx)
 	}
-	if w.stalled = w.NotExecuted(); w.stalled {
+	w.stalled = w.NotExecuted()
+	if w.stalled {
 		w.err, w.Outcome = nil, wire.NotOK
 	}
 }
@@ -255,7 +267,9 @@ func (w *blockedCall) serveQueue(ctx context.Context) bool {
 			if i < len(results) {
 				member.OnTxnDone(results[i])
 			}
-			if i >= len(results) || member.foundNothing() || member != w && member.NotExecuted() {
+			// If the store did not respond, the other members keep waiting. The caller handles w's own error.
+			wasNotServed := i >= len(results) || member != w && member.NotExecuted()
+			if wasNotServed || member.foundNothing() {
 				member.Free()
 				member.err, member.Outcome = nil, wire.NotOK
 			}
@@ -296,7 +310,7 @@ func (w *blockedCall) MayTake(name store.Name, n int) bool {
 	w.sawData = true
 	spare := 0
 	if w.overdue {
-		spare = n - 1
+		spare = n - 1 // At its timeout, the command may overtake as many waiting clients as it leaves elements for.
 	}
 	if w.waiter.MayTake(name, spare) {
 		return true

@@ -53,7 +53,9 @@ func (cc *clientConn) hello(args [][]byte) reply.Static {
 		for rest := args[2:]; len(rest) > 0; {
 			switch {
 			case command.ArgIs(rest[0], "AUTH") && len(rest) > 2:
-				user, password, rest = rest[1], rest[2], rest[3:]
+				user = rest[1]
+				password = rest[2]
+				rest = rest[3:]
 			case command.ArgIs(rest[0], "SETNAME") && len(rest) > 1:
 				name, rest = rest[1], rest[2:]
 			default:

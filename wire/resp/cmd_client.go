@@ -192,7 +192,9 @@ func (cc *clientConn) pushState() (p pushState) {
 	tr := cc.tracker.Load()
 	flags := chosen(choice{cc.receiver.count() > 0, "P"}, choice{tr != nil, "t"}, choice{tr != nil && tr.broken, "R"},
 		choice{tr != nil && tr.broadcast, "B"})
-	if p.flags, p.redirect = cmp.Or(strings.Join(flags, ""), "N"), -1; tr != nil {
+	p.flags = cmp.Or(strings.Join(flags, ""), "N")
+	p.redirect = -1
+	if tr != nil {
 		p.redirect = tr.redirect
 	}
 	return p

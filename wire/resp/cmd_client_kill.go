@@ -60,7 +60,9 @@ func (s *Server) killFilter(option, value []byte) (func(*clientConn) bool, reply
 // clientKill executes CLIENT KILL addr and CLIENT KILL option value [option value ...]. It affects only the clients of
 // this server, which still get the replies to their commands in flight.
 func (cc *clientConn) clientKill(args [][]byte) reply.Static {
-	options, skipSelf, byAddr := args[2:], true, len(args) == 3
+	options := args[2:]
+	skipSelf := true
+	byAddr := len(args) == 3
 	if byAddr {
 		options, skipSelf = [][]byte{[]byte("ADDR"), args[2]}, false
 	}
@@ -69,8 +71,7 @@ func (cc *clientConn) clientKill(args [][]byte) reply.Static {
 		switch {
 		case len(options) == 1:
 			return reply.SyntaxError
-		case command.ArgIs(options[0], "SKIPME") &&
-			(command.ArgIs(options[1], "YES") || command.ArgIs(options[1], "NO")):
+		case command.ArgIs(options[0], "SKIPME") && command.ArgIsOneOf(options[1], "YES", "NO"):
 			skipSelf = command.ArgIs(options[1], "YES")
 		default:
 			filter, refused := cc.s.killFilter(options[0], options[1])

@@ -37,7 +37,8 @@ func (cc *clientConn) clientReply(args [][]byte) reply.Static {
 
 // applyReplyMode decides whether the command that has just been parsed gets a reply.
 func (cc *clientConn) applyReplyMode() {
-	if cc.silent = cc.replyMode != replyOn; cc.replyMode == replySkip {
+	cc.silent = cc.replyMode != replyOn
+	if cc.replyMode == replySkip {
 		cc.replyMode = replyOn
 	}
 }

@@ -98,7 +98,9 @@ func (cc *clientConn) getKeys(args [][]byte) reply.Static {
 	if len(indexes) == 0 {
 		return "-ERR The command has no key arguments\r\n"
 	}
-	all, flags, set := reply.AppendHeader(nil, '*', len(indexes)), keyFlags(c, args), byte('*')
+	all := reply.AppendHeader(nil, '*', len(indexes))
+	flags := keyFlags(c, args)
+	set := byte('*')
 	if cc.RESP3 {
 		set = '~'
 	}

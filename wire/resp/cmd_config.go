@@ -79,7 +79,8 @@ func (s *Server) settings(db uint8) map[string]string {
 		"save":               "",
 	}
 	all[trackedKeysSetting] = strconv.FormatInt(s.tracking.maxKeys.Load(), 10)
-	if all[notifySetting] = formatNotifyFlags(defaultNotifications); s.notifyFlags.Load() != nil {
+	all[notifySetting] = formatNotifyFlags(defaultNotifications)
+	if s.notifyFlags.Load() != nil {
 		all[notifySetting] = formatNotifyFlags(*s.notifyFlags.Load())
 	}
 	if own := uint64(s.maxMemory.Load()); own > 0 {
@@ -143,9 +144,11 @@ func (cc *clientConn) configSet(args [][]byte) reply.Static {
 		now, known := settings[name]
 		name = strings.Replace(name, "ziplist", "listpack", 1)
 		number, isNumber := command.ParseInt(args[i+1])
-		switch failed := "CONFIG SET failed (possibly related to argument '" + string(args[i]) + "') - "; {
-		case (name == "maxmemory" || name == trackedKeysSetting || name == minReplicas && known) &&
-			cc.s.cfg.AllowFlush && isNumber && number >= 0:
+		isProtected := name == "maxmemory" || name == trackedKeysSetting || name == minReplicas
+		maySetProtected := isProtected && known && cc.s.cfg.AllowFlush
+		failed := "CONFIG SET failed (possibly related to argument '" + string(args[i]) + "') - "
+		switch {
+		case maySetProtected && isNumber && number >= 0:
 			changes[name] = number
 		case name == notifySetting:
 			flags, valid := parseNotifyFlags(value)
@@ -216,8 +219,10 @@ const noReplicas = reply.Static("-NOREPLICAS Not enough good replicas to write.\
 // checkWritable returns an error reply if c is a write that the maxmemory or min-replicas-to-write setting forbids.
 // Otherwise it returns "".
 func (s *Server) checkWritable(c *tableRow) reply.Static {
+	// Scripts and EXEC count as writes, but the commands inside them are checked instead.
+	isExempt := c.publishes || c.noScript || c.immediate
 	switch {
-	case !c.Writes || c.publishes || c.noScript || c.immediate:
+	case !c.Writes || isExempt:
 	case s.maxMemory.Load() > 0 && !c.Frees && s.isFull():
 		return outOfMemory
 	case s.minReplicas.Load() > 0:

@@ -255,7 +255,8 @@ func (c *call) functionList() error {
 		case !withCode && command.ArgIs(c.Args[i], "WITHCODE"):
 			withCode = true
 		case pattern == nil && command.ArgIs(c.Args[i], "LIBRARYNAME"):
-			if i++; i == len(c.Args) {
+			i++
+			if i == len(c.Args) {
 				return reply.Error("library name argument was not given")
 			}
 			pattern = c.Args[i]

@@ -219,7 +219,8 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	out, err := run(sc)
 	c.ReadAhead.Release(c.Memory)
 	c.ReadAhead = nil
-	switch c.scriptTime = sc.Spent; {
+	c.scriptTime = sc.Spent
+	switch {
 	case failed != nil: // A command that the script called has failed in the store, or must wait for memory.
 		return failed
 	case err != nil:
@@ -233,7 +234,7 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	return nil
 }
 
-// reserveForScript is like reserve, but reports a reservation that can never be granted as script.ErrMemory. The
+// reserveForScript is like Reserve, but reports a reservation that can never be granted as script.ErrMemory. The
 // interpreter then tries to continue with the memory that it already has.
 func (c *call) reserveForScript(n int) error {
 	err := c.Reserve(n)
@@ -246,8 +247,10 @@ func (c *call) reserveForScript(n int) error {
 // allowedInScript reports whether Redis 7.0 lets scripts call the command with args. Of the blocking commands, it
 // allows only BLMPOP, BZMPOP, XREAD and XREADGROUP, which do not block in a script.
 func (c *tableRow) allowedInScript(args [][]byte) bool {
-	return !c.noScript && !c.immediate && c.Blocks != command.TimeoutLast &&
-		!(c.Name == "cluster" && command.ArgIs(args[1], "RESET"))
+	if c.Name == "cluster" && command.ArgIs(args[1], "RESET") {
+		return false
+	}
+	return !c.noScript && !c.immediate && c.Blocks != command.TimeoutLast
 }
 
 // fromScript executes a command that a Lua script issues with redis.call or redis.pcall. It returns the reply, encoded
@@ -344,5 +347,5 @@ var scriptSubcommands = newSubcommands("script",
 
 // validFlushArgs reports whether SCRIPT FLUSH or FUNCTION FLUSH has valid arguments: none, ASYNC or SYNC.
 func validFlushArgs(args [][]byte) bool {
-	return len(args) == 2 || len(args) == 3 && (command.ArgIs(args[2], "ASYNC") || command.ArgIs(args[2], "SYNC"))
+	return len(args) == 2 || len(args) == 3 && command.ArgIsOneOf(args[2], "ASYNC", "SYNC")
 }

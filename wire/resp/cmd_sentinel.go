@@ -42,13 +42,16 @@ var sentinelSubcommands = newSubcommands("sentinel",
 // cluster, and with the master name from the command's arguments, if there is one.
 func describing(do func(*clientConn, deployment, string) reply.Static) func(*clientConn, [][]byte) reply.Static {
 	return func(cc *clientConn, args [][]byte) reply.Static {
-		st, name, timeout := &cc.s.sentinel, "", min(maxElectionWait, cc.s.Limits().RequestTimeout)
+		st := &cc.s.sentinel
+		name := ""
+		timeout := min(maxElectionWait, cc.s.Limits().RequestTimeout)
 		if len(args) > 2 {
 			if len(args[2]) > topology.MaxMasterName {
 				return "-LIMIT a master name has up to 256 bytes here\r\n"
 			}
 			// Only a client that has authenticated may add a name, because that can displace another client's name.
-			if name = string(args[2]); !cc.in.needsAuth {
+			name = string(args[2])
+			if !cc.in.needsAuth {
 				st.remember(name)
 			}
 		}

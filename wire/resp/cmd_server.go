@@ -52,7 +52,10 @@ func (c *call) refreshEvictionPolicy() error {
 		return nil
 	}
 	r, err := c.readVirtual(virtualkey.NoEviction)
-	if r.Flags = 1<<wire.Databases - 1; err == nil && r.Version == 0 {
+	// r.Flags gets one bit for each database that is never evicted from. If the record NoEviction exists, that is every
+	// database. Otherwise the store reports the bits in the record Notifications.
+	r.Flags = 1<<wire.Databases - 1
+	if err == nil && r.Version == 0 {
 		r, err = c.readVirtual(virtualkey.Notifications)
 	}
 	if err == nil {

@@ -34,7 +34,8 @@ func (cc *clientConn) clientTracking(args [][]byte) reply.Static {
 			if !isNumber {
 				return reply.NotInteger
 			}
-			if cc.s.clients.withLock(func() { target = cc.s.clients.byID[id] }); target == nil || !cc.maySee(target) {
+			cc.s.clients.withLock(func() { target = cc.s.clients.byID[id] })
+			if target == nil || !cc.maySee(target) {
 				return "-ERR The client ID you want redirect to does not exist\r\n"
 			}
 			o.redirect, rest = id, rest[1:]
@@ -87,10 +88,15 @@ func (o *trackingOptions) check(current *tracker, hasPrefixes bool) reply.Static
 		return reply.Error("OPTIN and OPTOUT are not compatible with BCAST")
 	case o.optIn && o.optOut:
 		return reply.Error("You can't specify both OPTIN mode and OPTOUT mode")
-	case current != nil && (o.optIn && current.optOut || o.optOut && current.optIn):
+	case current != nil && o.hasOppositeMode(current.trackingOptions):
 		return reply.Error("You can't switch OPTIN/OPTOUT mode" + needsOff)
 	}
 	return ""
+}
+
+// hasOppositeMode reports whether one of o and other has OPTIN, and the other has OPTOUT.
+func (o *trackingOptions) hasOppositeMode(other trackingOptions) bool {
+	return o.optIn && other.optOut || o.optOut && other.optIn
 }
 
 // newScopes returns the scopes that CLIENT TRACKING ON adds to tr, or an error reply.
@@ -148,7 +154,9 @@ func (cc *clientConn) startTracking(tr *tracker, o trackingOptions, target *clie
 	err := cc.s.tracking.join(ctx, since, tr, scopes, func() {
 		cc.conn.HoldPushes()
 		tr.keepTargetOpen(-1)
-		tr.trackingOptions, tr.target, tr.broken = o, target, false
+		tr.trackingOptions = o
+		tr.target = target
+		tr.broken = false
 		tr.keepTargetOpen(1)
 		cc.tracker.Store(tr)
 	})

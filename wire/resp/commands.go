@@ -128,8 +128,10 @@ func newCommandTable() map[string]*tableRow {
 func (c *tableRow) finish(category string) {
 	c.stats, c.portable = new(commandCounter), c.isPortable(category)
 	c.mayRunLong = c.scratch != nil || c.changesSubscriptions() || strings.HasPrefix(c.Name, "sentinel|")
-	c.singleRead = !c.Writes && c.Keys == command.OneKey && c.MoreKeys == nil && !c.MetaOnly && !c.UndeclaredKeys
-	if c.categories = strings.Fields(c.ACL); c.subcommands != nil && c.run == nil {
+	hasOneKey := c.Keys == command.OneKey && c.MoreKeys == nil && !c.UndeclaredKeys
+	c.singleRead = hasOneKey && !c.Writes && !c.MetaOnly
+	c.categories = strings.Fields(c.ACL)
+	if c.subcommands != nil && c.run == nil {
 		return // A command such as CONFIG, which only groups subcommands, gets no ACL categories of its own.
 	}
 	c.categories = append(c.categories, category)
@@ -138,11 +140,15 @@ func (c *tableRow) finish(category string) {
 	if c.Blocks != 0 {
 		c.categories = append(c.categories, "blocking")
 	}
-	about := category != "transaction" && category != "pubsub" && category != "" &&
-		(category != "scripting" || strings.Contains(c.Name, "|"))
-	if about && c.Writes {
+	// Redis puts these commands in neither "read" nor "write", unless the row's field ACL does.
+	runsScript := category == "scripting" && !strings.Contains(c.Name, "|")
+	if runsScript || slices.Contains([]string{"transaction", "pubsub", ""}, category) {
+		return
+	}
+	readsData := c.do != nil && category != "scripting" && category != "connection"
+	if c.Writes {
 		c.categories = append(c.categories, "write")
-	} else if about && c.do != nil && category != "scripting" && category != "connection" {
+	} else if readsData {
 		c.categories = append(c.categories, "read")
 	}
 }

@@ -88,7 +88,10 @@ func (c *call) inheritWatch(watched map[store.Name]uint64, key []byte) {
 func (c *call) subcall(cmd *tableRow, args [][]byte) *call {
 	sub := &call{s: c.s, client: c.client, user: c.user, lease: c.client.conn.Budget().Work.Lease()}
 	sub.setCommand(cmd, args)
-	sub.Dialect, sub.DB, sub.arrival, sub.Settings = c.Dialect, c.DB, c.arrival, c.Settings
+	sub.Dialect = c.Dialect
+	sub.DB = c.DB
+	sub.arrival = c.arrival
+	sub.Settings = c.Settings
 	sub.wait = waitState{db: c.wait.db, resend: c.wait.resend}
 	return sub
 }
@@ -118,7 +121,8 @@ func (c *call) execStepwise(ctx context.Context) error {
 			c.noteResult(nestedResult{tableRow: sub.command, outcome: sub.Outcome}, sub.Out)
 			c.DB = sub.DB
 			from := len(c.Out)
-			if c.Out = append(c.Out, sub.Out...); len(sub.Out) > smallReply && !c.Fits(0) {
+			c.Out = append(c.Out, sub.Out...)
+			if len(sub.Out) > smallReply && !c.Fits(0) {
 				c.Out, c.ReplyFull = append(c.Out[:from], reply.TooLarge...), false
 			}
 			sub.Free()
@@ -152,7 +156,8 @@ func (c *call) step(ctx context.Context, st *step) *call {
 	if errors.Is(err, keyspace.ErrNeedsUpgrade) {
 		err = sub.executeNonAtomic(ctx)
 	}
-	if sub.err = c.s.engine.Status(st.Name, err); sub.err != nil {
+	sub.err = c.s.engine.Status(st.Name, err)
+	if sub.err != nil {
 		sub.Outcome = outcomeOf(sub.err)
 		sub.Out = sub.appendError(sub.Out[:0], sub.err)
 	}
@@ -168,7 +173,8 @@ func (c *call) concurrentSteps(steps []step) int {
 	const maxSteps = 64
 	keys := make(map[string]struct{})
 	for i, st := range steps[:min(len(steps), maxSteps)] {
-		if st.do == nil || st.tableRow != steps[0].tableRow || st.Keys != command.OneKey || st.MoreKeys != nil {
+		usesOneKey := st.do != nil && st.Keys == command.OneKey && st.MoreKeys == nil
+		if !usesOneKey || st.tableRow != steps[0].tableRow {
 			return max(i, 1)
 		}
 		key := string(st.args[1])

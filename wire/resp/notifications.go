@@ -196,7 +196,8 @@ const defaultNotifications notifySelection = classFlags + "KE"
 func parseNotifyFlags(value string) (flags notifySelection, valid bool) {
 	const all = classFlags + "nKEm" // in the order in which Redis reports them
 	for _, flag := range all {
-		if strings.ContainsRune(value, flag) || strings.Contains(value, "A") && strings.ContainsRune(classFlags, flag) {
+		isImplied := strings.Contains(value, "A") && strings.ContainsRune(classFlags, flag)
+		if isImplied || strings.ContainsRune(value, flag) {
 			flags += notifySelection(flag)
 		}
 	}

@@ -19,7 +19,8 @@ import (
 //
 //  1. Blocking commands and SUBSCRIBE wait (blocked.go and cmd_pubsub.go).
 //  2. In a database where a client of this server blocks, other commands wait for Config.QueueWait, except those on
-//     strings. A command on whole keys follows the command before it. Beside a subscriber, only messages wait.
+//     strings. A command that works on any type, such as DEL, waits if the connection's previous command would. In a
+//     database that has subscribers but no blocking clients, only commands such as PUBLISH wait.
 //  3. Config.OutageWait makes all commands wait on a connection that the store has served before.
 //
 // internal/core/serve/waiting.go describes the states of a waiting command. call implements [keyspace.Postponable].
@@ -30,7 +31,7 @@ func (cc *clientConn) maxWaitFor(c *call) (limit time.Duration) {
 		return 0
 	}
 	cc.servesQueue = c.mayServeQueue(cc.servesQueue)
-	if cc.servesQueue && (cc.s.workers[cc.db].isRecent() || cc.s.subscribers[cc.db].isRecent() && c.isMessaging()) {
+	if cc.servesQueue && cc.hasConsumersFor(c) {
 		limit = cc.s.cfg.QueueWait
 	}
 	if cc.established.Load() {
@@ -39,9 +40,15 @@ func (cc *clientConn) maxWaitFor(c *call) (limit time.Duration) {
 	return limit
 }
 
-// mayServeQueue reports whether c is anything but a command on strings. For a command on whole keys, it returns before,
-// the result for the connection's previous command. A transaction qualifies if one of its commands does, and none
-// writes a string.
+// hasConsumersFor reports whether the connection's database has recently had a worker, which is a client that blocks.
+// If c uses only publish/subscribe, a subscriber counts too.
+func (cc *clientConn) hasConsumersFor(c *call) bool {
+	return cc.s.workers[cc.db].isRecent() || cc.s.subscribers[cc.db].isRecent() && c.isMessaging()
+}
+
+// mayServeQueue reports whether c may belong to a job queue. Commands on strings are taken to belong to a cache. A
+// command such as DEL or EXPIRE does not show the type of its key, so mayServeQueue returns before, its result for the
+// connection's previous command. A transaction qualifies if one of its commands does, and none writes a string.
 func (c *call) mayServeQueue(before bool) (may bool) {
 	if c.transaction == nil {
 		return !c.command.onStrings && (before || !c.command.onKeys)
@@ -87,7 +94,8 @@ func (p *presence) isRecent() bool {
 
 // join counts the connection in p until the connection closes.
 func (cc *clientConn) join(p *presence) {
-	if cc.established.Store(true); !slices.Contains(cc.presences, p) {
+	cc.established.Store(true)
+	if !slices.Contains(cc.presences, p) {
 		cc.presences = append(cc.presences, p)
 		p.conns.Add(1)
 	}
@@ -117,7 +125,8 @@ const maxUnexplained = 3
 
 // Bind implements [keyspace.Postponable].
 func (c *call) Bind(request *serve.Call) {
-	if request.MaxWait = c.wait.limit; c.wait.limit > 0 {
+	request.MaxWait = c.wait.limit
+	if c.wait.limit > 0 {
 		c.wait.request, c.wait.resend = request, c.s.resendWhile(request.KeepWaiting)
 	}
 }
@@ -141,7 +150,8 @@ func (c *call) NotExecuted() bool {
 // AwaitStore implements [keyspace.Postponable].
 func (c *call) AwaitStore() bool {
 	w := &c.wait
-	if c.err = keyspace.ErrNotExecuted; w.request == nil {
+	c.err = keyspace.ErrNotExecuted
+	if w.request == nil {
 		return false
 	}
 	r := c.s.monitor.watch()
@@ -159,7 +169,9 @@ func (c *call) AwaitStore() bool {
 	if w.unexplained == maxUnexplained {
 		return false
 	}
-	c.err, c.DB, c.scriptTime = nil, w.db, 0
+	c.err = nil
+	c.DB = w.db
+	c.scriptTime = 0
 	return true
 }
 

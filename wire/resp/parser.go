@@ -137,7 +137,9 @@ func (p *parser) skip() (taken int, ok bool) {
 
 // clear resets the parser for the next command. It reuses the argument slices unless they have grown large.
 func (p *parser) clear() {
-	p.offset, p.argsLeft, p.spans = 0, 0, p.spans[:0]
+	p.offset = 0
+	p.argsLeft = 0
+	p.spans = p.spans[:0]
 	if cap(p.spans) > 64 {
 		p.spans, p.args = nil, nil
 	}
@@ -211,7 +213,8 @@ func (p *parser) inline(b []byte) (taken int, args [][]byte, err error) {
 	}
 	end := bytes.IndexByte(b[p.offset:], '\n')
 	if end < 0 {
-		if p.offset = len(b); p.offset > maxInline {
+		p.offset = len(b)
+		if p.offset > maxInline {
 			return 0, nil, protocolError{text: "too big inline request"}
 		}
 		return 0, nil, nil

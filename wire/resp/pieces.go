@@ -60,11 +60,15 @@ func (c *call) executeInPieces(ctx context.Context) error {
 			return err
 		}
 		n, _ := command.ParseInt(bytes.Trim(reply, ":\r\n"))
-		if total, done = total+n, done+size; c.RemovesRange() && n < int64(size) {
+		total = total + n
+		done = done + size
+		if c.RemovesRange() && n < int64(size) {
 			break
 		}
 	}
-	if c.Out, c.Outcome = reply.AppendHeader(nil, ':', total), wire.OK; c.Is("hmset") {
+	c.Out = reply.AppendHeader(nil, ':', total)
+	c.Outcome = wire.OK
+	if c.Is("hmset") {
 		c.Out = []byte(reply.OK)
 	}
 	return nil

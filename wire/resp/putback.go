@@ -32,7 +32,8 @@ func (w *blockedCall) putBack() {
 	for {
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		undo.Do(ctx)
-		if cancel(); !undo.NotExecuted() || !keepTrying() {
+		cancel()
+		if !undo.NotExecuted() || !keepTrying() {
 			break
 		}
 		select {

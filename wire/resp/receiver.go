@@ -16,8 +16,7 @@ import (
 // This file holds what publish/subscribe and client-side caching have in common: sending pushes to a connection from
 // other goroutines, and waiting for the change feed.
 //
-// Locks are taken in this order: the hub's lock or a serve.Conn's lock, trackingTable.mu, clientRegistry.mu,
-// receiver.mu.
+// Locks are taken in this order: the hub's lock or a serve.Conn's lock, trackingTable.mu, receiver.mu.
 
 // slowPatternFarewell is the error that a client receives before its connection is closed because one of its patterns
 // takes too long to match. A client that is disconnected because it has lost messages gets no error. ioredis would
@@ -86,7 +85,8 @@ func (cc *clientConn) updateReceiver() {
 // settle waits for the connection's earlier commands. It returns a time at which they had all taken effect, and the
 // current command had arrived. Pipelined commands get the same time, so that they can share a round trip to the store.
 func (cc *clientConn) settle() time.Time {
-	if cc.conn.Drain(); cc.usedStore {
+	cc.conn.Drain()
+	if cc.usedStore {
 		cc.usedStore, cc.settled = false, time.Now()
 	}
 	if arrival := cc.conn.Arrival(); arrival.After(cc.settled) {
@@ -120,7 +120,7 @@ func feedRefusal(err error) reply.Static {
 type quota struct{ fair.Quota }
 
 // take charges n bytes to the connection's budget b, without waiting. It reports whether the memory was available, or
-// could be taken from a name that holds more.
+// could be freed by disconnecting a client whose name, as the access rules know it, holds more memory.
 func (q *quota) take(b *budget.Budget, n int) bool {
 	return q.Claim(b.Holder, n, b.Requests.Limit()/4) && q.charge(b, n)
 }

@@ -49,7 +49,8 @@ func (s *Server) countError(c *tableRow, code string) {
 	if code == "" {
 		return
 	}
-	if code == "LOADING" && c != nil && c.do != nil { // Monitoring has one code for an outage; see loading.
+	// In an outage, job workers get LOADING where other clients get UNAVAILABLE. Count both under one code.
+	if code == "LOADING" && c != nil && c.do != nil {
 		code = reply.CodeUnavailable
 	}
 	s.errors.add(code)

@@ -28,8 +28,9 @@ func (cc *clientConn) noteRole(replica bool) {
 	t := &cc.s.toldReplica
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	// A script's placeholder for the connection has no ID.
-	if !replica || cc.id == 0 || cc.mode.isSentinel.Load() || cc.conn.Over() {
+	isScript := cc.id == 0 // A script's placeholder for the connection has no ID.
+	avoidsWrites := replica && !isScript && !cc.mode.isSentinel.Load()
+	if !avoidsWrites || cc.conn.Over() {
 		delete(t.conns, cc)
 		return
 	}

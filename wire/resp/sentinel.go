@@ -57,11 +57,13 @@ type sentinel struct {
 func (s *Server) startSentinel() {
 	st := &s.sentinel
 	st.id, st.names = rand.Text(), slices.Compact(slices.Sorted(slices.Values(s.cfg.Sentinel)))
-	if st.configured = len(st.names) > 0; !st.configured {
+	st.configured = len(st.names) > 0
+	if !st.configured {
 		st.names = []string{defaultMasterName}
 	}
 	st.ctx, st.stop = context.WithCancel(context.Background())
-	if st.source = s.store.Topology; st.source != nil {
+	st.source = s.store.Topology
+	if st.source != nil {
 		v, changed := st.view()
 		st.wg.Go(func() { s.followTopology(v, changed) })
 	}
@@ -133,7 +135,8 @@ func newDeployment(v topology.View, secure bool) (d deployment) {
 	d.self, d.epoch = instance{v.Self.ID, v.Self.Address(secure), v.Self.Up}, v.Term
 	for _, m := range v.Members {
 		if m.Voter {
-			if d.voters++; m.Up {
+			d.voters++
+			if m.Up {
 				d.votersUp++
 			}
 		}
@@ -142,7 +145,9 @@ func newDeployment(v topology.View, secure bool) (d deployment) {
 			continue
 		}
 		d.instances = append(d.instances, in)
-		if m.ID == v.Leader || v.Leader != "" && !d.hasMaster() && in.up {
+		// The first member that is up is the master, unless the leader turns out to have a Redis port too.
+		mayStandInForLeader := v.Leader != "" && !d.hasMaster() && in.up
+		if m.ID == v.Leader || mayStandInForLeader {
 			d.master = in
 		}
 	}

@@ -78,7 +78,8 @@ func (m *serverMode) String() string {
 // updateMode updates cc.mode for the command c, which the client has just sent.
 func (cc *clientConn) updateMode(c *tableRow) {
 	m := &cc.mode
-	if m.usedAsRedis || !cc.s.sentinel.configured || c == nil || slices.Contains(commandsOfSentinels, c.Name) {
+	isFinal := m.usedAsRedis || !cc.s.sentinel.configured
+	if isFinal || c == nil || slices.Contains(commandsOfSentinels, c.Name) {
 		return
 	}
 	m.usedAsRedis = !strings.HasPrefix(c.Name, "sentinel|")

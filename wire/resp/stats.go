@@ -150,7 +150,9 @@ func (c *call) addResults(e nestedResult, n int) {
 // commands inside it, each with an equal share of c's latency. If a script fails with the error of one of its commands,
 // that error is counted only once.
 func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
-	code, took, within := codeOf(answer), time.Since(c.arrival)-c.blockedFor, 0
+	code := codeOf(answer)
+	took := time.Since(c.arrival) - c.blockedFor
+	within := 0
 	for e, n := range c.results {
 		if !e.refused {
 			within += n
@@ -159,7 +161,8 @@ func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
 	share := took / time.Duration(max(within, 1))
 	for e, n := range c.results {
 		for range n {
-			if s.countError(e.tableRow, e.code); e.refused {
+			s.countError(e.tableRow, e.code)
+			if e.refused {
 				e.stats.refused.Add(1)
 			} else {
 				s.countOne(e.tableRow, e.outcome, share)

@@ -158,7 +158,9 @@ func (t *trackingTable) join(ctx context.Context, since time.Time, tr *tracker, 
 		if joined[i] = t.audiences[sc]; joined[i] == nil {
 			a := &audience{scope: sc, trackers: make(map[*tracker]struct{})}
 			a.topic.Topic = hub.Topic{Kinds: wire.RecordKinds, DB: hub.AnyDB, Key: sc.prefix, Prefix: true}
-			a.topic.Tag, joined[i], topics = a, a, append(topics, &a.topic)
+			a.topic.Tag = a
+			joined[i] = a
+			topics = append(topics, &a.topic)
 		}
 	}
 	start := func() {
@@ -191,7 +193,8 @@ func (t *trackingTable) leave(tr *tracker) {
 	delete(t.trackers, tr)
 	for _, sc := range tr.scopes {
 		a := t.audiences[sc]
-		if delete(a.trackers, tr); len(a.trackers) == 0 {
+		delete(a.trackers, tr)
+		if len(a.trackers) == 0 {
 			delete(t.audiences, sc)
 			unused = append(unused, &a.topic)
 		}
@@ -250,14 +253,16 @@ func (t *trackingTable) forget(tr *tracker, key string) bool {
 	readers := t.keys[key]
 	last := len(readers) - 1
 	readers[i], readers[last].keys[key] = readers[last], i
-	if readers[last] = nil; last == 0 {
+	readers[last] = nil
+	if last == 0 {
 		delete(t.keys, key)
 	} else {
 		t.keys[key] = readers[:last]
 	}
 	// Deleting from a map does not free its memory, so copy a map that has shrunk a lot.
 	tr.peak = max(tr.peak, len(tr.keys))
-	if delete(tr.keys, key); len(tr.keys) < tr.peak/4 {
+	delete(tr.keys, key)
+	if len(tr.keys) < tr.peak/4 {
 		tr.keys, tr.peak = maps.Collect(maps.All(tr.keys)), 0
 	}
 	t.items--
@@ -270,7 +275,8 @@ func (t *trackingTable) forgetAll(tr *tracker) {
 	for key := range tr.keys {
 		t.forget(tr, key)
 	}
-	if tr.keys = nil; len(t.keys) == 0 {
+	tr.keys = nil
+	if len(t.keys) == 0 {
 		t.keys = make(map[string][]*tracker)
 	}
 }
@@ -284,7 +290,8 @@ func (t *trackingTable) invalidate(e keyEvent) {
 		if !tr.mayLearn(e.db) {
 			continue
 		}
-		if t.forget(tr, e.key); payload == nil {
+		t.forget(tr, e.key)
+		if payload == nil {
 			payload = keysPayload(e.key)
 		}
 		if !tr.window.holds(e) {
@@ -354,7 +361,8 @@ func (t *trackingTable) OnEvent(topic *hub.Subscription, e *wire.Event) {
 		}
 		t.invalidateAll(e.DB)
 	case a.broadcast:
-		if clock.stamp(e.Key); len(a.changed) == 0 {
+		clock.stamp(e.Key)
+		if len(a.changed) == 0 {
 			t.due = append(t.due, a)
 		}
 		a.changed = append(a.changed, keyEvent{e.Key, e.Kind, e.DB})
@@ -410,7 +418,8 @@ func (t *trackingTable) OnFailure() {
 func (t *trackingTable) size() (clients, keys, items, prefixes int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if prefixes = len(t.audiences); t.audiences[scope{}] != nil {
+	prefixes = len(t.audiences)
+	if t.audiences[scope{}] != nil {
 		prefixes--
 	}
 	return len(t.trackers), len(t.keys), t.items, prefixes
@@ -481,7 +490,8 @@ func (tr *tracker) send(payload *serve.Payload) {
 	r := &tr.target.receiver
 	r.mu.Lock()
 	ended := r.ended
-	if !ended && (r.dialect.RESP3 || tr.redirect != 0 && r.count() > 0) {
+	acceptsPushes := r.dialect.RESP3 || tr.redirect != 0 && r.count() > 0
+	if !ended && acceptsPushes {
 		if payload == nil {
 			payload = serve.NewPayload(r.dialect.AppendNull(nil))
 		}

@@ -64,7 +64,8 @@ func (cc *clientConn) track(clock *changeClock, c *tableRow, args [][]byte) *tra
 		t.caches = !tr.optIn && !tr.optOut || tr.optIn == cc.caching
 	}
 	if t.caches && cc.readsLaggingKey(clock, c, args) {
-		// Let the event pass first. Otherwise it would invalidate the value that already includes its change.
+		// Wait for the event of the key's latest write. If that event came after this read, it would invalidate a
+		// value that is up to date.
 		_ = cc.awaitFeed(maxLagWait)
 	}
 	t.start = clock.now.Load()
@@ -94,7 +95,9 @@ func (cc *clientConn) readsLaggingKey(clock *changeClock, c *tableRow, args [][]
 // restart discards what an earlier attempt of the command has recorded.
 func (t *trackedCall) restart() {
 	if t != nil {
-		t.reads, t.writes, t.incomplete = nil, nil, false
+		t.reads = nil
+		t.writes = nil
+		t.incomplete = false
 	}
 }
 
@@ -136,8 +139,9 @@ func (c *call) noteWrites() {
 			c.s.tracking.noteSharedWrite(c.tracked, w.Key)
 		}
 		// An unrecorded write is still invalidated through the feed.
-		if t := c.tracked; t != nil && len(t.writes) < maxWindowKeys &&
-			c.Memory.Grow(2*command.SliceCost+len(w.Key)) == nil {
+		t := c.tracked
+		hasRoom := t != nil && len(t.writes) < maxWindowKeys
+		if hasRoom && c.Memory.Grow(2*command.SliceCost+len(w.Key)) == nil {
 			kinds := wire.Stored
 			if w.Deleted {
 				kinds = wire.Deleted | wire.Moved
@@ -184,7 +188,8 @@ func (c *call) finishTracking() {
 	if _, tracking := table.trackers[tr]; !tracking {
 		return
 	}
-	if t.succeeded = true; t.incomplete {
+	t.succeeded = true
+	if t.incomplete {
 		table.forgetAll(tr)
 		tr.send(nil)
 		return
@@ -281,8 +286,10 @@ func (cc *clientConn) withoutLoop(call *trackedCall, dispatch func()) {
 	delete(t.windows, tr)
 	t.openWindows.Add(-1)
 	own := make(map[string]wire.Kinds)
-	// A list that has reached its limit may be incomplete.
-	if err == nil && call.succeeded && len(w.shared) < maxWindowKeys && len(call.writes) < maxWindowKeys {
+	// A list that has reached its limit may be incomplete. Read call.writes only after success, because a command that
+	// has timed out may still be running.
+	succeeded := err == nil && call.succeeded
+	if succeeded && len(w.shared) < maxWindowKeys && len(call.writes) < maxWindowKeys {
 		for _, e := range call.writes {
 			own[e.key] = e.kind
 		}

@@ -52,7 +52,8 @@ const (
 
 func newUsers(password string) *users {
 	r := allPermissions
-	if r.noPassword = password == ""; !r.noPassword {
+	r.noPassword = password == ""
+	if !r.noPassword {
 		r.passwords = []string{hashPassword(password)}
 	}
 	u := &user{name: defaultUser}

@@ -37,7 +37,8 @@ func (cc *clientConn) holdWrites() {
 // passHold passes the connection's hold on to its next command, or ends the hold if no command has arrived. buffered
 // says whether the read buffer has input behind the command that has just been executed.
 func (cc *clientConn) passHold(buffered bool) {
-	if cc.hold.commands++; cc.hold.commands == maxHeldCommands || !buffered && !cc.conn.ReadAhead() {
+	cc.hold.commands++
+	if cc.hold.commands == maxHeldCommands || !buffered && !cc.conn.ReadAhead() {
 		cc.endHold()
 	}
 }

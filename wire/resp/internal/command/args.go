@@ -32,6 +32,16 @@ func ArgIs(arg []byte, word string) bool {
 	return len(arg) == len(word) && strings.EqualFold(string(arg), word)
 }
 
+// ArgIsOneOf reports whether arg equals one of words, ignoring case.
+func ArgIsOneOf(arg []byte, words ...string) bool {
+	for _, word := range words {
+		if ArgIs(arg, word) {
+			return true
+		}
+	}
+	return false
+}
+
 // SizeOf returns the total size of args in bytes.
 func SizeOf(args [][]byte) (size int) {
 	for _, arg := range args {

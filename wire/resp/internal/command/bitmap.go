@@ -146,7 +146,8 @@ func (c *Call) bitCount() error {
 	if err != nil {
 		return err
 	}
-	if len(args) > 1 && string(args[0]) != "0" && args[0][0] == '-' && args[1][0] == '-' {
+	bothCountFromEnd := len(args) > 1 && args[0][0] == '-' && args[1][0] == '-'
+	if bothCountFromEnd {
 		from, _ := ParseInt(args[0])
 		if to, _ := ParseInt(args[1]); from > to {
 			last = first - 1
@@ -381,7 +382,8 @@ func (c *Call) bitField() error {
 			events = []notify.Code{notify.SetBit}
 		}
 	}
-	if c.Outcome = wire.OK; !changed {
+	c.Outcome = wire.OK
+	if !changed {
 		return nil
 	}
 	return c.updateString(old, value, events...)

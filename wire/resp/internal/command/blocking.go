@@ -93,7 +93,9 @@ func (c *Call) mayTake(key []byte, n int) bool {
 // been blocked for longer.
 func (c *Call) openSource(key []byte, kind wire.Type) (*openCollection, error) {
 	h, err := c.open(key, kind)
-	if err == errType && c.Waited || err == nil && h.Len() > 0 && !c.mayTake(key, h.Len()) {
+	changedTypeWhileBlocked := err == errType && c.Waited
+	belongsToEarlierClients := err == nil && h.Len() > 0 && !c.mayTake(key, h.Len())
+	if changedTypeWhileBlocked || belongsToEarlierClients {
 		h = &openCollection{key: key}
 		h.Collection, err = collection.Open(kind, nil)
 	}

@@ -115,7 +115,8 @@ func (c *Call) name(key []byte) (store.Name, error) {
 // record or the value. If types are given and the record has none of them, get returns a WRONGTYPE error.
 func (c *Call) get(key []byte, types ...wire.Type) (*wire.Record, error) {
 	r, err := c.find(key, true)
-	if err == nil && r != nil && len(types) > 0 && !slices.Contains(types, r.Type) {
+	exists := err == nil && r != nil
+	if exists && len(types) > 0 && !slices.Contains(types, r.Type) {
 		return nil, errType
 	}
 	return r, err
@@ -139,7 +140,8 @@ func (c *Call) find(key []byte, value bool) (r *wire.Record, err error) {
 	case c.Tx != nil:
 		// One command may look up the same large value thousands of times. To stop it once its deadline has passed,
 		// check the deadline on every 16th lookup.
-		if c.lookups++; c.lookups%16 == 0 && c.Tx.Context().Err() != nil {
+		c.lookups++
+		if c.lookups%16 == 0 && c.Tx.Context().Err() != nil {
 			return nil, wire.Disconnected
 		}
 		n, err := c.name(key)
@@ -157,7 +159,8 @@ func (c *Call) find(key []byte, value bool) (r *wire.Record, err error) {
 	case c.Found.Version != 0:
 		r = &c.Found
 	}
-	if c.Outcome = wire.OK; r == nil {
+	c.Outcome = wire.OK
+	if r == nil {
 		c.Outcome = wire.NotOK
 	} else if size := int32(len(r.Value)); value && c.Spec.Writes && size > c.copied {
 		// A write command copies the value in order to modify it. Reserve twice the value's size, minus what was
@@ -219,11 +222,15 @@ func (c *Call) namesake() notify.Code { return notify.OfCommand(c.Spec.Name) }
 // command, Execute rolls back its writes and appends the error reply. It returns an error only if the store failed or
 // the command must wait for memory.
 func (c *Call) Execute(handle func() error) (rejected bool, err error) {
-	from, mark, taken := len(c.Out), 0, c.ReplyCharged
+	from := len(c.Out)
+	mark := 0
+	taken := c.ReplyCharged
 	if c.Tx != nil {
 		mark = c.Tx.Mark()
 	}
-	c.ReplyFull, c.Outcome, c.copied = false, wire.OK, 0
+	c.ReplyFull = false
+	c.Outcome = wire.OK
+	c.copied = 0
 	scratch := c.Scratch
 	err = handle()
 	if err == keyspace.ErrPageSkipped { // This run only finds out which pages to prefetch; see keyspace/scoutpages.go.
@@ -247,7 +254,8 @@ func (c *Call) Execute(handle func() error) (rejected bool, err error) {
 	if !is {
 		return false, err
 	}
-	if c.Outcome = wire.DataRange; c.Tx != nil {
+	c.Outcome = wire.DataRange
+	if c.Tx != nil {
 		c.Tx.Undo(mark)
 	}
 	if c.ReplyCharged > taken {

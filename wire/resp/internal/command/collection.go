@@ -267,7 +267,8 @@ func (c *Call) remove(h *openCollection) error {
 			s.Has = false
 		}
 	}
-	if c.Number(n); n == 0 {
+	c.Number(n)
+	if n == 0 {
 		return nil
 	}
 	return c.storeCollection(h, slots.Value(), c.namesake())
@@ -367,7 +368,8 @@ func (c *Call) random(kind wire.Type, with string) error {
 	}
 	c.elementsHeader(int(-n), withValues, c.RESP3)
 	for range -n { // A negative count allows the same element to be returned repeatedly.
-		if c.element(kind, next(), withValues, c.RESP3); c.ReplyFull {
+		c.element(kind, next(), withValues, c.RESP3)
+		if c.ReplyFull {
 			break
 		}
 	}
@@ -455,7 +457,8 @@ func (c *Call) scanCollection(kind wire.Type) error {
 	}
 	c.Array(2 * len(all))
 	for _, e := range all {
-		if c.Bulk(e.Key); kind == wire.TypeHash {
+		c.Bulk(e.Key)
+		if kind == wire.TypeHash {
 			c.Bulk(e.Value)
 		} else {
 			c.Text(formatFloat(e.Score))

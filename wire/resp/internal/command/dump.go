@@ -113,7 +113,8 @@ func (c *Call) restore() error {
 	case err != nil:
 		return reply.Error(err.Error())
 	}
-	if c.OK(); left == alreadyExpired && next.Timeout != 0 {
+	c.OK()
+	if left == alreadyExpired && next.Timeout != 0 {
 		return c.deleteKey(c.Args[1])
 	}
 	return c.put(c.Args[1], next, notify.New, notify.Restore)

@@ -39,7 +39,8 @@ func (t *expiry) parse(args [][]byte) bool {
 	case ArgIs(name, "PX"), ArgIs(name, "PXAT"):
 		next.unit = millisecond
 	}
-	if next.unit == 0 || t.unit != 0 && (t.unit != next.unit || t.absolute != next.absolute) {
+	contradictsEarlierOption := t.unit != 0 && (t.unit != next.unit || t.absolute != next.absolute)
+	if next.unit == 0 || contradictsEarlierOption {
 		return false
 	}
 	*t = next
@@ -74,7 +75,9 @@ func (t *expiry) ttl(now time.Time) (left time.Duration, isNumber, inRange bool)
 
 // apply gives r the TTL left, which was computed from t. If t is a Unix time, the store is asked to keep it exactly.
 func (t *expiry) apply(r *wire.Record, left time.Duration) {
-	r.Timeout, r.ExpiresAt, r.ExactExpiry = left, 0, false
+	r.Timeout = left
+	r.ExpiresAt = 0
+	r.ExactExpiry = false
 	if t.absolute && left > 0 && left < wire.MaxRecordTimeout {
 		n, _ := ParseInt(t.number)
 		r.ExpiresAt, r.ExactExpiry = n*t.unit, true
@@ -119,6 +122,23 @@ const (
 	ifEarlier
 )
 
+// isMet reports whether a key meets all conditions in on. order is positive if the new expiry is later than the key's,
+// and negative if it is earlier. A key without a TTL counts as expiring later than any time.
+func (on expireCondition) isMet(hasTTL bool, order int64) bool {
+	var met expireCondition
+	switch {
+	case !hasTTL:
+		met = ifNoTTL | ifEarlier
+	case order > 0:
+		met = ifHasTTL | ifLater
+	case order < 0:
+		met = ifHasTTL | ifEarlier
+	default:
+		met = ifHasTTL
+	}
+	return on&met == on
+}
+
 // expire executes EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT, whose arguments are "key time [NX | XX | GT | LT]".
 func (c *Call) expire() error {
 	var on expireCondition
@@ -159,14 +179,14 @@ func (c *Call) expire() error {
 		c.Boolean(false)
 		return err
 	}
-	has, order := old.Timeout > 0, compareExpiry(t, left, old)
-	if on&ifNoTTL != 0 && has || on&ifHasTTL != 0 && !has || on&ifLater != 0 && (!has || order <= 0) ||
-		on&ifEarlier != 0 && has && order >= 0 {
+	if !on.isMet(old.Timeout > 0, compareExpiry(t, left, old)) {
 		c.Boolean(false)
 		return nil
 	}
 	c.Boolean(true)
-	if on&ifEarlier != 0 && !t.absolute && old.ExpiresAt != 0 && left > 0 {
+	setsTTL := !t.absolute && left > 0
+	mustPrecedeOldExpiry := on&ifEarlier != 0 && old.ExpiresAt != 0
+	if setsTTL && mustPrecedeOldExpiry {
 		// A TTL would count from the commit, and could then end after the old expiry time.
 		t = expiry{unit: millisecond, absolute: true,
 			number: strconv.AppendInt(nil, old.ExpiresAt-(old.Timeout-left).Milliseconds(), 10)}
@@ -178,7 +198,8 @@ func (c *Call) expire() error {
 // and otherwise 0. left is the TTL that was computed from t.
 func compareExpiry(t expiry, left time.Duration, old *wire.Record) int64 {
 	var next wire.Record
-	if t.apply(&next, left); next.ExactExpiry && old.ExpiresAt != 0 {
+	t.apply(&next, left)
+	if next.ExactExpiry && old.ExpiresAt != 0 {
 		return next.ExpiresAt - old.ExpiresAt
 	}
 	// The two TTLs were measured at slightly different moments, so a difference of less than 2 ms counts as none.
@@ -240,7 +261,12 @@ func (c *Call) getEX() error {
 	if err != nil {
 		return err
 	}
-	if c.value(r); r == nil || len(c.Args) == 2 || persist && r.Timeout == 0 {
+	c.value(r)
+	if r == nil {
+		return nil
+	}
+	keepsTTL := len(c.Args) == 2 || persist && r.Timeout == 0
+	if keepsTTL {
 		return nil
 	}
 	return c.setTTL(t, left)

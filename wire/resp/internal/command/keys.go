@@ -69,7 +69,8 @@ func (c *Call) countKeys() error {
 		if r == nil {
 			continue
 		}
-		if n++; c.Spec.Writes {
+		n++
+		if c.Spec.Writes {
 			if err := c.put(key, nil, notify.Del); err != nil {
 				return err
 			}
@@ -83,7 +84,8 @@ func (c *Call) countKeys() error {
 // miss in the statistics.
 func (c *Call) Sum(n int) {
 	c.Number(int64(n))
-	if c.Outcome = wire.OK; n == 0 {
+	c.Outcome = wire.OK
+	if n == 0 {
 		c.Outcome = wire.NotOK
 	}
 }
@@ -139,7 +141,10 @@ func (c *Call) rename() error {
 
 // copy executes COPY source destination [DB db] [REPLACE].
 func (c *Call) copy() error {
-	from, to, db, replace := c.DB, c.DB, c.DB, false
+	from := c.DB
+	to := c.DB
+	db := c.DB
+	replace := false
 	for rest := c.Args[3:]; len(rest) > 0; rest = rest[1:] {
 		switch {
 		case ArgIs(rest[0], "REPLACE"):
@@ -225,7 +230,7 @@ const (
 // difference.
 func (c *Call) flush() error {
 	switch {
-	case len(c.Args) > 2 || len(c.Args) == 2 && !ArgIs(c.Args[1], "ASYNC") && !ArgIs(c.Args[1], "SYNC"):
+	case len(c.Args) > 2, len(c.Args) == 2 && !ArgIsOneOf(c.Args[1], "ASYNC", "SYNC"):
 		return reply.SyntaxError
 	case c.Settings.AllowFlush:
 	case c.Is("flushall"):

@@ -99,7 +99,10 @@ func (c *Call) lindex(h *openCollection) error {
 
 // lpos executes LPOS key element [RANK rank] [COUNT count] [MAXLEN length].
 func (c *Call) lpos() error {
-	rank, count, maxLen, many := int64(1), int64(1), int64(0), false
+	rank := int64(1)
+	count := int64(1)
+	maxLen := int64(0)
+	many := false
 	var err error
 	for rest := c.Args[3:]; len(rest) > 0; rest = rest[2:] {
 		switch {
@@ -160,7 +163,8 @@ func (c *Call) positions(h *openCollection, key []byte, rank, count, maxLen int6
 	var found []int
 	for i, e := range elements {
 		if string(e.Key) == string(key) {
-			if skip--; skip < 0 {
+			skip--
+			if skip < 0 {
 				if len(found) == cap(found) {
 					more := 2*len(found) + 4
 					if err := c.Reserve(8 * more); err != nil {
@@ -171,7 +175,8 @@ func (c *Call) positions(h *openCollection, key []byte, rank, count, maxLen int6
 				found = append(found, i)
 			}
 		}
-		if maxLen--; maxLen == 0 || count > 0 && int64(len(found)) == count {
+		maxLen--
+		if maxLen == 0 || count > 0 && int64(len(found)) == count {
 			break
 		}
 	}
@@ -308,7 +313,8 @@ func (c *Call) lrem() error {
 	if err != nil {
 		return err
 	}
-	if c.Number(int64(len(places))); len(places) == 0 {
+	c.Number(int64(len(places)))
+	if len(places) == 0 {
 		return nil
 	}
 	if rank < 0 {

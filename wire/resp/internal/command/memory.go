@@ -96,7 +96,8 @@ func (c *Call) Fits(n int) bool {
 	if n <= unchargedReply || n <= c.ReplyCharged {
 		return true
 	}
-	if c.ReplyFull = n > maxReply || c.grow(ReplyCopies*(n-c.ReplyCharged)) != nil; !c.ReplyFull {
+	c.ReplyFull = n > maxReply || c.grow(ReplyCopies*(n-c.ReplyCharged)) != nil
+	if !c.ReplyFull {
 		c.ReplyCharged = n
 	}
 	return !c.ReplyFull

@@ -16,7 +16,7 @@ var objectSubcommands = []*Spec{
 		return c.object(func(*wire.Record) { c.Number(1) })
 	}},
 	{Name: "idletime", Arity: 3, Keys: SubcommandKey, MetaOnly: true, Do: func(c *Call) error {
-		return c.object(func(*wire.Record) { c.Number(0) }) // The idle time is always 0, because reads are not tracked.
+		return c.object(func(*wire.Record) { c.Number(0) }) // A record stores no time of its last use.
 	}},
 	{Name: "freq", Arity: 3, Keys: SubcommandKey, MetaOnly: true, Do: func(c *Call) error {
 		return reply.Static("-ERR An LFU maxmemory policy is not selected, access frequency not tracked. " +

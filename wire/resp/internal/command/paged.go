@@ -63,7 +63,8 @@ func (c *Call) putCollection(key []byte, r *wire.Record, allowed int, events ...
 	size, drains := len(r.Value), false
 	if collection.IsRoot(r.Value) {
 		size = collection.FlatSize(r.Type, r.Value, c.pages(r))
-		// A stream also drains when its consumer groups grow, because its entries could otherwise not be consumed.
+		// drains marks a write that consumes data, which even a full store accepts. For a stream, that includes a write
+		// that enlarges the consumer groups, because the entries could otherwise not be consumed.
 		drains = c.Spec.Frees && (size <= allowed || r.Type == wire.TypeStream)
 	} else if size > collection.MaxFlatSize && size <= max(allowed, c.maxCollectionSize(r.Type, true)) {
 		if err := c.spread(r); err != nil {
@@ -90,7 +91,8 @@ func (c *Call) spread(r *wire.Record) error {
 		if err != nil {
 			return reply.CorruptValue
 		}
-		if cost = pagedElementCost * flat.Len(); r.Type != wire.TypeList {
+		cost = pagedElementCost * flat.Len()
+		if r.Type != wire.TypeList {
 			cost += orderKeyCost*flat.Len() + 2*len(r.Value)
 		}
 	}

@@ -58,7 +58,9 @@ func (c *Call) Pieces(view *collection.Collection) PieceFunc {
 // elementPieces splits a command such as HSET. It orders the elements by their hashes in view, so that each piece
 // changes neighboring pages. Repeated elements keep their order.
 func (c *Call) elementPieces(view *collection.Collection) PieceFunc {
-	step, first, keyOffset := elementArguments[c.Spec.Name], 2, 0
+	step := elementArguments[c.Spec.Name]
+	first := 2
+	keyOffset := 0
 	if c.Is("zadd") {
 		for keyOffset = 1; zaddOptions[string(bytes.ToUpper(c.Args[first]))] != 0; {
 			first++

@@ -32,7 +32,8 @@ func (c *Call) poppedFromRight() bool {
 func scalarsOf(reply []byte) (values [][]byte) {
 	for len(reply) > 0 {
 		line, rest, _ := bytes.Cut(reply, []byte("\r\n"))
-		switch reply = rest; line[0] {
+		reply = rest
+		switch line[0] {
 		case ',':
 			values = append(values, line[1:])
 		case '$':

@@ -136,7 +136,8 @@ func (c *Call) listKeys() error {
 			if _, twice := seen[f.Key]; !twice && m.Matches(f.Key) {
 				seen[f.Key] = struct{}{}
 				all = append(all, f.Key)
-				if size += len(f.Key) + KeyCost; !c.Fits(size) {
+				size += len(f.Key) + KeyCost
+				if !c.Fits(size) {
 					return reply.TooLarge
 				}
 			}
@@ -169,7 +170,8 @@ func (c *Call) randomKey() error {
 			return err
 		}
 		all = append(all, found...)
-		if cursor = next; next == 0 {
+		cursor = next
+		if next == 0 {
 			if wrapped {
 				break
 			}

@@ -61,7 +61,8 @@ func (c *Call) sadd(h *openCollection) error {
 			s.Has = true
 		}
 	}
-	if c.Number(added); added == 0 {
+	c.Number(added)
+	if added == 0 {
 		return nil
 	}
 	return c.storeCollection(h, slots.Value(), notify.SAdd)
@@ -159,7 +160,8 @@ func (c *Call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 		if err != nil {
 			return nil, err
 		}
-		if size += len(valueOf(h.old)); size > maxReply {
+		size += len(valueOf(h.old))
+		if size > maxReply {
 			return nil, tooMuch
 		}
 		sets[i] = collection.Source{Collection: h.Collection, Weight: 1}

@@ -224,8 +224,11 @@ func (c *Call) sort() error {
 			return err
 		}
 		// Sets have no order, so sort alphabetically to give STORE and scripts a deterministic result.
-		if s.noSort && r.Type == wire.TypeSet && (s.store != nil || c.InScript) {
-			s.noSort, s.by, s.alpha = false, nil, true
+		mustBeDeterministic := s.store != nil || c.InScript
+		if s.noSort && r.Type == wire.TypeSet && mustBeDeterministic {
+			s.noSort = false
+			s.by = nil
+			s.alpha = true
 		}
 		if s.noSort && r.Type == wire.TypeSortedSet && s.descend {
 			slices.Reverse(values)
@@ -237,7 +240,8 @@ func (c *Call) sort() error {
 		}
 	}
 	from := min(max(s.offset, 0), int64(len(values)))
-	if values = values[from:]; s.count >= 0 {
+	values = values[from:]
+	if s.count >= 0 {
 		values = values[:min(s.count, int64(len(values)))]
 	}
 	return c.replySort(s, values)
@@ -311,7 +315,8 @@ func (c *Call) replySort(s *sortOptions, values [][]byte) error {
 		}
 		values = all
 	}
-	if c.Outcome = wire.OK; s.store == nil {
+	c.Outcome = wire.OK
+	if s.store == nil {
 		c.Array(len(values))
 		for _, v := range values {
 			if v == nil {
@@ -328,7 +333,8 @@ func (c *Call) replySort(s *sortOptions, values [][]byte) error {
 	}
 	size := 1
 	for _, v := range values {
-		if size += 1 + len(v); size > min(maxReply, c.maxCollectionSize(wire.TypeList, true)) {
+		size += 1 + len(v)
+		if size > min(maxReply, c.maxCollectionSize(wire.TypeList, true)) {
 			return reply.ValueTooLarge
 		}
 	}

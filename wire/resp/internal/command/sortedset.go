@@ -97,6 +97,13 @@ const (
 var zaddOptions = map[string]zaddOption{"NX": onlyNew, "XX": onlyExisting, "GT": onlyGreater, "LT": onlyLess,
 	"CH": countChanged, "INCR": increment}
 
+// allowsUpdate reports whether the options NX, GT and LT let ZADD change an existing member's score from old to next.
+func (o zaddOption) allowsUpdate(old, next float64) bool {
+	failsGT := o&onlyGreater != 0 && next <= old
+	failsLT := o&onlyLess != 0 && next >= old
+	return o&onlyNew == 0 && !failsGT && !failsLT
+}
+
 // zaddArguments parses the arguments of ZADD or ZINCRBY into the options and parallel slices of scores and members.
 func (c *Call) zaddArguments() (options zaddOption, scores []float64, members [][]byte, err error) {
 	args := c.Args[2:]
@@ -145,7 +152,9 @@ func (c *Call) zadd() error {
 	if err != nil {
 		return err
 	}
-	added, changed, done := int64(0), int64(0), false
+	added := int64(0)
+	changed := int64(0)
+	done := false
 	slots, err := c.slots(h, members)
 	if err != nil {
 		return err
@@ -153,20 +162,22 @@ func (c *Call) zadd() error {
 	for i, s := range slots.Each {
 		score := scores[i]
 		if s.Has && options&increment != 0 {
-			if score += s.Score; math.IsNaN(score) {
+			score += s.Score
+			if math.IsNaN(score) {
 				return reply.Static("-ERR resulting score is not a number (NaN)\r\n")
 			}
 		}
 		switch {
-		case s.Has && (options&onlyNew != 0 || options&onlyGreater != 0 && score <= s.Score ||
-			options&onlyLess != 0 && score >= s.Score), !s.Has && options&onlyExisting != 0:
+		case s.Has && !options.allowsUpdate(s.Score, score), !s.Has && options&onlyExisting != 0:
 			continue
 		case !s.Has:
 			added++
 		case score != s.Score:
 			changed++
 		}
-		s.Has, s.Score, done = true, score, true
+		s.Has = true
+		s.Score = score
+		done = true
 	}
 	switch {
 	case options&increment != 0 && done:

@@ -84,7 +84,8 @@ func (c *Call) combineOptions(sets []collection.Source, rest [][]byte) (aggregat
 			}
 			rest = rest[len(sets):]
 		case ArgIs(rest[0], "AGGREGATE") && !differs && len(rest) > 1:
-			switch rest = rest[1:]; {
+			rest = rest[1:]
+			switch {
 			case ArgIs(rest[0], "SUM"):
 				aggregate = collection.Sum
 			case ArgIs(rest[0], "MIN"):

@@ -158,7 +158,8 @@ func (c *Call) zremRange() error {
 	if c.MaxRemoved > 0 {
 		j = min(j, i+c.MaxRemoved)
 	}
-	if c.Number(int64(j - i)); i == j {
+	c.Number(int64(j - i))
+	if i == j {
 		return nil
 	}
 	return c.removeRange(h, i, j, c.namesake())
@@ -174,7 +175,9 @@ func (c *Call) zrange() error {
 	}
 	older := name != "zrange" && !stores
 	z := zrange{by: rangeOf(name), reverse: strings.HasPrefix(name, "zrev")}
-	offset, count, scores := int64(0), int64(-1), false
+	offset := int64(0)
+	count := int64(-1)
+	scores := false
 	for rest := args[3:]; len(rest) > 0; rest = rest[1:] {
 		switch {
 		case ArgIs(rest[0], "WITHSCORES") && !stores:
@@ -234,7 +237,8 @@ func applyLimit(z *zrange, h *openCollection, offset, count int64) (i, j int) {
 	if offset < 0 || offset > n {
 		offset = n
 	}
-	if n -= offset; count >= 0 {
+	n -= offset
+	if count >= 0 {
 		n = min(n, count)
 	}
 	if z.reverse {

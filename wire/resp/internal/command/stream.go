@@ -123,7 +123,7 @@ func (c *Call) save(h *openStream, events ...notify.Code) error {
 		// Flags field (see wire.Record).
 		next.Flags += uint32(max(0, len(next.Value)-len(valueOf(h.old))))
 	case paged && !c.fitsCollection(wire.TypeStream, h.old, len(next.Value)):
-		return collectionFull // The root is full of groups and consumers.
+		return collectionFull // The groups and consumers do not fit in the stream's root record.
 	}
 	return c.putCollection(h.key, &next, allowed, events...)
 }
@@ -139,7 +139,8 @@ func parseID(arg []byte, seq uint64) (id collection.ID, err error) {
 	if id.MS, err = strconv.ParseUint(string(ms), 10, 64); err != nil {
 		return id, badID
 	}
-	if id.Seq = seq; both {
+	id.Seq = seq
+	if both {
 		if id.Seq, err = strconv.ParseUint(string(number), 10, 64); err != nil {
 			return id, badID
 		}
@@ -224,7 +225,8 @@ func (c *Call) entryRange(s *openStream, from, to collection.ID, limit int64, ba
 	}
 	c.Array(j - i)
 	for e := range s.Entries(i, j, backwards) {
-		if c.entry(e); c.ReplyFull {
+		c.entry(e)
+		if c.ReplyFull {
 			break
 		}
 	}
@@ -426,7 +428,8 @@ func (c *Call) xadd() error {
 	case s.Last == collection.MaxID:
 		return reply.Error("The stream has exhausted the last possible ID, unable to add more items")
 	case !timed:
-		if id.MS = uint64(c.now()); id.MS <= s.Last.MS {
+		id.MS = uint64(c.now())
+		if id.MS <= s.Last.MS {
 			id = s.Last.Next()
 		}
 	case !numbered && id.MS == s.Last.MS:
@@ -436,7 +439,8 @@ func (c *Call) xadd() error {
 		return reply.Error("The ID specified in XADD is equal or smaller than the target stream top item")
 	}
 	s.Add(id, args[1:])
-	if c.id(id); c.trim(s, t) > 0 {
+	c.id(id)
+	if c.trim(s, t) > 0 {
 		return c.save(s, notify.XAdd, notify.XTrim)
 	}
 	return c.save(s, notify.XAdd)
@@ -458,7 +462,8 @@ func (c *Call) xtrim() error {
 		return err
 	}
 	n := c.trim(s, t)
-	if c.Number(n); n == 0 {
+	c.Number(n)
+	if n == 0 {
 		return nil
 	}
 	return c.save(s, notify.XTrim)
@@ -482,7 +487,8 @@ func (c *Call) xdel() error {
 		return err
 	}
 	n := s.Delete(ids)
-	if c.Number(int64(n)); n == 0 {
+	c.Number(int64(n))
+	if n == 0 {
 		return nil
 	}
 	return c.save(s, notify.XDel)

@@ -109,7 +109,8 @@ func (c *Call) xclaim() error {
 		}
 	}
 	c.restampIfLate(s.key, g, all)
-	if c.claimed(all, cl.justIDs); !changed {
+	c.claimed(all, cl.justIDs)
+	if !changed {
 		return nil
 	}
 	return c.save(s)

@@ -145,7 +145,8 @@ func (c *Call) destroyGroup() error {
 		return err
 	}
 	g := s.Group(c.Args[3])
-	if c.Boolean(g != nil); g == nil {
+	c.Boolean(g != nil)
+	if g == nil {
 		return nil
 	}
 	s.DeleteGroup(g)
@@ -158,7 +159,8 @@ func (c *Call) createConsumer() error {
 		return err
 	}
 	consumer, added := g.Consumer(c.Args[4], true)
-	if c.Boolean(added); !added {
+	c.Boolean(added)
+	if !added {
 		return nil
 	}
 	consumer.Seen = c.now()
@@ -221,7 +223,8 @@ func (c *Call) xack() error {
 			n++
 		}
 	}
-	if c.Number(n); n == 0 {
+	c.Number(n)
+	if n == 0 {
 		return nil
 	}
 	return c.save(s)
@@ -357,7 +360,8 @@ func (c *Call) pendingSummary() error {
 	}
 	total := g.PendingLen()
 	c.Array(4)
-	if c.Number(int64(total)); total == 0 {
+	c.Number(int64(total))
+	if total == 0 {
 		c.Null()
 		c.Null()
 		c.NullArray()

@@ -48,7 +48,8 @@ func (c *Call) idField(name string, id collection.ID) {
 
 // optionalField appends name and the integer n to the reply. It appends null instead of n if known is false.
 func (c *Call) optionalField(name string, n int64, known bool) {
-	if c.Text(name); known {
+	c.Text(name)
+	if known {
 		c.Number(n)
 	} else {
 		c.Null()
@@ -156,7 +157,8 @@ func (c *Call) fullGroup(s *openStream, g *collection.Group, count int64) error 
 	c.Array(len(g.Consumers))
 	for _, consumer := range g.Consumers {
 		own := each[consumer]
-		if q.only = consumer; int64(len(own)) < min(q.limit, int64(counts[consumer])) {
+		q.only = consumer
+		if int64(len(own)) < min(q.limit, int64(counts[consumer])) {
 			if own, err = c.pendingRange(s, g, q); err != nil {
 				return err
 			}

@@ -128,7 +128,9 @@ func (c *Call) xread() error {
 	case c.Waited && r.count == 0:
 		r.count = 1000 // Like Redis, return at most 1,000 entries to a client that has been blocked and gave no COUNT.
 	}
-	streams, parts, again := make(map[string]*openStream), make([]streamCursor, len(r.keys)), 0
+	streams := make(map[string]*openStream)
+	parts := make([]streamCursor, len(r.keys))
+	repeatedBytes := 0
 	for i, key := range r.keys {
 		s := streams[string(key)]
 		if s == nil {
@@ -136,7 +138,10 @@ func (c *Call) xread() error {
 				return err
 			}
 			streams[string(key)] = s
-		} else if again += len(valueOf(s.old)); again > maxReply {
+		} else {
+			repeatedBytes += len(valueOf(s.old))
+		}
+		if repeatedBytes > maxReply {
 			// Reject a command that names large streams repeatedly. Reading them thousands of times would take minutes.
 			return reply.Static("-LIMIT these streams are too large: name each only once\r\n")
 		}
@@ -211,7 +216,8 @@ func (c *Call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCurso
 			"return an empty result set.")
 	case id == "$":
 		// Replace "$" with the current last ID, so that retries after blocking read from the same position.
-		if p.after = s.Last; c.Queue != nil {
+		p.after = s.Last
+		if c.Queue != nil {
 			r.ids[i] = []byte(s.Last.String())
 		}
 	case id == ">" && r.group == nil:
@@ -257,7 +263,9 @@ func (c *Call) readCursor(r *xreadOptions, p *streamCursor) error {
 		p.Deliver(p.group, e.ID)
 		if !r.noAck {
 			pending := p.group.Add(e.ID, consumer)
-			pending.Consumer, pending.Delivered, pending.Times = consumer, c.now(), 1
+			pending.Consumer = consumer
+			pending.Delivered = c.now()
+			pending.Times = 1
 		}
 	}
 	c.entries(all)
@@ -292,7 +300,8 @@ func (c *Call) entriesToDeliver(r *xreadOptions, p *streamCursor) ([]collection.
 	}
 	n, cost := j-i, p.entryCost()
 	if p.IsPaged() {
-		if n = min(n, c.maxDelivery(r, p)); !r.noAck {
+		n = min(n, c.maxDelivery(r, p))
+		if !r.noAck {
 			cost = pagedLookupCost
 		}
 		if n < 1 && r.served {
@@ -401,7 +410,9 @@ func (c *Call) restampIfLate(key []byte, g *collection.Group, entries []collecti
 		ids[i] = e.ID
 	}
 	later := &Call{Spec: c.Spec, Settings: c.Settings, Memory: c.Memory, DB: c.DB}
-	key, group, stamp := bytes.Clone(key), bytes.Clone(g.Name), c.now()
+	key = bytes.Clone(key)
+	group := bytes.Clone(g.Name)
+	stamp := c.now()
 	c.Tx.IfLate(func(tx *keyspace.Tx) error {
 		later.Tx, later.Now = tx, time.Now()
 		_, err := later.Execute(func() error { return later.restamp(key, group, ids, stamp) })

@@ -192,8 +192,7 @@ func (c *Call) parseSet() (s setOptions, err error) {
 // which would start late if the write went to a frozen cluster.
 func isBlindWrite(args [][]byte) bool {
 	for _, arg := range args[min(len(args), 3):] {
-		if ArgIs(arg, "NX") || ArgIs(arg, "XX") || ArgIs(arg, "GET") || ArgIs(arg, "KEEPTTL") || ArgIs(arg, "EXAT") ||
-			ArgIs(arg, "PXAT") {
+		if ArgIsOneOf(arg, "NX", "XX", "GET", "KEEPTTL", "EXAT", "PXAT") {
 			return false
 		}
 	}
@@ -204,9 +203,13 @@ func isBlindWrite(args [][]byte) bool {
 // possible.
 func (c *Call) plainSet(r *store.Request) bool {
 	s, err := c.parseSet()
-	r.Op, r.Data, r.Timeout, r.If.If = store.Put, s.value, s.timeout, s.cond
-	return err == nil && !s.get && !s.keepTTL && s.timeout != alreadyExpired && !s.expiry.absolute &&
-		len(s.value) <= min(c.Settings.MaxValue, wire.MaxValue)
+	r.Op = store.Put
+	r.Data = s.value
+	r.Timeout = s.timeout
+	r.If.If = s.cond
+	needsOldRecord := s.get || s.keepTTL
+	needsTransaction := needsOldRecord || s.timeout == alreadyExpired || s.expiry.absolute
+	return err == nil && !needsTransaction && len(s.value) <= min(c.Settings.MaxValue, wire.MaxValue)
 }
 
 // replyStored replies to a SET-like command: with OK if the value was stored (done is true), or with null if the NX or
@@ -239,7 +242,8 @@ func (c *Call) set() error {
 			return err
 		}
 	}
-	switch c.Outcome = wire.OK; {
+	c.Outcome = wire.OK
+	switch {
 	case s.get:
 		c.value(old)
 	case c.Spec.Stored != nil:
@@ -271,7 +275,8 @@ func (c *Call) getDel() error {
 	if err != nil {
 		return err
 	}
-	if c.value(r); r != nil {
+	c.value(r)
+	if r != nil {
 		return c.put(c.Args[1], nil, notify.Del)
 	}
 	return nil
@@ -395,7 +400,9 @@ func (c *Call) incr() error {
 }
 
 func addIntegers(a, b int64) (int64, error) {
-	if b > 0 && a > math.MaxInt64-b || b < 0 && a < math.MinInt64-b {
+	overflows := b > 0 && a > math.MaxInt64-b
+	underflows := b < 0 && a < math.MinInt64-b
+	if overflows || underflows {
 		return 0, reply.Static("-ERR increment or decrement would overflow\r\n")
 	}
 	return a + b, nil

@@ -171,7 +171,8 @@ func (e *encoder) value(v lua.Value, depth int) {
 	case bool:
 		e.out = strconv.AppendBool(e.out, v)
 	case *lua.Table:
-		if depth++; depth > e.c.encodeDepth {
+		depth++
+		if depth > e.c.encodeDepth {
 			e.t.Fail("Cannot serialise, excessive nesting (%d)", depth)
 		}
 		e.t.Nest()
@@ -201,7 +202,9 @@ func (e *encoder) string(s string) {
 	e.t.Charge(4 * len(s))
 	e.out = append(e.out, '"')
 	for _, c := range []byte(s) {
-		if c >= ' ' && c != '"' && c != '\\' && c != '/' && c != 0x7f {
+		isControl := c < ' ' || c == 0x7f
+		needsBackslash := c == '"' || c == '\\' || c == '/'
+		if !isControl && !needsBackslash {
 			e.out = append(e.out, c)
 		} else if i := strings.IndexByte(jsonEscapes, c); i >= 0 && i%2 == 0 {
 			e.out = append(e.out, '\\', jsonEscapes[i+1])
@@ -385,13 +388,13 @@ func (d *decoder) number(token *jsonToken, rest string) {
 	}
 	digits := strings.TrimPrefix(word, "-")
 	f, is := lua.ToNumber(strings.TrimPrefix(word, "+"))
-	strict := digits != "" && digits[0] >= '0' && digits[0] <= '9' &&
-		(digits[0] != '0' || len(digits) == 1 || strings.IndexByte(".eE", digits[1]) >= 0)
+	hasLeadingZero := len(digits) > 1 && digits[0] == '0' && strings.IndexByte(".eE", digits[1]) < 0
+	strict := startsWithDigit(digits) && !hasLeadingZero
 	switch {
 	case is && (strict || d.c.decodeInvalid != invalidOff):
 		token.kind, token.value = tokenNumber, f
 		d.at += len(word)
-	case word != "" && (word[0] == '-' || word[0] >= '0' && word[0] <= '9'):
+	case strings.HasPrefix(word, "-") || startsWithDigit(word):
 		token.kind = "invalid number"
 	default:
 		token.kind = "invalid token"
@@ -476,7 +479,8 @@ func (d *decoder) value(token jsonToken) lua.Value {
 	default:
 		d.unexpected("value", token)
 	}
-	if d.depth++; d.depth > d.c.decodeDepth {
+	d.depth++
+	if d.depth > d.c.decodeDepth {
 		d.t.Fail("Found too many nested data structures (%d) at character %d", d.depth, d.at)
 	}
 	d.t.Nest()
@@ -532,3 +536,5 @@ func (d *decoder) list(table *lua.Table) {
 		token = d.next()
 	}
 }
+
+func startsWithDigit(s string) bool { return s != "" && s[0] >= '0' && s[0] <= '9' }

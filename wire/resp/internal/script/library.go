@@ -88,7 +88,9 @@ func NewLibrary(text string) (*Library, error) {
 }
 
 func unquote(s string) string {
-	if n := len(s); n > 1 && s[0] == s[n-1] && (s[0] == '"' || s[0] == '\'') {
+	n := len(s)
+	startsWithQuote := n > 1 && (s[0] == '"' || s[0] == '\'')
+	if startsWithQuote && s[n-1] == s[0] {
 		return s[1 : n-1]
 	}
 	return s
@@ -214,7 +216,8 @@ func (f *Function) readNamedArgs(t *lua.Thread, arg lua.Value) {
 			s := text("description", v)
 			f.Description = &s
 		case "callback":
-			if f.callback = v; lua.TypeName(v) != "function" {
+			f.callback = v
+			if lua.TypeName(v) != "function" {
 				fail(t, "callback argument given to redis.register_function must be a function")
 			}
 		case "flags":

@@ -124,11 +124,15 @@ func (p *packer) number(f float64) {
 
 // table encodes table as a MessagePack array if its keys are 1 to n, and otherwise as a map.
 func (p *packer) table(table *lua.Table, depth int) {
-	n, largest, isList := 0, 0.0, true
+	n := 0
+	largest := 0.0
+	isList := true
 	p.t.Each(table, func(k, _ lua.Value) bool {
 		n++
 		f, is := k.(float64)
-		isList, largest = isList && is && f >= 1 && f == math.Floor(f), max(largest, f)
+		isIndex := is && f >= 1 && f == math.Floor(f)
+		isList = isList && isIndex
+		largest = max(largest, f)
 		return true
 	})
 	p.t.Spend(n / 4)

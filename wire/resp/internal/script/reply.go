@@ -200,7 +200,8 @@ func (w *replyWriter) table(v *lua.Table, depth int) {
 	}
 	if text, is := v.Get("big_number").(string); is {
 		w.t.Charge(3 * len(text))
-		if text = oneLine(text); w.client3 {
+		text = oneLine(text)
+		if w.client3 {
 			w.dst = append(append(append(w.dst, '('), text...), "\r\n"...)
 		} else {
 			w.bulk('$', text)

@@ -126,7 +126,8 @@ func (r *run) check() error {
 	step := min(now.Sub(r.checked), maxStepTime)
 	r.runTime.Add(int64(step))
 	r.Spent += step
-	switch r.checked = now; {
+	r.checked = now
+	switch {
 	case r.killed.Load():
 		return ErrKilled
 	case r.MaxRunTime > 0 && r.Spent > r.MaxRunTime:
@@ -149,7 +150,9 @@ func (r *run) unregister() {
 // interpreter steps. The caller must hold r.mu.
 func (r *Runner) oldest(function bool) (oldest *run) {
 	for one := range r.longRuns {
-		if (one.Function != "") == function && (oldest == nil || one.began.Before(oldest.began)) {
+		isFunction := one.Function != ""
+		isOlder := oldest == nil || one.began.Before(oldest.began)
+		if isFunction == function && isOlder {
 			oldest = one
 		}
 	}
@@ -230,7 +233,10 @@ func (r *Runner) execute(ctx context.Context, p *lua.Program, host *run, done fu
 	}
 	defer host.slot.release()
 
-	host.r, host.json, host.ctx, host.began = r, jsonDefaults, ctx, time.Now()
+	host.r = r
+	host.json = jsonDefaults
+	host.ctx = ctx
+	host.began = time.Now()
 	defer host.unregister()
 	host.checked = host.began
 	limits := r.limits

@@ -68,7 +68,8 @@ func (s *slot) release() {
 // tick records that the script has executed another 1,000 interpreter steps. If the script's time slice is used up,
 // tick lets other scripts run and blocks until this script is scheduled again.
 func (s *slot) tick(ctx context.Context) error {
-	if s.ticks++; s.ticks%ticksPerSlice != 0 {
+	s.ticks++
+	if s.ticks%ticksPerSlice != 0 {
 		return nil
 	}
 	s.release()

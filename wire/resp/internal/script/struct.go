@@ -63,7 +63,8 @@ func (l *layout) next() (item byte, size, padding int) {
 			l.big = item == '>'
 			continue
 		case '!':
-			if l.align = l.count(8); !powerOfTwo(l.align) {
+			l.align = l.count(8)
+			if !powerOfTwo(l.align) {
 				l.t.Fail("alignment %d is not a power of 2", l.align)
 			}
 			continue
@@ -207,7 +208,8 @@ func structUnpack(t *lua.Thread, args []lua.Value) []lua.Value {
 			l.at += end + 1
 		default:
 			n := l.integer(piece)
-			if v = float64(n); item >= 'a' { // lowercase format letters are signed integers
+			v = float64(n)
+			if item >= 'a' { // lowercase format letters are signed integers
 				unused := max(64-8*size, 0)
 				v = float64(int64(n<<unused) >> unused)
 			}
