@@ -40,6 +40,9 @@ ARCHS    ?= amd64 arm64
 SYSTEMS  ?= darwin/arm64 freebsd/amd64 linux/386
 INSTALL  ?= install
 
+# $(call quote,PATH) makes PATH one word for the shell. The shell still expands a leading "~/".
+quote = $(subst '~/,~/','$(subst ','\'',$(1))')
+
 # With -trimpath, all targets and all clones share one build cache.
 export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 
@@ -55,7 +58,7 @@ $(if $(word 2,$(VERSION)),$(error VERSION must not contain spaces))
 # then with the defaults. PEERFLAGS='-only resp3,valkey' adds Valkey to "make bench-steady".
 PEERFLAGS ?=
 PEERS     = ./bin/peers $(BASELINE)
-BASELINE  = $(if $(OTHER),-baseline $(dir $(OTHER)))
+BASELINE  = $(if $(OTHER),-baseline "$$(dirname $(call quote,$(OTHER)))")
 # A target bench-NAME runs the subcommand NAME.
 SUBCOMMAND = exec ./bin/peers $(@:bench-%=%) $(BASELINE)
 
@@ -65,6 +68,11 @@ TOOLS   := dc_admin dc_client dc_server dc_snoop dc_test
 BINDIR   = $(PREFIX)/bin
 MANDIR   = $(PREFIX)/share/man
 UNITDIR  = $(PREFIX)/lib/systemd/system
+TO_BIN   = $(call quote,$(DESTDIR)$(BINDIR))
+TO_MAN   = $(call quote,$(DESTDIR)$(MANDIR))
+TO_UNITS = $(call quote,$(DESTDIR)$(UNITDIR))
+# systemd needs double quotes around a program whose path has a space.
+UNIT_QUOTE = $(if $(word 2,$(BINDIR)),")
 MAN1    := $(wildcard docs/man/*.1)
 MAN8    := $(wildcard docs/man/*.8)
 UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
@@ -104,26 +112,28 @@ cluster: build ## run three local nodes and a proxy until Ctrl-C
 TESTJOBS  = $(shell expr $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 2)
 TESTFLAGS = -count 1 -vet=off -ldflags=-w -p $(TESTJOBS) -parallel 8 -timeout $(TIMEOUT)
 STARTED  := $(shell date +%s)
-TESTRUN   = $(DISTCACHE_BIN)/testrun -go '$(GO)'
+# Recipes use this relative path, because the name of the checkout's directory may have spaces or quotes.
+TESTBIN  := bin/test
+TESTRUN   = $(TESTBIN)/testrun -go '$(GO)'
 # "make test" lists in this file the package and name of each test that it has skipped, even in part.
-SKIPPED   = $(DISTCACHE_BIN)/skipped
+SKIPPED   = $(TESTBIN)/skipped
 
 # The programs are built once for all tests. GORACE removes the second that the race detector waits at every exit.
 # Compilers, linkers and tests are short-lived, so collecting garbage less often saves a tenth of the time.
-test test-skipped race stress: export DISTCACHE_BIN = $(CURDIR)/bin/test
+test test-skipped race stress: export DISTCACHE_BIN = $(CURDIR)/$(TESTBIN)
 test test-skipped race stress: export GOGC ?= 400
 test test-skipped race stress: export GORACE ?= atexit_sleep_ms=20
 test test-skipped race stress: export TMPDIR ?= $(shell .ci/tmpdir)
 
 test-programs:
-	@$(GO) build -ldflags=-w -o $(DISTCACHE_BIN)/ ./cmd/... ./internal/testkit/testrun
+	@$(GO) build -ldflags=-w -o $(TESTBIN)/ ./cmd/... ./internal/testkit/testrun
 
 # Linking takes nearly a third of the CPU time, and Go's cache holds no test binaries. With -o, "go test" keeps them
 # (750 MB) and links only those that are out of date. For that, no two packages with tests may have the same base name.
 test: test-programs ## run the quick tests of every package (two minutes at most, once compiled)
 	@$(TESTRUN) -name 'quick tests' -since $(STARTED) -skipped $(SKIPPED) \
 		-hint '"make check" adds the slow tests, the race detector, lint, upgrades, interop and docs-check.' \
-		./... -- -short -o $(DISTCACHE_BIN)/packages/ $(TESTFLAGS)
+		./... -- -short -o $(TESTBIN)/packages/ $(TESTFLAGS)
 
 # This target runs the tests that the latest "make test" has skipped, without -short.
 test-skipped: test-programs
@@ -131,12 +141,15 @@ test-skipped: test-programs
 	@$(TESTRUN) -name 'slow tests' $$(cut -d ' ' -f 1 $(SKIPPED) | sort -u) -- $(TESTFLAGS) \
 		-run "^($$(cut -d ' ' -f 2 $(SKIPPED) | sort -u | paste -s -d '|' -))$$"
 
+# GOFILES lists the Go source files. It needs no git, so that it works in a source archive.
+GOFILES = find cmd contrib docs internal loadtest proxy raftstore snoop wire -name '*.go'
+
 lint: ## run gofmt, go vet and staticcheck, and check the line length
-	@unformatted="$$(gofmt -l $$(git ls-files -co --exclude-standard -- '*.go'))"; \
+	@unformatted="$$(gofmt -l $$($(GOFILES)))"; \
 	if [ -n "$$unformatted" ]; then echo "gofmt wants to change these files:"; echo "$$unformatted"; exit 1; fi
-	@git ls-files -co --exclude-standard -- '*.go' | xargs awk '{ s = $$0; gsub(/\t/, "    ", s); if (length(s) > 120) \
+	@$(GOFILES) | xargs awk '{ s = $$0; gsub(/\t/, "    ", s); if (length(s) > 120) \
 		{ print FILENAME ":" FNR ": longer than 120 columns"; bad = 1 } } END { exit bad }'
-	@git ls-files -co --exclude-standard -- '*.go' | xargs awk 'short && !/Skip/ \
+	@$(GOFILES) | xargs awk 'short && !/Skip/ \
 		{ print FILENAME ":" FNR ": skip under -short, or \"make check\" never runs the long variant"; bad = 1 } \
 		{ short = /testing\.Short\(\)/ } END { exit bad }'
 	$(GO) vet ./...
@@ -150,26 +163,27 @@ check: ## run what CI runs: all tests, race, lint, upgrade, interop and docs-che
 ##@ Run and install
 
 run: build ## run one durable node on LISTEN (IP:127.0.0.1:9001), with its data in ./distcache-data
-	exec ./bin/dc_server -listen $(LISTEN) -data $(DATA)
+	exec ./bin/dc_server -listen $(call quote,$(LISTEN)) -data $(call quote,$(DATA))
 
 demo-secure: build ## show that a cluster with TLS and a seal key leaves no plaintext anywhere
 	$(GO) build -o bin/demo ./internal/e2e/demo
 	exec ./bin/demo secure
 
 install: build ## install the programs, man pages and systemd units in PREFIX (/usr/local)
-	$(INSTALL) -d $(DESTDIR)$(BINDIR) $(DESTDIR)$(MANDIR)/man1 $(DESTDIR)$(MANDIR)/man8 $(DESTDIR)$(UNITDIR)
-	$(INSTALL) -m 755 $(TOOLS:%=bin/%) $(DESTDIR)$(BINDIR)
-	$(INSTALL) -m 644 $(MAN1) $(DESTDIR)$(MANDIR)/man1
-	$(INSTALL) -m 644 $(MAN8) $(DESTDIR)$(MANDIR)/man8
+	$(INSTALL) -d $(TO_BIN) $(TO_MAN)/man1 $(TO_MAN)/man8 $(TO_UNITS)
+	$(INSTALL) -m 755 $(TOOLS:%=bin/%) $(TO_BIN)
+	$(INSTALL) -m 644 $(MAN1) $(TO_MAN)/man1
+	$(INSTALL) -m 644 $(MAN8) $(TO_MAN)/man8
 	for unit in $(UNITS); do \
-		sed 's|/usr/local/bin/|$(BINDIR)/|' $$unit >$(DESTDIR)$(UNITDIR)/$${unit##*/} && \
-		chmod 644 $(DESTDIR)$(UNITDIR)/$${unit##*/} || exit 1; \
+		sed $(call quote,s|/usr/local/bin/\([a-z_]*\)|$(UNIT_QUOTE)$(BINDIR)/\1$(UNIT_QUOTE)|) $$unit \
+			>$(TO_UNITS)/$${unit##*/} && \
+		chmod 644 $(TO_UNITS)/$${unit##*/} || exit 1; \
 	done
 
 uninstall: ## remove the installed files, but not settings or data
-	rm -f $(TOOLS:%=$(DESTDIR)$(BINDIR)/%) \
-		$(MAN1:docs/man/%=$(DESTDIR)$(MANDIR)/man1/%) $(MAN8:docs/man/%=$(DESTDIR)$(MANDIR)/man8/%) \
-		$(UNITS:docs/systemd/%=$(DESTDIR)$(UNITDIR)/%)
+	rm -f $(TOOLS:%=$(TO_BIN)/%) \
+		$(MAN1:docs/man/%=$(TO_MAN)/man1/%) $(MAN8:docs/man/%=$(TO_MAN)/man8/%) \
+		$(UNITS:docs/systemd/%=$(TO_UNITS)/%)
 
 caddy: ## test contrib/caddy, and build Caddy with it as bin/caddy (takes minutes)
 	cd contrib/caddy && $(GO) vet ./... && $(GO) test ./... && $(GO) build -o ../../bin/caddy ./build
@@ -207,12 +221,13 @@ race: test-programs ## run the quick tests with the race detector
 # "make stress PKGS=./proxy RUN=^TestFailover RUNS=1000" repeats one test. JOBS test processes run concurrently, beside
 # HOGS goroutines that keep the CPUs busy. Both default to the number of CPUs, and HOGS=0 adds no load.
 stress: test-programs ## find tests that fail by chance: RUNS (30) shuffled runs of the quick tests of PKGS; RUN, JOBS, HOGS
-	@$(GO) build -o $(DISTCACHE_BIN)/ ./internal/testkit/stress
-	@exec $(DISTCACHE_BIN)/stress -go '$(GO)' -timeout $(TIMEOUT) -runs $(RUNS) -run '$(value RUN)' \
+	@$(GO) build -o $(TESTBIN)/ ./internal/testkit/stress
+	@exec $(TESTBIN)/stress -go '$(GO)' -timeout $(TIMEOUT) -runs $(RUNS) -run '$(value RUN)' \
 		$(if $(JOBS),-jobs $(JOBS)) $(if $(HOGS),-hogs $(HOGS)) $(PKGS)
 
 powercut: ## cut the power of three nodes in QEMU at MOMENTS (20) moments per activity; SCENARIOS, KERNEL
-	DISTCACHE_POWERCUT=$(MOMENTS) DISTCACHE_POWERCUT_SCENARIOS='$(SCENARIOS)' DISTCACHE_POWERCUT_KERNEL=$(abspath $(KERNEL)) \
+	DISTCACHE_POWERCUT=$(MOMENTS) DISTCACHE_POWERCUT_SCENARIOS='$(SCENARIOS)' \
+		DISTCACHE_POWERCUT_KERNEL="$$(realpath -m $(call quote,$(KERNEL)))" \
 		$(GO) test -v -count 1 -run '^TestPowerCuts$$' -timeout 24h ./internal/e2e/powercut
 
 endurance: ## look for leaks and lost writes under a mixed load with restarts, for ENDURANCE (1h)
@@ -236,9 +251,9 @@ attack: ## test with forged messages, floods and untrusted certificates
 	DISTCACHE_ATTACK=1 $(GO) test -v -count 1 ./internal/e2e/attack
 
 fuzz: ## run each fuzz target for FUZZTIME (10s)
-	@set -e; for dir in $$($(GO) list -f '{{.Dir}}' ./...); do \
+	@set -e; for dir in $$($(GO) list ./... | sed "s|^$$($(GO) list -m)|.|"); do \
 		for target in $$(cat /dev/null "$$dir"/*_test.go 2>/dev/null | sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\)(.*/\1/p'); do \
-			echo "$$target in $${dir#$(CURDIR)/}"; \
+			echo "$$target in $$dir"; \
 			$(GO) test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x "$$dir"; \
 		done; \
 	done
@@ -259,7 +274,7 @@ bench-peers: bench-programs bin/etcd ## compare with Valkey, etcd, Redis and OTH
 	@exec $(PEERS) -rounds $(ROUNDS) -duration $(DURATION) $(PEERFLAGS)
 
 bench-steady: bench-programs ## rewrite sessions for STEADY (5m), and draw rate and p99 in CHART (bin/steady.svg); OTHER
-	@exec $(PEERS) -steady -duration $(STEADY) -chart $(CHART) $(PEERFLAGS)
+	@exec $(PEERS) -steady -duration $(STEADY) -chart $(call quote,$(CHART)) $(PEERFLAGS)
 
 bench-queues: bench-programs ## compare Sidekiq and BullMQ with Redis and OTHER in ROUNDS (5) rounds of QUEUE_TIME (10s); BACKLOG
 	@$(SUBCOMMAND) -rounds $(ROUNDS) -duration $(QUEUE_TIME) -backlog $(BACKLOG) $(PEERFLAGS)
@@ -288,7 +303,8 @@ bench-failover: bench-programs ## kill the leader FAILOVERS (100) times; OTHER=p
 ##@ Release
 
 dist: ## build archives and Debian packages for ARCHS (amd64 arm64) into DIST (dist/)
-	@GO='$(GO)' VERSION='$(VERSION)' LDFLAGS='$(LDFLAGS)' DIST='$(DIST)' ARCHS='$(ARCHS)' internal/e2e/dist/build.sh
+	@GO='$(GO)' VERSION='$(VERSION)' LDFLAGS='$(LDFLAGS)' DIST=$(call quote,$(DIST)) ARCHS='$(ARCHS)' \
+		internal/e2e/dist/build.sh
 
 dist-check: ## install the package in a private file system, and try the deployment files (root)
 	DISTCACHE_DIST=1 $(GO) test -v -count 1 -timeout 30m ./internal/e2e/dist

@@ -54,8 +54,8 @@ func apiOf(t *testing.T, source string) []string {
 	testutil.OK(t, err)
 	export, public := map[string]string{}, []string{}
 	for line := range strings.Lines(string(out)) {
-		var path, name, file string
-		fmt.Sscan(line, &path, &name, &file)
+		path, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		name, file, _ := strings.Cut(rest, " ") // The path of the file may have spaces.
 		export[path] = file
 		if strings.HasPrefix(path, module+"/") && name != "main" && !internal(path) && file != "" {
 			public = append(public, path)

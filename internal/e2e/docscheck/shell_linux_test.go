@@ -74,8 +74,10 @@ func newShell(t *testing.T, bin string) *shell {
 	cmd.Dir = work
 	scripts, err := filepath.Abs("testdata/bin")
 	testutil.OK(t, err)
+	makefile := filepath.Join(dir, "Makefile") // MAKEFILES cannot name a path that has a space.
+	testutil.OK(t, os.Symlink(testutil.SourcePath("Makefile"), makefile))
 	cmd.Env = []string{"HOME=" + work, "LC_ALL=C.UTF-8", "TMPDIR=/run",
-		"MAKEFILES=" + testutil.SourcePath("Makefile"), "GO=true", // The programs are already built.
+		"MAKEFILES=" + makefile, "GO=true", // The programs are already built.
 		"PATH=" + bin + ":" + scripts + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWNET | syscall.CLONE_NEWPID,
