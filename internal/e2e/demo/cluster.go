@@ -6,7 +6,9 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -28,7 +30,9 @@ func keepRunning(d *demo) (err error) {
 	if err != nil {
 		return err
 	}
-	native, redis, memcached, pages := "IP:"+addrs[0], addrs[1], addrs[2], addrs[3:]
+	native := "IP:" + addrs[0]
+	redis, memcached := addrs[1], addrs[2]
+	pages := addrs[3:]
 	if l, err := net.Listen("tcp", usualRedis); err == nil {
 		l.Close()
 		redis = usualRedis
@@ -36,11 +40,14 @@ func keepRunning(d *demo) (err error) {
 	for i, n := range d.nodes {
 		n.Command = append(n.Command, "-admin", adminSocket(n), "-admin", pages[i])
 	}
-	leader, err := d.startNodes()
-	if err != nil {
-		return err
+	var leader *procs.Server
+	start := func() (err error) {
+		if leader, err = d.startNodes(); err != nil {
+			return err
+		}
+		return d.startProxy(native, d.nodes, "-redis", redis, "-memcached", memcached)
 	}
-	if err := d.startProxy(native, d.nodes, "-redis", redis, "-memcached", memcached); err != nil {
+	if err := d.runSteps(step{"start the cluster", start}); err != nil {
 		return err
 	}
 
@@ -52,9 +59,9 @@ func keepRunning(d *demo) (err error) {
 	fmt.Fprintf(w, "\nThe proxy serves distcache at %s, Redis at %s and memcached at %s.\n", native, redis, memcached)
 	follower := (slices.Index(d.nodes, leader) + 1) % len(d.nodes)
 	fmt.Fprintf(w, "\nOpen http://%s/, and try these in another terminal:\n\n", pages[follower])
-	admin := filepath.Join(d.bin, "dc_admin") + " -connect " + adminSocket(d.nodes[follower])
+	admin := shellWord(filepath.Join(d.bin, "dc_admin")) + " -connect " + shellWord(adminSocket(d.nodes[follower]))
 	_, redisPort, _ := net.SplitHostPort(redis)
-	fmt.Fprintf(w, "    %s -connect %s -ops 20000 -workers 8\n", filepath.Join(d.bin, "dc_test"), native)
+	fmt.Fprintf(w, "    %s -connect %s -ops 20000 -workers 8\n", shellWord(filepath.Join(d.bin, "dc_test")), native)
 	fmt.Fprintf(w, "    %s members\n    %[1]s top\n    redis-cli -p %s set greeting hello\n", admin, redisPort)
 	fmt.Fprintf(w, "    kill -9 %d   # the leader; it restarts after %v\n", leader.Pid(), restartDelay)
 	fmt.Fprintf(w, "\nCtrl-C stops the cluster and deletes its data.\n\n")
@@ -62,6 +69,17 @@ func keepRunning(d *demo) (err error) {
 		return err
 	}
 	return d.restartKilledNodes()
+}
+
+// plainWord matches text that a shell reads as one literal word.
+var plainWord = regexp.MustCompile(`^[\w./:-]+$`)
+
+// shellWord quotes text for a shell, if that is needed.
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 // restartKilledNodes restarts any node that exits, after restartDelay, until the demo is interrupted. The exception is

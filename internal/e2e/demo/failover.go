@@ -41,37 +41,45 @@ func failover(d *demo) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, err := d.startNodes(); err != nil {
+	if err := d.runSteps(step{"start the cluster", f.start}); err != nil {
 		return err
 	}
-	if err := d.startProxy(f.proxy.String(), append(slices.Clone(d.nodes), f.spare)); err != nil {
+	err = f.underLoad(
+		step{"kill the leader", f.killLeader},
+		step{"join a node", f.join},
+		step{"remove a node", f.leave},
+		step{"replace a disk", f.replaceDisk},
+	)
+	if err != nil {
 		return err
 	}
-	if err := f.underLoad(f.killLeader, f.join, f.leave, f.replaceDisk); err != nil {
-		return err
-	}
-	if err := f.restartAndVerify(); err != nil {
+	if err := d.runSteps(step{"restart all nodes, and read all sessions", f.restartAndVerify}); err != nil {
 		return err
 	}
 	fmt.Println("\nPASSED: no acknowledged write was lost.")
 	return nil
 }
 
+// start starts the nodes and the proxy.
+func (f *failoverDemo) start() error {
+	if _, err := f.startNodes(); err != nil {
+		return err
+	}
+	return f.startProxy(f.proxy.String(), append(slices.Clone(f.nodes), f.spare))
+}
+
 // underLoad runs steps while clients use the proxy. The clients must make progress before and after each step.
-func (f *failoverDemo) underLoad(steps ...func() error) error {
+func (f *failoverDemo) underLoad(steps ...step) error {
 	ctx, stop := context.WithCancel(f.ctx)
 	defer stop()
 	done := make(chan error, 1)
 	go func() { done <- f.ledger.Run(ctx) }()
 	f.logf("%d clients add, read and remove sessions through the proxy", writers)
-	if err := f.awaitProgress(); err != nil {
+	if err := f.runSteps(step{"start the clients", f.awaitProgress}); err != nil {
 		return err
 	}
-	for _, step := range steps {
-		if err := step(); err != nil {
-			return err
-		}
-		if err := f.awaitProgress(); err != nil {
+	for _, s := range steps {
+		if err := f.runSteps(s, step{s.name, f.awaitProgress}); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,31 @@ type demo struct {
 	proxies     []*procs.Process
 }
 
-// logf prints one step, prefixed with the seconds since the start.
+// A step is one part of a demonstration.
+type step struct {
+	name string
+	run  func() error
+}
+
+// runSteps runs steps in order, until one fails. The error names that step, and the time limit if it has passed.
+func (d *demo) runSteps(steps ...step) error {
+	for _, s := range steps {
+		err := s.run()
+		switch {
+		case err == nil:
+		case errors.Is(d.ctx.Err(), context.DeadlineExceeded):
+			return fmt.Errorf("the step %q did not finish within the demo's time limit of %v: %w", s.name,
+				stepsTimeout, err)
+		case d.ctx.Err() != nil:
+			return fmt.Errorf("interrupted during the step %q", s.name)
+		default:
+			return fmt.Errorf("the step %q failed: %w", s.name, err)
+		}
+	}
+	return nil
+}
+
+// logf prints one event, prefixed with the seconds since the start.
 func (d *demo) logf(format string, args ...any) {
 	fmt.Printf("%5.1fs  %s\n", time.Since(d.started).Seconds(), fmt.Sprintf(format, args...))
 }
@@ -88,6 +113,7 @@ func (d *demo) config() procs.Config {
 func (d *demo) runTool(name string, args ...string) error {
 	output, err := exec.CommandContext(d.ctx, filepath.Join(d.bin, name), args...).CombinedOutput()
 	if err != nil {
+		err = cmp.Or(d.ctx.Err(), err) // The end of the context kills the program.
 		return fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, output)
 	}
 	return nil

@@ -36,15 +36,17 @@ func secure(d *demo) error {
 	s := &secureDemo{demo: d}
 	id, data := rand.Text(), rand.Text()
 	s.secrets = [][]byte{[]byte(data)}
-	for _, step := range []func() error{
-		s.makeKeys, s.startSecureNodes, s.startProxies, s.check,
-		func() error { return s.storeAndRead(id, strings.Repeat(data, 10)) },
-		s.shareTicketKeys,
-		func() error { return s.search([]byte(id)) },
-	} {
-		if err := step(); err != nil {
-			return err
-		}
+	err := d.runSteps(
+		step{"make the certificates and the seal key", s.makeKeys},
+		step{"start the nodes", s.startSecureNodes},
+		step{"start the proxies", s.startProxies},
+		step{"run dc_test", s.check},
+		step{"store and read a session", func() error { return s.storeAndRead(id, strings.Repeat(data, 10)) }},
+		step{"share ticket keys", s.shareTicketKeys},
+		step{"search for plaintext", func() error { return s.search([]byte(id)) }},
+	)
+	if err != nil {
+		return err
 	}
 	fmt.Println("\nPASSED: no session data or ticket key was found in plaintext, on the network or on disk.")
 	return nil
