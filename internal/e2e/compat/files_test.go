@@ -5,13 +5,12 @@ import (
 	"bytes"
 	"compress/bzip2"
 	"errors"
-	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
+	"github.com/distcache/distcache/internal/testkit/releases"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
@@ -74,18 +73,12 @@ func unpackRecorded(t *testing.T, archive string) (dir string) {
 // does not have the commit.
 func sourceOf(t *testing.T, commit string) (dir string) {
 	t.Helper()
-	if out, err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
-		testutil.Missing(t, "this clone does not have the commit %s: %v %s", commit, err, out)
-	}
 	dir = t.TempDir()
-	git := exec.Command("git", "archive", commit)
-	git.Dir, git.Stderr = testutil.SourcePath("."), os.Stderr // archive the whole repository
-	out, err := git.StdoutPipe()
+	err := releases.Extract(t.Context(), testutil.SourcePath("."), commit, dir)
+	if errors.Is(err, releases.ErrNoCommit) {
+		testutil.Missing(t, "%v", err)
+	}
 	testutil.OK(t, err)
-	testutil.OK(t, git.Start())
-	testutil.OK(t, unpack(out, dir))
-	_, _ = io.Copy(io.Discard, out) // drain the padding after the archive
-	testutil.OK(t, git.Wait())
 	return dir
 }
 
@@ -94,15 +87,6 @@ func sourceOf(t *testing.T, commit string) (dir string) {
 func build(t *testing.T, source, version string, flags ...string) (bin string) {
 	t.Helper()
 	bin = t.TempDir()
-	// The variable that holds the version has a different import path in the first two releases. Set both variables;
-	// the linker ignores the one that does not exist.
-	ldflags := fmt.Sprintf("-w -X %[1]s/internal/app/config.release=%[2]s -X %[1]s/internal/config.release=%[2]s",
-		module, version)
-	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-o", bin + "/", "-ldflags", ldflags}, flags...)
-	cmd := exec.Command("go", append(args, "./cmd/...")...)
-	cmd.Dir = source
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("building %s: %v\n%s", version, err, out)
-	}
+	testutil.OK(t, releases.Build(t.Context(), source, bin, version, flags...))
 	return bin
 }

@@ -15,18 +15,19 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/releases"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
 
 // These are the commits of the releases.
-const (
-	first  = "6861b53"
-	second = "e655d4b5"
-	third  = "5bf64413"
-	fourth = "88d1bfd1"
-	fifth  = "3c4219ba"
-	sixth  = "3b5ff025"
+var (
+	first  = releases.All[0].Commit
+	second = releases.All[1].Commit
+	third  = releases.All[2].Commit
+	fourth = releases.All[3].Commit
+	fifth  = releases.All[4].Commit
+	sixth  = releases.All[5].Commit
 )
 
 // TestUpgrades checks that a rolling upgrade loses no data and fails no request while clients write through dc_client.
@@ -47,9 +48,9 @@ func TestUpgrades(t *testing.T) {
 		t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
 	})
 	// The later releases recognize newer formats, so also check that they refuse a downgrade.
-	releases := []struct{ name, commit string }{{"second", second}, {"third", third}, {"fourth", fourth},
+	later := []struct{ name, commit string }{{"second", second}, {"third", third}, {"fourth", fourth},
 		{"fifth", fifth}}
-	for _, release := range releases {
+	for _, release := range later {
 		t.Run(release.name+" to now", func(t *testing.T) {
 			before := build(t, sourceOf(t, release.commit), release.commit)
 			t.Run("bolt", func(t *testing.T) {
