@@ -79,7 +79,7 @@ UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 
 .DEFAULT_GOAL := help
 .PHONY: help build demo cluster test lint check run demo-secure install uninstall dist caddy clean record \
-	race stress sim sim-mutants soak upgrade interop docs-check limits attack fuzz cross dist-check \
+	race stress sim sim-mutants soak upgrade compare interop docs-check limits attack fuzz cross dist-check \
 	bench bench-peers bench-steady bench-queues bench-short bench-scale bench-collections bench-messages bench-failover \
 	bench-farm bench-hits bench-programs test-programs test-skipped kube-check manifest help-all powercut endurance
 
@@ -235,6 +235,14 @@ endurance: ## look for leaks and lost writes under a mixed load with restarts, f
 
 upgrade: ## upgrade clusters under load, from each release and to a future format
 	DISTCACHE_UPGRADE=1 $(GO) test -v -count 1 -run '^TestUpgrades$$' -timeout 30m ./internal/e2e/compat
+
+# OLD and NEW are release numbers, commits or directories of programs. The shell reads them from its environment, so
+# they may contain any character.
+compare: export TMPDIR ?= $(shell .ci/tmpdir)
+compare: $(if $(NEW),,build) ## fail if random sites fare worse with this checkout than with the last release; OLD, NEW, SEED, JOBS
+	@$(GO) build -o bin/compare ./internal/e2e/compare
+	@exec ./bin/compare $(if $(OLD),-old "$$OLD") $(if $(NEW),-new "$$NEW") $(if $(SEED),-seed "$$SEED") \
+		$(if $(JOBS),-jobs "$$JOBS")
 
 interop: ## test with real applications and TLS servers; as root, install those that are missing
 	@.ci/install

@@ -1,0 +1,142 @@
+package main
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A scenario describes a web site and its cluster, by one value for each of the traits.
+type scenario struct {
+	seed   uint64
+	values map[*trait]string
+}
+
+// A trait is one way in which scenarios differ. docs/testing.md says what each value means.
+type trait struct {
+	name   string
+	values []string // A value that is listed twice is drawn twice as often.
+	// allows reports whether value makes sense beside the earlier traits of s. If it is nil, every value does.
+	allows func(s scenario, value string) bool
+}
+
+// none is the value of a trait that a scenario does not have.
+const none = "none"
+
+var (
+	route = &trait{name: "route", values: []string{"standalone", "leader", "follower", "proxy", "proxy", "proxies"}}
+	disk  = &trait{name: "disk", values: []string{
+		"ample", "ample", "ample", "ample", "ample", "ample", "ample", "ample", "tight", "tight", "full"}}
+	databases = &trait{name: "databases", values: []string{"shared", "separate"}}
+
+	loginType = &trait{name: "logins", values: []string{"strings", "hashes"}}
+	// It would take too long to fill a small disk with small logins.
+	loginBytes = &trait{name: "login-bytes", values: []string{"500", "6000"},
+		allows: func(s scenario, value string) bool { return value != "500" || !s.hasSmallDisk() }}
+	// These are the default of PHP, and a day.
+	loginTTL = &trait{name: "login-ttl", values: []string{"1440", "86400"}}
+
+	cache = &trait{name: "cache", values: []string{
+		none, "no-ttl", "shorter-ttl", "similar-ttl", "similar-ttl", "same-ttl", "longer-ttl"}}
+	tags = &trait{name: "tags", values: []string{none, none, "sets"},
+		allows: func(s scenario, value string) bool { return value == none || s.has(cache) }}
+	locks   = &trait{name: "locks", values: []string{none, "held"}}
+	limiter = &trait{name: "limiter", values: []string{none, "script"}}
+
+	queue    = &trait{name: "queue", values: []string{none, "small", "large", "mixed"}}
+	finished = &trait{name: "finished", values: []string{none, "hashes"},
+		allows: func(s scenario, value string) bool { return value == none || s.has(queue) }}
+
+	limit = &trait{name: "limit", values: []string{"default", "keys", "keys", "keys", "bytes", "bytes", "database"},
+		allows: allowsLimit}
+	keep = &trait{name: "keep", values: []string{none, none, "logins", "queue"}, allows: allowsKeep}
+)
+
+// traits lists all traits in the order in which they are drawn.
+var traits = []*trait{
+	route, disk, databases, loginType, loginBytes, loginTTL, cache, tags, locks, limiter, queue, finished, limit, keep,
+}
+
+func allowsLimit(s scenario, value string) bool {
+	switch value {
+	case "keys", "bytes":
+		return !s.hasSmallDisk() // These limits are so low that the disk would never matter.
+	case "database":
+		return s.has(cache) && s.is(databases, "separate")
+	}
+	return true
+}
+
+func allowsKeep(s scenario, value string) bool {
+	return value != "queue" || s.has(queue) && s.is(databases, "separate")
+}
+
+// draw returns the scenario of seed.
+func draw(seed uint64) scenario {
+	s := scenario{seed: seed, values: map[*trait]string{}}
+	for _, t := range traits {
+		choices := slices.Clone(t.values)
+		if t.allows != nil {
+			choices = slices.DeleteFunc(choices, func(value string) bool { return !t.allows(s, value) })
+		}
+		s.values[t] = choices[s.random(t.name).IntN(len(choices))]
+	}
+	return s
+}
+
+// random returns a generator that depends only on the seed and on purpose. So adding a trait does not change the other
+// traits of a seed.
+func (s scenario) random(purpose string) *rand.Rand {
+	return rand.New(rand.NewChaCha8(sha256.Sum256(fmt.Appendf(nil, "%d %s", s.seed, purpose))))
+}
+
+// is reports whether the trait t has the given value. It panics if t has no such value.
+func (s scenario) is(t *trait, value string) bool {
+	if !slices.Contains(t.values, value) {
+		panic(fmt.Sprintf("the trait %s has no value %q", t.name, value))
+	}
+	return s.values[t] == value
+}
+
+func (s scenario) has(t *trait) bool { return !s.is(t, none) }
+
+func (s scenario) hasSmallDisk() bool { return !s.is(disk, "ample") }
+
+// number returns the value of t, whose values must be numbers.
+func (s scenario) number(t *trait) int {
+	n, err := strconv.Atoi(s.values[t])
+	if err != nil {
+		panic(err)
+	}
+	return n
+}
+
+// These are the databases of a site's parts, if each part has its own.
+const (
+	loginDB = iota
+	cacheDB
+	queueDB
+	limiterDB
+)
+
+// database returns the database that a part of the site uses. own is one of the constants above.
+func (s scenario) database(own int) string {
+	if s.is(databases, "shared") {
+		return "0"
+	}
+	return strconv.Itoa(own)
+}
+
+// String returns the traits that s has, in the form that the list of accepted losses uses.
+func (s scenario) String() string {
+	var words []string
+	for _, t := range traits {
+		if s.values[t] != none {
+			words = append(words, t.name+"="+s.values[t])
+		}
+	}
+	return strings.Join(words, " ")
+}

@@ -1,0 +1,70 @@
+package main
+
+import "strconv"
+
+const (
+	// loginsPerWave is how many users log in before the store fills up, and again afterwards. Together they use about a
+	// quarter of a limit.
+	loginsPerWave = maxKeys / 7
+	visits        = 10
+	locksPerWave  = 3
+	lockTTL       = "330" // lockTTL is in seconds. Like every TTL of a site, it is longer than runTimeout.
+)
+
+// unlockScript deletes a lock if the caller still holds it.
+const unlockScript = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0`
+
+// earlyLogins returns how many users log in at the start.
+func (s *site) earlyLogins() int {
+	if s.hasSmallDisk() {
+		return smallDiskLoginBytes / s.number(loginBytes)
+	}
+	return loginsPerWave
+}
+
+// logIn stores count new logins, and returns the keys of those that were acknowledged.
+func (s *site) logIn(wave string, count int) []string {
+	data, ttl := s.text(s.number(loginBytes)), s.values[loginTTL]
+	return s.connect(loginDB, 0).store(loginsRefused, numbered("login:"+wave, count), func(key string) operation {
+		if s.is(loginType, "hashes") {
+			return operation{{"HSET", key, "user", key, "data", data}, {"EXPIRE", key, ttl}}
+		}
+		return operation{{"SET", key, data, "EX", ttl}}
+	})
+}
+
+// visit lets some users view a page, which reads the user's login and renews its TTL in one pipeline.
+func (s *site) visit(logins []string) {
+	read := "GET"
+	if s.is(loginType, "hashes") {
+		read = "HGETALL"
+	}
+	// A store may skip a renewal that changes next to nothing. So add the time that a real user takes between pages.
+	ttl := strconv.Itoa(s.number(loginTTL) + 30)
+	c := s.connect(loginDB, 1)
+	visitors := logins[:min(visits, len(logins))]
+	s.meterLog(visitLogBytes, func() {
+		for _, key := range visitors {
+			c.write(visitsRefused, operation{{read, key}, {"EXPIRE", key, ttl}})
+		}
+	})
+}
+
+// takeLocks takes locks in the database of the logins, and returns those that were granted.
+func (s *site) takeLocks(wave string) []string {
+	return s.connect(loginDB, 0).store(locksRefused, numbered("lock:"+wave, locksPerWave), func(key string) operation {
+		return operation{{"SET", key, "owner", "NX", "EX", lockTTL}}
+	})
+}
+
+// releaseLocks releases the held locks, and counts those that have disappeared.
+func (s *site) releaseLocks(held []string) {
+	c := s.connect(loginDB, 1)
+	s.add(locksLost, 0)
+	for _, key := range held {
+		r := c.write(locksRefused, operation{{"EVAL", unlockScript, "1", key, "owner"}})[0]
+		if r.reply == "0" {
+			s.add(locksLost, 1)
+		}
+	}
+}
