@@ -80,7 +80,8 @@ func (c Config) withDefaults() (Config, error) {
 	case c.Interval < 0 || c.DialTimeout < 0 || c.MaxConns < 0 || c.MaxQueue < 0:
 		return c, errors.New("snoop: Interval, DialTimeout, MaxConns and MaxQueue must not be negative")
 	}
-	if c.Format = cmp.Or(c.Format, Text); c.Format != Text && c.Format != JSON {
+	c.Format = cmp.Or(c.Format, Text)
+	if c.Format != Text && c.Format != JSON {
 		return c, fmt.Errorf("snoop: unknown format %q in Config.Format: use %q or %q", c.Format, Text, JSON)
 	}
 	for _, op := range c.Ops {

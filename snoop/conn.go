@@ -65,8 +65,9 @@ func (c *conn) run(ctx context.Context) {
 // The reason comes from the callback Config.Unanswered. The result is "" if the server did respond, or if no reason is
 // known.
 func (c *conn) unanswered(ctx context.Context) string {
-	if c.s.cfg.Unanswered == nil || c.tracer.messages[toServer] == 0 || c.tracer.decoders[toClient].offset > 0 ||
-		!strings.HasSuffix(c.reason, "by the server") {
+	gotNoResponse := c.tracer.messages[toServer] > 0 && c.tracer.decoders[toClient].offset == 0
+	closedByServer := strings.HasSuffix(c.reason, "by the server")
+	if c.s.cfg.Unanswered == nil || !gotNoResponse || !closedByServer {
 		return ""
 	}
 	if why := c.s.cfg.Unanswered(ctx); why != nil {

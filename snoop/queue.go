@@ -65,7 +65,9 @@ func (q *queue) force(line []byte) {
 // The notice therefore appears exactly where the gap is. A line that exceeds the queue's limit is accepted if the queue
 // is empty.
 func (q *queue) drop(n int) bool {
-	if !q.closed && !q.broken && q.missing == 0 && (len(q.lines) == 0 || len(q.lines)+n <= q.limit) {
+	acceptsLines := !q.closed && !q.broken && q.missing == 0
+	hasRoom := len(q.lines) == 0 || len(q.lines)+n <= q.limit
+	if acceptsLines && hasRoom {
 		return false
 	}
 	q.missing++

@@ -134,10 +134,10 @@ func (l *messageLine) terms() string {
 	say(len(l.notifications) > 0, "notify %s", strings.Join(l.notifications, " "))
 	say(l.db > 0, "database %d", l.db)
 	expires := r.Timeout > 0 || l.op == wire.OpAdd && l.dir == toServer
-	lasts := (l.op == wire.OpStore || l.part == "store" || l.part == "touch") && l.dir == toServer ||
-		l.op == wire.OpLoad && r.Version > 0
+	setsTTL := l.dir == toServer && (l.op == wire.OpStore || l.part == "store" || l.part == "touch")
+	reportsTTL := l.op == wire.OpLoad && r.Version > 0
 	say(expires, "timeout %s", duration(r.Timeout))
-	say(!expires && lasts && !r.KeepExpiry, "no expiry")
+	say(!expires && (setsTTL || reportsTTL) && !r.KeepExpiry, "no expiry")
 	say(r.KeepExpiry, "expiry kept")
 	say(r.Flags > 0, "flags %d", r.Flags)
 	say(r.Version > 0, "version %d", r.Version)

@@ -127,7 +127,10 @@ func (w *connTracer) found(dir direction, m *message, at time.Time) error {
 		if a == nil {
 			shown = len(w.cfg.IDPrefix) == 0 && w.matchesFilters(m.Op, nil)
 		} else {
-			l.matched, l.known, l.latency, shown = true, true, at.Sub(a.at), a.shown
+			l.matched = true
+			l.known = true
+			l.latency = at.Sub(a.at)
+			shown = a.shown
 		}
 		w.tally.answer(l)
 	}

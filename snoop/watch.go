@@ -54,7 +54,8 @@ func (l *messageLine) readWatchResponse(m *message) {
 	if len(b) < 1+positionBytes {
 		return
 	}
-	if l.watch.Position = positionText(b[1:]); len(b) < firstKind+2 {
+	l.watch.Position = positionText(b[1:])
+	if len(b) < firstKind+2 {
 		return
 	}
 	kind := wire.Kinds(binary.BigEndian.Uint16(b[firstKind:]))

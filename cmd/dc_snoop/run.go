@@ -47,7 +47,9 @@ func runSnooper(ctx context.Context, opts *options, p *daemon.Process, stdout io
 		return c, tlsprobe.Explain(ctx, server, err)
 	}
 	cfg.Unanswered = func(ctx context.Context) error { return tlsprobe.Mismatch(ctx, server) }
-	cfg.Output, cfg.Logger, cfg.Colour = stdout, p.Log, colourful(stdout)
+	cfg.Output = stdout
+	cfg.Logger = p.Log
+	cfg.Colour = colourful(stdout)
 	if opts.output != "" {
 		// Open the output file with mode 0600, because the output may contain secrets.
 		f, err := p.Append(opts.output, 0o600)

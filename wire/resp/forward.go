@@ -62,15 +62,13 @@ func (c *call) RunsScript() bool {
 
 // mayForward reports whether c may be sent to the leader, which must execute it just as this server does.
 func (c *call) mayForward() bool {
-	size := 0
-	for _, st := range c.steps() {
-		if size += command.SizeOf(st.args); !st.portable || len(st.args) > maxGroupedArgs ||
-			size > forward.MaxRequestBytes {
-			return false
-		}
+	if !c.hasPortableSteps() || !c.s.hasDefaultBehavior() {
+		return false
 	}
 	// The user's permissions have been checked already, except for the commands that a script calls.
-	if p := c.user.perms.Load(); c.RunsScript() && (p == nil || !p.unrestricted || !slices.Contains(p.channels, "*")) {
+	p := c.user.perms.Load()
+	mayDoAnything := p != nil && p.unrestricted && slices.Contains(p.channels, "*")
+	if !mayDoAnything && c.RunsScript() {
 		return false
 	}
 	// NOLOOP must know of every write that shares its commit; see tracking_call.go.
@@ -81,7 +79,25 @@ func (c *call) mayForward() bool {
 	if c.Is("getex") {
 		return false
 	}
-	return size > 0 && c.MaxRemoved == 0 && c.s.hasDefaultBehavior() && (c.blocked == nil || c.blocked.mayPopAtLeader())
+	// A command that has been split into several commits (pieces.go) has a limit that the leader would not know.
+	if c.MaxRemoved != 0 {
+		return false
+	}
+	return c.blocked == nil || c.blocked.mayPopAtLeader()
+}
+
+// hasPortableSteps reports whether c has at least one command, and whether all of its commands are portable (see
+// isPortable) and fit into one request.
+func (c *call) hasPortableSteps() bool {
+	size := 0
+	for _, st := range c.steps() {
+		size += command.SizeOf(st.args)
+		isTooLarge := len(st.args) > maxGroupedArgs || size > forward.MaxRequestBytes
+		if !st.portable || isTooLarge {
+			return false
+		}
+	}
+	return size > 0
 }
 
 // Encode implements [keyspace.Forwardable]. A command's class consists of its database, its name and its script.
@@ -105,7 +121,8 @@ func (c *call) Encode(withScripts bool) (encoded []byte, class string) {
 		w.Text(name.Key)
 		w.Uint(version)
 	}
-	steps, names := c.steps(), append(make([]byte, 0, 64), c.DB)
+	steps := c.steps()
+	names := append(make([]byte, 0, 64), c.DB)
 	w.Bool(c.transaction != nil)
 	w.Int(len(steps))
 	for _, st := range steps {
@@ -117,11 +134,13 @@ func (c *call) Encode(withScripts bool) (encoded []byte, class string) {
 			if err != nil {
 				return nil, ""
 			}
-			if args = slices.Concat(args[:1], [][]byte{[]byte(s.Sum)}, args[2:]); withScripts {
+			args = slices.Concat(args[:1], [][]byte{[]byte(s.Sum)}, args[2:])
+			if withScripts {
 				source = s.Text
 			}
 		}
-		if names = append(names, st.Name...); st.runsScript() {
+		names = append(names, st.Name...)
+		if st.runsScript() {
 			names = append(names, args[1]...)
 		}
 		w.List(args)
@@ -167,7 +186,9 @@ const maxForwardedWaiters = 32
 //
 // An idle worker's attempt is not forwarded. It takes only one read, and can end at its timeout in an outage.
 func (w *blockedCall) mayPopAtLeader() bool {
-	if w.command.Blocks == command.BlockOption || w.stalled || !w.Waited && !w.sawData && !w.client.popped.Load() {
+	readsStream := w.command.Blocks == command.BlockOption
+	expectsData := w.Waited || w.sawData || w.client.popped.Load()
+	if readsStream || w.stalled || !expectsData {
 		return false
 	}
 	for _, key := range slices.Backward(w.keys) { // The first key ends up as the waiter's source.
@@ -178,7 +199,8 @@ func (w *blockedCall) mayPopAtLeader() bool {
 	return true
 }
 
-// claimForLeader adds waiting commands to w.company if w's attempt may be forwarded, and returns their transactions.
+// claimForLeader takes along the blocked commands that wait behind w, if w's attempt may be forwarded. It adds them to
+// w.company, the list of commands that the attempt serves, and returns their transactions.
 func (w *blockedCall) claimForLeader() (behind []*keyspace.Txn) {
 	if !w.s.engine.CanForward() || !w.mayForward() {
 		return nil

@@ -104,7 +104,8 @@ func (d *commandDecoder) decode(encoded []byte, memory *budget.Lease) (*keyspace
 		if err != nil {
 			return nil, nil, err
 		}
-		t.steps, t.writes = append(t.steps, step{queued: q, Dialect: c.Dialect}), t.writes || q.Writes
+		t.steps = append(t.steps, step{queued: q, Dialect: c.Dialect})
+		t.writes = t.writes || q.Writes
 	}
 	switch {
 	case !r.Done(), !c.InMulti && len(t.steps) != 1, !d.s.hasDefaultBehavior():

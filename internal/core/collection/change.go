@@ -66,7 +66,8 @@ func (c *Collection) splice(edits []edit) []byte {
 		}
 		at = ed.to
 	}
-	if value = append(value, c.b[at:]...); len(value) == 1 {
+	value = append(value, c.b[at:]...)
+	if len(value) == 1 {
 		return nil
 	}
 	return value

@@ -81,7 +81,8 @@ func Open(kind wire.Type, value []byte) (Collection, error) {
 			if size >= 0x80 {
 				size, n = binary.Uvarint(value[at:])
 			}
-			if at += n; n <= 0 || size > uint64(len(value)-at) {
+			at += n
+			if n <= 0 || size > uint64(len(value)-at) {
 				return c, ErrCorrupt
 			}
 			at += int(size)
@@ -157,7 +158,8 @@ func (c *Collection) From(i int) iter.Seq2[int, Element] {
 		at := c.skip(1, i)
 		for ; at < len(c.b); i++ {
 			var e Element
-			if e, at = c.element(at); !yield(i, e) {
+			e, at = c.element(at)
+			if !yield(i, e) {
 				return
 			}
 		}
@@ -222,7 +224,8 @@ func (c *Collection) Backward() iter.Seq2[int, Element] {
 		var block [256]int
 		var starts []int
 		for i, at := 0, 1; i < c.n; i += len(block) {
-			starts, at = append(starts, at), c.skip(at, min(len(block), c.n-i))
+			starts = append(starts, at)
+			at = c.skip(at, min(len(block), c.n-i))
 		}
 		for b, at := range slices.Backward(starts) {
 			first := b * len(block)
@@ -246,7 +249,8 @@ func (c *Collection) Get(key []byte) (e Element, found bool) {
 		return e, found
 	}
 	slots := []Slot{{Element: Element{Key: key}}}
-	if c.paged.lookUp(slots); !slots[0].Has {
+	c.paged.lookUp(slots)
+	if !slots[0].Has {
 		return Element{}, false
 	}
 	return slots[0].Element, true

@@ -131,7 +131,8 @@ func Intersect(sets []Source, aggregate func(a, b float64) float64, limit int) [
 	for i := range sets {
 		for e := range sets[i].membersIn(small) {
 			if f := members[string(e.Key)]; f != nil && f.sets == i {
-				if f.sets++; i == 0 {
+				f.sets++
+				if i == 0 {
 					f.score = nanToZero(e.Score)
 				} else {
 					f.score = aggregate(f.score, e.Score)
@@ -142,7 +143,8 @@ func Intersect(sets []Source, aggregate func(a, b float64) float64, limit int) [
 	all := make([]Element, 0, len(states))
 	for _, e := range small.All() {
 		if f := members[string(e.Key)]; f.sets == len(sets) {
-			if all = append(all, Element{Key: e.Key, Score: f.score}); len(all) == limit {
+			all = append(all, Element{Key: e.Key, Score: f.score})
+			if len(all) == limit {
 				break
 			}
 		}

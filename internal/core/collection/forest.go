@@ -65,7 +65,8 @@ func elementSize(kind wire.Type, b []byte) int {
 		if size >= 0x80 {
 			size, n = binary.Uvarint(b[at:])
 		}
-		if at += n; n <= 0 || size > uint64(len(b)-at) {
+		at += n
+		if n <= 0 || size > uint64(len(b)-at) {
 			return 0
 		}
 		at += int(size)
@@ -187,9 +188,11 @@ func (f *forest) unindex(edits []treeEdit) {
 	}
 	at := 0
 	for _, ed := range edits {
-		elements, at = append(elements, f.main.slice(at, ed.from)...), ed.to
+		elements = append(elements, f.main.slice(at, ed.from)...)
+		at = ed.to
 	}
-	if elements = append(elements, f.main.slice(at, n)...); len(elements) > 0 {
+	elements = append(elements, f.main.slice(at, n)...)
+	if len(elements) > 0 {
 		f.byKey.splice(treeEdit{from: 0, to: n})
 		f.byKey.fill(elements)
 	}
@@ -237,7 +240,8 @@ func (f *forest) apply(slots []Slot) []byte {
 func (f *forest) find(key []byte) (e Element, i int, found bool) {
 	at := f.byKey.locate([][]byte{f.hashOrder(nil, key)})[0]
 	if at.element != nil && f.hasIndex() {
-		if at = f.main.locate([][]byte{f.main.order(nil, at.element)})[0]; at.element == nil {
+		at = f.main.locate([][]byte{f.main.order(nil, at.element)})[0]
+		if at.element == nil {
 			panic(Failure{ErrCorrupt})
 		}
 	}
@@ -264,7 +268,8 @@ func (c *Collection) Scan(cursor uint64, count, maxBytes int) (elements []Elemen
 	for _, element := range f.byKey.from(f.byKey.search(func(key []byte) bool { return cursorOf(key) < cursor })) {
 		// Elements with the same cursor are never separated, so the next cursor is greater than this one.
 		key = f.byKey.order(key[:0], element)
-		if at := cursorOf(key); len(elements) > 0 && at > cursor && (len(elements) >= count || maxBytes < 0) {
+		hasEnough := len(elements) > 0 && (len(elements) >= count || maxBytes < 0)
+		if at := cursorOf(key); hasEnough && at > cursor {
 			return elements, at
 		}
 		cursor, maxBytes = cursorOf(key), maxBytes-len(element)

@@ -62,7 +62,9 @@ func (r *reader) group() *Group {
 			r.corrupt = true
 			break
 		}
-		p.Consumer, p.Delivered, p.Times = g.Consumers[place], int64(r.number()), int64(r.number())
+		p.Consumer = g.Consumers[place]
+		p.Delivered = int64(r.number())
+		p.Times = int64(r.number())
 		g.pending = append(g.pending, p)
 	}
 	return g
@@ -238,11 +240,13 @@ func (g *Group) find(id ID) *Pending {
 // unchanged.
 func (g *Group) Add(id ID, c *Consumer) *Pending {
 	p := g.find(id)
-	switch n := len(g.pending); {
+	n := len(g.pending)
+	isNewest := n == 0 || id.Compare(g.pending[n-1].ID) > 0
+	switch {
 	case p != nil && p.Consumer != nil:
 	case p != nil:
 		*p = Pending{ID: id, Consumer: c}
-	case n == 0 && g.outOfOrder == nil || n > 0 && id.Compare(g.pending[n-1].ID) > 0 && g.outOfOrder == nil:
+	case isNewest && g.outOfOrder == nil:
 		g.pending = append(g.pending, Pending{ID: id, Consumer: c})
 		p = &g.pending[n]
 	default:
@@ -296,7 +300,8 @@ func (s *Stream) Lag(g *Group) (n int64, known bool) {
 
 // gapsFrom reports whether the stream may have a gap at or after id. XDEL leaves such gaps, but trimming does not.
 func (s *Stream) gapsFrom(id ID) bool {
-	return s.Len() > 0 && s.Deleted != ID{} && s.First().Compare(s.Deleted) <= 0 && id.Compare(s.Deleted) <= 0
+	hasGap := s.Len() > 0 && s.Deleted != ID{} && s.First().Compare(s.Deleted) <= 0
+	return hasGap && id.Compare(s.Deleted) <= 0
 }
 
 // Distance returns the position of id among all entries ever added to the stream, counting from 1. Like Redis, it

@@ -149,7 +149,8 @@ func (g *pagedGroup) from(from ID, only *Consumer, chunk int) iter.Seq[Pending] 
 		g.flush()
 		list := g.list
 		if only != nil {
-			if list = only.list; only.pending == 0 {
+			list = only.list
+			if only.pending == 0 {
 				return
 			}
 		}
@@ -227,7 +228,8 @@ func (g *pagedGroup) destroy() {
 	lists := []uint64{g.list}
 	for _, c := range g.group.Consumers {
 		if c.pending > 0 {
-			lists, c.pending = append(lists, c.list), 0
+			lists = append(lists, c.list)
+			c.pending = 0
 		}
 	}
 	slices.Sort(lists)

@@ -39,7 +39,9 @@ func OpenPaged(kind wire.Type, value []byte, p Pages) (Collection, error) {
 		*t = *r.tree(t.layout, p)
 	}
 	n := f.main.len()
-	if r.corrupt || len(r.b) > 0 || n == 0 || f.byKey != nil && f.byKey.len() != n {
+	isMalformed := r.corrupt || len(r.b) > 0
+	treesDisagree := f.byKey != nil && f.byKey.len() != n
+	if isMalformed || n == 0 || treesDisagree {
 		return Collection{}, ErrCorrupt
 	}
 	return Collection{kind: kind, n: n, paged: f}, nil
@@ -64,7 +66,8 @@ func Spread(kind wire.Type, flat []byte, p Pages) []byte {
 	f, elements := newForest(kind, seed, p), make([][]byte, 0, c.n)
 	for at := 1; at < len(c.b); {
 		_, next := c.element(at)
-		elements, at = append(elements, c.b[at:next]), next
+		elements = append(elements, c.b[at:next])
+		at = next
 	}
 	f.main.fill(elements)
 	if f.hasIndex() {
@@ -173,7 +176,9 @@ func Secrets(kind wire.Type, value []byte, p Pages, limit int) (secrets []Secret
 			if seen[s] {
 				panic(Failure{ErrCorrupt})
 			}
-			if seen[s], secrets = true, append(secrets, s); len(secrets) > limit {
+			seen[s] = true
+			secrets = append(secrets, s)
+			if len(secrets) > limit {
 				panic(Failure{ErrTooLarge})
 			}
 		})

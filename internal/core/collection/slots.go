@@ -130,7 +130,8 @@ func (c *Collection) insert(edits []edit, added []Element) []edit {
 			}
 		}
 		if n > 0 {
-			edits, added = append(edits, edit{from: at, to: at, with: added[:n]}), added[n:]
+			edits = append(edits, edit{from: at, to: at, with: added[:n]})
+			added = added[n:]
 		}
 		at = next
 	}

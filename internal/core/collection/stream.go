@@ -25,7 +25,8 @@ func (a ID) Compare(b ID) int {
 
 // Next returns the smallest ID that is greater than a. [MaxID] wraps around to the zero ID.
 func (a ID) Next() ID {
-	if a.Seq++; a.Seq == 0 {
+	a.Seq++
+	if a.Seq == 0 {
 		a.MS++
 	}
 	return a
@@ -193,7 +194,9 @@ func OpenStream(value []byte) (*Stream, error) {
 		return s, nil
 	}
 	r := reader{b: value[1:]}
-	s.Last, s.Deleted, s.Added = r.id(), r.id(), r.number()
+	s.Last = r.id()
+	s.Deleted = r.id()
+	s.Added = r.number()
 	if !s.flat.open(r.text()) {
 		return nil, ErrCorrupt
 	}
@@ -214,10 +217,16 @@ func OpenStream(value []byte) (*Stream, error) {
 // estimate the memory that opening the stream will allocate.
 func GroupsSize(value []byte) int {
 	r := reader{b: value[min(1, len(value)):]}
-	_, _, _ = r.id(), r.id(), r.number()
+	r.id()     // Stream.Last
+	r.id()     // Stream.Deleted
+	r.number() // Stream.Added
 	if IsRoot(value) {
-		_, _, _ = r.id(), r.id(), r.number()
-		_, _, _ = r.number(), r.text(), r.number() // the entry tree, and the height of the pending tree
+		r.id()     // the ID of the first entry
+		r.id()     // the ID of the last entry
+		r.number() // pagedStream.lists
+		r.number() // the height of the entry tree
+		r.text()   // the top node of the entry tree
+		r.number() // the height of the pending tree
 	}
 	r.text() // the entries of a flat stream, or the top node of the pending tree
 	return len(r.b)

@@ -98,7 +98,8 @@ func (f *flatEntries) remove(entries map[ID]Entry) {
 func (f *flatEntries) trim(n int) {
 	r := f.from(n)
 	f.b = r.b
-	if f.n -= n; f.n == 0 {
+	f.n -= n
+	if f.n == 0 {
 		f.first, f.top = ID{}, ID{}
 	} else {
 		f.first = r.id()

@@ -84,7 +84,8 @@ func (p *pagedEntries) find(ids []ID) map[ID]Entry {
 
 func (p *pagedEntries) add(id ID, texts [][]byte) {
 	n := p.tree.len()
-	if p.top = id; n == 0 {
+	p.top = id
+	if n == 0 {
 		p.first = id
 	}
 	p.tree.splice(treeEdit{from: n, to: n, with: [][]byte{appendEntry(nil, id, texts)}})
@@ -127,7 +128,8 @@ func appendEdit(edits []treeEdit, at location, element []byte) []treeEdit {
 
 func (p *pagedEntries) trim(n int) {
 	p.tree.splice(treeEdit{to: n})
-	if p.first = p.idAt(0); p.tree.len() == 0 {
+	p.first = p.idAt(0)
+	if p.tree.len() == 0 {
 		p.top = ID{}
 	}
 }

@@ -69,7 +69,8 @@ func (p *pagedStream) adopt(g *Group) {
 		ids[e.Consumer] = append(ids[e.Consumer], e.ID)
 	}
 	for _, c := range g.Consumers {
-		if c.pending = len(ids[c]); c.pending > 0 {
+		c.pending = len(ids[c])
+		if c.pending > 0 {
 			c.list = p.newList()
 		}
 	}
@@ -94,7 +95,9 @@ func OpenPagedStream(value []byte, p Pages) (*Stream, error) {
 	}
 	r, paged := reader{b: value[1:]}, new(pagedStream)
 	s, entries := &Stream{Last: r.id(), Deleted: r.id(), Added: r.number(), paged: paged}, &paged.entries
-	entries.first, entries.top, paged.lists = r.id(), r.id(), r.number()
+	entries.first = r.id()
+	entries.top = r.id()
+	paged.lists = r.number()
 	entries.tree, paged.pending = r.tree(entryLayout, p), r.tree(pendingLayout, p)
 	var lists []uint64
 	pending := 0
@@ -103,24 +106,35 @@ func OpenPagedStream(value []byte, p Pages) (*Stream, error) {
 		if n := len(s.Groups); n > 0 && bytes.Compare(g.Name, s.Groups[n-1].Name) <= 0 {
 			return nil, ErrCorrupt
 		}
-		s.Groups, lists = append(s.Groups, g), append(lists, g.paged.list)
+		s.Groups = append(s.Groups, g)
+		lists = append(lists, g.paged.list)
 		for _, c := range g.Consumers {
-			if pending += c.pending; c.list != 0 || c.pending > 0 {
+			pending += c.pending
+			if c.list != 0 || c.pending > 0 {
 				lists = append(lists, c.list)
 			}
 		}
 	}
-	slices.Sort(lists)
-	if n := len(lists); n > 0 && (lists[0] == 0 || lists[n-1] > paged.lists || len(slices.Compact(lists)) < n) {
+	if r.corrupt || !areValidLists(lists, paged.lists) {
 		return nil, ErrCorrupt
 	}
 	empty := entries.tree.len() == 0
-	if r.corrupt || paged.lists > math.MaxInt64 || 2*pending != paged.pending.len() ||
-		empty != (entries.first == ID{}) || empty != (entries.top == ID{}) ||
-		entries.first.Compare(entries.top) > 0 || entries.top.Compare(s.Last) > 0 {
+	boundsMatchEntries := empty == (entries.first == ID{}) && empty == (entries.top == ID{})
+	boundsAreOrdered := entries.first.Compare(entries.top) <= 0 && entries.top.Compare(s.Last) <= 0
+	pendingCountsAgree := 2*pending == paged.pending.len() // An entry is in its group's list and its consumer's list.
+	if !boundsMatchEntries || !boundsAreOrdered || !pendingCountsAgree {
 		return nil, ErrCorrupt
 	}
 	return s, nil
+}
+
+// areValidLists reports whether the numbers of a stream's lists of pending entries are distinct, and lie between 1 and
+// highest. It overwrites lists.
+func areValidLists(lists []uint64, highest uint64) bool {
+	slices.Sort(lists)
+	n := len(lists)
+	areInRange := n == 0 || lists[0] > 0 && lists[n-1] <= highest
+	return highest <= math.MaxInt64 && areInRange && len(slices.Compact(lists)) == n
 }
 
 // pagedGroup decodes one group of the root of the stream p.
@@ -134,7 +148,8 @@ func (r *reader) pagedGroup(p *pagedStream) *Group {
 			r.b, r.corrupt = nil, true
 			break
 		}
-		c.pending, g.Consumers = int(pending), append(g.Consumers, c)
+		c.pending = int(pending)
+		g.Consumers = append(g.Consumers, c)
 	}
 	return g
 }

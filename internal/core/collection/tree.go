@@ -113,7 +113,8 @@ func newTree(l *layout, p Pages) *tree { return &tree{layout: l, pages: p} }
 func (r *reader) tree(l *layout, p Pages) *tree {
 	t := newTree(l, p)
 	height, node := r.number(), r.text()
-	if height <= maxHeight && len(node) <= pageSize && (height == 0 || len(node) > 0) {
+	isEmptyBranch := height > 0 && len(node) == 0
+	if height <= maxHeight && len(node) <= pageSize && !isEmptyBranch {
 		if top, ok := t.parse(node, int(height), 0); ok {
 			t.height, t.top = int(height), top
 			return t
@@ -166,8 +167,10 @@ func (t *tree) parse(node []byte, height, elements int) (items []item, ok bool) 
 				length = len(node) - len(r.b)
 			}
 		}
-		if length <= 0 || length > len(node) || n == 0 || n > size || size > uint64(maxTreeSize-total) ||
-			len(items) > 0 && height == 0 && total+length > pageSize {
+		hasValidLength := length > 0 && length <= len(node)
+		hasValidTotals := n > 0 && n <= size && size <= uint64(maxTreeSize-total)
+		overfillsLeaf := height == 0 && len(items) > 0 && total+length > pageSize
+		if !hasValidLength || !hasValidTotals || overfillsLeaf {
 			return nil, false
 		}
 		items = append(items, item{node[:length:length], int32(n), int32(size)})
@@ -228,7 +231,8 @@ func (t *tree) countBefore(items []item, height int, before func(key []byte) boo
 			}
 			if last := len(prefix) - 1; prefix[last] < 0xff {
 				buf = append(buf[:0], prefix...)
-				if buf[last]++; before(buf) {
+				buf[last]++
+				if before(buf) {
 					return false
 				}
 			}
@@ -291,7 +295,8 @@ func (t *tree) locate(keys [][]byte) []location {
 					found[k].index = at.first
 				case height == 0:
 					found[k].index = at.first + i
-					if buf = t.order(buf[:0], items[i-1].raw); bytes.Equal(buf, keys[k]) {
+					buf = t.order(buf[:0], items[i-1].raw)
+					if bytes.Equal(buf, keys[k]) {
 						found[k] = location{at.first + i - 1, items[i-1].raw}
 					}
 				case i == previous:
@@ -305,7 +310,9 @@ func (t *tree) locate(keys [][]byte) []location {
 				previous = i
 			}
 		}
-		visits, refs, pages = nextVisits, nextRefs, t.fetch(nextRefs)
+		visits = nextVisits
+		refs = nextRefs
+		pages = t.fetch(nextRefs)
 	}
 	return found
 }
@@ -321,7 +328,8 @@ func (t *tree) leafItems(i, j int) []item {
 		for end := first; k < len(items) && end < j; k++ {
 			end += int(items[k].n)
 		}
-		if items = items[:k]; h == 0 {
+		items = items[:k]
+		if h == 0 {
 			return items
 		}
 		var below []item
@@ -371,7 +379,8 @@ func (t *tree) pick(positions []int) [][]byte {
 func selectItems(items []item, firsts []int, node []item, first int, positions []int) ([]item, []int) {
 	for _, x := range node {
 		if k, _ := slices.BinarySearch(positions, first); k < len(positions) && positions[k] < first+int(x.n) {
-			items, firsts = append(items, x), append(firsts, first)
+			items = append(items, x)
+			firsts = append(firsts, first)
 		}
 		first += int(x.n)
 	}
@@ -427,7 +436,8 @@ func (w *walk) node(items []item, height, at int) bool {
 				for ; height == 1 && j < len(items) && size+int(items[j].bytes) <= w.readAhead; j++ {
 					size += int(items[j].bytes)
 				}
-				if pages = w.t.fetch(items[i:j]); height == 1 {
+				pages = w.t.fetch(items[i:j])
+				if height == 1 {
 					w.readAhead = min(4*(w.readAhead+pageSize), maxReadAhead)
 				}
 			}

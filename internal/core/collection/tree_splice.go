@@ -47,11 +47,13 @@ func (t *tree) splice(edits ...treeEdit) {
 			panic(Failure{ErrCorrupt})
 		}
 		for _, element := range ed.with {
-			if size += len(element); size > maxTreeSize {
+			size += len(element)
+			if size > maxTreeSize {
 				panic(Failure{ErrTooLarge})
 			}
 		}
-		if end = ed.to; ed.from < ed.to || len(ed.with) > 0 {
+		end = ed.to
+		if ed.from < ed.to || len(ed.with) > 0 {
 			effective = append(effective, ed)
 		}
 	}
@@ -63,8 +65,11 @@ func (t *tree) splice(edits ...treeEdit) {
 	for ; nodeSize(top) > pageSize; height++ {
 		top = t.write(nil, top, height, grows)
 	}
-	for ; len(top) == 1 && (height > 1 || height == 1 && top[0].bytes <= pageSize); height-- {
+	for ; len(top) == 1 && height > 0; height-- {
 		only := &top[0]
+		if height == 1 && only.bytes > pageSize {
+			break // The only leaf is too large to become the top node.
+		}
 		top = t.child(only, height)
 		t.pages.Drop(only.secret())
 	}
@@ -91,7 +96,8 @@ func spliceLeaf(dst, items []item, edits []treeEdit) []item {
 	at := 0
 	dst = slices.Grow(dst, len(items)+len(edits))
 	for _, ed := range edits {
-		dst, at = appendElements(append(dst, items[at:ed.from]...), ed.with), ed.to
+		dst = appendElements(append(dst, items[at:ed.from]...), ed.with)
+		at = ed.to
 	}
 	return append(dst, items[at:]...)
 }
@@ -105,7 +111,8 @@ func (t *tree) spliceNode(items []item, height int, edits []treeEdit, grows grow
 	out := make([]item, 0, len(items)+2)
 	var run []item // the contents of consecutive changed children, not yet written
 	mergeable := func(ref *item) bool {
-		return grows == anywhere && len(run) > 0 && nodeSize(run) < minPageSize && (height > 1 || !isLargeElement(ref))
+		needsMerge := grows == anywhere && len(run) > 0 && nodeSize(run) < minPageSize
+		return needsMerge && (height > 1 || !isLargeElement(ref))
 	}
 	take := func(ref *item) []item {
 		below := t.child(ref, height)
@@ -115,15 +122,18 @@ func (t *tree) spliceNode(items []item, height int, edits []treeEdit, grows grow
 	// flush writes run. A small run is first merged with the preceding page.
 	flush := func() {
 		if last := len(out) - 1; last >= 0 && mergeable(&out[last]) {
-			run, out = append(take(&out[last]), run...), out[:last]
+			run = append(take(&out[last]), run...)
+			out = out[:last]
 		}
 		out, run = t.write(out, run, height-1, grows), run[:0]
 	}
 	first := 0
 	for i := range items {
 		ref, n := &items[i], int(items[i].n)
-		if len(run) == 0 && i < len(items)-1 && (len(edits) == 0 || edits[0].from >= first+n) {
-			out, first = append(out, *ref), first+n // a shortcut for the many children that are not affected
+		isUnaffected := i < len(items)-1 && (len(edits) == 0 || edits[0].from >= first+n)
+		if isUnaffected && len(run) == 0 { // This shortcut applies to most children.
+			out = append(out, *ref)
+			first += n
 			continue
 		}
 		var own []treeEdit
@@ -191,7 +201,8 @@ func split(items []item, grows growth) (nodes [][]item) {
 			for size := len(items[k].raw); k > 0 && size+len(items[k-1].raw) <= pageSize; k-- {
 				size += len(items[k-1].raw)
 			}
-			nodes, items = append(nodes, items[k:]), items[:k]
+			nodes = append(nodes, items[k:])
+			items = items[:k]
 		}
 		slices.Reverse(nodes)
 		return nodes
@@ -205,7 +216,9 @@ func split(items []item, grows growth) (nodes [][]item) {
 		for ; k < len(items) && size < goal && size+len(items[k].raw) <= pageSize; k++ {
 			size += len(items[k].raw)
 		}
-		nodes, items, left = append(nodes, items[:k]), items[k:], left-size
+		nodes = append(nodes, items[:k])
+		items = items[k:]
+		left -= size
 	}
 	return nodes
 }

@@ -14,6 +14,7 @@
 //  4. The sender executes a command itself only if the request was never sent, was declined, or was canceled. The
 //     leader declines only if nothing of the request was committed or can still be.
 //  5. The leader declines whatever would give another result than at the sender, including all of its own limits.
+//     The exception is the clock: a script sees the leader's time.
 //  6. The leader declines a request that arrives late, as after a pause. Its client may have given up.
 //  7. A stored reply is encrypted under a random key that comes with the request and is never stored. So it is
 //     unreadable once the sender has finished the request, whether or not the cluster has a seal key.

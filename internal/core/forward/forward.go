@@ -26,8 +26,9 @@ var ErrReplyRefused = errors.New("the cluster does not accept the reply to a for
 type Sender interface {
 	// CanForward reports, without blocking, whether another process may be there to execute requests.
 	CanForward() bool
-	// Forward sends an encoded Request for client, which may be nil, and settles it if necessary. It returns an encoded
-	// Response. It honors the resend.Write of ctx. Any error but an unknown outcome means that nothing has changed.
+	// Forward sends an encoded Request for client, which may be nil only on a proxy. If the response is lost, Forward
+	// sends SETTLE (invariant 3). It returns an encoded Response. It honors the resend.Write of ctx. Any error but an
+	// unknown outcome means that nothing has changed.
 	Forward(ctx context.Context, client *access.Client, request []byte) (response []byte, err error)
 }
 

@@ -49,7 +49,10 @@ func ParseRequest(b []byte) (q Request, ok bool) {
 	if len(b) > MaxRequestBytes || r.Uint() != format || copy(q.Key[:], r.Bytes()) != len(q.Key) {
 		return q, false
 	}
-	q.Arrival, q.Timeout, q.Waits, q.Commands = r.Uint(), time.Duration(r.Uint()), r.Bool(), r.List(MaxCommands)
+	q.Arrival = r.Uint()
+	q.Timeout = time.Duration(r.Uint())
+	q.Waits = r.Bool()
+	q.Commands = r.List(MaxCommands)
 	return q, r.Done() && len(q.Commands) > 0
 }
 

@@ -16,7 +16,8 @@ import (
 //  2. Every method of Tx that reaches data checks the client's rights as of the run's first such call.
 //     Transactions of different clients can therefore share a batch.
 //  3. A command that is a single store request is checked just before that request.
-//  4. A client takes locks, turns and reservations only on records that it may write, so it cannot delay other writers.
+//  4. A client can delay other writers only of records that it may write itself. That goes for key locks, and for the
+//     leases that retry.go calls turns and reservations.
 //  5. A commit names its clients, so that the node can check it again until it is applied.
 //
 // On a proxy there are no rights to check. If a node refuses a batch, its transactions are retried one at a time, so
@@ -84,7 +85,8 @@ func (b *batch) isReadOnly(n store.Name) bool {
 func (t *Tx) Rights() *access.Rights {
 	if t.rights == nil && t.txn.Client != nil {
 		var err error
-		if t.rights, err = t.txn.Client.Rights(t.b.ctx); err != nil {
+		t.rights, err = t.txn.Client.Rights(t.b.ctx)
+		if err != nil {
 			t.b.failed, t.rights = cmp.Or(t.b.failed, err), t.txn.Client.Latest()
 		}
 	}

@@ -75,7 +75,8 @@ func (s *storeClient) read(ctx context.Context, names []store.Name, how store.Ho
 func readChunk(names []store.Name) []store.Name {
 	names = names[:min(len(names), wire.MaxParts)]
 	for i, size := 0, 0; i < len(names); i++ {
-		if size += wire.NameSize(len(names[i].Key)); size > wire.MaxChange/2 {
+		size += wire.NameSize(len(names[i].Key))
+		if size > wire.MaxChange/2 {
 			return names[:i]
 		}
 	}
@@ -148,9 +149,9 @@ func commitError(err error) error {
 func singleRequest(p *wire.Part) (r *store.Request, ok bool) {
 	plain := *p
 	plain.Notifications = nil
+	isPlainString := p.DB == 0 && p.Type == wire.TypeString && len(p.Value) <= wire.MaxValue
 	switch {
-	case p.DB != 0 || p.Type != wire.TypeString || len(p.Value) > wire.MaxValue, plain.IsWide(),
-		!hasDefaultNotifications(p):
+	case !isPlainString, plain.IsWide(), !hasDefaultNotifications(p):
 		return nil, false
 	case p.Do == wire.DoStore:
 		return store.PutRequest(p.Key, &p.Record, p.If), true
@@ -167,10 +168,12 @@ func (s *backend) doSingle(ctx context.Context, r *store.Request) (version uint6
 	result := store.Do(ctx, s.Records, r)
 	var status wire.Status
 	errors.As(result.Err, &status)
+	wasAlreadyErased := r.Op == store.Erase && r.If.If == wire.Always && status == wire.NotOK
+	conditionFailed := status == wire.NotOK || status == wire.MatchingSession || status == wire.OtherVersion
 	switch {
-	case result.Err == nil, r.Op == store.Erase && r.If.If == wire.Always && status == wire.NotOK:
+	case result.Err == nil, wasAlreadyErased:
 		return result.Version, nil
-	case r.Op != store.Clear && (status == wire.NotOK || status == wire.MatchingSession || status == wire.OtherVersion):
+	case conditionFailed && r.Op != store.Clear:
 		return 0, errConflict
 	}
 	return 0, result.Err

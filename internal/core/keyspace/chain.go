@@ -2,10 +2,7 @@ package keyspace
 
 import (
 	"context"
-	"errors"
 	"slices"
-
-	"github.com/distcache/distcache/internal/base/budget"
 )
 
 // DoChain executes first and a chain of further transactions, in order and in one commit. It lets one blocked client
@@ -33,10 +30,12 @@ func (e *Engine) DoChain(ctx context.Context, first *Txn, behind []*Txn,
 		b := tx.b
 		b.last, ran = false, ran[:0]
 		for txn := first; txn != nil; txn = next(tx, len(ran)-1) {
-			if b.run(txn); b.failed != nil || errors.Is(txn.err, ErrMemoryLimit) || txn.err == budget.ErrBusy {
+			b.run(txn)
+			if b.failed != nil || txn.lacksMemory() {
 				break
 			}
-			if ran = append(ran, txn); txn.err != nil || b.isFull() || len(ran) == maxGroup {
+			ran = append(ran, txn)
+			if txn.err != nil || b.isFull() || len(ran) == maxGroup {
 				break
 			}
 		}

@@ -70,7 +70,8 @@ func Dispatch[T any, O interface {
 	r, single := cmd.Request()
 	// If allowed is false, the answer is not known yet, and job.Do checks the access rules.
 	allowed := !single || c.Client().MaySend(&r)
-	if allowed && e.isNonBlocking(&r, single) && !c.MustBegin(queue) && e.respondNow(c, cmd, &r, single) {
+	mayRunNow := allowed && e.isNonBlocking(&r, single) && !c.MustBegin(queue)
+	if mayRunNow && e.respondNow(c, cmd, &r, single) {
 		return
 	}
 	j := &job[T, O]{e: e, cmd: *cmd, client: c.Client()}
@@ -162,10 +163,12 @@ func (j *job[T, O]) Do(ctx context.Context) {
 		cmd.OnTxnDone(ErrAbandoned)
 		j.postpone()
 	case !single:
-		if cmd.Do(ctx); j.postpone() {
+		cmd.Do(ctx)
+		if j.postpone() {
 			return
 		}
-		if j.prepay(); cmd.Writes() || j.HasRoom(cmd.Size()) {
+		j.prepay()
+		if cmd.Writes() || j.HasRoom(cmd.Size()) {
 			j.finish()
 		}
 		cmd.Free()
@@ -223,7 +226,8 @@ func (j *job[T, O]) handleResult(result store.Result) {
 	}
 	j.Prepaid = cmd.Lease().Detach(2 * len(result.Data))
 	if j.HasRoom(len(result.Data)) {
-		if cmd.OnResult(result); !j.postpone() {
+		cmd.OnResult(result)
+		if !j.postpone() {
 			j.finish()
 		}
 	}

@@ -33,7 +33,8 @@ type commit struct {
 
 func (c *commit) add(p wire.Part, e *entry) {
 	const overhead = 32
-	c.parts, c.entries = append(c.parts, p), append(c.entries, e)
+	c.parts = append(c.parts, p)
+	c.entries = append(c.entries, e)
 	c.size += overhead + len(p.Key) + len(p.Value)
 	c.wide = c.wide || p.IsWide() || len(c.parts) > wire.MaxParts
 	c.unconditional = c.unconditional && p.If.If == wire.Always
@@ -73,7 +74,8 @@ func (b *batch) changes(notifies bool) commit {
 				p.Do, p.Record = wire.DoTouch, touchPart(e.current)
 			}
 			p.ExactExpiry = p.ExactExpiry && b.supports(wideRequests)
-			p.KeepExpiry = e.inReadSet && e.version != 0 && p.Timeout == e.ttl && !p.ExactExpiry
+			hasStoredTTL := e.inReadSet && e.version != 0 && p.Timeout == e.ttl
+			p.KeepExpiry = hasStoredTTL && !p.ExactExpiry
 		// No delete is needed: the commit already empties the database, or checks that the record is absent.
 		case b.emptied[e.name.DB], e.inReadSet && e.version == 0:
 		default:
@@ -84,7 +86,8 @@ func (b *batch) changes(notifies bool) commit {
 			c.add(p, e)
 		}
 	}
-	if c.addEvents(b.writes + 1); notifies {
+	c.addEvents(b.writes + 1)
+	if notifies {
 		c.finishNotifications()
 	}
 	return c
@@ -161,8 +164,11 @@ func (b *batch) send(c *commit) error {
 
 // fits reports whether c is within the store's limits on the number of parts and bytes in one commit.
 func (b *batch) fits(c *commit) bool {
-	return len(c.parts) <= wire.MaxParts && c.size <= wire.MaxChange ||
-		len(c.parts) <= wire.MaxWideParts && c.encodedSize() <= wire.MaxChange && b.supports(wideRequests)
+	if len(c.parts) <= wire.MaxParts && c.size <= wire.MaxChange {
+		return true
+	}
+	fitsWideRequest := len(c.parts) <= wire.MaxWideParts && c.encodedSize() <= wire.MaxChange
+	return fitsWideRequest && b.supports(wideRequests)
 }
 
 // encodedSize returns the exact size in bytes of c's parts in a request.
@@ -182,7 +188,9 @@ func (b *batch) needsValidation(c *commit) bool {
 	if b.late || b.tentative && !mutant.TrustTentativeReads {
 		return true
 	}
-	return b.readCount > 1 && len(c.parts) > 1 && (len(c.parts) <= wire.MaxParts || b.shared)
+	mayBeInconsistent := b.readCount > 1 && len(c.parts) > 1
+	mustBeAtomic := len(c.parts) <= wire.MaxParts || b.shared // See "Exceptions" in doc.go.
+	return mayBeInconsistent && mustBeAtomic
 }
 
 // validate rereads the versions of entries, and returns errConflict if any version has changed.

@@ -52,8 +52,8 @@
 // # Exceptions
 //
 // A single transaction that exceeds the limits of one commit is not atomic in two cases. If it only writes, it is
-// committed in pieces. If it only reads, its reads are not validated against each other; each read still happens after
-// the transaction's arrival.
+// split into several commits. If it only reads, its reads are not validated against each other; each read still happens
+// after the transaction's arrival.
 //
 // A legacy store is a store that is not a [store.Keyspace], or a cluster that still has a node of the first release. It
 // holds only strings in database 0, and writes them one at a time (legacy.go). What a store supports is

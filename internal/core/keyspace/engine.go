@@ -149,7 +149,11 @@ func (e *Engine) Do(ctx context.Context, txn *Txn) error {
 	for {
 		// Wait for memory and retry, unless txn combines several pipelined commands. Those commands are retried
 		// separately, and wait then.
-		if err := e.try(ctx, txn); err != budget.ErrBusy || txn.group || txn.Memory.Wait(ctx) != nil {
+		err := e.try(ctx, txn)
+		if err != budget.ErrBusy || txn.group {
+			return err
+		}
+		if txn.Memory.Wait(ctx) != nil {
 			return err
 		}
 	}

@@ -48,13 +48,15 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		b.prefetch(txns)
 		early := len(txns) // the number of transactions that arrived before the first read
 		if !alone && b.failed == nil {
-			if txns = waiting(); len(txns) > early {
+			txns = waiting()
+			if len(txns) > early {
 				b.shared = true
 				b.prefetch(txns)
 			}
 		}
 		n, err := b.attempt(txns, early)
-		switch err = b.store.fallBack(err); {
+		err = b.store.fallBack(err)
+		switch {
 		case err == nil:
 			if wroteNothing != nil {
 				wroteNothing.Store(!b.sent)
@@ -72,7 +74,8 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		case b.pages.newTree && !txns[0].group && mayFitAlone(err):
 			b.retry.flat = true
 		default:
-			for txns[0].ctx.Err() != nil && !b.sent && n < len(txns) && txns[n].isNearlyOverdue() {
+			timedOutUnsent := txns[0].ctx.Err() != nil && !b.sent
+			for timedOutUnsent && n < len(txns) && txns[n].isNearlyOverdue() {
 				n++
 			}
 			// Fail every transaction that ran, since each may depend on the uncommitted changes of the earlier ones.
@@ -106,9 +109,14 @@ func mayFitAlone(err error) bool {
 func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 	ctx, cancel := sharedContext(txns)
 	defer cancel()
-	b.ctx, b.started, b.waited = ctx, time.Now(), 0
+	b.ctx = ctx
+	b.started = time.Now()
+	b.waited = 0
 	resends := txns[0].Resend.Enabled()
-	for n < len(txns) && b.failed == nil && (n == 0 || !b.isFull() && txns[n].mayShareCommit(resends)) {
+	for n < len(txns) && b.failed == nil {
+		if n > 0 && (b.isFull() || !txns[n].mayShareCommit(resends)) {
+			break
+		}
 		b.last = n == len(txns)-1
 		b.run(txns[n])
 		n++
@@ -117,7 +125,8 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 	runTime := time.Since(b.started)
 	b.shared = n > 1 || txns[0].group
 	b.late = n > early && !mutant.TrustOldReads
-	if err = b.failed; err == nil {
+	err = b.failed
+	if err == nil {
 		if slices.ContainsFunc(txns[:n], func(txn *Txn) bool { return txn.err == nil && txn.isAbandoned() }) {
 			return n, errConflict // A client has disconnected, so retry the batch without its transaction.
 		}
@@ -130,11 +139,14 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 		}
 		b.running = txns[:n]
 		began := time.Now()
-		if err = b.commit(); err == nil && resends && b.sent && time.Since(began) > txns[0].Resend.Timeout {
+		err = b.commit()
+		isLate := resends && b.sent && time.Since(began) > txns[0].Resend.Timeout
+		if err == nil && isLate {
 			b.correctTimes(began)
 		}
 	}
-	switch err = b.confirmRefusal(err); {
+	err = b.confirmRefusal(err)
+	switch {
 	case err != errConflict:
 	case ctx.Err() != nil:
 		err = wire.Disconnected
@@ -152,9 +164,11 @@ func (txn *Txn) mayShareCommit(resends bool) bool {
 // isFull reports whether the batch has reached a size or time limit, and should be committed before another transaction
 // runs.
 func (b *batch) isFull() bool {
-	return b.producedBytes > maxBatchBytes || len(b.entries)+len(b.messages) >= maxBatchRecords ||
-		b.notifications.size() > maxNotificationBytes/2 || b.replyBytes > forward.MaxReplyBytes ||
-		b.readBytes > maxReadBytes/4 || time.Since(b.started) > min(maxBatchRunTime+b.waited, maxBatchTime)
+	hasManyRecords := len(b.entries)+len(b.messages) >= maxBatchRecords
+	hasLargeCommit := b.producedBytes > maxBatchBytes || b.replyBytes > forward.MaxReplyBytes
+	usesMuchMemory := b.readBytes > maxReadBytes/4 || b.notifications.size() > maxNotificationBytes/2
+	return hasManyRecords || hasLargeCommit || usesMuchMemory ||
+		time.Since(b.started) > min(maxBatchRunTime+b.waited, maxBatchTime)
 }
 
 // run runs the transaction txn and stores its error in txn.err. txn sees the changes of the batch's earlier
@@ -166,7 +180,10 @@ func (b *batch) run(txn *Txn) {
 	b.addClient(txn)
 	if txn.isAbandoned() {
 		txn.err = ErrAbandoned
-	} else if txn.err = t.checkWatched(); txn.err == nil {
+	} else {
+		txn.err = t.checkWatched()
+	}
+	if txn.err == nil {
 		txn.err = b.runScouting(t)
 	}
 	if txn.err != nil {

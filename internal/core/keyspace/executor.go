@@ -85,7 +85,8 @@ func (x *executor) serve(ctx context.Context, from forward.Origin, now uint64, r
 	}
 	switch p := &in.response; {
 	case err == nil:
-		if p.Spent = 0; p.Reply == nil {
+		p.Spent = 0
+		if p.Reply == nil {
 			p.Reply = encodeReply(in.results, nil, nil)
 		}
 	case err == wire.Denied && len(in.commands) == 1:
@@ -115,7 +116,8 @@ func (x *executor) shareOf(name string) *rate.Limiter {
 // charge counts d towards the client's share of run time. It bounds the debt, because the run times of concurrent
 // requests include the time in which they have waited for a CPU.
 func (in *incoming) charge(d time.Duration) {
-	if in.response.Spent += d; in.share.Tokens() > 0 {
+	in.response.Spent += d
+	if in.share.Tokens() > 0 {
 		in.share.ReserveN(time.Now(), int(min(d, runTimeBurst).Microseconds()))
 	}
 }
@@ -134,7 +136,8 @@ func (in *incoming) decode(decode Decoder, memory *budget.Lease) (*Txn, error) {
 			return nil, err
 		}
 		txn.Client, txn.incoming = in.from.Client, in
-		in.commands, in.encoders = append(in.commands, txn), append(in.encoders, encoder)
+		in.commands = append(in.commands, txn)
+		in.encoders = append(in.encoders, encoder)
 		whole.addNames(txn)
 	}
 	return whole, nil

@@ -238,7 +238,8 @@ func (e *Engine) exchange(o *outgoing) (response forward.Response, known bool) {
 // failInDoubt gives an unknown outcome to the transactions of o that may write, and returns the number of transactions.
 func (o *outgoing) failInDoubt() int {
 	for _, txn := range o.txns {
-		if txn.err = wire.Disconnected; !txn.Writes {
+		txn.err = wire.Disconnected
+		if !txn.Writes {
 			txn.err = ErrNotExecuted
 		}
 		if txn.members != nil {
@@ -257,7 +258,8 @@ func (e *Engine) deliver(o *outgoing, response *forward.Response, sent time.Time
 	for ; left > 0; finished++ {
 		txn := o.txns[finished]
 		n := min(left, len(txn.commands()))
-		if left -= n; txn.members != nil {
+		left -= n
+		if txn.members != nil {
 			txn.err = nil
 			txn.setExecuted(n)
 		}

@@ -59,7 +59,8 @@ func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []st
 // calls without forcing a retry of the transaction. If the batch has already accessed other records, ScanAlone is the
 // same as Scan.
 func (t *Tx) ScanAlone(db uint8, cursor uint64, count int, prefix string) ([]store.Found, uint64, error) {
-	if len(t.b.entries) > 0 || slices.Contains(t.b.emptied[:], true) || !t.Rights().MayUseDatabase(db, access.Read) {
+	hasUsedRecords := len(t.b.entries) > 0 || slices.Contains(t.b.emptied[:], true)
+	if hasUsedRecords || !t.Rights().MayUseDatabase(db, access.Read) {
 		return t.Scan(db, cursor, count, prefix)
 	}
 	return t.b.scan(db, cursor, count, prefix)
@@ -84,12 +85,15 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 		return stored[e]
 	})
 	for _, e := range b.entries {
-		if e.name.DB != db || !e.changed || e.current == nil || !strings.HasPrefix(e.name.Key, prefix) {
+		isWritten := e.changed && e.current != nil
+		if !isWritten || e.name.DB != db || !strings.HasPrefix(e.name.Key, prefix) {
 			continue
 		}
 		// Report a newly created key in the same scan step in which the store would report it after the commit. A
 		// client that continues the scan after the commit then sees the key exactly once.
-		if at := scanorder.Position(e.name.Key); stored[e] || at >= cursor && (at < next || next == 0) {
+		at := scanorder.Position(e.name.Key)
+		isInThisStep := at >= cursor && (at < next || next == 0)
+		if stored[e] || isInThisStep {
 			found = append(found, store.Found{Key: e.name.Key, Type: e.current.Type})
 		}
 	}
@@ -203,7 +207,8 @@ func (b *batch) readStored(names []store.Name) (all []wire.Record, err error) {
 		if errors.Is(err, ErrNeedsUpgrade) && chunk[0].DB != 0 { // a store of the first release has only database 0
 			records, err = make([]wire.Record, len(chunk)), nil
 		}
-		all, b.failed = append(all, records...), err
+		all = append(all, records...)
+		b.failed = err
 		b.readCount++
 	}
 	return all, b.failed

@@ -41,7 +41,7 @@ type renewal struct {
 	name    store.Name
 	ttl     time.Duration
 	version uint64
-	mayLock bool // whether rule 2 applies
+	mayLock bool // whether the record may be a lock; see rule 2 above
 	by      *Txn
 }
 
@@ -52,7 +52,10 @@ func (c *commit) renewals(version uint64) (list []renewal) {
 			continue
 		}
 		if e != nil && e.changedBy.mayBeLate() {
-			if r := e.current; r.Timeout > 0 && !r.ExactExpiry && (!e.inReadSet || r.Timeout != e.ttl) {
+			r := e.current
+			hasRelativeTTL := r.Timeout > 0 && !r.ExactExpiry
+			keepsExpiry := e.inReadSet && r.Timeout == e.ttl
+			if hasRelativeTTL && !keepsExpiry {
 				mayLock := e.inReadSet && e.changedBy.mayLock
 				list = append(list, renewal{e.name, r.Timeout, version, mayLock, e.changedBy})
 			}
@@ -100,7 +103,9 @@ func (e *Engine) correctTimes(first *Txn, sent time.Time, renewals []renewal, co
 	}
 	err := e.try(ctx, txn)
 	for i, r := range renewals {
-		if (err != nil || !renewed[i]) && r.mayLock && r.ttl <= time.Since(sent) {
+		isRenewed := err == nil && renewed[i]
+		mayHaveExpired := !isRenewed && r.ttl <= time.Since(sent)
+		if r.mayLock && mayHaveExpired {
 			r.by.err = wire.Disconnected
 		}
 	}

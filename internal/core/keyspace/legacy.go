@@ -72,7 +72,8 @@ func (s *backend) commitLegacy(ctx context.Context, c *commit) error {
 	s.each(len(rest), func(i int) { _, errs[i] = s.doSingle(ctx, rest[i]) })
 	err := errors.Join(errs...)
 	notRefused := func(err error) bool { return !errors.Is(err, store.ErrFull) }
-	if err != nil && len(requests) > 1 && (barriers > 0 || slices.ContainsFunc(errs, notRefused)) {
+	mayBePartlyApplied := len(requests) > 1 && (barriers > 0 || slices.ContainsFunc(errs, notRefused))
+	if err != nil && mayBePartlyApplied {
 		return wire.Disconnected // Some requests may have been applied, so report an unknown outcome.
 	}
 	return err

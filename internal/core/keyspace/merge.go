@@ -39,10 +39,18 @@ type mergedRead struct {
 	done    chan struct{}
 }
 
+// mayMergeRead reports whether a read of the record n may share a request with concurrent reads (rules 2 and 4).
+func (e *Engine) mayMergeRead(n store.Name) bool {
+	if e.store.Keyspace == nil || e.store.inMemory {
+		return false
+	}
+	isOrdinaryKey := !wire.IsWideName(n.DB, n.Key) && !internalkey.IsReserved(n.Key)
+	return isOrdinaryKey && e.sizeHint(n) == 0
+}
+
 // load reads the record n with its value, together with concurrent reads if possible.
 func (b *batch) load(n store.Name) (wire.Record, error) {
-	if b.store.Keyspace != nil && !b.store.inMemory && !wire.IsWideName(n.DB, n.Key) &&
-		!internalkey.IsReserved(n.Key) && b.e.sizeHint(n) == 0 {
+	if b.e.mayMergeRead(n) {
 		m := &b.e.mergers[n.DB]
 		defer m.loads.Add(-1)
 		if m.loads.Add(1) > 1 {

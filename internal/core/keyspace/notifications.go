@@ -88,7 +88,9 @@ func (ns *batchNotifications) truncate(n int) { ns.list = ns.list[:n] }
 func (t *Tx) Notify(n store.Name, codes ...notify.Code) {
 	b, e := t.b, t.b.find(n)
 	for _, code := range codes {
-		if last := b.notifications.last(); code == notify.New && last != nil && last.entry == e && isNew(last.code) {
+		last := b.notifications.last()
+		wasJustCreated := last != nil && last.entry == e && isNew(last.code)
+		if code == notify.New && wasJustCreated {
 			last.code = code
 		} else if e != nil {
 			b.notify(e, code)
@@ -104,7 +106,8 @@ func (b *batch) notifyOfPut(e *entry, stores bool) {
 	if internalkey.IsReserved(e.name.Key) {
 		return
 	}
-	switch b.notifications.needed = true; {
+	b.notifications.needed = true
+	switch {
 	case !stores:
 	case !e.changed && !e.inReadSet:
 		b.notify(e, notify.NewIfMissing)
@@ -125,7 +128,8 @@ func (b *batch) commitNotifying() (done bool, err error) {
 	if !b.notifications.needed || !b.supports(notifications) {
 		return b.failed != nil, b.failed
 	}
-	if err = ErrTooLarge; b.notifications.size() <= maxNotificationBytes {
+	err = ErrTooLarge
+	if b.notifications.size() <= maxNotificationBytes {
 		c := b.changes(true)
 		err = b.commitChanges(&c)
 	}
@@ -153,8 +157,12 @@ func (c *commit) addNotification(n *notification) {
 // lastPartTakes reports whether n may be added to the last part of c.
 func (c *commit) lastPartTakes(n *notification) bool {
 	last := len(c.parts) - 1
-	return last >= 0 && c.entries[last] == n.entry && len(c.parts[last].Notifications) < wire.MaxNotifications &&
-		notify.Carriers(n.code)&feed.KindOf(&c.parts[last]) != 0
+	if last < 0 || c.entries[last] != n.entry {
+		return false
+	}
+	p := &c.parts[last]
+	mayCarryCode := notify.Carriers(n.code)&feed.KindOf(p) != 0
+	return mayCarryCode && len(p.Notifications) < wire.MaxNotifications
 }
 
 var (

@@ -43,11 +43,13 @@ func (c *pageCache) get(s pageID) []byte {
 func (c *pageCache) add(s pageID, page []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.lru.Remove(s); page == nil || len(page) > maxCachedPage {
+	c.lru.Remove(s)
+	if page == nil || len(page) > maxCachedPage {
 		return
 	}
 	c.lru.Add(s, page)
-	for c.bytes += cap(page) + cachedPageCost; c.bytes > pageCacheBytes; {
+	c.bytes += cap(page) + cachedPageCost
+	for c.bytes > pageCacheBytes {
 		c.lru.RemoveOldest()
 	}
 }

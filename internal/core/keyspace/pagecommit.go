@@ -64,7 +64,8 @@ func (b *batch) changedTrees(c *commit) []*changedTree {
 	}
 	for s, change := range b.pages.changes {
 		if t := trees[change.tree]; t != nil {
-			t.secrets, t.size = append(t.secrets, s.secret), t.size+pagePartSize+len(change.data)
+			t.secrets = append(t.secrets, s.secret)
+			t.size = t.size + pagePartSize + len(change.data)
 		}
 	}
 	maps.DeleteFunc(trees, func(_ treeID, t *changedTree) bool { return len(t.secrets) == 0 })
@@ -84,7 +85,9 @@ func pagePart(tree treeID, s collection.Secret, data []byte) wire.Part {
 // commitWithPages commits c together with the changed pages of trees. It stages as many trees as necessary.
 func (b *batch) commitWithPages(c *commit, trees []*changedTree) (err error) {
 	const ownerPartSize = 64 // an upper bound for the size of the part that deletes a temporary owner
-	parts, size, staged := len(c.parts), c.encodedSize(), 0
+	parts := len(c.parts)
+	size := c.encodedSize()
+	staged := 0
 	for _, t := range trees {
 		parts, size = parts+len(t.secrets), size+t.size
 	}
@@ -113,8 +116,10 @@ func (b *batch) commitWithPages(c *commit, trees []*changedTree) (err error) {
 		if err != nil {
 			return err
 		}
-		owners, root.Tree = append(owners, erase), id.number
-		switch erase.If, err = b.stage(erase.Key, root, secrets, pages); {
+		owners = append(owners, erase)
+		root.Tree = id.number
+		erase.If, err = b.stage(erase.Key, root, secrets, pages)
+		switch {
 		case err == store.ErrFull && root.Drains:
 			return ErrTooLarge // There is no space for a second tree, but smaller removals will succeed.
 		case err == store.ErrFull:

@@ -321,7 +321,8 @@ func (b *batch) explainMissingPage() error {
 			readSet = append(readSet, e)
 		}
 	}
-	if b.failed = b.validate(readSet); b.failed == nil {
+	b.failed = b.validate(readSet)
+	if b.failed == nil {
 		return collection.ErrMissingPage
 	}
 	b.pages.missed = true

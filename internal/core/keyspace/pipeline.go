@@ -38,19 +38,24 @@ func (j *job[T, O]) groupTxn() *Txn {
 	return j.txn
 }
 
-// Join implements [serve.Joiner]. If possible, it lets the given pipelined request share a commit with j.
+// Join adds request, which is queued behind j on the same connection, to the commands that share j's commit. It reports
+// whether that was possible. The server calls Join through the interface [serve.Joiner].
 //
 // Join refuses while the server's output buffers are nearly full. In that state, a read may have to be discarded and
 // repeated later. If a later write had been committed with the read, the repeated read would wrongly see that write.
 func (j *job[T, O]) Join(request serve.Request) bool {
 	next, ok := request.(*job[T, O])
-	if !ok || !j.Leads || j.Crowded() || j.groupTxn() == nil || next.groupTxn() == nil {
+	if !ok || !j.Leads || j.Crowded() {
+		return false
+	}
+	if j.groupTxn() == nil || next.groupTxn() == nil {
 		return false
 	}
 	if j.group == nil {
 		j.group, j.names = []*job[T, O]{j}, len(j.txn.Names)
 	}
-	if j.names += len(next.txn.Names); j.names > maxGroup || len(j.group) == maxGroup {
+	j.names += len(next.txn.Names)
+	if j.names > maxGroup || len(j.group) == maxGroup {
 		return false
 	}
 	j.group = append(j.group, next)
@@ -120,18 +125,24 @@ func combine[T any, O interface {
 		b.last = false
 		*n = 0
 		for _, j := range jobs {
-			if b.run(j.txn); b.failed != nil || errors.Is(j.txn.err, ErrMemoryLimit) || j.txn.err == budget.ErrBusy ||
-				j.txn.err == ErrAbandoned {
+			b.run(j.txn)
+			if b.failed != nil || j.txn.lacksMemory() || j.txn.err == ErrAbandoned {
 				break
 			}
 			*n++
-			if responses += O(&j.cmd).Size(); responses > maxBatchBytes || b.isFull() {
+			responses += O(&j.cmd).Size()
+			if responses > maxBatchBytes || b.isFull() {
 				break
 			}
 		}
 		return b.failed
 	}
 	return whole
+}
+
+// lacksMemory reports whether the latest run of txn has failed for lack of memory.
+func (txn *Txn) lacksMemory() bool {
+	return errors.Is(txn.err, ErrMemoryLimit) || txn.err == budget.ErrBusy
 }
 
 // addNames makes the group txn lock and prefetch the records of one of its members.
@@ -174,7 +185,8 @@ func finishGroup[T any, O interface {
 	}
 	// If the responses do not fit in the output buffer, discard them and execute the commands again later. Only
 	// read-only commands can safely be repeated.
-	deferred := len(jobs) > 0 && !writes && err == nil && !hasRoom(jobs, responses)
+	mayRepeat := len(jobs) > 0 && !writes && err == nil
+	deferred := mayRepeat && !hasRoom(jobs, responses)
 	for _, j := range jobs {
 		if !deferred {
 			j.prepay()

@@ -38,7 +38,8 @@ func parseReply(reply []byte, commands []*Txn, version uint64) (n int, renewals 
 	r := forward.NewReader(reply)
 	results := r.List(len(commands))
 	for i, result := range results {
-		if commands[i].err = nil; len(result) == 0 {
+		commands[i].err = nil
+		if len(result) == 0 {
 			commands[i].err = ErrWatched
 		} else if !commands[i].Command.SetResult(result) {
 			return 0, nil, false

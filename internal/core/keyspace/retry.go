@@ -55,8 +55,8 @@ func (b *batch) lostConflict(txns []*Txn, runTime time.Duration) {
 	r := &b.retry
 	r.conflicts++
 	if b.pages.missed && !txns[0].Writes {
-		// A reader takes no turn, because only a commit would end the turn. Its retry is faster than this attempt,
-		// because most pages are now cached.
+		// A reader takes no turn (a short lease on its keys), because only a commit would end the turn. Its retry is
+		// faster than this attempt, because most pages are now cached.
 		if r.conflicts >= maxConflicts {
 			b.reserve(runTime)
 		}
@@ -66,7 +66,8 @@ func (b *batch) lostConflict(txns []*Txn, runTime time.Duration) {
 		return // The winner has probably taken the data. Look again before asking for a turn.
 	}
 	b.e.markContested(txns)
-	// A full store may keep evicting the temporary owner of a staged tree. A flat value needs no staging.
+	// A full store may keep evicting the temporary owner of a staged tree (pagecommit.go). A flat value, which has no
+	// pages, needs no staging.
 	r.flat = r.flat || b.pages.newTree && r.conflicts > maxConflicts
 	if r.conflicts >= maxConflicts || runTime > slowRun {
 		b.reserve(runTime)
@@ -91,8 +92,10 @@ func (b *batch) reserve(runTime time.Duration) {
 	}
 	for _, e := range b.entries {
 		// Stay one below the limit on names per request, because the reservation's ID is sent as one more name.
-		if _, has := r.names[e.name]; e.known && !has && len(r.names) < limit-1 && r.nameBytes < wire.MaxChange/2 &&
-			!b.isReadOnly(e.name) {
+		hasRoom := len(r.names) < limit-1 && r.nameBytes < wire.MaxChange/2
+		_, isListed := r.names[e.name]
+		isNew := e.known && !isListed
+		if isNew && hasRoom && !b.isReadOnly(e.name) {
 			r.names[e.name] = struct{}{}
 			r.nameBytes += wire.NameSize(len(e.name.Key))
 		}

@@ -35,7 +35,8 @@ const (
 // errScouted ends a scouting run early.
 var errScouted = errors.New("the scouting run has ended")
 
-// A scout holds the scouting state of the running transaction.
+// A scout counts the reads of the running transaction. In a scouting run, which skips reads and is then rolled back, it
+// notes the records and pages to prefetch.
 type scout struct {
 	readsLeft int // how many more reads the transaction may send before it starts scouting
 	lookups   int
@@ -103,7 +104,8 @@ func (s *scout) skipRead(names []store.Name, how store.How) bool {
 	if s == nil || len(names) == 0 {
 		return false
 	}
-	if s.readsLeft--; s.readsLeft >= 0 {
+	s.readsLeft--
+	if s.readsLeft >= 0 {
 		return false
 	}
 	if s.names == nil {

@@ -16,8 +16,10 @@ import (
 // shareKey returns the value of serve.Call.ShareKey for a command that consists of the store request r. The result is 0
 // unless r reads a value that is expected to be small. A large value needs memory from the budget before it is read.
 func (e *Engine) shareKey(r *store.Request) uint64 {
-	if e.store.Batcher == nil || r.Op != store.Load || !e.store.Batcher.Batches(r) ||
-		e.sizes.used.Load() && e.sizeHint(store.Name{Key: string(r.ID)}) > 0 {
+	if e.store.Batcher == nil || r.Op != store.Load || !e.store.Batcher.Batches(r) {
+		return 0
+	}
+	if e.sizes.used.Load() && e.sizeHint(store.Name{Key: string(r.ID)}) > 0 {
 		return 0
 	}
 	return maphash.Bytes(e.seed, r.ID)

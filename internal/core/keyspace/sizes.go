@@ -52,7 +52,8 @@ func (e *Engine) sizeHint(n store.Name) int {
 // readHint estimates how many bytes of values a read of the named records will return.
 func (e *Engine) readHint(names []store.Name) (size int) {
 	for _, n := range names {
-		if size += e.sizeHint(n); size > store.MaxRead && len(names) > 1 {
+		size += e.sizeHint(n)
+		if size > store.MaxRead && len(names) > 1 {
 			return store.MaxRead
 		}
 	}

@@ -73,6 +73,9 @@ func (b *batch) confirmRefusal(err error) error {
 
 // isRefusal reports whether err means that a request was refused because of its contents, and so had no effect.
 func isRefusal(err error) bool {
-	return mayFitAlone(err) || !resend.NoResponse(err) && (errors.Is(err, wire.NotOK) || errors.Is(err, wire.IDRange) ||
-		errors.Is(err, wire.DataRange) || errors.Is(err, wire.TimeoutRange))
+	if mayFitAlone(err) {
+		return true
+	}
+	isOutOfRange := errors.Is(err, wire.IDRange) || errors.Is(err, wire.DataRange) || errors.Is(err, wire.TimeoutRange)
+	return !resend.NoResponse(err) && (isOutOfRange || errors.Is(err, wire.NotOK))
 }

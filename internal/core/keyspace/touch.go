@@ -26,14 +26,17 @@ func (t *Tx) SetExpiry(n store.Name, expiry *wire.Record) error {
 		return err
 	}
 	e := b.entry(n)
-	touch := (!e.changed || e.touched) && !internalkey.IsReserved(n.Key) && b.supports(touches)
+	hasStoredValue := !e.changed || e.touched
+	touch := hasStoredValue && !internalkey.IsReserved(n.Key) && b.supports(touches)
 	if !touch {
 		if old, err = t.Get(n); old == nil || err != nil {
 			return err
 		}
 	}
 	next := *old
-	next.Timeout, next.ExpiresAt, next.ExactExpiry = expiry.Timeout, expiry.ExpiresAt, expiry.ExactExpiry
+	next.Timeout = expiry.Timeout
+	next.ExpiresAt = expiry.ExpiresAt
+	next.ExactExpiry = expiry.ExactExpiry
 	if !touch {
 		return t.Put(n, &next)
 	}
@@ -42,7 +45,10 @@ func (t *Tx) SetExpiry(n store.Name, expiry *wire.Record) error {
 	if err := t.Put(n, &next); err != nil {
 		return err
 	}
-	e.current.Value, e.current.Tree, e.hasValue, e.touched = value, next.Tree, hasValue, true
+	e.current.Value = value
+	e.current.Tree = next.Tree
+	e.hasValue = hasValue
+	e.touched = true
 	return nil
 }
 
@@ -63,7 +69,8 @@ func (b *batch) loadTouched(e *entry) error {
 		return err
 	}
 	stored := entry{known: true, version: e.version}
-	if b.recordRead(&stored, &records[0], true); b.failed != nil || !stored.hasValue {
+	b.recordRead(&stored, &records[0], true)
+	if b.failed != nil || !stored.hasValue {
 		return cmp.Or(b.failed, b.dropped, ErrMemoryLimit)
 	}
 	e.current.Value, e.hasValue = stored.current.Value, true

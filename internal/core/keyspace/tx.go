@@ -25,7 +25,7 @@ type Tx struct {
 	notificationsBefore int
 	// pageUndo holds the undo logs for pages: first for the whole transaction, then for each open savepoint.
 	pageUndo []pageUndo
-	scout    scout
+	scout    scout // notes what the transaction should prefetch; see scout.go
 }
 
 // A savepoint holds the lengths of the undo log and of the batch's notifications at the time when it was opened.
@@ -76,7 +76,8 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 	p := wire.Part{Do: wire.DoStore, Key: []byte(n.Key)}
 	if r != nil {
 		// A root that is overwritten by a flat value no longer owns its tree.
-		if p.Record = *r; r.Type == wire.TypeString || !collection.IsRoot(r.Value) {
+		p.Record = *r
+		if r.Type == wire.TypeString || !collection.IsRoot(r.Value) {
 			p.Tree = 0
 		}
 		if err := p.CheckWide(); err != nil {
@@ -100,21 +101,27 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 	e := t.b.entry(n)
 	if r != nil && !r.ExactExpiry {
 		// An unchanged TTL keeps the expiry time, also one that this batch has set. Any other TTL makes it unknown.
-		if r.ExpiresAt = 0; e.current != nil && e.current.Timeout == r.Timeout {
+		r.ExpiresAt = 0
+		if e.current != nil && e.current.Timeout == r.Timeout {
 			r.ExpiresAt, r.ExactExpiry = e.current.ExpiresAt, e.current.ExactExpiry
 		}
 	}
-	if r != nil && e.changed && (e.current == nil || !e.current.Drains) {
+	mayHaveGrown := e.changed && (e.current == nil || !e.current.Drains)
+	if r != nil && mayHaveGrown {
 		r.Drains = false // The commit merges this write with an earlier write that may have added elements.
 	}
 	t.save(e)
 	e.saved = len(t.undo)
-	if t.b.writes++; e.order == 0 {
+	t.b.writes++
+	if e.order == 0 {
 		e.order = t.b.writes
 	}
 	t.b.notifyOfPut(e, r != nil)
 	e.moved, e.touched = false, false
-	e.current, e.changed, e.hasValue, e.changedBy = r, true, true, t.txn
+	e.current = r
+	e.changed = true
+	e.hasValue = true
+	e.changedBy = t.txn
 	return nil
 }
 
@@ -170,7 +177,8 @@ func (t *Tx) Keep() {
 	last, from := len(t.marks)-1, 0
 	mark := t.marks[last].undo
 	t.keepPages(len(t.marks))
-	if t.marks = t.marks[:last]; last > 0 {
+	t.marks = t.marks[:last]
+	if last > 0 {
 		from = t.marks[last-1].undo
 	}
 	for i := mark; i < len(t.undo); i++ {
@@ -217,7 +225,11 @@ func (t *Tx) checkWatched() error {
 		if err != nil {
 			return err
 		}
-		if e := t.b.entry(n); e.changed || r == nil && version != 0 || r != nil && r.Version != version {
+		var current uint64 // A record that does not exist has the version 0.
+		if r != nil {
+			current = r.Version
+		}
+		if current != version || t.b.entry(n).changed {
 			return ErrWatched
 		}
 	}
