@@ -69,16 +69,19 @@ func (e *Engine) appendLocks(hashes []uint64, txn *Txn) []uint64 {
 	return append(hashes, maphash.String(e.seed, txn.Client.Name()))
 }
 
-// addClient adds the client of txn to b.clients, unless it has none.
-func (b *batch) addClient(txn *Txn) {
-	if txn.Client != nil && !slices.Contains(b.clients, txn.Client) {
-		b.clients = append(b.clients, txn.Client)
+// A clientSet lists the clients of a batch's transactions.
+type clientSet []*access.Client
+
+// add adds c to the set, unless c is nil.
+func (s *clientSet) add(c *access.Client) {
+	if c != nil && !slices.Contains(*s, c) {
+		*s = append(*s, c)
 	}
 }
 
-// isReadOnly reports whether some client of the batch must not delay the writers of the record n.
-func (b *batch) isReadOnly(n store.Name) bool {
-	return slices.ContainsFunc(b.clients, func(c *access.Client) bool { return !c.Latest().MayDelay(n.DB, n.Key) })
+// isReadOnly reports whether some client in the set must not delay the writers of the record n.
+func (s clientSet) isReadOnly(n store.Name) bool {
+	return slices.ContainsFunc(s, func(c *access.Client) bool { return !c.Latest().MayDelay(n.DB, n.Key) })
 }
 
 // Rights returns the rights of the transaction's client. If the node cannot confirm them, the batch fails.

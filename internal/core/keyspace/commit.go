@@ -3,7 +3,6 @@ package keyspace
 import (
 	"math/rand/v2"
 
-	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/core/resend"
@@ -49,15 +48,15 @@ func (b *batch) changes(notifies bool) commit {
 	if notifies {
 		c.notifications, c.codes = b.notifications.list, make([]byte, 0, len(b.notifications.list))
 	}
-	if n := len(b.entries); n > wire.MaxParts { // Growing such large slices step by step would be slow.
+	if n := len(b.records.entries); n > wire.MaxParts { // Growing such large slices step by step would be slow.
 		c.parts, c.entries = make([]wire.Part, 0, n), make([]*entry, 0, n)
 	}
-	for db, emptied := range b.emptied {
+	for db, emptied := range b.records.emptied {
 		if emptied {
 			c.add(wire.Part{Do: wire.DoEmpty, DB: uint8(db)}, nil)
 		}
 	}
-	for _, e := range b.inWriteOrder() {
+	for _, e := range b.records.inWriteOrder() {
 		c.addEvents(e.order)
 		p := wire.Part{Do: wire.DoCheck, DB: e.name.DB}
 		if e.inReadSet {
@@ -77,7 +76,7 @@ func (b *batch) changes(notifies bool) commit {
 			hasStoredTTL := e.inReadSet && e.version != 0 && p.Timeout == e.ttl
 			p.KeepExpiry = hasStoredTTL && !p.ExactExpiry
 		// No delete is needed: the commit already empties the database, or checks that the record is absent.
-		case b.emptied[e.name.DB], e.inReadSet && e.version == 0:
+		case b.records.emptied[e.name.DB], e.inReadSet && e.version == 0:
 		default:
 			p.Do, p.Moved = wire.DoErase, e.moved
 		}
@@ -108,13 +107,13 @@ func (b *batch) commit() error {
 func (b *batch) commitChanges(c *commit) error {
 	// Forwarded writes need their replies stored even if they cancel each other out, as a push and a pop do. Otherwise
 	// one of them could be settled as not executed, after the other has reported its effect.
-	if len(b.forwarded) > 0 && len(c.parts) > 0 {
+	if len(b.replies.requests) > 0 && len(c.parts) > 0 {
 		c.changes++
 	}
 	switch trees := b.changedTrees(c); {
-	case c.changes == 0 && b.needsValidation(c):
+	case c.changes == 0 && b.reads.needsValidation(len(c.parts), b.shared):
 		err := b.validate(c.entries)
-		if err == errConflict && b.tentative {
+		if err == errConflict && b.reads.tentative {
 			return errUnconfirmed
 		}
 		return err
@@ -136,7 +135,7 @@ func (b *batch) commitChanges(c *commit) error {
 
 // send submits c to the store. It returns errConflict if one of c's version conditions failed.
 func (b *batch) send(c *commit) error {
-	if err := b.ctx.Err(); err != nil && !b.sent { // A store may send even a write whose deadline has passed.
+	if err := b.ctx.Err(); err != nil && !b.outcome.sent { // A store may send even a write whose deadline has passed.
 		return err
 	}
 	for _, e := range c.entries {
@@ -144,21 +143,17 @@ func (b *batch) send(c *commit) error {
 			b.e.noteSize(e.name, e.writtenSize())
 		}
 	}
-	if len(b.forwarded) > 0 {
-		b.addReplies(c)
-	}
+	b.replies.addTo(c)
 	write := newWrite(b.running)
 	version, err := b.store.commit(access.WithClients(b.ctx, b.clients...), c, write, b.shared)
 	if err == nil && version != 0 {
 		c.setVersions(version)
 	}
 	if err == nil && write.Enabled() {
-		b.renewals = append(b.renewals, c.renewals(version)...)
+		b.repairs.renewals = append(b.repairs.renewals, c.renewals(version)...)
 	}
-	for _, in := range b.forwarded {
-		in.response.Version = version
-	}
-	b.sent, b.inDoubt = true, resend.NoResponse(err) && !write.Unsent()
+	b.replies.setVersion(version)
+	b.outcome = commitOutcome{sent: true, inDoubt: resend.NoResponse(err) && !write.Unsent()}
 	return err
 }
 
@@ -177,20 +172,6 @@ func (c *commit) encodedSize() (size int) {
 		size += c.parts[i].Size()
 	}
 	return size
-}
-
-// needsValidation reports whether a read-only batch of transactions must check that its records are still current. The
-// check is needed in three cases (invariant 4 in doc.go):
-//   - A read was tentative.
-//   - A transaction joined after the first read, and could miss a newer write.
-//   - The records came from several reads, and could be inconsistent with each other.
-func (b *batch) needsValidation(c *commit) bool {
-	if b.late || b.tentative && !mutant.TrustTentativeReads {
-		return true
-	}
-	mayBeInconsistent := b.readCount > 1 && len(c.parts) > 1
-	mustBeAtomic := len(c.parts) <= wire.MaxParts || b.shared // See "Exceptions" in doc.go.
-	return mayBeInconsistent && mustBeAtomic
 }
 
 // validate rereads the versions of entries, and returns errConflict if any version has changed.
@@ -230,7 +211,7 @@ func (b *batch) commitInPieces(c *commit) error {
 		if err := b.send(&piece); err != nil {
 			if !first {
 				// Earlier pieces of the commit were already applied, so report an unknown outcome.
-				b.inDoubt = true
+				b.outcome.inDoubt = true
 				return wire.Disconnected
 			}
 			return err

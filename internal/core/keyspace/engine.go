@@ -207,7 +207,7 @@ func (e *Engine) Versions(ctx context.Context, names []store.Name) ([]uint64, er
 	lease := e.pool.Lease()
 	defer lease.Release()
 	b := e.newBatch(ctx)
-	b.payer = &lease
+	b.memory.payer = &lease
 	defer b.free()
 	if err := b.read(slices.Clone(names), 0); err != nil {
 		return nil, err

@@ -25,6 +25,17 @@ const (
 	maxBatchTime    = 100 * time.Millisecond
 )
 
+// A runTimer measures for how long the transactions of one attempt have run.
+type runTimer struct {
+	started time.Time     // when the first transaction started
+	waited  time.Duration // how long the transactions have waited for reads of records
+}
+
+// isUp reports whether the attempt has reached maxBatchRunTime or maxBatchTime.
+func (t *runTimer) isUp() bool {
+	return time.Since(t.started) > min(maxBatchRunTime+t.waited, maxBatchTime)
+}
+
 // execute runs a batch of transactions, and retries it after write conflicts. It returns how many transactions it has
 // finished, which is at least one. The callback returns the candidates for the batch. Calling it again returns the same
 // transactions, followed by any that have arrived since.
@@ -35,11 +46,11 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 	}
 	b := e.newBatch(txns[0].ctx)
 	b.retry.takeTurn = txns[0].Writes && e.isContested(txns)
-	b.isFirstAttempt = !e.store.inMemory
+	b.reads.isFirstAttempt = !e.store.inMemory
 	var wroteNothing *atomic.Bool
 	if txns[0].Writes && !e.store.inMemory {
 		wroteNothing = e.wroteNothing(txns[0])
-		b.expectsWrite = !wroteNothing.Load()
+		b.reads.expectsWrite = !wroteNothing.Load()
 	}
 	defer b.free()
 	defer b.releaseReservation(txns[0].ctx)
@@ -59,7 +70,7 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		switch {
 		case err == nil:
 			if wroteNothing != nil {
-				wroteNothing.Store(!b.sent)
+				wroteNothing.Store(!b.outcome.sent)
 			}
 			return n
 		case err == errConflict && b.retry.conflicts == 1 && !b.retry.reserved:
@@ -74,13 +85,13 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		case b.pages.newTree && !txns[0].group && mayFitAlone(err):
 			b.retry.flat = true
 		default:
-			timedOutUnsent := txns[0].ctx.Err() != nil && !b.sent
+			timedOutUnsent := txns[0].ctx.Err() != nil && !b.outcome.sent
 			for timedOutUnsent && n < len(txns) && txns[n].isNearlyOverdue() {
 				n++
 			}
 			// Fail every transaction that ran, since each may depend on the uncommitted changes of the earlier ones.
 			for _, txn := range txns[:n] {
-				txn.err = b.failure(err)
+				txn.err = b.outcome.failure(err)
 			}
 			return n
 		}
@@ -110,8 +121,7 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 	ctx, cancel := sharedContext(txns)
 	defer cancel()
 	b.ctx = ctx
-	b.started = time.Now()
-	b.waited = 0
+	b.timer = runTimer{started: time.Now()}
 	resends := txns[0].Resend.Enabled()
 	for n < len(txns) && b.failed == nil {
 		if n > 0 && (b.isFull() || !txns[n].mayShareCommit(resends)) {
@@ -122,15 +132,15 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 		n++
 	}
 	n = max(n, 1)
-	runTime := time.Since(b.started)
+	runTime := time.Since(b.timer.started)
 	b.shared = n > 1 || txns[0].group
-	b.late = n > early && !mutant.TrustOldReads
+	b.reads.hasLatecomer = n > early && !mutant.TrustOldReads
 	err = b.failed
 	if err == nil {
 		if slices.ContainsFunc(txns[:n], func(txn *Txn) bool { return txn.err == nil && txn.isAbandoned() }) {
 			return n, errConflict // A client has disconnected, so retry the batch without its transaction.
 		}
-		if b.exhausted && len(txns) > 1 {
+		if b.memory.exhausted && len(txns) > 1 {
 			return n, ErrTooLarge // The first transaction is retried alone.
 		}
 		if n == 1 && txns[0].err == ErrTooLarge && b.pages.newTree {
@@ -140,7 +150,7 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 		b.running = txns[:n]
 		began := time.Now()
 		err = b.commit()
-		isLate := resends && b.sent && time.Since(began) > txns[0].Resend.Timeout
+		isLate := resends && b.outcome.sent && time.Since(began) > txns[0].Resend.Timeout
 		if err == nil && isLate {
 			b.correctTimes(began)
 		}
@@ -164,11 +174,10 @@ func (txn *Txn) mayShareCommit(resends bool) bool {
 // isFull reports whether the batch has reached a size or time limit, and should be committed before another transaction
 // runs.
 func (b *batch) isFull() bool {
-	hasManyRecords := len(b.entries)+len(b.messages) >= maxBatchRecords
-	hasLargeCommit := b.producedBytes > maxBatchBytes || b.replyBytes > forward.MaxReplyBytes
-	usesMuchMemory := b.readBytes > maxReadBytes/4 || b.notifications.size() > maxNotificationBytes/2
-	return hasManyRecords || hasLargeCommit || usesMuchMemory ||
-		time.Since(b.started) > min(maxBatchRunTime+b.waited, maxBatchTime)
+	hasManyRecords := len(b.records.entries)+len(b.messages) >= maxBatchRecords
+	hasLargeCommit := b.producedBytes > maxBatchBytes || b.replies.size > forward.MaxReplyBytes
+	usesMuchMemory := b.memory.read > maxReadBytes/4 || b.notifications.size() > maxNotificationBytes/2
+	return hasManyRecords || hasLargeCommit || usesMuchMemory || b.timer.isUp()
 }
 
 // run runs the transaction txn and stores its error in txn.err. txn sees the changes of the batch's earlier
@@ -176,8 +185,8 @@ func (b *batch) isFull() bool {
 // they may have caused the failure.
 func (b *batch) run(txn *Txn) {
 	t := &Tx{b: b, txn: txn, notificationsBefore: len(b.notifications.list)}
-	b.payer = txn.Memory
-	b.addClient(txn)
+	b.memory.payer = txn.Memory
+	b.clients.add(txn.Client)
 	if txn.isAbandoned() {
 		txn.err = ErrAbandoned
 	} else {
@@ -188,7 +197,7 @@ func (b *batch) run(txn *Txn) {
 	}
 	if txn.err != nil {
 		t.rollBack()
-		txn.err = b.failure(txn.err)
+		txn.err = b.outcome.failure(txn.err)
 	}
 	txn.mayLock = t.mayLock()
 	if txn.incoming != nil {

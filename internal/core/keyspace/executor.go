@@ -152,10 +152,10 @@ func (in *incoming) run(tx *Tx) error {
 	if in.share.Tokens() <= 0 {
 		return budget.ErrBusy
 	}
-	began, waitedBefore := time.Now(), b.waited
-	defer func() { in.charge(time.Since(began) - (b.waited - waitedBefore)) }()
+	began, waitedBefore := time.Now(), b.timer.waited
+	defer func() { in.charge(time.Since(began) - (b.timer.waited - waitedBefore)) }()
 
-	writesBefore, correctionsBefore := b.writes, len(b.corrections)
+	writesBefore, correctionsBefore := b.writes, len(b.repairs.corrections)
 	size := 0
 	largeRead := -1 // the index of a command whose result must stay out of the Raft log
 	for i, txn := range in.commands {
@@ -174,7 +174,7 @@ func (in *incoming) run(tx *Tx) error {
 		size += len(result)
 		hasNoResult := result == nil && txn.err != ErrWatched
 		// Only the sender learns that a commit is late, and it cannot be given the functions of Tx.IfLate.
-		needsCorrection := len(b.corrections) > correctionsBefore
+		needsCorrection := len(b.repairs.corrections) > correctionsBefore
 		isTooLarge := len(result) > forward.MaxResultBytes || size > forward.MaxReplyBytes
 		if hasNoResult || needsCorrection || isTooLarge {
 			in.decline(i)
@@ -193,8 +193,7 @@ func (in *incoming) run(tx *Tx) error {
 		}
 	}
 	if b.writes > writesBefore {
-		b.forwarded = append(b.forwarded, in)
-		b.replyBytes += size
+		b.replies.add(in, size)
 	}
 	return b.failed
 }
@@ -204,11 +203,32 @@ func (in *incoming) decline(cause int) {
 	in.response.Outcome, in.response.Cause = forward.Declined, cause
 }
 
-// addReplies adds to c the replies to the batch's forwarded requests that have written.
-func (b *batch) addReplies(c *commit) {
+// storedReplies lists the forwarded requests of a batch that have written. The batch's commit stores their replies.
+type storedReplies struct {
+	requests []*incoming
+	size     int // the total size in bytes of their results
+}
+
+func (s *storedReplies) add(in *incoming, size int) {
+	s.requests = append(s.requests, in)
+	s.size += size
+}
+
+// addTo encodes and encrypts the replies, and adds them to c.
+func (s *storedReplies) addTo(c *commit) {
+	if len(s.requests) == 0 {
+		return
+	}
 	renewals := c.renewals(0)
-	for _, in := range b.forwarded {
+	for _, in := range s.requests {
 		in.response.Reply = encodeReply(in.results, in.commands, renewals)
 		c.replies = append(c.replies, forward.Reply{ID: in.from.ID, Data: in.Key.Seal(in.response.Reply)})
+	}
+}
+
+// setVersion puts the version that the commit has returned into the responses to the requests.
+func (s *storedReplies) setVersion(version uint64) {
+	for _, in := range s.requests {
+		in.response.Version = version
 	}
 }

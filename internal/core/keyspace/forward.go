@@ -265,7 +265,7 @@ func (e *Engine) deliver(o *outgoing, response *forward.Response, sent time.Time
 		}
 	}
 	if o.Waits && time.Since(sent) > o.txns[0].Resend.Timeout {
-		e.correctTimes(o.txns[0], sent, renewals, nil)
+		e.correctTimes(o.txns[0], sent, lateRepairs{renewals: renewals})
 	}
 	return finished
 }

@@ -30,7 +30,7 @@ func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []st
 		return nil, 0, err
 	}
 	b := t.b
-	if b.emptied[db] || mutant.NoPhantomCheck {
+	if b.records.emptied[db] || mutant.NoPhantomCheck {
 		return b.scan(db, cursor, count, prefix)
 	}
 	keySet := b.entry(keySetName(db))
@@ -59,7 +59,7 @@ func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []st
 // calls without forcing a retry of the transaction. If the batch has already accessed other records, ScanAlone is the
 // same as Scan.
 func (t *Tx) ScanAlone(db uint8, cursor uint64, count int, prefix string) ([]store.Found, uint64, error) {
-	hasUsedRecords := len(t.b.entries) > 0 || slices.Contains(t.b.emptied[:], true)
+	hasUsedRecords := len(t.b.records.entries) > 0 || slices.Contains(t.b.records.emptied[:], true)
 	if hasUsedRecords || !t.Rights().MayUseDatabase(db, access.Read) {
 		return t.Scan(db, cursor, count, prefix)
 	}
@@ -68,9 +68,9 @@ func (t *Tx) ScanAlone(db uint8, cursor uint64, count int, prefix string) ([]sto
 
 // scan reads one scan step from the store, and merges the batch's uncommitted changes into the result.
 func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
-	if b.failed == nil && !b.emptied[db] {
+	if b.failed == nil && !b.records.emptied[db] {
 		found, next, b.failed = b.store.scan(b.ctx, db, cursor, count, prefix)
-		b.readCount++
+		b.reads.count++
 	}
 	if b.failed != nil {
 		return nil, 0, b.failed
@@ -78,13 +78,13 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 	// Remove from the scan result the records that have uncommitted changes, and remember them in the map stored.
 	stored := make(map[*entry]bool)
 	found = slices.DeleteFunc(found, func(f store.Found) bool {
-		e := b.find(store.Name{DB: db, Key: f.Key})
+		e := b.records.find(store.Name{DB: db, Key: f.Key})
 		if e != nil && e.changed {
 			stored[e] = true
 		}
 		return stored[e]
 	})
-	for _, e := range b.entries {
+	for _, e := range b.records.entries {
 		isWritten := e.changed && e.current != nil
 		if !isWritten || e.name.DB != db || !strings.HasPrefix(e.name.Key, prefix) {
 			continue
@@ -114,7 +114,7 @@ func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 	if hidden.DB == db {
 		names = append(names, hidden)
 	}
-	for _, e := range b.entries {
+	for _, e := range b.records.entries {
 		if e.name.DB == db && e.changed && e.name != hidden {
 			names = append(names, e.name)
 			if e.current != nil {
@@ -122,7 +122,7 @@ func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 			}
 		}
 	}
-	if b.emptied[db] {
+	if b.records.emptied[db] {
 		return uint64(size), b.failed
 	}
 	records, err := b.readStored(names)
@@ -156,14 +156,14 @@ func (t *Tx) Count() (all [wire.Databases]store.Count, err error) {
 	if all, err = b.countStored(); err != nil {
 		return all, err
 	}
-	for db, emptied := range b.emptied {
+	for db, emptied := range b.records.emptied {
 		if emptied {
 			all[db] = store.Count{}
 		}
 	}
 	var replaced []store.Name
-	for _, e := range b.entries {
-		if e.changed && !b.emptied[e.name.DB] {
+	for _, e := range b.records.entries {
+		if e.changed && !b.records.emptied[e.name.DB] {
 			replaced = append(replaced, e.name)
 		}
 		if c := &all[e.name.DB]; e.changed && e.current != nil {
@@ -209,7 +209,7 @@ func (b *batch) readStored(names []store.Name) (all []wire.Record, err error) {
 		}
 		all = append(all, records...)
 		b.failed = err
-		b.readCount++
+		b.reads.count++
 	}
 	return all, b.failed
 }

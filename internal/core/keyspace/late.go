@@ -19,6 +19,12 @@ import (
 //     reported as unknown. That is how a lock is taken or extended, and another client may hold the lock by now.
 //  3. The functions passed to Tx.IfLate correct the times that are part of a value.
 
+// lateRepairs lists what must be corrected if a batch's commit turns out to be late.
+type lateRepairs struct {
+	renewals    []renewal         // the TTLs that the commit has set
+	corrections []func(*Tx) error // the functions that transactions have passed to Tx.IfLate
+}
+
 // MayBeLate reports whether the transaction's commit can be resent after its timeout.
 func (t *Tx) MayBeLate() bool { return t.txn.mayBeLate() }
 
@@ -28,7 +34,9 @@ func (txn *Txn) mayBeLate() bool {
 
 // IfLate has correct run in a new transaction if this transaction's commit is confirmed only after its timeout. correct
 // must check that the change is still there: other clients may have written since, and a rollback does not cancel it.
-func (t *Tx) IfLate(correct func(*Tx) error) { t.b.corrections = append(t.b.corrections, correct) }
+func (t *Tx) IfLate(correct func(*Tx) error) {
+	t.b.repairs.corrections = append(t.b.repairs.corrections, correct)
+}
 
 // mayLock reports whether the transaction, which has just run, may have done nothing but take or extend a lock.
 func (t *Tx) mayLock() bool {
@@ -72,29 +80,29 @@ func (b *batch) correctTimes(sent time.Time) {
 	defer cancel()
 	b.releaseReservation(ctx)
 	// The sender of a forwarded request renews its TTLs.
-	own := slices.DeleteFunc(b.renewals, func(r renewal) bool { return r.by.incoming != nil })
-	b.e.correctTimes(first, sent, own, b.corrections)
+	own := slices.DeleteFunc(b.repairs.renewals, func(r renewal) bool { return r.by.incoming != nil })
+	b.e.correctTimes(first, sent, lateRepairs{own, b.repairs.corrections})
 }
 
-// correctTimes applies renewals and corrections for a late commit, whose first transaction is first.
-func (e *Engine) correctTimes(first *Txn, sent time.Time, renewals []renewal, corrections []func(*Tx) error) {
+// correctTimes makes the repairs for a late commit, whose first transaction is first.
+func (e *Engine) correctTimes(first *Txn, sent time.Time, repairs lateRepairs) {
 	if mutant.ArrivalTime {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(first.ctx), first.Resend.Timeout)
 	defer cancel()
 	txn := &Txn{Writes: true, Brief: true, Memory: first.Memory, Client: first.Client}
-	for _, r := range renewals {
+	for _, r := range repairs.renewals {
 		txn.Reads = append(txn.Reads, r.name)
 	}
-	renewed := make([]bool, len(renewals))
+	renewed := make([]bool, len(repairs.renewals))
 	txn.Run = func(tx *Tx) (err error) {
-		for i, r := range renewals {
+		for i, r := range repairs.renewals {
 			if renewed[i], err = tx.renew(r); err != nil {
 				return err
 			}
 		}
-		for _, correct := range corrections {
+		for _, correct := range repairs.corrections {
 			if err := correct(tx); err != nil {
 				return err
 			}
@@ -102,7 +110,7 @@ func (e *Engine) correctTimes(first *Txn, sent time.Time, renewals []renewal, co
 		return nil
 	}
 	err := e.try(ctx, txn)
-	for i, r := range renewals {
+	for i, r := range repairs.renewals {
 		isRenewed := err == nil && renewed[i]
 		mayHaveExpired := !isRenewed && r.ttl <= time.Since(sent)
 		if r.mayLock && mayHaveExpired {

@@ -34,53 +34,64 @@ type charge struct {
 	size  int
 }
 
-// mayRead reports whether the batch may keep another value or page of the given size in bytes.
-func (b *batch) mayRead(size int) bool {
-	fits := b.readBytes+size <= maxReadBytes
-	b.exhausted = b.exhausted || !fits
+// A memoryAccount counts the memory of a batch in bytes, and charges it to the leases of the batch's transactions.
+type memoryAccount struct {
+	read     int // the values and pages read from the store
+	written  int // the uncommitted values, including older values kept for rollback
+	overhead int // an estimate for the entries and the undo log, excluding values
+
+	payer   *budget.Lease // the lease of the running transaction, to which new allocations are charged
+	charges []charge
+	charged int // the sum of charges
+
+	// dropped is the out-of-memory error, if any, that made the batch discard a value that it had just read.
+	dropped error
+	// exhausted is true if the batch has reached a memory limit, which its transactions might not reach one by one.
+	exhausted bool
+}
+
+// mayRead reports whether there is room for another value or page of the given size in bytes.
+func (m *memoryAccount) mayRead(size int) bool {
+	fits := m.read+size <= maxReadBytes
+	m.exhausted = m.exhausted || !fits
 	return fits
 }
 
-// reserveMemory charges the running transaction for the memory that the batch has allocated since the previous charge.
-// The argument is a further number of bytes that are about to be allocated. It fails with [budget.ErrBusy] or
-// ErrMemoryLimit.
-func (b *batch) reserveMemory(extra int) error {
-	need := b.readBytes + b.overhead + b.notifications.size() + b.written +
-		commitCopies*min(b.written, wire.MaxChange) + extra
+// reserve charges m.payer for the memory that has been counted since the previous charge, and for extra bytes that m
+// does not count. It fails with [budget.ErrBusy] or ErrMemoryLimit.
+func (m *memoryAccount) reserve(extra int) error {
+	need := m.read + m.overhead + m.written + commitCopies*min(m.written, wire.MaxChange) + extra
 	// The first budget.Allowance bytes are free. Otherwise one small transaction would be charged for the memory of the
 	// other transactions in its batch.
-	size := need - budget.Allowance - b.charged
+	size := need - budget.Allowance - m.charged
 	if size <= 0 {
 		return nil
 	}
-	switch err := b.payer.Grow(size); err {
+	switch err := m.payer.Grow(size); err {
 	case nil:
 	case budget.ErrTooLarge:
-		b.exhausted = true
+		m.exhausted = true
 		return ErrMemoryLimit
 	default:
 		return err
 	}
-	if n := len(b.charges); n == 0 || b.charges[n-1].lease != b.payer {
-		b.charges = append(b.charges, charge{lease: b.payer})
+	if n := len(m.charges); n == 0 || m.charges[n-1].lease != m.payer {
+		m.charges = append(m.charges, charge{lease: m.payer})
 	}
-	b.charges[len(b.charges)-1].size += size
-	b.charged += size
+	m.charges[len(m.charges)-1].size += size
+	m.charged += size
 	return nil
 }
 
-// free discards all records of the batch and refunds its memory charges. It keeps the retry state.
-func (b *batch) free() {
-	for _, c := range b.charges {
+// refund returns all charges to their leases. The account must not be used afterwards.
+func (m *memoryAccount) refund() {
+	for _, c := range m.charges {
 		c.lease.Shrink(c.size)
 	}
-	*b = batch{e: b.e, ctx: b.ctx, store: b.store.forNextAttempt(), retry: b.retry}
 }
 
-// writtenSize returns the size in bytes of the uncommitted value in e, or 0 if there is none.
-func (e *entry) writtenSize() int {
-	if !e.changed || e.touched || e.current == nil {
-		return 0
-	}
-	return len(e.current.Value)
+// reserveMemory charges the running transaction for the memory that the batch has allocated since the previous charge,
+// and for extra bytes that are about to be allocated. It fails with [budget.ErrBusy] or ErrMemoryLimit.
+func (b *batch) reserveMemory(extra int) error {
+	return b.memory.reserve(b.notifications.size() + extra)
 }

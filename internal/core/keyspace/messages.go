@@ -51,7 +51,7 @@ func (t *Tx) Publish(db uint8, channel, data []byte) error {
 	b.writes++
 	b.messages = append(b.messages, message{db, bytes.Clone(channel), bytes.Clone(data), b.writes})
 	b.producedBytes += len(channel) + len(data)
-	b.overhead += entryCost + undoCost
+	b.memory.overhead += entryCost + undoCost
 	t.undo = append(t.undo, entry{published: true})
 	return nil
 }
@@ -59,26 +59,17 @@ func (t *Tx) Publish(db uint8, channel, data []byte) error {
 // unpublish takes back the batch's latest message.
 func (b *batch) unpublish() {
 	last := len(b.messages) - 1
-	b.written -= b.messages[last].size()
-	b.overhead -= entryCost + undoCost
+	b.memory.written -= b.messages[last].size()
+	b.memory.overhead -= entryCost + undoCost
 	b.messages = slices.Delete(b.messages, last, last+1)
 }
 
 // MarkMoved declares that the record n, which the transaction has just deleted, lives on under another name. Watchers
 // then receive the event [wire.Moved] instead of [wire.Deleted].
 func (t *Tx) MarkMoved(n store.Name) {
-	if e := t.b.find(n); e != nil && e.changed && e.current == nil {
+	if e := t.b.records.find(n); e != nil && e.changed && e.current == nil {
 		e.moved = true
 	}
-}
-
-// inWriteOrder returns the batch's entries in the order of their first writes, after the entries that have none.
-func (b *batch) inWriteOrder() []*entry {
-	compare := func(x, y *entry) int { return x.order - y.order }
-	if slices.IsSortedFunc(b.entries, compare) {
-		return b.entries
-	}
-	return slices.SortedStableFunc(slices.Values(b.entries), compare)
 }
 
 // addEvents adds to c.parts the pending messages and keyspace notifications that were made before the batch's write

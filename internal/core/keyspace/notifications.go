@@ -86,7 +86,7 @@ func (ns *batchNotifications) truncate(n int) { ns.list = ns.list[:n] }
 // Put sends notify.New by itself if it creates a record. Pass that code directly after Put to send it even if the
 // record existed; it is not sent twice.
 func (t *Tx) Notify(n store.Name, codes ...notify.Code) {
-	b, e := t.b, t.b.find(n)
+	b, e := t.b, t.b.records.find(n)
 	for _, code := range codes {
 		last := b.notifications.last()
 		wasJustCreated := last != nil && last.entry == e && isNew(last.code)

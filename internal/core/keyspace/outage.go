@@ -62,9 +62,15 @@ func newWrite(txns []*Txn) *resend.Write {
 	}}
 }
 
+// A commitOutcome says what is known about the commit of one attempt.
+type commitOutcome struct {
+	sent    bool // whether the attempt has sent a commit
+	inDoubt bool // whether the store may have applied all or a part of a commit that has failed
+}
+
 // failure returns the error for the transactions of a batch that has failed with err.
-func (b *batch) failure(err error) error {
-	if !b.inDoubt && resend.NoResponse(err) {
+func (o commitOutcome) failure(err error) error {
+	if !o.inDoubt && resend.NoResponse(err) {
 		return ErrNotExecuted
 	}
 	return err

@@ -109,7 +109,7 @@ func (b *batch) commitWithPages(c *commit, trees []*changedTree) (err error) {
 		root, id := &c.parts[t.root], treeID{t.id.db, newTreeNumber()}
 		erase := wire.Part{Do: wire.DoErase, DB: id.db,
 			Key: strconv.AppendUint([]byte(internalkey.StagingPrefix), uint64(id.number), 10)}
-		if b.emptied[id.db] {
+		if b.records.emptied[id.db] {
 			return ErrTooLarge // The commit's flush would delete the staged pages.
 		}
 		secrets, pages, err := b.allPages(t.id, &root.Record)
@@ -149,7 +149,7 @@ func (b *batch) commitWithPages(c *commit, trees []*changedTree) (err error) {
 // readsKeySet reports whether the batch depends on the set of keys of a database, which staging a tree would change.
 func (b *batch) readsKeySet() bool {
 	for db := range uint8(wire.Databases) {
-		if e := b.find(keySetName(db)); e != nil && e.inReadSet {
+		if e := b.records.find(keySetName(db)); e != nil && e.inReadSet {
 			return true
 		}
 	}

@@ -131,7 +131,7 @@ func (p *Pages) change(s pageID, data []byte) {
 		b.pages.changes = make(map[pageID]pageChange)
 	}
 	b.pages.changes[s] = pageChange{p.tree, data}
-	b.overhead += pageCost
+	b.memory.overhead += pageCost
 	p.t.logPage(len(p.t.marks), s, pageChange{})
 }
 
@@ -154,8 +154,8 @@ func (t *Tx) logPage(depth int, s pageID, was pageChange) {
 
 // freePage stops counting the memory of a page change that is no longer needed.
 func (b *batch) freePage(c pageChange) {
-	b.written -= len(c.data)
-	b.overhead -= pageCost
+	b.memory.written -= len(c.data)
+	b.memory.overhead -= pageCost
 }
 
 // keepPages closes the page undo log of the savepoint at the given nesting depth, and merges it into the enclosing log.
@@ -297,7 +297,7 @@ func (b *batch) requestPages(refs []pageRef) (leftOut []pageRef, err error) {
 
 // retainPage keeps a stored page for the rest of the batch, and charges its memory.
 func (b *batch) retainPage(s pageID, page []byte) error {
-	if !b.mayRead(len(page)) {
+	if !b.memory.mayRead(len(page)) {
 		return ErrMemoryLimit
 	}
 	if err := b.reserveMemory(len(page) + pageCost); err != nil {
@@ -307,21 +307,15 @@ func (b *batch) retainPage(s pageID, page []byte) error {
 		b.pages.read = make(map[pageID][]byte)
 	}
 	b.pages.read[s] = page
-	b.readBytes += len(page)
-	b.overhead += pageCost
+	b.memory.read += len(page)
+	b.memory.overhead += pageCost
 	return nil
 }
 
 // explainMissingPage rereads the versions of the read set, which includes the root of the missing page. If a version
 // has changed, the batch fails with errConflict. Otherwise the collection is damaged.
 func (b *batch) explainMissingPage() error {
-	var readSet []*entry
-	for _, e := range b.entries {
-		if e.inReadSet {
-			readSet = append(readSet, e)
-		}
-	}
-	b.failed = b.validate(readSet)
+	b.failed = b.validate(b.records.readSet())
 	if b.failed == nil {
 		return collection.ErrMissingPage
 	}

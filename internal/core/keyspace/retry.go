@@ -87,15 +87,15 @@ func (b *batch) reserve(runTime time.Duration) {
 		r.names = make(map[store.Name]struct{})
 	}
 	before, limit := len(r.names), wire.MaxParts
-	if len(b.entries) >= limit && b.supports(wideRequests) {
+	if len(b.records.entries) >= limit && b.supports(wideRequests) {
 		limit = wire.MaxWideParts
 	}
-	for _, e := range b.entries {
+	for _, e := range b.records.entries {
 		// Stay one below the limit on names per request, because the reservation's ID is sent as one more name.
 		hasRoom := len(r.names) < limit-1 && r.nameBytes < wire.MaxChange/2
 		_, isListed := r.names[e.name]
 		isNew := e.known && !isListed
-		if isNew && hasRoom && !b.isReadOnly(e.name) {
+		if isNew && hasRoom && !b.clients.isReadOnly(e.name) {
 			r.names[e.name] = struct{}{}
 			r.nameBytes += wire.NameSize(len(e.name.Key))
 		}

@@ -6,6 +6,6 @@ package keyspace
 // A custom store, or a store of an early release, has cursors of its own. Such a store also lacks the pseudo-record
 // virtualkey.KeySet, which Tx.Scan reads.
 func (t *Tx) ScansInOrder(db uint8) bool {
-	keySet := t.b.find(keySetName(db))
+	keySet := t.b.records.find(keySetName(db))
 	return keySet != nil && keySet.version != 0
 }

@@ -88,7 +88,7 @@ func (b *batch) prefetchScouted(noted map[store.Name]bool) error {
 				names = append(names, n)
 			}
 		}
-		if err := b.read(names, b.readMode(withValues)); b.endsTransaction(err) {
+		if err := b.read(names, b.reads.mode(withValues)); b.endsTransaction(err) {
 			return err
 		}
 	}

@@ -3,12 +3,10 @@ package keyspace
 import (
 	"cmp"
 	"errors"
-	"slices"
 	"sync/atomic"
 
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/store"
 )
 
 // This file saves the leader a quorum check per read. A batch that is expected to write marks its reads as tentative
@@ -45,27 +43,13 @@ func (e *Engine) wroteNothing(txn *Txn) *atomic.Bool {
 	return &e.writeHints[e.hash(&txn.Names[0])%uint64(len(e.writeHints))]
 }
 
-// readMode returns the flags with which the batch reads records from the store. values says whether the records' values
-// are needed.
-func (b *batch) readMode(values bool) (how store.How) {
-	if values {
-		how = store.Values
-	}
-	// After a second read, the batch must commit or validate anyway. A retry reads normally, or it could starve.
-	if b.expectsWrite || b.readCount > 1 && b.isFirstAttempt {
-		how |= store.Tentative
-	}
-	return how
-}
-
 // confirmRefusal checks whether err, the result of an attempt, is a refusal that an outdated tentative read has caused.
 // If so, it returns errUnconfirmed. If the check itself fails, it returns that error. Otherwise it returns err.
 func (b *batch) confirmRefusal(err error) error {
-	if !b.tentative || !isRefusal(err) {
+	if !b.reads.tentative || !isRefusal(err) {
 		return err
 	}
-	readSet := slices.DeleteFunc(slices.Clone(b.entries), func(e *entry) bool { return !e.inReadSet })
-	if invalid := b.validate(readSet); invalid != errConflict {
+	if invalid := b.validate(b.records.readSet()); invalid != errConflict {
 		return cmp.Or(invalid, err)
 	}
 	return errUnconfirmed

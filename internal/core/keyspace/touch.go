@@ -71,7 +71,7 @@ func (b *batch) loadTouched(e *entry) error {
 	stored := entry{known: true, version: e.version}
 	b.recordRead(&stored, &records[0], true)
 	if b.failed != nil || !stored.hasValue {
-		return cmp.Or(b.failed, b.dropped, ErrMemoryLimit)
+		return cmp.Or(b.failed, b.memory.dropped, ErrMemoryLimit)
 	}
 	e.current.Value, e.hasValue = stored.current.Value, true
 	return nil

@@ -60,7 +60,7 @@ func (t *Tx) Fetch(names []store.Name, values bool) error {
 	if err := mayRead(t.Rights(), names); err != nil {
 		return err
 	}
-	return t.b.read(names, t.b.readMode(values))
+	return t.b.read(names, t.b.reads.mode(values))
 }
 
 // Put writes r under the name n, or deletes the record if r is nil. If r.Timeout is unchanged from Get, the record
@@ -128,13 +128,13 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 // reserveWrite charges the memory budget for a value or message of size bytes that is about to be written.
 func (t *Tx) reserveWrite(size int) error {
 	b := t.b
-	if b.written+size > maxWritten && b.conditional {
+	if b.memory.written+size > maxWritten && b.reads.examined {
 		return ErrTooLarge
 	}
-	b.written += size
+	b.memory.written += size
 	err := b.reserveMemory(entryCost + undoCost)
 	if err != nil {
-		b.written -= size
+		b.memory.written -= size
 	}
 	if err == ErrMemoryLimit {
 		return ErrTooLarge
@@ -160,7 +160,7 @@ func (t *Tx) save(e *entry) {
 		t.undo = slices.Grow(t.undo, n) // append would grow a long log by only a quarter, and copy it many times.
 	}
 	t.undo = append(t.undo, *e)
-	t.b.overhead += undoCost
+	t.b.memory.overhead += undoCost
 }
 
 // Mark opens a savepoint and returns it for use with Undo. Savepoints nest: each call of Undo or Keep closes the most
@@ -185,14 +185,14 @@ func (t *Tx) Keep() {
 		// If the undo log also holds an earlier state of this record, a rollback would end at that earlier state. The
 		// value saved here is then never needed, so free it.
 		if was := &t.undo[i]; was.saved > from {
-			t.b.written -= was.writtenSize()
+			t.b.memory.written -= was.writtenSize()
 			was.current = nil
 		}
 	}
 	for n := len(t.undo) - 1; n >= 0 && t.undo[n].saved > from; n-- {
 		t.b.entry(t.undo[n].name).saved = t.undo[n].saved
 		t.undo = t.undo[:n]
-		t.b.overhead -= undoCost
+		t.b.memory.overhead -= undoCost
 	}
 }
 
