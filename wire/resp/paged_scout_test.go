@@ -18,11 +18,12 @@ func TestTransactionReadsPagesTogether(t *testing.T) {
 		return strings.NewReplacer("#", fmt.Sprint(i), "~", padding).Replace(template)
 	}
 	transact := func(c pushClient, template string) string {
-		c.do("MULTI", "+OK")
+		var queued strings.Builder
 		for i := range elements {
-			c.do(expand(template, i), "+QUEUED")
+			queued.WriteString(command(strings.Fields(expand(template, i))...))
 		}
-		c.do("EXEC")
+		c.Send("MULTI\r\n" + queued.String() + "EXEC\r\n")
+		c.Want("+OK\r\n" + strings.Repeat("+QUEUED\r\n", elements))
 		return c.next()
 	}
 	testutil.Bubble(t, func(t *testing.T) {
