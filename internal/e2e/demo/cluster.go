@@ -6,12 +6,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 	"text/tabwriter"
 	"time"
 
+	"github.com/distcache/distcache/internal/base/shellword"
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
@@ -59,9 +58,11 @@ func keepRunning(d *demo) (err error) {
 	fmt.Fprintf(w, "\nThe proxy serves distcache at %s, Redis at %s and memcached at %s.\n", native, redis, memcached)
 	follower := (slices.Index(d.nodes, leader) + 1) % len(d.nodes)
 	fmt.Fprintf(w, "\nOpen http://%s/, and try these in another terminal:\n\n", pages[follower])
-	admin := shellWord(filepath.Join(d.bin, "dc_admin")) + " -connect " + shellWord(adminSocket(d.nodes[follower]))
+	admin := shellword.Quote(filepath.Join(d.bin, "dc_admin")) + " -connect " +
+		shellword.Quote(adminSocket(d.nodes[follower]))
 	_, redisPort, _ := net.SplitHostPort(redis)
-	fmt.Fprintf(w, "    %s -connect %s -ops 20000 -workers 8\n", shellWord(filepath.Join(d.bin, "dc_test")), native)
+	fmt.Fprintf(w, "    %s -connect %s -ops 20000 -workers 8\n",
+		shellword.Quote(filepath.Join(d.bin, "dc_test")), native)
 	fmt.Fprintf(w, "    %s members\n    %[1]s top\n    redis-cli -p %s set greeting hello\n", admin, redisPort)
 	fmt.Fprintf(w, "    kill -9 %d   # the leader; it restarts after %v\n", leader.Pid(), restartDelay)
 	fmt.Fprintf(w, "\nCtrl-C stops the cluster and deletes its data.\n\n")
@@ -69,17 +70,6 @@ func keepRunning(d *demo) (err error) {
 		return err
 	}
 	return d.restartKilledNodes()
-}
-
-// plainWord matches text that a shell reads as one literal word.
-var plainWord = regexp.MustCompile(`^[\w./:-]+$`)
-
-// shellWord quotes text for a shell, if that is needed.
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 // restartKilledNodes restarts any node that exits, after restartDelay, until the demo is interrupted. The exception is

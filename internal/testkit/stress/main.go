@@ -19,7 +19,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -27,6 +26,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/distcache/distcache/internal/base/shellword"
 )
 
 func main() {
@@ -162,7 +163,7 @@ func (s *stresser) runOnce(ctx context.Context, result *packageResult, binary, l
 	repeat := "go test -count=1"
 	for _, f := range flags {
 		test.Args = append(test.Args, "-test."+f)
-		repeat += " " + shellQuote("-"+f)
+		repeat += " " + shellword.Quote("-"+f)
 	}
 	test.Dir, test.WaitDelay = result.pkg, time.Minute
 	output, err := test.CombinedOutput()
@@ -176,14 +177,4 @@ func (s *stresser) runOnce(ctx context.Context, result *packageResult, binary, l
 	log := logPrefix + "-" + seed + ".log"
 	s.report.addFailure(result, failedTests(string(output)), failedRun{repeat + " " + result.pkg, log})
 	return os.WriteFile(log, fmt.Appendln(output, err), 0o600)
-}
-
-var plainWord = regexp.MustCompile(`^[\w=/.-]+$`)
-
-// shellQuote returns word in a form that a shell passes on unchanged.
-func shellQuote(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
 
+	"github.com/distcache/distcache/internal/base/shellword"
 	"github.com/distcache/distcache/raftstore/internal/base/errs"
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
@@ -42,17 +41,7 @@ func (d *Divergence) Err(dir string) error {
 		dir = abs
 	}
 	return fmt.Errorf("%w: %s. It has stopped serving and keeps its files. To make it rejoin with the cluster's data, "+
-		"run this command and then start the node again: dc_admin rejoin -data %s", ErrDiverged, d.Reason, quote(dir))
-}
-
-var shellSafe = regexp.MustCompile(`^[\w./@%+=:,-]+$`)
-
-// quote quotes s, if necessary, so that a shell treats it as a single word.
-func quote(s string) string {
-	if shellSafe.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+		"run this command and then start the node again: dc_admin rejoin -data %s", ErrDiverged, d.Reason, shellword.Quote(dir))
 }
 
 // Quarantine prepares a node whose state differs from its cluster's to rejoin that cluster. It moves the node's files
