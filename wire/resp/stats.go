@@ -146,30 +146,18 @@ func (c *call) addResults(e nestedResult, n int) {
 	c.results[e] += n
 }
 
-// count adds the finished command c to the server's statistics. If c is a transaction or script, count also adds the
-// commands inside it, each with an equal share of c's latency. If a script fails with the error of one of its commands,
-// that error is counted only once.
+// count adds the finished command c to the server's statistics, and to the slow log if it was slow.
 func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
 	code := codeOf(answer)
 	took := time.Since(c.arrival) - c.blockedFor
-	within := 0
-	for e, n := range c.results {
-		if !e.refused {
-			within += n
-		}
+	if len(c.results) > 0 {
+		s.countNested(c.results, took)
 	}
-	share := took / time.Duration(max(within, 1))
-	for e, n := range c.results {
-		for range n {
-			s.countError(e.tableRow, e.code)
-			if e.refused {
-				e.stats.refused.Add(1)
-			} else {
-				s.countOne(e.tableRow, e.outcome, share)
+	if code != "" {
+		for e := range c.results {
+			if e.code == code {
+				code = "" // A script has failed with the error of one of its commands. Count that error only once.
 			}
-		}
-		if e.code == code {
-			code = ""
 		}
 	}
 	s.countError(c.command, code)
@@ -179,6 +167,28 @@ func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
 	s.countOne(c.command, outcome, took)
 	if s.slowLog.isSlow(took) {
 		c.logSlow(took)
+	}
+}
+
+// countNested adds the commands inside a transaction or script to the server's statistics. Each gets an equal share of
+// took, the latency of the whole.
+func (s *Server) countNested(results map[nestedResult]int, took time.Duration) {
+	executed := 0
+	for e, n := range results {
+		if !e.refused {
+			executed += n
+		}
+	}
+	share := took / time.Duration(max(executed, 1))
+	for e, n := range results {
+		for range n {
+			s.countError(e.tableRow, e.code)
+			if e.refused {
+				e.stats.refused.Add(1)
+			} else {
+				s.countOne(e.tableRow, e.outcome, share)
+			}
+		}
 	}
 }
 
