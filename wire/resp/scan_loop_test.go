@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/distcache/distcache/internal/base/scanorder"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -76,6 +77,40 @@ func TestScanLoopSeesItsOwnWrites(t *testing.T) {
 		c := storeWithKeys(t, 500).dial(t)
 		script := scanLoop(test.body)
 		c.check(test.name, c.do("EVAL", script, "0", "*"), test.want)
+	}
+}
+
+// TestScanLoopWithRandomWrites compares each step with KEYS, which uses no read-ahead. The script reads so many keys
+// that its first run becomes a scouting run, which is rolled back. Its first commit then conflicts with another write.
+func TestScanLoopWithRandomWrites(t *testing.T) {
+	const script = `math.randomseed(tonumber(KEYS[1]))
+	local function randomKey() return 'k' .. math.random(0, #ARGV - 1) end
+	local cursor = '0'
+	repeat
+		local page = redis.call('SCAN', cursor)
+		local from, to, want = tonumber(cursor), tonumber(page[1]), {}
+		for _, key in ipairs(redis.call('KEYS', '*')) do
+			local position = tonumber(ARGV[key:sub(2) + 1])
+			if position >= from and (position < to or to == 0) then want[#want + 1] = key end
+		end
+		table.sort(want)
+		table.sort(page[2])
+		assert(table.concat(want) == table.concat(page[2]), 'a step is outdated')
+		for _, key in ipairs(want) do redis.call('DEL', key) end
+		local writes = {'SET', 'DEL', 'RENAME', 'COPY', 'SADD'}
+		redis.pcall(writes[math.random(#writes)], randomKey(), randomKey())
+		cursor = page[1]
+	until cursor == '0'
+	return 'done'`
+	for seed := range 10 {
+		s := storeWithKeys(t, 150)
+		args := []string{"EVAL", script, "1", strconv.Itoa(seed)}
+		for i := range 200 {
+			args = append(args, fmt.Sprint(scanorder.Position(fmt.Sprint("k", i))))
+		}
+		c := s.dial(t)
+		s.once("Commit", func() { s.write(t, "k1", "k199") })
+		c.check(fmt.Sprint("seed ", seed), c.do(args...), "done")
 	}
 }
 

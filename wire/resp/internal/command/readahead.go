@@ -17,7 +17,8 @@ import (
 //  2. A step still returns only about COUNT keys, because scripts use COUNT to bound their work.
 //  3. Buffered keys are as valid as a new read. They come from Tx.Scan, so the script is retried if another client
 //     creates or deletes a key. If the script itself writes a key in the buffered range, the buffer is dropped.
-//  4. Nothing is kept from one run of a script to the next.
+//  4. Nothing is kept from one run of a script to the next, so no buffer outlives the rollback of a run. The rollback
+//     of a single command cannot outdate the buffer either, because a SCAN never runs inside another command.
 
 const (
 	// maxReadAhead limits the keys or elements of one read. A node examines no more keys for one request of a proxy.
