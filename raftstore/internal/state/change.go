@@ -1,7 +1,6 @@
 package state
 
 import (
-	"math"
 	"time"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
@@ -15,12 +14,12 @@ import (
 // applyChange atomically applies all parts of a multi-record Change operation. It applies none of them if a condition
 // fails, a value must be encrypted under a different key, or the records do not fit within the limits.
 func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
-	var n demand
-	if status := m.validateChange(op.Data, &n); status != wire.OK {
+	n := m.newDemand()
+	if status := m.validateChange(op.Data, n); status != wire.OK {
 		return entry.Result{Status: status}
 	}
 	stores := n.items+n.bytes+n.internal.Records > 0 || n.stages()
-	if stores && !m.fits(h, &n) {
+	if stores && !m.fits(h, n) {
 		return entry.Result{Status: NotKept}
 	}
 	if stores {
@@ -34,7 +33,7 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 			dropped += m.clear(at)
 		}
 	}
-	held := m.holdTrees(op.Data, &n)
+	held := m.holdTrees(op.Data, n)
 	var version uint64
 	for p := range entry.Parts(op.Data) {
 		switch at := Database(p.DB); p.Do {
@@ -57,11 +56,8 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 		m.releaseTree(m.c.spaces[id.in].forest, id.number)
 	}
 	// Evict items to get back within the limits. The earlier capacity check ensures that the new records survive.
-	if !m.c.sharesFairly() {
-		m.evict(m.surplus(h, 2*n.items, 2*n.bytes))
-	} else if stores {
-		m.evictFairly(math.MaxInt, newest)
-	}
+	m.evictionRules().evictAfter(h, appliedWrite{items: n.items, bytes: n.bytes, admitted: stores,
+		newestBefore: newest})
 	if version == 0 {
 		version = uint64(dropped)
 	}
@@ -87,7 +83,6 @@ func (m *Machine) eraseOrNotify(p *entry.Part) {
 // conditions must hold, and each encrypted value must use the encryption key that matches its expiry time. As a side
 // effect, it adds the space that the operation needs to n.
 func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
-	n.first = never
 	for p := range entry.Parts(data) {
 		if p.Do == wire.DoEmpty {
 			if s := m.c.spaces[Database(p.DB)]; s != nil {

@@ -51,7 +51,7 @@ func (m *Machine) keepLimits(restored *space) (added int) {
 	return restored.index.len() - before
 }
 
-// sharesFairly reports whether the cluster's format level has limits per database, and the eviction of share.go.
+// sharesFairly reports whether the cluster's format level has limits per database; see share.go.
 func (c *contents) sharesFairly() bool { return c.level >= level.FairEviction }
 
 // limitOf returns the limit of a namespace of sessions or records.
@@ -85,17 +85,6 @@ func (m *Machine) Evictable(limited bool) (databases uint16) {
 	return databases
 }
 
-// HasSurplus reports whether a log entry with the given limits of the cluster would evict anything.
-func (m *Machine) HasSurplus(maxItems, maxBytes uint64) bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	var l ledger
-	l.open(&m.c, entry.Header{Capacity: maxItems, Bytes: maxBytes}, nil)
-	_, victim := m.chooseVictim(&l, m.c.seq)
-	_, _, _, named := l.nextVictim()
-	return victim != 0 || named && m.c.namesVictims()
-}
-
 // Flushable returns the databases that clients may flush. Bit n stands for database n.
 func (m *Machine) Flushable() (databases uint16) {
 	m.mu.RLock()
@@ -119,21 +108,16 @@ type refusals struct {
 // refusingMillis is how long a database counts as refusing writes after a refusal, unless its limit changes.
 const refusingMillis = 60_000
 
-// noteRefusal counts the refusal of the write n for each database in which it stores data.
-func (m *Machine) noteRefusal(n *demand) {
+// noteRefusal counts the refusal of the write n for each database in which it stores data. explain returns the
+// reason and the remedy for a database that is not kept, given the records that n stores there.
+func (m *Machine) noteRefusal(n *demand, explain func(storedRecords) string) {
 	for at := Records; at < firstPages; at++ {
 		if n.firstIn[at] == 0 {
 			continue
 		}
-		why := "a write is too large for its share of the limit; raise the limit"
-		switch {
-		case m.c.limitOf(at).Keep:
+		why := explain(n.stored[at])
+		if m.c.limitOf(at).Keep {
 			why = "it is kept, and has reached a limit; delete keys, or raise the limit"
-		case !m.c.namesVictims():
-			why = "it is full of keys that expire later; raise the limit, or finish the upgrade"
-		case n.stored[at].spared != amount{}:
-			why = "collections without a TTL, which are not evicted, have used up its share of the limit; delete " +
-				"some, give them a TTL, or raise the limit"
 		}
 		m.refused[at] = refusals{m.refused[at].count + 1, m.c.stamp, why, m.c.limitOf(at)}
 	}

@@ -101,7 +101,8 @@ type Machine struct {
 	full         error
 	garbageLimit uint64 // garbageLimit is the number of bytes that LimitGarbage has set.
 
-	ledger    ledger             // ledger holds the usage during the eviction for one write or log entry; see share.go.
+	ledger    ledger // ledger holds the usage during the eviction for one write or log entry; see share.go.
+	demand    demand
 	evicted   [firstPages]uint64 // evicted counts the items evicted from each namespace since Open.
 	lost      [firstPages]losses
 	refused   [firstPages]refusals
@@ -303,12 +304,8 @@ func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {
 	m.c.stamp = max(last, min(h.Stamp, max(last+entry.LeapStep, entry.LastLeap)))
 	m.c.clientSessions.advanceClock(m.c.stamp - last)
 	m.expireStaged()
-	if left := maxDropsPerEntry - m.expire(); m.c.sharesFairly() {
-		m.ledger.open(&m.c, h, nil)
-		m.evictFairly(left, m.c.seq)
-	} else {
-		m.evict(m.surplus(h, left, 0))
-	}
+	expired := m.expire()
+	m.evictionRules().evictSurplus(h, maxDropsPerEntry-expired)
 
 	results := make([]entry.Result, h.Count)
 	var op entry.Op
@@ -318,6 +315,7 @@ func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {
 		}
 		results[i] = m.apply(&op, h)
 	}
+	m.newDemand() // The last demand must not keep an emptied database in memory.
 	m.nearLimit = m.c.namesVictims() && m.ledger.isNearLimit()
 	return results, entry.End(ops)
 }
@@ -408,75 +406,96 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	return r
 }
 
-// applyWrite stores or deletes a single item if the operation's condition holds.
+// applyWrite stores or deletes a single session or record, if the operation's condition holds.
 func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
-	in, stores, cond := Sessions, op.Kind == entry.Add, op.If
-	if stores {
-		cond.If = wire.IfAbsent
-	}
+	s := m.c.spaces[Sessions]
 	if op.OnRecord() {
-		in, stores = Records, op.Kind == entry.Store
+		s = m.c.spaces[Records]
 	}
-	s := m.c.spaces[in]
-	found := m.current(s, op.ID)
-	if found == 0 {
-		if !stores || cond.If == wire.IfPresent || cond.If == wire.IfVersion {
-			return entry.Result{Status: wire.NotOK}
-		}
-	} else if status, bad := cond.Check(versionOf(s.index.at(found).seq)).(wire.Status); bad &&
-		!(mutant.AnyVersion && status == wire.OtherVersion) {
+	stores := op.Kind == entry.Add || op.Kind == entry.Store
+	old := m.current(s, op.ID)
+	if old == 0 && !stores {
+		return entry.Result{Status: wire.NotOK}
+	}
+	if status := checkWriteCondition(op, s, old); status != wire.OK {
 		return entry.Result{Status: status}
 	}
 	expiry := m.expiry(op)
-	if op.Keep && found != 0 {
-		expiry = s.index.at(found).expiry
+	if op.Keep && old != 0 {
+		expiry = s.index.at(old).expiry
 	}
-	if stores && op.Sealed && !covers(op.Data, op.Lasts(), expiry) {
+	switch {
+	case stores && op.Sealed && !covers(op.Data, op.Lasts(), expiry):
 		return entry.Result{Status: SealAgain}
+	case old != 0 && op.Reseal:
+		return entry.Result{Version: m.reseal(s, old, op.ID, op.Data, op.Sealed)}
+	case stores:
+		return m.applyStore(op, h, itemRef{s, old}, expiry)
 	}
-	if found != 0 && op.Reseal {
-		return entry.Result{Version: m.reseal(s, found, op.ID, op.Data, op.Sealed)}
+	m.drop(s, old, wire.Deleted)
+	m.keySetChanged(s.at, op.ID)
+	return entry.Result{}
+}
+
+// checkWriteCondition returns wire.OK if the condition of op holds for item old of s, which is 0 if it does not exist.
+func checkWriteCondition(op *entry.Op, s *space, old ref) wire.Status {
+	condition := op.If
+	if op.Kind == entry.Add {
+		condition.If = wire.IfAbsent
 	}
-	if op.Kind == entry.Store && expiry > m.c.stamp {
-		n := demand{first: never}
-		m.require(&n, Records, op.ID, op.Data, wire.TypeString, expiry)
-		if found != 0 {
-			n.replaced = []itemRef{{s, found}}
+	if old == 0 {
+		if condition.If == wire.IfPresent || condition.If == wire.IfVersion {
+			return wire.NotOK
 		}
-		if found != 0 && !m.c.isStaging(op.ID) {
-			n.freed = int(s.weight(found) - s.index.at(found).bytes())
-			n.growth[Records].bytes -= int64(n.freed)
-		}
-		if !m.fits(h, &n) {
+		return wire.OK
+	}
+	status, failed := condition.Check(versionOf(s.index.at(old).seq)).(wire.Status)
+	isIgnored := mutant.AnyVersion && status == wire.OtherVersion
+	if !failed || isIgnored {
+		return wire.OK
+	}
+	return status
+}
+
+// applyStore stores the item of op in old.space if the item fits, and makes room for it. old.ref is the item being
+// overwritten, or 0.
+func (m *Machine) applyStore(op *entry.Op, h entry.Header, old itemRef, expiry uint64) entry.Result {
+	rules := m.evictionRules()
+	size := len(op.ID) + len(op.Data)
+	isRecord := op.Kind == entry.Store
+	isLive := expiry > m.c.stamp
+	if isRecord {
+		if isLive && !m.fits(h, m.demandOfStore(op, old, expiry)) {
 			return entry.Result{Status: NotKept}
 		}
-	} else if stores && expiry > m.c.stamp && m.c.sharesFairly() { // A session is never refused.
-		m.ledger.open(&m.c, h, nil)
-		m.ledger.tolerateSurplus()
-		m.ledger.add(Sessions, oneItem(uint64(len(op.ID)+len(op.Data))))
-	}
-	if !stores {
-		m.drop(s, found, wire.Deleted)
-		m.keySetChanged(in, op.ID)
-		return entry.Result{}
-	}
-	if op.Kind == entry.Store {
 		m.syncVersionsToTime()
+	} else if isLive {
+		rules.admitSession(h, size)
 	}
-	r := entry.Result{Version: m.add(s, found, op, expiry)}
-	if found == 0 {
-		m.keySetChanged(in, op.ID)
+	version := m.add(old.space, old.ref, op, expiry)
+	if old.ref == 0 {
+		m.keySetChanged(old.at, op.ID)
 	}
-	if op.Kind == entry.Add {
-		r.Version = 0 // clients do not use the versions of sessions
+	rules.evictAfter(h, appliedWrite{items: 1, bytes: size, admitted: isLive, newestBefore: m.c.seq - 1})
+	if !isRecord {
+		return entry.Result{} // Clients do not use the versions of sessions.
 	}
-	if !m.c.sharesFairly() {
-		// Evict up to twice as much as was just added, so that a store far above its limits shrinks over time.
-		m.evict(m.surplus(h, 2, 2*(len(op.ID)+len(op.Data))))
-	} else if expiry > m.c.stamp {
-		m.evictFairly(math.MaxInt, m.c.seq-1)
+	return entry.Result{Version: version}
+}
+
+// demandOfStore returns the capacity that op needs to store a string in place of old, whose ref may be 0.
+func (m *Machine) demandOfStore(op *entry.Op, old itemRef, expiry uint64) *demand {
+	n := m.newDemand()
+	m.require(n, Records, op.ID, op.Data, wire.TypeString, expiry)
+	if old.ref == 0 {
+		return n
 	}
-	return r
+	n.replaced = append(n.replaced, old)
+	if !m.c.isStaging(op.ID) {
+		n.freed = int(old.weight(old.ref) - old.index.at(old.ref).bytes()) // the pages of a large collection
+		n.growth[Records].bytes -= int64(n.freed)
+	}
+	return n
 }
 
 // current returns the slot of the item with the given ID, or 0. If the item has expired, current removes it and returns

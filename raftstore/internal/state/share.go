@@ -1,9 +1,7 @@
 package state
 
 import (
-	"cmp"
 	"math"
-	"slices"
 
 	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/core/eviction"
@@ -11,23 +9,18 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// This file implements eviction from level.FairEviction on, which shares the capacity by max-min fairness. The
-// invariants are:
+// This file keeps the accounts by which sessions and databases share the capacity, from level.FairEviction on. A kept
+// database is one that the operator has excluded from eviction. The invariants are:
 //
-//  1. A database that exceeds its own limit loses its own keys. Within a namespace, items go in expiry order.
+//  1. A database that exceeds its own limit loses its own keys.
 //  2. At the cluster's limit, expired items go first, then sessions while they use more than a tenth of the limit, and
-//     then keys of the database that uses the most of that limit.
+//     then records. Sessions go in the order of their expiry times. The evictionRules choose among the records.
 //  3. A kept database loses nothing. The kept databases together may grow to dblimit.KeptShare of the cluster's limit,
 //     and count towards that limit with no more than that share. So there is always room for the other namespaces.
 //  4. A write makes room only for its net growth, so a write that shrinks is never refused. Any other surplus, as after
 //     a limit is lowered, is evicted at the start of each log entry, up to maxDropsPerEntry items at a time.
-//  5. A write never evicts its own records, or records of their databases that expire later. If that leaves too little
-//     room, the write is refused, unless another database is at least as large as the write's database would be. So a
-//     large value fits beside a full cache, but a list that keeps growing stops at its share.
-//  6. A consumer must add data to work off a queue, such as a lock or a stream's pending entries. So a write that takes
+//  5. A consumer must add data to work off a queue, such as a lock or a stream's pending entries. So a write that takes
 //     elements from a collection of a kept database may exceed the limits of invariants 1 and 3 by a tenth.
-//
-// From level.NamedVictims on, package eviction replaces invariant 5 and the choice among records; see victims.go.
 
 // An amount is a size and a number of items.
 type amount struct{ bytes, items int64 }
@@ -105,6 +98,9 @@ func (l *ledger) add(at Space, n amount) {
 	}
 }
 
+// remove subtracts n from the usage of the namespace at.
+func (l *ledger) remove(at Space, n amount) { l.add(at, amount{}.minus(n)) }
+
 // counted returns the usage that counts towards the cluster's limit.
 func (l *ledger) counted() amount {
 	return l.others.plus(amount{min(l.kept.bytes, l.keptShare.bytes), min(l.kept.items, l.keptShare.items)})
@@ -118,95 +114,77 @@ func (l *ledger) tolerateSurplus() {
 	}
 }
 
-// addRecord adds a record of the database at, with the given group, size and expiry time, to n.
-func (n *demand) addRecord(at Space, g eviction.Group, size, expiry uint64) {
-	n.stored[at].add(g, oneItem(size))
-	n.growth[at], n.firstIn[at] = n.growth[at].plus(oneItem(size)), min(cmp.Or(n.firstIn[at], never), expiry)
-}
-
-// fitsFairly is fits for the clients' records. n.replaced must be sorted by compareRefs. fitsFairly leaves the usage
-// after the write in m.ledger, for evictFairly.
-func (m *Machine) fitsFairly(h entry.Header, n *demand) bool {
-	after := &m.ledger
-	after.open(&m.c, h, n)
-	maxKept := after.keptShare
-	for _, at := range after.databases {
-		if n.consumes[at] && after.isKept[at] {
-			after.limit[at], maxKept = after.limit[at].withMargin(), after.keptShare.withMargin()
-		}
-	}
-	after.tolerateSurplus()
-	maxKept = maxKept.atLeast(after.kept)
-	before := after.used
-	for _, at := range n.flushes {
-		after.add(at, amount{}.minus(after.used[at]))
-	}
-	for _, old := range n.replaced {
-		if !m.c.exempt(old.space, old.ref) {
-			after.add(old.at, amount{}.minus(oneItem(old.index.at(old.ref).bytes())))
-		}
-	}
-	for _, at := range after.databases {
-		after.add(at, n.growth[at])
-	}
-	if m.c.namesVictims() {
-		return !after.kept.exceeds(maxKept) && after.admits(n, &before)
-	}
-	// Simulate the evictions on a copy. Each walk below is complete unless it has found enough room, so the result does
-	// not depend on the order of the walk, which differs between replicas.
-	l := *after
-	l.add(Sessions, amount{}.minus(l.spareSessions()))
-	var floor, largest, rest amount // the largest written database, the largest other database, and all the others
-	for _, at := range l.databases {
-		if s := m.c.spaces[at]; n.firstIn[at] != 0 && !l.isKept[at] && s != nil && !n.empties(s) {
-			for r := range s.index.expiringBy(n.firstIn[at]) {
-				if !l.used[at].exceeds(l.limit[at]) && !l.counted().exceeds(l.goal) {
-					break
-				}
-				if _, replaced := slices.BinarySearchFunc(n.replaced, itemRef{s, r}, compareRefs); !replaced &&
-					!m.c.exempt(s, r) {
-					l.add(at, amount{}.minus(oneItem(s.weight(r))))
-				}
-			}
-		}
-		switch used := l.used[at]; {
-		case used.exceeds(l.limit[at]):
-			return false
-		case l.isKept[at]:
-		case n.firstIn[at] != 0:
-			floor = floor.atLeast(used)
-		default:
-			largest, rest = largest.atLeast(used), rest.plus(used)
-		}
-	}
-	lacking := l.counted().minus(l.goal)
-	return !l.kept.exceeds(maxKept) && !lacking.exceeds(rest) &&
-		(lacking.bytes <= 0 || largest.bytes >= floor.bytes) && (lacking.items <= 0 || largest.items >= floor.items)
-}
-
-// consumes reports whether p, which overwrites or deletes record r of s, takes elements from a collection or delivers
-// the entries of a stream. The flags of a stream without pages hold the size of its pending entries. Removals from
-// a tree that do not set p.Drains, such as LMOVE, are detected by settleTrees.
-func consumes(p *entry.Part, s *space, r ref) bool {
-	old := s.index.at(r).decoded()
-	if p.Tree != 0 {
-		return p.Drains
-	}
-	return old.Type != wire.TypeString && uint64(len(p.Key)+len(p.Value)) < s.weight(r) ||
-		old.Type == wire.TypeStream && p.Type == wire.TypeStream && p.Flags > old.Flags
-}
-
 // spareSessions returns the amount by which the sessions exceed their tenth of the cluster's limit.
 func (l *ledger) spareSessions() amount {
 	share := amount{dblimit.SessionShare(l.cluster.bytes), dblimit.SessionShare(l.cluster.items)}
 	return l.used[Sessions].minus(share).atLeast(amount{})
 }
 
-// evictFairly evicts up to most items, until the usage in m.ledger is within its limits. It spares the records whose
-// version is above newest.
-func (m *Machine) evictFairly(most int, newest uint64) {
-	for ; most > 0; most-- {
-		s, r := m.chooseVictim(&m.ledger, newest)
+// openForWrite fills l with the usage as it will be after the write n, before any eviction. It sets before to the
+// current usage, and reports whether the kept databases stay within their share of the cluster's limit.
+func (l *ledger) openForWrite(c *contents, h entry.Header, n *demand, before *[firstPages]amount) (keptFit bool) {
+	l.open(c, h, n)
+	maxKept := l.keptShare
+	for _, at := range l.databases {
+		if n.consumes[at] && l.isKept[at] { // See invariant 5.
+			l.limit[at] = l.limit[at].withMargin()
+			maxKept = l.keptShare.withMargin()
+		}
+	}
+	l.tolerateSurplus()
+	maxKept = maxKept.atLeast(l.kept)
+	*before = l.used
+	for _, at := range n.flushes {
+		l.remove(at, l.used[at])
+	}
+	for _, old := range n.replaced {
+		if !c.exempt(old.space, old.ref) {
+			l.remove(old.at, oneItem(old.index.at(old.ref).bytes()))
+		}
+	}
+	for _, at := range l.databases {
+		l.add(at, n.growth[at])
+	}
+	return !l.kept.exceeds(maxKept)
+}
+
+// openForSession fills l with the usage as it will be after a session of the given size in bytes has been stored.
+func (l *ledger) openForSession(c *contents, h entry.Header, size int) {
+	l.open(c, h, nil)
+	l.tolerateSurplus()
+	l.add(Sessions, oneItem(uint64(size)))
+}
+
+// mustShrink reports whether the database at must lose records because of its own limit.
+func (l *ledger) mustShrink(at Space) bool { return l.used[at].exceeds(l.limit[at]) && !l.isKept[at] }
+
+// firstExceeded returns the dimension in which eviction must first reduce over, the usage beyond a limit. It reports
+// whether the limit is exceeded at all.
+func firstExceeded(over amount) (dimension, bool) {
+	if over.bytes > 0 {
+		return byBytes, true
+	}
+	return byItems, over.items > 0
+}
+
+// expiredOrSession returns an item that must go before any live record, if the cluster's limit is exceeded in the
+// dimension dim; see invariant 2. The ref is 0 if there is no such item.
+func (m *Machine) expiredOrSession(l *ledger, dim dimension) (*space, ref) {
+	if s, r := m.c.next(); r != 0 && m.expired(s, r) {
+		return s, r
+	}
+	if l.spareSessions().in(dim) > 0 {
+		sessions := m.c.spaces[Sessions]
+		return sessions, sessions.index.next()
+	}
+	return nil, 0
+}
+
+// evictChosen evicts the items that choose returns, and subtracts them from m.ledger. It stops after maxItems items, or
+// when choose returns the ref 0.
+func (m *Machine) evictChosen(maxItems int, choose func(*ledger) (*space, ref)) {
+	for range maxItems {
+		s, r := choose(&m.ledger)
 		if r == 0 {
 			return
 		}
@@ -216,63 +194,4 @@ func (m *Machine) evictFairly(most int, newest uint64) {
 		}
 		m.dropVictim(s, r, why)
 	}
-}
-
-// chooseVictim returns the item to evict next. The ref is 0 if no limit in l is exceeded, or nothing may be evicted.
-// From level.NamedVictims on, it returns only sessions and expired items.
-func (m *Machine) chooseVictim(l *ledger, newest uint64) (in *space, victim ref) {
-	first := func(at Space) ref {
-		s := m.c.spaces[at]
-		r := s.index.firstExcept(0, func(r ref) bool { return m.c.exempt(s, r) })
-		if r != 0 && versionOf(s.index.at(r).seq) > newest {
-			return 0
-		}
-		return r
-	}
-	over := l.counted().minus(l.goal)
-	for _, at := range l.databases {
-		if !l.used[at].exceeds(l.limit[at]) || l.isKept[at] {
-			continue
-		}
-		if !m.c.namesVictims() {
-			return m.c.spaces[at], first(at)
-		}
-		over = over.minus(l.ownSurplus(at)) // No session has to go for what the leader is about to evict.
-	}
-	if !over.exceeds(amount{}) {
-		return nil, 0
-	}
-	// exceeded returns the part of a whose limit is exceeded. Bytes come first, because they free an item too.
-	exceeded := func(a amount) int64 {
-		if over.bytes > 0 {
-			return a.bytes
-		}
-		return a.items
-	}
-	if s, r := m.c.next(); r != 0 && m.expired(s, r) {
-		return s, r
-	}
-	if s := m.c.spaces[Sessions]; exceeded(l.spareSessions()) > 0 {
-		return s, s.index.next()
-	}
-	if m.c.namesVictims() {
-		return nil, 0
-	}
-	var most int64
-	for _, at := range l.databases {
-		if used := exceeded(l.used[at]); used > most && !l.isKept[at] {
-			if r := first(at); r != 0 {
-				in, victim, most = m.c.spaces[at], r, used
-			}
-		}
-	}
-	return in, victim
-}
-
-func compareRefs(a, b itemRef) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.ref, b.ref)) }
-
-// hasDuplicates sorts items, and reports whether an item occurs twice.
-func hasDuplicates(items []itemRef) bool {
-	slices.SortFunc(items, compareRefs)
-	return len(slices.Compact(items)) < len(items)
 }

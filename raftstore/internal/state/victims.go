@@ -1,6 +1,8 @@
 package state
 
 import (
+	"math"
+
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/core/eviction"
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
@@ -16,7 +18,65 @@ import (
 //  3. Apply evicts a victim only if it still has the named version, and a limit still calls for its eviction. So a
 //     stale choice, as by a deposed leader or for two entries in flight, never takes the store below its limit. It
 //     can take databases beside a full queue slightly below their half, because only the leader knows that rule.
-//  4. Sessions and expired items need no choice, so Apply removes them by itself; see chooseVictim.
+//  4. Sessions and expired items need no choice, so Apply removes them by itself; see chooseUnnamed.
+
+// leaderEviction implements evictionRules for the current level.
+type leaderEviction struct{ *Machine }
+
+func (m leaderEviction) evictSurplus(h entry.Header, maxItems int) {
+	m.ledger.open(&m.c, h, nil)
+	m.evictChosen(maxItems, m.chooseUnnamed)
+}
+
+func (m leaderEviction) admit(h entry.Header, n *demand) bool {
+	var before [firstPages]amount
+	keptFit := m.ledger.openForWrite(&m.c, h, n, &before)
+	if keptFit && m.ledger.admits(n, &before) {
+		return true
+	}
+	m.noteRefusal(n, func(stored storedRecords) string {
+		if stored.spared == (amount{}) {
+			return "a write is too large for its share of the limit; raise the limit"
+		}
+		return "collections without a TTL, which are not evicted, have used up its share of the limit; delete " +
+			"some, give them a TTL, or raise the limit"
+	})
+	return false
+}
+
+func (m leaderEviction) admitSession(h entry.Header, size int) {
+	m.ledger.openForSession(&m.c, h, size)
+}
+
+func (m leaderEviction) evictAfter(_ entry.Header, w appliedWrite) {
+	if w.admitted {
+		m.evictChosen(math.MaxInt, m.chooseUnnamed)
+	}
+}
+
+func (m leaderEviction) hasSurplus(h entry.Header) bool {
+	var l ledger
+	l.open(&m.c, h, nil)
+	_, unnamed := m.chooseUnnamed(&l)
+	_, _, _, mustName := l.nextVictim()
+	return unnamed != 0 || mustName
+}
+
+// chooseUnnamed returns the next item that Apply evicts without the leader naming it: an expired item or a session. The
+// ref is 0 if no such item must go.
+func (m leaderEviction) chooseUnnamed(l *ledger) (*space, ref) {
+	over := l.counted().minus(l.goal)
+	for _, at := range l.databases {
+		if l.mustShrink(at) {
+			over = over.minus(l.ownSurplus(at)) // The leader is about to evict this much, so no session need go for it.
+		}
+	}
+	dim, exceeded := firstExceeded(over)
+	if !exceeded {
+		return nil, 0
+	}
+	return m.expiredOrSession(l, dim)
+}
 
 // namesVictims reports whether the cluster's format level lets the leader choose the records to evict.
 func (c *contents) namesVictims() bool { return c.level >= level.NamedVictims }
