@@ -200,15 +200,15 @@ func (m *Machine) newAuditView(salt []byte) *auditView {
 			v.unflushed = append(v.unflushed, in.writeOf(a))
 		}
 	}
-	v.stale = append(v.stale, m.dirty.deletes...)
-	for _, x := range m.dirty.died {
+	v.stale = append(v.stale, m.backlog.dirty.deletes...)
+	for _, x := range m.backlog.dirty.died {
 		v.stale = append(v.stale, x.key)
 	}
-	for _, a := range m.dirty.adds {
+	for _, a := range m.backlog.dirty.adds {
 		note(a)
 	}
 	// Treat the changes of a flush in progress as unflushed, because the audit's read transaction may not see them.
-	if set := m.inFlight; set != nil {
+	if set := m.backlog.inFlight; set != nil {
 		set.order.Lock()
 		defer set.order.Unlock()
 		v.stale = append(v.stale, set.deletes...)

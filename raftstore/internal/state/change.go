@@ -14,7 +14,7 @@ import (
 // applyChange atomically applies all parts of a multi-record Change operation. It applies none of them if a condition
 // fails, a value must be encrypted under a different key, or the records do not fit within the limits.
 func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
-	n := m.newDemand()
+	n := m.scratch.newDemand()
 	if status := m.validateChange(op.Data, n); status != wire.OK {
 		return entry.Result{Status: status}
 	}

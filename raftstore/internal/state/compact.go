@@ -53,7 +53,7 @@ func (m *Machine) Compact(ctx context.Context) (before, after int64, err error) 
 	before = fileSize(c.from)
 	if err := c.run(own); err != nil {
 		c.end()
-		return 0, 0, m.noteDamage(fmt.Errorf("cannot compact state file %s: %w", m.path, err))
+		return 0, 0, m.damage.note(fmt.Errorf("cannot compact state file %s: %w", m.path, err))
 	}
 	after = fileSize(c.to)
 	readers := m.streamsOf(c.from)
@@ -98,7 +98,7 @@ func (c *compaction) begin() error {
 	switch {
 	case c.m.err != nil:
 		return c.m.err
-	case c.m.replacing || c.m.compacting != nil:
+	case c.m.streams.replacing || c.m.compacting != nil:
 		return ErrBusy
 	}
 	c.m.compacting, c.from, c.total = c, c.m.db, c.m.c.len()
@@ -186,7 +186,7 @@ func (c *compaction) swap(ctx context.Context) error {
 	if m.err == nil {
 		m.err = c.syncErr
 		m.progress.Broadcast()
-		m.requestFlush() // wake the flusher, which reports the error to Options.Failed
+		m.flusher.flushNow() // wake the flusher, which reports the error to Options.Failed
 	}
 	return nil
 }
@@ -211,15 +211,10 @@ func (c *compaction) rename(ctx context.Context) error {
 }
 
 // streamsOf returns the open streams that are reading from db.
-func (m *Machine) streamsOf(db *bbolt.DB) (open []*stream) {
+func (m *Machine) streamsOf(db *bbolt.DB) []*stream {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for s := range m.streams {
-		if s.db == db {
-			open = append(open, s)
-		}
-	}
-	return open
+	return m.streams.reading(db)
 }
 
 // retire waits for the streams that are reading the old state file, closes that file and releases its disk space. It

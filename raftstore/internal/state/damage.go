@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"sync/atomic"
 
 	"go.etcd.io/bbolt"
@@ -27,27 +28,48 @@ func IsDamage(err error) bool {
 
 // Damage returns the damage that has been found in the state file since it last passed a full check, or nil. It does
 // not block.
-func (m *Machine) Damage() error {
-	if err := m.damage.Load(); err != nil {
+func (m *Machine) Damage() error { return m.damage.get() }
+
+// A damageReport remembers the first damage found in a file, until it is cleared. It is safe for concurrent use.
+type damageReport struct {
+	known    atomic.Pointer[error]
+	onChange func(error) // onChange, if not nil, is called with the new result of get.
+	mu       sync.Mutex  // mu orders the calls of onChange.
+}
+
+// get returns the known damage, or nil.
+func (d *damageReport) get() error {
+	if err := d.known.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-// noteDamage remembers err if it reports damage to the state file. It returns err.
-func (m *Machine) noteDamage(err error) error {
+// note remembers err if it reports damage, and no damage is known yet. It returns err.
+func (d *damageReport) note(err error) error {
 	if errors.Is(err, boltfile.ErrDamaged) {
-		m.swapDamage(nil, new(err))
+		d.swap(nil, new(err))
 	}
 	return err
 }
 
-// swapDamage replaces the known damage with next if it is still old, and reports a change to Options.Damaged.
-func (m *Machine) swapDamage(old, next *error) {
-	m.damageMu.Lock()
-	defer m.damageMu.Unlock()
-	if old != next && m.damage.CompareAndSwap(old, next) && m.opts.Damaged != nil {
-		m.opts.Damaged(m.Damage())
+// clear forgets the known damage.
+func (d *damageReport) clear() { d.swap(d.known.Load(), nil) }
+
+// beginCheck returns the function to call if a check of the whole file passes. That function clears the damage that is
+// known now. It keeps a report that first appears during the check, which may already have passed the damaged place.
+func (d *damageReport) beginCheck() (passed func()) {
+	before := d.known.Load()
+	return func() { d.swap(before, nil) }
+}
+
+// swap replaces the known damage with next if it is still old.
+func (d *damageReport) swap(old, next *error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	swapped := d.known.CompareAndSwap(old, next)
+	if swapped && old != next && d.onChange != nil {
+		d.onChange(d.get())
 	}
 }
 
@@ -69,7 +91,8 @@ func (m *Machine) VerifyFile(ctx context.Context, done *atomic.Uint64) error {
 // progress reports for followScan to reports.
 func (m *Machine) checkFile(ctx context.Context, file boltfile.Version, reports io.Writer) error {
 	progress := scanProgress{reports: reports}
-	known, l := m.damage.Load(), newLoader()
+	passed := m.damage.beginCheck()
+	l := newLoader()
 	l.checkOnly = true
 	err := file.Check(func(bucket, key, value []byte) error {
 		if err := ctx.Err(); err != nil {
@@ -85,7 +108,7 @@ func (m *Machine) checkFile(ctx context.Context, file boltfile.Version, reports 
 	}
 	switch {
 	case err == nil:
-		m.swapDamage(known, nil)
+		passed()
 		return nil
 	case errors.Is(err, boltfile.ErrDamaged):
 	case errors.Is(err, context.Canceled):
@@ -95,7 +118,7 @@ func (m *Machine) checkFile(ctx context.Context, file boltfile.Version, reports 
 	default: // The file had a supported format when it was opened.
 		err = fmt.Errorf("%w: its format is no longer recognized", boltfile.ErrDamaged)
 	}
-	return m.noteDamage(fmt.Errorf("state file %s: %w", m.path, err))
+	return m.damage.note(fmt.Errorf("state file %s: %w", m.path, err))
 }
 
 // An export writes a snapshot or a backup of tx to w, while the state file is being checked. The function checked waits

@@ -38,6 +38,12 @@ type demand struct {
 	staging internalkey.Usage
 }
 
+// reset empties n, but keeps the memory of n.replaced for reuse.
+func (n *demand) reset() {
+	clear(n.replaced)
+	*n = demand{first: never, replaced: n.replaced[:0]}
+}
+
 // require adds the space that one record of the database at needs to the total n.
 func (m *Machine) require(n *demand, at Space, key, value []byte, t wire.Type, expiry uint64) {
 	if m.c.protects() && internalkey.Is(key) {
@@ -92,13 +98,6 @@ func compareRefs(a, b itemRef) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.
 func hasDuplicates(items []itemRef) bool {
 	slices.SortFunc(items, compareRefs)
 	return len(slices.Compact(items)) < len(items)
-}
-
-// newDemand returns an empty demand for the operation being applied. It is valid until the next call.
-func (m *Machine) newDemand() *demand {
-	clear(m.demand.replaced) // Reuse the slice, but let go of the namespaces that it points to.
-	m.demand = demand{first: never, replaced: m.demand.replaced[:0]}
-	return &m.demand
 }
 
 // fits reports whether the write that n describes may be applied, given the cluster's limits in h.

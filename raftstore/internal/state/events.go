@@ -55,11 +55,14 @@ func (m *Machine) publish(p *entry.Part) {
 	}
 }
 
-// otherMessageRings returns the number of key rings, other than the given one, that are needed to decrypt the messages
-// in the feed.
-func (m *Machine) otherMessageRings(ring seal.RingID) (n int) {
-	floor := m.feed.Floor().Index
-	for id, index := range m.messageRings {
+// messageRings maps each encryption key ring to the approximate index of the last log entry that published a message
+// encrypted with that ring. Machine.mu guards it.
+type messageRings map[seal.RingID]uint64
+
+// countOthers returns the number of key rings, other than the given one, that are needed to decrypt the messages after
+// the log index floor.
+func (rings messageRings) countOthers(ring seal.RingID, floor uint64) (n int) {
+	for id, index := range rings {
 		if id != ring && index > floor {
 			n++
 		}

@@ -57,7 +57,7 @@ func (m *Machine) HasSurplus(maxItems, maxBytes uint64) bool {
 func (m *Machine) Limited() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.limited
+	return m.capacity.limited
 }
 
 // dropVictim removes item r of s to make room, and counts it as expired or as evicted.
@@ -70,10 +70,9 @@ func (m *Machine) dropVictim(s *space, r ref, why cause) {
 	records := 0
 	if s.at != Sessions {
 		records = 1
-		m.lost[s.at].note(s.index.at(r), why, m.c.limitOf(s.at), m.c.stamp)
 	}
+	m.capacity.noteEviction(s.at, s.index.at(r), why, m.c.limitOf(s.at), m.c.stamp)
 	m.drop(s, r, wire.Evicted)
-	m.evicted[s.at]++
 	m.countDropped(0, 1, records)
 }
 

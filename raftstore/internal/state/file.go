@@ -104,3 +104,21 @@ func openFile(path string, empty bool) (*bbolt.DB, error) {
 	}
 	return db, nil
 }
+
+// A readAdvice remembers the file, and its size, for which the kernel was last told how far to read ahead.
+type readAdvice struct {
+	db   *bbolt.DB
+	size int64
+}
+
+// update calls boltfile.AdviseReads if the file db has grown or been replaced since the previous call.
+func (a *readAdvice) update(db *bbolt.DB) {
+	_ = boltfile.View(db, func(tx *bbolt.Tx) error { // The advice is only an optimization, so errors do not matter.
+		current := readAdvice{db, tx.Size()}
+		if *a != current {
+			*a = current
+			boltfile.AdviseReads(tx)
+		}
+		return nil
+	})
+}

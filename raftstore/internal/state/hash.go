@@ -42,10 +42,7 @@ func (m *Machine) extendHash(index, term uint64, data []byte, before int) {
 	}
 	m.c.hash = max(h, 1)
 	m.noteTerm(index, term)
-	if len(m.checkpoints) == 2*keptCheckpoints {
-		m.checkpoints = slices.Delete(m.checkpoints, 0, keptCheckpoints)
-	}
-	m.checkpoints = append(m.checkpoints, Checkpoint{index, m.c.hash})
+	m.checkpoints.add(index, m.c.hash)
 }
 
 // mix scrambles x with the final step of SplitMix64. It is a bijection, so once the log hashes of two nodes differ,
@@ -56,10 +53,6 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// resetCheckpoints forgets the log hashes remembered for earlier entries, and keeps only the hash at the current
-// applied index. It is called after a state has been loaded.
-func (m *Machine) resetCheckpoints() { m.checkpoints = []Checkpoint{{m.c.applied, m.c.hash}} }
-
 // Checkpoint returns the hash of all log entries up to index. For an index that is not applied yet, it returns the hash
 // up to the applied index instead. The hash is 0 if the machine does not remember it.
 func (m *Machine) Checkpoint(index uint64) Checkpoint {
@@ -68,11 +61,30 @@ func (m *Machine) Checkpoint(index uint64) Checkpoint {
 	if index >= m.c.applied {
 		return Checkpoint{m.c.applied, m.c.hash}
 	}
-	next, _ := slices.BinarySearchFunc(m.checkpoints, index+1, func(c Checkpoint, index uint64) int {
-		return cmp.Compare(c.Index, index)
+	return Checkpoint{index, m.checkpoints.hashAt(index)}
+}
+
+// checkpoints holds the running hash as of each recent log entry, oldest first. Machine.mu guards it.
+type checkpoints []Checkpoint
+
+// reset forgets all entries, and starts again with the given one. It is called after a state has been loaded.
+func (c *checkpoints) reset(index, hash uint64) { *c = checkpoints{{index, hash}} }
+
+// add appends the hash as of a newly applied entry. It forgets old entries in batches.
+func (c *checkpoints) add(index, hash uint64) {
+	if len(*c) == 2*keptCheckpoints {
+		*c = slices.Delete(*c, 0, keptCheckpoints)
+	}
+	*c = append(*c, Checkpoint{index, hash})
+}
+
+// hashAt returns the hash as of the entry at index, or 0 if that entry is too old.
+func (c checkpoints) hashAt(index uint64) uint64 {
+	next, _ := slices.BinarySearchFunc(c, index+1, func(point Checkpoint, index uint64) int {
+		return cmp.Compare(point.Index, index)
 	})
 	if next == 0 {
-		return Checkpoint{Index: index}
+		return 0
 	}
-	return Checkpoint{index, m.checkpoints[next-1].Hash}
+	return c[next-1].Hash
 }

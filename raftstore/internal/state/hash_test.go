@@ -74,7 +74,7 @@ func TestAuditIgnoresFlushes(t *testing.T) {
 		flush(t, machines[1])
 		m := machines[2]
 		set := m.takeFlushSet()
-		m.inFlight = set
+		m.backlog.inFlight = set
 		if round%2 == 0 {
 			testutil.OK(t, m.commit(set))
 		}
@@ -89,7 +89,7 @@ func TestAuditIgnoresFlushes(t *testing.T) {
 		if round%2 == 1 {
 			testutil.OK(t, m.commit(set))
 		}
-		m.inFlight = nil
+		m.backlog.inFlight = nil
 		m.finishFlush(set)
 		random()
 		var want AuditResult

@@ -50,7 +50,7 @@ func (m *Machine) OtherRings(ring seal.RingID) (sessions, records int) {
 			records += n
 		}
 	}
-	return sessions + m.otherMessageRings(ring), records
+	return sessions + m.messageRings.countOthers(ring, m.feed.Floor().Index), records
 }
 
 // ItemsByRing returns the number of sessions, records and pages that are encrypted with each key ring. It omits the

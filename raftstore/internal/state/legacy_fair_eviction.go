@@ -18,11 +18,13 @@ import (
 type fairEviction struct{ *Machine }
 
 func (m fairEviction) evictSurplus(h entry.Header, maxItems int) {
-	m.ledger.open(&m.c, h, nil)
+	m.scratch.ledger.open(&m.c, h, nil)
 	m.evictChosen(maxItems, func(l *ledger) (*space, ref) { return m.chooseVictim(l, m.c.seq) })
 }
 
-func (m fairEviction) admitSession(h entry.Header, size int) { m.ledger.openForSession(&m.c, h, size) }
+func (m fairEviction) admitSession(h entry.Header, size int) {
+	m.scratch.ledger.openForSession(&m.c, h, size)
+}
 
 func (m fairEviction) evictAfter(_ entry.Header, w appliedWrite) {
 	if w.admitted {
@@ -39,8 +41,8 @@ func (m fairEviction) hasSurplus(h entry.Header) bool {
 
 func (m fairEviction) admit(h entry.Header, n *demand) bool {
 	var before [firstPages]amount
-	keptFit := m.ledger.openForWrite(&m.c, h, n, &before)
-	if keptFit && m.canMakeRoom(m.ledger, n) {
+	keptFit := m.scratch.ledger.openForWrite(&m.c, h, n, &before)
+	if keptFit && m.canMakeRoom(m.scratch.ledger, n) {
 		return true
 	}
 	m.noteRefusal(n, func(storedRecords) string {

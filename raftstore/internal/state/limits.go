@@ -97,17 +97,6 @@ func (m *Machine) Flushable() (databases uint16) {
 	return databases
 }
 
-// refusals describes the writes to one database that a limit has refused since Open.
-type refusals struct {
-	count uint64
-	last  uint64 // the log time of the last refusal
-	why   string
-	limit dblimit.Limit // the database's limit at that time
-}
-
-// refusingMillis is how long a database counts as refusing writes after a refusal, unless its limit changes.
-const refusingMillis = 60_000
-
 // noteRefusal counts the refusal of the write n for each database in which it stores data. explain returns the
 // reason and the remedy for a database that is not kept, given the records that n stores there.
 func (m *Machine) noteRefusal(n *demand, explain func(storedRecords) string) {
@@ -119,7 +108,7 @@ func (m *Machine) noteRefusal(n *demand, explain func(storedRecords) string) {
 		if m.c.limitOf(at).Keep {
 			why = "it is kept, and has reached a limit; delete keys, or raise the limit"
 		}
-		m.refused[at] = refusals{m.refused[at].count + 1, m.c.stamp, why, m.c.limitOf(at)}
+		m.capacity.noteRefusal(at, why, m.c.limitOf(at), m.c.stamp)
 	}
 }
 
@@ -134,12 +123,8 @@ func (m *Machine) Databases(h entry.Header, now uint64) (list dblimit.Databases)
 		return float64(max(1000*used.bytes/limit.bytes, 1000*used.items/limit.items)) / 1000
 	}
 	for at := Records; at < firstPages; at++ {
-		d := dblimit.Database{DB: at.DB(), Limit: m.c.limitOf(at), Keys: l.used[at].items, Bytes: l.used[at].bytes,
-			Evicted: m.evicted[at], Refused: m.refused[at].count}
-		if now < m.refused[at].last+refusingMillis && m.refused[at].limit == d.Limit {
-			d.Refusing = m.refused[at].why
-		}
-		d.Evicting = m.lost[at].describe(&d, now)
+		d := dblimit.Database{DB: at.DB(), Limit: m.c.limitOf(at), Keys: l.used[at].items, Bytes: l.used[at].bytes}
+		m.capacity.describe(&d, now)
 		own, spared := limitAmount(d.MaxKeys, d.MaxBytes), l.used[at].minus(l.evictable[at])
 		if d.Full = fraction(l.used[at], own); d.Keep {
 			d.Full = max(d.Full, fraction(l.kept, l.keptShare))

@@ -122,8 +122,8 @@ func TestShortLivedNeverTouchTheFile(t *testing.T) {
 	if len(set.writes) != 1 || len(set.deletes) != 0 {
 		t.Errorf("%d writes and %d deletes, want 1 and none", len(set.writes), len(set.deletes))
 	}
-	if m.unflushedBytes != len("data") {
-		t.Errorf("%d bytes are held", m.unflushedBytes)
+	if m.backlog.bytes != len("data") {
+		t.Errorf("%d bytes are held", m.backlog.bytes)
 	}
 }
 
@@ -146,8 +146,8 @@ func TestRemovedDuringFlush(t *testing.T) {
 	if get(t, m, "a") != "new" || get(t, m, "b") != "kept" {
 		t.Error("wrong data between the flushes")
 	}
-	if m.unflushedBytes != len("new") {
-		t.Errorf("%d bytes are held", m.unflushedBytes)
+	if m.backlog.bytes != len("new") {
+		t.Errorf("%d bytes are held", m.backlog.bytes)
 	}
 	// Simulate a crash here. The file must hold the state from before the removal.
 	crash := filepath.Join(t.TempDir(), "state.db")
@@ -156,8 +156,8 @@ func TestRemovedDuringFlush(t *testing.T) {
 		t.Error("the file does not hold the state at its applied index")
 	}
 	flush(t, m)
-	if n := countFileKeys(t, m); n != 2 || m.unflushedBytes != 0 {
-		t.Errorf("%d records, %d bytes held", n, m.unflushedBytes)
+	if n := countFileKeys(t, m); n != 2 || m.backlog.bytes != 0 {
+		t.Errorf("%d records, %d bytes held", n, m.backlog.bytes)
 	}
 	m = reopen(t, m)
 	if get(t, m, "a") != "new" || m.Len() != 2 {
@@ -173,8 +173,8 @@ func TestHoldBytes(t *testing.T) {
 	for i := range 200 {
 		applyNext(t, m, at(1), addOp(fmt.Sprint(i), 1000, string(make([]byte, 1000))))
 		m.mu.RLock()
-		if m.unflushedBytes > 5000 {
-			t.Fatalf("%d bytes are held", m.unflushedBytes)
+		if m.backlog.bytes > 5000 {
+			t.Fatalf("%d bytes are held", m.backlog.bytes)
 		}
 		m.mu.RUnlock()
 	}

@@ -88,10 +88,10 @@ func (h *holdings) count(owner string, records, bytes int) {
 // allowsInternal reports whether the operation being applied may grow the internal records by growth.
 func (m *Machine) allowsInternal(growth internalkey.Usage) bool {
 	u := m.c.protectedUsage()
-	if m.owner != "" {
+	if m.scratch.owner != "" {
 		// What the name holds counts twice, because as much must stay free.
 		for _, s := range m.c.spaces.keyed {
-			u.Add(s.held.usage[m.owner].Records, s.held.usage[m.owner].Bytes)
+			u.Add(s.held.usage[m.scratch.owner].Records, s.held.usage[m.scratch.owner].Bytes)
 		}
 		u.Add(internalkey.MaxRecords/4+growth.Records, internalkey.MaxBytes/4+growth.Bytes)
 	}
@@ -103,14 +103,14 @@ func (m *Machine) allowsStaging(growth internalkey.Usage, h entry.Header) bool {
 	u := m.c.stagingUsage()
 	for _, s := range m.c.spaces.keyed {
 		for key, held := range s.held.staged {
-			if bytes := int(s.weight(s.index.find([]byte(key)))); m.owner == "" {
+			if bytes := int(s.weight(s.index.find([]byte(key)))); m.scratch.owner == "" {
 				u.Add(-1, -bytes)
-			} else if held.owner == m.owner {
+			} else if held.owner == m.scratch.owner {
 				u.Add(1, bytes) // What the name holds counts twice, because as much must stay free.
 			}
 		}
 	}
-	if m.owner != "" {
+	if m.scratch.owner != "" {
 		u = internalkey.Usage{Records: (u.Records + 1) / 2, Bytes: (u.Bytes + 1) / 2}
 	}
 	return u.AllowsStaging(growth, h.Bytes)

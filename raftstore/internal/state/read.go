@@ -78,13 +78,13 @@ func (m *Machine) fetch(f *lookup, d *Data) (there bool, err error) {
 		return false, nil
 	}
 	if err != nil {
-		err = m.noteDamage(fmt.Errorf("cannot read state file %s: %w", m.path, err))
+		err = m.damage.note(fmt.Errorf("cannot read state file %s: %w", m.path, err))
 	}
 	return false, err
 }
 
 func (m *Machine) errMissing() error {
-	return m.noteDamage(
+	return m.damage.note(
 		fmt.Errorf("state file %s: %w: an indexed item is missing from the file", m.path, boltfile.ErrDamaged))
 }
 
@@ -119,7 +119,7 @@ func (m *Machine) locateLocked(in Space, id []byte, now uint64) lookup {
 	f := lookup{db: m.db, err: m.err}
 	s := m.c.spaces[in]
 	if r := m.live(s, id, now); r != 0 {
-		if s.index.noteRead(r) && m.nearLimit {
+		if s.index.noteRead(r) && m.capacity.nearLimit {
 			m.hints.add(in, id)
 		}
 		x := s.index.at(r)

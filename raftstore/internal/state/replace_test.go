@@ -85,8 +85,8 @@ func TestClearSessions(t *testing.T) {
 	for range 2 { // Restart the machine while the cleared sessions are still being deleted from the state file.
 		m.sweep()
 		flush(t, m)
-		if m.unflushedBytes != 0 || m.dirty.bytes != 0 {
-			t.Errorf("%d bytes are held, %d to be written", m.unflushedBytes, m.dirty.bytes)
+		if m.backlog.bytes != 0 || m.backlog.dirty.bytes != 0 {
+			t.Errorf("%d bytes are held, %d to be written", m.backlog.bytes, m.backlog.dirty.bytes)
 		}
 		if n := inFile(t, m); n <= 1 {
 			t.Errorf("%d sessions in the file already", n)
@@ -119,8 +119,8 @@ func TestReplaceWhileFlushing(t *testing.T) {
 	m.finishFlush(set)
 	m.mu.Unlock()
 	flush(t, m)
-	if n := inFile(t, m); n != 0 || m.unflushedBytes != 0 {
-		t.Errorf("%d sessions in the file, %d bytes held", n, m.unflushedBytes)
+	if n := inFile(t, m); n != 0 || m.backlog.bytes != 0 {
+		t.Errorf("%d sessions in the file, %d bytes held", n, m.backlog.bytes)
 	}
 }
 
@@ -155,8 +155,8 @@ func TestResealWhileFlushing(t *testing.T) {
 			applyNext(t, m, at(1), entry.Op{Kind: entry.Erase, Identity: identity(), ID: []byte("key")})
 		}
 		flush(t, m)
-		if m.unflushedBytes != 0 || m.dirty.bytes != 0 {
-			t.Errorf("%d bytes are held, %d to be written", m.unflushedBytes, m.dirty.bytes)
+		if m.backlog.bytes != 0 || m.backlog.dirty.bytes != 0 {
+			t.Errorf("%d bytes are held, %d to be written", m.backlog.bytes, m.backlog.dirty.bytes)
 		}
 		m = reopen(t, m)
 		d, there, err := m.Get(Records, []byte("key"), 0)
@@ -174,12 +174,12 @@ func TestRestoreThatStops(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1000}, stageOp("r"),
 		stageOp("r", backup.Record{Expiry: 1 << 40, ID: []byte("x"), Data: []byte("data")}))
-	if _, next := m.Clock(); next != 1000+stagedTTL || m.Len() != 0 || m.unflushedBytes == 0 {
-		t.Errorf("the next entry is due at %d; %d sessions, %d bytes held", next, m.Len(), m.unflushedBytes)
+	if _, next := m.Clock(); next != 1000+stagedTTL || m.Len() != 0 || m.backlog.bytes == 0 {
+		t.Errorf("the next entry is due at %d; %d sessions, %d bytes held", next, m.Len(), m.backlog.bytes)
 	}
 	applyNext(t, m, entry.Header{Stamp: 1000 + stagedTTL})
-	if _, next := m.Clock(); next != 0 || m.unflushedBytes != 0 {
-		t.Errorf("the next entry is due at %d, %d bytes are held", next, m.unflushedBytes)
+	if _, next := m.Clock(); next != 0 || m.backlog.bytes != 0 {
+		t.Errorf("the next entry is due at %d, %d bytes are held", next, m.backlog.bytes)
 	}
 	if s := applyNext(t, m, entry.Header{}, replaceOp("r", 1, true)); s[0] != wire.NotOK {
 		t.Errorf("completing an aborted restore: got %v, want NotOK", s[0])

@@ -34,8 +34,8 @@ func TestTouchOfDamagedValue(t *testing.T) {
 	for range 2 {
 		applyNext(t, m, withSums, touchForAnHourOp("bad"), touchForAnHourOp("good"))
 		flush(t, m)
-		if m.Damage() == nil || m.unflushedBytes != 0 {
-			t.Fatalf("the known damage is %v, and %d bytes are unflushed", m.Damage(), m.unflushedBytes)
+		if m.Damage() == nil || m.backlog.bytes != 0 {
+			t.Fatalf("the known damage is %v, and %d bytes are unflushed", m.Damage(), m.backlog.bytes)
 		}
 		if _, _, err := m.Get(Records, []byte("bad"), 0); !errors.Is(err, boltfile.ErrDamaged) {
 			t.Fatalf("reading the damaged record: %v", err)

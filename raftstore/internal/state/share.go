@@ -180,17 +180,17 @@ func (m *Machine) expiredOrSession(l *ledger, dim dimension) (*space, ref) {
 	return nil, 0
 }
 
-// evictChosen evicts the items that choose returns, and subtracts them from m.ledger. It stops after maxItems items, or
+// evictChosen evicts the items that choose returns, and subtracts them from m.scratch.ledger. It stops after maxItems items, or
 // when choose returns the ref 0.
 func (m *Machine) evictChosen(maxItems int, choose func(*ledger) (*space, ref)) {
 	for range maxItems {
-		s, r := choose(&m.ledger)
+		s, r := choose(&m.scratch.ledger)
 		if r == 0 {
 			return
 		}
-		why := m.ledger.firstCause(s.at)
+		why := m.scratch.ledger.firstCause(s.at)
 		if !m.c.exempt(s, r) {
-			m.ledger.subtract(s, r)
+			m.scratch.ledger.subtract(s, r)
 		}
 		m.dropVictim(s, r, why)
 	}

@@ -267,7 +267,7 @@ func TestRandomSharing(t *testing.T) {
 		var limits [wire.Databases]dblimit.Limit
 		var status wire.Status
 		for index := len(log) - 1; index <= len(log); index++ {
-			before, evicted, limits = usageOf(calm), calm.evicted, calm.c.spaces[Records].limits
+			before, evicted, limits = usageOf(calm), calm.capacity.evicted, calm.c.spaces[Records].limits
 			results, err := calm.Apply(uint64(index), 1, log[index-1])
 			testutil.OK(t, err)
 			_, err = busy.Apply(uint64(index), 1, log[index-1])
@@ -282,7 +282,7 @@ func TestRandomSharing(t *testing.T) {
 			if l.Keep {
 				limit = limit.withMargin()
 			}
-			if used.exceeds(limit.atLeast(before[at])) || l.Keep && calm.evicted[at] != evicted[at] ||
+			if used.exceeds(limit.atLeast(before[at])) || l.Keep && calm.capacity.evicted[at] != evicted[at] ||
 				status != wire.OK && used != before[at] {
 				t.Fatalf("step %d, status %d: database %d with %+v went from %v to %v", i, status, db, l, before[at],
 					used)
@@ -314,8 +314,8 @@ func TestRandomSharing(t *testing.T) {
 			t.Fatalf("step %d: the machines differ", i)
 		}
 	}
-	if refused < 100 || min(calm.evicted[1], calm.evicted[2], calm.evicted[3]) < 100 {
-		t.Errorf("only %d refusals, and the evictions %v", refused, calm.evicted[:4])
+	if refused < 100 || min(calm.capacity.evicted[1], calm.capacity.evicted[2], calm.capacity.evicted[3]) < 100 {
+		t.Errorf("only %d refusals, and the evictions %v", refused, calm.capacity.evicted[:4])
 	}
 }
 

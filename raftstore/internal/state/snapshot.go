@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -31,93 +30,6 @@ func (m *Machine) Stream() (size int64, r io.ReadCloser, err error) {
 	})
 }
 
-// stream is like flushAndStream, but checks the state file while the function write runs.
-func (m *Machine) stream(mustBeCurrent bool, write export) (size int64, r io.ReadCloser, err error) {
-	return m.flushAndStream(mustBeCurrent, func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error {
-		return m.runExport(ctx, tx, w, write)
-	})
-}
-
-// A streamFunc reads the state file in the transaction tx, and writes the bytes of a stream to w.
-type streamFunc func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error
-
-// flushAndStream flushes the state and then calls the function write in one read transaction. It returns the state
-// file's size and a reader for that function's output.
-//
-// A full disk can prevent the flush. That is an error if mustBeCurrent is true. Otherwise write reads the outdated
-// file.
-func (m *Machine) flushAndStream(mustBeCurrent bool, write streamFunc) (size int64, r io.ReadCloser, err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	err = m.flushUnlessFull()
-	acceptsOutdated := errors.Is(err, errBehind) && !mustBeCurrent
-	if err != nil && !acceptsOutdated {
-		return 0, nil, err
-	}
-	return m.openStream(write)
-}
-
-// openStream runs write in a read transaction on a new goroutine. It returns the state file's size and a reader for
-// write's output. Closing the reader cancels write's context. The caller must hold m.mu.
-func (m *Machine) openStream(write streamFunc) (size int64, r io.ReadCloser, err error) {
-	if m.replacing {
-		return 0, nil, errors.New("a snapshot is being installed")
-	}
-	var tx *bbolt.Tx
-	err = boltfile.Guard(m.path, func() (err error) {
-		tx, err = m.db.Begin(false)
-		return err
-	})
-	if err != nil {
-		return 0, nil, fmt.Errorf("cannot read state file %s: %w", m.path, err)
-	}
-	out, in := io.Pipe()
-	ctx, cancel := context.WithCancel(context.Background())
-	s := &stream{PipeReader: out, cancel: cancel, m: m, db: m.db, done: make(chan struct{})}
-	m.streams[s] = struct{}{}
-	size = tx.Size()
-	go func() {
-		defer close(s.done)
-		// If write succeeds, the error is nil and the pipe's reader gets io.EOF.
-		in.CloseWithError(m.noteDamage(boltfile.Guard(m.path, func() error { return write(ctx, tx, in) })))
-		tx.Rollback()
-	}()
-	return size, s, nil
-}
-
-// A stream reads the state file in one transaction, for a snapshot, a backup or an audit.
-type stream struct {
-	*io.PipeReader
-	m      *Machine
-	db     *bbolt.DB // database that the stream reads
-	done   chan struct{}
-	cancel context.CancelFunc
-}
-
-// Close aborts the stream if it has not finished, and waits for its read transaction to end.
-func (s *stream) Close() error {
-	s.m.mu.Lock()
-	delete(s.m.streams, s)
-	s.m.mu.Unlock()
-	s.PipeReader.CloseWithError(ErrClosed)
-	s.cancel()
-	<-s.done
-	return nil
-}
-
-// closeStreams closes all open streams, so that the state file can be closed.
-func (m *Machine) closeStreams() {
-	m.mu.Lock()
-	var open []*stream
-	for s := range m.streams {
-		open = append(open, s)
-	}
-	m.mu.Unlock()
-	for _, s := range open {
-		s.Close()
-	}
-}
-
 // Install replaces the machine's state with a snapshot from another node, by renaming the snapshot's file over the
 // state file. received is the path of that file. If it is not an intact state file, Install returns an error and leaves
 // the state unchanged.
@@ -131,7 +43,7 @@ func (m *Machine) Install(received string) error {
 	}
 
 	m.mu.Lock()
-	m.replacing = true
+	m.streams.replacing = true
 	m.mu.Unlock()
 	m.closeStreams()
 	m.stopCompacting()
@@ -141,7 +53,7 @@ func (m *Machine) Install(received string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	defer m.progress.Broadcast()
-	m.replacing = false
+	m.streams.replacing = false
 	if m.err != nil {
 		return m.err
 	}
@@ -149,13 +61,14 @@ func (m *Machine) Install(received string) error {
 		m.err = fmt.Errorf("cannot install the received snapshot: %w", err)
 		return m.err
 	}
-	m.c, m.dirty, m.unflushedBytes, m.flushed = c, changes{}, 0, c.applied
-	m.sweepCursor = nil
-	m.resetCheckpoints()
+	m.c = c
+	m.backlog = backlog{flushed: c.applied}
+	m.sweeping.restart()
+	m.checkpoints.reset(c.applied, c.hash)
 	m.feed.Reset(c.applied, m.feedStamp())
 	m.abortAudit(errAuditOvertaken)
 	m.cache.clear()
-	m.swapDamage(m.damage.Load(), nil)
+	m.damage.clear()
 	return nil
 }
 

@@ -34,7 +34,7 @@ func (m *Machine) noteTerm(index, term uint64) {
 	list := m.c.terms
 	if len(list) == 0 || list[len(list)-1].term != term {
 		m.c.terms = append(list[max(0, len(list)+1-keptTerms):], termStart{term, index, m.c.hash})
-		m.dirty.terms = true
+		m.backlog.dirty.terms = true
 	}
 }
 

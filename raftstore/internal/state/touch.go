@@ -46,7 +46,7 @@ func (m *Machine) validateTouch(p *entry.Part, s *space, r ref, n *demand) wire.
 		return wire.OtherVersion
 	}
 	x, expiry := s.index.at(r), m.partExpiry(p, s, r)
-	if n.touched += int(x.size); m.touchedBytes+n.touched > maxTouchedBytes || !m.keepsSealKey(p, x, expiry) {
+	if n.touched += int(x.size); m.scratch.touchedBytes+n.touched > maxTouchedBytes || !m.keepsSealKey(p, x, expiry) {
 		return needsValue
 	}
 	n.replaced = append(n.replaced, itemRef{s, r})
@@ -96,7 +96,7 @@ func (m *Machine) touch(p *entry.Part, s *space, r ref) (version uint64) {
 		s.forest.regroup(s.forest.tree(number), x.group)
 	}
 	m.queueWrite(s, r)
-	m.touchedBytes += int(x.size)
+	m.scratch.touchedBytes += int(x.size)
 	m.emit(wire.Stored, s.at, p.Key, notify.Resolve(p.Notifications, true)...)
 	return versionOf(next.seq)
 }
@@ -146,7 +146,7 @@ func (m *Machine) readOrigins(keys [][keySize]byte) ([][]byte, error) {
 		for i, key := range keys {
 			_, value, err := itemIn(items, key)
 			if err != nil || value == nil {
-				m.noteDamage(fmt.Errorf("state file %s: %w", m.path, errRecord))
+				m.damage.note(fmt.Errorf("state file %s: %w", m.path, errRecord))
 			}
 			values[i] = value
 		}

@@ -114,7 +114,7 @@ func TestReadsWhileValuesMove(t *testing.T) {
 	})
 	for i := range 200 {
 		applyNext(t, m, h, changeOf(partOf(wire.DoTouch, "k", nil, time.Hour)))
-		if m.requestFlush(); i%2 == 0 {
+		if m.flusher.flushNow(); i%2 == 0 {
 			flush(t, m)
 		}
 	}

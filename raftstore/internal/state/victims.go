@@ -24,14 +24,14 @@ import (
 type leaderEviction struct{ *Machine }
 
 func (m leaderEviction) evictSurplus(h entry.Header, maxItems int) {
-	m.ledger.open(&m.c, h, nil)
+	m.scratch.ledger.open(&m.c, h, nil)
 	m.evictChosen(maxItems, m.chooseUnnamed)
 }
 
 func (m leaderEviction) admit(h entry.Header, n *demand) bool {
 	var before [firstPages]amount
-	keptFit := m.ledger.openForWrite(&m.c, h, n, &before)
-	if keptFit && m.ledger.admits(n, &before) {
+	keptFit := m.scratch.ledger.openForWrite(&m.c, h, n, &before)
+	if keptFit && m.scratch.ledger.admits(n, &before) {
 		return true
 	}
 	m.noteRefusal(n, func(stored storedRecords) string {
@@ -45,7 +45,7 @@ func (m leaderEviction) admit(h entry.Header, n *demand) bool {
 }
 
 func (m leaderEviction) admitSession(h entry.Header, size int) {
-	m.ledger.openForSession(&m.c, h, size)
+	m.scratch.ledger.openForSession(&m.c, h, size)
 }
 
 func (m leaderEviction) evictAfter(_ entry.Header, w appliedWrite) {
@@ -169,7 +169,7 @@ func (c *chooser) choose(dim dimension, recycle bool) ref {
 
 // applyEvict evicts the records that data names, subject to invariant 3.
 func (m *Machine) applyEvict(data []byte, h entry.Header) {
-	l := &m.ledger
+	l := &m.scratch.ledger
 	l.open(&m.c, h, nil)
 	for victim := range entry.Refs(data) {
 		s, r := m.c.findRef(victim)

@@ -246,7 +246,7 @@ func TestRandomVictims(t *testing.T) {
 			}
 		}
 	}
-	if m := both[0]; min(m.evicted[1], m.evicted[2], m.evicted[3], m.refused[1].count) < 20 {
-		t.Errorf("only %d refusals, and the evictions %v", m.refused[1].count, m.evicted[:4])
+	if m := both[0]; min(m.capacity.evicted[1], m.capacity.evicted[2], m.capacity.evicted[3], m.capacity.refused[1].count) < 20 {
+		t.Errorf("only %d refusals, and the evictions %v", m.capacity.refused[1].count, m.capacity.evicted[:4])
 	}
 }

@@ -1,0 +1,51 @@
+package state
+
+import (
+	"github.com/distcache/distcache/internal/base/dblimit"
+)
+
+// capacityStats records what the limits have done on this node since Open. The arrays are indexed by Space. Machine.mu
+// guards all fields.
+type capacityStats struct {
+	limited   bool // limited is true if the last applied entry had a limit for the whole cluster.
+	nearLimit bool // nearLimit is true if records may soon be evicted. Reads are then reported; see uses.go.
+	evicted   [firstPages]uint64
+	lost      [firstPages]losses
+	refused   [firstPages]refusals
+}
+
+// refusals describes the writes to one database that a limit has refused since Open.
+type refusals struct {
+	count uint64
+	last  uint64 // the log time of the last refusal
+	why   string
+	limit dblimit.Limit // the database's limit at that time
+}
+
+// refusingMillis is how long a database counts as refusing writes after a refusal, unless its limit changes.
+const refusingMillis = 60_000
+
+// noteEviction counts the eviction of item x at the log time now. The namespace at has the limit own.
+func (c *capacityStats) noteEviction(at Space, x *session, why cause, own dblimit.Limit, now uint64) {
+	c.evicted[at]++
+	if at != Sessions {
+		c.lost[at].note(x, why, own, now)
+	}
+}
+
+// noteRefusal counts a write that was refused at the log time now. The database at has the limit own.
+func (c *capacityStats) noteRefusal(at Space, why string, own dblimit.Limit, now uint64) {
+	c.refused[at] = refusals{count: c.refused[at].count + 1, last: now, why: why, limit: own}
+}
+
+// describe fills in the evictions and refusals of d as of the log time now. d.DB and d.Limit must be set.
+func (c *capacityStats) describe(d *dblimit.Database, now uint64) {
+	at := Database(d.DB)
+	d.Evicted = c.evicted[at]
+	d.Evicting = c.lost[at].describe(d, now)
+	refused := &c.refused[at]
+	d.Refused = refused.count
+	if now < refused.last+refusingMillis && refused.limit == d.Limit {
+		d.Refusing = refused.why
+	}
+}

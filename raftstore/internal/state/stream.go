@@ -1,0 +1,118 @@
+package state
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
+)
+
+// stream is like flushAndStream, but checks the state file while the function write runs.
+func (m *Machine) stream(mustBeCurrent bool, write export) (size int64, r io.ReadCloser, err error) {
+	return m.flushAndStream(mustBeCurrent, func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error {
+		return m.runExport(ctx, tx, w, write)
+	})
+}
+
+// A streamFunc reads the state file in the transaction tx, and writes the bytes of a stream to w.
+type streamFunc func(ctx context.Context, tx *bbolt.Tx, w io.Writer) error
+
+// flushAndStream flushes the state and then calls the function write in one read transaction. It returns the state
+// file's size and a reader for that function's output.
+//
+// A full disk can prevent the flush. That is an error if mustBeCurrent is true. Otherwise write reads the outdated
+// file.
+func (m *Machine) flushAndStream(mustBeCurrent bool, write streamFunc) (size int64, r io.ReadCloser, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	err = m.flushUnlessFull()
+	acceptsOutdated := errors.Is(err, errBehind) && !mustBeCurrent
+	if err != nil && !acceptsOutdated {
+		return 0, nil, err
+	}
+	return m.openStream(write)
+}
+
+// openStream runs write in a read transaction on a new goroutine. It returns the state file's size and a reader for
+// write's output. Closing the reader cancels write's context. The caller must hold m.mu.
+func (m *Machine) openStream(write streamFunc) (size int64, r io.ReadCloser, err error) {
+	if m.streams.replacing {
+		return 0, nil, errors.New("a snapshot is being installed")
+	}
+	var tx *bbolt.Tx
+	err = boltfile.Guard(m.path, func() (err error) {
+		tx, err = m.db.Begin(false)
+		return err
+	})
+	if err != nil {
+		return 0, nil, fmt.Errorf("cannot read state file %s: %w", m.path, err)
+	}
+	out, in := io.Pipe()
+	ctx, cancel := context.WithCancel(context.Background())
+	s := &stream{PipeReader: out, cancel: cancel, m: m, db: m.db, done: make(chan struct{})}
+	m.streams.add(s)
+	size = tx.Size()
+	go func() {
+		defer close(s.done)
+		// If write succeeds, the error is nil and the pipe's reader gets io.EOF.
+		in.CloseWithError(m.damage.note(boltfile.Guard(m.path, func() error { return write(ctx, tx, in) })))
+		tx.Rollback()
+	}()
+	return size, s, nil
+}
+
+// A stream reads the state file in one transaction, for a snapshot, a backup or an audit.
+type stream struct {
+	*io.PipeReader
+	m      *Machine
+	db     *bbolt.DB // database that the stream reads
+	done   chan struct{}
+	cancel context.CancelFunc
+}
+
+// Close aborts the stream if it has not finished, and waits for its read transaction to end.
+func (s *stream) Close() error {
+	s.m.mu.Lock()
+	s.m.streams.remove(s)
+	s.m.mu.Unlock()
+	s.PipeReader.CloseWithError(ErrClosed)
+	s.cancel()
+	<-s.done
+	return nil
+}
+
+// A streamSet tracks the open streams, which must end before their file can be closed. Machine.mu guards it.
+type streamSet struct {
+	open []*stream
+	// replacing is true while a snapshot is being installed. No stream or compaction may start then.
+	replacing bool
+}
+
+func (set *streamSet) add(s *stream) { set.open = append(set.open, s) }
+
+func (set *streamSet) remove(s *stream) {
+	set.open = slices.DeleteFunc(set.open, func(other *stream) bool { return other == s })
+}
+
+// all returns a copy of the list of open streams.
+func (set *streamSet) all() []*stream { return slices.Clone(set.open) }
+
+// reading returns the open streams that read the file db.
+func (set *streamSet) reading(db *bbolt.DB) []*stream {
+	return slices.DeleteFunc(set.all(), func(s *stream) bool { return s.db != db })
+}
+
+// closeStreams closes all open streams, so that the state file can be closed.
+func (m *Machine) closeStreams() {
+	m.mu.Lock()
+	open := m.streams.all()
+	m.mu.Unlock()
+	for _, s := range open {
+		s.Close()
+	}
+}
