@@ -54,7 +54,8 @@ func testLostLogIsRefused(t *testing.T, kind raftstore.LogKind) {
 			says string
 		}{
 			{"", nil, "otherwise empty " + cfg.Dir + " and start the node again: it starts with no data"},
-			{peer, nil, "otherwise empty " + cfg.Dir + " and start the node with the address of another member to join"},
+			{peer, nil, "otherwise empty " + cfg.Dir +
+				" and start the node with the address of another member to join"},
 			{peer, []string{"127.0.0.1:1"}, "otherwise empty " + cfg.Dir +
 				" and start the node again: it rejoins its cluster"},
 		} {

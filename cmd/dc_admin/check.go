@@ -110,9 +110,13 @@ func problemLine(p loadstats.Problem) string {
 // checkProcess runs the liveness (-alive) or readiness (-ready) check of the connected process. It ignores the rest of
 // the cluster.
 func (c *call) checkProcess(ctx context.Context) ([]loadstats.Problem, error) {
-	kind, text, ask := admin.NotReady, "not ready: ", c.node.Ready
+	kind := admin.NotReady
+	text := "not ready: "
+	ask := c.node.Ready
 	if c.alive {
-		kind, text, ask = kindNotAlive, "not alive: ", c.node.Alive
+		kind = kindNotAlive
+		text = "not alive: "
+		ask = c.node.Alive
 	}
 	why, err := ask(ctx)
 	if why == "" {

@@ -62,7 +62,8 @@ func (c *cache) putIfUnchanged(seq uint64, value []byte, invalidations uint64) {
 func (c *cache) add(seq uint64, value []byte) {
 	c.values.Remove(seq)
 	c.values.Add(seq, value)
-	for c.bytes += len(value) + cacheEntryOverhead; c.bytes > c.maxBytes; {
+	c.bytes += len(value) + cacheEntryOverhead
+	for c.bytes > c.maxBytes {
 		c.values.RemoveOldest()
 	}
 }

@@ -3,7 +3,6 @@ package state
 import (
 	"time"
 
-	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/core/feed"
 	"github.com/distcache/distcache/internal/core/notify"
@@ -36,7 +35,8 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 	held := m.holdTrees(op.Data, n)
 	var version uint64
 	for p := range entry.Parts(op.Data) {
-		switch at := Database(p.DB); p.Do {
+		at := Database(p.DB)
+		switch p.Do {
 		case wire.DoStore:
 			version = m.storePart(m.c.space(&m.c.spaces, at), &p)
 		case wire.DoTouch:
@@ -71,7 +71,8 @@ func (m *Machine) eraseOrNotify(p *entry.Part) {
 		return
 	}
 	s, r := m.recordOf(p)
-	if codes := notify.Resolve(p.Notifications, r != 0); r != 0 && p.Do == wire.DoErase {
+	codes := notify.Resolve(p.Notifications, r != 0)
+	if r != 0 && p.Do == wire.DoErase {
 		m.drop(s, r, feed.KindOf(&p.Part), codes...)
 		m.keySetChanged(Database(p.DB), p.Key)
 	} else if len(codes) > 0 {
@@ -86,7 +87,8 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 	for p := range entry.Parts(data) {
 		if p.Do == wire.DoEmpty {
 			if s := m.c.spaces[Database(p.DB)]; s != nil {
-				n.flushes, n.emptied = append(n.flushes, Database(p.DB)), append(n.emptied, s)
+				n.flushes = append(n.flushes, Database(p.DB))
+				n.emptied = append(n.emptied, s)
 				if s.forest.pages != nil {
 					n.emptied = append(n.emptied, s.forest.pages)
 				}
@@ -113,7 +115,7 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 				return status
 			}
 			continue
-		case r != 0 && n.empties(s) && !(m.c.protected(s, r) && internalkey.SurvivesFlush(p.Key)):
+		case r != 0 && n.empties(s) && !m.c.survivesFlush(s, r, p.Key):
 			r = 0
 		case r != 0 && p.Reseal: // a re-encrypted value needs no additional capacity
 		case r != 0 && !wire.IsPageDB(p.DB):

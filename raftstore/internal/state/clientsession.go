@@ -277,7 +277,8 @@ func decodeClientSession(b []byte) (*clientSession, bool) {
 	if o.lastSeen&hasReplies != 0 {
 		o.lastSeen &^= hasReplies
 		var ok bool
-		if b, ok = o.replies.parse(b); !ok {
+		b, ok = o.replies.parse(b)
+		if !ok {
 			return nil, false
 		}
 	}

@@ -101,7 +101,9 @@ func (c *compaction) begin() error {
 	case c.m.streams.replacing || c.m.compacting != nil:
 		return ErrBusy
 	}
-	c.m.compacting, c.from, c.total = c, c.m.db, c.m.c.len()
+	c.m.compacting = c
+	c.from = c.m.db
+	c.total = c.m.c.len()
 	return nil
 }
 
@@ -206,7 +208,9 @@ func (c *compaction) rename(ctx context.Context) error {
 	if err := os.Rename(c.path, m.path); err != nil {
 		return errors.Join(err, old.Close())
 	}
-	m.db, m.c.fileSum, c.file = c.to, c.sum, old
+	m.db = c.to
+	m.c.fileSum = c.sum
+	c.file = old
 	return nil
 }
 

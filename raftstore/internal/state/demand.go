@@ -48,8 +48,9 @@ func (n *demand) reset() {
 func (m *Machine) require(n *demand, at Space, key, value []byte, t wire.Type, expiry uint64) {
 	if m.c.protects() && internalkey.Is(key) {
 		n.internal.Add(1, len(key)+len(value))
-		n.rules = n.rules || m.c.level >= level.Access && string(key) == internalkey.Access ||
-			m.c.sharesFairly() && internalkey.IsLimit(key)
+		isAccessRules := m.c.level >= level.Access && string(key) == internalkey.Access
+		isLimit := m.c.sharesFairly() && internalkey.IsLimit(key)
+		n.rules = n.rules || isAccessRules || isLimit
 		return
 	}
 	if m.c.isStaging(key) {
@@ -77,7 +78,8 @@ func (n *demand) empties(s *space) bool { return slices.Contains(n.emptied, s) }
 // addRecord adds a record of the database at, with the given group, size and expiry time, to n.
 func (n *demand) addRecord(at Space, g eviction.Group, size, expiry uint64) {
 	n.stored[at].add(g, oneItem(size))
-	n.growth[at], n.firstIn[at] = n.growth[at].plus(oneItem(size)), min(cmp.Or(n.firstIn[at], never), expiry)
+	n.growth[at] = n.growth[at].plus(oneItem(size))
+	n.firstIn[at] = min(cmp.Or(n.firstIn[at], never), expiry)
 }
 
 // consumes reports whether p, which overwrites or deletes record r of s, takes elements from a collection or delivers
@@ -88,8 +90,9 @@ func consumes(p *entry.Part, s *space, r ref) bool {
 	if p.Tree != 0 {
 		return p.Drains
 	}
-	return old.Type != wire.TypeString && uint64(len(p.Key)+len(p.Value)) < s.weight(r) ||
-		old.Type == wire.TypeStream && p.Type == wire.TypeStream && p.Flags > old.Flags
+	shrinks := old.Type != wire.TypeString && uint64(len(p.Key)+len(p.Value)) < s.weight(r)
+	deliversEntries := old.Type == wire.TypeStream && p.Type == wire.TypeStream && p.Flags > old.Flags
+	return shrinks || deliversEntries
 }
 
 func compareRefs(a, b itemRef) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.ref, b.ref)) }

@@ -7,6 +7,9 @@
 //   - An item is a session (an entry of distcache's own protocol) or a record (a Redis or memcached key).
 //   - A namespace is the set of all sessions, one database of records, or the pages of one database's large
 //     collections. Pages are stored like records, but belong to the record that is their root (trees.go).
+//   - Staged items are not visible yet. A restore stages whole namespaces (replace.go), and a transaction stages
+//     temporary copies of large collections (staging.go).
+//   - To touch a record is to change only its TTL (touch.go).
 //   - Log time is the highest timestamp of any applied entry, in Unix milliseconds. Items expire by log time.
 //   - Sealed data is encrypted at rest; see package seal.
 //   - The level is the cluster's format level; see package level.
@@ -34,6 +37,11 @@
 // upper bits of their sequence numbers, and the entry switches the namespace to another generation (space.go). Items of
 // retired generations are invisible and are deleted incrementally. A restore stages its items in separate generations
 // until all have arrived (replace.go).
+//
+// # Eviction
+//
+// evict.go selects the rules for the cluster's level. victims.go has the current rules, and share.go accounts for the
+// usage. The files whose names begin with legacy_ serve only older levels.
 //
 // # Events
 //

@@ -33,7 +33,8 @@ const keptCheckpoints = 1 << 13
 // extendHash adds the log entry just applied to the running hash of all applied entries. The before parameter is the
 // format level that the cluster had until this entry.
 func (m *Machine) extendHash(index, term uint64, data []byte, before int) {
-	if m.c.hash == 0 && (before >= level.RunningHash || m.c.level < level.RunningHash) {
+	startsHash := before < level.RunningHash && m.c.level >= level.RunningHash
+	if m.c.hash == 0 && !startsHash {
 		return
 	}
 	h := m.c.hash

@@ -89,7 +89,7 @@ type index struct {
 	expirySum uint64     // expirySum is the sum of the expiry times of all items that expire, modulo 2^64.
 	scans     *scanOrder // scans orders the records for the SCAN command. It is nil in an index of sessions.
 
-	uses       eviction.Table // uses has the clients' records, in the same slots.
+	uses       eviction.Table // uses tracks how recently and how often each client's record was used, by its ref.
 	groupBytes eviction.Sizes // groupBytes is the size of each group's records, without their pages.
 
 	internal internalTotals // the totals of the internal records
@@ -379,8 +379,10 @@ func (x *index) expiringBy(expiry uint64) iter.Seq[ref] {
 // walk calls yield for each item in the heap's subtree at position i that expires at or before expiry. It returns false
 // as soon as yield does.
 func (x *index) walk(i int, expiry uint64, yield func(ref) bool) bool {
-	return i >= len(x.order) || x.at(x.order[i]).expiry > expiry ||
-		yield(x.order[i]) && x.walk(2*i+1, expiry, yield) && x.walk(2*i+2, expiry, yield)
+	if i >= len(x.order) || x.at(x.order[i]).expiry > expiry {
+		return true
+	}
+	return yield(x.order[i]) && x.walk(2*i+1, expiry, yield) && x.walk(2*i+2, expiry, yield)
 }
 
 func (x *index) less(i, j int) bool { return x.at(x.order[i]).before(x.at(x.order[j])) }

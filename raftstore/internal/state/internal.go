@@ -26,6 +26,11 @@ func (c *contents) protects() bool { return c.level >= level.InternalRecords }
 // protected reports whether item r of s is an internal record that is exempt from eviction and from the limits.
 func (c *contents) protected(s *space, r ref) bool { return s.index.at(r).internal && c.protects() }
 
+// survivesFlush reports whether item r of s, which has the given key, stays when a client empties its database.
+func (c *contents) survivesFlush(s *space, r ref, key []byte) bool {
+	return c.protected(s, r) && internalkey.SurvivesFlush(key)
+}
+
 // protectedIn returns the totals of the internal records in s that are exempt from eviction and from the limits.
 func (c *contents) protectedIn(s *space) internalTotals {
 	if !c.protects() {
@@ -120,7 +125,8 @@ func (s *space) scanInternal(prefix string, now uint64) (found []store.Found, ok
 		if !strings.HasPrefix(key, prefix) {
 			continue
 		}
-		if size += scanorder.Cost(len(key)); size > scanorder.MaxBytes {
+		size += scanorder.Cost(len(key))
+		if size > scanorder.MaxBytes {
 			return nil, false
 		}
 		if x := s.index.at(s.index.find([]byte(key))); x.expiry > now {

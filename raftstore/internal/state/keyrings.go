@@ -99,7 +99,8 @@ func (m *Machine) NotSealedWith(ring seal.RingID, plain bool, from uint64) (name
 	at, r := max(Records, Space(from>>32)), ref(from)
 	for ; int(at) < len(m.c.spaces); at, r = at+1, 0 {
 		if s := m.c.spaces[at]; s != nil && s.hasOthers(&done) {
-			if names, r = s.others(at, &done, r+1); r != 0 {
+			names, r = s.others(at, &done, r+1)
+			if r != 0 {
 				return names, uint64(at)<<32 | uint64(r)
 			}
 			if len(names) > 0 {

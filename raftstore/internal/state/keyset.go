@@ -28,8 +28,10 @@ func (k *keySetChanges) decode(b []byte) error {
 // keySetChanged records that a write has created or deleted a key in a namespace. From level.ClientKeySets on, it
 // ignores the internal records that clients do not see, because even clients without access to the database write them.
 func (m *Machine) keySetChanged(in Space, key []byte) {
-	if in == Sessions || in.HoldsPages() || m.c.level < level.KeySetVersions ||
-		m.c.level >= level.ClientKeySets && internalkey.SurvivesFlush(key) {
+	if in == Sessions || in.HoldsPages() || m.c.level < level.KeySetVersions {
+		return
+	}
+	if m.c.level >= level.ClientKeySets && internalkey.SurvivesFlush(key) {
 		return
 	}
 	// Keep the database's change counter at least as high as the global write counter. The write counter jumps ahead

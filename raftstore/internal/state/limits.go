@@ -78,7 +78,9 @@ func (m *Machine) Evictable(limited bool) (databases uint16) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for db := range uint8(wire.Databases) {
-		if l := m.c.limitOf(Database(db)); !l.Keep && (limited || l.MaxKeys != 0 || l.MaxBytes != 0) {
+		l := m.c.limitOf(Database(db))
+		hasLimit := limited || l.MaxKeys != 0 || l.MaxBytes != 0
+		if hasLimit && !l.Keep {
 			databases |= 1 << db
 		}
 	}
@@ -126,10 +128,14 @@ func (m *Machine) Databases(h entry.Header, now uint64) (list dblimit.Databases)
 		d := dblimit.Database{DB: at.DB(), Limit: m.c.limitOf(at), Keys: l.used[at].items, Bytes: l.used[at].bytes}
 		m.capacity.describe(&d, now)
 		own, spared := limitAmount(d.MaxKeys, d.MaxBytes), l.used[at].minus(l.evictable[at])
-		if d.Full = fraction(l.used[at], own); d.Keep {
+		d.Full = fraction(l.used[at], own)
+		if d.Keep {
 			d.Full = max(d.Full, fraction(l.kept, l.keptShare))
-		} else if d.Spared = fraction(spared, l.cluster); !l.recyclable[at] {
-			d.Spared = max(d.Spared, fraction(spared, own))
+		} else {
+			d.Spared = fraction(spared, l.cluster)
+			if !l.recyclable[at] {
+				d.Spared = max(d.Spared, fraction(spared, own))
+			}
 		}
 		if d != (dblimit.Database{DB: d.DB}) {
 			list = append(list, d)

@@ -32,7 +32,8 @@ func (m *Machine) List(in Space, prefix []byte, now uint64, limit int) (ids [][]
 			if s := x.at(r); s.seq == 0 || s.expiry <= max(now, m.c.stamp) {
 				continue
 			}
-			if id = x.appendID(id[:0], r); bytes.HasPrefix(id, prefix) {
+			id = x.appendID(id[:0], r)
+			if bytes.HasPrefix(id, prefix) {
 				ids = append(ids, bytes.Clone(id))
 			}
 		}

@@ -49,8 +49,8 @@ func read(path string) (c contents, empty bool, err error) {
 	if err == nil && duplicate {
 		err = fmt.Errorf("%s: %w: two items have the same ID", path, boltfile.ErrDamaged)
 	}
-	if err == nil && !(l.spaces.rebuildTrees() && (l.staged == nil || l.staged.rebuildTrees())) {
-		err = fmt.Errorf("%s: %w: a page is malformed or has no database", path, boltfile.ErrDamaged)
+	if err == nil {
+		err = l.linkTrees(path)
 	}
 	if err == nil && l.buckets > 0 {
 		if err = l.finish(); err != nil {
@@ -89,6 +89,18 @@ func newLoader() *loader {
 		level: level.First}, builders: make(map[*space]*builder)}
 }
 
+// linkTrees assigns the loaded pages to their large collections. path is used only in the error.
+func (l *loader) linkTrees(path string) error {
+	ok := l.spaces.rebuildTrees()
+	if ok && l.staged != nil {
+		ok = l.staged.rebuildTrees()
+	}
+	if !ok {
+		return fmt.Errorf("%s: %w: a page is malformed or has no database", path, boltfile.ErrDamaged)
+	}
+	return nil
+}
+
 // finish makes the checks that are possible only after the whole file has been visited.
 func (l *loader) finish() error {
 	hasSum := l.storedSum != nil
@@ -115,7 +127,8 @@ func (l *loader) visit(bucket, key, value []byte) error {
 		if !bytes.Equal(key, sumKey) {
 			l.fileSum += metaTerm(key, value)
 		}
-		if err := l.meta(key, value); l.damage == nil {
+		err := l.meta(key, value)
+		if l.damage == nil {
 			l.damage = err
 		}
 	case bytes.Equal(bucket, sessionsBucket) && l.ours:
@@ -127,7 +140,8 @@ func (l *loader) visit(bucket, key, value []byte) error {
 
 func (l *loader) format(value []byte) error {
 	l.contents.format = slices.IndexFunc(formats, func(f []byte) bool { return bytes.Equal(value, f) })
-	if l.ours = l.contents.format >= 0; !l.ours {
+	l.ours = l.contents.format >= 0
+	if !l.ours {
 		number, _ := strconv.Atoi(strings.TrimPrefix(string(value), formatTitle))
 		if err := level.Check(number, level.Newest); err != nil {
 			return err
@@ -151,7 +165,8 @@ func (l *loader) meta(key, value []byte) error {
 		return err
 	case bytes.Equal(key, clockKey):
 		err := parseIntegers(key, value, &l.stamp, &l.seq, &l.clientSessions.clock)
-		if err == nil && (max(l.stamp, l.clientSessions.clock) > entry.LastStamp || l.seq > maxSeq) {
+		isOutOfRange := max(l.stamp, l.clientSessions.clock) > entry.LastStamp || l.seq > maxSeq
+		if err == nil && isOutOfRange {
 			err = malformed(key)
 		}
 		return err
@@ -244,7 +259,8 @@ func (l *loader) session(key, value []byte) error {
 	expiry, written := binary.BigEndian.Uint64(key), min(versionOf(seq)/versionsPerMs, l.stamp)
 	b.add(x.id, metadata{expiry: expiry, seq: seq, flags: x.flags, place: onDisk, ring: ring, kind: x.kind,
 		group: groupOf(x.kind, expiry, written)}, len(x.data))
-	if s.sealedBy[ring]++; x.owner != "" {
+	s.sealedBy[ring]++
+	if x.owner != "" {
 		s.held.set(x)
 	}
 	if s.index.scans != nil && internalkey.Is(x.id) {

@@ -272,8 +272,9 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 //   - Few generation numbers are free. Emptying a namespace takes one, and it becomes free again only when the flusher
 //     has deleted the old items from the state file.
 func (m *Machine) mustFlush() bool {
-	return m.backlog.bytes > m.opts.HoldBytes ||
-		m.c.hasGarbage && m.c.free < minFreeGenerations && m.opts.HoldBytes < math.MaxInt
+	mayWait := m.opts.HoldBytes < math.MaxInt
+	lacksGenerations := m.c.hasGarbage && m.c.free < minFreeGenerations
+	return mayWait && (m.backlog.bytes > m.opts.HoldBytes || lacksGenerations)
 }
 
 func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {
@@ -332,7 +333,8 @@ func (m *Machine) advance(index, term uint64) {
 // apply executes one operation. If the operation is a retry, apply returns the recorded result instead. If its client
 // session is unknown, apply refuses the operation, because it may have been executed before.
 func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
-	if m.scratch.owner = op.Owner; op.Kind == entry.Session {
+	m.scratch.owner = op.Owner
+	if op.Kind == entry.Session {
 		if m.isFenced(op) {
 			return entry.Result{Status: RulesChanged}
 		}

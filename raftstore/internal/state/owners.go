@@ -80,7 +80,8 @@ func (h *holdings) set(x item) {
 func (h *holdings) count(owner string, records, bytes int) {
 	u := h.usage[owner]
 	u.Add(records, bytes)
-	if h.usage[owner] = u; u.Records == 0 {
+	h.usage[owner] = u
+	if u.Records == 0 {
 		delete(h.usage, owner)
 	}
 }
@@ -89,7 +90,7 @@ func (h *holdings) count(owner string, records, bytes int) {
 func (m *Machine) allowsInternal(growth internalkey.Usage) bool {
 	u := m.c.protectedUsage()
 	if m.scratch.owner != "" {
-		// What the name holds counts twice, because as much must stay free.
+		// Count this client's records twice: a client must leave as much free for others as it holds itself.
 		for _, s := range m.c.spaces.keyed {
 			u.Add(s.held.usage[m.scratch.owner].Records, s.held.usage[m.scratch.owner].Bytes)
 		}
@@ -103,10 +104,11 @@ func (m *Machine) allowsStaging(growth internalkey.Usage, h entry.Header) bool {
 	u := m.c.stagingUsage()
 	for _, s := range m.c.spaces.keyed {
 		for key, held := range s.held.staged {
-			if bytes := int(s.weight(s.index.find([]byte(key)))); m.scratch.owner == "" {
+			bytes := int(s.weight(s.index.find([]byte(key))))
+			if m.scratch.owner == "" {
 				u.Add(-1, -bytes)
 			} else if held.owner == m.scratch.owner {
-				u.Add(1, bytes) // What the name holds counts twice, because as much must stay free.
+				u.Add(1, bytes) // Count the tree twice: a client must leave as much free for others as it holds.
 			}
 		}
 	}

@@ -49,7 +49,8 @@ func (l *ledger) exceeded(yield func(scope) bool) {
 
 // pool returns the limit s and its usage, indexed by database number. The result is valid until the next call.
 func (l *ledger) pool(s scope) eviction.Pool {
-	p := eviction.Pool{Limit: l.ownLimit[s.at].in(s.dim), Databases: l.usages[:l.databases[len(l.databases)-1].DB()+1]}
+	lastDB := l.databases[len(l.databases)-1].DB()
+	p := eviction.Pool{Limit: l.ownLimit[s.at].in(s.dim), Databases: l.usages[:lastDB+1]}
 	if s.at == Sessions {
 		p.Limit, p.Kept = l.cluster.in(s.dim), l.counted().minus(l.others).in(s.dim)
 		p.Sessions = l.used[Sessions].minus(l.spareSessions()).in(s.dim)
@@ -124,19 +125,21 @@ func (l *ledger) ownSurplus(at Space) amount {
 // subtract removes item r of s, with its pages, from the usage.
 func (l *ledger) subtract(s *space, r ref) {
 	weight := oneItem(s.weight(r))
-	if l.add(s.at, amount{}.minus(weight)); s.index.at(r).group.Evictable() {
+	l.remove(s.at, weight)
+	if s.index.at(r).group.Evictable() {
 		l.evictable[s.at] = l.evictable[s.at].minus(weight)
 	}
 }
 
 // storedRecords sums up the records that one operation stores in one database, with all of their pages.
 type storedRecords struct {
-	spared, evictable amount
-	queues            bool // whether one of the records belongs to eviction.Queues
+	spared, evictable amount // Spared records are collections without a TTL, which are normally not evicted.
+	queues            bool   // whether one of the records belongs to eviction.Queues
 }
 
 func (s *storedRecords) add(g eviction.Group, n amount) {
-	if s.queues = s.queues || g == eviction.Queues; g.Evictable() {
+	s.queues = s.queues || g == eviction.Queues
+	if g.Evictable() {
 		s.evictable = s.evictable.plus(n)
 	} else {
 		s.spared = s.spared.plus(n)
@@ -167,10 +170,12 @@ func (l *ledger) admits(n *demand, before *[firstPages]amount) bool {
 		var kept eviction.Write
 		p := l.pool(s)
 		for _, at := range l.databases {
-			switch growth := l.used[at].minus(before[at]).in(s.dim); {
+			growth := l.used[at].minus(before[at]).in(s.dim)
+			switch {
 			case s.at != at && s.at != Sessions:
 			case l.isKept[at]:
-				kept.Growth, kept.Consumes = kept.Growth+growth, kept.Consumes || n.consumes[at]
+				kept.Growth += growth
+				kept.Consumes = kept.Consumes || n.consumes[at]
 			default:
 				p.Databases[at.DB()].Write = eviction.Write{Growth: growth, Consumes: n.consumes[at],
 					SparedGrowth: growth - gained[at.DB()].in(s.dim),

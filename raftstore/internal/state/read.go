@@ -119,15 +119,20 @@ func (m *Machine) locateLocked(in Space, id []byte, now uint64) lookup {
 	f := lookup{db: m.db, err: m.err}
 	s := m.c.spaces[in]
 	if r := m.live(s, id, now); r != 0 {
-		if s.index.noteRead(r) && m.capacity.nearLimit {
+		countsAsUse := s.index.noteRead(r)
+		if countsAsUse && m.capacity.nearLimit {
 			m.hints.add(in, id)
 		}
 		x := s.index.at(r)
-		if f.metadata, f.size = x.metadata, x.size; f.place == onDisk {
+		f.metadata, f.size = x.metadata, x.size
+		if f.place == onDisk {
 			f.key = sessionKey(f.expiry, f.seq)
 			f.value, f.invalidations = m.cache.get(f.seq)
-		} else if f.value = s.unflushed[r]; f.value == nil {
-			f.key = s.origins[r]
+		} else {
+			f.value = s.unflushed[r]
+			if f.value == nil {
+				f.key = s.origins[r]
+			}
 		}
 	}
 	return f
@@ -138,7 +143,11 @@ func (m *Machine) live(s *space, id []byte, now uint64) ref {
 	if s == nil {
 		return 0
 	}
-	if r := s.index.find(id); r != 0 && !m.expired(s, r) && (s.index.at(r).expiry > now || mutant.ExpireByLogTimeOnly) {
+	r := s.index.find(id)
+	if r == 0 || m.expired(s, r) {
+		return 0
+	}
+	if s.index.at(r).expiry > now || mutant.ExpireByLogTimeOnly {
 		return r
 	}
 	return 0

@@ -42,7 +42,9 @@ func (m *Machine) locateAll(found []lookup, names []Name, now uint64) (expiryPen
 			continue
 		}
 		found[i] = m.locateLocked(name.In, name.ID, now)
-		expiryPending = expiryPending || found[i].seq == 0 && m.live(m.c.spaces[name.In], name.ID, 0) != 0
+		if found[i].seq == 0 && m.live(m.c.spaces[name.In], name.ID, 0) != 0 {
+			expiryPending = true
+		}
 	}
 	return expiryPending, m.err
 }
@@ -56,10 +58,12 @@ func (m *Machine) fetchAll(found []lookup, withData bool, maxBytes int) (all []D
 		if f.seq == 0 {
 			continue
 		}
-		if *d = f.data(); !withData || f.virtual {
+		*d = f.data()
+		if !withData || f.virtual {
 			continue
 		}
-		if maxBytes -= int(f.size); maxBytes < 0 && len(found) > 1 {
+		maxBytes -= int(f.size)
+		if maxBytes < 0 && len(found) > 1 {
 			d.LeftOut = true
 			maxBytes += int(f.size)
 			continue

@@ -72,7 +72,8 @@ type storedReplies struct {
 }
 
 func (r *storedReplies) put(counter uint64, reply []byte) {
-	if r.drop(counter, counter+1); r.byCounter == nil {
+	r.drop(counter, counter+1)
+	if r.byCounter == nil {
 		r.byCounter = make(map[uint64][]byte)
 	}
 	r.byCounter[counter] = bytes.Clone(reply)

@@ -29,8 +29,15 @@ func oneItem(bytes uint64) amount { return amount{int64(bytes), 1} }
 
 // limitAmount converts limits, for which 0 means no limit, to an amount.
 func limitAmount[N int64 | uint64](items, bytes N) amount {
-	// Subtracting 1 turns 0 into the largest number.
-	return amount{int64(min(uint64(bytes)-1, math.MaxInt64-1) + 1), int64(min(uint64(items)-1, math.MaxInt64-1) + 1)}
+	return amount{bytes: limitOrMax(uint64(bytes)), items: limitOrMax(uint64(items))}
+}
+
+// limitOrMax returns limit, or the largest int64 if limit is 0 or too large.
+func limitOrMax(limit uint64) int64 {
+	if limit == 0 || limit > math.MaxInt64 {
+		return math.MaxInt64
+	}
+	return int64(limit)
 }
 
 func (a amount) plus(b amount) amount    { return amount{a.bytes + b.bytes, a.items + b.items} }
@@ -56,14 +63,17 @@ type ledger struct {
 	// The remaining fields are for package eviction; see pools.go.
 	ownLimit   [firstPages]amount // like limit, but never raised
 	evictable  [firstPages]amount // the part of used that is evictable
-	recyclable [firstPages]bool
+	recyclable [firstPages]bool   // whether idle collections without a TTL may be evicted; see eviction.Table
 	usages     [wire.Databases]eviction.Usage
 }
 
 // open fills l with the current usage in c, given the cluster's limits in h. n describes the write, or is nil.
 func (l *ledger) open(c *contents, h entry.Header, n *demand) {
-	l.databases, l.kept, l.cluster = l.databases[:0], amount{}, limitAmount(h.Capacity, h.Bytes)
-	l.goal, l.keptShare = l.cluster, amount{dblimit.KeptShare(l.cluster.bytes), dblimit.KeptShare(l.cluster.items)}
+	l.databases = l.databases[:0]
+	l.kept = amount{}
+	l.cluster = limitAmount(h.Capacity, h.Bytes)
+	l.goal = l.cluster
+	l.keptShare = amount{dblimit.KeptShare(l.cluster.bytes), dblimit.KeptShare(l.cluster.items)}
 	sessions := c.spaces[Sessions].index
 	l.used[Sessions] = amount{int64(sessions.bytes), int64(sessions.len())}
 	l.others = l.used[Sessions]
@@ -74,8 +84,12 @@ func (l *ledger) open(c *contents, h entry.Header, n *demand) {
 		}
 		own := c.limitOf(at)
 		l.databases = append(l.databases, at)
-		l.used[at], l.limit[at], l.isKept[at] = amount{}, limitAmount(own.MaxKeys, own.MaxBytes), own.Keep
-		l.ownLimit[at], l.evictable[at], l.recyclable[at] = l.limit[at], amount{}, false
+		l.used[at] = amount{}
+		l.limit[at] = limitAmount(own.MaxKeys, own.MaxBytes)
+		l.isKept[at] = own.Keep
+		l.ownLimit[at] = l.limit[at]
+		l.evictable[at] = amount{}
+		l.recyclable[at] = false
 		if s != nil {
 			l.evictable[at] = amount{s.index.groupBytes.Evictable() + s.forest.groupBytes.Evictable(),
 				s.index.uses.Records().Evictable()}
@@ -91,7 +105,8 @@ func (l *ledger) open(c *contents, h entry.Header, n *demand) {
 
 // add adds n, which may be negative, to the usage of the namespace at.
 func (l *ledger) add(at Space, n amount) {
-	if l.used[at] = l.used[at].plus(n); l.isKept[at] {
+	l.used[at] = l.used[at].plus(n)
+	if l.isKept[at] {
 		l.kept = l.kept.plus(n)
 	} else {
 		l.others = l.others.plus(n)
@@ -180,8 +195,8 @@ func (m *Machine) expiredOrSession(l *ledger, dim dimension) (*space, ref) {
 	return nil, 0
 }
 
-// evictChosen evicts the items that choose returns, and subtracts them from m.scratch.ledger. It stops after maxItems items, or
-// when choose returns the ref 0.
+// evictChosen evicts the items that choose returns, and subtracts them from the ledger. It stops after maxItems items,
+// or when choose returns the ref 0.
 func (m *Machine) evictChosen(maxItems int, choose func(*ledger) (*space, ref)) {
 	for range maxItems {
 		s, r := choose(&m.scratch.ledger)

@@ -79,6 +79,11 @@ type verifiedSnapshot struct {
 	c    contents
 }
 
+// matches reports whether file is the verified file, and has not been modified since.
+func (v *verifiedSnapshot) matches(file os.FileInfo) bool {
+	return os.SameFile(file, v.file) && file.Size() == v.file.Size() && file.ModTime().Equal(v.file.ModTime())
+}
+
 // Check validates a snapshot file from another node; the argument received is its path. The snapshot must be
 // installable and must cover the Raft log up to index. Check keeps the parsed contents, so that Machine.Install need
 // not read the file again.
@@ -115,8 +120,7 @@ func readReceived(path string) (contents, error) {
 // file is unchanged.
 func (m *Machine) receive(received string) (contents, error) {
 	r := m.verified.Swap(nil)
-	if fi, err := os.Stat(received); err == nil && r != nil &&
-		os.SameFile(fi, r.file) && fi.Size() == r.file.Size() && fi.ModTime().Equal(r.file.ModTime()) {
+	if fi, err := os.Stat(received); err == nil && r != nil && r.matches(fi) {
 		return r.c, nil
 	}
 	return readReceived(received)

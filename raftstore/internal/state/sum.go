@@ -67,15 +67,23 @@ func (s *fileSum) track(tx *bbolt.Tx, name []byte) *summedBucket {
 
 // Put stores a value that ends with its checksum.
 func (b *summedBucket) Put(key, stored []byte) error {
-	if len(b.last) == 0 || bytes.Compare(key, b.last) <= 0 || b.next != nil && bytes.Compare(key, b.next) >= 0 {
+	if !b.isKnownAbsent(key) {
 		var old []byte
-		if b.next, old = b.cursor.Seek(key); bytes.Equal(b.next, key) {
+		b.next, old = b.cursor.Seek(key)
+		if bytes.Equal(b.next, key) {
 			*b.sum -= b.term(key, old)
 		}
 	}
 	b.last = append(b.last[:0], key...)
 	*b.sum += b.term(key, stored)
 	return b.bucket.Put(key, stored)
+}
+
+// isKnownAbsent reports whether key lies in the gap that the previous Put has found in the bucket.
+func (b *summedBucket) isKnownAbsent(key []byte) bool {
+	isAfterLast := len(b.last) > 0 && bytes.Compare(key, b.last) > 0
+	isBeforeNext := b.next == nil || bytes.Compare(key, b.next) < 0
+	return isAfterLast && isBeforeNext
 }
 
 // Delete deletes key, if it exists.

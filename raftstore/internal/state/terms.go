@@ -77,7 +77,9 @@ func (m *Machine) checkHistory(received *contents) error {
 	i := slices.Index(received.terms, own)
 	// The log histories differ if the snapshot disagrees about the first entry of this machine's newest term. They also
 	// differ if that term ends earlier in the snapshot than on this machine.
-	if i < 0 || i+1 < len(received.terms) && own.term == m.c.appliedTerm && received.terms[i+1].index <= m.c.applied {
+	hasLaterTerm := i+1 < len(received.terms)
+	endsEarlier := hasLaterTerm && own.term == m.c.appliedTerm && received.terms[i+1].index <= m.c.applied
+	if i < 0 || endsEarlier {
 		return fmt.Errorf("%w: entry %d of term %d", ErrOtherHistory, m.c.applied, m.c.appliedTerm)
 	}
 	return nil

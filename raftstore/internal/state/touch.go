@@ -46,7 +46,8 @@ func (m *Machine) validateTouch(p *entry.Part, s *space, r ref, n *demand) wire.
 		return wire.OtherVersion
 	}
 	x, expiry := s.index.at(r), m.partExpiry(p, s, r)
-	if n.touched += int(x.size); m.scratch.touchedBytes+n.touched > maxTouchedBytes || !m.keepsSealKey(p, x, expiry) {
+	n.touched += int(x.size)
+	if m.scratch.touchedBytes+n.touched > maxTouchedBytes || !m.keepsSealKey(p, x, expiry) {
 		return needsValue
 	}
 	n.replaced = append(n.replaced, itemRef{s, r})
@@ -74,7 +75,9 @@ func (m *Machine) keepsSealKey(p *entry.Part, x *session, expiry uint64) bool {
 	// No epoch's key lasts beyond horizon, so a record that expires later has a key that is never destroyed. The hour
 	// allows for the error in a node's estimate of the log time.
 	horizon := m.c.stamp + epoch + uint64((wire.MaxTimeout+time.Hour)/time.Millisecond)
-	return x.expiry/epoch == expiry/epoch || x.expiry > horizon && entry.Lasts(timeoutOf(p))
+	isSameEpoch := x.expiry/epoch == expiry/epoch
+	keepsLastingKey := x.expiry > horizon && entry.Lasts(timeoutOf(p))
+	return isSameEpoch || keepsLastingKey
 }
 
 // touch applies the part p to record r of s, and returns the record's new version.
@@ -88,7 +91,9 @@ func (m *Machine) touch(p *entry.Part, s *space, r ref) (version uint64) {
 		}
 	}
 	next := x.metadata
-	next.expiry, next.seq, next.place = m.partExpiry(p, s, r), m.nextSeq(s.generation), inMemory
+	next.expiry = m.partExpiry(p, s, r)
+	next.seq = m.nextSeq(s.generation)
+	next.place = inMemory
 	m.releaseValue(s, r)
 	next.group = groupOf(next.kind, next.expiry, m.c.stamp)
 	s.index.replace(r, next, int(x.size))

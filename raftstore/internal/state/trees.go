@@ -10,7 +10,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// This file implements the ownership of pages; see wire.PageDB. The invariants are:
+// This file implements the ownership of pages; see wire.PageDB. A large collection, such as a hash with many fields, is
+// stored as a tree of many small items, its pages. The record under the collection's own key is the tree's root. The
+// invariants are:
 //
 //  1. The pages of a database are in a namespace of their own. It is emptied or replaced together with the database,
 //     and it exists only if the database's namespace does.
@@ -122,7 +124,8 @@ func (m *Machine) detach(s *space, r ref) {
 		s.forest.grow(t, -int64(x.bytes()))
 	} else if number := x.ownedTree(); number != 0 {
 		if x.staging {
-			if s.forest.staging[number]--; s.forest.staging[number] == 0 {
+			s.forest.staging[number]--
+			if s.forest.staging[number] == 0 {
 				delete(s.forest.staging, number)
 			}
 		}
@@ -133,7 +136,8 @@ func (m *Machine) detach(s *space, r ref) {
 // releaseTree removes one reference to a tree, and deletes the tree if that was the last.
 func (m *Machine) releaseTree(f *forest, number uint32) {
 	t := f.trees[number]
-	if t.refs--; t.refs == 0 {
+	t.refs--
+	if t.refs == 0 {
 		m.dropTree(f, number)
 	}
 }
@@ -270,7 +274,8 @@ func (m *Machine) settleTrees(n *demand) (ok bool) {
 		case owners == 0:
 			added, freed = 0, int(t.bytes)
 		}
-		wasStaged, isStaged := staging > 0 && m.c.exemptsStaging(), staging+change.staging > 0 && m.c.exemptsStaging()
+		wasStaged := staging > 0 && m.c.exemptsStaging()
+		isStaged := staging+change.staging > 0 && m.c.exemptsStaging()
 		if change.group != eviction.None && !isStaged {
 			n.stored[id.in].add(change.group, amount{bytes: int64(t.bytes) + int64(added-freed)})
 		}
@@ -289,7 +294,9 @@ func (m *Machine) settleTrees(n *demand) (ok bool) {
 		} else {
 			n.freed += freed
 			n.growth[id.in].bytes -= int64(freed)
-			n.consumes[id.in] = n.consumes[id.in] || freed > added && !isStaged
+			if freed > added && !isStaged {
+				n.consumes[id.in] = true
+			}
 		}
 	}
 	return true

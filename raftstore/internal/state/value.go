@@ -82,14 +82,18 @@ func makeValue(x item) []byte {
 
 // itemOf decodes a value produced by makeValue. ok is false if v is malformed. The item's id and data alias v.
 func itemOf(v []byte) (x item, ok bool) {
-	if x.owner, v = cutOwner(v); len(v) < 1 {
+	x.owner, v = cutOwner(v)
+	if len(v) < 1 {
 		return x, false
 	}
 	x.sealed = v[0]&sealedBit != 0
-	n, maxID, minData := int(v[0]&^sealedBit), wire.MaxID, 1
+	n := int(v[0] &^ sealedBit)
+	maxID := wire.MaxID
+	minData := 1
 	v = v[1:]
 	if n == typeMark && len(v) > 0 {
-		if x.kind, v = wire.Type(v[0]), v[1:]; x.kind == wire.TypeString {
+		x.kind, v = wire.Type(v[0]), v[1:]
+		if x.kind == wire.TypeString {
 			return x, false
 		}
 		n = recordMark
@@ -99,12 +103,16 @@ func itemOf(v []byte) (x item, ok bool) {
 			return x, false
 		}
 		x.record, x.flags = true, binary.BigEndian.Uint32(v[1:])
-		n, maxID, minData = int(v[0]), wire.MaxWideKey, 0
-		if v = v[recordHead:]; n == longKey && len(v) >= 2 {
+		n = int(v[0])
+		maxID = wire.MaxWideKey
+		minData = 0
+		v = v[recordHead:]
+		if n == longKey && len(v) >= 2 {
 			n, v = int(binary.BigEndian.Uint16(v)), v[2:]
 		}
 	}
-	if n == 0 && !x.record || n > maxID || len(v) < n+minData {
+	isValidID := n <= maxID && (n > 0 || x.record) // Only a record may have an empty key.
+	if !isValidID || len(v) < n+minData {
 		return x, false
 	}
 	x.id, x.data = v[:n:n], v[n:len(v):len(v)]

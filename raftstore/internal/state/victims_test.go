@@ -246,7 +246,8 @@ func TestRandomVictims(t *testing.T) {
 			}
 		}
 	}
-	if m := both[0]; min(m.capacity.evicted[1], m.capacity.evicted[2], m.capacity.evicted[3], m.capacity.refused[1].count) < 20 {
-		t.Errorf("only %d refusals, and the evictions %v", m.capacity.refused[1].count, m.capacity.evicted[:4])
+	stats := &both[0].capacity
+	if min(stats.evicted[1], stats.evicted[2], stats.evicted[3], stats.refused[1].count) < 20 {
+		t.Errorf("only %d refusals, and the evictions %v", stats.refused[1].count, stats.evicted[:4])
 	}
 }

@@ -20,12 +20,14 @@ func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Me
 	// collect this node's digest first.
 	if own, ended := m.auditStatus(n); ended && own.Result != nil {
 		findings, reason := decideByDigests(n.ID, own, all, answers)
-		if m.noteAll(byContents, findings); reason != "" {
+		m.noteAll(byContents, findings)
+		if reason != "" {
 			return reason
 		}
 	}
 	findings, first := hashFindings(n.ID, n.State.Checkpoint, answers)
-	if m.noteAll(byHash, findings); first.Index == 0 {
+	m.noteAll(byHash, findings)
+	if first.Index == 0 {
 		return ""
 	}
 	// The members may have returned hashes for different log indexes, because some of them lag. Ask all of them again

@@ -88,7 +88,9 @@ func decideByLogs(own ownLog, all probe.Results) (d logDecision) {
 	if leader != "" && leaderLast < own.applied {
 		lacks, d.shortTerm = own.shortTerm == own.term, own.term
 	}
-	if c := own.conflict; c != nil && c.Persistent && c.Term == own.term && c.Leader == leader {
+	c := own.conflict
+	conflictsWithLeader := c != nil && c.Term == own.term && c.Leader == leader
+	if conflictsWithLeader && c.Persistent {
 		lacks, applied = true, c.Applied
 	}
 	if !lacks {

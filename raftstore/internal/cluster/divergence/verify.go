@@ -134,10 +134,12 @@ func (m *Monitor) poll(ctx context.Context, n *replica.Replica, marker []byte, p
 		if p.Error != "" || p.Result != nil {
 			continue
 		}
-		switch a, ok := answers[p.ID]; {
+		a, ok := answers[p.ID]
+		hasAdvanced := a.Audit.Done != p.Done || a.Audit.Result != nil || a.Audit.Error != ""
+		switch {
 		case ok && !bytes.Equal(a.Audit.Marker, marker):
 			p.Error = "the node restarted during the verification"
-		case ok && (a.Audit.Done != p.Done || a.Audit.Result != nil || a.Audit.Error != ""):
+		case ok && hasAdvanced:
 			p.auditStatus, p.advanced = a.Audit, time.Now()
 		case time.Since(p.advanced) > stallTimeout:
 			p.Error = fmt.Sprintf("no progress for %v: the node is down or far behind", stallTimeout)

@@ -64,7 +64,8 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 	var r *recovery.Recovery
 	var refused error
 	plan := func(s *nodeState, m *state.Machine, log *raftlog.Log) error {
-		if r, refused = s.planRecovery(id, members); refused != nil || !apply {
+		r, refused = s.planRecovery(id, members)
+		if refused != nil || !apply {
 			return nil
 		}
 		r.Cluster, _ = m.ClusterID()
@@ -99,7 +100,11 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 			id.Incarnation = incarnation
 		}
 	}
-	id.Phase, id.Recovered, id.Founder, id.Join, id.Alone = datadir.PhaseMember, r, "", nil, false
+	id.Phase = datadir.PhaseMember
+	id.Recovered = r
+	id.Founder = ""
+	id.Join = nil
+	id.Alone = false
 	if !apply {
 		return found, nil
 	}
@@ -167,13 +172,17 @@ func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFile
 		return r, err
 	}
 	for _, s := range list {
-		r.last, r.term, r.members = s.Index, s.Term, s.Configuration.Servers
+		r.last = s.Index
+		r.term = s.Term
+		r.members = s.Configuration.Servers
 	}
 	if err := r.replay(ctx, m, log, id.ID()); err != nil {
 		return r, err
 	}
 	if applied, term := m.Applied(); applied > r.last {
-		r.last, r.term, r.ahead = applied, term, applied
+		r.last = applied
+		r.term = term
+		r.ahead = applied
 	}
 	r.logTime, _ = m.Clock()
 	r.sessions = m.Len()

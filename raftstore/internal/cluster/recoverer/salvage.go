@@ -36,7 +36,8 @@ func salvage(ctx context.Context, dir string, id datadir.Identity, cause error,
 	}
 	defer func() { err = errors.Join(err, m.CloseWithoutFlush()) }()
 	r.owner = id.ID()
-	if r.last, r.term = m.Applied(); r.last == 0 {
+	r.last, r.term = m.Applied()
+	if r.last == 0 {
 		return r, cause
 	}
 	if stored := m.Members(); stored != nil {

@@ -87,8 +87,7 @@ func Update(db *bbolt.DB, path string, f func(*bbolt.Tx) error) error {
 			committing = true
 			return tx.Commit()
 		})
-		errno := unix.Errno(0)
-		if err == nil || !committing || again || errors.As(err, &errno) || errors.Is(err, ErrDamaged) {
+		if !committing || again || !mayBeGrowthFailure(err) {
 			return err
 		}
 		if why := lengthen(path); why != nil {
@@ -101,15 +100,19 @@ func Update(db *bbolt.DB, path string, f func(*bbolt.Tx) error) error {
 // and failures to grow the file as Update does, so it may call transaction twice.
 func Write(path string, transaction func() error) error {
 	err := Mapped(transaction)
-	errno := unix.Errno(0)
-	if err == nil || errors.As(err, &errno) || errors.Is(err, ErrDamaged) ||
-		errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
+	if !mayBeGrowthFailure(err) || errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
 		return err
 	}
 	if why := lengthen(path); why != nil {
 		return why
 	}
 	return Mapped(transaction)
+}
+
+// mayBeGrowthFailure reports whether err may be bbolt's failure to grow a file, for which bbolt gives no errno.
+func mayBeGrowthFailure(err error) bool {
+	var errno unix.Errno
+	return err != nil && !errors.As(err, &errno) && !errors.Is(err, ErrDamaged)
 }
 
 // extendBytes is how far Update and Write extend a file after a failed commit. It is more than any transaction needs,

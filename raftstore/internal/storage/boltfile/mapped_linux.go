@@ -38,8 +38,8 @@ func fileOffset(address uintptr) int64 {
 		var begin, end uintptr
 		var mode string
 		var offset int64
-		if _, err := fmt.Sscanf(lines.Text(), "%x-%x %s %x", &begin, &end, &mode, &offset); err == nil &&
-			begin <= address && address < end {
+		_, err := fmt.Sscanf(lines.Text(), "%x-%x %s %x", &begin, &end, &mode, &offset)
+		if err == nil && begin <= address && address < end {
 			return offset + int64(address-begin)
 		}
 	}

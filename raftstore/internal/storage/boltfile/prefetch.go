@@ -64,7 +64,8 @@ func leavesOf(f io.ReaderAt, pageSize int, root uint64, keys [][]byte) (leaves [
 				}
 				return leaves
 			}
-			if below = appendChildren(below, p, s.keys); below == nil {
+			below = appendChildren(below, p, s.keys)
+			if below == nil {
 				return nil
 			}
 		}

@@ -28,8 +28,8 @@ func Check(dir string, known []os.FileInfo) error {
 		if e.Name() == IdentityFile {
 			return nil
 		}
-		if strings.HasPrefix(e.Name(), ".") || e.Type() == fs.ModeSocket || isNodeFile(e.Name()) ||
-			e.Name() == "lost+found" {
+		isHarmless := strings.HasPrefix(e.Name(), ".") || e.Name() == "lost+found" || e.Type() == fs.ModeSocket
+		if isHarmless || isNodeFile(e.Name()) {
 			continue
 		}
 		info, err := os.Stat(filepath.Join(dir, e.Name()))

@@ -191,7 +191,9 @@ func Read(dir string) (id Identity, err error) {
 	if err == nil {
 		err = id.keepUnknown(b)
 	}
-	if err != nil || id.Format != format && id.Format <= level.First || !id.ID().Valid() || !id.Phase.known() {
+	hasKnownFormat := id.Format == format || id.Format > level.First
+	isValid := hasKnownFormat && id.ID().Valid() && id.Phase.known()
+	if err != nil || !isValid {
 		return Identity{}, fmt.Errorf("%w: %s is not readable as a node's identity: it is damaged: %w",
 			raftlog.ErrForeign, path, identityLost(dir))
 	}

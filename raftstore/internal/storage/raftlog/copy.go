@@ -92,8 +92,9 @@ func (c *conversion) verify(ctx context.Context) (err error) {
 		if err := errors.Join(src.GetLog(i, &a), dst.GetLog(i, &b)); err != nil {
 			return fmt.Errorf("log entry %d: %w", i, err)
 		}
-		if a.Index != i || b.Index != i || a.Term != b.Term || a.Type != b.Type || !bytes.Equal(a.Data, b.Data) ||
-			!bytes.Equal(a.Extensions, b.Extensions) || !a.AppendedAt.Equal(b.AppendedAt) {
+		samePosition := a.Index == i && b.Index == i && a.Term == b.Term
+		sameContents := a.Type == b.Type && bytes.Equal(a.Data, b.Data) && bytes.Equal(a.Extensions, b.Extensions)
+		if !samePosition || !sameContents || !a.AppendedAt.Equal(b.AppendedAt) {
 			return fmt.Errorf("the converted log differs at entry %d from the original", i)
 		}
 	}
@@ -149,7 +150,9 @@ func (c *conversion) findEntries(ctx context.Context, src *disk) error {
 				boltfile.ErrDamaged, begin-1, newest)
 		}
 	}
-	c.First, c.Last, c.Entries = begin, last, last-begin+1
+	c.First = begin
+	c.Last = last
+	c.Entries = last - begin + 1
 	return nil
 }
 

@@ -111,8 +111,13 @@ func (l *Log) addToCache(es []*raft.Log) {
 // disk. l.mu must be held.
 func (l *Log) trimCache() {
 	first, bytes := len(l.cache), 0
-	for first > 0 && (len(l.cache)-first < l.numUnsynced ||
-		len(l.cache)-first < maxCachedEntries && bytes < maxCachedBytes) {
+	for first > 0 {
+		kept := len(l.cache) - first
+		keepsAllUnsynced := kept >= l.numUnsynced
+		isFull := kept >= maxCachedEntries || bytes >= maxCachedBytes
+		if keepsAllUnsynced && isFull {
+			break
+		}
 		first--
 		bytes += len(l.cache[first].Data)
 	}

@@ -99,9 +99,11 @@ func checkState(state types.PersistentState) error {
 		if si.Codec != wal.CodecBinaryV1 {
 			return fmt.Errorf("%w (a segment uses the unknown entry codec %d)", level.ErrLater, si.Codec)
 		}
-		if sealed == last || si.ID >= state.NextSegmentID ||
-			si.BaseIndex == 0 || si.MinIndex < si.BaseIndex || sealed && si.MaxIndex < si.MinIndex ||
-			i > 0 && si.BaseIndex != state.Segments[i-1].MaxIndex+1 {
+		hasValidState := sealed != last && si.ID < state.NextSegmentID // All segments but the last are sealed.
+		hasValidStart := si.BaseIndex > 0 && si.MinIndex >= si.BaseIndex
+		hasValidEnd := !sealed || si.MaxIndex >= si.MinIndex
+		followsPrevious := i == 0 || si.BaseIndex == state.Segments[i-1].MaxIndex+1
+		if !hasValidState || !hasValidStart || !hasValidEnd || !followsPrevious {
 			return fmt.Errorf("%w: the segment list is inconsistent", ErrDamaged)
 		}
 	}
@@ -179,7 +181,9 @@ func rotate(db *bbolt.DB, state types.PersistentState, s scan) error {
 		CreateTime: now,
 		SizeLimit:  tail.SizeLimit,
 	}
-	tail.SealTime, tail.MaxIndex, tail.IndexStart = now, next.BaseIndex-1, s.index
+	tail.SealTime = now
+	tail.MaxIndex = next.BaseIndex - 1
+	tail.IndexStart = s.index
 	state.NextSegmentID++
 	state.Segments = append(state.Segments, next)
 	raw, err := json.Marshal(state)

@@ -73,7 +73,8 @@ func scanSegment(b []byte, si types.SegmentInfo) (s scan, err error) {
 		}
 		s.entries += w.entries
 		s.end, first = w.end, w.end
-		if s.index = w.index; s.index > 0 {
+		s.index = w.index
+		if s.index > 0 {
 			return s, nil
 		}
 	}
