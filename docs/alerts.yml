@@ -66,7 +66,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The state file of {{ $labels.instance }} is damaged"
-          description: "The node cannot restart. Check with dc_admin members that the others have a quorum, and then replace it."
+          description: "Do not stop the node yet, because it cannot restart. Run dc_admin check, which says how to keep its data."
       - alert: DistcacheCannotDecrypt
         expr: distcache_undecryptable_items > 0
         for: 1m

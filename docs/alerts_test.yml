@@ -32,7 +32,7 @@ tests:
           - exp_labels: {severity: critical, job: distcache, instance: n2}
             exp_annotations:
               summary: "The state file of n2 is damaged"
-              description: "The node cannot restart. Check with dc_admin members that the others have a quorum, and then replace it."
+              description: "Do not stop the node yet, because it cannot restart. Run dc_admin check, which says how to keep its data."
       - {eval_time: 6m, alertname: DistcacheDamaged}
 
   - name: one of five is down, then a second, a third, and all

@@ -52,6 +52,28 @@ func TestTouchOfDamagedValue(t *testing.T) {
 	}
 }
 
+// TestTouchWhileDamageMoves touches a damaged record again while a flush moves it, and deletes the record's origin.
+func TestTouchWhileDamageMoves(t *testing.T) {
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, withSums, setStringOp("bad", "to be damaged"))
+	m = reopen(t, m)
+	m.LimitGarbage(0)
+	testutil.Damage(t, m.path, []byte("to be damaged"))
+	applyNext(t, m, withSums, touchForAnHourOp("bad"))
+	set := m.takeFlushSet()
+	applyNext(t, m, withSums, touchForAnHourOp("bad"))
+	testutil.OK(t, errors.Join(m.loadTouched(set), m.commit(set)))
+	m.finishFlush(set)
+	for range 2 {
+		if _, _, err := m.Get(Records, []byte("bad"), 0); !errors.Is(err, boltfile.ErrDamaged) {
+			t.Fatalf("reading the damaged record: %v", err)
+		}
+		flush(t, m)
+	}
+	applyNext(t, m, withSums, setStringOp("bad", "new"))
+	testutil.OK(t, m.VerifyFile(t.Context(), new(atomic.Uint64)))
+}
+
 // describeBackup reads and closes a backup, and returns the sorted descriptions of its items.
 func describeBackup(t *testing.T, stream io.ReadCloser, describe func(backup.Record) string) (items []string) {
 	t.Helper()
