@@ -95,7 +95,7 @@ func (c *call) printConversion(done raftstore.Conversion) error {
 		return c.printSuccess("The log in %s is of kind %s already.", sanitize(c.data), done.To)
 	}
 	if done.Entries == 0 {
-		return c.printSuccess("The log in %s, which does not support entries, was of kind %s and is now of kind "+
+		return c.printSuccess("The log in %s, which has no entries, was of kind %s and is now of kind "+
 			"%s.\nStart dc_server with -raft-log %s.",
 			sanitize(c.data), done.From, done.To, done.To)
 	}
