@@ -16,7 +16,8 @@ var _ store.Batcher = (*Store)(nil)
 // Reads and plain writes may. A conditional write must run alone, because it may have to wait until another node has
 // finished with the key. So must a write with KeepExpiry, which may need a retry.
 func (s *Store) Batches(r *store.Request) bool {
-	return r.Op.Reads() || r.Op.Changes() && r.If.If == wire.Always && !r.KeepExpiry
+	isPlainWrite := r.Op.Changes() && r.If.If == wire.Always && !r.KeepExpiry
+	return r.Op.Reads() || isPlainWrite
 }
 
 // Batch implements [store.Batcher]. A batch of reads shares one quorum check. A batch of writes is sent to the leader
@@ -71,7 +72,8 @@ func (s *Store) readBatch(ctx context.Context, rs []*store.Request, results []st
 			for bytes := 0; len(found) < len(rs) && bytes < maxReadBatchBytes; {
 				var f finding
 				q, err := queryOf(rs[len(found)])
-				if f.err = err; err == nil {
+				f.err = err
+				if err == nil {
 					f.d, f.err = n.Read(q, now)
 				}
 				found, bytes = append(found, f), bytes+len(f.d.Bytes)
@@ -80,8 +82,10 @@ func (s *Store) readBatch(ctx context.Context, rs []*store.Request, results []st
 		},
 		forwardToLeader: func(context.Context, *node, peernet.Peer) error { return store.ErrAlone },
 	}
-	if ctx.Err() != nil || s.cfg.Reads == ReadLocal || s.guard.CheckServer(ctx) != nil ||
-		s.tryRead(ctx, s.node.Load(), q) != nil {
+	if ctx.Err() != nil || s.cfg.Reads == ReadLocal || s.guard.CheckServer(ctx) != nil {
+		return
+	}
+	if err := s.tryRead(ctx, s.node.Load(), q); err != nil {
 		return
 	}
 	for i := range rs {

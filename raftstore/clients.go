@@ -24,7 +24,8 @@ func (s *Store) othersUsage(ctx context.Context) (all []access.Usage, missing []
 	}
 	wg.Wait()
 	for i, m := range members {
-		if all = append(all, lists[i]...); !responded[i] {
+		all = append(all, lists[i]...)
+		if !responded[i] {
 			missing = append(missing, m.ID.Name())
 		}
 	}

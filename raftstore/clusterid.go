@@ -15,7 +15,11 @@ func (s *Store) ClusterInfo() clusterid.Info {
 	at := n.State.Level()
 	id, predecessor := s.clusterID(n)
 	// A node that is still catching up may be replaying entries from before its cluster had its present ID.
-	if !n.HasJoined() || id == 0 && (at >= level.ClusterID || !n.member.LevelSettled()) {
+	if !n.HasJoined() {
+		return clusterid.Info{Unknown: true}
+	}
+	awaitsID := id == 0 && (at >= level.ClusterID || !n.member.LevelSettled())
+	if awaitsID {
 		return clusterid.Info{Unknown: true}
 	}
 	return clusterid.Info{ID: id, Predecessor: predecessor, Standalone: len(n.Raft.Members()) == 1,

@@ -28,7 +28,8 @@ func (s *Store) onClaimed(n *node, by *cluster.Claimant) {
 		return
 	}
 	n.member.NoteClaim(by)
-	// The error needs no handling. If a write has arrived in the meantime, the node stops at the next claim.
+	// The error needs no handling. If a write has arrived in the meantime, the node stops when its former cluster
+	// next connects to it.
 	_ = s.discardAndJoin(ctx, n, by.Through, (*node).checkUnused)
 }
 

@@ -24,6 +24,16 @@ import (
 //
 // Below level.Fencing, writes have no mark, so only the checks apply.
 
+// needsOwner reports whether op may create a client session or an internal record, which the cluster accounts to the
+// client's name.
+func needsOwner(op *entry.Op) bool {
+	if op.Kind == entry.Session || internalkey.IsReserved(op.ID) {
+		return true
+	}
+	// A search is cheaper than decoding the parts, and a false match is harmless.
+	return op.Kind == entry.Change && bytes.Contains(op.Data, reservedPrefix)
+}
+
 // sendChecked is like sendToLeader, but applies the access rules to the clients in by.
 func (s *Store) sendChecked(ctx context.Context, n *node, by access.Clients, ops []entry.Op) ([]entry.Result, error) {
 	token, err := s.guard.CheckWrite(by, func(rights *access.Rights) bool {
@@ -37,9 +47,9 @@ func (s *Store) sendChecked(ctx context.Context, n *node, by access.Clients, ops
 	}
 	for i := range ops {
 		op := &ops[i]
-		// Only some operations need an owner. A search is cheaper than decoding, and a false match is harmless.
-		if op.Rules, op.Owner = token, ""; by.Owner() != "" && (op.Kind == entry.Session ||
-			internalkey.IsReserved(op.ID) || op.Kind == entry.Change && bytes.Contains(op.Data, reservedPrefix)) {
+		op.Rules = token
+		op.Owner = ""
+		if by.Owner() != "" && needsOwner(op) {
 			op.Owner = by.Owner()
 		}
 	}

@@ -54,7 +54,9 @@ func (f forwarder) otherLeader() (leader peernet.Peer, ok bool) {
 }
 
 func (f forwarder) Forward(ctx context.Context, client *access.Client, request []byte) ([]byte, error) {
-	n, w, sessions := f.node.Load(), resend.From(ctx), &f.forwarding.sessions
+	n := f.node.Load()
+	w := resend.From(ctx)
+	sessions := &f.forwarding.sessions
 	ctx = resend.With(ctx, nil) // w describes the request, and not the write that settles it.
 	session, err := sessions.get(ctx, func(o *clientsession.Session) error { return f.openSession(ctx, n, nil, o) })
 	if err != nil {
@@ -69,7 +71,8 @@ func (f forwarder) Forward(ctx context.Context, client *access.Client, request [
 	for err == wire.Disconnected && w.Wanted() && wait.For(n.Context, retryPause) {
 		attempt, cancel := context.WithTimeout(n.Context, w.Timeout)
 		response, err = f.Settle(attempt, id)
-		if cancel(); err != nil && err != wire.Disconnected {
+		cancel()
+		if err != nil && err != wire.Disconnected {
 			return nil, wire.Disconnected
 		}
 	}
@@ -128,9 +131,11 @@ func (f forwarder) executeRelayed(ctx context.Context, r peerrpc.Forwarded) ([]b
 // executeHere executes a request if this node is the leader.
 func (f forwarder) executeHere(ctx context.Context, from forward.Origin, request []byte) ([]byte, error) {
 	n, execute := f.node.Load(), f.forwarding.executor.Load()
+	if execute == nil || n.State.Level() < level.Forwarding {
+		return nil, forward.ErrUnavailable
+	}
 	// A leader without a quorum should say so at once, while the sender still knows that nothing has happened.
-	if execute == nil || n.State.Level() < level.Forwarding ||
-		!n.MaySkipQuorumCheck(store.Tentative) && n.ConfirmLeadership(ctx) != nil {
+	if !n.MaySkipQuorumCheck(store.Tentative) && n.ConfirmLeadership(ctx) != nil {
 		return nil, forward.ErrUnavailable
 	}
 	id, err := logIdentity(from.ID)

@@ -48,7 +48,8 @@ func (s *Store) ChangeLimit(ctx context.Context, db uint8, edit func(*Limit)) er
 			return err
 		}
 		l, oldKeys := n.State.Limit(db)
-		if edit(&l); l.MaxKeys < 0 || l.MaxBytes < 0 {
+		edit(&l)
+		if l.MaxKeys < 0 || l.MaxBytes < 0 {
 			return refuse("a limit cannot be negative")
 		}
 		if l.AllowFlush && n.State.Level() < level.FlushPermissions {

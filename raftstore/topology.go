@@ -74,8 +74,11 @@ func (w *topologyWatcher) Observe(all probe.Results) {
 	w.others, w.polled = make(map[serverid.ID]topology.Member), w.n.Raft.LeaderID()
 	for _, r := range all {
 		m, known := before[r.ID]
-		if m.Up = false; r.Hello != nil && r.Hello.KnowsRequester() {
-			m.Addresses, m.Up, known = topology.ParseAddresses(r.Hello.Redis), r.Hello.Reason == "", true
+		m.Up = false
+		if r.Hello != nil && r.Hello.KnowsRequester() {
+			m.Addresses = topology.ParseAddresses(r.Hello.Redis)
+			m.Up = r.Hello.Reason == ""
+			known = true
 		}
 		if known {
 			w.others[r.ID] = m
@@ -99,11 +102,15 @@ func (w *topologyWatcher) update() {
 		Up: n.notReadyReason() == nil, Addresses: w.own}}
 	for _, member := range n.Raft.Members() {
 		m, known := w.others[member.ID]
-		if m.ID, m.Voter = string(member.ID), member.Voter; member.ID == n.ID {
+		m.ID = string(member.ID)
+		m.Voter = member.Voter
+		if member.ID == n.ID {
 			m, known = v.Self, true
 		}
 		if known && member.ID == leader && n.Context.Err() == nil {
-			m.Up, v.Leader, v.Term = true, m.ID, n.Raft.Term()
+			m.Up = true
+			v.Leader = m.ID
+			v.Term = n.Raft.Term()
 		}
 		v.Members = append(v.Members, m)
 	}

@@ -21,7 +21,8 @@ func (s *Store) readCopies(ctx context.Context) ([]wire.Record, error) {
 // evictable returns the databases whose keys may be evicted. Bit n stands for database n. The leader's limits apply,
 // and a follower learns them from the Raft log. A follower's own limits count too, because it may become the leader.
 func (s *Store) evictable(n *node) uint16 {
-	return n.State.Evictable(s.cfg.Sessions != 0 || s.cfg.MaxBytes != 0 || !n.Leads() && n.State.Limited())
+	hasOwnLimits := s.cfg.Sessions != 0 || s.cfg.MaxBytes != 0
+	return n.State.Evictable(hasOwnLimits || !n.Leads() && n.State.Limited())
 }
 
 // readNoEviction returns the record virtualkey.NoEviction.

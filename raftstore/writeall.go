@@ -140,7 +140,9 @@ func (r *writeRequest) try(ctx context.Context, n *node) (err error) {
 		return r.attemptError(ctx, err)
 	}
 	last := len(results) - 1
-	if s := results[last].Status; s == state.SealAgain || s != wire.OK && failedOnExpiredRecord(s, &r.plain[last]) {
+	status := results[last].Status
+	recordHasExpired := status != wire.OK && failedOnExpiredRecord(status, &r.plain[last])
+	if status == state.SealAgain || recordHasExpired {
 		return r.retryResealed(results[:last])
 	}
 	if err := r.checkSessionExpired(results); err != nil {
@@ -156,7 +158,8 @@ func (r *writeRequest) try(ctx context.Context, n *node) (err error) {
 func (r *writeRequest) attemptError(ctx context.Context, err error) error {
 	wasUnknown := r.mayHaveApplied
 	r.denied = err == wire.Denied
-	refused := r.denied || errors.Is(err, errFull) || errors.Is(err, errRetry) && !errors.Is(err, errOutcomeUnknown)
+	isRetryWithoutEffect := errors.Is(err, errRetry) && !errors.Is(err, errOutcomeUnknown)
+	refused := r.denied || errors.Is(err, errFull) || isRetryWithoutEffect
 	r.mayHaveApplied = wasUnknown || !refused
 	switch {
 	case errors.Is(err, errFull):
@@ -226,7 +229,10 @@ func (r *writeRequest) retryResealed(before []entry.Result) error {
 	// The state machine has stored the refusal as this request's result, and would return it again. The retry therefore
 	// needs a new request ID.
 	r.releaseRequestIDs()
-	r.done, r.plain, r.ops, r.resealing = append(r.done, before...), r.plain[len(before):], nil, true
+	r.done = append(r.done, before...)
+	r.plain = r.plain[len(before):]
+	r.ops = nil
+	r.resealing = true
 	if r.hasClientIdentity && !useResealCounter(&r.plain[0]) {
 		return wire.Disconnected
 	}

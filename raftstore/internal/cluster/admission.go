@@ -80,8 +80,10 @@ func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out respo
 	if !a.Leads() || !slices.Equal(before, a.Raft.Members()) {
 		return out, batch.ErrRetry
 	}
-	if _, in := a.Raft.Member(req.By); !in && req.By != "" && req.By != req.ID &&
-		(op == peerrpc.OpDrop || op == peerrpc.OpTransfer) {
+	_, requesterIsMember := a.Raft.Member(req.By)
+	concernsOtherNode := req.By != "" && req.By != req.ID
+	isForMembersOnly := op == peerrpc.OpDrop || op == peerrpc.OpTransfer
+	if isForMembersOnly && concernsOtherNode && !requesterIsMember {
 		return out, errs.Refuse("the requesting node %s is no longer a member", req.By.Name())
 	}
 	err = ready()
@@ -313,8 +315,9 @@ func placeholderAddress(id serverid.ID) string { return "unknown:" + string(id) 
 // noteAnnouncedAddress remembers the address that another member announces in req, so that this node can reach the
 // member there.
 func (a *admission) noteAnnouncedAddress(req *request) {
-	if _, in := a.Raft.Member(req.ID); in && req.ID != a.ID && a.Layer != nil &&
-		peernet.CheckAddress(req.Address) == nil {
+	_, isMember := a.Raft.Member(req.ID)
+	isOtherMember := isMember && req.ID != a.ID
+	if isOtherMember && a.Layer != nil && peernet.CheckAddress(req.Address) == nil {
 		a.copies.seen(peernet.Peer{ID: req.ID, Address: req.Address})
 	}
 }

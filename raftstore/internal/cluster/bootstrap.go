@@ -114,8 +114,13 @@ func (b bootstrapper) run() {
 		switch {
 		case id.Founder != "" && id.Founder != b.ID:
 			unused := func() bool {
-				return b.Raft.LastIndex() == 0 && (v.allLogsEmpty(b.Cluster) ||
-					b.Raft.Term() == 0 && !leavesMajority(len(b.Cluster)))
+				if b.Raft.LastIndex() != 0 {
+					return false
+				}
+				if v.allLogsEmpty(b.Cluster) {
+					return true
+				}
+				return b.Raft.Term() == 0 && !leavesMajority(len(b.Cluster))
 			}
 			if v.founderActive(id.Founder) {
 				founderSeen = time.Now()
@@ -285,7 +290,8 @@ func (b bootstrapper) handlePromiseRequest(req *request) (out response, err erro
 	}
 	granted := false
 	err = b.Dir.ChangeIfServer(b.ID, func(id *datadir.Identity) {
-		granted = id.Phase == datadir.PhaseNew && !b.foundCluster.Load() && (id.Founder == "" || id.Founder == req.ID)
+		hasPromisedAnother := id.Founder != "" && id.Founder != req.ID
+		granted = id.Phase == datadir.PhaseNew && !b.foundCluster.Load() && !hasPromisedAnother
 		if granted {
 			id.Founder = req.ID
 		}

@@ -49,7 +49,8 @@ func (m *Member) verifyClaim(c peernet.Claim) *Claimant {
 		return nil
 	}
 	sameList := h.ClusterListHash != "" && h.ClusterListHash == m.clusterListHash()
-	if sameList && !m.State.Unused() && (h.Cluster == nil || h.Cluster.Unused) {
+	senderMayDissolve := sameList && (h.Cluster == nil || h.Cluster.Unused)
+	if senderMayDissolve && !m.State.Unused() {
 		return nil
 	}
 	if out, err := m.callLeaderOf(ctx, &h, peerrpc.OpMember, &request{ID: c.To}); err == nil && !out.Member {

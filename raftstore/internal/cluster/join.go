@@ -67,7 +67,9 @@ func (m *Member) requestJoin(ctx context.Context, addresses []string, req reques
 	if len(through) == 0 {
 		return errors.New("cannot join: the only address given is this node's own")
 	}
-	req.Address, req.SealedBy, req.ReadsLevel = m.Address, m.Keys.Rings(), level.Newest
+	req.Address = m.Address
+	req.SealedBy = m.Keys.Rings()
+	req.ReadsLevel = level.Newest
 	_, err := m.callLeaderVia(ctx, through, peerrpc.OpJoin, req)
 	return err
 }

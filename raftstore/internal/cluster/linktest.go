@@ -19,8 +19,8 @@ import (
 const (
 	// followerTestHellos is the timeout of a follower's link test, in units of Timing.Hello.
 	followerTestHellos = 3
-	// testPauseFactor is how many times as long as its own link test took a leader pauses before the next, so that
-	// the tests leave most of a slow link to the log entries.
+	// testPauseFactor is the pause after a leader's link test, as a multiple of the duration of that test. The pause
+	// leaves most of a slow link's bandwidth to the log entries.
 	testPauseFactor = 4
 )
 
@@ -95,8 +95,11 @@ func (w *stallWatch) replicatesFastEnough(limit time.Duration) bool {
 
 // stalled reports whether this node leads in term, and its commits are slow.
 func (w *stallWatch) stalled(term uint64) bool {
-	return w.Raft.Role() == raftnode.Leader && w.Raft.Term() == term && !mutant.StalledLeaderStays &&
-		w.detector.Observe(term, w.Raft.LastIndex(), w.Raft.CommitIndex(), time.Now())
+	leadsInTerm := w.Raft.Role() == raftnode.Leader && w.Raft.Term() == term
+	if !leadsInTerm || mutant.StalledLeaderStays {
+		return false
+	}
+	return w.detector.Observe(term, w.Raft.LastIndex(), w.Raft.CommitIndex(), time.Now())
 }
 
 // findRival asks the other voters to test their links. It returns the first voter that passes and its time, or "".
@@ -169,7 +172,8 @@ func (m *Member) testLinks(ctx context.Context, except serverid.ID) (passed bool
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if reached = append(reached, to.ID); raftnode.Majority(m.Raft.Members(), reached...) {
+		reached = append(reached, to.ID)
+		if raftnode.Majority(m.Raft.Members(), reached...) {
 			passed = true
 			cancel()
 		}

@@ -36,9 +36,12 @@ func (p *promotion) Observe(all probe.Results) {
 	p.before, _ = p.State.Applied()
 	for _, m := range all {
 		h := m.Hello
-		if m.Voter || before == 0 || h == nil || h.Phase == datadir.PhaseNew || h.Applied < before ||
-			// Do not promote a node whose encryption key has become incompatible since it joined.
-			!p.Keys.Compatible(h.SealedBy) {
+		if m.Voter || h == nil {
+			continue
+		}
+		hasCaughtUp := before != 0 && h.Phase != datadir.PhaseNew && h.Applied >= before
+		// Do not promote a node whose encryption key has become incompatible since it joined.
+		if !hasCaughtUp || !p.Keys.Compatible(h.SealedBy) {
 			continue
 		}
 		if lacks := p.laggingVoter(all); lacks != "" {
@@ -59,7 +62,9 @@ func (p *promotion) laggingVoter(all probe.Results) string {
 		if p.last == 0 || !m.Voter || m.ID == p.ID {
 			continue
 		}
-		if m.Err == nil && m.Hello.LastIndex < p.last || m.Err != nil && time.Since(p.when) < p.Timing.Promotion {
+		lacksPromotion := m.Err == nil && m.Hello.LastIndex < p.last
+		mayStillRespond := m.Err != nil && time.Since(p.when) < p.Timing.Promotion
+		if lacksPromotion || mayStillRespond {
 			return m.ID.Name()
 		}
 	}

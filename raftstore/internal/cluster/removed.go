@@ -69,7 +69,8 @@ func agreeOnLeader(all probe.Results) bool {
 	for _, m := range all {
 		if m.Hello != nil && m.Hello.Leader.ID != "" {
 			id := m.Hello.Leader.ID
-			if names[id]++; names[id] > names[leader] {
+			names[id]++
+			if names[id] > names[leader] {
 				leader = id
 			}
 		}

@@ -58,7 +58,9 @@ func (m *Member) Split() string {
 // summary describes this node's cluster. It returns nil while the node does not know the cluster's state.
 func (o *Options) summary() *probe.Summary {
 	all := o.Raft.Members()
-	if len(all) == 0 || !o.Leads() && (!o.HasJoined() || !o.hasLeader() || o.Raft.LeaderID() == o.ID) {
+	followsLeader := func() bool { return o.HasJoined() && o.hasLeader() && o.Raft.LeaderID() != o.ID }
+	knowsState := len(all) > 0 && (o.Leads() || followsLeader())
+	if !knowsState {
 		return nil
 	}
 	s := &probe.Summary{Unused: o.MayDissolve(), Size: len(all), First: all[0].ID}
@@ -153,8 +155,13 @@ func (w *splitWatch) foreignMembers(all probe.Results) []listedNode {
 	}
 	wg.Wait()
 	nodes = slices.DeleteFunc(nodes, func(l listedNode) bool {
-		return l.Phase != datadir.PhaseMember || l.ClusterListHash != w.clusterListHash() || l.Leader.ID == "" ||
-			w.Raft.Knows(l.ID) || w.Raft.Knows(l.Leader.ID) || l.Cluster == nil && l.Instance != ""
+		isMemberWithLeader := l.Phase == datadir.PhaseMember && l.Leader.ID != ""
+		if !isMemberWithLeader || l.ClusterListHash != w.clusterListHash() {
+			return true
+		}
+		isInOwnCluster := w.Raft.Knows(l.ID) || w.Raft.Knows(l.Leader.ID)
+		hasNoSummaryYet := l.Cluster == nil && l.Instance != ""
+		return isInOwnCluster || hasNoSummaryYet
 	})
 	for i := range nodes {
 		// Older releases do not report whether their cluster is unused, so assume that it has data.

@@ -203,22 +203,33 @@ func parseWrite(b []byte, clusterLevel int) (ops []entry.Op, err error) {
 		if err != nil || op.Counter-op.Low >= state.MaxWindow || len(ops) == MaxWriteOps {
 			return nil, wire.Corrupt
 		}
-		if clusterLevel < level.KeyspaceFirst &&
-			(op.Kind == entry.Change || op.Kind == entry.Stage && backup.Later(op.Data)) {
-			return nil, wire.Corrupt
-		}
-		if clusterLevel < level.Wide && op.Wide() || clusterLevel < level.Notifications && op.Notifies() ||
-			clusterLevel < level.Forwarding && len(op.Replies) > 0 ||
-			clusterLevel < level.Fencing && op.Rules != 0 || op.Kind == entry.Identify || op.Kind == entry.Evict {
+		isLeaderOnly := op.Kind == entry.Identify || op.Kind == entry.Evict
+		if isLeaderOnly || needsHigherLevel(&op, clusterLevel) {
 			return nil, wire.Corrupt
 		}
 		if op.Kind == entry.Add && op.Timeout > uint64(wire.MaxTimeout/time.Millisecond) {
 			return nil, wire.TimeoutRange
 		}
 		ops = append(ops, op)
-		if len(b)+len(ops) > 1 && op.Kind != entry.Add && op.Kind != entry.Remove && !op.OnRecord() {
+		isAlone := len(ops) == 1 && len(b) == 0
+		changesOneItem := op.Kind == entry.Add || op.Kind == entry.Remove || op.OnRecord()
+		if !isAlone && !changesOneItem {
 			return nil, wire.Corrupt
 		}
 	}
 	return ops, nil
+}
+
+// needsHigherLevel reports whether op uses a feature that a cluster at clusterLevel does not have.
+func needsHigherLevel(op *entry.Op, clusterLevel int) bool {
+	switch {
+	case clusterLevel < level.KeyspaceFirst && op.Kind == entry.Change,
+		clusterLevel < level.KeyspaceFirst && op.Kind == entry.Stage && backup.Later(op.Data),
+		clusterLevel < level.Wide && op.Wide(),
+		clusterLevel < level.Notifications && op.Notifies(),
+		clusterLevel < level.Fencing && op.Rules != 0,
+		clusterLevel < level.Forwarding && len(op.Replies) > 0:
+		return true
+	}
+	return false
 }

@@ -241,7 +241,9 @@ func (c *peerConn) opened(a *attempt, nc net.Conn, name string, err error) {
 		}
 		return
 	}
-	c.attempt, c.err, c.name = nil, err, name
+	c.attempt = nil
+	c.err = err
+	c.name = name
 	if err != nil {
 		c.failed = time.Now()
 	} else {

@@ -41,7 +41,8 @@ func (p *Prober) Probe(ctx context.Context, to peernet.Peer) (h Hello, err error
 	if to.ID == "" {
 		err = p.explain(err)
 	}
-	if err == nil && (!h.ID.Valid() || to.ID != "" && to.ID != h.ID) {
+	isOtherNode := to.ID != "" && to.ID != h.ID
+	if err == nil && (!h.ID.Valid() || isOtherNode) {
 		err = fmt.Errorf("node at %s: it reports the unexpected server ID %q", to.Address, h.ID)
 	}
 	if name := p.Peers.NameAt(to); err == nil && name != "" && name != h.Name() {
@@ -53,10 +54,12 @@ func (p *Prober) Probe(ctx context.Context, to peernet.Peer) (h Hello, err error
 // explain adds the likely cause to err if the remote end accepted the connection but did not respond: a wrong port, or
 // TLS on only one side.
 func (p *Prober) explain(err error) error {
+	gotNoResponse := errors.Is(err, client.ErrLost) || errors.Is(err, client.ErrNotSent) ||
+		errors.Is(err, client.ErrTimeout)
+	// EPIPE and ECONNRESET mean that the peer closed the connection before this node could identify itself.
+	wasClosedEarly := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
 	switch {
-	case !errors.Is(err, client.ErrLost) && !errors.Is(err, client.ErrNotSent) && !errors.Is(err, client.ErrTimeout) &&
-		// EPIPE and ECONNRESET mean that the peer closed the connection before this node could identify itself.
-		!errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET):
+	case !gotNoResponse && !wasClosedEarly:
 		return err
 	case !p.Secure:
 		return fmt.Errorf("%w: it may not be a node's peer port, or has certificates while this node has none", err)

@@ -24,7 +24,9 @@ func (p *Prober) Watch(n *replica.Replica, pause time.Duration, watchers []Watch
 	last := make([]time.Time, len(watchers))
 	looking := make([]atomic.Bool, len(watchers))
 	for again := true; again; {
-		news, next, now := n.Raft.LeaderChanged(), tick.Delay(pause), time.Now()
+		news := n.Raft.LeaderChanged()
+		next := tick.Delay(pause)
+		now := time.Now()
 		var due []int
 		for i, w := range watchers {
 			if looking[i].Load() {

@@ -233,7 +233,8 @@ func (o *Options) split(from *backup.Reader, seals bool, t *tally, send func([]b
 		if one.State && !one.IsPage() && one.Expiry > now {
 			t.records++
 		}
-		t.add(&one, one.Expiry > now && !(o.ProtectsInternal && one.State && internalkey.Is(one.ID)))
+		isExemptFromLimits := o.ProtectsInternal && one.State && internalkey.Is(one.ID)
+		t.add(&one, one.Expiry > now && !isExemptFromLimits)
 		if err := o.checkLimits(&from.Header, t.live, t.bytes); err != nil {
 			return err
 		}
@@ -295,11 +296,13 @@ func (o *Options) prepare(r *backup.Record, seals bool) (err error) {
 // would be evicted immediately. A full store can be slightly above its limits, so a backup always fits the limits in
 // its header h.
 func (o *Options) checkLimits(h *backup.Header, items, bytes uint64) error {
+	hadHigherItemLimit := h.MaxItems == 0 || h.MaxItems > o.Sessions
+	hadHigherByteLimit := h.MaxBytes == 0 || h.MaxBytes > o.MaxBytes
 	what := ""
 	switch {
-	case o.Sessions > 0 && items > o.Sessions && (h.MaxItems == 0 || h.MaxItems > o.Sessions):
+	case o.Sessions > 0 && items > o.Sessions && hadHigherItemLimit:
 		what = fmt.Sprintf("%d sessions", o.Sessions)
-	case o.MaxBytes > 0 && bytes > uint64(o.MaxBytes) && (h.MaxBytes == 0 || h.MaxBytes > o.MaxBytes):
+	case o.MaxBytes > 0 && bytes > uint64(o.MaxBytes) && hadHigherByteLimit:
 		what = bytesize.Format(o.MaxBytes) + " of sessions"
 	default:
 		return nil

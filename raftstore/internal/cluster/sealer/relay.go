@@ -21,7 +21,9 @@ var relayID = []byte("relay")
 // SealRelayed returns the form in which data is sent to another member. It returns batch.ErrRetry until this node knows
 // whether the cluster encrypts its data.
 func (s *Sealer) SealRelayed(data []byte) ([]byte, error) {
-	form, seals, err := relayedPlain, false, error(nil)
+	var seals bool
+	var err error
+	form := relayedPlain
 	if s.HasKey() {
 		seals, err = s.Seals()
 	}

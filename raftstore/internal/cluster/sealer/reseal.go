@@ -63,7 +63,10 @@ func (s *Sealer) ResealAll(n *replica.Replica) bool {
 			})
 		}
 		wg.Wait()
-		if from == 0 || len(records) > 0 && !wait.For(n.Context, max(resealPause, time.Since(began))) {
+		if from == 0 {
+			break
+		}
+		if len(records) > 0 && !wait.For(n.Context, max(resealPause, time.Since(began))) {
 			break
 		}
 	}

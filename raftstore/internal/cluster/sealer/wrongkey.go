@@ -15,8 +15,9 @@ import (
 //  2. If a majority shares another ring, it is wrong.
 //  3. It is wrong if that member can decrypt more of this node's items than this node can.
 
-// WrongKey returns why this node, whose data are in m, should not serve with its current key file, or "" if it can.
-// certain is false if the node lacks a ring that its items need, and has yet to learn the other members' rings.
+// WrongKey returns the reason why this node should not serve with its current key file, or "" if it may serve. m holds
+// the node's data. certain is false while the reason is only a suspicion: the node cannot decrypt some of its items,
+// but has not yet compared its key rings with those of the other members.
 func (s *Sealer) WrongKey(m *state.Machine) (why string, certain bool) {
 	if d := s.decided.Load(); d != nil && d.compared {
 		return d.wrongKey, true
