@@ -75,7 +75,9 @@ func (c *call) initCerts(dir string) error {
 }
 
 func (c *call) newCert(dir string, r tlsconf.Request) error {
-	r.Life, r.Force, r.Out = time.Duration(c.days)*24*time.Hour, c.force, c.outDir
+	r.Life = time.Duration(c.days) * 24 * time.Hour
+	r.Force = c.force
+	r.Out = c.outDir
 	// previous is the certificate about to be replaced, or the zero value if there is none.
 	previous, _ := tlsconf.Show(r.Dir(dir))
 	if len(r.Hosts) == 0 {

@@ -32,7 +32,8 @@ func (o *options) checkConnect(cmd *command) error {
 	}
 	// Refuse a list of addresses if the command is about one particular node. Falling back to the second address could
 	// remove the wrong node from the cluster, or report the wrong process as healthy.
-	if len(o.connect) > 1 && (cmd.oneNode || o.alive || o.ready || o.canStop) {
+	concernsOneNode := cmd.oneNode || o.alive || o.ready || o.canStop
+	if len(o.connect) > 1 && concernsOneNode {
 		return config.Usagef("this command applies to one particular node, but -connect has %d addresses: give only "+
 			"that node's address", len(o.connect))
 	}
@@ -96,7 +97,9 @@ func (c *connector) choose(ctx context.Context) (wire.Address, error) {
 			results <- probe{index: i, done: true, hasLeader: s.Leader != "", err: err}
 		}()
 	}
-	probes, overdue, timer := make([]probe, len(order)), false, time.After(c.preferFor)
+	probes := make([]probe, len(order))
+	overdue := false
+	timer := time.After(c.preferFor)
 	for pending := len(order); pending > 0; {
 		select {
 		case p := <-results:

@@ -51,7 +51,9 @@ func ticketKeys(ctx context.Context, c *call) error {
 		name = c.operands[0]
 	}
 	if slices.Contains(ticketsCommand().subcommands, name) {
-		if verb, name = name, ""; len(c.operands) == 2 {
+		verb = name
+		name = ""
+		if len(c.operands) == 2 {
 			name = c.operands[1]
 		}
 	}
@@ -153,7 +155,9 @@ func (c *call) showTickets(ctx context.Context, name string) error {
 	fmt.Fprintln(tw, "NAME\tENCRYPTS\tAGE\tNEXT IN\tKEYS\tLIFE\tMACHINES")
 	for i := range sets {
 		s := &sets[i]
-		key, age, next := "-", "-", "-"
+		key := "-"
+		age := "-"
+		next := "-"
 		for _, k := range s.Keys {
 			switch k.State {
 			case "encrypts":

@@ -141,7 +141,8 @@ func (c *call) refresh(ctx context.Context, f *os.File, g topView) (err error) {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if fetchErr = err; err == nil {
+		fetchErr = err
+		if err == nil {
 			g, lastResponse = now, time.Now()
 		}
 	}

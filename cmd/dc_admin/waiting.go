@@ -49,7 +49,8 @@ func (a *activity) watch(ctx context.Context, reason func(context.Context) strin
 			return
 		case <-time.After(delay):
 		}
-		if delay = firstNotice; !stalled() {
+		delay = firstNotice
+		if !stalled() {
 			continue
 		}
 		if why := reason(ctx); stalled() {

@@ -150,7 +150,8 @@ func (w *watcher) follow(ctx context.Context, node *admin.Client) error {
 	err := node.Watch(ctx, w.req, func(batch admin.EventBatch) error {
 		silence.Stop() // The output may block, for example in a pager.
 		defer silence.Reset(w.timeout)
-		if w.print(batch); w.finished {
+		w.print(batch)
+		if w.finished {
 			return context.Canceled
 		}
 		return nil
@@ -169,10 +170,13 @@ func (w *watcher) print(batch admin.EventBatch) {
 	if w.req.After == "" && w.refusals > 0 {
 		w.format(&out, now, admin.Event{Kind: missedKind})
 	}
-	w.req.After, w.notice, w.refusals = batch.Next, "", 0
+	w.req.After = batch.Next
+	w.notice = ""
+	w.refusals = 0
 	for _, e := range batch.Events {
 		w.format(&out, now, e)
-		if w.printed++; w.given("limit") && w.printed == w.limit {
+		w.printed++
+		if w.given("limit") && w.printed == w.limit {
 			w.finished = true
 			break
 		}

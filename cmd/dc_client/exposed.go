@@ -49,5 +49,7 @@ func openToOthers(addr net.Addr) bool {
 		return len(addr.String()) > 1
 	}
 	owner, ok := info.Sys().(*syscall.Stat_t)
-	return info.Mode()&0o022 != 0 || ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid()
+	isWritableByOthers := info.Mode()&0o022 != 0
+	belongsToOtherUser := ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid()
+	return isWritableByOthers || belongsToOtherUser
 }

@@ -22,7 +22,8 @@ func reachableAt(listener wire.Address, advertise string) (wire.Address, bool) {
 		prefix = "TLS:"
 	}
 	at, err := wire.ParseAddress(prefix + net.JoinHostPort(host, strconv.Itoa(int(listener.Port()))))
-	return at, err == nil && topology.Dialable(at) && (!listener.Loopback() || peer.Loopback())
+	isHiddenFromPeers := listener.Loopback() && !peer.Loopback()
+	return at, err == nil && topology.Dialable(at) && !isHiddenFromPeers
 }
 
 // statusPageURL returns the URL at which a browser on another machine can reach this node's status page, or "" if there

@@ -169,7 +169,9 @@ func mountPoint(path string) string {
 		if exists && (!ok || parentDev != dev) {
 			return path
 		}
-		path, dev, exists = filepath.Dir(path), parentDev, ok
+		path = filepath.Dir(path)
+		dev = parentDev
+		exists = ok
 	}
 	return path
 }

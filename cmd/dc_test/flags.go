@@ -156,7 +156,8 @@ func (s *sizeRange) set(text string) error {
 	least, err1 := bytesize.Parse(low)
 	most, err2 := bytesize.Parse(high)
 	s.min, s.max = uint64(least), uint64(most)
-	if err1 != nil || err2 != nil || s.min < 1 || s.max < s.min || s.max > wire.MaxValue {
+	isValidRange := 1 <= s.min && s.min <= s.max && s.max <= wire.MaxValue
+	if err1 != nil || err2 != nil || !isValidRange {
 		return fmt.Errorf("not %q", text)
 	}
 	return nil
@@ -191,8 +192,9 @@ func (o *options) finish(set *config.Set) error {
 		o.timeoutGiven = set.Given("timeout")
 		o.persistent = o.persistent || o.pipeline > 1
 	}
+	usesOneConnection := o.persistent && o.workers == 1 && !o.bench && len(o.connect) == 1
 	for _, a := range o.connect {
-		if a.Network() == "fd" && (!o.persistent || o.workers != 1 || o.bench || len(o.connect) > 1) {
+		if a.Network() == "fd" && !usesOneConnection {
 			return config.Usagef("-connect %v is one connection that cannot be reopened: use it with "+
 				"-persistent and one worker, and without -bench", a)
 		}

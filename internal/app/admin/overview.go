@@ -205,8 +205,12 @@ func syncsSlowly(m *raftstore.Member, members []raftstore.Member) bool {
 	}
 	return m.Recent.Waits < highCPUWaitRatio || slices.ContainsFunc(members, func(other raftstore.Member) bool {
 		r := other.Recent
-		return other.Voter && r != nil && r.LogSync > 0 && m.Recent.LogSync >= slowdownFactor*r.LogSync &&
-			1-r.Waits <= 2*(1-m.Recent.Waits)
+		if !other.Voter || r == nil {
+			return false
+		}
+		syncsMuchFaster := r.LogSync > 0 && m.Recent.LogSync >= slowdownFactor*r.LogSync
+		isAsShortOfCPU := 1-r.Waits <= 2*(1-m.Recent.Waits)
+		return syncsMuchFaster && isAsShortOfCPU
 	})
 }
 

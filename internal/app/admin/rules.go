@@ -165,7 +165,8 @@ func (s *Server) refuseBlocked(r *http.Request, client *access.Client) *Error {
 		}
 	}
 	blocked, err := client.Blocked()
-	switch err = cmp.Or(err, unconfirmed); {
+	err = cmp.Or(err, unconfirmed)
+	switch {
 	case err != nil:
 		return &Error{Code: http.StatusServiceUnavailable, Message: err.Error(),
 			Hint: "Connect to the node's admin socket, which needs no certificate."}

@@ -23,7 +23,8 @@ func (o Overview) ServiceState() string {
 	}
 	var down, notReady, lackKey []string
 	var follower string // follower is a member that follows a leader.
-	voters, votersUp, hasLeader := 0, 0, false
+	var voters, votersUp int
+	hasLeader := false
 	for _, m := range o.Members {
 		up := m.Role != raftstore.RoleUnreachable
 		hasLeader = hasLeader || m.Role == raftstore.RoleLeader
@@ -39,9 +40,10 @@ func (o Overview) ServiceState() string {
 		if m.Undecryptable > 0 {
 			lackKey = append(lackKey, m.Name)
 		}
+		hasServingRole := m.Role == raftstore.RoleLeader || m.Role == raftstore.RoleFollower
 		if !up {
 			down = append(down, m.Name)
-		} else if m.Reason != "" || m.Role != raftstore.RoleLeader && m.Role != raftstore.RoleFollower {
+		} else if m.Reason != "" || !hasServingRole {
 			notReady = append(notReady, m.Name)
 		}
 	}

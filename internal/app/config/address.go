@@ -28,8 +28,12 @@ func ParseAddress(text string) (wire.Address, error) {
 // TCP:9001. The user then gets an error about an invalid prefix, not a failed DNS lookup of a host named TCP.
 func isHostPort(text string) bool {
 	host, port, err := net.SplitHostPort(text)
-	return err == nil && port != "" && strings.Trim(port, "0123456789") == "" && !strings.Contains(host, "/") &&
-		!isPrefix(host) && !slices.Contains([]string{"TCP", "UDP", "SSL"}, strings.ToUpper(host))
+	if err != nil {
+		return false
+	}
+	isNumericPort := port != "" && strings.Trim(port, "0123456789") == ""
+	looksLikePrefix := isPrefix(host) || slices.Contains([]string{"TCP", "UDP", "SSL"}, strings.ToUpper(host))
+	return isNumericPort && !looksLikePrefix && !strings.Contains(host, "/")
 }
 
 // isPrefix reports whether word is one of [wire.AddressPrefixes], ignoring case.

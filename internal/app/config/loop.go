@@ -42,5 +42,6 @@ func reaches(server, listen wire.Address) bool {
 // samePort reports whether a and b have the same nonzero port and could use the same IP version.
 func samePort(a, b wire.Address) bool {
 	family, other := a.Family(), b.Family()
-	return a.Port() == b.Port() && a.Port() != 0 && (family == 0 || other == 0 || family == other)
+	mayShareFamily := family == 0 || other == 0 || family == other
+	return a.Port() == b.Port() && a.Port() != 0 && mayShareFamily
 }

@@ -56,5 +56,9 @@ func overlaps(a, b wire.Address) bool {
 	if a.Network() == "fd" {
 		return a == b
 	}
-	return reaches(a, b) || a.Network() == b.Network() && samePort(a, b) && (a.AllInterfaces() || b.AllInterfaces())
+	if reaches(a, b) {
+		return true
+	}
+	hasWildcard := a.AllInterfaces() || b.AllInterfaces()
+	return hasWildcard && a.Network() == b.Network() && samePort(a, b)
 }

@@ -67,7 +67,9 @@ func (v *value) shownDefault() string {
 }
 
 func (s *Set) add(name, usage, deflt string, v *value) {
-	v.name, v.usage, v.defaultText = name, usage, deflt
+	v.name = name
+	v.usage = usage
+	v.defaultText = deflt
 	s.flags[name] = v
 	if len(s.groups) == 0 {
 		s.Group("Flags")

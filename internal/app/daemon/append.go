@@ -52,8 +52,11 @@ func openToAppend(path string, perms fs.FileMode, followLinks bool) (*os.File, e
 func isRootOnlyLink(path string) bool {
 	link, err := os.Lstat(path)
 	dir, err2 := os.Stat(filepath.Dir(path))
-	return err == nil && err2 == nil && link.Mode().Type() == fs.ModeSymlink && ownedByRoot(link) && ownedByRoot(dir) &&
-		dir.Mode().Perm()&0o022 == 0
+	if err != nil || err2 != nil {
+		return false
+	}
+	onlyRootWritesDir := ownedByRoot(dir) && dir.Mode().Perm()&0o022 == 0
+	return link.Mode().Type() == fs.ModeSymlink && ownedByRoot(link) && onlyRootWritesDir
 }
 
 func ownedByRoot(fi fs.FileInfo) bool {

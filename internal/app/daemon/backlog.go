@@ -97,7 +97,9 @@ func (q *backlog) run() {
 	for {
 		q.mu.Lock()
 		lines, missing := q.lines, q.droppedLines
-		q.lines, q.size, q.droppedLines = nil, 0, 0
+		q.lines = nil
+		q.size = 0
+		q.droppedLines = 0
 		if len(lines) == 0 && missing == 0 {
 			close(q.drained)
 			q.drained, q.stuck = nil, false

@@ -104,10 +104,12 @@ func ReleaseIdleMemory(ctx context.Context) {
 			return
 		case <-t.C:
 		}
-		if metrics.Read(live); os.Getenv("GOGC") == "" {
+		metrics.Read(live)
+		if os.Getenv("GOGC") == "" {
 			debug.SetGCPercent(gcPercent(live[0].Value.Uint64()))
 		}
-		if metrics.Read(free); free[0].Value.Uint64()+free[1].Value.Uint64() > maxIdleMemory {
+		metrics.Read(free)
+		if free[0].Value.Uint64()+free[1].Value.Uint64() > maxIdleMemory {
 			debug.FreeOSMemory()
 		}
 	}

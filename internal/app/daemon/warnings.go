@@ -50,7 +50,9 @@ func (o *Options) lockedOut(mode fs.FileMode) (list []string) {
 		{"the socket's owner", mode >> 6 & 7, o.sockOwner},
 		{"the socket's group", mode >> 3 & 7, o.sockGroup},
 	} {
-		if who.bits&2 == 0 && (who.flag != "" || o.sockPerms != nil && who.bits != 0) {
+		mayWrite := who.bits&2 != 0
+		isMeantToConnect := who.flag != "" || o.sockPerms != nil && who.bits != 0
+		if isMeantToConnect && !mayWrite {
 			list = append(list, who.name)
 		}
 	}

@@ -134,7 +134,9 @@ func (p *parser) block() {
 		status, _ = strconv.Atoi(found[1])
 	}
 	commands, file := p.commands, p.file
-	p.commands, p.file, p.before = false, "", ""
+	p.commands = false
+	p.file = ""
+	p.before = ""
 
 	known := len(p.steps)
 	switch {
