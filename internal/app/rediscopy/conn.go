@@ -146,7 +146,7 @@ func (c *Conn) receive() (reply, error) {
 	c.replyLeft = maxReplyBytes
 	r, err := c.readValue(maxReplyDepth)
 	if errors.Is(err, io.EOF) {
-		err = errors.New("the server closed the connection")
+		err = errors.New("the server closed the connection: check that it is running, and that this is its Redis port")
 	}
 	return r, err
 }

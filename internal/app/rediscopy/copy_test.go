@@ -70,7 +70,7 @@ func TestCopyKeepsAllDatabasesAndTypes(t *testing.T) {
 func TestCopyKeepsLargeCollections(t *testing.T) {
 	testutil.Large(t)
 	original := startRedis(t)
-	fill(t, original, 8000, 1000)
+	fill(t, original, 600, 8000)
 	for range 40 { // distcache can neither dump this list nor return it in one page.
 		mustDo(t, original, command{"RPUSH", "wide", strings.Repeat("x", 1<<20)})
 	}
