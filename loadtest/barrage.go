@@ -251,8 +251,11 @@ func (w *checker) step(ctx context.Context) error {
 	}
 	was, err := m.present, x.result.Err
 	if wrong := m.check(x); wrong != nil {
-		wrong.Number, wrong.Worker, wrong.Op, wrong.ID, wrong.Err =
-			w.number, w.worker, wire.OpAt(int(r.Op)), shortID(m.id), err
+		wrong.Number = w.number
+		wrong.Worker = w.worker
+		wrong.Op = wire.OpAt(int(r.Op))
+		wrong.ID = shortID(m.id)
+		wrong.Err = err
 		return wrong
 	}
 	switch {

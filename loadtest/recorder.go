@@ -114,7 +114,9 @@ func (s *series) addPoint(at time.Duration) {
 	s.bad += bad
 	p := Point{At: at.Seconds(), Good: uint64(s.merged.TotalCount()), Errors: bad}
 	if h := s.merged; p.Good > 0 {
-		p.P50, p.P99, p.Max = micros(h.ValueAtQuantile(50)), micros(h.ValueAtQuantile(99)), micros(h.Max())
+		p.P50 = micros(h.ValueAtQuantile(50))
+		p.P99 = micros(h.ValueAtQuantile(99))
+		p.Max = micros(h.Max())
 	}
 	s.points = append(s.points, p)
 }

@@ -58,7 +58,9 @@ func (r *Result) Report(w io.Writer, title, madeBy string) error {
 	p.Subtitle = fmt.Sprintf("%s on %s, %s", r.Mix, strings.Join(r.Addresses, ", "),
 		r.Started.UTC().Format("2 January 2006, 15:04:05 MST"))
 	s := newSlices(r.Series)
-	p.Rate, p.Errors, p.Latency = rateChart(r, s), errorChart(r, s), latencyChart(r, s)
+	p.Rate = rateChart(r, s)
+	p.Errors = errorChart(r, s)
+	p.Latency = latencyChart(r, s)
 	p.Spread, p.Tail = distributionChart(r), tailChart(r)
 	p.Hover = newHover(r, s)
 	p.Tiles = r.tiles()

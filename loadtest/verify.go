@@ -143,7 +143,8 @@ func (v *verification) requestWithRetry(ctx context.Context, op wire.Op, n int) 
 		v.mu.Lock()
 		v.last = err
 		v.mu.Unlock()
-		if wait.sleep(ctx); ctx.Err() != nil {
+		wait.sleep(ctx)
+		if ctx.Err() != nil {
 			return nil, err
 		}
 	}

@@ -30,7 +30,9 @@ func newEtcd(n *network, program, dir string) (c contestant, err error) {
 		members = append(members, nodeName(i)+"=http://"+peer)
 	}
 	for i := range nodes {
-		name, clients, peers := nodeName(i), "http://"+free[i], "http://"+free[nodes+i]
+		name := nodeName(i)
+		clients := "http://" + free[i]
+		peers := "http://" + free[nodes+i]
 		c.servers = append(c.servers, &procs.Process{Name: name, Command: []string{program,
 			"--name", name, "--data-dir", filepath.Join(dir, name),
 			"--listen-client-urls", clients, "--advertise-client-urls", "http://" + public[i],

@@ -135,7 +135,9 @@ func routeName(proxies int) string {
 // measureRoute spreads the clients over the given number of proxies, or connects them to the leader if that is 0. It
 // adds their results to t, and returns the successful operations per second.
 func (b farmBench) measureRoute(t *comparison, f *farm, load farmLoad, proxies int) (rate float64) {
-	route, targets, inUse := routeName(proxies), f.proxiesAt[:proxies], *f.system
+	route := routeName(proxies)
+	targets := f.proxiesAt[:proxies]
+	inUse := *f.system
 	inUse.proxies = f.proxies[:proxies]
 	if proxies == 0 {
 		targets = []string{f.leaderAt()}

@@ -178,7 +178,9 @@ func (o *options) finish() error {
 	case frontSuite:
 		workloads, o.interleave = frontWorkloads, true
 	case webSuite:
-		workloads, sessions, o.interleave = webWorkloads, webSessions, true
+		workloads = webWorkloads
+		sessions = webSessions
+		o.interleave = true
 	case steadySuite:
 		workloads, sessions = steadyWorkload, webSessions
 	}

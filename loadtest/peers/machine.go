@@ -100,7 +100,9 @@ func mountOf(text, path string) (kind, source string) {
 		}
 		point := strings.TrimSuffix(fields[4], "/")
 		if (path == point || strings.HasPrefix(path, point+"/")) && len(point) >= longest {
-			longest, kind, source = len(point), more[0], more[1]
+			longest = len(point)
+			kind = more[0]
+			source = more[1]
 		}
 	}
 	return kind, source

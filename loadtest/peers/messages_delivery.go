@@ -143,7 +143,9 @@ func (s *system) measurePipeline(t *comparison) {
 
 // measureHandover measures the time from sending an LPUSH to its own reply, and to the reply of a waiting BRPOP.
 func (s *system) measureHandover(t *comparison) {
-	pusher, popper, machine := s.dial(s.producers, 1)[0], s.dial(s.consumers, 1)[0], readMachineTime()
+	pusher := s.dial(s.producers, 1)[0]
+	popper := s.dial(s.consumers, 1)[0]
+	machine := readMachineTime()
 	var pushed, popped []float64
 	for range handovers {
 		s.check(popper.Send([]string{"BRPOP", "jobs", "0"}))

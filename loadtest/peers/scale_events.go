@@ -30,7 +30,8 @@ func (s *scaleBench) measureRestarts() {
 			n := f.follower()
 			f.cacheFiles("*.db")
 			f.loadDuring(loadSpec{adds: 100}, func() {
-				if s.sleep(time.Second); signal == "SIGKILL" {
+				s.sleep(time.Second)
+				if signal == "SIGKILL" {
 					n.Kill()
 				}
 				s.check(n.Stop())

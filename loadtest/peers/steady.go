@@ -69,7 +69,9 @@ func (b *bench) measureSteady(ctx context.Context, t *participant) error {
 		s, err := open(i)
 		return timedStore{s, times}, err
 	}
-	lb.Workers, lb.Mix, lb.Duration = w.workers, w.mix(), b.o.duration
+	lb.Workers = w.workers
+	lb.Mix = w.mix()
+	lb.Duration = b.o.duration
 
 	before, beforeErr := readCPU(t.servers, t.proxies)
 	var sampling sync.WaitGroup
@@ -82,7 +84,9 @@ func (b *bench) measureSteady(ctx context.Context, t *participant) error {
 			}
 			p := times.point(i)
 			now := readMachineTime()
-			p.files, p.withheld, machine = t.largestNode(), now.since(machine).withheld(), now
+			p.files = t.largestNode()
+			p.withheld = now.since(machine).withheld()
+			machine = now
 			run.points = append(run.points, p)
 			b.logf("  %s %4.0f s %7s/s  p99 %6s ms  files %5s MiB  withheld %2s %%", t.name, end.Seconds(),
 				formatNumber(0, p.rate), formatNumber(3, p.p99), formatMiB(p.files.total), formatNumber(0, p.withheld))
