@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -124,6 +126,9 @@ func (c *client) exchange(operations []operation) []response {
 		if broken != nil {
 			responses[i] = response{err: broken}
 		}
+	}
+	if errors.Is(broken, os.ErrDeadlineExceeded) {
+		c.site.abort(fmt.Errorf("no reply to %s within %v", operations[0][0][0], replyTimeout))
 	}
 	if broken != nil && c.conn != nil {
 		c.conn.Close()

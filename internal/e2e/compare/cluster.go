@@ -48,7 +48,9 @@ func (c *cluster) start(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	c.leader, err = procs.Leader(ctx, c.nodes)
+	election, cancel := context.WithTimeout(ctx, replyTimeout)
+	defer cancel()
+	c.leader, err = procs.Leader(election, c.nodes)
 	if err != nil {
 		return err
 	}
@@ -111,12 +113,13 @@ func (c *cluster) startNodes(ctx context.Context, dir string) (map[*procs.Server
 }
 
 func (c *cluster) nodeFlags(redisAddress string) []string {
-	flags := []string{"-redis", "IP:" + redisAddress}
+	reserve := reserveBytes
+	if c.is(disk, "full") {
+		reserve = fullReserveBytes
+	}
+	flags := []string{"-redis", "IP:" + redisAddress, "-disk-reserve", strconv.Itoa(reserve)}
 	if len(c.nodes) > 1 {
 		flags = append(flags, "-cluster", c.nodes.Members())
-	}
-	if c.hasSmallDisk() {
-		flags = append(flags, "-disk-reserve", strconv.Itoa(reserveBytes))
 	}
 	if c.is(limit, "keys") {
 		flags = append(flags, "-sessions", strconv.Itoa(maxKeys))
@@ -200,17 +203,13 @@ func (c *cluster) admin(ctx context.Context, args ...string) error {
 
 // fillDisks lets another program's file take most of each small disk, and waits until the nodes have noticed.
 func (c *cluster) fillDisks(ctx context.Context) error {
-	free := int64(tightFreeBytes)
-	if c.is(disk, "full") {
-		free = fullFreeBytes
-	}
-	if err := c.disks.fill(free); err != nil {
+	if err := c.disks.fill(); err != nil {
 		return err
 	}
 	for _, node := range c.nodes {
 		err := until(ctx, func() error {
 			status, err := node.Status(ctx)
-			if err == nil && status.DiskFree > free {
+			if err == nil && status.DiskFree > freeBytes {
 				err = fmt.Errorf("%s has not noticed that its disk has filled up", node.Name)
 			}
 			return errors.Join(err, c.disks.adjust())
@@ -219,7 +218,9 @@ func (c *cluster) fillDisks(ctx context.Context) error {
 			return err
 		}
 	}
-	wait.For(ctx, diskReportDelay)
+	if len(c.nodes) > 1 {
+		wait.For(ctx, diskReportDelay)
+	}
 	return nil
 }
 

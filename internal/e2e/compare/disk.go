@@ -6,23 +6,25 @@ import (
 	"sync"
 )
 
-// A small disk is a real server's disk at 1/32 of its size, so that a run needs megabytes instead of gigabytes.
+// A small disk is a disk of 3 GiB with the default reserve, scaled down by 32 so that a run writes only megabytes.
 const (
-	diskBytes    = 96 << 20
-	reserveBytes = 8 << 20 // reserveBytes is the value of -disk-reserve.
-	// smallDiskLoginBytes is the total size of the logins on a small disk.
-	smallDiskLoginBytes = diskBytes / 16
-	// Another program leaves tightFreeBytes free on a tight disk, and fullFreeBytes on a full disk.
-	tightFreeBytes = reserveBytes * 3 / 2
-	fullFreeBytes  = reserveBytes * 3 / 4
+	diskBytes = 96 << 20
+	// freeBytes is the space that an unrelated file leaves free on a small disk.
+	freeBytes = 12 << 20
+	// reserveBytes is the value of -disk-reserve. Ample disks have it too, because a node preallocates a part of it.
+	reserveBytes = 8 << 20
+	// fullReserveBytes takes its place on a full disk. It exceeds freeBytes by more than a node preallocates.
+	fullReserveBytes = 40 << 20
+	// tightLoginBytes is the total size of the logins on a tight disk, well within the sizing of the capacity guide.
+	tightLoginBytes = diskBytes / 16
 )
 
 // smallDisks are the disks of a cluster's nodes. They can hold their free space constant, by resizing an unrelated
 // file. Otherwise the outcomes would depend on when each node happens to grow its files and to measure its disk.
 type smallDisks struct {
-	mu   sync.Mutex
-	dirs []string
-	free int64 // free is the number of bytes to leave free, or 0 before the call of fill.
+	mu     sync.Mutex
+	dirs   []string
+	filled bool
 }
 
 // tryMount returns an error if this process cannot mount a small disk below parent.
@@ -56,21 +58,21 @@ func (d *smallDisks) unmount() (err error) {
 	return err
 }
 
-// fill leaves the given number of bytes free on each disk.
-func (d *smallDisks) fill(free int64) error {
-	d.free = free
+// fill leaves freeBytes free on each disk.
+func (d *smallDisks) fill() error {
+	d.filled = true
 	return d.adjust()
 }
 
 // adjust restores the free space that fill has set. Unlike the other methods, it may be called concurrently.
 func (d *smallDisks) adjust() (err error) {
-	if d.free == 0 {
+	if !d.filled {
 		return nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, dir := range d.dirs {
-		err = errors.Join(err, leaveFree(dir, d.free))
+		err = errors.Join(err, leaveFree(dir, freeBytes))
 	}
 	return err
 }

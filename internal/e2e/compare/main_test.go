@@ -50,7 +50,8 @@ func TestSite(t *testing.T) {
 	testutil.Large(t)
 	bin, err := testutil.Programs(t.TempDir(), "dc_server", "dc_client", "dc_admin")
 	testutil.OK(t, err)
-	s := matching(t, "route=proxy disk=ample tags=sets limiter=script finished=hashes limit=database keep=logins")[0]
+	s := matching(t, "disk=ample tags=sets limiter=script finished=hashes limit=database keep=logins")[0]
+	s.values[route] = "proxy"
 	s.values[locks] = "held"
 	got, err := runSite(t.Context(), s, false, bin, t.TempDir())
 	testutil.OK(t, err)

@@ -27,15 +27,18 @@ type trait struct {
 const none = "none"
 
 var (
-	route = &trait{name: "route", values: []string{"standalone", "leader", "follower", "proxy", "proxy", "proxies"}}
-	disk  = &trait{name: "disk", values: []string{
+	// A standalone node evicts and refuses writes as a cluster does, for a fraction of the CPU time.
+	route = &trait{name: "route", values: []string{
+		"standalone", "standalone", "standalone", "standalone", "standalone",
+		"leader", "follower", "proxy", "proxy", "proxies"}}
+	disk = &trait{name: "disk", values: []string{
 		"ample", "ample", "ample", "ample", "ample", "ample", "ample", "ample", "tight", "tight", "full"}}
 	databases = &trait{name: "databases", values: []string{"shared", "separate"}}
 
 	loginType = &trait{name: "logins", values: []string{"strings", "hashes"}}
-	// It would take too long to fill a small disk with small logins.
+	// It would take too long to fill a tight disk with small logins.
 	loginBytes = &trait{name: "login-bytes", values: []string{"500", "6000"},
-		allows: func(s scenario, value string) bool { return value != "500" || !s.hasSmallDisk() }}
+		allows: func(s scenario, value string) bool { return value != "500" || !s.is(disk, "tight") }}
 	// These are the default of PHP, and a day.
 	loginTTL = &trait{name: "login-ttl", values: []string{"1440", "86400"}}
 

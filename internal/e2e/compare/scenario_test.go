@@ -26,7 +26,7 @@ func matching(t *testing.T, conditions string) (found []scenario) {
 
 // A seed from someone else's report must give the same scenario on every machine.
 func TestSeedDeterminesScenario(t *testing.T) {
-	const want = "route=follower disk=ample databases=shared logins=hashes login-bytes=500 login-ttl=86400 " +
+	const want = "route=standalone disk=ample databases=shared logins=hashes login-bytes=500 login-ttl=86400 " +
 		"cache=similar-ttl limit=default"
 	if got := draw(8).String(); got != want {
 		t.Errorf("seed 8 is %q, want %q", got, want)
@@ -69,7 +69,7 @@ func TestScenariosMakeSense(t *testing.T) {
 		"databases=shared limit=database",
 		"databases=shared keep=queue",
 		"disk=tight,full limit=keys,bytes",
-		"disk=tight,full login-bytes=500",
+		"disk=tight login-bytes=500",
 	} {
 		for _, s := range matching(t, conditions) {
 			t.Errorf("seed %d has %s", s.seed, conditions)

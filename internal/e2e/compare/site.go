@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// These timeouts only guard against hangs. A run takes a few seconds.
+// These timeouts only guard against hangs. A run takes seconds, or minutes on a badly overloaded machine.
 const (
 	replyTimeout = time.Minute
-	runTimeout   = 5 * time.Minute
+	runTimeout   = 20 * time.Minute
 )
 
 // A site sends the requests of a scenario to a cluster, and counts the outcomes. Each of its steps sends a fixed number

@@ -8,7 +8,7 @@ const (
 	loginsPerWave = maxKeys / 7
 	visits        = 10
 	locksPerWave  = 3
-	lockTTL       = "330" // lockTTL is in seconds. Like every TTL of a site, it is longer than runTimeout.
+	lockTTL       = "300" // lockTTL is in seconds. No key should expire during a run.
 )
 
 // unlockScript deletes a lock if the caller still holds it.
@@ -16,8 +16,8 @@ const unlockScript = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis
 
 // earlyLogins returns how many users log in at the start.
 func (s *site) earlyLogins() int {
-	if s.hasSmallDisk() {
-		return smallDiskLoginBytes / s.number(loginBytes)
+	if s.is(disk, "tight") {
+		return tightLoginBytes / s.number(loginBytes)
 	}
 	return loginsPerWave
 }
