@@ -40,6 +40,9 @@ type electionPace struct {
 	// does not campaign before holdBackUntil.
 	preVoteTerm   uint64
 	holdBackUntil time.Time
+	// warning is the latest log message about slow disks, and warnedTerm is the election that it was about.
+	warning    string
+	warnedTerm uint64
 }
 
 // ElectionTimeout returns the minimum time for which this node, as a candidate, waits for votes.
@@ -98,18 +101,23 @@ func (n *Node) electionTimeoutFor(writes map[serverid.ID]time.Duration) time.Dur
 	return min(max(needed, n.opts.Heartbeat), maxElectionHeartbeats*n.opts.Heartbeat)
 }
 
-// warnOfSlowDisks logs the voters' write latencies if they have lengthened the election timeout.
+// warnOfSlowDisks logs the voters' write latencies if they have lengthened the election timeout. It logs the same
+// message only once per election. The caller must hold n.pace.mu.
 func (n *Node) warnOfSlowDisks(writes map[serverid.ID]time.Duration, timeout time.Duration) {
 	if timeout == n.opts.Heartbeat {
 		return
 	}
-	var disks []string
-	for _, id := range slices.Sorted(maps.Keys(writes)) {
-		disks = append(disks, fmt.Sprintf("%s %v", id.Name(), writes[id].Round(time.Millisecond)))
-	}
 	message := "slow disks delay the election of a leader"
 	if timeout == maxElectionHeartbeats*n.opts.Heartbeat {
 		message = "slow disks may prevent the election of a leader: use faster disks, or raise -heartbeat on all nodes"
+	}
+	if message == n.pace.warning && n.pace.warnedTerm == n.pace.voteTerm {
+		return
+	}
+	n.pace.warning, n.pace.warnedTerm = message, n.pace.voteTerm
+	var disks []string
+	for _, id := range slices.Sorted(maps.Keys(writes)) {
+		disks = append(disks, fmt.Sprintf("%s %v", id.Name(), writes[id].Round(time.Millisecond)))
 	}
 	n.rateLog.Warn(message, "writes", strings.Join(disks, ", "), "timeout", timeout.Round(time.Millisecond))
 }
