@@ -248,5 +248,8 @@ func TestIdleDisksKeepTheirLatency(t *testing.T) {
 		if near.Status().LastIndex != last {
 			t.Error("an idle cluster with fast disks has written to its Raft log")
 		}
+		if far.Status().Far == "" || near.Status().Far != "" {
+			t.Errorf("the far node reports %q, and the near node %q", far.Status().Far, near.Status().Far)
+		}
 	})
 }

@@ -38,6 +38,8 @@ func transfer(ctx context.Context, c *call) error {
 	leader := name
 	if name == "" {
 		leader = c.waitForNewLeader(ctx, before)
+	} else {
+		c.warnIfFar(ctx, name)
 	}
 	switch {
 	case c.json:
@@ -51,4 +53,17 @@ func transfer(ctx context.Context, c *call) error {
 		return c.printSuccess("Transferred leadership.")
 	}
 	return c.printSuccess("Transferred leadership to %s.", sanitize(leader))
+}
+
+// warnIfFar warns if the new leader is so far from the other nodes that it will undo the transfer.
+func (c *call) warnIfFar(ctx context.Context, leader string) {
+	members, err := c.node.Members(ctx)
+	if err != nil { // The transfer has succeeded all the same.
+		return
+	}
+	for _, m := range members {
+		if m.Name == leader && m.Far != "" {
+			c.warnf("%s is far from the other nodes, and will give up leadership in about 10 s: %s.", leader, m.Far)
+		}
+	}
 }

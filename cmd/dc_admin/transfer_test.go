@@ -27,6 +27,23 @@ func TestTransfer(t *testing.T) {
 	}
 }
 
+func TestTransferToAFarNode(t *testing.T) {
+	const why = "a round trip to a quorum takes 80ms, and 2ms from n1"
+	members := []raftstore.Member{{Name: "n2"}, {Name: "n3", Process: raftstore.Process{Far: why}}}
+	serve(t, &fakeNode{status: followerStatus, members: members})
+	for name, want := range map[string]string{
+		"n2": "",
+		"n3": "dc_admin: warning: n3 is far from the other nodes, and will give up leadership in about 10 s: " +
+			why + ".\n",
+	} {
+		var stdout, stderr strings.Builder
+		err := run(t.Context(), []string{"transfer", name}, &stdout, &stderr)
+		if err != nil || stderr.String() != want {
+			t.Errorf("%s: got the error %v and the warning %q", name, err, stderr.String())
+		}
+	}
+}
+
 // TestTransferJSON checks that the JSON output of transfer names the new leader.
 func TestTransferJSON(t *testing.T) {
 	for _, try := range []struct {
