@@ -95,7 +95,8 @@ func (a *admission) Admit(op *entry.Op) bool {
 	default:
 		return false
 	}
-	if g.addTrees(); !g.drains() {
+	g.addTrees()
+	if !g.drains() {
 		return false
 	}
 	need := writeAmplification * int64(len(op.Data)+len(op.Replies)+g.touched)
@@ -136,7 +137,8 @@ type growth struct {
 // count as shrinking the data, because the space is freed only later.
 func (g *growth) add(p *entry.Part) {
 	g.publishes = g.publishes || p.Do == wire.DoPublish
-	if p.Do == wire.DoEmpty || p.Do == wire.DoPublish || p.DB == 0 && internalkey.IsLimit(p.Key) && !p.Reseal {
+	changesLimit := p.DB == 0 && internalkey.IsLimit(p.Key) && !p.Reseal
+	if p.Do == wire.DoEmpty || p.Do == wire.DoPublish || changesLimit {
 		return
 	}
 	// The error can be ignored: a failed state machine reports every record as missing, and applies no more writes.
@@ -144,6 +146,7 @@ func (g *growth) add(p *entry.Part) {
 	versioned := p.If.If == wire.IfVersion
 	g.conflict = g.conflict || versioned && (!exists || old.Version != p.If.Version)
 	g.reseals = g.reseals || p.Reseal
+	overwritesWithLess := p.If.If != wire.IfAbsent && len(p.Value) < old.Size
 	switch {
 	case p.Do == wire.DoTouch:
 		g.touched += old.Size
@@ -152,7 +155,7 @@ func (g *growth) add(p *entry.Part) {
 		g.bytes -= len(p.Key) + old.Size
 		g.shrinks = true
 	case p.Do != wire.DoStore:
-	case exists && (versioned || p.If.If != wire.IfAbsent && len(p.Value) < old.Size):
+	case exists && (versioned || overwritesWithLess):
 		g.bytes += len(p.Value) - old.Size
 		g.shrinks = g.shrinks || len(p.Value) < old.Size
 		if p.Type == wire.TypeStream && old.Type == wire.TypeStream {

@@ -11,7 +11,8 @@ import (
 // element.
 const pagingDivisor = 4
 
-// A treeID identifies the tree of a paged collection by its number and by the database of its root.
+// A treeID identifies a paged collection: a large collection that is stored as a tree of pages, whose root is the
+// record under its key. The ID consists of the database of that record and the number of the tree.
 type treeID struct {
 	db     uint8
 	number uint32

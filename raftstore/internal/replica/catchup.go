@@ -82,7 +82,10 @@ func (t *catchUpThrottle) observe(now replicationSample) (rateLimit int64) {
 	for id, has := range now.acked {
 		had, known := before.acked[id]
 		got := has.Bytes - had.Bytes
-		if !known || got == 0 || has.Index >= lately || t.lagging[id] == nil && has.Index >= before.lastIndex {
+		isReceiving := known && got != 0
+		hasCaughtUp := has.Index >= lately
+		hasFallenBehind := t.lagging[id] != nil || has.Index < before.lastIndex
+		if !isReceiving || hasCaughtUp || !hasFallenBehind {
 			delete(t.lagging, id)
 			continue
 		}
@@ -108,7 +111,9 @@ func (t *catchUpThrottle) shouldThrottleFor(id serverid.ID, now time.Time, lacks
 		t.lagging[id] = m
 	}
 	if now.Sub(m.checkedAt) >= progressCheckInterval {
-		m.checkedAt, m.lag, m.notGaining = now, lacks, lacks >= m.lag
+		m.notGaining = lacks >= m.lag
+		m.lag = lacks
+		m.checkedAt = now
 	}
 	return !m.notGaining && now.Sub(m.since) >= laggingAfter
 }

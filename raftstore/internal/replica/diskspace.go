@@ -64,7 +64,8 @@ func (w diskWatch) run() {
 		full := w.Health.CheckWritable(w.ID, w.Raft.Members(), time.Now()) != ""
 		w.Batcher.SetDiskFull(full)
 		if why := w.Health.RefusalReason(time.Now()); w.Leads() && (why != "") != refuses {
-			if refuses = why != ""; refuses {
+			refuses = why != ""
+			if refuses {
 				w.logger.Error("refusing new data until disk space is freed", "reason", why)
 			} else {
 				w.logger.Info("enough disk space is free: accepting new data again")
@@ -128,7 +129,8 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	if after, _, err := w.space(); err == nil {
 		free = after
 	}
-	if why = errors.Join(why, stateWhy); fsutil.IsDiskFull(why) && free >= usable/preallocDivisor {
+	why = errors.Join(why, stateWhy)
+	if fsutil.IsDiskFull(why) && free >= usable/preallocDivisor {
 		// Treat the disk as full. Preallocation failed although the file system has space, so a quota is exhausted.
 		free = 0
 	}

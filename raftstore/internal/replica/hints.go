@@ -18,8 +18,8 @@ const (
 	hintPause = 5 * time.Second
 )
 
-// sendHints tells the other members which records this node has read, until the replica stops. See uses.go in package
-// state.
+// sendHints tells the other members which records this node has read, until the replica stops. The leader needs
+// these hints to evict the records that are used least. See uses.go in package state.
 func (r *Replica) sendHints() {
 	var paused sync.Map // the IDs of the members that get no hints at present
 	for {

@@ -160,8 +160,8 @@ func (r *Replica) requestReadIndex(ctx context.Context) (ReadIndex, error) {
 		return ReadIndex{}, cmp.Or(ctx.Err(), batch.ErrRetry)
 	}
 	own := r.State.Checkpoint(index.Index)
-	if own.Index == index.Index && own.Hash != 0 && index.Hash != 0 && own.Hash != index.Hash &&
-		!mutant.NoComparison {
+	areComparable := own.Index == index.Index && own.Hash != 0 && index.Hash != 0
+	if areComparable && own.Hash != index.Hash && !mutant.NoComparison {
 		return ReadIndex{}, batch.ErrRetry
 	}
 	return index, nil

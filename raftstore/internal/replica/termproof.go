@@ -44,7 +44,8 @@ func ParseTermProof(b []byte) (v TermProof, rest []byte, ok bool) {
 // follower is in the leader's term, and the two nodes form a quorum.
 func (r *Replica) ProvenIndex(v TermProof) (index ReadIndex, ok bool) {
 	term := r.Serving.Load()
-	if !r.Leads() || v.term != term || v.ID == r.ID || !raftnode.Majority(r.Raft.Members(), r.ID, v.ID) {
+	isFromFollower := v.term == term && v.ID != r.ID
+	if !r.Leads() || !isFromFollower || !raftnode.Majority(r.Raft.Members(), r.ID, v.ID) {
 		return ReadIndex{}, false
 	}
 	index = r.currentReadIndex()

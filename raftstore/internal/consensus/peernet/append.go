@@ -60,7 +60,8 @@ func (t *Transport) send(id raft.ServerID, address raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	has, _ := t.acked.of(serverid.ID(id), req.Term)
 	err := t.NetworkTransport.AppendEntries(id, target(id, address), req, resp)
-	if err == nil && resp.Term == req.Term && resp.LastLog < has && t.hooks.OnRollback != nil {
+	hasLostEntries := err == nil && resp.Term == req.Term && resp.LastLog < has
+	if hasLostEntries && t.hooks.OnRollback != nil {
 		t.hooks.OnRollback(serverid.ID(id), has, resp.LastLog)
 	}
 	return err
@@ -152,7 +153,8 @@ func (p *pipeline) Close() (err error) {
 // send a few. So Raft reads at most ReadEntries entries, and fit appends the following entries if there is space left.
 func (t *Transport) fit(req *raft.AppendEntriesRequest) error {
 	t.resize(req)
-	if t.hasResigned(req.Term) || t.hooks.Leads != nil && !t.hooks.Leads(req.Term) {
+	isDeposed := t.hooks.Leads != nil && !t.hooks.Leads(req.Term)
+	if isDeposed || t.hasResigned(req.Term) {
 		return errLeadershipLost
 	}
 	return nil
@@ -163,7 +165,8 @@ var errLeadershipLost = errors.New("leadership lost")
 func (t *Transport) resize(req *raft.AppendEntriesRequest) {
 	size := 0
 	for i, e := range req.Entries {
-		if size += len(e.Data); size > sendBytes && i > 0 {
+		size += len(e.Data)
+		if size > sendBytes && i > 0 {
 			clear(req.Entries[i:]) // free the dropped entries while the request is in flight
 			req.Entries = req.Entries[:i]
 			return
@@ -174,7 +177,8 @@ func (t *Transport) resize(req *raft.AppendEntriesRequest) {
 		if e == nil {
 			return
 		}
-		if size += len(e.Data); size > sendBytes {
+		size += len(e.Data)
+		if size > sendBytes {
 			return
 		}
 		req.Entries = append(req.Entries, e)

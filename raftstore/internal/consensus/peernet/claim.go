@@ -26,7 +26,8 @@ func (l *Layer) Claims() <-chan Claim {
 // noteClaim examines the header g of a rejected connection. If the sender dialed this node's name under a different
 // server ID, noteClaim sends a [Claim] to the channel of [Layer.Claims].
 func (l *Layer) noteClaim(g connHeader) {
-	if g.kind != kindRaft || !g.to.Valid() || g.to.Name() != l.self.ID.Name() || CheckAddress(g.from.Address) != nil {
+	isForThisName := g.to.Valid() && g.to.Name() == l.self.ID.Name()
+	if g.kind != kindRaft || !isForThisName || CheckAddress(g.from.Address) != nil {
 		return
 	}
 	select {

@@ -106,7 +106,8 @@ func (p *conns) evictOldest(from serverid.ID) {
 		if c.from != from {
 			continue
 		}
-		if n++; oldest == nil || c.since < oldest.since {
+		n++
+		if oldest == nil || c.since < oldest.since {
 			oldest = c
 		}
 	}

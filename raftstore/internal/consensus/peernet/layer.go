@@ -257,8 +257,10 @@ func (l *Layer) LastSeen(id serverid.ID) (address string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.seen[id]
-	return s.address, s.address != "" && s.address != l.self.Address && time.Since(s.when) < announcedTTL &&
-		time.Since(s.missed) >= announcedTTL
+	isOtherAddress := s.address != "" && s.address != l.self.Address
+	isRecent := time.Since(s.when) < announcedTTL
+	hasFailedRecently := time.Since(s.missed) < announcedTTL
+	return s.address, isOtherAddress && isRecent && !hasFailedRecently
 }
 
 type address string

@@ -59,7 +59,8 @@ func (c *progressConn) Write(p []byte) (total int, _ error) {
 	for {
 		n, err := c.Conn.Write(p[total:])
 		c.written.Add(int64(n))
-		if total += n; !c.mayContinue(&c.write, err) {
+		total += n
+		if !c.mayContinue(&c.write, err) {
 			return total, err
 		}
 	}
@@ -93,7 +94,8 @@ func (c *progressConn) set(d *renewableDeadline, t time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	d.began = time.Now()
-	if d.timeout = max(0, t.Sub(d.began)); d.timeout == 0 {
+	d.timeout = max(0, t.Sub(d.began))
+	if d.timeout == 0 {
 		return d.apply(t)
 	}
 	return d.apply(d.began.Add(d.timeout / progressChecks))

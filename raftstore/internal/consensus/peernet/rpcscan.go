@@ -116,7 +116,11 @@ func (s *scanner) scan(b []byte) error {
 			if b[0] >= rpcKinds {
 				return fmt.Errorf("%w: unknown request kind %d", errRPC, b[0])
 			}
-			s.kind, s.size, s.items, s.raw, s.hasID = int(b[0]), 0, 0, 0, false
+			s.kind = int(b[0])
+			s.size = 0
+			s.items = 0
+			s.raw = 0
+			s.hasID = false
 			b = b[1:]
 		default:
 			first := b[0]
@@ -131,13 +135,15 @@ func (s *scanner) scan(b []byte) error {
 
 // value starts scanning a MessagePack value, given its first byte.
 func (s *scanner) value(first byte) error {
-	if s.items++; s.items > maxRPCItems {
+	s.items++
+	if s.items > maxRPCItems {
 		return fmt.Errorf("%w: the request has more than %d MessagePack values", errRPC, maxRPCItems)
 	}
 	if err := s.grow(1); err != nil {
 		return err
 	}
-	if len(s.stack) == 0 && first>>4 != 0x8 && first != 0xde && first != 0xdf {
+	isMap := first>>4 == 0x8 || first == 0xde || first == 0xdf
+	if len(s.stack) == 0 && !isMap {
 		return fmt.Errorf("%w: the request is not a MessagePack map", errRPC)
 	}
 	if len(s.stack) == 1 && s.stack[0].left%2 == 0 { // a top-level map key, which names a field
@@ -202,7 +208,9 @@ func (s *scanner) collect(n int, do func() error) error {
 	if err := s.grow(int64(n)); err != nil {
 		return err
 	}
-	s.keep, s.want, s.do = s.keep[:0], n, do
+	s.keep = s.keep[:0]
+	s.want = n
+	s.do = do
 	return nil
 }
 
@@ -300,7 +308,8 @@ func (s *scanner) ended() error {
 	s.field = fieldOther
 	for len(s.stack) > 0 {
 		top := &s.stack[len(s.stack)-1]
-		if top.left--; top.left > 0 {
+		top.left--
+		if top.left > 0 {
 			return nil
 		}
 		s.stack = s.stack[:len(s.stack)-1]

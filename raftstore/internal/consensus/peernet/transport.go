@@ -98,7 +98,10 @@ func (t *Transport) receive() {
 	for {
 		select {
 		case rpc := <-t.NetworkTransport.Consumer():
-			if t.hooks.Admit != nil && !t.hooks.Admit(rpc) || t.respondToHeartbeat(rpc) {
+			if t.hooks.Admit != nil && !t.hooks.Admit(rpc) {
+				continue
+			}
+			if t.respondToHeartbeat(rpc) {
 				continue
 			}
 			select {

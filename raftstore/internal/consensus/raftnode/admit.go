@@ -164,7 +164,9 @@ func (n *Node) admitsVote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteR
 	if n.health.isGone(n.LeaderID()) {
 		req.LeadershipTransfer = true
 	}
-	if index, term := n.LastEntry(); req.LastLogTerm > term || req.LastLogTerm == term && req.LastLogIndex >= index {
+	index, term := n.LastEntry()
+	isUpToDate := req.LastLogTerm > term || req.LastLogTerm == term && req.LastLogIndex >= index
+	if isUpToDate {
 		n.health.mayVote(from, time.Now(), n.opts.Heartbeat)
 	}
 	go n.vote(rpc, from, req) // The goroutine exits when the request completes or the transport closes.
@@ -185,16 +187,20 @@ func (n *Node) handlePreVote(rpc raft.RPC, from serverid.ID, req *raft.RequestPr
 	resp := &raft.RequestPreVoteResponse{RPCHeader: n.header(), Term: n.raft.CurrentTerm()}
 	defer func() { rpc.Respond(resp, nil) }()
 	longer := n.isMoreUpToDate(req.LastLogIndex, req.LastLogTerm)
-	if req.Term < resp.Term || !n.Voter(from) && !longer || n.hasLeader(from) {
+	mayBeVoter := n.Voter(from) || longer
+	if req.Term < resp.Term || !mayBeVoter || n.hasLeader(from) {
 		return
 	}
 	resp.Term = req.Term
-	if index, term := n.LastEntry(); !longer && (req.LastLogIndex != index || req.LastLogTerm != term) {
+	index, term := n.LastEntry()
+	hasSameLog := req.LastLogIndex == index && req.LastLogTerm == term
+	if !longer && !hasSameLog {
 		// Start this node's own campaign without delay, because its log is more up to date than the candidate's log.
 		n.health.skipWait()
 		return
 	}
-	resp.Granted = n.health.grantPreVote(n.id < from && !longer, n.opts.Heartbeat/2)
+	hasPriority := n.id < from && !longer
+	resp.Granted = n.health.grantPreVote(hasPriority, n.opts.Heartbeat/2)
 	if resp.Granted {
 		n.holdBack(req.Term)
 	}

@@ -64,18 +64,25 @@ func (n *Node) checkApplied(from serverid.ID, command any) error {
 	var entries []*raft.Log
 	switch req := command.(type) {
 	case *raft.AppendEntriesRequest:
-		term, base, entries = req.Term, position{req.PrevLogEntry, req.PrevLogTerm}, req.Entries
+		term = req.Term
+		base = position{req.PrevLogEntry, req.PrevLogTerm}
+		entries = req.Entries
 	case *raft.InstallSnapshotRequest:
 		term, base = req.Term, position{req.LastLogIndex, req.LastLogTerm}
 	}
 	// Read the applied and committed positions first, and this node's term afterwards. Then the term cannot be older
 	// than those positions, so the check below reliably ignores requests from outdated leaders.
 	applied, committed := *n.fsm.last.Load(), n.raft.CommitIndex()
-	if base.index == 0 && len(entries) == 0 || applied.index == 0 && committed == 0 || term < n.Term() {
+	namesNoEntry := base.index == 0 && len(entries) == 0
+	nothingIsCommitted := applied.index == 0 && committed == 0
+	if namesNoEntry || nothingIsCommitted || term < n.Term() {
 		return nil
 	}
 	_, isSnapshot := command.(*raft.InstallSnapshotRequest)
-	conflicts := base.index > 0 && applied.excludes(base) || isSnapshot && n.replaces(base, applied, committed)
+	conflicts := base.index > 0 && applied.excludes(base)
+	if isSnapshot {
+		conflicts = conflicts || n.replaces(base, applied, committed)
+	}
 	last := base
 	for _, e := range entries {
 		last = position{e.Index, e.Term}
@@ -85,8 +92,13 @@ func (n *Node) checkApplied(from serverid.ID, command any) error {
 		n.noteConflict(from, term, applied.index)
 		return fmt.Errorf("%w: this node has applied entry %d of term %d", errConflict, applied.index, applied.term)
 	}
-	if c := n.conflict.Load(); c != nil && c.Leader == from && c.Term == term && !isSnapshot &&
-		last.index >= applied.index && (base.index <= applied.index || n.holds(base)) {
+	c := n.conflict.Load()
+	hadConflict := c != nil && c.Leader == from && c.Term == term
+	if !hadConflict || isSnapshot {
+		return nil
+	}
+	confirmsAppliedEntry := last.index >= applied.index && (base.index <= applied.index || n.holds(base))
+	if confirmsAppliedEntry {
 		n.conflict.Store(nil)
 	}
 	return nil

@@ -163,13 +163,13 @@ func (h *leaderHealth) noteCampaign(now time.Time) {
 
 // grantPreVote reports whether this node may grant a pre-vote to another node, and records the grant.
 //
-// It refuses only if this node has priority over the requester, as the parameter first says, and is running for
-// election itself. An election counts as running for the duration window after the vote requests were sent, because
-// voters need time to write their votes to disk.
-func (h *leaderHealth) grantPreVote(first bool, window time.Duration) bool {
+// It refuses only if this node has priority over the requester, and is running for election itself. An election counts
+// as running for the duration window after the vote requests were sent, because voters need time to store their votes.
+func (h *leaderHealth) grantPreVote(hasPriority bool, window time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if first && (h.campaigning || time.Since(h.campaigned) < window) {
+	isRunning := h.campaigning || time.Since(h.campaigned) < window
+	if hasPriority && isRunning {
 		return false
 	}
 	h.granted = time.Now()
@@ -293,14 +293,18 @@ func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
 		return
 	}
 	n.health.markDead(gone)
-	for pause := time.Duration(turn) * n.opts.Timing.Stagger; ; pause = time.Duration(1+turn) * n.opts.Timing.Stagger {
+	pause := time.Duration(turn) * n.opts.Timing.Stagger
+	for {
 		if pause > 0 {
 			sleep(ctx, n.health.skip, pause)
 		}
-		if leader := n.LeaderID(); ctx.Err() != nil || leader != "" && !n.health.isGone(leader) {
+		leader := n.LeaderID()
+		hasLiveLeader := leader != "" && !n.health.isGone(leader)
+		if hasLiveLeader || ctx.Err() != nil {
 			return
 		}
 		n.StartElection(ctx)
+		pause = time.Duration(1+turn) * n.opts.Timing.Stagger
 	}
 }
 
@@ -318,7 +322,9 @@ func (n *Node) StartElection(ctx context.Context) {
 		return
 	}
 	granted := n.preVotes(ctx)
-	if free := n.health.endCampaign(began); !granted || !free || n.Role() != Follower || n.Term() != term {
+	hasYielded := !n.health.endCampaign(began)
+	isOvertaken := n.Role() != Follower || n.Term() != term
+	if !granted || hasYielded || isOvertaken {
 		return
 	}
 	n.log.Info("a majority has no leader: starting an election", "term", n.Term()+1)

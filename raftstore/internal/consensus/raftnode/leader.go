@@ -94,7 +94,8 @@ func (n *Node) leader() (p peernet.Peer, member bool) {
 	}
 	m, member := n.Member(id)
 	m.ID = id
-	if p = n.Peer(m); member {
+	p = n.Peer(m)
+	if member {
 		n.leaderAt.Store(&knownLeader{p, now})
 	}
 	return p, member

@@ -196,7 +196,9 @@ func (n *Node) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	if errors.Is(a.Error, state.ErrOtherHistory) {
 		n.noteConflict(serverid.ID(req.ID), req.Term, n.fsm.last.Load().index)
 	}
-	if resp, ok := a.Response.(*raft.InstallSnapshotResponse); ok && a.Error == nil && resp.Success && n.logs.Stale() {
+	resp, ok := a.Response.(*raft.InstallSnapshotResponse)
+	isInstalled := ok && a.Error == nil && resp.Success
+	if isInstalled && n.logs.Stale() {
 		a.Error = n.fixLastEntry(req)
 	}
 	rpc.Respond(a.Response, a.Error)

@@ -148,7 +148,8 @@ func (n *Node) AddNonvoter(id serverid.ID, address string) error {
 
 // SetAddress changes a member's address in the Raft configuration.
 func (n *Node) SetAddress(m Member, address string) error {
-	if m.Address = address; m.Voter {
+	m.Address = address
+	if m.Voter {
 		_, err := n.Promote(m)
 		return err
 	}

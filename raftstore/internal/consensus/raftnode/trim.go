@@ -34,8 +34,8 @@ const (
 	// marksPerSnapshot is how many positions of the log are recorded between two snapshots. The log can be trimmed only
 	// up to such a position.
 	marksPerSnapshot = 8
-	// lightTrimPeriods is after how many periods of Timing.Trim the distance between two such positions is enough to
-	// trigger a snapshot.
+	// lightTrimPeriods is how many periods of Timing.Trim without a trim show that the load is light. A snapshot is
+	// then due once the log has grown by 1/marksPerSnapshot of the usual amount.
 	lightTrimPeriods = 10
 	// tightTrimFactor is the factor by which the log's size is checked more often while the disk is nearly full.
 	tightTrimFactor = 10
@@ -46,10 +46,12 @@ const (
 // read. newest is the index of the latest existing snapshot.
 func (n *Node) trim(newest uint64) {
 	log := newTail(newest)
-	// The variable spared is the total number of bytes written to the log as of the most recent trim on a nearly full
-	// disk. It is -1 before the first such trim.
-	spared := int64(-1)
-	period, trimmed, measured := n.opts.Timing.Trim, time.Now(), false
+	// grownAtTightTrim is the total number of bytes that had been written to the log at the previous trim, if the disk
+	// was nearly full then. Otherwise it is -1.
+	grownAtTightTrim := int64(-1)
+	period := n.opts.Timing.Trim
+	trimmed := time.Now()
+	measured := false
 	for {
 		var asked trimRequest
 		select {
@@ -59,19 +61,22 @@ func (n *Node) trim(newest uint64) {
 		case asked = <-n.trimAsked:
 		}
 		last, grown := n.raft.LastIndex(), n.logs.Grown()
-		less := int64(0)
+		tightLimit := int64(0) // how many bytes to keep on a nearly full disk, or 0
 		if n.opts.KeepLess != nil {
-			less = n.opts.KeepLess()
+			tightLimit = n.opts.KeepLess()
 		}
-		if period = n.opts.Timing.Trim; less > 0 {
+		period = n.opts.Timing.Trim
+		if tightLimit > 0 {
 			period /= tightTrimFactor
 		}
 		log.mark(last, grown, n.opts.LogBytes)
-		spare := less > 0 && last > log.snapshot.index && (spared < 0 || grown-spared >= less)
+		hasOutgrownTightLimit := grownAtTightTrim < 0 || grown-grownAtTightTrim >= tightLimit
+		mustFreeSpace := tightLimit > 0 && last > log.snapshot.index && hasOutgrownTightLimit
 		light := time.Since(trimmed) >= lightTrimPeriods*n.opts.Timing.Trim
 		_ = n.opts.Snapshots.AddChecksum() // After a failure, the next tick tries again.
 		damaged := min(n.takeUnreadable(), last)
-		if asked.done == nil && damaged == 0 && !spare && !log.due(last, grown, n.opts.LogBytes, light) {
+		isUrgent := asked.done != nil || damaged > 0 || mustFreeSpace
+		if !isUrgent && !log.due(last, grown, n.opts.LogBytes, light) {
 			continue
 		}
 		_, size := n.opts.Machine.Flushed()
@@ -81,8 +86,8 @@ func (n *Node) trim(newest uint64) {
 			log.measure(n.ctx, mark{last, grown}, n.opts.LogBytes, keep, n.logs.SizesBackward(last))
 			measured = true
 		}
-		if less > 0 {
-			keep, most = less, less
+		if tightLimit > 0 {
+			keep, most = tightLimit, tightLimit
 		}
 		behind := log.cut(last, grown, keep)
 		if slowest := n.slowestFollower(); slowest < behind {
@@ -91,15 +96,16 @@ func (n *Node) trim(newest uint64) {
 		switch {
 		case asked.upTo > 0:
 			behind = min(asked.upTo, last)
-		case asked.done != nil, spare:
+		case asked.done != nil, mustFreeSpace:
 			// Read only the entries between two marks. The log that is kept can be large, and is rarely in memory.
 			from := log.oldestWithin(last, grown, keep)
 			behind = n.logs.IndexKeepingBytes(from.index, keep-(grown-from.grown))
 		}
 		behind = max(behind, damaged)
 		err := n.Snapshot(last - behind)
-		if spared = -1; less > 0 {
-			spared = grown
+		grownAtTightTrim = -1
+		if tightLimit > 0 {
+			grownAtTightTrim = grown
 		}
 		if err == nil {
 			log.noteSnapshot(last, grown, behind)
@@ -210,8 +216,8 @@ func (t *tail) measure(ctx context.Context, end mark, step, bytes int64, sizes i
 	for index, size := range sizes {
 		at = mark{index - 1, at.grown - size}
 		enough := at.isBehind(end.index, end.grown, bytes, logEntries) || ctx.Err() != nil
-		if next := t.marks[len(t.marks)-1]; enough ||
-			at.isBehind(next.index, next.grown, step/marksPerSnapshot, logEntries/marksPerSnapshot) {
+		next := t.marks[len(t.marks)-1]
+		if enough || at.isBehind(next.index, next.grown, step/marksPerSnapshot, logEntries/marksPerSnapshot) {
 			t.marks = append(t.marks, at)
 		}
 		if enough {
@@ -222,7 +228,7 @@ func (t *tail) measure(ctx context.Context, end mark, step, bytes int64, sizes i
 }
 
 // due reports whether it is time for a snapshot, because the log has grown by step bytes or logEntries entries since
-// the previous snapshot. If the load is light, the distance between two positions is enough.
+// the previous snapshot. If the load is light, 1/marksPerSnapshot of that growth is enough.
 func (t *tail) due(last uint64, grown, step int64, light bool) bool {
 	if light {
 		return t.snapshot.isBehind(last, grown, step/marksPerSnapshot, logEntries/marksPerSnapshot)

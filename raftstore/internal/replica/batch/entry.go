@@ -26,7 +26,8 @@ type batch struct {
 // add data to nearly full disks. The caller must hold b.mu.
 func (b *Batcher) gather(l *lane, now time.Time) (x *batch, late []*Proposal) {
 	for p := l.First(); p != nil; p = l.First() {
-		if p.count > 0 && now.Sub(p.queuedAt) > queueTimeout || b.refuses(p.ops) {
+		hasTimedOut := p.count > 0 && now.Sub(p.queuedAt) > queueTimeout
+		if hasTimedOut || b.refuses(p.ops) {
 			l.dequeue(p)
 			late = append(late, p)
 			continue
@@ -73,7 +74,8 @@ func (b *Batcher) addVictims(x *batch) {
 			return
 		}
 		op := entry.Op{Kind: entry.Evict, Data: data}
-		if owed -= freed; !more || owed <= 0 {
+		owed -= freed
+		if !more || owed <= 0 {
 			x.buf, x.evictions = entry.AppendOp(x.buf, &op), 1
 			return
 		}

@@ -39,7 +39,9 @@ func (d *groupCommitDelay) start(now time.Time, took time.Duration, completed, w
 		return
 	}
 	delay := min(took, maxGroupCommitDelay)
-	d.want, d.deadline, d.timer = want, now.Add(delay), time.AfterFunc(delay, d.wake)
+	d.want = want
+	d.deadline = now.Add(delay)
+	d.timer = time.AfterFunc(delay, d.wake)
 }
 
 // holds reports whether the next log entry should still be delayed. waiting is the number of queued operations.

@@ -38,7 +38,8 @@ func (t *Turns) Delay(ops []entry.Op) *reservation.Delay {
 		return nil
 	}
 	names := t.changedKeySets(ops)
-	// A check does not wait. The next reservation would wait for it in turn, although it needs only read access.
+	// Leave out the records that ops only check. A delayed write holds up the next reservation of its records, and a
+	// client that may only read a record must not be able to do that.
 	for n := range recordsOf(ops, false) {
 		names = append(names, reservation.Name{DB: n.in.DB(), Key: n.key})
 	}
@@ -58,8 +59,10 @@ func (t *Turns) NoteRules(ops []entry.Op) {
 func (t *Turns) changedKeySets(ops []entry.Op) (names []reservation.Name) {
 	var changed [wire.Databases]bool
 	note := func(do wire.Do, db uint8, key []byte) {
-		if !changed[db] && t.Exists != nil && !internalkey.SurvivesFlush(key) &&
-			virtualkey.ChangesKeySet(do, t.Exists(state.Database(db), key)) {
+		if changed[db] || t.Exists == nil || internalkey.SurvivesFlush(key) {
+			return
+		}
+		if virtualkey.ChangesKeySet(do, t.Exists(state.Database(db), key)) {
 			changed[db] = true
 			names = append(names, reservation.Name{DB: db, Key: virtualkey.KeySet})
 		}

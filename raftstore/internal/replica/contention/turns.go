@@ -159,7 +159,8 @@ func (t *Turns) enqueue(by serverid.ID, names []state.Name) *turn {
 			mine.atHead++
 		}
 	}
-	if t.begin(mine); mine.timer != nil && t.Settle != nil {
+	t.begin(mine)
+	if mine.timer != nil && t.Settle != nil {
 		mine.needsSettle = true
 		mine.resetLease(commitLease)
 	}
@@ -254,7 +255,8 @@ func (t *Turns) Release(by serverid.ID, ops []entry.Op) {
 }
 
 // recordsOf returns an iterator over the records that ops touch, each with its write condition. Unless checks is
-// true, it omits the records that ops only check, but not the markers of reservations.
+// true, it omits the records that ops only check, except for the special key with which a write names its own
+// reservation (see package reservation).
 func recordsOf(ops []entry.Op, checks bool) iter.Seq2[recordName, wire.Condition] {
 	return func(yield func(recordName, wire.Condition) bool) {
 		for i := range ops {
@@ -266,8 +268,9 @@ func recordsOf(ops []entry.Op, checks bool) iter.Seq2[recordName, wire.Condition
 				continue
 			}
 			for p := range entry.Parts(op.Data) {
-				if p.Do == wire.DoEmpty || p.Do == wire.DoPublish || wire.IsPageDB(p.DB) ||
-					p.Do == wire.DoCheck && !checks && !reservation.IsMarker(string(p.Key)) {
+				namesNoRecord := p.Do == wire.DoEmpty || p.Do == wire.DoPublish || wire.IsPageDB(p.DB)
+				isOmittedCheck := p.Do == wire.DoCheck && !checks && !reservation.IsMarker(string(p.Key))
+				if namesNoRecord || isOmittedCheck {
 					continue
 				}
 				if !yield(recordName{state.Database(p.DB), string(p.Key)}, p.If) {

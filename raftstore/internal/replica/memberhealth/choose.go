@@ -45,8 +45,8 @@ func (m *Members) CheckWritable(self serverid.ID, members []raftnode.Member, now
 	return refuses
 }
 
-// Tight reports whether the store must stop growing: a voter's disk is tight, and the reachable voters with room are no
-// quorum. self is this node's server ID.
+// Tight reports whether the store must stop growing. That is the case if some voter's disk has no room for a larger
+// store, and the reachable voters that do have room are not a quorum. self is this node's server ID.
 func (m *Members) Tight(self serverid.ID, members []raftnode.Member, now time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -179,7 +179,8 @@ func (m *Members) RecordSpace(free, reserve, log, state int64, now time.Time) {
 	m.free, m.reserve = free, reserve
 	half := (need + 1) / 2
 	m.available = free + min(log, half) + min(state, half)
-	if m.own.Low = m.available < need; !m.own.Low {
+	m.own.Low = m.available < need
+	if !m.own.Low {
 		m.fullSince = time.Time{}
 		return
 	}

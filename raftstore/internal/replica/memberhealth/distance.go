@@ -11,8 +11,9 @@ import (
 
 // Distance from a quorum
 //
-// Every node times its polls of the other members, and reports its round trip to a quorum. Load lengthens a round trip
-// too, and the load follows the leadership. Two rules therefore keep leadership from circling:
+// Every node times its polls of the other members, and reports its round trip to a quorum. A leader yields to a voter
+// whose round trip is much shorter. But a busy node also has a long round trip, and the leader is the busiest node, so
+// each leader in turn could seem far away. Two rules keep leadership from circling:
 //
 //  1. A voter counts as nearer than the leader only if it was much nearer in each of nearerPolls consecutive polls.
 //  2. A former leader keeps reporting the round trip for which it yielded, until a leader has done much better in
@@ -43,7 +44,8 @@ type distance struct {
 	outdone    int // outdone counts the consecutive polls in which the leader did much better than yieldedFor.
 }
 
-// muchNearer reports whether the round trip a is known and much shorter than b.
+// muchNearer reports whether the round trip a is known and much shorter than b. For example, 2 ms is
+// much shorter than anything above 14 ms: twice as long, plus roundTripNoise.
 func muchNearer(a, b time.Duration) bool { return a > 0 && minSpeedup*a+roundTripNoise < b }
 
 // RecordRoundTrip records how long the member id took to respond to a poll.
@@ -69,7 +71,9 @@ func (m *Members) EndPoll(self, leader serverid.ID, members []raftnode.Member, n
 		return
 	}
 	m.nearer = nil
-	if m.outdone++; !muchNearer(m.reports[leader].RoundTrip, m.yieldedFor) {
+	if muchNearer(m.reports[leader].RoundTrip, m.yieldedFor) {
+		m.outdone++
+	} else {
 		m.outdone = 0
 	}
 	if m.outdone >= nearerPolls || now.Sub(m.yieldedAt) > yieldMemory || mutant.ForgetYields {
@@ -88,7 +92,9 @@ func (m *Members) compareWithFollowers(members []raftnode.Member, now time.Time)
 			m.nearer[member.ID] = before[member.ID] + 1
 		}
 		if m.nearer[member.ID] >= nearerPolls {
-			m.yieldedFor, m.yieldedAt, m.outdone = m.own.RoundTrip, now, 0
+			m.yieldedFor = m.own.RoundTrip
+			m.yieldedAt = now
+			m.outdone = 0
 		}
 	}
 }

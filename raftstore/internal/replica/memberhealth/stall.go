@@ -16,8 +16,8 @@ import "time"
 // leader's test therefore stops moving the leadership.
 
 const (
-	// linkHandicap is large because the leader's test shares its links with log entries, while the followers' links
-	// are idle.
+	// linkHandicap is how many times longer than another voter the leader may take for the link test. It is large
+	// because the leader's test shares its links with log entries, while the followers' links are idle.
 	linkHandicap = 8
 	// maxDoublings limits how often the minimum time for the leader's link test doubles.
 	maxDoublings = 5
@@ -40,7 +40,10 @@ type StallDetector struct {
 // the last d.Patience.
 func (d *StallDetector) Observe(term, last, commit uint64, now time.Time) (stalled bool) {
 	if term != d.term {
-		d.term, d.index, d.elected, d.lastSlow = term, 0, now, time.Time{}
+		d.term = term
+		d.index = 0
+		d.elected = now
+		d.lastSlow = time.Time{}
 	}
 	if commit >= d.index {
 		d.index, d.appended = last, now
@@ -53,7 +56,8 @@ func (d *StallDetector) Observe(term, last, commit uint64, now time.Time) (stall
 	return now.Sub(d.lastSlow) < d.Patience
 }
 
-// TimeLimit returns the time within which the leader must pass the link test, if another voter has passed it in rival.
+// TimeLimit returns the time within which the leader must pass the link test, given that another voter needed
+// the time rival.
 func (d *StallDetector) TimeLimit(rival time.Duration) time.Duration {
 	return max(d.Patience<<d.doublings, linkHandicap*rival)
 }

@@ -326,8 +326,11 @@ func (d *disk) DeleteRange(first, last uint64) error {
 // the corruption. It counts as deleted instead if a snapshot covers it, or if d.dispensable says so.
 func (d *disk) GetLog(index uint64, e *raft.Log) error {
 	err := d.read(index, e)
-	if err != nil && d.dispensable != nil && d.dispensable(index, err) ||
-		errors.Is(err, ErrDisk) && d.opts.Covered != nil && index <= d.opts.Covered() {
+	if err != nil && d.dispensable != nil && d.dispensable(index, err) {
+		return raft.ErrLogNotFound
+	}
+	isCoveredDamage := errors.Is(err, ErrDisk) && d.opts.Covered != nil && index <= d.opts.Covered()
+	if isCoveredDamage {
 		return raft.ErrLogNotFound
 	}
 	if errors.Is(err, ErrDisk) {

@@ -251,7 +251,8 @@ func (l *Log) IndexKeepingBytes(last uint64, bytes int64) uint64 {
 		return 0
 	}
 	for index, size := range l.SizesBackward(last) {
-		if bytes -= size; bytes <= 0 {
+		bytes -= size
+		if bytes <= 0 {
 			return index - 1
 		}
 	}
@@ -265,7 +266,8 @@ func (l *Log) SizesBackward(last uint64) iter.Seq2[uint64, int64] {
 		for index := last; index > 0; index-- {
 			e := l.inMemory(index)
 			if e == nil {
-				if e = new(raft.Log); l.disk.read(index, e) != nil {
+				e = new(raft.Log)
+				if l.disk.read(index, e) != nil {
 					return
 				}
 			}
