@@ -253,3 +253,26 @@ func TestIdleDisksKeepTheirLatency(t *testing.T) {
 		}
 	})
 }
+
+// TestSlowVoterKeepsItsNewLeader checks that a voter with a slow disk does not let the lease of the leader that it has
+// just elected expire, even if it had given up waiting for that leader. Raft then stores its term again before it
+// responds to the first request.
+func TestSlowVoterKeepsItsNewLeader(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := startSlowCluster(t)
+		c.Nodes["n2"].Stop()
+		candidate, voter := c.Nodes["n3"], c.Nodes["n1"]
+		term := voter.Status().Term
+		// The candidate stores its own vote for so long that the voter's heartbeat timeout passes. The voter's pre-vote
+		// requests are held up, so that it cannot start an election of its own.
+		c.setFsync("n1", 300*time.Millisecond)
+		c.setFsync("n3", 1500*time.Millisecond)
+		c.distance["n1"].Store(int64(10 * time.Second))
+		testutil.OK(t, candidate.TakeOver())
+		c.within(10*time.Second, "n3 has won", func() bool { return candidate.Status().Role == raftstore.RoleLeader })
+		time.Sleep(2 * defaultHeartbeat)
+		if got := candidate.Status(); got.Role != raftstore.RoleLeader || got.Term != term+1 {
+			t.Errorf("the winner of term %d is %s in term %d", term+1, got.Role, got.Term)
+		}
+	})
+}

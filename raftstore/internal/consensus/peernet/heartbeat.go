@@ -13,14 +13,14 @@ import (
 // library's own fast path handles heartbeats concurrently with that goroutine, and therefore races on the term
 // (hashicorp/raft#695).
 //
-// Instead, the transport responds to a heartbeat itself if the heartbeat would change nothing: it is for this node's
-// current term and from the leader that this node follows (Hooks.Follows). Every other heartbeat goes to Raft. Raft
-// also receives the handled heartbeat as soon as it is free, so that it can reset its election timer.
+// Instead, the transport responds to a heartbeat itself if the heartbeat is for this node's current term, and from the
+// leader that this node follows or has just voted for (Hooks.Follows). Every other heartbeat goes to Raft. Raft also
+// receives the handled heartbeat as soon as it is free, so that it can reset its election timer.
 //
 // This is safe for the following reasons:
 //
-//  1. The transport changes no term, vote or entry. Raft forgets its leader before it persists a newer term, so the
-//     response was true when the heartbeat arrived.
+//  1. The transport changes no term, vote or entry. A term has only one leader, and this node had not yet stored a
+//     newer term, so the response was true when the heartbeat arrived.
 //  2. A heartbeat response acknowledges no entry. The leader uses it only to keep its lease and to resume replication
 //     (see followerHealth). The lease determines only when a leader steps down; no read or commit depends on it.
 //  3. Reads never rely on heartbeats. A leader confirms its leadership from the terms that voters report over the peer

@@ -135,6 +135,13 @@ func (h *leaderHealth) voted(id serverid.ID, granted bool, now time.Time) {
 	}
 }
 
+// isChoice reports whether id is the candidate that this node last voted for, or is about to vote for.
+func (h *leaderHealth) isChoice(id serverid.ID) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.choice == id
+}
+
 // expectedLeader returns the candidate that this node is voting for or has voted for within window, or "" if there is
 // none.
 func (h *leaderHealth) expectedLeader(now time.Time, window time.Duration) serverid.ID {

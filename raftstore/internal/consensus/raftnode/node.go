@@ -317,8 +317,16 @@ func (n *Node) leadsIn(term uint64) bool {
 
 // follows reports whether this node follows leader and term is its current term. It also returns the last index of this
 // node's log.
+//
+// A node follows the winner for which it has voted even before Raft has processed a request from that winner. On a slow
+// disk, the first request can take longer than the new leader's lease.
 func (n *Node) follows(leader serverid.ID, term uint64) (last uint64, ok bool) {
-	if !n.started.Load() || n.raft.State() != raft.Follower || n.LeaderID() != leader {
+	if !n.started.Load() {
+		return 0, false
+	}
+	isKnownLeader := n.raft.State() == raft.Follower && n.LeaderID() == leader
+	isJustElected := term > n.leaderTerm.Load() && n.health.isChoice(leader) && n.ctx.Err() == nil
+	if !isKnownLeader && !isJustElected {
 		return 0, false
 	}
 	last = n.raft.LastIndex()
