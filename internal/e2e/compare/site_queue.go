@@ -44,22 +44,24 @@ func (s *site) enqueueBacklog() *jobQueue {
 	return q
 }
 
-// enqueue adds a job for each of ids, with one command.
-func (q *jobQueue) enqueue(c *client, payload string, ids ...string) {
+// enqueue adds a job for each of ids, with one command. It reports whether that has succeeded.
+func (q *jobQueue) enqueue(c *client, payload string, ids ...string) bool {
 	push := []string{"LPUSH", queueKey}
 	for _, id := range ids {
 		push = append(push, id+"/"+payload)
 	}
 	r := c.write(jobsRefused, operation{push})[0]
 	if r.err != nil {
-		return
+		return false
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.enqueued = append(q.enqueued, ids...)
+	return true
 }
 
-func (q *jobQueue) take(c *client) {
+// take takes one job, and reports whether it got one.
+func (q *jobQueue) take(c *client) bool {
 	r := c.write(jobsRefused, operation{{"BRPOP", queueKey, "0.1"}})[0]
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -68,6 +70,7 @@ func (q *jobQueue) take(c *client) {
 	} else if !isRefusal(r.err) {
 		q.inDoubt++
 	}
+	return r.err == nil && r.reply != null
 }
 
 // receive records the jobs among the words of a reply.
@@ -80,7 +83,8 @@ func (q *jobQueue) receive(words []string) {
 }
 
 // work lets producers and workers compete for a fixed number of commands. If the store serves both alike, the workers
-// take one job per job that is enqueued.
+// take one job per job that is enqueued. A client stops at its first failure, because the number of refusals would
+// otherwise measure how fast they arrive.
 func (q *jobQueue) work() {
 	s := q.site
 	payload := s.text(smallJobBytes)
@@ -97,15 +101,15 @@ func (q *jobQueue) work() {
 	var started atomic.Int64
 	s.meterLog(jobLogBytes, func() {
 		concurrently(len(clients), func(i int) {
-			for {
+			for ok := true; ok; {
 				number := started.Add(1)
 				switch {
 				case number > queueOperations:
 					return
 				case i%2 == 0:
-					q.enqueue(clients[i], payload, fmt.Sprint("job:", number))
+					ok = q.enqueue(clients[i], payload, fmt.Sprint("job:", number))
 				default:
-					q.take(clients[i])
+					ok = q.take(clients[i])
 				}
 			}
 		})
