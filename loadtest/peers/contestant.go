@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/distcache/distcache/internal/testkit/delaynet"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -46,7 +47,7 @@ type kind struct {
 }
 
 // A constructor configures servers on the network n, which run program and keep their files under dir.
-type constructor func(n *network, program, dir string) (contestant, error)
+type constructor func(n *delaynet.Network, program, dir string) (contestant, error)
 
 // A suite is a set of server configurations that are benchmarked together. Suites can be combined as bit flags.
 type suite int

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/distcache/distcache/internal/testkit/delaynet"
 	"github.com/distcache/distcache/wire"
 	wireclient "github.com/distcache/distcache/wire/client"
 )
@@ -14,8 +15,8 @@ const distcacheConns = 1
 // newDistcache returns a function that configures a dc_server cluster with the given Raft log backend. It disables the
 // limit on cached sessions, because the other benchmarked servers have none.
 func newDistcache(log string) constructor {
-	return func(n *network, program, dir string) (c contestant, err error) {
-		cluster, err := n.newCluster(program, dir, nodes, "-raft-log", log, "-sessions", "0")
+	return func(n *delaynet.Network, program, dir string) (c contestant, err error) {
+		cluster, err := n.NewCluster(program, dir, nodes, "-raft-log", log, "-sessions", "0")
 		c.cluster = cluster
 		for _, s := range cluster {
 			c.servers = append(c.servers, &s.Process)

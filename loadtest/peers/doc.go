@@ -6,7 +6,7 @@
 // Each has a file of that name. They share their rounds (lab.go), their servers (system.go) and their table
 // (comparison.go).
 //
-// In the comparison of workloads and in farm, -delay adds a round-trip time to and between the servers (network.go).
+// In the comparison of workloads and in farm, -delay adds a round-trip time to and between the servers (delay.go).
 //
 // All benchmarks report the CPU time of each process, and the time that the hypervisor withheld (cpu.go). They mark a
 // round in which that was more than 5 %.

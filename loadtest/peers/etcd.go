@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/distcache/distcache/internal/testkit/delaynet"
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
@@ -20,8 +21,8 @@ const etcdQuota = 8 << 30
 const etcdConns = 2
 
 // newEtcd configures a three-node etcd cluster with its data under dir.
-func newEtcd(n *network, program, dir string) (c contestant, err error) {
-	free, public, err := n.addresses(2 * nodes)
+func newEtcd(n *delaynet.Network, program, dir string) (c contestant, err error) {
+	free, public, err := n.Addresses(2 * nodes)
 	if err != nil {
 		return c, err
 	}

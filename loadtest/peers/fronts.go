@@ -5,19 +5,20 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/distcache/distcache/internal/testkit/delaynet"
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
 // newNodes returns a constructor for a cluster of count dc_server nodes that serve the distcache, memcached and Redis
 // protocols.
 func newNodes(count int, flags ...string) constructor {
-	return func(n *network, program, dir string) (c contestant, err error) {
+	return func(n *delaynet.Network, program, dir string) (c contestant, err error) {
 		flags := append([]string{"-sessions", "0"}, flags...)
-		cluster, err := n.newCluster(program, dir, count, flags...)
+		cluster, err := n.NewCluster(program, dir, count, flags...)
 		if err != nil {
 			return c, err
 		}
-		free, public, err := n.addresses(2 * count)
+		free, public, err := n.Addresses(2 * count)
 		if err != nil {
 			return c, err
 		}
@@ -37,8 +38,8 @@ func newNodes(count int, flags ...string) constructor {
 // newStandalone returns a function that configures one third-party server for the benchmark. The server speaks protocol
 // p. The callback returns the server's arguments, given a port and a data directory.
 func newStandalone(p protocol, command func(port, dir string) []string) constructor {
-	return func(n *network, program, dir string) (c contestant, err error) {
-		free, public, err := n.addresses(1)
+	return func(n *delaynet.Network, program, dir string) (c contestant, err error) {
+		free, public, err := n.Addresses(1)
 		if err != nil {
 			return c, err
 		}

@@ -10,11 +10,12 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/distcache/distcache/internal/testkit/delaynet"
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
 // newRedis configures a Redis master with two replicas, for workers that use go-redis.
-func newRedis(n *network, program, dir string) (contestant, error) {
+func newRedis(n *delaynet.Network, program, dir string) (contestant, error) {
 	c, master, err := newReplicated(n, program, dir)
 	c.connect = func(workers int) ([]client, error) { return connectRedis(master, workers) }
 	return c, err
@@ -22,8 +23,9 @@ func newRedis(n *network, program, dir string) (contestant, error) {
 
 // newReplicated configures a Redis or Valkey master, which is the first server, and its replicas. The master starts the
 // initial replication immediately; by default it would wait 5 seconds for more replicas.
-func newReplicated(n *network, program, dir string, flags ...string) (c contestant, masterAddress string, err error) {
-	free, public, err := n.addresses(nodes)
+func newReplicated(n *delaynet.Network, program, dir string, flags ...string) (c contestant,
+	masterAddress string, err error) {
+	free, public, err := n.Addresses(nodes)
 	if err != nil {
 		return c, "", err
 	}

@@ -7,13 +7,14 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/distcache/distcache/internal/testkit/delaynet"
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
 // A serverGroup is the set of running server processes of one contestant.
 type serverGroup struct {
 	contestant
-	network *network
+	network *delaynet.Network
 	name    string
 	dir     string
 	strace  string           // path of strace if the servers run under it, otherwise ""
@@ -23,10 +24,10 @@ type serverGroup struct {
 
 // startServers starts the servers of e in dir, which must be empty, and waits until they are ready.
 func startServers(ctx context.Context, e entrant, dir, strace string) (*serverGroup, error) {
-	n := newNetwork(e.delay)
+	n := delaynet.New(e.delay)
 	c, err := e.new(n, e.path, dir)
 	if err != nil {
-		n.close()
+		n.Close()
 		return nil, err
 	}
 	f := &serverGroup{contestant: c, network: n, name: e.name, dir: dir, strace: strace, usage: readUsage}
@@ -107,5 +108,5 @@ func (f *serverGroup) stop() {
 	for _, p := range f.servers {
 		p.Kill()
 	}
-	f.network.close()
+	f.network.Close()
 }

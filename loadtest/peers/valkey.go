@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strconv"
 	"time"
+
+	"github.com/distcache/distcache/internal/testkit/delaynet"
 )
 
 // waitAOF is the command "WAITAOF 1 1 20". It waits up to 20 ms until the client's writes have been fsynced by the
@@ -28,7 +30,7 @@ var errNotDurable = errors.New("WAITAOF did not report the write on the disks of
 
 // newValkey configures a Valkey master with two replicas. It raises the frequency of the servers' timer from 10 to 100
 // per second, because an idle master notices the timeout of WAITAOF only when that timer fires.
-func newValkey(n *network, program, dir string) (contestant, error) {
+func newValkey(n *delaynet.Network, program, dir string) (contestant, error) {
 	c, master, err := newReplicated(n, program, dir, "--hz", "100")
 	c.connect = plainConnector(durableRedis, []string{master})
 	c.preload = plainConnector(redisProtocol, []string{master})

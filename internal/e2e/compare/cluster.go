@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/wait"
+	"github.com/distcache/distcache/internal/testkit/delaynet"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
@@ -23,6 +24,8 @@ const (
 	// maxKeys and maxBytes are the limits in the scenarios that set one.
 	maxKeys  = 300
 	maxBytes = 4 << 20
+	// proxyDelay is the round-trip time between proxies and nodes in the scenarios that have a delay.
+	proxyDelay = 5 * time.Millisecond
 
 	pollInterval = 50 * time.Millisecond
 	// diskReportDelay is how long the leader may take to learn what the other nodes know about their disks.
@@ -37,7 +40,8 @@ type cluster struct {
 	leader    *procs.Server    // leader is the node that led at the start.
 	processes []*procs.Process // processes holds the nodes and proxies that have been started.
 	disks     smallDisks
-	addresses []string // addresses holds the Redis addresses that the site connects to.
+	network   *delaynet.Network // network is nil in a scenario without a delay.
+	addresses []string          // addresses holds the Redis addresses that the site connects to.
 	// abort ends the run with an error.
 	abort context.CancelCauseFunc
 }
@@ -55,10 +59,8 @@ func (c *cluster) start(ctx context.Context, dir string) error {
 		return err
 	}
 	switch {
-	case c.is(route, "proxy"):
-		err = c.startProxies(ctx, 1)
-	case c.is(route, "proxies"):
-		err = c.startProxies(ctx, 3)
+	case c.proxies() > 0:
+		err = c.startProxies(ctx)
 	case c.is(route, "follower"):
 		c.addresses = []string{redisAt[c.nodes.Without(c.leader)[0]]}
 	default:
@@ -78,6 +80,9 @@ func (c *cluster) start(ctx context.Context, dir string) error {
 func (c *cluster) stop() error {
 	for _, p := range c.processes {
 		p.Kill()
+	}
+	if c.network != nil {
+		c.network.Close()
 	}
 	return c.disks.unmount()
 }
@@ -131,8 +136,14 @@ func (c *cluster) nodeFlags(redisAddress string) []string {
 }
 
 // startProxies starts proxies that prefer the leader, so that the route does not depend on who won the election.
-func (c *cluster) startProxies(ctx context.Context, count int) (err error) {
-	c.addresses, err = procs.FreeAddresses(count)
+func (c *cluster) startProxies(ctx context.Context) (err error) {
+	if c.has(delay) {
+		c.network = delaynet.New(proxyDelay)
+		if err := c.network.DelayClients(c.nodes); err != nil {
+			return err
+		}
+	}
+	c.addresses, err = procs.FreeAddresses(c.proxies())
 	if err != nil {
 		return err
 	}

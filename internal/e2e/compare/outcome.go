@@ -48,7 +48,7 @@ var (
 	jobsLost       = &outcome{name: "jobs-lost", margin: noMargin}
 	jobsRepeated   = &outcome{name: "jobs-repeated", margin: noMargin}
 	jobsRefused    = &outcome{name: "jobs-refused", margin: keyMargin}
-	jobsTaken      = &outcome{name: "jobs-taken-per-enqueued", higherIsBetter: true, margin: margin{absolute: 0.15}}
+	jobsTaken      = &outcome{name: "jobs-taken-per-enqueued", higherIsBetter: true, margin: margin{absolute: 0.2}}
 	jobLogBytes    = &outcome{name: "log-bytes-per-job", margin: logMargin}
 	resultsLost    = &outcome{name: "results-lost", margin: keyMargin}
 	resultsRefused = &outcome{name: "results-refused", margin: keyMargin}

@@ -31,6 +31,8 @@ var (
 	route = &trait{name: "route", values: []string{
 		"standalone", "standalone", "standalone", "standalone", "standalone",
 		"leader", "follower", "proxy", "proxy", "proxies"}}
+	delay = &trait{name: "delay", values: []string{none, proxyDelay.String(), proxyDelay.String()},
+		allows: func(s scenario, value string) bool { return value == none || s.proxies() > 0 }}
 	disk = &trait{name: "disk", values: []string{
 		"ample", "ample", "ample", "ample", "ample", "ample", "ample", "ample", "tight", "tight", "full"}}
 	databases = &trait{name: "databases", values: []string{"shared", "separate"}}
@@ -60,7 +62,8 @@ var (
 
 // traits lists all traits in the order in which they are drawn.
 var traits = []*trait{
-	route, disk, databases, loginType, loginBytes, loginTTL, cache, tags, locks, limiter, queue, finished, limit, keep,
+	route, delay, disk, databases, loginType, loginBytes, loginTTL,
+	cache, tags, locks, limiter, queue, finished, limit, keep,
 }
 
 func allowsLimit(s scenario, value string) bool {
@@ -107,6 +110,17 @@ func (s scenario) is(t *trait, value string) bool {
 func (s scenario) has(t *trait) bool { return !s.is(t, none) }
 
 func (s scenario) hasSmallDisk() bool { return !s.is(disk, "ample") }
+
+// proxies returns the number of proxies.
+func (s scenario) proxies() int {
+	switch {
+	case s.is(route, "proxy"):
+		return 1
+	case s.is(route, "proxies"):
+		return 3
+	}
+	return 0
+}
 
 // number returns the value of t, whose values must be numbers.
 func (s scenario) number(t *trait) int {

@@ -51,7 +51,7 @@ func TestDefaultSeedsCoverPastRegressions(t *testing.T) {
 		"databases=separate finished=hashes limit=keys,bytes keep=none",
 		"databases=shared cache=similar-ttl finished=none limit=keys,bytes keep=none",
 		"route=proxies limiter=script disk=ample",
-		"route=proxy queue=mixed disk=ample",
+		"route=proxy delay=5ms queue=mixed,large disk=ample",
 		"route=proxy logins=strings login-bytes=6000",
 	} {
 		if n := len(matching(t, conditions)); n < 2 {
@@ -62,6 +62,7 @@ func TestDefaultSeedsCoverPastRegressions(t *testing.T) {
 
 func TestScenariosMakeSense(t *testing.T) {
 	for _, conditions := range []string{
+		"route=standalone,leader,follower delay=5ms",
 		"cache=none tags=sets",
 		"cache=none limit=database",
 		"queue=none finished=hashes",

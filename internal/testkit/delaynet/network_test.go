@@ -1,4 +1,4 @@
-package main
+package delaynet
 
 import (
 	"bytes"
@@ -14,9 +14,9 @@ import (
 // TestRelay checks that a relay delays both directions, keeps the bytes in order, and delivers the last bytes of a
 // closed connection. It checks only a lower bound of the time, which a slow machine cannot break.
 func TestRelay(t *testing.T) {
-	n := newNetwork(maxDelay)
-	defer n.close()
-	listen, public, err := n.addresses(1)
+	n := New(100 * time.Millisecond)
+	defer n.Close()
+	listen, public, err := n.Addresses(1)
 	testutil.OK(t, err)
 	listener, err := net.Listen("tcp", listen[0])
 	testutil.OK(t, err)

@@ -1,4 +1,5 @@
-package main
+// Package delaynet adds a round-trip time to TCP connections on the loopback, for the benchmarks and "make compare".
+package delaynet
 
 import (
 	"bytes"
@@ -9,87 +10,87 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/wire"
 )
 
 const (
-	maxDelay = 100 * time.Millisecond
+	dialTimeout = 5 * time.Second
 	// One direction of a relayed connection has at most relayChunks reads of relayChunkSize bytes in flight.
 	relayChunks    = 1024
 	relayChunkSize = 64 << 10
 )
 
-// delayFlag adds the flag -delay, which sets the round-trip time of a network.
-func delayFlag(set *config.Set, p *time.Duration) {
-	set.Func("delay", "DURATION", "a duration from 0 to "+maxDelay.String()+", such as 2ms", p.String(),
-		"round-trip time to add to every connection to a server; proxies count as local to their clients",
-		func(text string) (err error) {
-			if *p, err = config.ParseDuration(text); err == nil && (*p < 0 || *p > maxDelay) {
-				err = config.ErrInvalidValue
-			}
-			return err
-		})
-}
-
-// A network makes each server seem to be on its own host, without privileges. It puts a relay in front of each port,
+// A Network makes each server seem to be on its own host, without privileges. It puts a relay in front of each port,
 // which holds the bytes of each direction for half of the round-trip time. It does not delay TCP's handshake, and has
 // no packet loss or bandwidth limit. A network without a delay has no relays.
-type network struct {
+type Network struct {
 	delay   time.Duration // delay is the round-trip time.
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
-// newNetwork returns a network with the given round-trip time. The caller must close it.
-func newNetwork(delay time.Duration) *network {
+// New returns a network with the given round-trip time. The caller must close it.
+func New(delay time.Duration) *Network {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &network{delay: delay, ctx: ctx, cancel: cancel}
+	return &Network{delay: delay, ctx: ctx, cancel: cancel}
 }
 
-// close closes the relays and their connections, and waits for their goroutines.
-func (n *network) close() {
+// Close closes the relays and their connections, and waits for their goroutines.
+func (n *Network) Close() {
 	n.cancel()
 	n.running.Wait()
 }
 
-// addresses returns count free addresses for servers to listen on, and the addresses at which others reach them.
-func (n *network) addresses(count int) (listen, public []string, err error) {
+// Addresses returns count free addresses for servers to listen on, and the addresses at which others reach them.
+func (n *Network) Addresses(count int) (listen, public []string, err error) {
 	if listen, err = procs.FreeAddresses(count); err != nil {
 		return nil, nil, err
 	}
-	public, err = n.expose(listen...)
+	public, err = n.Expose(listen...)
 	return listen, public, err
 }
 
-// newCluster is like procs.NewCluster, but the fields Listen and Peer of each node hold the addresses at which others
+// NewCluster is like procs.NewCluster, but the fields Listen and Peer of each node hold the addresses at which others
 // reach the node.
-func (n *network) newCluster(program, dir string, count int, flags ...string) (procs.Cluster, error) {
+func (n *Network) NewCluster(program, dir string, count int, flags ...string) (procs.Cluster, error) {
 	cluster, err := procs.NewCluster(procs.Config{Program: []string{program}, Dir: dir}, count)
 	if err != nil {
 		return nil, err
 	}
 	for _, s := range cluster {
 		s.Flags(slices.Concat(flags, []string{"-peer", s.Peer})...)
-		public, err := n.expose(s.Peer, strings.TrimPrefix(s.Listen.String(), "IP:"))
+		public, err := n.Expose(s.Peer)
 		if err != nil {
 			return nil, err
 		}
 		s.Peer = public[0]
-		if s.Listen, err = wire.ParseAddress("IP:" + public[1]); err != nil {
-			return nil, err
-		}
 	}
 	for _, s := range cluster {
 		s.Command = append(s.Command, "-cluster", cluster.Members())
 	}
-	return cluster, nil
+	return cluster, n.DelayClients(cluster)
 }
 
-// expose starts a relay for each of the servers' addresses, and returns the relays' addresses.
-func (n *network) expose(servers ...string) ([]string, error) {
+// DelayClients starts a relay for the client listener of each node, and stores its address in the node's field Listen.
+// The nodes' flags must already be set.
+func (n *Network) DelayClients(cluster procs.Cluster) error {
+	for _, s := range cluster {
+		public, err := n.Expose(strings.TrimPrefix(s.Listen.String(), "IP:"))
+		if err != nil {
+			return err
+		}
+		s.Listen, err = wire.ParseAddress("IP:" + public[0])
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Expose starts a relay for each of the servers' addresses, and returns the relays' addresses.
+func (n *Network) Expose(servers ...string) ([]string, error) {
 	if n.delay == 0 {
 		return servers, nil
 	}
@@ -111,9 +112,9 @@ func (n *network) expose(servers ...string) ([]string, error) {
 }
 
 // relay connects client with the server at the given address, until either closes its connection.
-func (n *network) relay(client net.Conn, address string) {
+func (n *Network) relay(client net.Conn, address string) {
 	defer client.Close()
-	server, err := net.DialTimeout("tcp", address, requestTimeout)
+	server, err := net.DialTimeout("tcp", address, dialTimeout)
 	if err != nil {
 		return
 	}
@@ -129,7 +130,7 @@ func (n *network) relay(client net.Conn, address string) {
 
 // forward copies from src to dst with the delay of one direction, and then closes dst. It keeps reading while earlier
 // bytes wait, so the delays of consecutive writes overlap as they do on a wire.
-func (n *network) forward(dst, src net.Conn) {
+func (n *Network) forward(dst, src net.Conn) {
 	defer dst.Close()
 	timer, err := newFineTimer()
 	if err != nil {
