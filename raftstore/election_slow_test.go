@@ -28,6 +28,7 @@ type slowCluster struct {
 	fsync map[string]*atomic.Int64 // fsync holds the duration of an fsync on each node.
 	// distance holds, for each node, the delay of what it sends on the connections that it has dialed.
 	distance map[string]*atomic.Int64
+	isFull   atomic.Bool // isFull makes all disks nearly full.
 }
 
 // startSlowCluster starts an idle slowCluster that n1 leads, and in which nothing is slow yet.
@@ -38,6 +39,7 @@ func startSlowCluster(t *testing.T) *slowCluster {
 		c.distance[cfg.Name] = new(atomic.Int64)
 		cfg.Network = distantNetwork{cfg.Network, c.distance[cfg.Name]}
 		cfg.Heartbeat = defaultHeartbeat
+		raftstore.SetDiskSpace(cfg, c.diskSpace)
 		cfg.Logger = slog.New(slog.NewTextHandler(&c.log, nil)).With("on", cfg.Name)
 	})
 	t.Cleanup(func() {
@@ -54,6 +56,13 @@ func startSlowCluster(t *testing.T) *slowCluster {
 	testutil.OK(t, c.Leader().Transfer(t.Context(), "n1"))
 	c.Agree()
 	return c
+}
+
+func (c *slowCluster) diskSpace() (free, size int64) {
+	if c.isFull.Load() {
+		return 1 << 18, 1 << 30
+	}
+	return 1 << 29, 1 << 30
 }
 
 // A distantNetwork delays each write to the connections that it dials.
@@ -226,6 +235,7 @@ func TestLateVotesDoNotSlowFailover(t *testing.T) {
 // TestIdleDisksKeepTheirLatency checks that a far leader does not yield to near nodes whose slow disks are idle, and
 // that it does yield once those disks have recovered, although no client writes.
 func TestIdleDisksKeepTheirLatency(t *testing.T) {
+	testutil.Large(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		c := startSlowCluster(t)
 		far := c.Nodes["n1"]
@@ -275,4 +285,34 @@ func TestSlowVoterKeepsItsNewLeader(t *testing.T) {
 			t.Errorf("the winner of term %d is %s in term %d", term+1, got.Role, got.Term)
 		}
 	})
+}
+
+// TestIdleLeaderStopsMeasuring checks when an idle leader stops writing the entries that measure a slow disk.
+func TestIdleLeaderStopsMeasuring(t *testing.T) {
+	testutil.Large(t)
+	for name, event := range map[string]func(*slowCluster){
+		"the disk recovers": func(c *slowCluster) { c.setFsync("n2", 0) },
+		"the voter is gone": func(c *slowCluster) { c.Nodes["n2"].Isolate() },
+		"disks fill up":     func(c *slowCluster) { c.isFull.Store(true) },
+	} {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			c := startSlowCluster(t)
+			leader := c.Nodes["n1"]
+			writes := func() bool {
+				last := leader.Status().LastIndex
+				time.Sleep(7 * time.Second)
+				return leader.Status().LastIndex > last
+			}
+			c.setFsync("n2", 400*time.Millisecond)
+			add(t, leader.Store, 1)
+			if !writes() {
+				t.Fatal("the leader does not measure the slow disk")
+			}
+			event(c)
+			time.Sleep(7 * time.Second)
+			if writes() {
+				t.Error("the leader still writes")
+			}
+		})
+	}
 }

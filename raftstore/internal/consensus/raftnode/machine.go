@@ -161,7 +161,8 @@ type anchoredLog struct {
 }
 
 // DeleteRange implements raft.LogStore. A trim ends at or before the snapshot's last entry. A range of conflicting
-// entries ends after that entry, and is deleted in full.
+// entries ends after that entry, and is deleted in full. If the entry itself conflicts with a received snapshot,
+// fsm.Restore has deleted it before Raft trims the log.
 func (l anchoredLog) DeleteRange(first, last uint64) error {
 	if last != l.snapshots.Newest() || mutant.TrimSnapshotEntry {
 		return l.Log.DeleteRange(first, last)

@@ -228,6 +228,15 @@ func (m *Members) HasDegradedVoter(members []raftnode.Member, limit time.Duratio
 	})
 }
 
+// HasFullMember reports whether any member has recently reported a nearly full disk.
+func (m *Members) HasFullMember(members []raftnode.Member, now time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(members, func(member raftnode.Member) bool {
+		return m.reports[member.ID].isRecent(now) && m.reports[member.ID].Low
+	})
+}
+
 // trackSince maintains *t as the time since which a condition has been true, or zero while the condition is false. The
 // second argument is the condition's current value.
 func trackSince(t *time.Time, is bool, now time.Time) {
