@@ -63,7 +63,7 @@ func (c *call) warnIfFar(ctx context.Context, leader string) {
 	}
 	for _, m := range members {
 		if m.Name == leader && m.Far != "" {
-			c.warnf("%s is far from the other nodes, and will give up leadership in about 10 s: %s.", leader, m.Far)
+			c.warnf("%s is far from the other nodes, and will probably give up leadership soon: %s.", leader, m.Far)
 		}
 	}
 }

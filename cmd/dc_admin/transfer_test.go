@@ -33,7 +33,7 @@ func TestTransferToAFarNode(t *testing.T) {
 	serve(t, &fakeNode{status: followerStatus, members: members})
 	for name, want := range map[string]string{
 		"n2": "",
-		"n3": "dc_admin: warning: n3 is far from the other nodes, and will give up leadership in about 10 s: " +
+		"n3": "dc_admin: warning: n3 is far from the other nodes, and will probably give up leadership soon: " +
 			why + ".\n",
 	} {
 		var stdout, stderr strings.Builder

@@ -82,7 +82,8 @@ func (m *Members) reasonToYield(id serverid.ID, now time.Time) string {
 func (m *Members) FarWarning(self serverid.ID, members []raftnode.Member, now time.Time) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.own.RoundTrip == noQuorum {
+	isMeasured := len(m.recent) == filterPolls && m.own.RoundTrip != noQuorum
+	if !isMeasured {
 		return ""
 	}
 	for _, id := range m.eligibleVoters(self, members, now) {

@@ -66,6 +66,10 @@ func TestFarWarning(t *testing.T) {
 		"no quorum":              {at(noQuorum/time.Millisecond, 1), at(2, 1), ""},
 	} {
 		m := New()
+		poll(m, filterPolls-1, "n2/1", c.own, c.others, c.others)
+		if got := m.FarWarning("n1/1", makeMembers(3), time.Now()); got != "" {
+			t.Errorf("%s: the warning is %q after too few polls", name, got)
+		}
 		poll(m, 1, "n2/1", c.own, c.others, c.others)
 		if got := m.FarWarning("n1/1", makeMembers(3), time.Now()); got != c.want {
 			t.Errorf("%s: the warning is %q, want %q", name, got, c.want)
