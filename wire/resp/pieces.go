@@ -60,8 +60,8 @@ func (c *call) executeInPieces(ctx context.Context) error {
 			return err
 		}
 		n, _ := command.ParseInt(bytes.Trim(reply, ":\r\n"))
-		total = total + n
-		done = done + size
+		total += n
+		done += size
 		if c.RemovesRange() && n < int64(size) {
 			break
 		}

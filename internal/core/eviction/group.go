@@ -86,13 +86,15 @@ func (s *Sizes) ofOctave(first Group) int64 {
 	return octave[0] + octave[1] + octave[2] + octave[3]
 }
 
-// largest returns the range of evictable groups that must lose a record, given each group's number of records and their
-// weight. That is normally one group: the largest band of the largest octave. Octaves are compared first, so that a
-// cache whose TTLs vary a little still counts as one. If no octave has more than one record, the range has all groups.
+// appendContenders appends to dst the evictable groups of which one must lose a record, given each group's number of
+// records and their weight. That is normally one group: the largest band of the largest octave. Octaves are compared
+// first, so that a cache whose TTLs vary a little still counts as one. If no octave has more than one record, all
+// groups contend.
 //
 // Strings without a TTL may be data that cannot be recomputed, so they go only if they outweigh all records with a TTL.
-func largest(records, weights *Sizes) (first, last Group) {
+func appendContenders(dst []Group, records, weights *Sizes) []Group {
 	var most, total int64
+	largest := None
 	for octave := Groups - bands; octave >= timed; octave -= bands {
 		n := records.ofOctave(octave)
 		if n == 0 {
@@ -100,31 +102,52 @@ func largest(records, weights *Sizes) (first, last Group) {
 		}
 		size := withoutOne(n, weights.ofOctave(octave))
 		if size > most {
-			first, most = octave, size
+			largest, most = octave, size
 		}
 		total += size
 	}
 	switch {
 	case withoutOne(records.of[untimed], weights.of[untimed]) > total:
-		return untimed, untimed
-	case first == None:
-		return untimed, Groups - 1
+		return append(dst, untimed)
+	case largest == None:
+		return records.appendUsed(dst, untimed, Groups)
 	}
-	return largestBand(records, weights, first)
+	return appendBands(dst, records, weights, largest)
 }
 
-// largestBand is like largest within the octave that starts with the given group. It returns the whole octave if no
-// band has more than one record.
-func largestBand(records, weights *Sizes, octave Group) (first, last Group) {
-	first, last = octave, octave+bands-1
-	var most int64
-	for g := octave; g < octave+bands; g++ {
-		if size := withoutOne(records.of[g], weights.of[g]); size > most {
-			first, last = g, g
-			most = size
+// smallBandShare is the divisor for the part of an octave up to which a band never contends with a larger band.
+const smallBandShare = 10
+
+// appendBands appends to dst the largest band of the octave that starts with the given group, and the bands with
+// shorter TTLs, unless they are small. Otherwise logins that outnumber a cache would go ahead of its unused keys. If no
+// band has more than one record, all bands contend.
+func appendBands(dst []Group, records, weights *Sizes, octave Group) []Group {
+	size := func(g Group) int64 { return withoutOne(records.of[g], weights.of[g]) }
+	largest := octave
+	for g := octave + 1; g < octave+bands; g++ {
+		if size(g) > size(largest) {
+			largest = g
 		}
 	}
-	return first, last
+	if size(largest) == 0 {
+		return records.appendUsed(dst, octave, octave+bands)
+	}
+	for g := octave; g < largest; g++ {
+		if size(g) > weights.ofOctave(octave)/smallBandShare {
+			dst = append(dst, g)
+		}
+	}
+	return append(dst, largest)
+}
+
+// appendUsed appends to dst the groups that are not empty, from first up to but excluding end.
+func (s *Sizes) appendUsed(dst []Group, first, end Group) []Group {
+	for g := first; g < end; g++ {
+		if s.of[g] > 0 {
+			dst = append(dst, g)
+		}
+	}
+	return dst
 }
 
 // withoutOne returns the weight of n records, less one average record. Groups are compared by this size, so that a

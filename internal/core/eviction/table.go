@@ -103,15 +103,17 @@ func (c *Chooser) Choose(recycle bool, weights *Sizes) (victim int, ok bool) {
 	if weights == nil {
 		weights = &c.records
 	}
-	first, last := Objects, Objects
-	if !recycle {
-		first, last = largest(&c.records, weights)
+	contenders := make([]Group, 0, bands)
+	if recycle {
+		contenders = append(contenders, Objects)
+	} else {
+		contenders = appendContenders(contenders, &c.records, weights)
 	}
 	coldest := int64(-1)
-	for g := first; g <= last; g++ {
+	for _, g := range contenders {
 		var buffer [samples]int
 		var coldness [samples]int64
-		slots := c.sample(buffer[:0], g)
+		slots := c.sample(buffer[:0], g, max(1, samples/len(contenders)))
 		for i, slot := range slots { // In a loop without branches, the cache misses overlap.
 			coldness[i] = c.t.coldness(slot)
 		}
@@ -139,11 +141,11 @@ func (c *Chooser) isChosen(slot int) bool {
 // slotsPerMiss is about how many slots a sequential search covers in the time that one random access takes.
 const slotsPerMiss = 64
 
-// sample fills dst with the slots of random records of g that have not been chosen, or of all if there are few.
+// sample fills dst with the slots of n random records of g that have not been chosen, or of all if there are few.
 //
 // It tries random slots until that has cost as much as listing the group, and then draws from the list. So a hundred
 // large records are found quickly among a million small records.
-func (c *Chooser) sample(dst []int, g Group) []int {
+func (c *Chooser) sample(dst []int, g Group, n int) []int {
 	groups, left := c.t.groups, int(c.records.of[g])
 	if left == 0 {
 		return dst
@@ -161,13 +163,13 @@ func (c *Chooser) sample(dst []int, g Group) []int {
 				continue
 			}
 			dst = append(dst, slot)
-			if len(dst) == samples {
+			if len(dst) == n {
 				return dst
 			}
 		}
 	}
 	list := c.list(g)
-	for i := 0; i < len(list) && len(dst) < samples; { // a partial Fisher-Yates shuffle
+	for i := 0; i < len(list) && len(dst) < n; { // a partial Fisher-Yates shuffle
 		j := i + c.intN(len(list)-i)
 		list[i], list[j] = list[j], list[i]
 		if c.isChosen(list[i]) {

@@ -151,6 +151,20 @@ func TestLoginsSurviveACacheWithASimilarTTL(t *testing.T) {
 	}
 }
 
+// TestManyLoginsDisplaceAnIdleCache lets the logins become the largest band, beside a cache with a shorter TTL.
+func TestManyLoginsDisplaceAnIdleCache(t *testing.T) {
+	withNamedVictims(t, func(m *sharedMachine) {
+		m.fill(0, 100, 100, 1200*time.Second)
+		var logins []string
+		for i := range 85 {
+			logins = append(logins, fmt.Sprint("login", i))
+			m.change(wire.OK, storeIn(0, logins[i], 100, 1440*time.Second))
+			m.settle(0, 100)
+		}
+		m.wantKeys(0, logins...)
+	})
+}
+
 func TestQueueGrowsToItsShare(t *testing.T) {
 	withNamedVictims(t, func(m *sharedMachine) {
 		m.fill(1, 20, 100, time.Hour)
