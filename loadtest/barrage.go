@@ -308,7 +308,8 @@ func (w *checker) randomizeRecordOptions(r *store.Request, m *model) {
 	if r.KeepExpiry = r.If.If >= wire.IfPresent && w.rng.IntN(4) == 0; r.KeepExpiry {
 		r.Timeout, never = time.Until(m.latestExpiry), m.noExpiry
 	}
-	if r.Timeout = max(r.Timeout, time.Millisecond); never {
+	r.Timeout = max(r.Timeout, time.Millisecond)
+	if never {
 		r.Timeout = 0
 	}
 }

@@ -97,7 +97,9 @@ func ReadBackup(r io.Reader, progress func(sessions uint64)) (info BackupInfo, e
 	if err != nil {
 		return info, err
 	}
-	info.Time, info.Node, info.Version = time.UnixMilli(int64(b.Time)).UTC(), b.Node, b.Version
+	info.Time = time.UnixMilli(int64(b.Time)).UTC()
+	info.Node = b.Node
+	info.Version = b.Version
 	now, rings := uint64(time.Now().UnixMilli()), map[seal.RingID]uint64{}
 	var s backup.Record
 	for {
@@ -114,7 +116,9 @@ func ReadBackup(r io.Reader, progress func(sessions uint64)) (info BackupInfo, e
 		n := uint64(1) // what s adds to the numbers of items
 		if s.IsPage() {
 			n = 0
-		} else if info.Sessions++; progress != nil && info.Sessions%4096 == 0 {
+		}
+		info.Sessions += n
+		if progress != nil && n > 0 && info.Sessions%4096 == 0 {
 			progress(info.Sessions)
 		}
 		if s.State {

@@ -309,7 +309,8 @@ func (s *sample) busiest(before *sample) (caller string, part float64) {
 			continue
 		}
 		callers++
-		if all += n; n > highest {
+		all += n
+		if n > highest {
 			caller, highest = name, n
 		}
 	}
@@ -374,7 +375,9 @@ func (s histogram) quantile(q float64) float64 {
 	if s.count <= 0 {
 		return 0
 	}
-	rank, lower, below := q*s.count, 0.0, 0.0
+	rank := q * s.count
+	lower := 0.0
+	below := 0.0
 	for i, upper := range s.bounds {
 		if in := s.upTo[i] - below; s.upTo[i] >= rank && in > 0 {
 			return roundTo3Digits(lower + (upper-lower)*(rank-below)/in)

@@ -119,7 +119,8 @@ func (l *Latest) Store(v View) {
 	defer l.mu.Unlock()
 	old := l.view
 	same := v.Self == old.Self && v.Leader == old.Leader && v.Term == old.Term && slices.Equal(v.Members, old.Members)
-	if l.view = v; !same && l.changed != nil {
+	l.view = v
+	if !same && l.changed != nil {
 		close(l.changed)
 		l.changed = nil
 	}

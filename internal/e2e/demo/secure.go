@@ -195,7 +195,8 @@ func (s *secureDemo) shareTicketKeys() error {
 	if err := s.retry(func() error {
 		one, err := os.ReadFile(s.ticketKeys("web1"))
 		other, err2 := os.ReadFile(s.ticketKeys("web2"))
-		if keys = one; err == nil && err2 == nil && !bytes.Equal(one, other) {
+		keys = one
+		if err == nil && err2 == nil && !bytes.Equal(one, other) {
 			return errors.New("the machines have different ticket keys")
 		}
 		return errors.Join(err, err2)

@@ -70,7 +70,9 @@ func (a *admission) transfer(ctx context.Context, name string) (ready func() err
 		lags := m.Hello.Reason != "" && m.Hello.Applied < here
 		better := cmp.Or(a.Health.Compare(m.ID, best.ID, time.Now()), cmp.Compare(applied, m.Hello.Applied)) < 0
 		if best.ID == "" || bestLags && !lags || bestLags == lags && better {
-			best, applied, bestLags = m.Member, m.Hello.Applied, lags
+			best = m.Member
+			applied = m.Hello.Applied
+			bestLags = lags
 		}
 	}
 	switch {

@@ -45,7 +45,8 @@ func awaitCached(c rueidis.Client, want string) {
 	for ; ; time.Sleep(10 * time.Millisecond) {
 		result := c.DoCache(context.Background(), c.B().Get().Key("rueidis").Cache(), hour)
 		got, err := result.ToString()
-		if check(err); got == want && result.IsCacheHit() {
+		check(err)
+		if got == want && result.IsCacheHit() {
 			return
 		}
 	}
