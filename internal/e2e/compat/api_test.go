@@ -26,6 +26,12 @@ const (
 // documentedField matches the fields of the types that the Go guide uses, as raftstore.Limit and raftstore.Databases.
 var documentedField = regexp.MustCompile(`^type internal/base/dblimit\.(Limit|Database) struct, \w+ \w+$`)
 
+// documentedNames lists the other names that a guide uses through an alias, and that version 0.5.0 does not have.
+var documentedNames = []string{
+	`const raftstore.VerdictDamaged raftstore/internal/cluster/divergence.Verdict = "damaged"`,
+	"type raftstore/internal/cluster/divergence.MemberReport struct, FileChecked bool",
+}
+
 // TestAPI checks that no exported Go identifier of an earlier release has been removed or changed. It also
 // checks that programs can reach no more of the internal packages than in version 0.5.0.
 func TestAPI(t *testing.T) {
@@ -37,8 +43,8 @@ func TestAPI(t *testing.T) {
 	testutil.OK(t, err)
 	released := strings.Split(string(text), "\n")
 	for _, line := range now {
-		if strings.Contains(line, "internal/") && !documentedField.MatchString(line) &&
-			!slices.Contains(released, line) {
+		isDocumented := documentedField.MatchString(line) || slices.Contains(documentedNames, line)
+		if strings.Contains(line, "internal/") && !isDocumented && !slices.Contains(released, line) {
 			t.Errorf("a release would make this internal name permanent; use a package function instead: %s", line)
 		}
 	}
