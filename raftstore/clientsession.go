@@ -102,7 +102,8 @@ const maxRegistrationLimiters = 4096
 // that the state machine keeps.
 const registrationBurst = 256
 
-// A registrant identifies a limiter of registrations.
+// A registrant is a client that registers client sessions (Raft thesis, section 6.3). Each registrant has its own
+// rate limit.
 type registrant struct {
 	owner string
 	burst int

@@ -29,7 +29,7 @@ func (c *Client) ContextValue(key any) any {
 	return c
 }
 
-// ClientsOf returns the clients of ctx.
+// ClientsOf returns the clients on whose behalf the store call with ctx runs; see [WithClients].
 func ClientsOf(ctx context.Context) Clients {
 	value := ctx.Value(clientsKey{})
 	if c, ok := value.(*Client); ok {

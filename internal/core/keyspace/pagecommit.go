@@ -65,7 +65,7 @@ func (b *batch) changedTrees(c *commit) []*changedTree {
 	for s, change := range b.pages.changes {
 		if t := trees[change.tree]; t != nil {
 			t.secrets = append(t.secrets, s.secret)
-			t.size = t.size + pagePartSize + len(change.data)
+			t.size += pagePartSize + len(change.data)
 		}
 	}
 	maps.DeleteFunc(trees, func(_ treeID, t *changedTree) bool { return len(t.secrets) == 0 })

@@ -129,7 +129,8 @@ func ownership(t *testing.T, writer, reader store.Keyspace) {
 	}
 }
 
-// flat checks what readers get for a paged collection with and without the flag store.Roots.
+// flat checks reads of a collection that is stored as a tree of pages. With the flag store.Roots, a reader gets the
+// root of the tree. Without it, a reader gets the whole collection as one flat value, unless that is too large.
 func flat(t *testing.T, writer, reader store.Keyspace) {
 	defer empty(t, writer)
 	small, large := NewTree(1, 1, 300), NewTree(1, 2, store.MaxRead/100+1)

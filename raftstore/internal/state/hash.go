@@ -30,8 +30,8 @@ type Checkpoint struct {
 // entry.
 const keptCheckpoints = 1 << 13
 
-// extendHash adds the log entry just applied to the running hash of all applied entries. The before parameter is the
-// format level that the cluster had until this entry.
+// extendHash adds the log entry just applied to the running hash of all applied entries. before is the cluster level
+// (see package level) until this entry. The hash starts at the entry that raises the level to level.RunningHash.
 func (m *Machine) extendHash(index, term uint64, data []byte, before int) {
 	startsHash := before < level.RunningHash && m.c.level >= level.RunningHash
 	if m.c.hash == 0 && !startsHash {

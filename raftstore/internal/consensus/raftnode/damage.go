@@ -45,7 +45,8 @@ func (n *Node) onUnreadable(index uint64, cause error) (dispensable bool) {
 	return true
 }
 
-// takeUnreadable returns the index of an unreadable entry that the log must be trimmed to, or 0 if there is none.
+// takeUnreadable returns the index of a damaged entry that has already been applied, or 0 if there is none. The caller
+// must delete the start of the Raft log, up to and including that entry.
 func (n *Node) takeUnreadable() uint64 {
 	e := n.unreadable.Swap(nil)
 	if e == nil {
