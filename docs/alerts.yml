@@ -199,7 +199,7 @@ groups:
           summary: "Database {{ $labels.db }} of {{ $labels.job }} is refusing writes"
           description: "Writes that add data fail with OOM. Run dc_admin check for the cause and the remedy."
       - alert: DistcacheDiskLimit
-        expr: max by (job) (distcache_disk_limit_bytes) > 0
+        expr: max by (job) (distcache_disk_bytes_limit) > 0
         for: 1m
         labels: {severity: warning}
         annotations:

@@ -211,7 +211,7 @@ tests:
       - {series: 'distcache_database_evicting{job="distcache", instance="n1", db="1"}', values: '0x29'}
       - {series: 'distcache_database_evicted_total{job="distcache", instance="n1", db="1"}', values: '0+100x29'}
       - {series: 'distcache_database_refused_total{job="distcache", instance="n1", db="2"}', values: '7x8 8+1x20'}
-      - {series: 'distcache_disk_limit_bytes{job="distcache", instance="n1"}', values: '0x8 1073741824x20'}
+      - {series: 'distcache_disk_bytes_limit{job="distcache", instance="n1"}', values: '0x8 1073741824x20'}
     alert_rule_test:
       - {eval_time: 2m, alertname: DistcacheKeysEvicted}
       - {eval_time: 2m, alertname: DistcacheWritesRefused}

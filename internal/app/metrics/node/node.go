@@ -70,7 +70,7 @@ func status(out metrics.Out, s raftstore.Status) {
 	out.Gauge("state_file_bytes", "Size of the state file.", float64(s.StateSize))
 	out.Gauge("disk_free_bytes", "Free space on the data directory's disk.", float64(s.DiskFree))
 	out.Gauge("disk_reserve_bytes", "Disk space that the node keeps free as a reserve.", float64(s.DiskReserve))
-	out.Gauge("disk_limit_bytes", "Size of the data at which this leader evicts because the disks have no more room, "+
+	out.Gauge("disk_bytes_limit", "Size of the data at which this leader evicts because the disks have no more room, "+
 		"or 0.", float64(s.DiskLimit))
 	out.Bool("disk_nearly_full", "1 if this node's free disk space is below the reserve, or if it is the leader and "+
 		"rejects new sessions because other voters are low on disk space.", s.DiskTrouble != "")
