@@ -139,12 +139,11 @@ func TestGuessedRepliesLeaveNoTrace(t *testing.T) {
 		}
 		return seen
 	}
-	seeds := uint64(20)
-	if testing.Short() {
-		seeds = 2
-	}
-	for seed := range seeds {
+	for seed := range uint64(20) {
 		testutil.RunBubble(t, fmt.Sprint(seed), func(t *testing.T) {
+			if seed >= 2 {
+				testutil.Large(t)
+			}
 			script := randomScoutedScript(rand.New(rand.NewPCG(seed, 0)))
 			blocking := newSpyStore(t)
 			withEvents := struct {
