@@ -25,8 +25,9 @@ func (s *Store) joinIfUnused(addresses []string) error {
 	return s.join(ctx, addresses, (*node).checkUnused)
 }
 
-// leaveAndJoin makes this node leave its unused cluster and join the cluster at addresses as a new server. It stores
-// the addresses on disk first, so that the merge can be completed if the node crashes or the leader's response is lost.
+// leaveAndJoin makes this node leave its cluster, which has never stored any data, and join the cluster at addresses as
+// a new server. It stores the addresses on disk first, so that the merge can be completed if the node crashes or the
+// leader's response is lost.
 func (s *Store) leaveAndJoin(n *node, addresses []string) error {
 	if err := s.beginMaintenance(taskJoin); err != nil {
 		return err

@@ -67,8 +67,9 @@ type Pages struct {
 	tree treeID
 }
 
-// Pages returns the pages of the tree with the given number in database db. The transaction must have read the tree's
-// root with Get. If it puts or drops pages, it must also put the new root or roll back.
+// Pages returns the pages of a large collection in database db. Such a collection is stored as a tree of pages, which
+// has a number, and whose root is the record under the collection's key. The transaction must have read that record
+// with Get. If it puts or drops pages, it must also put the new root or roll back.
 func (t *Tx) Pages(db uint8, tree uint32) *Pages { return &Pages{t, treeID{db, tree}} }
 
 // NewTree returns the pages of a new tree in database db. It returns nil if the transaction must store flat values,

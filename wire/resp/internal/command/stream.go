@@ -50,7 +50,8 @@ type openStream struct {
 	delivered bool // delivered is true if XREADGROUP has modified the stream, so that the stream must be saved.
 }
 
-// These are the bytes of memory that a command reserves per element of a paged stream.
+// These are the bytes of memory that a command reserves per entry of a stream that is large enough to be stored in
+// pages; see package collection.
 const (
 	pagedEntryCost  = 256  // for an entry or a pending entry that is read as part of a range
 	pagedLookupCost = 1024 // for an entry or a pending entry that is looked up by its ID, and possibly changed
