@@ -69,8 +69,8 @@ func (b *readBatch) wait(ctx context.Context) (ReadIndex, error) {
 	}
 }
 
-// finishRound completes the current round, which is one request for a read index that concurrent reads share. If more
-// reads are waiting, it starts the next round in a new goroutine.
+// finishRound completes the current round, which is a quorum check or a read index request that concurrent reads
+// share. If more reads are waiting, it starts the next round in a new goroutine.
 func (b *readBatch) finishRound() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

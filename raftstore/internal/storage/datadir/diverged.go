@@ -41,7 +41,8 @@ func (d *Divergence) Err(dir string) error {
 		dir = abs
 	}
 	return fmt.Errorf("%w: %s. It has stopped serving and keeps its files. To make it rejoin with the cluster's data, "+
-		"run this command and then start the node again: dc_admin rejoin -data %s", ErrDiverged, d.Reason, shellword.Quote(dir))
+		"run this command and then start the node again: dc_admin rejoin -data %s",
+		ErrDiverged, d.Reason, shellword.Quote(dir))
 }
 
 // Quarantine prepares a node whose state differs from its cluster's to rejoin that cluster. It moves the node's files
