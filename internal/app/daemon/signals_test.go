@@ -104,7 +104,11 @@ func TestLogFileIsReopened(t *testing.T) {
 	})
 	testutil.OK(t, os.Rename(log, log+".1"))
 	syscall.Kill(pid, syscall.SIGHUP)
-	testutil.Eventually(t, "there is a new log file", func() bool { _, err := os.Stat(log); return err == nil })
+	// The new file exists before the daemon switches to it, so wait for its first line.
+	testutil.Eventually(t, "the daemon logs to a new file", func() bool {
+		b, err := os.ReadFile(log)
+		return err == nil && strings.Contains(string(b), "received SIGHUP")
+	})
 	syscall.Kill(pid, syscall.SIGTERM)
 	testutil.Ended(t, pid)
 	before, _ := os.ReadFile(log + ".1")
