@@ -43,6 +43,6 @@ func TestRefusalsOmitKeys(t *testing.T) {
 func TestOutageEndsTheJob(t *testing.T) {
 	_, err := parse("-INDOUBT the cluster did not respond\r\n")
 	if new(Report).note("database 0", "key", err) == nil {
-		t.Error("the job would go on to the next key")
+		t.Error("the job would continue with the next key")
 	}
 }

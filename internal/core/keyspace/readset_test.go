@@ -77,7 +77,7 @@ func TestOutdatedValueCausesNoMemoryError(t *testing.T) {
 }
 
 // TestUnconfirmedRefusalIsNotReported uses a store that has lost its quorum, and answers only tentative reads. A client
-// must hear of the outage, and not of a refusal that an outdated record may have caused.
+// must get the outage as its error, and not a refusal that an outdated record may have caused.
 func TestUnconfirmedRefusalIsNotReported(t *testing.T) {
 	e, s := newInterceptedEngine(t)
 	s.commit = func(context.Context, []wire.Part) (uint64, error) { return 0, wire.DataRange }
