@@ -180,7 +180,7 @@ func (s *scripts) digestOf(q queued) string {
 }
 
 // runTimed calls the handler c.run, and logs the command if the handler was slow to reply. Commands such as PING and
-// MULTI would spend much of their time on reading the clock, so they are timed only if every command is to be logged.
+// MULTI would spend much of their time on reading the clock, so they are timed only if the log records every command.
 func (cc *clientConn) runTimed(c *tableRow, args [][]byte) reply.Static {
 	log := cc.s.slowLog
 	if !c.mayRunLong && !log.isSlow(0) {

@@ -32,7 +32,7 @@ func (j *Job) CheckEmpty() error {
 // Copy copies the source's keys with their TTLs, and replaces the target's keys of the same names. It only reads from
 // the source. Keys that cannot be copied are problems in the report. An error means that Copy stopped early.
 //
-// The target may evict keys that it has accepted, so only Compare can tell whether a copy is complete.
+// The target may evict keys that it has accepted, so call Compare to check that the copy is complete.
 func (j *Job) Copy() (Report, error) {
 	var report Report
 	libraries, err := j.libraries(j.Source)
