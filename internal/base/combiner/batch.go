@@ -22,7 +22,7 @@ type batch[W any] struct {
 
 // combine executes the update u in one batch with the queued updates that can join it. It then wakes the callers of the
 // executed updates, and requeues the remaining updates. The caller holds all of u's locks.
-func combine[W any](u *waiter[W], execute func(func() []W) int, onPanic func(W)) {
+func (c *Combiner[W]) combine(u *waiter[W], execute func(func() []W) int, onPanic func(W)) {
 	b, updates := batch[W]{members: []*waiter[W]{u}}, []W(nil)
 	n := 0
 	defer func() {
@@ -49,6 +49,12 @@ func combine[W any](u *waiter[W], execute func(func() []W) int, onPanic func(W))
 		}
 		return updates
 	})
+	// If updates did not fit into this batch, waiting for more would gain nothing.
+	if c.RoundTrip != nil && n == len(b.members) {
+		if took := c.RoundTrip(u.update); took > 0 {
+			c.locks.delayNextBatch(u.locks, took, n)
+		}
+	}
 }
 
 // takeFrom moves the updates that can join b from l's queue to the end of b.

@@ -31,7 +31,14 @@ import (
 const maxLocks = 256
 
 // A Combiner serializes updates of type W per key, and executes queued updates in batches. Create one with [New].
-type Combiner[W any] struct{ locks lockTable[W] }
+type Combiner[W any] struct {
+	// RoundTrip, if not nil, is called with the first update of each batch that has been executed. If the result is
+	// positive, it is the batch's latency, and the next batch of the same key may wait briefly for the callers of this
+	// batch to return; see [groupcommit.Delay]. Set it before the first call of Do.
+	RoundTrip func(first W) time.Duration
+
+	locks lockTable[W]
+}
 
 // A keyLock is the lock of one key. It also has a queue of the updates that are waiting for it.
 type keyLock[W any] struct {
@@ -39,8 +46,12 @@ type keyLock[W any] struct {
 	mu      sync.Mutex
 	waiting ilist.List[waiter[W], *waiter[W]]
 
+	// delayOver, if not nil, is closed when the key's next batch may start. Only the holder of the lock uses the field.
+	delayOver <-chan struct{}
+
 	hash uint64 // the hash of the key
-	// users counts the Do calls that hold or wait for this lock. It is guarded by the mutex of the lock table's shard.
+	// users counts the Do calls that hold or wait for this lock, plus one during a delay. It is guarded by the mutex of
+	// the lock table's shard.
 	users int
 }
 
@@ -92,7 +103,8 @@ func (c *Combiner[W]) Do(ctx context.Context, keyHashes []uint64, update W, exec
 			return true
 		}
 	}
-	combine(u, execute, onPanic)
+	awaitDelays(u.locks)
+	c.combine(u, execute, onPanic)
 	return true
 }
 

@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/internal/base/combiner"
@@ -94,6 +95,8 @@ type Txn struct {
 	incoming    *incoming // the forwarded request that the transaction belongs to, or nil
 	// changedBytes is the result of Tx.changedBytes after the latest run. It is set only if incoming is not nil.
 	changedBytes int
+	// roundTrip is how long the leader took to respond, if the transaction was the first of a forwarded request.
+	roundTrip time.Duration
 
 	mayLock bool // see Tx.mayLock
 	ctx     context.Context
@@ -122,8 +125,10 @@ type Engine struct {
 // New returns an Engine on the store s. The parameter memory is the limit, in bytes, shared by all transactions whose
 // Txn.Memory is nil. Store failures are logged to log.
 func New(s store.Records, memory int, log *ratelog.Logger) *Engine {
-	return &Engine{store: newBackend(s), log: log, pool: budget.NewPool(memory), combiner: combiner.New[*Txn](),
+	e := &Engine{store: newBackend(s), log: log, pool: budget.NewPool(memory), combiner: combiner.New[*Txn](),
 		seed: maphash.MakeSeed(), pageCache: newPageCache()}
+	e.combiner.RoundTrip = func(first *Txn) time.Duration { return first.roundTrip }
+	return e
 }
 
 // InMemory reports whether the store serves all requests from this process's memory, without blocking.
@@ -162,6 +167,7 @@ func (e *Engine) Do(ctx context.Context, txn *Txn) error {
 // try executes txn like Do, but returns budget.ErrBusy instead of waiting for memory.
 func (e *Engine) try(ctx context.Context, txn *Txn) error {
 	txn.ctx, txn.err = ctx, nil
+	txn.roundTrip = 0
 	var keyHashes []uint64
 	if txn.Writes {
 		keyHashes = e.appendLocks(make([]uint64, 0, 8), txn)

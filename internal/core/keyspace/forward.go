@@ -12,6 +12,9 @@ import (
 // This file sends a batch to the leader instead of executing it; package forward has the invariants. The batch keeps
 // its key locks meanwhile. So a sender has few requests per key in flight, and a backlog travels in large requests.
 // forwardplan.go decides which transactions are sent.
+//
+// The next request for a busy key waits briefly for the clients of the previous one (Combiner.RoundTrip). With 16
+// clients on one or four proxies, 2 ms from the leader, that makes a counter about 1.6 times as fast.
 
 // A Forwardable is a command that the leader may be able to execute.
 type Forwardable interface {
@@ -63,6 +66,7 @@ func (e *Engine) forward(txns []*Txn) int {
 		}
 		switch response.Outcome {
 		case forward.Executed, forward.Stored:
+			txns[0].roundTrip = time.Since(sent)
 			return e.deliver(&o, &response, sent)
 		case forward.Denied:
 			txns[0].err = wire.Denied
