@@ -45,17 +45,17 @@ func (s *sim) planWorkloads(names []string) {
 	if s.noClients || s.maxBytes > 0 || deletes || isRollback(s.kinds) {
 		return
 	}
-	// One commit may fill only a fraction of the Raft log, so the backlog workload needs a large log.
-	const backlogLogBytes = 4 << 20
+	// One commit may fill only a fraction of the Raft log, so large commits need a large log.
+	const largeLogBytes = 4 << 20
 	if s.logBytes < 1<<20 {
-		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == workload.Backlog })
+		names = slices.DeleteFunc(slices.Clone(names), workload.HasLargeCommits)
 	}
 	order := rand.New(rand.NewPCG(s.seed, 'w')).Perm(len(names))
 	for _, i := range order[:min(simWorkloads, len(order))] {
 		s.workloads = append(s.workloads, names[i])
 	}
-	if slices.Contains(s.workloads, workload.Backlog) {
-		s.logBytes = backlogLogBytes
+	if slices.ContainsFunc(s.workloads, workload.HasLargeCommits) {
+		s.logBytes = largeLogBytes
 	}
 	s.logf("Redis workloads: %v", s.workloads)
 }
@@ -191,7 +191,7 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 // Commands that have timed out may still commit during the check, so it is repeated until it passes. That cannot hide a
 // fault, because a leaked or lost page stays leaked or lost.
 func (s *sim) checkPages() {
-	if !slices.Contains(s.workloads, workload.Backlog) {
+	if !slices.ContainsFunc(s.workloads, workload.UsesPages) {
 		return
 	}
 	for _, n := range s.members() {

@@ -131,6 +131,7 @@ func TestSimShort(t *testing.T) {
 		{8, 1, "resend", "append,queue,drain"},
 		{7, 3, "transfer,delay", "seat,dbsize,rename,pipeline"},
 		{5, 2, "kill,transfer", "backlog"},
+		{5, 2, "kill,transfer", "lookups,scan"},
 		{7, 2, "kill,transfer", "messages,tracking"},
 		{59, 3, "emptied,stale,foreign", ""},
 		{7, 1, "stall", "queue,append"},

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -58,7 +59,8 @@ func (b *batch) runScouting(t *Tx) error {
 		b.scout = s
 		err := t.txn.Run(t)
 		b.scout = nil
-		if s.names == nil && s.pages.skipped == nil {
+		hasSkippedPages := s.pages.skipped != nil && !mutant.IgnoreSkippedPages
+		if s.names == nil && !hasSkippedPages {
 			return err
 		}
 		t.rollBack()

@@ -2,7 +2,7 @@
 // use it while they inject faults.
 //
 // A workload repeats a short round. Each round uses new keys and checks its own history, so a write with an unknown
-// outcome cannot disturb a later round. The workloads use databases 0 and 3 to 5. They assume that every node runs this
+// outcome cannot disturb a later round. The workloads use databases 0 and 3 to 6. They assume that every node runs this
 // build, that FLUSHDB is allowed, and that nothing else deletes, evicts or restores their records.
 package workload
 
@@ -27,7 +27,7 @@ const (
 	WrongOutcome    = "wrong outcome"    // a write was applied twice, or was applied although it was refused
 	OldLevel        = "old level"        // a node behaved as if the cluster had a member of an older release
 	NotOnce         = "not exactly once" // a queue item was lost or delivered twice
-	Phantom         = "phantom"          // KEYS or DBSIZE returned a set of keys that was not current
+	Phantom         = "phantom"          // KEYS, SCAN or DBSIZE returned a set of keys that was not current
 	CannotDrain     = "cannot drain"     // a command that shrinks a value was refused for lack of space
 	OutOfOrder      = "out of order"     // pipelined commands took effect in another order
 	Starved         = "starved"          // a script never finished while other clients wrote its key
@@ -42,8 +42,11 @@ const (
 // Starvation is the name of the only workload that checks liveness. Run it only while the cluster has no faults.
 const Starvation = "starvation"
 
-// Backlog is the name of the only workload whose collections are large enough to be stored in pages.
-const Backlog = "backlog"
+// UsesPages reports whether the collections of the named workload are large enough to be stored in pages.
+func UsesPages(name string) bool { return name == "backlog" || name == "lookups" }
+
+// HasLargeCommits reports whether the named workload commits more than a kilobyte at a time.
+func HasLargeCommits(name string) bool { return UsesPages(name) || name == "scan" }
 
 // rounds maps the name of each workload to the function that runs one round of it. The function reports whether it got
 // enough responses to check anything.
@@ -54,7 +57,9 @@ var rounds = map[string]func(*client) bool{
 	"flush":    flushRound,
 	"append":   appendRound,
 	"queue":    queueRound,
-	Backlog:    backlogRound,
+	"backlog":  backlogRound,
+	"lookups":  lookupsRound,
+	"scan":     scanRound,
 	"drain":    drainRound,
 	"seat":     seatRound,
 	"dbsize":   dbsizeRound,

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/internal/base/scanorder"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -80,7 +81,7 @@ func (r *ReadAhead) noteWrite(name store.Name) {
 	}
 	position := scanorder.Position(name.Key)
 	isBeforeEnd := position < r.keys.end || r.keys.end == 0
-	if position >= r.keys.cursor && isBeforeEnd {
+	if position >= r.keys.cursor && isBeforeEnd && !mutant.KeepScanBuffer {
 		r.dropKeys()
 	}
 }
