@@ -18,9 +18,10 @@ const (
 )
 
 // These constants limit a linearizability search. They count model steps instead of time, so that the verdict does not
-// depend on the speed of the machine.
+// depend on the speed of the machine. A history with a stall has many overlapping calls, and can need 3.5 million
+// steps.
 const (
-	baseSteps    = 1 << 20
+	baseSteps    = 1 << 23
 	stepsPerCall = 1 << 6
 )
 
@@ -33,11 +34,16 @@ type Span struct{ Call, Ret time.Duration }
 // The arguments start and step define the sequential model. start is its initial state. step returns the states that
 // can follow state s after call i, or none if the call's response is impossible in s.
 func Search[S comparable](calls []Span, start S, step func(s S, i int) []S) string {
+	return searchWithin(baseSteps+stepsPerCall*len(calls), calls, start, step)
+}
+
+// searchWithin is like Search, and gives up after maxSteps calls of step.
+func searchWithin[S comparable](maxSteps int, calls []Span, start S, step func(s S, i int) []S) string {
 	history := make([]porcupine.Operation, len(calls))
 	for i, c := range calls {
 		history[i] = porcupine.Operation{Input: i, Call: int64(c.Call), Return: int64(c.Ret)}
 	}
-	stepsLeft, seed := baseSteps+stepsPerCall*len(calls), maphash.MakeSeed()
+	stepsLeft, seed := maxSteps, maphash.MakeSeed()
 	model := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{start} },
 		Hash: func(s any) uint64 { return maphash.Comparable(seed, s.(S)) },

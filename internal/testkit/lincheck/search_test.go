@@ -46,7 +46,7 @@ func TestStepLimit(t *testing.T) {
 	// The model rejects the last operation in every state. The search can discover that only by trying every subset of
 	// the 40 concurrent operations before it, which exceeds the step limit.
 	calls := append(slices.Repeat([]Span{{0, 1}}, 40), Span{2, 3})
-	got := Search(calls, 0, func(s, i int) []int {
+	got := searchWithin(10_000, calls, 0, func(s, i int) []int {
 		if i == 40 {
 			return nil
 		}
