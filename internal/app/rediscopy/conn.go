@@ -69,6 +69,7 @@ type Conn struct {
 	name      string
 	nc        net.Conn
 	in        *bufio.Reader
+	out       *bufio.Writer
 	timeout   time.Duration
 	replyLeft int // how many more bytes the current reply may take
 }
@@ -76,7 +77,14 @@ type Conn struct {
 // NewConn returns a Conn that uses nc, and waits at most timeout for each reply. Its errors start with name. To
 // interrupt an operation, close nc.
 func NewConn(nc net.Conn, name string, timeout time.Duration) *Conn {
-	return &Conn{name: name, nc: nc, in: bufio.NewReaderSize(nc, 64<<10), timeout: timeout}
+	const bufferSize = 64 << 10
+	return &Conn{
+		name:    name,
+		nc:      nc,
+		in:      bufio.NewReaderSize(nc, bufferSize),
+		out:     bufio.NewWriterSize(nc, bufferSize),
+		timeout: timeout,
+	}
 }
 
 // Authenticate logs in. An empty user is the default user.
@@ -129,14 +137,13 @@ func (c *Conn) send(commands []command) error {
 	if err := c.nc.SetWriteDeadline(time.Now().Add(c.timeout)); err != nil {
 		return err
 	}
-	out := bufio.NewWriterSize(c.nc, 64<<10)
 	for _, words := range commands {
-		fmt.Fprintf(out, "*%d\r\n", len(words))
+		fmt.Fprintf(c.out, "*%d\r\n", len(words))
 		for _, word := range words {
-			fmt.Fprintf(out, "$%d\r\n%s\r\n", len(word), word)
+			fmt.Fprintf(c.out, "$%d\r\n%s\r\n", len(word), word)
 		}
 	}
-	return out.Flush()
+	return c.out.Flush()
 }
 
 func (c *Conn) receive() (reply, error) {
