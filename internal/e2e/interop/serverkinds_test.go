@@ -114,8 +114,11 @@ const server = require("https").createServer({
 	cert: fs.readFileSync("CERTIFICATE"), key: fs.readFileSync("PRIVATE"),
 	ticketKeys: fs.readFileSync("KEYS"), sessionIdContext: "fleet",
 }, (request, response) => response.end());
-process.on("SIGHUP", () => server.setTicketKeys(fs.readFileSync("KEYS")));
-server.listen(PORT, "127.0.0.1", () => fs.writeFileSync("PID", String(process.pid)));
+const reload = () => server.setTicketKeys(fs.readFileSync("KEYS"));
+process.on("SIGHUP", reload);
+fs.writeFileSync("PID", String(process.pid));
+reload(); // No signal is sent for a rotation that happens before the process has written its ID.
+server.listen(PORT, "127.0.0.1");
 `},
 	{name: "Go", noKeyName: true,
 		command: []string{"GOSERVER", "CACHE", "SET", "LISTEN", "CERTIFICATE", "PRIVATE"}},
