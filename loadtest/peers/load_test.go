@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -19,6 +20,7 @@ type fakeStore struct {
 	sessions map[string][]byte
 	asked    map[int]int // the number of requests that each node has received
 	forget   bool
+	latency  time.Duration // how long each request takes
 }
 
 // fakeClient is a connection to one node of a fakeStore.
@@ -28,6 +30,7 @@ type fakeClient struct {
 }
 
 func (f fakeClient) add(_ context.Context, id, data []byte) error {
+	time.Sleep(f.latency)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.asked[f.node]++
@@ -39,6 +42,7 @@ func (f fakeClient) add(_ context.Context, id, data []byte) error {
 }
 
 func (f fakeClient) get(_ context.Context, id []byte) ([]byte, error) {
+	time.Sleep(f.latency)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.asked[f.node]++
@@ -56,8 +60,10 @@ func (f *fakeStore) connect(workers int) ([]client, error) {
 
 // TestWork checks that a workload reaches all nodes, that resource usage is read before and after the measured period,
 // and that a missing session counts as an error.
-func TestWork(t *testing.T) {
-	f := &fakeStore{sessions: map[string][]byte{}, asked: map[int]int{}}
+func TestWork(t *testing.T) { synctest.Test(t, testWork) }
+
+func testWork(t *testing.T) {
+	f := &fakeStore{sessions: map[string][]byte{}, asked: map[int]int{}, latency: time.Millisecond}
 	o, _ := newOptions()
 	o.sessions, o.size, o.duration = 10, 100, 40*time.Millisecond
 	b, on := newBench(o, nil, "", t.Logf), &serverGroup{contestant: contestant{connect: f.connect}}
