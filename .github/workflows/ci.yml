@@ -48,4 +48,6 @@ jobs:
       - name: Create loop devices, because a container does not see new ones
         run: for i in $(seq 0 63); do [ -e "/dev/loop$i" ] || mknod "/dev/loop$i" b 7 "$i"; done
       - run: .ci/install
+      - if: matrix.name == 'interop' # oauth2-proxy comes from conda-forge
+        uses: mamba-org/setup-micromamba@v2
       - run: ${{ matrix.run }}

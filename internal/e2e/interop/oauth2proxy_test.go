@@ -15,7 +15,6 @@ import (
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"sync/atomic"
@@ -26,15 +25,19 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-func oauth2ProxyPath() string { return filepath.Join(scratch, "oauth2-proxy") }
+func oauth2ProxyPrefix() string { return filepath.Join(scratch, "oauth2-proxy") }
 
-// buildOAuth2Proxy installs oauth2-proxy. This takes minutes with a cold cache, so it runs in parallel with other
-// tests. If the build fails, for example because modules cannot be downloaded, oauth2-proxy is not tested.
-func buildOAuth2Proxy(t *testing.T) {
-	cmd := exec.CommandContext(t.Context(), "nice", "go", "install", "github.com/oauth2-proxy/oauth2-proxy/v7@v7.15.6")
-	cmd.Dir, cmd.Env = scratch, append(os.Environ(), "GOBIN="+scratch)
+func oauth2ProxyPath() string { return filepath.Join(oauth2ProxyPrefix(), "bin", "oauth2-proxy") }
+
+// installOAuth2Proxy installs oauth2-proxy from conda-forge, because Debian does not package it.
+func installOAuth2Proxy(t *testing.T) {
+	if !isInstalled("micromamba") {
+		t.Skip("micromamba is not installed; this test needs it to install oauth2-proxy")
+	}
+	cmd := exec.CommandContext(t.Context(), "micromamba", "create", "--yes", "--quiet", "--prefix", oauth2ProxyPrefix(),
+		"--override-channels", "--channel", "conda-forge", "oauth2-proxy=7.15.1")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Logf("cannot build oauth2-proxy: %v\n%s", err, out[max(0, len(out)-500):])
+		testutil.Missing(t, "cannot install oauth2-proxy: %v\n%s", err, out[max(0, len(out)-500):])
 	}
 }
 
@@ -43,7 +46,7 @@ func buildOAuth2Proxy(t *testing.T) {
 func oauth2Proxy() program {
 	var idp *identityProvider
 	return program{
-		name: "oauth2-proxy", needs: []string{oauth2ProxyPath()}, store: "redis",
+		name: "oauth2-proxy", install: installOAuth2Proxy, store: "redis",
 		start: func(t *testing.T, at endpoints) instance {
 			if idp == nil {
 				idp = newIdentityProvider(t)

@@ -17,6 +17,8 @@ type program struct {
 	name  string
 	needs []string
 	root  bool // whether the program must run as root
+	// install, if not nil, installs a program that Debian lacks.
+	install func(t *testing.T)
 	// store names the real server, "memcached" or "redis", against which distcache is compared. It is empty if there is
 	// no comparison.
 	store string
@@ -51,7 +53,6 @@ func TestPrograms(t *testing.T) {
 	needs(t, "openssl")
 	t.Parallel()
 	makeCertificate(t)
-	buildOAuth2Proxy(t)
 	our := newTestCluster(t, 3, 2)
 	their := originals(t)
 	var ours, theirs []*visit
@@ -60,6 +61,9 @@ func TestPrograms(t *testing.T) {
 	for _, p := range programs() {
 		t.Run(p.name, func(t2 *testing.T) {
 			needs(t2, p.needs...)
+			if p.install != nil {
+				p.install(t2)
+			}
 			if p.root && os.Geteuid() != 0 {
 				t2.Skip("this program must run as root")
 			}
