@@ -22,10 +22,10 @@ type keyDelay[W any] struct {
 // time to execute the given number of updates, whose callers have not been woken yet.
 func (t *lockTable[W]) delayNextBatch(locks []*keyLock[W], took time.Duration, executed int) {
 	var busiest *keyLock[W]
-	mostUsers := 1 // A key with a single user is never delayed.
+	maxUsers := 1 // A key with a single user is never delayed.
 	for _, l := range locks {
-		if users := t.users(l); users > mostUsers {
-			busiest, mostUsers = l, users
+		if users := t.users(l); users > maxUsers {
+			busiest, maxUsers = l, users
 		}
 	}
 	if busiest != nil {
