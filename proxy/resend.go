@@ -7,10 +7,13 @@ import "time"
 // It keeps its request ID throughout, and the invariants of once.go apply.
 
 // resendLater arranges for c, a write with a request ID and an unknown outcome, to be sent again with a new deadline.
-// It returns false if the caller no longer waits for the outcome.
+// It returns false if the caller no longer waits for the outcome, or if the cluster has blocked the proxy. Unlike an
+// outage, a block does not end by itself, and the cluster forgets the requests of a blocked proxy.
 func (c *call) resendLater() bool {
 	p := c.p
-	if p.ctx.Err() != nil || !c.resend.Wanted() {
+	// A node that has missed the end of a block may still report it, while the other nodes serve the proxy.
+	isBlocked := p.blocked.Load() && p.current.Load() == nil
+	if p.ctx.Err() != nil || isBlocked || !c.resend.Wanted() {
 		return false
 	}
 	c.outcomeUnknown = true

@@ -184,11 +184,13 @@ const maxForwardedWaiters = 32
 // mayPopAtLeader reports whether the next attempt of a blocking command may be forwarded. The leader knows nothing of
 // this server's queues, so the command must be first in line for all of its keys.
 //
-// An idle worker's attempt is not forwarded. It takes only one read, and can end at its timeout in an outage.
+// An idle worker's attempt is not forwarded. It takes only one read, and can end at its timeout in an outage. A
+// forwarded attempt counts as a write, so it is in doubt if its response is lost.
 func (w *blockedCall) mayPopAtLeader() bool {
 	readsStream := w.command.Blocks == command.BlockOption
 	expectsData := w.Waited || w.sawData || w.client.popped.Load()
-	if readsStream || w.stalled || !expectsData {
+	wokenWithoutEvent := w.Waited && w.s.hub.IsFailing()
+	if readsStream || w.stalled || !expectsData || wokenWithoutEvent {
 		return false
 	}
 	for _, key := range slices.Backward(w.keys) { // The first key ends up as the waiter's source.

@@ -71,6 +71,7 @@ type Hub struct {
 	policy *access.Policy // the rules of the latest delivery; used only by the goroutine that requests events
 
 	demanded tick.Signal // signaled when somebody begins to wait for events; see demand.go
+	failing  atomic.Bool // whether the latest request for events has failed
 
 	mu      sync.Mutex
 	running bool                 // whether the goroutine that requests events exists
@@ -169,6 +170,7 @@ func (h *Hub) run() {
 			continue
 		}
 		abandoned = 0
+		h.failing.Store(err != nil)
 		unsupported := errors.Is(err, wire.UnknownRequest)
 		if !unsupported {
 			supported = time.Now()
@@ -194,6 +196,10 @@ func (h *Hub) run() {
 		}
 	}
 }
+
+// IsFailing reports whether the latest request for events has failed or was refused. The hub then wakes blocked clients
+// although their keys may not have changed.
+func (h *Hub) IsFailing() bool { return h.failing.Load() }
 
 // sweep narrows the filter to the active subscriptions, at most once per sweepInterval. It returns false if there are
 // none, in which case the goroutine must exit.
@@ -262,6 +268,7 @@ func (h *Hub) advance(coarsen bool) error {
 	if err != nil {
 		return err
 	}
+	h.failing.Store(false) // The clients that these events wake must not see an earlier failure.
 	for i := range events {
 		h.deliver(&events[i])
 	}

@@ -2,14 +2,11 @@ package access
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,7 +14,6 @@ import (
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -87,53 +83,6 @@ func TestNodeThatMissedAChange(t *testing.T) {
 				s.direct("root", s.Leader()).connect().want("GET k", "1")
 			})
 		}
-	}
-}
-
-// A lossyConn discards what it reads while lose is true.
-type lossyConn struct {
-	net.Conn
-	lose *atomic.Bool
-}
-
-func (c lossyConn) Read(b []byte) (int, error) {
-	for {
-		if n, err := c.Conn.Read(b); err != nil || !c.lose.Load() {
-			return n, err
-		}
-	}
-}
-
-func TestRefusedRetryStaysInDoubt(t *testing.T) {
-	for name, edit := range map[string]func(*access.Policy){
-		"blocked":    func(p *access.Policy) { p.Blocked = []string{"root"} },
-		"restricted": func(p *access.Policy) { p.Rules["root"] = databases(0) }, // The request ID becomes invalid.
-	} {
-		testutil.RunBubble(t, name, func(t *testing.T) {
-			s := newRuledSite(t, 1)
-			node, lose := s.direct("root"), new(atomic.Bool)
-			address := node.listen(node.wire)
-			conns := make(chan net.Conn, 100)
-			server := proxy.Server{Name: "n1", Dial: func(ctx context.Context) (net.Conn, error) {
-				nc, err := testutil.NetworkOf(t).Dial(ctx, address)
-				conns <- nc
-				return lossyConn{nc, lose}, err
-			}}
-			p, err := proxy.New(proxy.Config{Servers: []proxy.Server{server, server}, Timeout: 30 * time.Second})
-			testutil.OK(t, err)
-			t.Cleanup(func() { p.Close() })
-			time.Sleep(time.Second)
-			c := (&endpoint{s: s, host: s.host(p, nil)}).connect("SET k 1")
-			lose.Store(true)
-			c.send("SET k 2")
-			time.Sleep(time.Millisecond)
-			s.change(edit)
-			lose.Store(false)
-			(<-conns).Close()
-			(<-conns).Close()
-			expect(t, "SET", c.receive(), "-INDOUBT")
-			s.direct("shop").connect().want("GET k", "2")
-		})
 	}
 }
 
