@@ -271,13 +271,10 @@ fuzz: ## run each fuzz target for FUZZTIME (10s)
 bench: ## run all Go benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-bin/etcd: $(wildcard loadtest/peers/etcd/*)
-	cd loadtest/peers/etcd && $(GO) build -o ../../../bin/etcd .
-
 bench-programs: build
 	@cd loadtest/peers && $(GO) build -o ../../bin/peers .
 
-bench-peers: bench-programs bin/etcd ## compare with Valkey, etcd, Redis and OTHER in ROUNDS (5) rounds of DURATION (2s)
+bench-peers: bench-programs ## compare with Valkey, etcd, Redis and OTHER in ROUNDS (5) rounds of DURATION (2s)
 	@$(if $(PEERFLAGS),,$(PEERS) -rounds $(ROUNDS) -duration $(DURATION) -web && echo)
 	@exec $(PEERS) -rounds $(ROUNDS) -duration $(DURATION) $(PEERFLAGS)
 

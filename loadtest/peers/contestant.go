@@ -63,7 +63,7 @@ const (
 const (
 	redisPackage     = "the Debian package redis-server"
 	memcachedPackage = "the Debian package memcached"
-	etcdPackage      = "it with \"make bin/etcd\""
+	etcdPackage      = "a release of etcd, or the Debian package etcd-server"
 	valkeyPackage    = "the conda-forge or Debian package valkey-server"
 )
 

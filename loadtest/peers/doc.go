@@ -41,8 +41,8 @@
 //   - memcached, redis-server without persistence (redis-mem), redis-server that fsyncs every write (redis-sync), and
 //     three etcd nodes
 //
-// The flag -only selects any of these contestants. "make bench-peers" builds etcd from the module in the directory
-// etcd. redis-server, valkey-server and memcached must be in $PATH. A missing contestant is skipped with a message.
+// The flag -only selects any of these contestants. etcd, redis-server, valkey-server and memcached must be in $PATH.
+// A missing contestant is skipped with a message.
 //
 // Three flags add a variant of each distcache contestant, and compare the original with it. -baseline runs another
 // build of distcache, -few preloads fewer sessions, and -rules sets access rules (rules.go).

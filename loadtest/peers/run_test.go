@@ -78,9 +78,9 @@ func TestFindPrograms(t *testing.T) {
 	for _, c := range []struct{ only, installed, want, said string }{
 		{"", "etcd redis-server", "bolt wal own3 etcd etcd-each redis", ""},
 		{"", "etcd", "bolt wal own3 etcd etcd-each", "redis-server"},
-		{"", "", "bolt wal own3", "bin/etcd bin/etcd redis-server"},
+		{"", "", "bolt wal own3", "etcd-server etcd-server redis-server"},
 		{"resp3,valkey", "redis-server", "resp3", "valkey-server"},
-		{"etcd", "redis-server", "", "bin/etcd"},
+		{"etcd", "redis-server", "", "etcd-server"},
 		{"bolt,wal", "", "bolt wal", ""},
 		{"redis,bolt", "etcd redis-server", "bolt redis", ""},
 	} {
@@ -118,7 +118,7 @@ func TestSkipped(t *testing.T) {
 	var out, errs bytes.Buffer
 	err := run(t.Context(), []string{"-only", "etcd"}, &out, &errs)
 	if config.Exit(program, err, &errs) != 0 || !strings.HasPrefix(out.String(), "skipped: ") ||
-		!strings.Contains(errs.String(), "make bin/etcd") {
+		!strings.Contains(errs.String(), "etcd-server") {
 		t.Errorf("%v\n%s%s", err, out.String(), errs.String())
 	}
 }
