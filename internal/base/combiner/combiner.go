@@ -68,7 +68,14 @@ type waiter[W any] struct {
 }
 
 // New returns a Combiner that is safe for concurrent use.
-func New[W any]() *Combiner[W] { return new(Combiner[W]) }
+func New[W any]() *Combiner[W] {
+	c := new(Combiner[W])
+	for i := range c.locks.shards {
+		s := &c.locks.shards[i]
+		s.delay.Wake = s.delayTimedOut
+	}
+	return c
+}
 
 // Do executes update while holding the locks of the keys in keyHashes, which must not be empty. It returns false if ctx
 // expires before execution starts. Do may reorder and overwrite keyHashes.

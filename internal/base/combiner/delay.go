@@ -43,7 +43,6 @@ func (s *shard[W]) startDelay(l *keyLock[W], took time.Duration, executed int) {
 	}
 	executed = min(executed, l.users) // Some of the updates may have had only other keys.
 	d.waiting = l.users - executed
-	d.Wake = s.delayTimedOut
 	now := time.Now()
 	d.Start(now, took, executed, d.waiting)
 	if !d.Holds(now, d.waiting) {

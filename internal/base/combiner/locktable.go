@@ -8,7 +8,7 @@ const (
 )
 
 // A lockTable holds a lock for each key that is in use. Unlike a fixed array of striped locks, it never makes an update
-// wait for a slow update of another key. The zero value is ready to use.
+// wait for a slow update of another key.
 type lockTable[W any] struct {
 	shards [shardCount]shard[W]
 }
