@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"syscall"
 )
 
 // FreeAddresses returns n unused loopback addresses. It never returns the same address twice, even across processes
@@ -43,12 +44,29 @@ func claim(address string) bool {
 	if err != nil {
 		return false
 	}
-	l, err := net.Listen("tcp", address)
-	if err != nil {
+	if !canBindTCP(mark.LocalAddr().(*net.UDPAddr).Port) {
 		mark.Close()
 		return false
 	}
-	l.Close()
 	ports.claims = append(ports.claims, mark)
 	return true
+}
+
+// canBindTCP reports whether the given TCP port of the loopback is free.
+//
+// It holds syscall.ForkLock, because a child process would otherwise inherit the socket, and occupy the port until it
+// calls exec. It cannot use net.Listen, which takes that lock itself on some systems.
+func canBindTCP(port int) bool {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return false
+	}
+	defer syscall.Close(fd)
+	// Like net.Listen, ignore connections in the state TIME_WAIT.
+	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err != nil {
+		return false
+	}
+	return syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}, Port: port}) == nil
 }

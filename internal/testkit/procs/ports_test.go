@@ -2,11 +2,13 @@ package procs
 
 import (
 	"bytes"
+	"net"
 	"os"
 	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -62,4 +64,32 @@ func addressesOfOtherProcess(t *testing.T) []string {
 		}
 	}
 	return strings.Fields(said.String())
+}
+
+// TestFreeAddressesWhileProcessesStart checks that an address can be used at once, although child processes hold
+// all open sockets between fork and exec.
+func TestFreeAddressesWhileProcessesStart(t *testing.T) {
+	var starters sync.WaitGroup
+	t.Cleanup(starters.Wait)
+	for range 4 {
+		starters.Go(func() {
+			for t.Context().Err() == nil {
+				if err := exec.Command("true").Run(); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	for range 200 {
+		addresses, err := FreeAddresses(1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l, err := net.Listen("tcp", addresses[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.Close()
+	}
 }
