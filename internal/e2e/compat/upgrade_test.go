@@ -22,12 +22,13 @@ import (
 
 // These are the commits of the releases.
 var (
-	first  = releases.All[0].Commit
-	second = releases.All[1].Commit
-	third  = releases.All[2].Commit
-	fourth = releases.All[3].Commit
-	fifth  = releases.All[4].Commit
-	sixth  = releases.All[5].Commit
+	first   = releases.All[0].Commit
+	second  = releases.All[1].Commit
+	third   = releases.All[2].Commit
+	fourth  = releases.All[3].Commit
+	fifth   = releases.All[4].Commit
+	sixth   = releases.All[5].Commit
+	seventh = releases.All[6].Commit
 )
 
 // TestUpgrades checks that a rolling upgrade loses no data and fails no request while clients write through dc_client.
@@ -64,15 +65,17 @@ func TestUpgrades(t *testing.T) {
 			}
 		})
 	}
-	// The sixth release has the current level, so its nodes can still join and open the data.
-	t.Run("sixth to now", func(t *testing.T) {
-		before := build(t, sourceOf(t, sixth), sixth)
-		t.Run("bolt", func(t *testing.T) { checkRollback(before, upgrade(t, before, now, "bolt", false)) })
-		t.Run("wal, sealed, with certificates", func(t *testing.T) {
-			checkRollback(before, upgrade(t, before, now, "wal", true))
+	// These releases have the current level, so their nodes can still join and open the data.
+	for _, release := range []struct{ name, commit string }{{"sixth", sixth}, {"seventh", seventh}} {
+		t.Run(release.name+" to now", func(t *testing.T) {
+			before := build(t, sourceOf(t, release.commit), release.commit)
+			t.Run("bolt", func(t *testing.T) { checkRollback(before, upgrade(t, before, now, "bolt", false)) })
+			t.Run("wal, sealed, with certificates", func(t *testing.T) {
+				checkRollback(before, upgrade(t, before, now, "wal", true))
+			})
+			t.Run("full and sealed", func(t *testing.T) { upgradeFull(t, before, now) })
 		})
-		t.Run("full and sealed", func(t *testing.T) { upgradeFull(t, before, now) })
-	})
+	}
 	t.Run("now to next", func(t *testing.T) {
 		next := build(t, testutil.SourcePath("."), "next", "-tags", "next")
 		t.Run("bolt, sealed, with certificates", func(t *testing.T) {

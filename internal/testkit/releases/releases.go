@@ -25,6 +25,7 @@ var All = []Release{
 	{"0.4.0", "88d1bfd1"},
 	{"0.5.0", "3c4219ba"},
 	{"0.6.0", "3b5ff025"},
+	{"0.7.0", "54634afc"},
 }
 
 // Last returns the newest release.
