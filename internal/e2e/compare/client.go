@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/distcache/distcache/internal/testkit/workload"
+	"github.com/distcache/distcache/wire"
 )
 
 // pipelineLength is the largest number of operations that a client has in flight.
@@ -43,7 +44,7 @@ func (s *site) connect(db, number int) *client {
 
 // isRefusal reports whether err says that there is no space for a write.
 func isRefusal(err error) bool {
-	return isErrorReply(err) && strings.HasPrefix(err.Error(), "OOM")
+	return errors.Is(err, wire.NotOK) || isErrorReply(err) && strings.HasPrefix(err.Error(), "OOM")
 }
 
 func isErrorReply(err error) bool {

@@ -42,6 +42,8 @@ type cluster struct {
 	disks     smallDisks
 	network   *delaynet.Network // network is nil in a scenario without a delay.
 	addresses []string          // addresses holds the Redis addresses that the site connects to.
+	// sessionAddress is where the site's TLS server connects, by the same route as addresses[0].
+	sessionAddress string
 	// abort ends the run with an error.
 	abort context.CancelCauseFunc
 }
@@ -62,9 +64,12 @@ func (c *cluster) start(ctx context.Context, dir string) error {
 	case c.proxies() > 0:
 		err = c.startProxies(ctx)
 	case c.is(route, "follower"):
-		c.addresses = []string{redisAt[c.nodes.Without(c.leader)[0]]}
+		follower := c.nodes.Without(c.leader)[0]
+		c.addresses = []string{redisAt[follower]}
+		c.sessionAddress = follower.Listen.String()
 	default:
 		c.addresses = []string{redisAt[c.leader]}
+		c.sessionAddress = c.leader.Listen.String()
 	}
 	if err != nil {
 		return err
@@ -119,8 +124,11 @@ func (c *cluster) startNodes(ctx context.Context, dir string) (map[*procs.Server
 
 func (c *cluster) nodeFlags(redisAddress string) []string {
 	reserve := reserveBytes
-	if c.is(disk, "full") {
+	switch {
+	case c.is(disk, "full"):
 		reserve = fullReserveBytes
+	case c.is(disk, "outgrown"):
+		reserve = outgrownReserveBytes
 	}
 	flags := []string{"-redis", "IP:" + redisAddress, "-disk-reserve", strconv.Itoa(reserve)}
 	if len(c.nodes) > 1 {
@@ -147,9 +155,14 @@ func (c *cluster) startProxies(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	listen, err := procs.FreeAddresses(c.proxies())
+	if err != nil {
+		return err
+	}
+	c.sessionAddress = "IP:" + listen[0]
 	leaderFirst := append(procs.Cluster{c.leader}, c.nodes.Without(c.leader)...)
 	for i, address := range c.addresses {
-		proxy := leaderFirst.Proxy(fmt.Sprint("proxy", i+1), c.bin, "-redis", "IP:"+address)
+		proxy := leaderFirst.Proxy(fmt.Sprint("proxy", i+1), c.bin, "-redis", "IP:"+address, "-listen", "IP:"+listen[i])
 		if err := c.startProcess(ctx, proxy); err != nil {
 			return err
 		}
@@ -212,15 +225,15 @@ func (c *cluster) admin(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// fillDisks lets another program's file take most of each small disk, and waits until the nodes have noticed.
-func (c *cluster) fillDisks(ctx context.Context) error {
-	if err := c.disks.fill(); err != nil {
+// fillDisks lets another program's file take all but free bytes of each disk, and waits until the nodes have noticed.
+func (c *cluster) fillDisks(ctx context.Context, free int64) error {
+	if err := c.disks.fill(free); err != nil {
 		return err
 	}
 	for _, node := range c.nodes {
 		err := until(ctx, func() error {
 			status, err := node.Status(ctx)
-			if err == nil && status.DiskFree > freeBytes {
+			if err == nil && status.DiskFree > free {
 				err = fmt.Errorf("%s has not noticed that its disk has filled up", node.Name)
 			}
 			return errors.Join(err, c.disks.adjust())

@@ -15,9 +15,16 @@ const (
 	reserveBytes = 8 << 20
 	// fullReserveBytes takes its place on a full disk. It exceeds freeBytes by more than a node preallocates.
 	fullReserveBytes = 40 << 20
+	// outgrownReserveBytes takes its place on a disk that the cache outgrows, where it must cover larger writes.
+	outgrownReserveBytes = 16 << 20
 	// tightLoginBytes is the total size of the logins on a tight disk, well within the sizing of the capacity guide.
 	tightLoginBytes = diskBytes / 16
 )
+
+// freeBeside returns the free space of an outgrown disk that holds dataBytes of live data. An unrelated file takes a
+// quarter of the disk, and the node's files count as twice the data. Their real size would not do, because no flag
+// scales the Raft log down with the disk.
+func freeBeside(dataBytes int64) int64 { return max(diskBytes*3/4-2*dataBytes, 0) }
 
 // smallDisks are the disks of a cluster's nodes. They can hold their free space constant, by resizing an unrelated
 // file. Otherwise the outcomes would depend on when each node happens to grow its files and to measure its disk.
@@ -25,6 +32,7 @@ type smallDisks struct {
 	mu     sync.Mutex
 	dirs   []string
 	filled bool
+	free   int64 // free is the space that each disk has left once it is filled.
 }
 
 // tryMount returns an error if this process cannot mount a small disk below parent.
@@ -58,8 +66,9 @@ func (d *smallDisks) unmount() (err error) {
 	return err
 }
 
-// fill leaves freeBytes free on each disk.
-func (d *smallDisks) fill() error {
+// fill leaves the given number of bytes free on each disk.
+func (d *smallDisks) fill(free int64) error {
+	d.free = free
 	d.filled = true
 	return d.adjust()
 }
@@ -72,7 +81,7 @@ func (d *smallDisks) adjust() (err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, dir := range d.dirs {
-		err = errors.Join(err, leaveFree(dir, freeBytes))
+		err = errors.Join(err, leaveFree(dir, d.free))
 	}
 	return err
 }

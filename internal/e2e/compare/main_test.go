@@ -53,6 +53,8 @@ func TestSite(t *testing.T) {
 	s := matching(t, "disk=ample tags=sets limiter=script finished=hashes limit=database keep=logins")[0]
 	s.values[route] = "proxy"
 	s.values[locks] = "held"
+	s.values[tlsSessions] = "sessions"
+	s.values[bots] = "flood"
 	got, err := runSite(t.Context(), s, false, bin, t.TempDir())
 	testutil.OK(t, err)
 	for _, o := range outcomes {
@@ -60,7 +62,9 @@ func TestSite(t *testing.T) {
 			t.Errorf("%v is not measured; the first error is %v", o, got.firstError)
 		}
 	}
-	for _, o := range []*outcome{loginsLost, locksLost, jobsLost, jobsRepeated, resultsLost} {
+	for _, o := range []*outcome{
+		loginsLost, activeLost, idleLost, sessionsLost, locksLost, jobsLost, jobsRepeated, resultsLost,
+	} {
 		if got.values[o] != 0 {
 			t.Errorf("%v is %v, want 0", o, got.values[o])
 		}

@@ -32,6 +32,13 @@ var (
 	visitsRefused = &outcome{name: "visits-refused", margin: keyMargin}
 	visitLogBytes = &outcome{name: "log-bytes-per-visit", margin: logMargin}
 
+	activeLost  = &outcome{name: "active-users-lost", margin: keyMargin}
+	idleLost    = &outcome{name: "idle-users-lost", margin: keyMargin}
+	botsRefused = &outcome{name: "bots-refused", margin: keyMargin}
+
+	sessionsLost    = &outcome{name: "tls-sessions-lost", margin: keyMargin}
+	sessionsRefused = &outcome{name: "tls-sessions-refused", margin: keyMargin}
+
 	locksLost    = &outcome{name: "locks-lost", margin: noMargin}
 	locksRefused = &outcome{name: "locks-refused", margin: noMargin}
 
@@ -57,9 +64,10 @@ var (
 	leaderChanges = &outcome{name: "leader-changes", margin: noMargin}
 )
 
-// outcomes lists all outcomes in the order of the report. docs/testing.md says what each one counts.
+// outcomes lists all outcomes in the order of the report. docs/compare.md says what each one counts.
 var outcomes = []*outcome{
 	loginsLost, loginsRefused, visitsRefused, locksLost, locksRefused,
+	activeLost, idleLost, botsRefused, sessionsLost, sessionsRefused,
 	jobsLost, jobsRepeated, jobsRefused, jobsTaken, resultsLost, resultsRefused,
 	hitPercent, pagesRefused, tagsRefused, pagesStale, timeWentBack, scriptsRefused,
 	loginLogBytes, visitLogBytes, pageLogBytes, scriptLogBytes, jobLogBytes,

@@ -15,7 +15,7 @@ type scenario struct {
 	values map[*trait]string
 }
 
-// A trait is one way in which scenarios differ. docs/testing.md says what each value means.
+// A trait is one way in which scenarios differ. docs/compare.md says what each value means.
 type trait struct {
 	name   string
 	values []string // A value that is listed twice is drawn twice as often.
@@ -26,6 +26,10 @@ type trait struct {
 // none is the value of a trait that a scenario does not have.
 const none = "none"
 
+// lastBasicSeed is the last of the seeds that never draw TLS sessions, bots, a crowd or an outgrown disk. Those cause
+// losses in every build, which could hide a loss that has another cause.
+const lastBasicSeed = 100
+
 var (
 	// A standalone node evicts and refuses writes as a cluster does, for a fraction of the CPU time.
 	route = &trait{name: "route", values: []string{
@@ -34,7 +38,9 @@ var (
 	delay = &trait{name: "delay", values: []string{none, proxyDelay.String(), proxyDelay.String()},
 		allows: func(s scenario, value string) bool { return value == none || s.proxies() > 0 }}
 	disk = &trait{name: "disk", values: []string{
-		"ample", "ample", "ample", "ample", "ample", "ample", "ample", "ample", "tight", "tight", "full"}}
+		"ample", "ample", "ample", "ample", "ample", "ample", "ample", "ample", "tight", "tight", "full",
+		"outgrown", "outgrown", "outgrown", "outgrown"},
+		allows: allowsDisk}
 	databases = &trait{name: "databases", values: []string{"shared", "separate"}}
 
 	loginType = &trait{name: "logins", values: []string{"strings", "hashes"}}
@@ -45,25 +51,34 @@ var (
 	loginTTL = &trait{name: "login-ttl", values: []string{"1440", "86400"}}
 
 	cache = &trait{name: "cache", values: []string{
-		none, "no-ttl", "shorter-ttl", "similar-ttl", "similar-ttl", "same-ttl", "longer-ttl"}}
+		none, "no-ttl", "shorter-ttl", "similar-ttl", "similar-ttl", "same-ttl", "longer-ttl"},
+		allows: func(s scenario, value string) bool { return value != none || !s.is(disk, "outgrown") }}
 	tags = &trait{name: "tags", values: []string{none, none, "sets"},
 		allows: func(s scenario, value string) bool { return value == none || s.has(cache) }}
 	locks   = &trait{name: "locks", values: []string{none, "held"}}
 	limiter = &trait{name: "limiter", values: []string{none, "script"}}
 
 	queue    = &trait{name: "queue", values: []string{none, "small", "large", "mixed"}}
-	finished = &trait{name: "finished", values: []string{none, "hashes"},
-		allows: func(s scenario, value string) bool { return value == none || s.has(queue) }}
+	finished = &trait{name: "finished", values: []string{none, "hashes"}, allows: allowsFinished}
 
 	limit = &trait{name: "limit", values: []string{"default", "keys", "keys", "keys", "bytes", "bytes", "database"},
 		allows: allowsLimit}
 	keep = &trait{name: "keep", values: []string{none, none, "logins", "queue"}, allows: allowsKeep}
+
+	tlsSessions = &trait{name: "tls", values: []string{none, "sessions"}, allows: allowsCompetitor}
+	bots        = &trait{name: "bots", values: []string{none, "flood"}, allows: allowsCompetitor}
+	crowd       = &trait{name: "crowd", values: []string{none, "logins", "logins"}, allows: allowsCrowd}
 )
 
 // traits lists all traits in the order in which they are drawn.
 var traits = []*trait{
 	route, delay, disk, databases, loginType, loginBytes, loginTTL,
-	cache, tags, locks, limiter, queue, finished, limit, keep,
+	cache, tags, locks, limiter, queue, limit, keep, tlsSessions, bots, crowd, finished,
+}
+
+func allowsDisk(s scenario, value string) bool {
+	// In a cluster, each step of the cache's growth would have to wait for diskReportDelay.
+	return value != "outgrown" || s.seed > lastBasicSeed && s.is(route, "standalone")
 }
 
 func allowsLimit(s scenario, value string) bool {
@@ -71,13 +86,32 @@ func allowsLimit(s scenario, value string) bool {
 	case "keys", "bytes":
 		return !s.hasSmallDisk() // These limits are so low that the disk would never matter.
 	case "database":
-		return s.has(cache) && s.is(databases, "separate")
+		return s.has(cache) && s.is(databases, "separate") && !s.is(disk, "outgrown")
 	}
 	return true
 }
 
 func allowsKeep(s scenario, value string) bool {
+	if s.is(disk, "outgrown") {
+		return value == none // Kept data can fill the disk in every build, and timing decides how many writes fail.
+	}
 	return value != "queue" || s.has(queue) && s.is(databases, "separate")
+}
+
+// allowsCompetitor is the rule for traits that compete with the rest of a site for the cluster's limit.
+func allowsCompetitor(s scenario, value string) bool {
+	hasLowLimit := s.is(limit, "keys") || s.is(limit, "bytes")
+	return value == none || s.seed > lastBasicSeed && hasLowLimit
+}
+
+func allowsCrowd(s scenario, value string) bool {
+	canOutnumberCache := s.has(cache) && s.is(limit, "keys")
+	return value == none || s.seed > lastBasicSeed && canOutnumberCache
+}
+
+func allowsFinished(s scenario, value string) bool {
+	// Finished jobs can leave less room than one pipeline fills. Timing then decides whether any active user stays.
+	return value == none || s.has(queue) && !s.hasActiveUsers()
 }
 
 // draw returns the scenario of seed.
@@ -110,6 +144,8 @@ func (s scenario) is(t *trait, value string) bool {
 func (s scenario) has(t *trait) bool { return !s.is(t, none) }
 
 func (s scenario) hasSmallDisk() bool { return !s.is(disk, "ample") }
+
+func (s scenario) hasActiveUsers() bool { return s.has(bots) || s.has(crowd) }
 
 // proxies returns the number of proxies.
 func (s scenario) proxies() int {

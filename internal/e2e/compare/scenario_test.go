@@ -54,8 +54,22 @@ func TestDefaultSeedsCoverPastRegressions(t *testing.T) {
 		"route=proxy delay=5ms queue=mixed,large disk=ample",
 		"route=proxy logins=strings login-bytes=6000",
 	} {
-		if n := len(matching(t, conditions)); n < 2 {
+		if n := len(matching(t, conditions+" tls=none bots=none crowd=none")); n < 2 {
 			t.Errorf("only %d scenarios have %s", n, conditions)
+		}
+	}
+}
+
+// A change to one of these eviction policies shows clearly only on some kinds of sites.
+func TestDefaultSeedsCoverEvictionPolicies(t *testing.T) {
+	for policy, conditions := range map[string]string{
+		"frequent visitors outlast bots":        "bots=flood crowd=none keep=none",
+		"TLS sessions keep their share":         "tls=sessions keep=none",
+		"logins compete with a smaller cache":   "crowd=logins databases=shared cache=similar-ttl keep=none",
+		"a cache stops growing on a tight disk": "disk=outgrown",
+	} {
+		if n := len(matching(t, conditions)); n < 2 {
+			t.Errorf("only %d scenarios show that %s", n, policy)
 		}
 	}
 }
@@ -69,7 +83,15 @@ func TestScenariosMakeSense(t *testing.T) {
 		"queue=none keep=queue",
 		"databases=shared limit=database",
 		"databases=shared keep=queue",
-		"disk=tight,full limit=keys,bytes",
+		"disk=tight,full,outgrown limit=keys,bytes",
+		"disk=outgrown limit=database",
+		"disk=outgrown cache=none",
+		"disk=outgrown keep=logins,queue",
+		"limit=default,database tls=sessions",
+		"limit=default,database bots=flood",
+		"cache=none crowd=logins",
+		"finished=hashes bots=flood",
+		"finished=hashes crowd=logins",
 		"disk=tight login-bytes=500",
 	} {
 		for _, s := range matching(t, conditions) {
@@ -79,7 +101,7 @@ func TestScenariosMakeSense(t *testing.T) {
 }
 
 func TestGuideExplainsEveryName(t *testing.T) {
-	guide, err := os.ReadFile(testutil.SourcePath("docs/testing.md"))
+	guide, err := os.ReadFile(testutil.SourcePath("docs/compare.md"))
 	testutil.OK(t, err)
 	var names []string
 	for _, trait := range traits {
@@ -90,7 +112,7 @@ func TestGuideExplainsEveryName(t *testing.T) {
 	}
 	for _, name := range names {
 		if !strings.Contains(string(guide), "`"+name+"`") {
-			t.Errorf("docs/testing.md does not mention `%s`", name)
+			t.Errorf("docs/compare.md does not mention `%s`", name)
 		}
 	}
 }

@@ -64,17 +64,20 @@ func runSite(ctx context.Context, s scenario, short bool, bin, tempDir string) (
 // play sends the site's requests. Some users log in and then stay idle while the store fills up, and others log in when
 // it is full. All of them should still be logged in at the end.
 func (s *site) play() {
-	var logins, held, results []string
+	var logins, held, sessions, results, active []string
 	s.meterLog(loginLogBytes, func() { logins = s.logIn("early", s.earlyLogins()) })
 	if s.has(locks) {
 		held = s.takeLocks("early")
+	}
+	if s.has(tlsSessions) {
+		sessions = s.addSessions("early")
 	}
 	var jobs *jobQueue
 	if s.has(queue) {
 		jobs = s.enqueueBacklog()
 	}
-	if s.hasSmallDisk() {
-		s.check(s.fillDisks(s.ctx))
+	if s.is(disk, "tight") || s.is(disk, "full") {
+		s.check(s.fillDisks(s.ctx, freeBytes))
 	}
 	s.visit(logins)
 	if s.has(limiter) {
@@ -90,9 +93,21 @@ func (s *site) play() {
 	if s.has(finished) {
 		results = s.storeResults()
 	}
+	if s.hasActiveUsers() {
+		active = s.logIn("active", activeUsers)
+	}
 	var pages map[string]bool
 	if s.has(cache) {
-		pages = s.browse()
+		pages = s.browse(active)
+	}
+	if s.is(disk, "outgrown") {
+		s.outgrowDisk()
+	}
+	if s.has(bots) {
+		s.flood(active)
+	}
+	if s.has(tlsSessions) {
+		sessions = append(sessions, s.addSessions("late")...)
 	}
 	logins = append(logins, s.logIn("late", loginsPerWave)...)
 	if s.has(locks) {
@@ -101,7 +116,11 @@ func (s *site) play() {
 	}
 
 	s.countMissing(loginsLost, loginDB, logins)
+	s.countMissing(activeLost, loginDB, active)
 	s.countMissing(resultsLost, queueDB, results)
+	if s.has(tlsSessions) {
+		s.resumeSessions(sessions)
+	}
 	if s.has(tags) {
 		s.countStale(pages)
 	}
@@ -184,7 +203,7 @@ func (s *site) text(size int) string {
 	return string(letters)
 }
 
-// filler returns the value of a cached page or of a job's result. About maxKeys of them reach either limit.
+// filler returns the value of a cached page, a job's result or a bot's login. About maxKeys of them reach either limit.
 func (s *site) filler() string {
 	if s.is(limit, "bytes") {
 		return s.text(maxBytes / maxKeys)

@@ -14,6 +14,11 @@ const (
 	pageCount = 10 * maxKeys
 	lookups   = 4 * maxKeys
 	tagCount  = 10
+
+	// A cache outgrows its disk with largePages pages, in steps of 1 MiB. Together they leave no free space.
+	largePageBytes    = 32 << 10
+	largePages        = diskBytes * 3 / 8 / largePageBytes
+	largePagesPerStep = 32
 )
 
 // pageExpiry returns the arguments of SET that give a cached page its TTL.
@@ -32,35 +37,59 @@ func (s *site) pageExpiry() []string {
 	return []string{"EX", strconv.Itoa(ttl)}
 }
 
-// browse looks pages up in the cache, and stores those that are missing. It returns the keys that it has stored.
-func (s *site) browse() map[string]bool {
+// storePages caches content under each of keys, and returns the keys that were acknowledged.
+func (c *client) storePages(keys []string, content string) []string {
+	expiry := c.site.pageExpiry()
+	return c.store(pagesRefused, keys, func(key string) operation {
+		return operation{append([]string{"SET", key, content}, expiry...)}
+	})
+}
+
+// browse looks pages up in the cache, and stores those that are missing. Meanwhile it keeps reading the active logins.
+// It returns the keys that it has stored.
+func (s *site) browse(active []string) map[string]bool {
 	popularity := rand.NewZipf(s.random("pages"), 1.01, 20, pageCount-1)
 	requests := make([]string, lookups)
 	for i := range requests {
 		requests[i] = fmt.Sprint("page:", popularity.Uint64())
 	}
-	content, expiry := s.filler(), s.pageExpiry()
-	storePage := func(key string) operation {
-		return operation{append([]string{"SET", key, content}, expiry...)}
-	}
+	content := s.filler()
+	users := s.connect(loginDB, 1)
 	c := s.connect(cacheDB, 0)
 	stored := map[string]bool{}
 	batches := slices.Collect(slices.Chunk(requests, pipelineLength))
 	hits := 0
 	s.meterLog(pageLogBytes, func() {
 		for i, keys := range batches {
+			users.readLogins(active)
 			missing := c.lookUpPages(keys)
 			hits += len(keys) - len(missing)
 			if s.has(tags) && !c.tagPages(i%tagCount, missing) {
 				continue // A page without its tag could never be invalidated.
 			}
-			for _, key := range c.store(pagesRefused, missing, storePage) {
+			for _, key := range c.storePages(missing, content) {
 				stored[key] = true
 			}
 		}
 	})
 	s.add(hitPercent, 100*float64(hits)/lookups)
 	return stored
+}
+
+// outgrowDisk caches more pages than the disk has room for. A real disk fills slowly, so the node gets to measure its
+// free space after each step.
+func (s *site) outgrowDisk() {
+	c := s.connect(cacheDB, 0)
+	content := s.text(largePageBytes)
+	for keys := range slices.Chunk(numbered("large-page", largePages), largePagesPerStep) {
+		c.storePages(keys, content)
+		status, err := s.leader.Status(s.ctx)
+		if err != nil {
+			s.abort(err)
+			return
+		}
+		s.check(s.fillDisks(s.ctx, freeBeside(int64(status.Bytes))))
+	}
 }
 
 // lookUpPages reads keys, and returns those that are missing.
