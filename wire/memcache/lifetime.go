@@ -1,6 +1,7 @@
 package memcache
 
 import (
+	"math"
 	"time"
 
 	"github.com/distcache/distcache/wire"
@@ -13,6 +14,20 @@ const alreadyExpired time.Duration = -1
 // maxRelativeExpiry is the largest expiry, in seconds (30 days), that memcached treats as relative. A larger expiry is
 // a Unix timestamp.
 const maxRelativeExpiry = 30 * 24 * 60 * 60
+
+// minWrappedExpiry is a Unix time in February 2103. See parseExpiry.
+const minWrappedExpiry = 4_200_000_000
+
+// parseExpiry parses the expiry of a text or meta command. pylibmc prints a negative expiry as an unsigned 32-bit
+// number, which memcached reads as negative again. parseExpiry does so only from minWrappedExpiry on, so that times
+// after 2038 stay valid. In the binary protocol, memcached takes no expiry for negative.
+func parseExpiry(word []byte) (expiry int64, ok bool) {
+	expiry, ok = parseInt(word)
+	if expiry >= minWrappedExpiry && expiry <= math.MaxUint32 {
+		expiry = int64(int32(expiry))
+	}
+	return expiry, ok
+}
 
 // A lifetime says when a record expires.
 type lifetime struct {
