@@ -251,7 +251,7 @@ func TestStats(t *testing.T) {
 	p.CloseWrite()
 	all := p.Rest()
 	wantStats(t, all, "version 1.6.18", "curr_connections 1", "cmd_get 2", "get_hits 1", "get_misses 1", "cmd_set 2",
-		"cas_badval 1", "delete_misses 1", "curr_items 1", "total_items 1", "bytes 2", "limit_maxbytes 0",
+		"cas_badval 1", "delete_misses 1", "curr_items 1", "total_items 1", "bytes 2", "limit_maxbytes 1099511627776",
 		"evictions 0")
 	mu.Lock()
 	for _, want := range []string{"set OK", "get OK", "get NOTOK", "incr DATA_RANGE", "cas VERSION", "delete NOTOK"} {
@@ -281,7 +281,7 @@ func TestStatsGroups(t *testing.T) {
 	p.Want("END\r\nSTAT active_slabs 0\r\nSTAT total_malloced 0\r\nEND\r\nERROR\r\n")
 	p.Send("stats settings\r\n")
 	p.CloseWrite()
-	wantStats(t, p.Rest(), "item_size_max 1000", "flush_enabled no", "maxbytes 0")
+	wantStats(t, p.Rest(), "item_size_max 1000", "flush_enabled no", "maxbytes 1099511627776")
 }
 
 // wantStats fails the test unless the given response to a stats command contains every "name value" pair in stats.
