@@ -184,6 +184,10 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	if flags&(script.Declared|script.NoWrites) == script.Declared && c.s.minReplicas.Load() > 0 {
 		return noReplicas
 	}
+	if err := c.Tx.ForbidGuesses(); err != nil {
+		return err
+	}
+	defer c.Tx.AllowGuesses()
 	// c.scriptKeys holds the keys that an earlier attempt of this script accessed before it hit a write conflict. Lock
 	// and read them all at once, before the script runs again.
 	if len(c.scriptKeys) > 0 {

@@ -1,10 +1,12 @@
 package resp_test
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
@@ -12,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestTransactionReadsPagesTogether runs one command per element of a large collection, in a transaction or script, at
-// a server that has no pages in its cache. Each element is so large that it has its own page.
+// TestTransactionReadsPagesTogether runs one command per element of a large collection, in a transaction, at a
+// server that has no pages in its cache. Each element is so large that it has its own page.
 func TestTransactionReadsPagesTogether(t *testing.T) {
 	const elements, maxRoundTrips = 200, 90
 	padding := strings.Repeat("x", 1000)
@@ -22,13 +24,11 @@ func TestTransactionReadsPagesTogether(t *testing.T) {
 		return strings.NewReplacer("#", fmt.Sprint(i), "~", padding).Replace(template)
 	}
 	transact := func(c pushClient, template string) string {
-		var queued strings.Builder
+		var commands []string
 		for i := range elements {
-			queued.WriteString(command(strings.Fields(expand(template, i))...))
+			commands = append(commands, command(strings.Fields(expand(template, i))...))
 		}
-		c.Send("MULTI\r\n" + queued.String() + "EXEC\r\n")
-		c.Want("+OK\r\n" + strings.Repeat("+QUEUED\r\n", elements))
-		return c.next()
+		return c.transact(commands...)
 	}
 	testutil.Bubble(t, func(t *testing.T) {
 		r := newOutageRig(t, "proxy")
@@ -56,17 +56,14 @@ func TestTransactionReadsPagesTogether(t *testing.T) {
 				t.Errorf("%s: got the wrong replies %.80q", test.each, got)
 			}
 		}
-
-		transact(leader, "HSET scripted # ~")
-		const script = `for i = 0, redis.call('HLEN', KEYS[1]) - 1 do
-				redis.call('INCRBY', 'total', redis.call('HSTRLEN', KEYS[1], i))
-			end
-			return redis.call('GET', 'total')`
-		n := r.roundTrips(func() { c.eval(script, "scripted", fmt.Sprint(elements*len(padding))) })
-		if n > maxRoundTrips {
-			t.Errorf("the script took %d round trips, want at most %d", n, maxRoundTrips)
-		}
 	})
+}
+
+// transact executes the encoded commands in a transaction, and returns the reply to EXEC.
+func (c pushClient) transact(commands ...string) string {
+	c.Send("MULTI\r\n" + strings.Join(commands, "") + "EXEC\r\n")
+	c.Want("+OK\r\n" + strings.Repeat("+QUEUED\r\n", len(commands)))
+	return c.next()
 }
 
 // scoutedElements is the size of the collections that fillScouted creates. Each of their elements has its own page.
@@ -82,51 +79,37 @@ func fillScouted(c pushClient) {
 		return 1`, scoutedElements), "hash", ":1")
 }
 
-// randomScoutedScript returns a script whose result, writes and messages all depend on the replies that it gets.
-func randomScoutedScript(random *rand.Rand) string {
-	steps := []string{ // The sign @ stands for the number of an element.
-		"note(redis.call('HGET', 'hash', @))",
-		"note(redis.call('HSETNX', 'hash', @, digest))",
-		"note(redis.call('HDEL', 'hash', @))",
-		"note(redis.pcall('HINCRBY', 'hash', @, 1))",
-		"if redis.call('HEXISTS', 'hash', @) == 0 then note(redis.call('INCR', 'misses')) end",
-		"note(redis.call('ZRANK', 'zset', @ .. padding))",
-		"note(redis.call('ZINCRBY', 'zset', 7, @ .. padding))",
-		"note(redis.pcall('LSET', 'list', @, digest .. padding))",
-		"for i = 1, 3 do note(redis.call('LMOVE', 'list', 'taken', 'LEFT', 'RIGHT')) end",
-		"redis.call('PUBLISH', 'news', digest)",
+// randomScoutedCommands returns the encoded commands of a transaction that uses the collections of fillScouted.
+func randomScoutedCommands(random *rand.Rand) (commands []string) {
+	templates := []string{ // The sign @ stands for the number of an element, and ~ for the padding.
+		"HGET hash @",
+		"HSETNX hash @ new",
+		"HDEL hash @",
+		"HINCRBY hash @ 1",
+		"ZRANK zset @~",
+		"ZINCRBY zset 7 @~",
+		"LSET list @ new~",
+		"LMOVE list taken LEFT RIGHT",
+		"PUBLISH news @",
+		"EVAL redis.call('INCRBY','misses',1-redis.call('HEXISTS','hash',@)) 0",
 	}
-	script := `local digest, padding = '', string.rep('x', 1000)
-		local function note(reply) digest = redis.sha1hex(digest .. cjson.encode(reply)) end `
 	for range 100 {
 		element := fmt.Sprint(1 + random.IntN(scoutedElements))
-		script += strings.ReplaceAll(steps[random.IntN(len(steps))], "@", element) + "\n"
+		expand := strings.NewReplacer("@", element, "~", strings.Repeat("x", 1000))
+		line := expand.Replace(templates[random.IntN(len(templates))])
+		commands = append(commands, command(strings.Fields(line)...))
 	}
-	return script + `for _, scan in ipairs({{'HSCAN', 'hash'}, {'SCAN'}}) do
-			local size, at = 0, #scan + 1
-			scan[at] = '0'
-			repeat
-				local reply = redis.call(unpack(scan))
-				scan[at], size = reply[1], size + #table.concat(reply[2])
-			until scan[at] == '0'
-			note(size)
-		end
-		while redis.call('LLEN', 'list') > 50 do note(redis.call('RPOP', 'list')) end
-		return digest`
+	return commands
 }
 
-// TestGuessedRepliesLeaveNoTrace runs random scripts on a store in memory, for which the engine never scouts, and on a
-// blocking store. Their results, messages and data must be the same.
+// TestGuessedRepliesLeaveNoTrace runs random transactions on a store in memory, for which the engine never scouts, and
+// on a blocking store. Their results, messages and data must be the same.
 func TestGuessedRepliesLeaveNoTrace(t *testing.T) {
-	observe := func(t *testing.T, s store.Records, script string) []string {
+	observe := func(t *testing.T, s store.Records, commands []string) []string {
 		fillScouted(pushClient{serveInBubble(t, s)()})
 		connect := serveInBubble(t, s) // This server has no pages in its cache.
 		c, subscriber := pushClient{connect()}, pushClient{connect()}.prepare("SUBSCRIBE news")
-		c.eval(script, "hash")
-		seen := []string{c.next()}
-		if strings.HasPrefix(seen[0], "-") {
-			t.Fatalf("the script failed: %s", seen[0])
-		}
+		seen := []string{c.transact(commands...)}
 		c.do("PUBLISH news end", ":1")
 		for seen[len(seen)-1] != "message news end" {
 			seen = append(seen, subscriber.next())
@@ -144,13 +127,13 @@ func TestGuessedRepliesLeaveNoTrace(t *testing.T) {
 			if seed >= 2 {
 				testutil.Large(t)
 			}
-			script := randomScoutedScript(rand.New(rand.NewPCG(seed, 0)))
+			commands := randomScoutedCommands(rand.New(rand.NewPCG(seed, 0)))
 			blocking := newSpyStore(t)
 			withEvents := struct {
 				*spyStore
 				store.Feed
 			}{blocking, blocking.memory}
-			got, want := observe(t, withEvents, script), observe(t, newSpyStore(t).memory, script)
+			got, want := observe(t, withEvents, commands), observe(t, newSpyStore(t).memory, commands)
 			if !slices.Equal(got, want) {
 				t.Errorf("got %.30q, want %.30q", got, want)
 			}
@@ -159,10 +142,55 @@ func TestGuessedRepliesLeaveNoTrace(t *testing.T) {
 	}
 }
 
-// sumOfLengths is a script that reads every field of the hash of fillScouted.
-const sumOfLengths = `local sum = 0
-	for i = 1, redis.call('HLEN', KEYS[1]) do sum = sum + redis.call('HSTRLEN', KEYS[1], i) end
-	return sum`
+// readLengths returns the encoded commands that read the length of every field of the hash of fillScouted.
+func readLengths() (commands []string) {
+	for i := range scoutedElements {
+		commands = append(commands, command("HSTRLEN", "hash", fmt.Sprint(i+1)))
+	}
+	return commands
+}
+
+// A scanCountingStore counts the scans of its keys.
+type scanCountingStore struct {
+	*spyStore
+	scans atomic.Int64
+}
+
+func (s *scanCountingStore) Scan(ctx context.Context, db uint8, cursor uint64, count int,
+	prefix []byte) ([]store.Found, uint64, error) {
+	s.scans.Add(1)
+	return s.spyStore.Scan(ctx, db, cursor, count, prefix)
+}
+
+// TestScriptsGetNoGuessedReplies runs a script that has a slow branch for a missing field. No field is missing.
+func TestScriptsGetNoGuessedReplies(t *testing.T) {
+	script := []string{command("EVAL", `for i = 1, redis.call('HLEN', KEYS[1]) do
+			if not redis.call('HGET', KEYS[1], i) then redis.call('KEYS', '*') end
+		end
+		return 'done'`, "1", "hash")}
+	testutil.Bubble(t, func(t *testing.T) {
+		s := &scanCountingStore{spyStore: newSpyStore(t)}
+		fillScouted(pushClient{serveInBubble(t, s)()})
+		for _, commands := range [][]string{script, slices.Concat(readLengths()[:60], script)} {
+			got := pushClient{serveInBubble(t, s)()}.transact(commands...)
+			if scans := s.scans.Swap(0); scans > 0 || !strings.HasSuffix(got, "done") {
+				t.Errorf("%d commands: got %.50q after %d scans, want no scans", len(commands), got, scans)
+			}
+		}
+	})
+}
+
+func TestScoutingResumesAfterAScript(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := newSpyStore(t)
+		fillScouted(pushClient{serveInBubble(t, s.memory)()})
+		commands := append([]string{command("EVAL", "return 1", "0")}, readLengths()...)
+		pushClient{serveInBubble(t, s)()}.transact(commands...)
+		if n := s.reads.Load(); n > scoutedElements/2 {
+			t.Errorf("took %d reads for %d pages", n, scoutedElements)
+		}
+	})
+}
 
 // TestScoutedPagesAreReplaced rewrites a hash just before the pages that a scouting run has noted are read.
 func TestScoutedPagesAreReplaced(t *testing.T) {
@@ -180,7 +208,10 @@ func TestScoutedPagesAreReplaced(t *testing.T) {
 				writer.next()
 			}
 		}))
-		pushClient{serveInBubble(t, s)()}.eval(sumOfLengths, "hash", fmt.Sprint(":", 1100*scoutedElements))
+		got := pushClient{serveInBubble(t, s)()}.transact(readLengths()...)
+		if strings.Count(got, ":1100") != scoutedElements {
+			t.Errorf("got %q, want only the new lengths", got)
+		}
 	})
 }
 
@@ -193,8 +224,7 @@ func TestScoutingReportsALostPage(t *testing.T) {
 		_, err := s.Commit(t.Context(), []wire.Part{{Do: wire.DoErase, DB: wire.PageDB(0), Key: []byte(s.pages()[0])}})
 		testutil.OK(t, err)
 		c := pushClient{serveInBubble(t, s)()}
-		c.eval(sumOfLengths, "hash")
-		if got := c.next(); !strings.HasPrefix(got, "-DAMAGED") {
+		if got := c.transact(readLengths()...); !strings.Contains(got, "-DAMAGED") {
 			t.Errorf("got %q, want DAMAGED", got)
 		}
 	})

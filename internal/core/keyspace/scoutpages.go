@@ -6,12 +6,15 @@ import (
 	"time"
 )
 
-// This file extends scouting (scout.go) to the pages of large collections. Without it, a transaction or script with
-// 2,000 HGETs would wait for one page after another.
+// This file extends scouting (scout.go) to the pages of large collections. Without it, a transaction with 2,000
+// HGETs would wait for one page after another.
 //
 // In a scouting run, a command that needs an unread page notes the page, and replies as if the collection did not
 // exist. The following commands then note their pages too. No result depends on those replies, because the run is
 // rolled back (invariant 12 in doc.go). Prefetching a page affects no result either (invariant 9).
+//
+// A script never gets such a guessed reply. It could take a branch that uses up its time limit, such as one that
+// rebuilds a missing field.
 
 const (
 	pageReadsBeforeScouting = 16
@@ -32,6 +35,8 @@ type pageScout struct {
 	skipped map[pageRef]struct{}
 	// hidesTrees is true while large collections appear to be absent; see Tx.GuessReply.
 	hidesTrees bool
+	// mustRead is true while no page may be skipped; see Tx.ForbidGuesses.
+	mustRead bool
 }
 
 // shouldSkip reports whether the run should note further pages instead of reading them. Scouting repeats the run's
@@ -47,7 +52,7 @@ func (s *pageScout) shouldSkip() bool {
 func (t *Tx) readOrSkipPages(missing []pageRef) error {
 	// Each command has a savepoint. A command outside of MULTI and scripts reads its pages together anyway.
 	isNestedCommand := len(t.marks) > 1
-	if t.b.scout == nil || !isNestedCommand {
+	if t.b.scout == nil || !isNestedCommand || t.scout.pages.mustRead {
 		return t.b.readPages(missing)
 	}
 	s := &t.scout.pages
@@ -78,9 +83,23 @@ func (s *scout) skipPages(missing []pageRef) error {
 	return cmp.Or(s.countLookup(), ErrPageSkipped)
 }
 
+// ForbidGuesses makes commands read their pages instead of skipping them, until AllowGuesses is called. If the run has
+// skipped a page already, an earlier command's write may be missing. ForbidGuesses then returns an error that ends the
+// run.
+func (t *Tx) ForbidGuesses() error {
+	if t.scout.pages.skipped != nil {
+		return errScouted
+	}
+	t.scout.pages.mustRead = true
+	return nil
+}
+
+// AllowGuesses undoes ForbidGuesses.
+func (t *Tx) AllowGuesses() { t.scout.pages.mustRead = false }
+
 // GuessReply repeats a command that has failed with ErrPageSkipped, as if no large collection existed. That gives a
-// script a reply of the right type to continue with. The changes of both tries are rolled back to the most recent
-// savepoint, which stays open.
+// transaction a reply to continue with. The changes of both tries are rolled back to the most recent savepoint,
+// which stays open.
 func (t *Tx) GuessReply(command func() error) error {
 	mark := t.marks[len(t.marks)-1].undo
 	t.Undo(mark)
