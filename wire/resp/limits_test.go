@@ -100,9 +100,9 @@ func TestTooManyArguments(t *testing.T) {
 	p := fronttest.Dial(t, addr)
 	chunk := []byte(strings.Repeat("$1\r\nx\r\n", 1<<16))
 	if n := fronttest.Allocated(func() {
-		p.Send("*1048576\r\n")
+		p.Send("*983041\r\n$4\r\nMGET\r\n" + string(chunk))
 		p.Want("-LIMIT a command has up to 65536 arguments and 4 MiB here\r\n")
-		for range 16 {
+		for range 14 {
 			_, err := p.Write(chunk)
 			testutil.OK(t, err)
 		}

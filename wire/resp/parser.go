@@ -16,8 +16,12 @@ const (
 	maxHeader    = 64       // maximum bytes in a header line such as "*3" or "$5"
 	maxArguments = 1 << 16  // maximum number of arguments in a command
 	// maxCount is the argument count above which a command is a protocol error that closes the connection. A command
-	// with a count between maxArguments and maxCount is rejected, but the connection stays open.
+	// with a count between maxArguments and maxCount is rejected, unless it is a long delete (longdelete.go), but the
+	// connection stays open.
 	maxCount = 1 << 20
+	// maxPart is how many bytes of a long command the parser returns at a time, after the command's first part. It is
+	// small, so that the read buffer need not grow.
+	maxPart = 16 << 10
 
 	// As in Redis, an unauthenticated client is limited to small commands: these constants bound the number of
 	// arguments and the bytes per argument.
@@ -40,6 +44,7 @@ type parser struct {
 	argsLeft int    // arguments of the current command that have not arrived yet
 	spans    []span // positions of the complete arguments in the input buffer
 	args     [][]byte
+	isLong   bool // whether earlier arguments of the current command have been returned with errLong
 
 	skipArgs  int // arguments of a rejected command that remain to be discarded
 	skipBytes int // bytes of the current argument that remain to be discarded, including CRLF
@@ -48,10 +53,12 @@ type parser struct {
 type span struct{ from, to int32 }
 
 var (
-	// The parser returns these errors for an oversized argument or command. It skips the command, and the connection
-	// stays open.
+	// errLarge means that an argument is too large. The parser skips the command, and the connection stays open.
 	errLarge = errors.New("a value is too large")
-	errLong  = errors.New("a command is too long")
+	// errLong means that a command exceeds maxCommand or maxArguments, and that the parser has returned only a part of
+	// its arguments. Unless the caller skips the command, the parser continues with the next part. The last part comes
+	// without an error.
+	errLong = errors.New("a command is too long")
 )
 
 // wrongProtocol returns the error for a client that speaks the protocol named other instead of RESP.
@@ -64,7 +71,8 @@ type protocolError struct{ text, detail string }
 func (e protocolError) Error() string { return "RESP: " + e.text }
 
 // next parses a command from b, or discards part of a rejected command, and returns the number of bytes consumed. args
-// is empty unless a command is complete. The arguments are valid only until the next call.
+// is empty unless a command is complete, or err is errLarge or errLong. The arguments are valid only until the next
+// call.
 func (p *parser) next(b []byte) (taken int, args [][]byte, err error) {
 	switch {
 	case p.skipBytes > 0:
@@ -86,10 +94,6 @@ func (p *parser) next(b []byte) (taken int, args [][]byte, err error) {
 		if err != nil || next == 0 || count <= 0 {
 			return next, nil, err
 		}
-		if count > maxArguments {
-			p.skipArgs = count
-			return next, nil, errLong
-		}
 		p.argsLeft, p.offset = count, next
 	}
 	for p.argsLeft > 0 {
@@ -98,14 +102,12 @@ func (p *parser) next(b []byte) (taken int, args [][]byte, err error) {
 			return 0, nil, err
 		}
 		if size > p.maxValue {
-			err = errLarge
-		} else if next+size+2 > maxCommand {
-			err = errLong
+			taken, args = p.skip(b)
+			return taken, args, errLarge
 		}
-		if err != nil {
-			p.skipArgs, p.skipBytes = p.argsLeft-1, size+2
-			p.clear()
-			return next, nil, err
+		if p.exceedsLimits(next + size + 2) {
+			taken, args = p.takePart(b)
+			return taken, args, errLong
 		}
 		if len(b) < next+size+2 {
 			return 0, nil, nil
@@ -114,31 +116,60 @@ func (p *parser) next(b []byte) (taken int, args [][]byte, err error) {
 		p.offset = next + size + 2
 		p.argsLeft--
 	}
-	p.args = p.args[:0]
-	for _, s := range p.spans {
-		p.args = append(p.args, b[s.from:s.to:s.to])
-	}
-	taken, args = p.offset, p.args
+	taken, args = p.offset, p.parsedArgs(b)
 	p.clear()
 	return taken, args, nil
 }
 
-// skip abandons a partly received command, and returns how many bytes of it the caller must drop from the input buffer.
-// The parser discards the rest of the command as it arrives. ok is false unless the parser is in the middle of a
-// command in RESP array form.
-func (p *parser) skip() (taken int, ok bool) {
-	if p.argsLeft == 0 {
-		return 0, false
+// parsedArgs returns the complete arguments in b.
+func (p *parser) parsedArgs(b []byte) [][]byte {
+	p.args = p.args[:0]
+	for _, s := range p.spans {
+		p.args = append(p.args, b[s.from:s.to:s.to])
 	}
-	taken, p.skipArgs = p.offset, p.argsLeft
+	return p.args
+}
+
+// exceedsLimits reports whether the parser must return errLong before the argument that ends at the offset end.
+func (p *parser) exceedsLimits(end int) bool {
+	switch {
+	case len(p.spans) == 0:
+		return false
+	case p.isLong:
+		return end > maxPart
+	}
+	return end > maxCommand || len(p.spans)+p.argsLeft > maxArguments
+}
+
+// takePart returns the complete arguments of an incomplete command, and the number of bytes consumed. It leaves the
+// last CRLF in the input buffer, so that skip always has bytes to consume.
+func (p *parser) takePart(b []byte) (taken int, args [][]byte) {
+	const kept = len("\r\n")
+	taken, args = p.offset-kept, p.parsedArgs(b)
+	p.offset = kept
+	p.spans = nil
+	p.args = nil
+	p.isLong = true
+	return taken, args
+}
+
+// canSkip reports whether the parser is in the middle of a command in RESP array form.
+func (p *parser) canSkip() bool { return p.argsLeft > 0 }
+
+// skip abandons the partly received command in b. It returns how many bytes the caller must drop from the input buffer,
+// and the complete arguments among them. The parser discards the rest of the command as it arrives.
+func (p *parser) skip(b []byte) (taken int, args [][]byte) {
+	taken, args = p.offset, p.parsedArgs(b)
+	p.skipArgs = p.argsLeft
 	p.clear()
-	return taken, true
+	return taken, args
 }
 
 // clear resets the parser for the next command. It reuses the argument slices unless they have grown large.
 func (p *parser) clear() {
 	p.offset = 0
 	p.argsLeft = 0
+	p.isLong = false
 	p.spans = p.spans[:0]
 	if cap(p.spans) > 64 {
 		p.spans, p.args = nil, nil
@@ -226,7 +257,7 @@ func (p *parser) inline(b []byte) (taken int, args [][]byte, err error) {
 		return 0, nil, protocolError{text: "unbalanced quotes in request"}
 	}
 	if slices.ContainsFunc(args, func(arg []byte) bool { return len(arg) > p.maxValue }) {
-		return end + 1, nil, errLarge
+		return end + 1, args, errLarge
 	}
 	return end + 1, args, nil
 }

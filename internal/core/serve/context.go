@@ -39,6 +39,31 @@ func (c *Context) setDeadline(t time.Time) {
 	c.deadline = t
 }
 
+// RestartTimeout gives a request of c a full timeout again, because it has completed one of many steps. The requests
+// behind it gain the same time. ctx is the request's context; RestartTimeout does nothing if ctx is done. Call it only
+// with Config.Ordered, from the goroutine that executes the request.
+func RestartTimeout(ctx context.Context, c *Conn) {
+	request, ok := ctx.(*Context)
+	if !ok {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	request.mu.Lock()
+	defer request.mu.Unlock()
+	if request.errLocked() != nil {
+		return
+	}
+	now := time.Now()
+	request.deadline = now.Add(c.Timeout())
+	if request.timer != nil {
+		request.timer.Reset(c.Timeout())
+	}
+	if !c.waiting.Load() { // See rule 3 in waiting.go.
+		c.calls.lastProgress = now
+	}
+}
+
 func (c *Context) Value(key any) any { return c.client.ContextValue(key) }
 
 func (c *Context) Done() <-chan struct{} {

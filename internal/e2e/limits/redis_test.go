@@ -20,6 +20,7 @@ import (
 //	STRING LIST SET HASH ZSET STREAM TEXT   a key with the largest value of that type (see fixtures)
 //	OWN                                     a key that no other client uses
 //	BIG                                     an argument of nearly the maximum command size
+//	LONGKEY                                 a key of the maximum length
 //	N*WORD,WORD                             the words repeated N times, with % replaced by the repetition number
 //	LUA:NAME                                the script scripts[NAME]
 //	DUMP:KEY                                the DUMP payload of a fixture
@@ -57,6 +58,10 @@ sentinel|masters,sentinel|myid
 ! sentinel|ckquorum,sentinel|failover BIG
 ! asking,sentinel,slowlog,latency,module
 del,unlink 65000*k%
+del,unlink 250000*k%
+del 8000*LONGKEY
+! del 9000*LONGKEY
+! del 1000000*k%
 rename,renamenx,copy STRING OWN
 move STRING 1
 dump STREAM
@@ -296,6 +301,8 @@ func expand(word string) string {
 	switch {
 	case word == "BIG":
 		return strings.Repeat("y", 4_190_000)
+	case word == "LONGKEY":
+		return strings.Repeat("k", wire.MaxWideKey)
 	case kind == "LUA":
 		return strings.Replace(scripts[name], "OWN", ownKey, 1)
 	case kind == "DUMP":

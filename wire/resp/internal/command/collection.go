@@ -123,7 +123,7 @@ func (c *Call) replace(key []byte, kind wire.Type, all []collection.Element) err
 	for i := range all {
 		size += len(all[i].Key)
 	}
-	if size > min(maxReply, c.maxCollectionSize(kind, true)) {
+	if size > min(MaxReply, c.maxCollectionSize(kind, true)) {
 		return collectionFull
 	}
 	if kind == wire.TypeSortedSet { // Reserve memory for the copy of the elements that collection.Make sorts.

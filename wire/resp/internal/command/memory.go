@@ -21,7 +21,7 @@ import (
 
 // These are the limits on a reply, and the estimates with which commands reserve memory.
 const (
-	maxReply       = 32 << 20 // maximum bytes in a reply
+	MaxReply       = 32 << 20 // maximum bytes in a reply
 	unchargedReply = 64 << 10 // replies up to this many bytes are not charged to the memory budget
 	KeyCost        = 200      // estimated bytes of memory that a command needs per key
 	ArgumentWork   = 320      // bytes of scratch space per argument of a running command
@@ -96,7 +96,7 @@ func (c *Call) Fits(n int) bool {
 	if n <= unchargedReply || n <= c.ReplyCharged {
 		return true
 	}
-	c.ReplyFull = n > maxReply || c.grow(ReplyCopies*(n-c.ReplyCharged)) != nil
+	c.ReplyFull = n > MaxReply || c.grow(ReplyCopies*(n-c.ReplyCharged)) != nil
 	if !c.ReplyFull {
 		c.ReplyCharged = n
 	}
@@ -110,7 +110,7 @@ func (c *Call) prepareReply(n int) {
 	if n <= unchargedReply/typicalSize || c.Direct || c.ReplyFull {
 		return
 	}
-	if c.Memory.Prepare(ReplyCopies*typicalSize*min(n, maxReply/typicalSize)) != nil {
+	if c.Memory.Prepare(ReplyCopies*typicalSize*min(n, MaxReply/typicalSize)) != nil {
 		c.Starved, c.ReplyFull = true, true
 	}
 }

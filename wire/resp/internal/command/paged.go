@@ -45,13 +45,13 @@ func (c *Call) flat(r *wire.Record) (*wire.Record, error) {
 		return r, nil
 	}
 	size, next := collection.FlatSize(r.Type, r.Value, c.pages(r)), *r
-	if size > maxReply {
+	if size > MaxReply {
 		return nil, collectionFull
 	}
 	if err := c.Reserve(size); err != nil {
 		return nil, err
 	}
-	next.Value, next.Tree = collection.Flat(r.Type, r.Value, c.pages(r), maxReply), 0
+	next.Value, next.Tree = collection.Flat(r.Type, r.Value, c.pages(r), MaxReply), 0
 	return &next, nil
 }
 

@@ -15,6 +15,9 @@ import (
 const (
 	defaultScanCount = 10    // number of keys that SCAN examines if COUNT is not given
 	maxScanCount     = 10000 // maximum number of keys that one SCAN examines, whatever its COUNT
+	// maxListedKeys is the maximum number of keys that KEYS returns. It covers the size of cache that the guides
+	// recommend, because libraries clear a cache with KEYS and DEL.
+	maxListedKeys = 250_000
 )
 
 // scanOptions holds the options of SCAN, HSCAN, SSCAN and ZSCAN. Only SCAN accepts TYPE.
@@ -133,14 +136,18 @@ func (c *Call) listKeys() error {
 		}
 		m := glob.NewMatcher(pattern)
 		for _, f := range found {
-			if _, twice := seen[f.Key]; !twice && m.Matches(f.Key) {
-				seen[f.Key] = struct{}{}
-				all = append(all, f.Key)
-				size += len(f.Key) + KeyCost
-				if !c.Fits(size) {
-					return reply.TooLarge
-				}
+			if _, twice := seen[f.Key]; twice || !m.Matches(f.Key) {
+				continue
 			}
+			size += len(f.Key)
+			if len(all) == maxListedKeys || !c.Fits(size) {
+				return reply.TooLarge
+			}
+			if err := c.Reserve(foundCost); err != nil {
+				return err
+			}
+			seen[f.Key] = struct{}{}
+			all = append(all, f.Key)
 		}
 		if m.GaveUp() {
 			return reply.SlowPattern

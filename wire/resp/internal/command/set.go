@@ -149,7 +149,7 @@ func (c *Call) combineSets() error {
 	return nil
 }
 
-// sources opens the input sets of a union, intersection or difference. It limits the bytes to be read to maxReply,
+// sources opens the input sets of a union, intersection or difference. It limits the bytes to be read to MaxReply,
 // because a command that names one large set thousands of times would run for minutes.
 func (c *Call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, error) {
 	const tooMuch = reply.Static("-LIMIT these sets are too large: combine fewer at a time\r\n")
@@ -161,7 +161,7 @@ func (c *Call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 			return nil, err
 		}
 		size += len(valueOf(h.old))
-		if size > maxReply {
+		if size > MaxReply {
 			return nil, tooMuch
 		}
 		sets[i] = collection.Source{Collection: h.Collection, Weight: 1}
@@ -184,7 +184,7 @@ func (c *Call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 			size += s.Size()
 		}
 	}
-	if size > maxReply {
+	if size > MaxReply {
 		return nil, tooMuch
 	}
 	return sets, c.Reserve(cost)

@@ -146,13 +146,13 @@ func notNil(b []byte) []byte {
 const derivedCost = 32
 
 // fetch reads, in batches, the keys that the SORT patterns refer to for all elements. It rejects the command if the
-// estimated memory for the lookups exceeds maxReply.
+// estimated memory for the lookups exceeds MaxReply.
 func (c *Call) fetch(patterns [][]byte, elements [][]byte) error {
 	size := 0
 	for _, p := range patterns {
 		size += (len(p) + derivedCost) * len(elements)
 	}
-	if size > maxReply {
+	if size > MaxReply {
 		return reply.TooLarge
 	}
 	names := make([]store.Name, 0, min(len(elements), wire.MaxParts))
@@ -334,7 +334,7 @@ func (c *Call) replySort(s *sortOptions, values [][]byte) error {
 	size := 1
 	for _, v := range values {
 		size += 1 + len(v)
-		if size > min(maxReply, c.maxCollectionSize(wire.TypeList, true)) {
+		if size > min(MaxReply, c.maxCollectionSize(wire.TypeList, true)) {
 			return reply.ValueTooLarge
 		}
 	}

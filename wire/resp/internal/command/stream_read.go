@@ -141,7 +141,7 @@ func (c *Call) xread() error {
 		} else {
 			repeatedBytes += len(valueOf(s.old))
 		}
-		if repeatedBytes > maxReply {
+		if repeatedBytes > MaxReply {
 			// Reject a command that names large streams repeatedly. Reading them thousands of times would take minutes.
 			return reply.Static("-LIMIT these streams are too large: name each only once\r\n")
 		}
@@ -323,7 +323,7 @@ func (c *Call) maxDelivery(r *xreadOptions, p *streamCursor) int {
 	size := p.Size()/max(p.Len(), 1) + replyOverhead
 	// An entry is in memory once in its page, and then in the copies of the reply.
 	memory := (c.Memory.Limit()/2 - c.Memory.Used()) / (pagedLookupCost + (1+ReplyCopies)*size)
-	n := min(memory, (maxReply/2-len(c.Out))/size)
+	n := min(memory, (MaxReply/2-len(c.Out))/size)
 	if !r.noAck {
 		n = min(n, r.bytesLeft/p.group.PendingSize(p.Top(), c.now()))
 	}
