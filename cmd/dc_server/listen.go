@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/base/rawconn"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
@@ -112,20 +114,20 @@ func (o *options) awaitHost(ctx context.Context, lookup lookupFunc, log *slog.Lo
 }
 
 // adminListenError explains err, a failure to listen on an admin address. If the address is a socket in the data
-// directory, two errors get a clearer message:
-//
-//   - "address in use" means that another process is using the data directory.
-//   - "permission denied" means that the data directory is not writable.
+// directory, the cause is that another process is using the directory, that the directory is not writable, or that its
+// file system cannot hold the socket.
 func (s *service) adminListenError(at wire.Address, err error) error {
-	if !s.opts.memory && at.Path() != "" && filepath.Dir(filepath.Clean(at.Path())) == filepath.Clean(s.opts.Dir) {
-		switch {
-		case errors.Is(err, syscall.EADDRINUSE):
-			return fmt.Errorf("%w: %s", raftstore.ErrInUse, s.opts.Dir)
-		case errors.Is(err, os.ErrPermission):
-			return withDataDirHint(fmt.Errorf("data directory: %s: %w", s.opts.Dir, os.ErrPermission))
-		}
+	isInDataDir := at.Path() != "" && filepath.Dir(filepath.Clean(at.Path())) == filepath.Clean(s.opts.Dir)
+	switch {
+	case s.opts.memory || !isInDataDir:
+		return config.CannotListen("-admin", at, err)
+	case errors.Is(err, syscall.EADDRINUSE):
+		return fmt.Errorf("%w: %s", raftstore.ErrInUse, s.opts.Dir)
+	case errors.Is(err, os.ErrPermission) && unix.Access(s.opts.Dir, unix.W_OK|unix.X_OK) != nil:
+		return withDataDirHint(fmt.Errorf("data directory: %s: %w", s.opts.Dir, os.ErrPermission))
 	}
-	return config.CannotListen("-admin", at, err)
+	return config.CannotListen("-admin", at, config.Hint(err, "If the data directory's file system cannot hold a "+
+		"Unix socket, put the socket elsewhere with -admin UNIX:PATH."))
 }
 
 // rejectConnections accepts and immediately closes every connection on l until stop is called. It is used while the

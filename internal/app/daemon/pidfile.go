@@ -16,7 +16,8 @@ import (
 // it.
 //
 // Scripts that run as root trust the PID in the file. The process therefore keeps the file open only for reading, so
-// that it cannot change the PID after dropping privileges.
+// that it cannot change the PID after dropping privileges. Its lock is a shared one, because NFS grants an exclusive
+// lock only on a file that is open for writing. Replacing the file takes an exclusive lock.
 type pidFile struct {
 	path string // absolute path
 	f    *os.File
@@ -48,7 +49,7 @@ func takePIDFile(path string) (*pidFile, error) {
 var errRaced = errors.New("PID file was changed concurrently")
 
 func tryPIDFile(path string) (*pidFile, error) {
-	old, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	old, err := openOldPIDFile(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 	case errors.Is(err, unix.ELOOP):
@@ -81,6 +82,16 @@ func tryPIDFile(path string) (*pidFile, error) {
 		return nil, err
 	}
 	return &pidFile{path, next}, nil
+}
+
+// openOldPIDFile opens an existing PID file in order to lock it exclusively. It settles for read access if the file is
+// not writable, because only NFS needs more.
+func openOldPIDFile(path string) (*os.File, error) {
+	const flags = unix.O_NOFOLLOW | unix.O_NONBLOCK
+	if f, err := os.OpenFile(path, os.O_RDWR|flags, 0); err == nil {
+		return f, nil
+	}
+	return os.OpenFile(path, os.O_RDONLY|flags, 0)
 }
 
 // checkStale returns nil if an existing PID file is stale and may be replaced. In that case it leaves the file locked.
@@ -127,7 +138,7 @@ func writePIDFile(path string) (*os.File, error) {
 		r, err = os.Open(w.Name())
 	}
 	if err == nil {
-		err = unix.Flock(int(r.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+		err = unix.Flock(int(r.Fd()), unix.LOCK_SH|unix.LOCK_NB)
 	}
 	if err != nil {
 		os.Remove(w.Name())

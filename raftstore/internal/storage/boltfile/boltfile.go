@@ -158,7 +158,7 @@ func resync(f *os.File) error {
 // resyncIfUnlocked rewrites and fsyncs the newest meta page of the file at path; Resync explains why. It does nothing
 // if the file is missing, empty or locked.
 func resyncIfUnlocked(path string) error {
-	f, err := os.Open(path)
+	f, err := os.OpenFile(path, os.O_RDWR, 0) // NFS grants an exclusive lock only on a file that is open for writing.
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
