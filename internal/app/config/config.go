@@ -73,11 +73,18 @@ var ErrInterrupted = errors.New("interrupted")
 // ErrAlreadyReported signals a failure whose message has already been printed. [Exit] prints nothing and returns 1.
 var ErrAlreadyReported = errors.New("error already reported")
 
-// Main is the entry point of the tools that are not daemons. It calls run with a context that is canceled on SIGINT or
-// SIGTERM, passes the error to [Exit], and returns the exit status. A second signal kills the process immediately.
+// Main is the entry point of the tools that are not daemons. It calls run with a context that is canceled on SIGINT,
+// SIGTERM or SIGHUP, passes the error to [Exit], and returns the exit status. After the first signal, SIGINT or SIGTERM
+// kills the process immediately. Under nohup, SIGHUP stays ignored.
 func Main(program string, run func(ctx context.Context, args []string, stdout, stderr io.Writer) error) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	// After the first signal, restore default signal handling, so that a second signal kills the process.
+	if !signal.Ignored(syscall.SIGHUP) {
+		// Catch SIGHUP until run has cleaned up. When a terminal closes, both the shell and the kernel send the signal.
+		var stopHangups context.CancelFunc
+		ctx, stopHangups = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stopHangups()
+	}
+	// After the first signal, restore the default handling of SIGINT and SIGTERM.
 	context.AfterFunc(ctx, stop)
 	return Exit(program, run(ctx, os.Args[1:], os.Stdout, os.Stderr), os.Stderr)
 }
