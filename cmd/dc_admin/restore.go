@@ -10,6 +10,7 @@ import (
 	"github.com/distcache/distcache/internal/app/admin"
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -25,6 +26,7 @@ receives data during the restore. Use -discard to replace that data.
 A damaged or invalid file is refused before anything changes. Clients see none of the backup until
 the restore commits, and then see all of it. Interrupting the upload changes nothing, and a change
 of leader does not abort the restore. Entries that were removed after the backup was taken reappear.
+So clear your applications' caches afterwards, or they serve old data.
 
 Sealed (encrypted) data requires the same seal key. A node that cannot decrypt it refuses the
 backup. A cluster that has access rules keeps them. Otherwise it gets the backup's rules.`,
@@ -68,7 +70,33 @@ func restore(ctx context.Context, c *call) error {
 		defer fmt.Fprintf(c.stderr, "%s: the backup's access rules are in force; they lack any later block, so check "+
 			"\"%[1]s access list\"\n", program)
 	}
+	defer c.warnOfStaleCaches(ctx, done)
 	return c.printRestored(ctx, done)
+}
+
+// warnOfStaleCaches tells the operator to clear the caches that a restore has brought back. Their applications have
+// invalidated entries since the backup, and will not do so again. It names the databases that have a cache's limits,
+// but any other database may hold a cache too.
+func (c *call) warnOfStaleCaches(ctx context.Context, done raftstore.Restored) {
+	if done.Records == 0 {
+		return
+	}
+	fmt.Fprintf(c.stderr, "%s: warning: clear your applications' caches now. A restored cache serves old data, such "+
+		"as a password that has been changed since the backup.\n", program)
+	limits, err := c.node.Limits(ctx, nil)
+	if err != nil {
+		return // The restore has succeeded, and the warning holds without the list.
+	}
+	for _, d := range limits.Databases {
+		if d.Keys == 0 || d.Keep || d.Limit == (dblimit.Limit{}) {
+			continue
+		}
+		commands := fmt.Sprintf(`"redis-cli -n %d FLUSHDB"`, d.DB)
+		if !d.AllowFlush {
+			commands = fmt.Sprintf(`"%s limit %d -allow-flush" and then %s`, program, d.DB, commands)
+		}
+		fmt.Fprintf(c.stderr, "If database %d holds only a cache, run %s.\n", d.DB, commands)
+	}
 }
 
 // hasAccessRules reports whether the cluster is known to have access rules.

@@ -1,0 +1,32 @@
+package main
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+)
+
+func TestRestoreWarnsOfStaleCaches(t *testing.T) {
+	s := withSessions(t, "alpha")
+	serve(t, storeNode{s})
+	backUpAndRestore := func() (notes string) {
+		file := filepath.Join(t.TempDir(), "backup")
+		mustRun(t, "backup", file)
+		_, _, notes = runWithStatus(t, "restore", file, "-discard")
+		return notes
+	}
+	if notes := backUpAndRestore(); notes != "" {
+		t.Errorf("got %q for a backup of TLS sessions", notes)
+	}
+	for _, limit := range []string{"1 -allow-flush", "2 -max-keys 10", "3 -max-keys 10 -keep", "4 -allow-flush"} {
+		mustRun(t, strings.Fields("limit "+limit)...)
+	}
+	for db := range uint8(4) {
+		_, err := s.Commit(t.Context(), []wire.Part{{Do: wire.DoStore, DB: db, Key: []byte("k")}})
+		testutil.OK(t, err)
+	}
+	testutil.Golden(t, "restore-caches.golden", backUpAndRestore())
+}
