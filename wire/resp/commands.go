@@ -278,8 +278,12 @@ func noCluster(*clientConn, [][]byte) reply.Static {
 }
 
 // unknownCommand returns the error reply for an unknown command. The reply quotes up to 128 bytes of the name and about
-// 128 bytes of the arguments.
+// 128 bytes of the arguments. For one of backupCommands, it names the alternative instead of the arguments.
 func unknownCommand(args [][]byte) reply.Static {
+	if row := findUnsupported(args); row != nil && slices.Contains(backupCommands, row.Name) {
+		return reply.CodedError(reply.CodeUnsupported, fmt.Sprintf("unknown command '%s': distcache has no RDB or "+
+			"AOF files; to back up the data, run dc_admin backup FILE on a node", args[0]))
+	}
 	shown := func(b []byte, limit int) []byte {
 		b, _, _ = bytes.Cut(b, []byte{0})
 		return b[:min(len(b), limit)]

@@ -108,6 +108,10 @@ var unsupportedCommands = strings.Fields(`
 	sentinel|config sentinel|debug sentinel|flushconfig sentinel|info-cache sentinel|is-master-down-by-addr
 	sentinel|monitor sentinel|pending-scripts sentinel|remove sentinel|reset sentinel|set sentinel|simulate-failure`)
 
+// backupCommands lists the unsupported commands with which Redis is backed up. "redis-cli --rdb" sends REPLCONF and
+// SYNC.
+var backupCommands = []string{"bgrewriteaof", "bgsave", "psync", "replconf", "save", "sync"}
+
 // findUnsupported returns a row for the element of unsupportedCommands that args names, or nil if there is none. The
 // row has no handler. It lets a log message name the command without quoting the client, whose words may be secrets.
 func findUnsupported(args [][]byte) *tableRow {
