@@ -14,6 +14,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/admin/web"
+	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -190,8 +192,11 @@ type clusterView struct{ admin.Overview }
 func (o clusterView) source() string { return o.Node }
 
 func (o clusterView) lines(width int) []string {
-	lines := append(headline(o.ServiceState(), width), clip(leaderLine(o.Overview), width), "")
-	lines = append(lines, memberTable(o.Overview, width)...)
+	lines := append(headline(o.ServiceState(), width), clip(leaderLine(o.Overview), width))
+	if o.Usage != nil {
+		lines = append(lines, clip(usageLine(o.Usage), width))
+	}
+	lines = appendSections(lines, memberTable(o.Overview, width))
 	var work []string
 	for _, m := range o.Members {
 		if m.Doing != "" {
@@ -220,6 +225,20 @@ func leaderLine(o admin.Overview) string {
 		return fmt.Sprintf("There is no leader (term %d, as seen by %s).", o.Term, sanitize(o.Node))
 	}
 	return fmt.Sprintf("%s is the leader (term %d, as seen by %s).", sanitize(o.Leader), o.Term, sanitize(o.Node))
+}
+
+// usageLine says how full the store is.
+func usageLine(u *admin.Usage) string {
+	items := fmt.Sprintf("Keys: %s, TLS sessions: %s", formatNumber(float64(u.Keys), 1000),
+		formatNumber(float64(u.TLSSessions), 1000))
+	if limit := float64(u.MaxItems); limit > 0 {
+		items += fmt.Sprintf(" (%.0f%% of %s)", 100*float64(u.Keys+u.TLSSessions)/limit, formatNumber(limit, 1000))
+	}
+	size := bytesize.Format(u.Bytes)
+	if u.MaxBytes > 0 {
+		size += " of " + bytesize.Format(u.MaxBytes)
+	}
+	return fmt.Sprintf("%s. Size: %s.", items, size)
 }
 
 // memberTable renders top's table with one row per member, sorted by name. The column widths depend only on the
@@ -252,7 +271,7 @@ func slowestTable(all []loadstats.Slow, width, nodeWidth int) []string {
 	}
 	rows := [][]string{{"  SLOWEST IN A MINUTE", "NODE", "TOOK", "WAITED", "LOG", "MAJORITY", "APPLIED"}}
 	for _, s := range all {
-		rows = append(rows, []string{"  " + clip(sanitize(s.Request), maxRequestWidth),
+		rows = append(rows, []string{"  " + clip(sanitize(web.RequestLabel(s.Request)), maxRequestWidth),
 			orDash(clip(s.Node, maxNameWidth)),
 			formatLatency(s.Took), formatLatency(s.Waited), formatLatency(s.Log), formatLatency(s.Majority),
 			formatLatency(s.Apply)})

@@ -23,7 +23,8 @@ func recordedNode(t *testing.T) *fakeNode {
 	var o admin.Overview
 	testutil.OK(t, json.Unmarshal(b, &o))
 	return &fakeNode{members: o.Members, status: raftstore.Status{Node: o.Node, Role: raftstore.RoleFollower,
-		Leader: o.Leader, Term: o.Term, Process: raftstore.Process{Version: o.Version}}}
+		Leader: o.Leader, Term: o.Term, Process: raftstore.Process{Version: o.Version},
+		Sessions: 312_000, Records: 300_000, Limit: 1_000_000, Bytes: 150 << 20, MaxBytes: 2 << 30}}
 }
 
 func TestTop(t *testing.T) {

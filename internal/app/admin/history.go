@@ -39,6 +39,8 @@ type History struct {
 	Step    int           `json:"step_seconds"` // seconds between samples
 	Samples int           `json:"samples"`      // length of every series
 	Nodes   []NodeHistory `json:"nodes"`        // sorted by name
+	// Store holds the time series of the whole store, keyed by name. A value is null if this node was not serving.
+	Store map[string][]*float64 `json:"store"`
 }
 
 // A NodeHistory holds one member's time series, keyed by name. The newest value is last. A value is null if the member
@@ -48,9 +50,12 @@ type NodeHistory struct {
 	Series map[string][]*float64 `json:"series"`
 }
 
-// A clusterSample maps the name of each member that responded to its statistics, in the order of chartSeries. It is
-// immutable once recorded.
-type clusterSample map[string][]float64
+// A clusterSample holds the cluster's statistics at one time. It is immutable once recorded.
+type clusterSample struct {
+	// members maps the name of each member that responded to its statistics, in the order of chartSeries.
+	members map[string][]float64
+	store   *storeSample // store is nil if this node was not serving.
+}
 
 // A recorder keeps the most recent historyLength samples of the cluster's statistics.
 type recorder struct {
@@ -79,7 +84,7 @@ func (s *Server) sample(ctx context.Context) clusterSample {
 		own := s.node.Status()
 		members = []raftstore.Member{{Name: own.Node, Process: own.Process}}
 	}
-	sample := clusterSample{}
+	sample := clusterSample{members: map[string][]float64{}, store: sampleStore(s.node)}
 	for _, m := range members {
 		if m.Recent == nil {
 			continue
@@ -88,7 +93,7 @@ func (s *Server) sample(ctx context.Context) clusterSample {
 		for i, series := range chartSeries {
 			values[i] = series.value(m.Recent)
 		}
-		sample[m.Name] = values
+		sample.members[m.Name] = values
 	}
 	return sample
 }
@@ -106,17 +111,18 @@ func (r *recorder) history() History {
 	r.mu.Lock()
 	samples := slices.Clone(r.samples)
 	r.mu.Unlock()
-	all := clusterSample{}
+	all := map[string][]float64{}
 	for _, sample := range samples {
-		maps.Copy(all, sample)
+		maps.Copy(all, sample.members)
 	}
-	h := History{Step: int(historyStep.Seconds()), Samples: len(samples), Nodes: []NodeHistory{}}
+	h := History{Step: int(historyStep.Seconds()), Samples: len(samples), Nodes: []NodeHistory{},
+		Store: storeSeries(samples)}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		node := NodeHistory{Name: name, Series: map[string][]*float64{}}
 		for i, series := range chartSeries {
 			points := make([]*float64, len(samples))
 			for at, sample := range samples {
-				if values := sample[name]; values != nil {
+				if values := sample.members[name]; values != nil {
 					points[at] = &values[i]
 				}
 			}

@@ -33,7 +33,28 @@ func (m Memory) Status() raftstore.Status {
 	if m.Recent != nil {
 		s.Recent = m.Recent()
 	}
+	if counter, ok := m.Records.(store.Counter); ok {
+		s.Bytes, _ = counter.Size()
+		s.Records = min(m.countRecords(), s.Sessions) // A write can happen between the two counts.
+	}
 	return s
+}
+
+// countRecords returns the number of keys in all databases.
+func (m Memory) countRecords() (n int) {
+	databases, _ := m.Records.Count(context.Background()) // Only a closed store fails, and it has no keys.
+	for _, d := range databases {
+		n += int(d.Records)
+	}
+	return n
+}
+
+// Dropped returns the number of items that have expired, and the number that were evicted.
+func (m Memory) Dropped() (expired, evicted uint64) {
+	if counter, ok := m.Records.(evictionCounter); ok {
+		return counter.Dropped()
+	}
+	return 0, 0
 }
 
 // Members returns an error, because an in-memory server has no cluster.

@@ -27,6 +27,8 @@ type Overview struct {
 	Slowest  []loadstats.Slow    `json:"slowest"` // slowest requests of the last minute
 	// Databases holds the usage and limits of the databases that are in use.
 	Databases raftstore.Databases `json:"databases,omitempty"`
+	// Usage says how full the whole store is. Older nodes omit it.
+	Usage *Usage `json:"usage,omitempty"`
 }
 
 // These constants are the kinds of problem that are diagnosed from load statistics. Only an Overview reports them; the
@@ -82,9 +84,11 @@ const (
 // Summarize builds an Overview from a node's status s and its list of members.
 func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 	o := Overview{Node: s.Node, Version: s.Version, Leader: s.Leader, Term: s.Term, Problems: []loadstats.Problem{},
-		Members: slices.Clone(members), Slowest: []loadstats.Slow{}, Databases: s.Databases.List()}
+		Members: slices.Clone(members), Slowest: []loadstats.Slow{}, Databases: s.Databases.List(),
+		Usage: usageOf(s, members)}
 	if s.Role == RoleMemory {
-		o.Members = []raftstore.Member{{Name: s.Node, Role: s.Role, Sessions: s.Sessions, Process: s.Process}}
+		o.Members = []raftstore.Member{{Name: s.Node, Role: s.Role, Sessions: s.Sessions, Records: s.Records,
+			Process: s.Process}}
 	}
 	if s.Reason != "" && !Leaderless(s) {
 		o.Problems = append(o.Problems, impairment(s.Node, NotReady, "not ready: %s", s.Reason))

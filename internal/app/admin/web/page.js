@@ -90,8 +90,8 @@ const members = [
 	["Node", m => m.name, "wide"],
 	["State", m => m.state + (m.voter || m.state === "memory" ? "" : ", not a voter"), "wide"],
 	...recent([...requests, ...busy]),
-	["Sessions", m => m.error ? "" : count(m.sessions - (m.records ?? 0))],
-	["Records", m => m.error ? "" : count(m.records ?? 0)],
+	["Keys", m => m.error ? "" : count(m.records ?? 0)],
+	["TLS sessions", m => m.error ? "" : count(Math.max(0, m.sessions - (m.records ?? 0)))],
 	["Lag", m => m.error ? "" : count(m.lag)],
 ];
 const details = [
@@ -114,16 +114,121 @@ const servers = [
 	["Error", s => s.error, "long"],
 ];
 
+/** @type {(used: number, limit?: number) => string} */
+const countOf = (used, limit) => count(used) + (limit ? " of " + count(limit) : "");
+/** @type {(used: number, limit?: number) => string} */
+const bytesOf = (used, limit) => (bytes(used) || "0 B") + (limit ? " of " + bytes(limit) : "");
+
 const databases = [
 	["Database", d => d.db],
-	["Keys", d => count(d.keys) + (d.max_keys ? " of " + count(d.max_keys) : ""), "wider"],
-	["Size", d => (bytes(d.bytes) || "0 B") + (d.max_bytes ? " of " + bytes(d.max_bytes) : ""), "wider"],
+	["Keys", d => countOf(d.keys, d.max_keys), "wider"],
+	["Size", d => bytesOf(d.bytes, d.max_bytes), "wider"],
 	["Policy", d => d.keep ? "keep" : "evict"],
 	["Evicted", d => count(d.evicted)],
+	["Refused writes", d => count(d.refused ?? 0)],
 ];
 
+/**
+ * Usage and Database are parts of /v1/overview.
+ * @typedef {{keys: number, tls_sessions: number, max_items: number, bytes: number, max_bytes: number}} Usage
+ * @typedef {{db: number, keys: number, bytes: number, max_keys?: number, max_bytes?: number, keep?: boolean,
+ *     full: number, spared?: number, evicted: number, evicting?: string, refusing?: string}} Database
+ *
+ * A Gauge is one row of the section "Capacity". full is the used fraction of its limit, if it has a limit. level is the
+ * severity of its state.
+ * @typedef {{name: string, amount: string, full?: number, state?: string, level?: string}} Gauge
+ */
+
+const nearlyFull = 0.8; // the same threshold as in the warnings of "dc_admin check"
+const nearlyFullWarning = {state: "nearly full", level: "warning"};
+
+/** @type {(used: number, limit?: number) => number} */
+const fraction = (used, limit) => limit ? used / limit : 0;
+
+/**
+ * storeGauge returns the row for one of the limits of the whole store.
+ * @type {(name: string, amount: string, used: number, limit: number) => Gauge}
+ */
+function storeGauge(name, amount, used, limit) {
+	if (!limit) return {name, amount, state: "no limit"};
+	const gauge = {name, amount, full: used / limit};
+	if (used >= limit) return {...gauge, state: "full", level: "warning"};
+	return gauge.full > nearlyFull ? {...gauge, ...nearlyFullWarning} : gauge;
+}
+
+/**
+ * databaseAmount returns the text beside the bar of database d, which shows the fraction full.
+ * @type {(d: Database, full: number) => string}
+ */
+function databaseAmount(d, full) {
+	const own = Math.max(fraction(d.keys, d.max_keys), fraction(d.bytes, d.max_bytes));
+	const noun = d.keys === 1 ? "key" : "keys";
+	if (full > own) return `of a shared limit; ${count(d.keys)} ${noun}, ${bytesOf(d.bytes)}`;
+	return `${countOf(d.keys, d.max_keys)} ${d.max_keys ? "keys" : noun}, ${bytesOf(d.bytes, d.max_bytes)}`;
+}
+
+/**
+ * databaseGauge returns the row for database d. Its bar shows the tightest limit: the database's own, the limit of all
+ * kept databases, or the limit of the whole store.
+ * @type {(d: Database, usage: Usage) => Gauge}
+ */
+function databaseGauge(d, usage) {
+	const share = Math.max(fraction(d.keys, usage.max_items), fraction(d.bytes, usage.max_bytes));
+	const full = Math.max(d.full, share);
+	const hasLimit = d.max_keys || d.max_bytes || usage.max_items || usage.max_bytes;
+	const gauge = {name: "Database " + d.db, amount: databaseAmount(d, full), full: hasLimit ? full : undefined};
+	if (d.refusing) return {...gauge, state: "refusing writes", level: "problem"};
+	if (d.evicting) return {...gauge, state: "evicting", level: "warning"};
+	if (d.keep) return d.full > nearlyFull ? {...gauge, ...nearlyFullWarning} : {...gauge, state: "never evicts"};
+	if (d.spared > nearlyFull) return {...gauge, ...nearlyFullWarning};
+	// A cache that fills its own limit works as the operator has asked, so its state has no severity.
+	if (d.full > nearlyFull) return {...gauge, state: d.evicted ? "evicts at its limit" : "nearly full"};
+	return share > nearlyFull ? {...gauge, ...nearlyFullWarning} : gauge;
+}
+
+/** @type {(gauge: Gauge) => HTMLElement} */
+function drawGauge({name, amount, full, state = "", level = ""}) {
+	const filled = make("div");
+	filled.style.width = 100 * (full ?? 0) + "%";
+	const bar = make("div", "", {class: "bar", "aria-hidden": true}); // The percentage says the same.
+	bar.append(filled);
+	const row = make("li", "", {class: level});
+	row.append(make("b", name), bar, make("span", percent(full), {class: "percent"}),
+		make("span", amount, {class: "amount"}), make("span", state, {class: "state"}));
+	return row;
+}
+
+/**
+ * showCapacity draws the bars of the store and of its databases. A node of an older release sends no usage.
+ * @type {(usage: Usage | undefined, list: Database[]) => void}
+ */
+function showCapacity(usage, list) {
+	byId("capacity-section").hidden = !usage;
+	if (!usage) return;
+	const items = usage.keys + usage.tls_sessions;
+	const included = usage.tls_sessions ? ` (TLS sessions: ${count(usage.tls_sessions)})` : "";
+	const gauges = [
+		storeGauge("All keys", countOf(items, usage.max_items) + included, items, usage.max_items),
+		storeGauge("Total size", bytesOf(usage.bytes, usage.max_bytes), usage.bytes, usage.max_bytes),
+		...list.map(d => databaseGauge(d, usage)),
+	];
+	byId("capacity").replaceChildren(...gauges.map(drawGauge));
+}
+
+/**
+ * refusalNotice returns the headline's sentence about databases that refuse writes, or "" if there are none.
+ * @type {(list: Database[]) => string}
+ */
+function refusalNotice(list) {
+	const refusing = list.filter(d => d.refusing);
+	if (refusing.length > 1) return ` ${refusing.length} databases refuse writes.`;
+	return refusing.length ? ` Database ${refusing[0].db} refuses writes.` : "";
+}
+
+/** @type {Record<string, string>} */
+const requestLabels = JSON.parse(byId("request-labels").textContent); // see labels.go
 const slowest = [
-	["Request", s => s.request, "long"],
+	["Request", s => requestLabels[s.request] ?? s.request, "long"],
 	["Node", s => s.node],
 	["Duration", s => time(s.seconds)],
 	["Waited for a log entry", s => time(s.waiting_seconds)],
@@ -171,6 +276,7 @@ function showProblems(problems) {
 	const line = p => (p.warning ? "Warning: " : "") + (p.node ? p.node + ": " : "") + p.text;
 	const items = problems.length ? problems.map(p => make("li", line(p), {class: severity(p)})) :
 		[make("li", "No problems found.")];
+	byId("problems-title").textContent = problems.length > 1 ? `Problems (${problems.length})` : "Problems";
 	// Leave an unchanged list alone, to keep the selection and the scroll position.
 	if (byId("problems").textContent === items.map(item => item.textContent).join("")) return;
 	byId("problems").replaceChildren(...items);
@@ -181,7 +287,7 @@ function show(o) {
 	pageName = "distcache " + (o.servers ? "proxy" : o.node);
 	const level = worstSeverity(o.problems);
 	const warnings = o.problems.length === 1 ? " There is 1 warning." : ` There are ${o.problems.length} warnings.`;
-	headline(o.summary + (level === "warning" ? warnings : ""), level);
+	headline(o.summary + (level === "warning" ? warnings : refusalNotice(o.databases ?? [])), level);
 	showProblems(o.problems);
 	if (o.servers) {
 		byId("source").textContent = "proxy";
@@ -201,11 +307,12 @@ function show(o) {
 	const alike = key => known.every(m => m[key] === known[0][key]);
 	const all = [["cluster_id", "cluster "], ["level", "level "], ["version", "version "]]
 		.filter(([key]) => known[0]?.[key] && alike(key));
-	byId("leader").textContent = (o.members.some(m => m.state === "memory") ? "Sessions are in memory only" :
+	byId("leader").textContent = (o.members.some(m => m.state === "memory") ? "The data is in memory only" :
 		o.leader ? `${o.leader} is the leader, term ${o.term}` : `There is no leader, term ${o.term}`) +
 		all.map(([key, name]) => ", " + name + known[0][key]).join("") + ".";
 	const byName = [...o.members].sort((a, b) => a.name < b.name ? -1 : 1);
 	draw(byId("nodes"), byName, members, m => worstSeverity(o.problems.filter(p => p.node === m.name)));
+	showCapacity(o.usage, o.databases ?? []);
 	draw(byId("details"), byName, details);
 	byId("details-section").hidden = false;
 	byId("databases-section").hidden = !o.databases;
@@ -273,6 +380,13 @@ const plots = [
 ];
 const combinedNames = new Map([[sum, "total "], [highest, "highest "], [lowest, "lowest "]]);
 
+// Each chart of the whole store is [title, lines]. Each line is [label, series name, CSS class].
+const storePlots = [
+	["Keys", [["keys", "keys", ""], ["TLS sessions", "tls_sessions", "c3"]]],
+	["Evictions and refusals per second",
+		[["evicted", "evictions_per_second", "warning"], ["refused writes", "refused_writes_per_second", "problem"]]],
+];
+
 const minChartSpan = 300; // the shortest time range of a chart, in seconds
 const colors = 7; // the number of color classes in page.css
 const color = i => "c" + i % colors;
@@ -315,6 +429,28 @@ function timeAxis(seconds) {
 	return parts;
 }
 
+/** @typedef {(number | null)[]} Series */
+
+/**
+ * drawChart returns an image of lines with both axes, for values from 0 to top.
+ * @type {(lines: {values: Series, className: string}[], top: number, unit: (v: number) => string, steps: number,
+ *     stepSeconds: number) => SVGElement}
+ */
+function drawChart(lines, top, unit, steps, stepSeconds) {
+	// The inner SVG element stretches the lines to the chart's size. The labels stay outside, so that they keep theirs.
+	const height = 100;
+	const inner = makeSVG("svg", {viewBox: `0 0 ${steps - 1} ${height}`, preserveAspectRatio: "none"});
+	for (const {values, className} of lines) {
+		const point = (v, i) => `${steps - values.length + i},${height - height * v / top}`;
+		for (const run of runs(values, point)) {
+			inner.append(makeSVG("polyline", {class: className, points: run.join(" ")}));
+		}
+	}
+	const chart = makeSVG("svg", {role: "img"});
+	chart.append(...scale(top, unit), ...timeAxis((steps - 1) * stepSeconds), inner);
+	return chart;
+}
+
 // plot returns a chart with one line per node and the newest values on the right. steps is its width in samples, and
 // stepSeconds is the time between two samples.
 function plot([name, key, unit, combine, roundUp], nodes, steps, stepSeconds) {
@@ -326,18 +462,27 @@ function plot([name, key, unit, combine, roundUp], nodes, steps, stepSeconds) {
 	const peak = "peak " + (nodes.length > 1 ? "per node " : "") + (unit(maxValue) || "–");
 	const figure = make("figure"), caption = make("figcaption", name);
 	caption.append(make("b", now));
-	// The inner SVG element stretches the lines to the chart's size. The labels stay outside, so that they keep theirs.
-	const top = roundUp(maxValue || 1), height = 100;
-	const lines = makeSVG("svg", {viewBox: `0 0 ${steps - 1} ${height}`, preserveAspectRatio: "none"});
-	series.forEach((values, node) => {
-		const point = (v, i) => `${steps - values.length + i},${height - height * v / top}`;
-		for (const run of runs(values, point)) {
-			lines.append(makeSVG("polyline", {class: color(node), points: run.join(" ")}));
-		}
-	});
-	const chart = makeSVG("svg", {role: "img", "aria-label": `${name}: now ${now}, ${peak}`});
-	chart.append(...scale(top, unit), ...timeAxis((steps - 1) * stepSeconds), lines);
+	const lines = series.map((values, node) => ({values, className: color(node)}));
+	const chart = drawChart(lines, roundUp(maxValue || 1), unit, steps, stepSeconds);
+	chart.setAttribute("aria-label", `${name}: now ${now}, ${peak}`);
 	figure.append(caption, chart, make("span", peak, {class: "unit"}));
+	return figure;
+}
+
+/**
+ * plotStore is like plot, but for an element of storePlots. The chart has its own legend, with the newest values.
+ * @type {(chart: [string, string[][]], store: Record<string, Series>, steps: number, stepSeconds: number) => Element}
+ */
+function plotStore([name, parts], store, steps, stepSeconds) {
+	const lines = parts.map(([label, key, className]) => ({label, values: store[key], className}));
+	const maxValue = highest([0, ...lines.flatMap(line => line.values)]);
+	const chart = drawChart(lines, roundDecimal(maxValue || 1), count, steps, stepSeconds);
+	chart.setAttribute("aria-label", `${name}: peak ${count(maxValue)}`);
+	const figure = make("figure");
+	figure.append(make("figcaption", name), chart);
+	for (const {label, values, className} of lines) {
+		figure.append(make("span", `${label} ${count(values.at(-1))}`, {class: "series " + className}));
+	}
 	return figure;
 }
 
@@ -355,6 +500,7 @@ async function pollCharts() {
 		const steps = Math.max(minChartSpan / h.step_seconds, h.samples);
 		const charts = plots.filter(([, key]) => !isProxy() || !["log_sync_seconds", "disk_bytes_free"].includes(key));
 		byId("plots").replaceChildren(...charts.map(chart => plot(chart, h.nodes, steps, h.step_seconds)));
+		if (h.store) byId("plots").prepend(...storePlots.map(c => plotStore(c, h.store, steps, h.step_seconds)));
 		byId("legend").replaceChildren(...h.samples ? h.nodes.map((n, i) => make("span", n.name, {class: color(i)})) :
 			["The first values appear after a few seconds."]);
 		const minutes = steps * h.step_seconds / 60;

@@ -6,6 +6,7 @@ package web
 import (
 	"bytes"
 	"embed"
+	"encoding/json"
 	"mime"
 	"net/http"
 	"path"
@@ -32,6 +33,8 @@ func file(name string) http.Handler {
 	if err != nil {
 		panic(err) // cannot happen: the file is embedded
 	}
+	labels, _ := json.Marshal(requestLabels) // A map of strings always has an encoding.
+	content = bytes.Replace(content, []byte("{{requestLabels}}"), labels, 1)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Type", mime.TypeByExtension(path.Ext(name)))
