@@ -15,6 +15,7 @@ type comparison struct {
 	notes   []string
 	// withheld counts the measurements of each column and operation, to number the rounds in marks.
 	withheld map[[2]string]int
+	markdown bool // markdown selects a Markdown table instead of aligned columns.
 }
 
 // newTable adds a table to the report. It gets further columns when they get values.
@@ -55,8 +56,12 @@ func (t *comparison) block() block {
 	for _, other := range others {
 		header = append(header, first+" ÷ "+other)
 	}
-	b := block{title: t.title, lines: t.notes, table: [][]string{header}}
-	for _, figure := range append(slices.Clone(t.figures), withheldFigure) {
+	b := block{title: t.title, lines: t.notes, table: [][]string{header}, markdown: t.markdown}
+	figures := slices.Clone(t.figures)
+	if len(t.withheld) > 0 {
+		figures = append(figures, withheldFigure)
+	}
+	for _, figure := range figures {
 		of := func(column string) []float64 { return t.values[[2]string{column, figure}] }
 		row := []string{figure}
 		for _, column := range t.columns {

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"io"
+	"net"
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/testkit/delaynet"
 )
 
 const maxDelay = 100 * time.Millisecond
@@ -18,4 +21,50 @@ func delayFlag(set *config.Set, p *time.Duration) {
 			}
 			return err
 		})
+}
+
+// calibrateDelay returns the delay with which a round trip takes the time want. The relays and the loopback add time of
+// their own, which matters below a millisecond. The correction is at most half of want, in case the machine is busy.
+func (l *lab) calibrateDelay(want time.Duration) time.Duration {
+	overhead := l.measureRoundTrip(want) - want
+	return want - min(overhead, want/2)
+}
+
+// measureRoundTrip returns the median time in which a byte travels there and back on a network with the given delay.
+func (l *lab) measureRoundTrip(delay time.Duration) time.Duration {
+	const probes = 200
+	network := delaynet.New(delay)
+	defer network.Close()
+	listen, public, err := network.Addresses(1)
+	l.check(err)
+	listener, err := net.Listen("tcp", listen[0])
+	l.check(err)
+	defer listener.Close()
+	go echo(listener)
+	conn, err := net.DialTimeout("tcp", public[0], requestTimeout)
+	l.check(err)
+	defer conn.Close()
+	l.check(conn.SetDeadline(time.Now().Add(stepTimeout)))
+
+	var times []float64
+	probe := make([]byte, 1)
+	for range probes {
+		began := time.Now()
+		_, err := conn.Write(probe)
+		l.check(err)
+		_, err = conn.Read(probe)
+		l.check(err)
+		times = append(times, float64(time.Since(began)))
+	}
+	return time.Duration(newSpread(times).median)
+}
+
+// echo accepts one connection, and sends its bytes back until the client closes it. The client notices any error.
+func echo(listener net.Listener) {
+	conn, err := listener.Accept()
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	_, _ = io.Copy(conn, conn)
 }

@@ -2,14 +2,15 @@
 // a separate module, so that distcache does not depend on the etcd and Redis clients.
 //
 // Without a subcommand, it compares workloads as described below. The subcommands collections, failover, farm, hits,
-// messages, queues, scale and short are the other benchmarks of the performance guide, and "make bench-NAME" runs one.
-// Each has a file of that name. They share their rounds (lab.go), their servers (system.go) and their table
+// messages, pages, queues, scale and short are the other benchmarks of the performance guide, and "make bench-NAME"
+// runs one. Each has a file of that name. They share their rounds (lab.go), their servers (system.go) and their table
 // (comparison.go).
 //
-// In the comparison of workloads and in farm, -delay adds a round-trip time to and between the servers (delay.go).
+// In the comparison of workloads and in farm, -delay adds a round-trip time to and between the servers (delay.go). In
+// pages, -delay is the whole round-trip time, including the time that the loopback takes.
 //
-// All benchmarks report the CPU time of each process, and the time that the hypervisor withheld (cpu.go). They mark a
-// round in which that was more than 5 %.
+// All benchmarks but pages report the CPU time of each process, and the time that the hypervisor withheld (cpu.go). All
+// mark a round in which that was more than 5 %.
 //
 // # Contestants
 //

@@ -30,6 +30,7 @@ var subcommands = []subcommand{
 	{"farm", "shared keys and queues through many proxies with a network delay, beside Valkey", 5, farmFlags},
 	{"hits", "hit ratios and lost logins of a full cache, beside Valkey and memcached", 3, hitsFlags},
 	{"messages", "pub/sub and blocking commands, beside Redis", 5, messagesFlags},
+	{"pages", "the latency of single web pages with a network delay, beside Valkey", 5, pagesFlags},
 	{"queues", "the jobs per second of Sidekiq and BullMQ, beside Redis", 5, queuesFlags},
 	{"scale", "rates, memory, restarts, joins and backups with many sessions", 5, scaleFlags},
 	{"short", "a new connection per request through dc_client, from C clients", 5, shortFlags},

@@ -141,6 +141,15 @@ func TestSubcommands(t *testing.T) {
 	}
 }
 
+// TestPages checks that the Markdown table has both rows of each page, with figures for both builds and their ratio.
+func TestPages(t *testing.T) {
+	report := runBench(t, "pages -rounds 1 -duration 10ms -baseline "+buildServer(t))
+	matchAll(t, report, `measured round trip between hosts, ms: \d`, `distcache ÷ baseline .*\|---\|`)
+	for _, p := range webPages {
+		matchAll(t, report, p.about+`, back to back( \| [\d.]+){3}`, p.about+`, quiet( \| [\d.]+){3}`)
+	}
+}
+
 // TestLargeAndRestart checks that -large and -restart each add a column with a figure above 0.
 func TestLargeAndRestart(t *testing.T) {
 	buildServer(t)
