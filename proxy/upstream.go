@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/clusterid"
+	"github.com/distcache/distcache/internal/core/symptom"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 )
@@ -177,12 +178,13 @@ type watcher struct {
 	checkSentAt     time.Time  // when the pending health check was sent, or zero if there is none
 	checkUID        uint32     // UID of the pending health check
 	replies         chan error // receives the results of health checks
+	reported        string     // the last report of symptoms that was sent on l
 }
 
 // watch monitors the connection l until it is lost, no longer needed, or replaced by a new connection. It returns the
 // new connection, or nil if there is none.
 func (u *upstream) watch(l *link) *link {
-	w := &watcher{upstream: u, l: l, goodAt: time.Now(), replies: make(chan error, 1)}
+	w := &watcher{upstream: u, l: l, goodAt: time.Now(), replies: make(chan error, 1), reported: symptom.EmptyReport}
 	tick := time.NewTicker(u.p.timing.tick)
 	defer tick.Stop()
 	w.startHealthCheck()
@@ -225,6 +227,7 @@ func (w *watcher) check(now time.Time) (next *link, done bool) {
 	if good > w.good {
 		w.goodAt = now
 		w.p.setState(w.l, Ready)
+		w.sendReport()
 		if now.Sub(w.hintRequestedAt) >= w.p.timing.interval {
 			w.requestLeaderHint(now)
 		}
@@ -290,6 +293,7 @@ func (w *watcher) handleHealthCheck(err error) {
 	case err == nil || err == wire.NotOK:
 		w.goodAt = time.Now()
 		w.p.setState(w.l, Ready)
+		w.sendReport()
 		w.requestLeaderHint(w.goodAt)
 	case w.l.conn.Err() != nil: // do nothing: the connection is lost, and upstream.watch handles that
 	case errors.Is(err, wire.ErrCorrupt):

@@ -33,8 +33,11 @@ func NodeName(dir string) (string, error) {
 func CheckDir(dir string, known ...os.FileInfo) error { return datadir.Check(dir, known) }
 
 // CheckNode returns an error if Open would refuse the node stored in c.Dir, because the node has a different name or
-// log kind, or has left its cluster. It changes nothing.
+// log kind, or has left its cluster, or because the caller may not open its files. It changes nothing.
 func (c Config) CheckNode() error {
+	if err := datadir.CheckAccess(c.Dir); err != nil {
+		return err
+	}
 	id, err := datadir.Read(c.Dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil

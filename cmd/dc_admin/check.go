@@ -32,8 +32,14 @@ problem and exits with status 1. It detects:
   a peer port without TLS
   a database that refuses writes, or soon will
 
-It also names a database that has lost keys to the cluster's limit in the last ten minutes, or sets
-that may be a cache's tags. That warning alone leaves the exit status 0.
+It also warns of what the clients of all nodes and their proxies suffer. These warnings alone leave
+the exit status 0:
+
+  keys, a cache's tags or TLS sessions that were evicted in the last ten minutes
+  requests or connections that were refused, and clients that were disconnected, in that time
+  requests that are failing
+  a client's certificate that is about to expire
+  a memory limit that is too low for -sessions
 
 With -alive or -ready it checks only this process, for container health checks.
 
@@ -81,7 +87,7 @@ func check(ctx context.Context, c *call) error {
 	if err = c.explain(err); err != nil {
 		found = append(found, loadstats.Problem{Kind: kindError, Text: err.Error()})
 	}
-	failed := slices.ContainsFunc(found, func(p loadstats.Problem) bool { return p.Kind != admin.Eviction })
+	failed := slices.ContainsFunc(found, admin.FailsCheck)
 	if c.json {
 		err = c.printJSON(struct {
 			OK       bool                `json:"ok"`
@@ -156,6 +162,9 @@ func (c *call) checkCluster(ctx context.Context) ([]loadstats.Problem, error) {
 		}
 		found = slices.Insert(found, at,
 			loadstats.Problem{Node: s.Node, Kind: admin.NotReady, Text: "not ready: " + why})
+	}
+	if !slices.ContainsFunc(found, admin.FailsCheck) { // Otherwise, the likely cause of failures is listed already.
+		found = append(found, admin.FailureWarnings(members)...)
 	}
 	return found, err
 }

@@ -40,7 +40,7 @@ func (s *service) newAdmin(reg *prometheus.Registry) *httpd.Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", s.handleStatus)
 	mux.HandleFunc("GET /v1/overview", s.handleOverview)
-	s.sampler = metrics.NewSampler(reg, nil, s.clients.Callers)
+	s.sampler = metrics.NewSampler(reg, s.reportSymptoms, s.clients.Callers)
 	mux.Handle("GET /v1/figures", s.sampler)
 	web.Handle(mux)
 	mux.Handle("GET /metrics", metrics.Handler(reg))

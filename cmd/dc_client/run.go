@@ -111,6 +111,7 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	s.Watch(daemon.ReleaseIdleMemory)
 	s.Watch(p.HoldBallast)
 	s.Watch(s.sampler.Run)
+	s.Watch(s.clients.WatchSymptoms)
 	if s.tickets != nil {
 		s.Watch(func(ctx context.Context) { s.tickets.Run(ctx, s.proxy) })
 	}

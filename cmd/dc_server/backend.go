@@ -23,8 +23,9 @@ import (
 // A backend holds the store (replicated or in-memory) that serves client requests, and the functions that the daemon
 // calls to monitor and stop the store.
 type backend struct {
-	store store.Records
-	node  admin.Node
+	store   store.Records
+	counter itemCounter
+	node    admin.Node
 	// The channel done is closed when the store stops. It is nil for a store that never stops by itself.
 	done <-chan struct{}
 	err  func() error // err returns the reason why the store has stopped.
@@ -43,6 +44,19 @@ type backend struct {
 	beforeLeave       func() // beforeLeave redirects clients to other nodes just before this node leaves its cluster.
 }
 
+// An itemCounter counts the sessions and records that a store holds, and those that it has dropped.
+type itemCounter interface {
+	metrics.Sessions
+	EvictedRecords() uint64
+}
+
+// evictedSessions returns the number of sessions that were evicted so far, or a little less during an eviction.
+func evictedSessions(c itemCounter) uint64 {
+	// Read the total first, so that a record that is evicted meanwhile never passes for a session.
+	_, evicted := c.Dropped()
+	return evicted - min(evicted, c.EvictedRecords())
+}
+
 func openBackend(opts *options, log *slog.Logger) (*backend, error) {
 	if opts.memory {
 		log.Info("storing data in memory only", "limit", opts.Sessions)
@@ -56,7 +70,8 @@ func openMemory(opts *options) *backend {
 	store := store.NewMemory(int(opts.Sessions))
 	var recent atomic.Pointer[raftstore.Recent]
 	return &backend{
-		store: store,
+		store:   store,
+		counter: store,
 		node: admin.Memory{Name: opts.Name, Limit: opts.Sessions, Sessions: store.Len,
 			Version: config.Release(), Started: time.Now(), Recent: recent.Load,
 			Records: store},
@@ -128,6 +143,7 @@ func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 	}
 	back := &backend{
 		store:    store,
+		counter:  store,
 		done:     store.Done(),
 		err:      store.Err,
 		ready:    store.CheckReady,
@@ -139,12 +155,8 @@ func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 			metrics.AddFeed(reg, store)
 			node.Add(reg, store)
 		},
-		setRecent: store.SetRecent,
-		unloggedEvictions: func() uint64 {
-			// Read the total first, so that a record that is evicted meanwhile never passes for a session.
-			_, evicted := store.Dropped()
-			return evicted - min(evicted, store.EvictedRecords())
-		},
+		setRecent:         store.SetRecent,
+		unloggedEvictions: func() uint64 { return evictedSessions(store) },
 	}
 	back.node = durableNode{store, back}
 	return back, nil

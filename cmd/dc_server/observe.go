@@ -39,7 +39,10 @@ func (s *service) observe(reg *prometheus.Registry) {
 		metrics.AddCertificate(reg, source.DaysLeft, source.LifetimeDays)
 	}
 	s.admin.Handle("GET /metrics", metrics.Handler(reg))
-	s.sampler = metrics.NewSampler(reg, s.back.setRecent, s.clients.Callers)
+	stats := &statsPublisher{opts: s.opts, back: s.back, symptoms: s.clients.Symptoms,
+		memoryLimit: s.opts.daemon.MemoryLimit()}
+	s.admin.BeforeStatus = stats.publish
+	s.sampler = metrics.NewSampler(reg, stats.setLoad, s.clients.Callers)
 	s.admin.Handle("GET /v1/figures", s.sampler)
 	web.Handle(s.admin)
 	healthz.Handle(s.admin, s.alive, s.ready)

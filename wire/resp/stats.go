@@ -161,6 +161,9 @@ func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
 		}
 	}
 	s.countError(c.command, code)
+	if code != "" || len(c.results) > 0 {
+		c.trackErrors(code, outcome)
+	}
 	if outcome == wire.OK && len(answer) > 0 && answer[0] == '-' {
 		outcome = wire.DataRange
 	}

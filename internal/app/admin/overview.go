@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/core/symptom"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -41,12 +42,13 @@ const (
 	kindNetwork        = "network"
 )
 
-// kindsByUrgency orders the kinds of problem: first outages, then causes of slowness, then problems that are not
-// urgent.
-var kindsByUrgency = []string{kindDiverged, NoLeader, kindDamaged, kindUnreachable, NotReady, kindNotServing,
-	kindSeal, kindFailures,
-	kindDisk, kindSlowDisk, kindNetwork, kindDominantClient, kindCPU, kindLag, kindCapacity, Eviction, kindClock,
-	kindCertificate, kindLevel, kindVersion, kindInsecure}
+// kindsByUrgency orders the kinds of problem: first outages, then what clients suffer, then causes of slowness, then
+// problems that are not urgent.
+var kindsByUrgency = slices.Concat(
+	[]string{kindDiverged, NoLeader, kindDamaged, kindUnreachable, NotReady, kindNotServing, kindSeal, kindFailures},
+	symptom.Kinds,
+	[]string{kindDisk, kindSlowDisk, kindNetwork, kindDominantClient, kindCPU, kindLag, kindCapacity, Eviction,
+		kindClock, kindCertificate, kindLevel, kindVersion, kindInsecure})
 
 // rank returns the sort key of p for the list Overview.Problems.
 func rank(p loadstats.Problem) int {
@@ -105,6 +107,8 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 	o.Summary, o.Slowest = o.ServiceState(), slowestRequests(o.Members)
 	if s.Role != RoleMemory {
 		o.Problems = append(o.Problems, Problems(s, judged)...)
+	} else {
+		o.Problems = append(o.Problems, clientProblems(s, nil)...)
 	}
 	slices.SortStableFunc(o.Problems, func(a, b loadstats.Problem) int { return cmp.Compare(rank(a), rank(b)) })
 	worst := func(m raftstore.Member) int {
@@ -140,11 +144,13 @@ func slowestRequests(members []raftstore.Member) []loadstats.Slow {
 }
 
 // FailingRequests returns a problem if too many requests fail at the named node, or at a proxy if node is empty.
+// Refused requests do not count, because they have warnings of their own.
 func FailingRequests(node string, r *loadstats.Recent) []loadstats.Problem {
-	if r.Failed <= maxFailureRatio*r.Rate {
+	failed := r.Failed - r.Refused
+	if failed <= maxFailureRatio*r.Rate {
 		return nil
 	}
-	return []loadstats.Problem{impairment(node, kindFailures, "%.0f%% of its requests fail", 100*r.Failed/r.Rate)}
+	return []loadstats.Problem{impairment(node, kindFailures, "%.0f%% of its requests fail", 100*failed/r.Rate)}
 }
 
 // performanceProblems diagnoses the member m from its recent statistics: failing requests, a dominant client, CPU

@@ -73,7 +73,7 @@ func Problems(s raftstore.Status, members []raftstore.Member) (found []loadstats
 				"writes level %d: it receives no updates until you upgrade it", m.ReadsLevel, written))
 		}
 	}
-	return found
+	return append(found, clientProblems(s, members)...)
 }
 
 // memberProblems returns the problems of the member m, as seen by the node whose status is s.

@@ -31,6 +31,9 @@ const (
 
 // A Server serves the admin API for one node. It can serve several listeners concurrently.
 type Server struct {
+	// BeforeStatus, if not nil, is called to bring the node's status up to date for a client. Set it before Serve.
+	BeforeStatus func()
+
 	node  Node
 	guard *access.Guard // nil unless the node has access rules
 	log   *slog.Logger
@@ -111,7 +114,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mux.ServeHTTP(w, r)
 }
 
-func (s *Server) status(w http.ResponseWriter, _ *http.Request) { respond(w, s.node.Status()) }
+func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
+	if s.BeforeStatus != nil {
+		s.BeforeStatus()
+	}
+	respond(w, s.node.Status())
+}
 
 func (s *Server) members(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -32,11 +33,29 @@ func setMemory(p *int64) func(string) error {
 func (o *Options) limitMemory() int64 {
 	limit := o.memory
 	if limit == 0 && os.Getenv("GOMEMLIMIT") == "" {
-		limit = cgroupMemoryLimit() / 10 * 9
+		limit = usableCgroupMemory()
 	}
 	if limit > 0 {
 		debug.SetMemoryLimit(limit)
 	}
+	return runtimeMemoryLimit()
+}
+
+// MemoryLimit returns how many bytes of memory the process may use, or 0 if there is no limit. If -memory-limit or
+// GOMEMLIMIT allow more than the cgroup has, the cgroup's limit counts.
+func (o *Options) MemoryLimit() int64 {
+	limit := cmp.Or(o.memory, runtimeMemoryLimit(), usableCgroupMemory())
+	if cgroup := cgroupMemoryLimit(); cgroup > 0 && limit > cgroup {
+		return usableCgroupMemory()
+	}
+	return limit
+}
+
+// usableCgroupMemory returns 90% of the cgroup's memory limit, or 0 if there is none.
+func usableCgroupMemory() int64 { return cgroupMemoryLimit() / 10 * 9 }
+
+// runtimeMemoryLimit returns the Go runtime's soft memory limit, or 0 if there is none.
+func runtimeMemoryLimit() int64 {
 	if set := debug.SetMemoryLimit(-1); set < math.MaxInt64 {
 		return set
 	}

@@ -133,6 +133,19 @@ func (o *Options) User() int {
 	return 0
 }
 
+// AsUser calls f with the access to files that the process has after it has switched to -user. f must not use other
+// goroutines for that access.
+func (o *Options) AsUser(f func() error) error {
+	a, err := o.resolveUser()
+	switch {
+	case err != nil:
+		return err
+	case a == nil, os.Geteuid() != 0:
+		return f()
+	}
+	return a.withFileAccess(f)
+}
+
 // become permanently switches all threads from root to the account's user and groups.
 func (a *account) become() error {
 	if os.Geteuid() != 0 {

@@ -134,6 +134,7 @@ type sample struct {
 // A tally holds the cumulative request counters of one protocol.
 type tally struct {
 	all, hits, misses, failed float64
+	refused                   float64 // not included in failed
 	took                      histogram
 	connections               int64
 }
@@ -191,6 +192,8 @@ func (s *sample) add(name string, m *dto.Metric) {
 		}
 	case "requests_full_total":
 		protocol().failed += m.GetCounter().GetValue()
+	case "requests_refused_total":
+		protocol().refused += m.GetCounter().GetValue()
 	case "request_duration_seconds", "frontend_request_duration_seconds":
 		protocol().took.add(m.GetHistogram())
 	case "connections", "frontend_connections":
@@ -259,6 +262,7 @@ func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstat
 	}
 	r = loadstats.Recent{
 		Requests:   all.since(&allBefore, seconds),
+		Refused:    roundTo3Digits((all.refused - allBefore.refused) / seconds),
 		LogSync:    s.logSync.since(&before.logSync).mean(),
 		Flush:      s.flush.since(&before.flush).mean(),
 		Round:      max(s.round.since(&before.round).mean(), s.writes(before).Majority),
@@ -325,6 +329,7 @@ func (t *tally) merge(other *tally) {
 	t.hits += other.hits
 	t.misses += other.misses
 	t.failed += other.failed
+	t.refused += other.refused
 	t.connections += other.connections
 	t.took.merge(&other.took)
 }
@@ -332,11 +337,12 @@ func (t *tally) merge(other *tally) {
 func (t *tally) since(before *tally, seconds float64) loadstats.Requests {
 	rate := func(now, before float64) float64 { return roundTo3Digits((now - before) / seconds) }
 	took := t.took.since(&before.took)
+	failed := rate(t.failed+t.refused, before.failed+before.refused)
 	return loadstats.Requests{
-		Rate:        rate(t.all, before.all),
+		Rate:        max(rate(t.all, before.all), failed), // Commands that are refused early are missing from t.all.
 		Hits:        rate(t.hits, before.hits),
 		Misses:      rate(t.misses, before.misses),
-		Failed:      rate(t.failed, before.failed),
+		Failed:      failed,
 		P50:         took.quantile(0.5),
 		P99:         took.quantile(0.99),
 		Connections: t.connections,

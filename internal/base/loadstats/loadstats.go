@@ -12,6 +12,9 @@ import (
 type Recent struct {
 	Requests // totals over all protocols
 
+	// Refused is the part of Failed that was refused because of a limit, a setting or a missing feature.
+	Refused float64 `json:"refusals_per_second,omitempty"`
+
 	// LogSync, Flush and Round are average durations, in seconds:
 	//   - LogSync is the time to append entries to the Raft log and fsync it.
 	//   - Flush is the time to write and fsync the state file.
@@ -36,6 +39,10 @@ type Recent struct {
 	// client's fraction of all requests, from 0 to 1.
 	Busiest     string  `json:"busiest_client,omitempty"`
 	BusiestPart float64 `json:"busiest_client_part,omitempty"`
+
+	// Warnings describes what the clients of a node and of its proxies suffer, by kind of problem. It is set only in a
+	// node's status.
+	Warnings map[string][]string `json:"warnings,omitempty"`
 }
 
 // A Slow describes the slowest request of one kind in the last minute. Times are in seconds. For writes to the leader's
@@ -78,7 +85,7 @@ type Requests struct {
 	Rate        float64 `json:"requests_per_second"`
 	Hits        float64 `json:"hits_per_second"`     // reads that found their key
 	Misses      float64 `json:"misses_per_second"`   // reads that did not find their key
-	Failed      float64 `json:"failures_per_second"` // requests that the store failed to execute
+	Failed      float64 `json:"failures_per_second"` // requests that were refused, or that the store failed to execute
 	P50         float64 `json:"p50_seconds"`
 	P99         float64 `json:"p99_seconds"`
 	Connections int64   `json:"connections"` // currently open connections

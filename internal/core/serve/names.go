@@ -5,6 +5,7 @@ import (
 	"net"
 
 	"github.com/distcache/distcache/internal/base/fair"
+	"github.com/distcache/distcache/internal/core/symptom"
 )
 
 // This file shares a server's limits among the names of its clients (see package access). Without a Config.Guard, all
@@ -19,6 +20,7 @@ func (c *Conn) admit(l net.Listener) bool {
 	client.OnBlock(c.abort)
 	c.holder = fair.Holder{Name: client.Name(), Privileged: client.Trusted(), Evict: func() {
 		c.logClosed(errEvicted, "client", client.Name())
+		AddSymptom(c, symptom.Symptom{Cause: symptom.Displaced}, 1)
 		c.abort()
 	}}
 	c.client.Store(client)

@@ -30,6 +30,8 @@ var documentedField = regexp.MustCompile(`^type internal/base/dblimit\.(Limit|Da
 var documentedNames = []string{
 	`const raftstore.VerdictDamaged raftstore/internal/cluster/divergence.Verdict = "damaged"`,
 	"type raftstore/internal/cluster/divergence.MemberReport struct, FileChecked bool",
+	"type internal/base/loadstats.Recent struct, Refused float64",
+	"type internal/base/loadstats.Recent struct, Warnings map[string][]string",
 }
 
 // TestAPI checks that no exported Go identifier of an earlier release has been removed or changed. It also

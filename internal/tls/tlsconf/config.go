@@ -66,7 +66,7 @@ func (s *Source) Server(opts ServerOptions) *tls.Config {
 				c.ClientAuth, c.ClientCAs = tls.RequireAnyClientCert, m.pool
 				c.VerifyConnection = func(cs tls.ConnectionState) error {
 					if err := m.verify(cs, x509.ExtKeyUsageClientAuth, s.now()); err != nil {
-						return err
+						return m.markExpired(err, cs, opts, s.now())
 					}
 					if err := m.authorize(cs.PeerCertificates[0], opts.Roles, opts.Names, opts.Denied); err != nil {
 						return err

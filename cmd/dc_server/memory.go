@@ -1,0 +1,44 @@
+package main
+
+import (
+	"fmt"
+	"log/slog"
+
+	"github.com/distcache/distcache/internal/base/bytesize"
+)
+
+// These figures come from the section "Sizing" of docs/capacity.md. They leave out garbage, which Go collects sooner
+// when the process nears its memory limit.
+const (
+	memoryPerKey    = 200
+	memoryForCaches = 48 << 20
+)
+
+// describeLowMemory returns a warning if limit bytes of memory are too few for -sessions, or for the stored keys.
+// Otherwise it returns "". A limit of 0 means none.
+func (o *options) describeLowMemory(limit int64, stored int) string {
+	fit := uint64(max(0, limit-memoryForCaches)) / memoryPerKey
+	var excess string
+	switch {
+	case limit == 0:
+		return ""
+	case o.Sessions > fit:
+		excess = fmt.Sprintf("-sessions allows %d", o.Sessions)
+	case uint64(stored) > fit: // Kept databases may exceed -sessions.
+		excess = "the store has more"
+	case o.Sessions == 0 && uint64(stored) > fit/5*4:
+		excess = "the store is nearly that large, and -sessions sets no limit"
+	default:
+		return ""
+	}
+	return fmt.Sprintf("the memory limit of %s holds about %d keys, but %s, so the node may be killed as the store "+
+		"fills; lower -sessions on every node, or raise the container's limit or -memory-limit by %d bytes per "+
+		"further key", bytesize.Format(limit), fit, excess, memoryPerKey)
+}
+
+// warnOfLowMemory logs a warning if a full store would not fit in the memory limit.
+func (o *options) warnOfLowMemory(log *slog.Logger) {
+	if text := o.describeLowMemory(o.daemon.MemoryLimit(), 0); text != "" {
+		log.Warn("the memory limit is too low", "reason", text)
+	}
+}

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/core/symptom"
+)
+
+// A statsPublisher passes the node's load statistics and warnings to the store, which includes them in its status. It
+// also finds the symptoms that concern the store. It is safe for concurrent use.
+type statsPublisher struct {
+	opts        *options
+	back        *backend
+	symptoms    *symptom.Tracker
+	memoryLimit int64
+
+	mu      sync.Mutex
+	load    loadstats.Recent
+	evicted uint64 // the highest count of evicted sessions so far
+}
+
+// setLoad publishes new load statistics.
+func (p *statsPublisher) setLoad(load *loadstats.Recent) {
+	p.mu.Lock()
+	p.load = *load
+	p.mu.Unlock()
+	p.publish()
+}
+
+// publish updates the warnings, and publishes them with the latest load statistics.
+func (p *statsPublisher) publish() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if evicted := evictedSessions(p.back.counter); evicted > p.evicted {
+		p.symptoms.Add(symptom.Symptom{Cause: symptom.Evicted, Detail: p.opts.explainEvictions()}, evicted-p.evicted)
+		p.evicted = evicted
+	}
+	lowMemory := p.opts.describeLowMemory(p.memoryLimit, p.back.counter.Len())
+	p.symptoms.SetCondition(symptom.Symptom{Cause: symptom.LowMemory, Detail: lowMemory}, lowMemory != "")
+
+	recent := p.load
+	recent.Warnings = p.symptoms.Warnings()
+	p.back.setRecent(&recent)
+}
+
+// explainEvictions returns the cause and the remedy for evicted TLS sessions.
+func (o *options) explainEvictions() string {
+	limits := fmt.Sprint("-sessions ", o.Sessions)
+	if o.MaxBytes > 0 {
+		limits += ", -max-bytes " + bytesize.Format(o.MaxBytes)
+	}
+	return "the store is full (" + limits + "); raise the limit on every node, or shorten the TLS servers' session " +
+		"timeout"
+}

@@ -1,0 +1,71 @@
+package admin
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/core/symptom"
+	"github.com/distcache/distcache/raftstore"
+)
+
+// FailsCheck reports whether "dc_admin check" exits with status 1 because of p. It does not for the warnings about what
+// clients suffer, because scripts take that status to mean that the cluster itself is unhealthy.
+func FailsCheck(p loadstats.Problem) bool { return p.Kind != Eviction && !symptom.IsKind(p.Kind) }
+
+// ClientWarnings converts the result of [symptom.Tracker.Warnings] to problems, the most urgent first.
+func ClientWarnings(warnings map[string][]string) (found []loadstats.Problem) {
+	for _, kind := range symptom.Kinds {
+		for _, text := range warnings[kind] {
+			found = append(found, warning("", kind, "%s", text))
+		}
+	}
+	return found
+}
+
+// clientProblems returns the warnings about the clients of all members, or of the node with the status s if there are
+// no members. A warning that several members have, such as one about a proxy, appears once.
+func clientProblems(s raftstore.Status, members []raftstore.Member) (found []loadstats.Problem) {
+	if len(members) == 0 {
+		members = []raftstore.Member{{Name: s.Node, Process: s.Process}}
+	}
+	members = slices.DeleteFunc(slices.Clone(members), func(m raftstore.Member) bool { return m.Recent == nil })
+	nodesWith := make(map[loadstats.Problem][]string)
+	for _, m := range members {
+		for _, p := range ClientWarnings(m.Recent.Warnings) {
+			if nodesWith[p] == nil {
+				found = append(found, p)
+			}
+			nodesWith[p] = append(nodesWith[p], m.Name)
+		}
+	}
+	for i, p := range found {
+		switch nodes := nodesWith[p]; {
+		case len(nodes) == 1:
+			found[i].Node = nodes[0]
+		case len(nodes) < len(members):
+			found[i].Text = strings.Join(nodes, ", ") + ": " + p.Text
+		}
+	}
+	return found
+}
+
+// minFailureRate is how many requests per second must fail for a warning, so that a single failure causes none.
+const minFailureRate = 2
+
+// KeepsFailing reports whether the statistics r call for the symptom symptom.FailingRequests.
+func KeepsFailing(r *loadstats.Recent) bool {
+	return r.Failed-r.Refused >= minFailureRate && len(FailingRequests("", r)) > 0
+}
+
+// FailureWarnings returns a warning for each member whose requests keep failing. An Overview does not need these
+// warnings, because it has the problems of [FailingRequests].
+func FailureWarnings(members []raftstore.Member) (found []loadstats.Problem) {
+	failing := symptom.Symptom{Cause: symptom.FailingRequests}
+	for _, m := range members {
+		if m.Recent != nil && KeepsFailing(m.Recent) {
+			found = append(found, warning(m.Name, failing.Kind(), "%v", failing))
+		}
+	}
+	return found
+}

@@ -1,0 +1,84 @@
+package symptom
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+)
+
+// ReportPrefix is a reserved session ID with which a proxy reports its symptoms. The proxy appends a [Report] in JSON,
+// and sends the ID in a HAVE request. The ID is too long for a real session, so every server responds NotOK.
+const ReportPrefix = "distcache: this proxy reports the following symptoms of its own clients: "
+
+const (
+	maxReports     = 256      // maxReports limits the number of connections whose symptoms a server keeps.
+	maxPerReport   = 16       // maxPerReport limits the symptoms in one report.
+	maxReportBytes = 12 << 10 // maxReportBytes is more than maxPerReport valid symptoms need.
+)
+
+// A Report is what a proxy tells its servers. It holds until the next report, or until the connection closes.
+type Report struct {
+	Symptoms []Symptom `json:"symptoms,omitempty"`
+	// Certificate describes the proxy's current certificate, which may be newer than that of the connection.
+	Certificate Validity `json:"certificate,omitzero"`
+}
+
+// EmptyReport is the encoded report that a server assumes for a new connection.
+const EmptyReport = ReportPrefix + "{}"
+
+// SetReport makes a *proxy.Proxy send an encoded report to all its servers, now and after reconnecting. Package proxy
+// sets this variable, because a method would become part of its public API.
+var SetReport func(proxy any, report string)
+
+// EncodeReport returns the session ID that reports the symptoms in list, and the proxy's own certificate.
+func EncodeReport(list []Symptom, own Validity) string {
+	list, _ = abridge(list)
+	list = slices.DeleteFunc(list, func(s Symptom) bool { return !s.isReportable() })
+	// Marshal fails only for a year above 9999, which no certificate has.
+	text, _ := json.Marshal(Report{Symptoms: list[:min(len(list), maxPerReport)], Certificate: own})
+	return ReportPrefix + string(text)
+}
+
+// Receive records the report that the named proxy has sent on conn. text is the JSON after the ReportPrefix. Receive
+// ignores a malformed report, and symptoms that it does not know.
+func (t *Tracker) Receive(conn Conn, proxy string, text []byte) {
+	var r Report
+	if len(text) > maxReportBytes || json.Unmarshal(text, &r) != nil {
+		return
+	}
+	var list []Symptom
+	for _, s := range r.Symptoms {
+		if s.isReportable() && len(list) < maxPerReport {
+			s.Proxy = proxy
+			list = append(list, s)
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.reports, conn)
+	if len(list) > 0 && len(t.reports) < maxReports {
+		t.reports[conn] = list
+	}
+	if c := t.presented[conn]; c != nil && !r.Certificate.Until.IsZero() {
+		c.Validity = r.Certificate
+	}
+}
+
+// Any client can send a report, so it may contain only names, and no text of its own for the operator. clientPattern
+// matches the names that package serve gives to clients.
+var (
+	commandPattern = regexp.MustCompile(`^[\w|-]{0,32}$`)
+	clientPattern  = regexp.MustCompile(
+		`^([\w.-]{1,64} at )?([[:xdigit:].:]{0,45}|process \d{1,10} of user \d{1,10}|a local process)$`)
+)
+
+// isReportable reports whether s may be part of a Report.
+func (s Symptom) isReportable() bool {
+	rule, isKnown := rules[s.Cause]
+	isOwnCertificate := s.Cause == Certificate && s.Client == "" // Report.Certificate covers it.
+	if !isKnown || rule.nodeOnly || isOwnCertificate {
+		return false
+	}
+	hasValidProtocol := s.Protocol == "" || slices.Contains(Protocols, s.Protocol)
+	return hasValidProtocol && commandPattern.MatchString(s.Command) && clientPattern.MatchString(s.Client)
+}

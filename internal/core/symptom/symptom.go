@@ -1,0 +1,122 @@
+// Package symptom tracks what the clients of a node or proxy suffer although the cluster is healthy, such as refused
+// commands, and what they soon will, such as an expired certificate.
+//
+// Each daemon has one [Tracker]. A proxy sends its symptoms to its servers in a [Report], and a node passes its
+// [Tracker.Warnings] to the other members with its load statistics. Package admin lists them among the cluster's
+// problems, so that one "dc_admin check" covers all nodes and proxies.
+package symptom
+
+import (
+	"slices"
+	"time"
+)
+
+// A Cause says what has gone wrong. Its values are sent from proxies to nodes, and must not change.
+type Cause string
+
+// These are the causes of symptoms. [Symptom.String] explains each.
+const (
+	FlushForbidden  Cause = "flush"
+	Forbidden       Cause = "forbidden"
+	Unsupported     Cause = "unsupported"
+	NotYet          Cause = "not-yet"
+	OverLimit       Cause = "limit"
+	Damaged         Cause = "damaged"
+	WrongPassword   Cause = "password"
+	NoPermission    Cause = "permission"
+	AccessRules     Cause = "access"
+	Overloaded      Cause = "overloaded"
+	FailingRequests Cause = "failing"
+	ConnectionLimit Cause = "connections"
+	Displaced       Cause = "displaced"
+	Stalled         Cause = "stalled"
+	SlowSubscriber  Cause = "slow-subscriber"
+	FeedGap         Cause = "feed-gap"
+	Evicted         Cause = "evicted"
+	Certificate     Cause = "certificate"
+	LowMemory       Cause = "memory"
+)
+
+// These are the kinds of problem (loadstats.Problem.Kind) as which symptoms are reported. They appear in JSON output
+// and in metrics, and must not change.
+const (
+	KindFailedRequests     = "failed-requests"
+	KindRefusedConnections = "refused-connections"
+	KindRefusedRequests    = "refused-requests"
+	KindOverload           = "overload"
+	KindDisconnected       = "disconnected-clients"
+	KindSessionEviction    = "session-eviction"
+	KindClientCertificate  = "client-certificate"
+	KindMemoryLimit        = "memory-limit"
+)
+
+// Kinds lists all kinds, the most urgent first.
+var Kinds = []string{KindFailedRequests, KindRefusedConnections, KindRefusedRequests, KindOverload, KindDisconnected,
+	KindSessionEviction, KindClientCertificate, KindMemoryLimit}
+
+// repeatedly is the number of events that tells an application from a person who tries a command by hand.
+const repeatedly = 5
+
+// A rule says how the symptoms with one cause are reported.
+type rule struct {
+	kind string
+	// minEvents is how many events within the [Window] make a symptom. It is 0 if the cause is a lasting condition.
+	minEvents int
+	nodeOnly  bool // nodeOnly is true if a proxy cannot have the symptom.
+}
+
+var rules = map[Cause]rule{
+	FlushForbidden:  {kind: KindRefusedRequests, minEvents: repeatedly},
+	Forbidden:       {kind: KindRefusedRequests, minEvents: repeatedly},
+	Unsupported:     {kind: KindRefusedRequests, minEvents: repeatedly},
+	NotYet:          {kind: KindRefusedRequests, minEvents: repeatedly},
+	OverLimit:       {kind: KindRefusedRequests, minEvents: repeatedly},
+	Damaged:         {kind: KindRefusedRequests, minEvents: 1},
+	WrongPassword:   {kind: KindRefusedRequests, minEvents: repeatedly},
+	NoPermission:    {kind: KindRefusedRequests, minEvents: repeatedly},
+	AccessRules:     {kind: KindRefusedRequests, minEvents: repeatedly, nodeOnly: true},
+	Overloaded:      {kind: KindOverload, minEvents: repeatedly},
+	FailingRequests: {kind: KindFailedRequests},
+	ConnectionLimit: {kind: KindRefusedConnections, minEvents: 1},
+	Displaced:       {kind: KindDisconnected, minEvents: 1, nodeOnly: true},
+	Stalled:         {kind: KindDisconnected, minEvents: repeatedly},
+	SlowSubscriber:  {kind: KindDisconnected, minEvents: 1},
+	FeedGap:         {kind: KindDisconnected, minEvents: 1},
+	Evicted:         {kind: KindSessionEviction, minEvents: 1, nodeOnly: true},
+	Certificate:     {kind: KindClientCertificate},
+	LowMemory:       {kind: KindMemoryLimit, nodeOnly: true},
+}
+
+// These are the values of Symptom.Protocol. The metrics use the same names.
+const (
+	Distcache = "distcache"
+	Redis     = "redis"
+	Memcached = "memcached"
+	Sessiond  = "sessiond"
+)
+
+// Protocols lists all protocols.
+var Protocols = []string{Distcache, Redis, Memcached, Sessiond}
+
+// A Symptom is one thing that clients suffer. Only the fields that apply to its cause are set. It never holds session
+// data. It has no count either, so that all nodes describe a proxy's symptom with the same words.
+type Symptom struct {
+	Cause    Cause  `json:"cause"`
+	Protocol string `json:"protocol,omitempty"`
+	Command  string `json:"command,omitempty"` // the server's name for the command, never the client's spelling
+	DB       uint8  `json:"db,omitempty"`
+	Limit    int    `json:"limit,omitempty"` // the limit on connections
+	// Client names one of the affected clients. For a proxy's own certificate, it is empty.
+	Client  string    `json:"client,omitempty"`
+	Expires time.Time `json:"expires,omitzero"` // when the certificate expires
+	// Proxy names the proxy that has reported the symptom. It is empty for a symptom of this process.
+	Proxy string `json:"-"`
+	// Detail is a part of the description, for the causes that only nodes have.
+	Detail string `json:"-"`
+}
+
+// Kind returns the kind of problem as which s is reported.
+func (s Symptom) Kind() string { return rules[s.Cause].kind }
+
+// IsKind reports whether problems of the given kind stand for symptoms.
+func IsKind(kind string) bool { return slices.Contains(Kinds, kind) }
