@@ -226,6 +226,14 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.instance }} fail"
           description: "Clients receive DISCONNECTED, or an error in the Redis and memcached protocols. TLS handshakes still succeed, but without resumption."
+      - alert: DistcacheClientsAffected
+        # A node's metric covers its proxies too.
+        expr: max by (job, kind) (distcache_client_warnings) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has a warning about its clients: {{ $labels.kind }}"
+          description: "Run dc_admin check for the cause, the affected clients and the remedy."
       - alert: DistcacheSlow
         expr: |
           histogram_quantile(0.99, sum by (job, instance, operation, le) (rate(distcache_request_duration_seconds_bucket[5m]))) > 0.5

@@ -237,3 +237,19 @@ tests:
             exp_annotations:
               summary: "The disks of distcache hold only 1GiB of data"
               description: "Further writes evict keys. Enlarge the disks, or set -max-bytes below that size."
+
+  - name: TLS sessions are evicted for a while
+    interval: 15s
+    input_series:
+      - {series: 'distcache_client_warnings{job="distcache", instance="n1", kind="session-eviction"}', values: '0x8 1x12 0x8'}
+      - {series: 'distcache_client_warnings{job="distcache", instance="n2", kind="session-eviction"}', values: '0x8 1x12 0x8'}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: DistcacheClientsAffected}
+      - eval_time: 4m
+        alertname: DistcacheClientsAffected
+        exp_alerts:
+          - exp_labels: {severity: warning, job: distcache, kind: session-eviction}
+            exp_annotations:
+              summary: "distcache has a warning about its clients: session-eviction"
+              description: "Run dc_admin check for the cause, the affected clients and the remedy."
+      - {eval_time: 7m, alertname: DistcacheClientsAffected}

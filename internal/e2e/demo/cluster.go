@@ -20,31 +20,51 @@ const restartDelay = 15 * time.Second
 // usualRedis is the proxy's Redis address, unless that port is in use. The quick start relies on it.
 const usualRedis = "127.0.0.1:6390"
 
-// keepRunning starts three nodes and a proxy, prints how to use them, and waits for an interrupt.
-func keepRunning(d *demo) (err error) {
-	if d.nodes, err = procs.NewCluster(d.config(), 3); err != nil {
-		return err
+// clusterSize is the number of nodes that "make cluster" runs.
+const clusterSize = 3
+
+// clusterAddresses holds the addresses of the proxy's listeners, and of the nodes' live pages.
+type clusterAddresses struct {
+	native, redis, memcached string
+	pages                    []string
+}
+
+func freeClusterAddresses() (clusterAddresses, error) {
+	free, err := procs.FreeAddresses(3 + clusterSize)
+	if err != nil {
+		return clusterAddresses{}, err
 	}
-	addrs, err := procs.FreeAddresses(len(d.nodes) + 3)
+	return clusterAddresses{native: "IP:" + free[0], redis: free[1], memcached: free[2], pages: free[3:]}, nil
+}
+
+// startCluster starts the nodes and a proxy, and returns the leader.
+func (d *demo) startCluster(at clusterAddresses) (leader *procs.Server, err error) {
+	if d.nodes, err = procs.NewCluster(d.config(), clusterSize); err != nil {
+		return nil, err
+	}
+	for i, n := range d.nodes {
+		n.Command = append(n.Command, "-admin", adminSocket(n), "-admin", at.pages[i])
+	}
+	if leader, err = d.startNodes(); err != nil {
+		return nil, err
+	}
+	return leader, d.startProxy(at.native, d.nodes, "-redis", at.redis, "-memcached", at.memcached)
+}
+
+// keepRunning starts three nodes and a proxy, prints how to use them, and waits for an interrupt.
+func keepRunning(d *demo) error {
+	at, err := freeClusterAddresses()
 	if err != nil {
 		return err
 	}
-	native := "IP:" + addrs[0]
-	redis, memcached := addrs[1], addrs[2]
-	pages := addrs[3:]
 	if l, err := net.Listen("tcp", usualRedis); err == nil {
 		l.Close()
-		redis = usualRedis
-	}
-	for i, n := range d.nodes {
-		n.Command = append(n.Command, "-admin", adminSocket(n), "-admin", pages[i])
+		at.redis = usualRedis
 	}
 	var leader *procs.Server
 	start := func() (err error) {
-		if leader, err = d.startNodes(); err != nil {
-			return err
-		}
-		return d.startProxy(native, d.nodes, "-redis", redis, "-memcached", memcached)
+		leader, err = d.startCluster(at)
+		return err
 	}
 	if err := d.runSteps(step{"start the cluster", start}); err != nil {
 		return err
@@ -53,16 +73,17 @@ func keepRunning(d *demo) (err error) {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "\nNODE\tPID\tCLIENTS\tLIVE PAGE")
 	for i, n := range d.nodes {
-		fmt.Fprintf(w, "%s\t%d\t%s\thttp://%s/\n", n.Name, n.Pid(), n.Listen, pages[i])
+		fmt.Fprintf(w, "%s\t%d\t%s\thttp://%s/\n", n.Name, n.Pid(), n.Listen, at.pages[i])
 	}
-	fmt.Fprintf(w, "\nThe proxy serves distcache at %s, Redis at %s and memcached at %s.\n", native, redis, memcached)
+	fmt.Fprintf(w, "\nThe proxy serves distcache at %s, Redis at %s and memcached at %s.\n",
+		at.native, at.redis, at.memcached)
 	follower := (slices.Index(d.nodes, leader) + 1) % len(d.nodes)
-	fmt.Fprintf(w, "\nOpen http://%s/, and try these in another terminal:\n\n", pages[follower])
+	fmt.Fprintf(w, "\nOpen http://%s/, and try these in another terminal:\n\n", at.pages[follower])
 	admin := shellword.Quote(filepath.Join(d.bin, "dc_admin")) + " -connect " +
 		shellword.Quote(adminSocket(d.nodes[follower]))
-	_, redisPort, _ := net.SplitHostPort(redis)
+	_, redisPort, _ := net.SplitHostPort(at.redis)
 	fmt.Fprintf(w, "    %s -connect %s -ops 20000 -workers 8\n",
-		shellword.Quote(filepath.Join(d.bin, "dc_test")), native)
+		shellword.Quote(filepath.Join(d.bin, "dc_test")), at.native)
 	fmt.Fprintf(w, "    %s members\n    %[1]s top\n    redis-cli -p %s set greeting hello\n", admin, redisPort)
 	fmt.Fprintf(w, "    kill -9 %d   # the leader; it restarts after %v\n", leader.Pid(), restartDelay)
 	fmt.Fprintf(w, "\nCtrl-C stops the cluster and deletes its data.\n\n")

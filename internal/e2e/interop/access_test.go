@@ -68,6 +68,7 @@ func TestTwoApplications(t *testing.T) {
 		f.waitForLeader(t).Kill()
 		return nothing()
 	}}.run(t, both, 4*loadInterval)
+	f.checkNoWarnings(t)
 	for _, n := range nodes {
 		if strings.Contains(n.Log(), "refused by the access rules") {
 			t.Errorf("%s has refused a request of an application", n.Name)

@@ -64,10 +64,13 @@ type testCluster struct {
 	nodes   procs.Cluster
 	proxies []*procs.Process
 	places  []endpoints // the endpoints of each proxy
+
+	proxyAdmins      map[*procs.Process]string // the admin address of each proxy
+	expectedWarnings []string                  // see expectWarnings
 }
 
 // newTestCluster starts a cluster with the given number of nodes, and one proxy per machine. They run until the test
-// ends. The settings are passed as flags to every process.
+// ends. The settings are passed as flags to every process. The test fails if its applications cause a warning.
 func newTestCluster(t *testing.T, nodes, machines int, settings ...string) *testCluster {
 	t.Helper()
 	return newTestClusterFrom(t, bin, nodes, machines, settings...)
@@ -76,7 +79,7 @@ func newTestCluster(t *testing.T, nodes, machines int, settings ...string) *test
 // newTestClusterFrom is like newTestCluster, but runs the programs in the directory bin.
 func newTestClusterFrom(t *testing.T, bin string, nodes, machines int, settings ...string) *testCluster {
 	t.Helper()
-	f := &testCluster{}
+	f := &testCluster{proxyAdmins: make(map[*procs.Process]string)}
 	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
 	var err error
 	f.nodes, err = procs.NewCluster(cfg, nodes, append([]string{"-allow-flush"}, settings...)...)
@@ -85,15 +88,20 @@ func newTestClusterFrom(t *testing.T, bin string, nodes, machines int, settings 
 	for _, n := range f.nodes {
 		testutil.OK(t, n.Start())
 	}
+	admins, err := procs.FreeAddresses(machines)
+	testutil.OK(t, err)
 	for i := range machines {
 		at := freeEndpoints(t)
 		preferred := slices.Concat(f.nodes[i%nodes:], f.nodes[:i%nodes]) // each proxy prefers a different node
 		m := preferred.Proxy(fmt.Sprintf("machine%d", i+1), bin, append(at.flags(), settings...)...)
+		m.Command = append(m.Command, "-admin", "IP:"+admins[i])
+		f.proxyAdmins[m] = admins[i]
 		m.KillOnCleanup(t)
 		testutil.OK(t, m.Start())
 		f.proxies, f.places = append(f.proxies, m), append(f.places, at)
 	}
 	f.ensureRunning(t)
+	t.Cleanup(func() { f.checkNoWarnings(t) })
 	return f
 }
 

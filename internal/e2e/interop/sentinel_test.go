@@ -94,6 +94,7 @@ func newSentinelCluster(t *testing.T) (*testCluster, map[*procs.Server]string) {
 	}
 	f := &testCluster{nodes: nodes}
 	f.ensureRunning(t)
+	t.Cleanup(func() { f.checkNoWarnings(t) })
 	return f, addresses
 }
 

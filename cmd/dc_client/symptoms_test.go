@@ -1,0 +1,33 @@
+package main
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// TestRefusalsCountAsFailures checks that refused commands appear as failures and as a warning, and that they do not
+// change the exit status of "dc_admin check".
+func TestRefusalsCountAsFailures(t *testing.T) {
+	t.Parallel()
+	dir := testutil.ShortDir(t)
+	server, socket := filepath.Join(dir, "server"), filepath.Join(dir, "admin")
+	serve(t, server, store.NewMemory(0))
+	p := startReady(t, "-server", "UNIX:"+server, "-redis", "IP:127.0.0.1:0", "-admin", "UNIX:"+socket)
+	testutil.Until(t, func() error {
+		c := connect(t, p, "tcp", "listening for clients of Redis")
+		defer c.Close()
+		wantReply(t, c, "FLUSHALL\r\n", "-FORBIDDEN")
+		var got admin.Proxy
+		getJSON(t, socket, "/v1/overview", &got)
+		if len(got.Problems) != 1 || slices.ContainsFunc(got.Problems, admin.FailsCheck) || got.Recent.Failed == 0 {
+			return fmt.Errorf("the problems are %+v, with %v failures per second", got.Problems, got.Recent.Failed)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,193 @@
+package main
+
+import (
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
+	"github.com/distcache/distcache/wire"
+)
+
+// startObserved starts an in-memory server with an admin socket.
+func startObserved(t *testing.T, args ...string) *process {
+	t.Helper()
+	socket := filepath.Join(testutil.ShortDir(t), "admin")
+	return start(t, append(args, "-memory", "-admin", "UNIX:"+socket, "-timeout", longTimeout)...)
+}
+
+// warnings returns the lines that "dc_admin check" would print. None of them may change its exit status.
+func (p *process) warnings() (text string) {
+	p.t.Helper()
+	client := dialAdmin(p.t, p.admins[0])
+	defer client.Close()
+	status, err := client.Status(p.t.Context())
+	testutil.OK(p.t, err)
+	for _, problem := range admin.Problems(status, nil) {
+		if admin.FailsCheck(problem) {
+			p.t.Errorf("the check fails because of %+v", problem)
+		}
+		text += problem.Text + "\n"
+	}
+	return text
+}
+
+func (p *process) awaitWarning(part string) {
+	p.t.Helper()
+	testutil.Until(p.t, func() error {
+		if got := p.warnings(); !strings.Contains(got, part) {
+			return fmt.Errorf("the warnings are %q, want %q", got, part)
+		}
+		return nil
+	})
+}
+
+// sendRepeatedly sends a request n times to the Redis or memcached listener, and waits for the replies.
+func (p *process) sendRepeatedly(protocol, request string, n int) {
+	p.t.Helper()
+	c, err := net.Dial("tcp", p.Logged["listening for clients of "+protocol][0])
+	testutil.OK(p.t, err)
+	defer c.Close()
+	c.SetDeadline(time.Now().Add(testutil.Timeout))
+	_, err = io.WriteString(c, strings.Repeat(request+"\r\n", n)+"quit\r\n")
+	testutil.OK(p.t, err)
+	_, err = io.Copy(io.Discard, c)
+	testutil.OK(p.t, err)
+}
+
+func TestProbesAndTypingErrorsCauseNoWarning(t *testing.T) {
+	t.Parallel()
+	p := startObserved(t, "-redis", "IP:127.0.0.1:0")
+	for _, request := range []string{"GTE a", "SET a", "CONFIG SET appendonly maybe", "LATENCY HISTOGRAM", "HELLO 4",
+		"CLIENT MAINT_NOTIFICATIONS ON", "DEBUG SLEEP 0", "CLUSTER INFO", "EVALSHA 0 0"} {
+		p.sendRepeatedly("Redis", request, 20)
+	}
+	p.sendRepeatedly("Redis", "FLUSHDB", 2)
+	if got := p.warnings(); got != "" {
+		t.Error(got)
+	}
+}
+
+func TestRefusedCommandsCauseWarnings(t *testing.T) {
+	t.Parallel()
+	p := startObserved(t, "-redis", "IP:127.0.0.1:0", "-memcached", "IP:127.0.0.1:0", "-max-value", "1024")
+	large := strings.Repeat("x", 2000)
+	cases := []struct{ protocol, request, want string }{
+		{"Redis", "SELECT 3\r\nFLUSHDB", "dc_admin limit 3 -allow-flush"},
+		{"Redis", "SELECT 4\r\nMULTI\r\nFLUSHDB\r\nEXEC", "dc_admin limit 4 -allow-flush"},
+		{"Redis", `EVAL "return redis.call('flushall')" 0`, "FLUSHALL was refused"},
+		{"Redis", "GEOADD secret 1 2 secret", "GEOADD was refused in the last ten minutes (one client is 127.0.0.1)"},
+		{"Redis", "SET secret " + large, "a limit on size"},
+		{"Redis", "AUTH secret secret", "the password is wrong"},
+		{"memcached", "flush_all", "dc_admin limit 0 -allow-flush"},
+		{"memcached", "set secret 0 0 2000\r\n" + large, "the memcached command set was refused"},
+	}
+	for _, c := range cases {
+		p.sendRepeatedly(c.protocol, c.request, 5)
+	}
+	for _, c := range cases {
+		p.awaitWarning(c.want)
+	}
+	if got := p.warnings(); strings.Contains(got, "secret") || strings.Count(got, "\n") != len(cases) {
+		t.Error(got)
+	}
+}
+
+func TestEvictedSessionsCauseWarning(t *testing.T) {
+	t.Parallel()
+	p := startObserved(t, "-listen", "IP:127.0.0.1:0", "-sessions", "100")
+	c := p.dial()
+	for i := range 101 {
+		if i == 100 && p.warnings() != "" {
+			t.Error("a warning came before the first eviction")
+		}
+		wantResponse(t, c, wire.OpAdd, wire.AppendAdd(nil, fmt.Append(nil, i), []byte("data"), time.Hour), "\x00")
+	}
+	p.awaitWarning("TLS sessions were evicted")
+}
+
+func TestClientCertificatesCauseWarnings(t *testing.T) {
+	t.Parallel()
+	ca, otherCA := filepath.Join(t.TempDir(), "ca"), filepath.Join(t.TempDir(), "ca")
+	for _, dir := range []string{ca, otherCA} {
+		testutil.OK(t, tlsconf.InitCA(dir, "test", time.Now().Add(-2*tlsconf.DefaultLife)))
+	}
+	renew(t, ca, tlsconf.Node, "n1")
+	p := startObserved(t, "-listen", "TLS:127.0.0.1:0", "-certs", filepath.Join(ca, "n1"))
+	connect := func(issuer, name string, left time.Duration) {
+		request := tlsconf.Request{Role: tlsconf.Client, Name: name, Force: true}
+		dir, err := tlsconf.NewCert(issuer, request, time.Now().Add(left-tlsconf.DefaultLife))
+		testutil.OK(t, err)
+		pair, err := tls.LoadX509KeyPair(tlsconf.Dir(dir).Cert, tlsconf.Dir(dir).Key)
+		testutil.OK(t, err)
+		config := clientTLS(t, ca, "n1").Config
+		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
+		c := tls.Client(p.dial(), config)
+		defer c.Close()
+		if _, err := testutil.Exchange(c, wire.OpHave, []byte("id")); (err == nil) != (left > 0) {
+			t.Fatalf("the request of %s returned %v", name, err)
+		}
+	}
+	connect(otherCA, "stranger", -time.Hour)
+	connect(ca, "web1", time.Hour)
+	connect(ca, "web2", -time.Hour)
+	p.awaitWarning("web1 at 127.0.0.1 expires at")
+	p.awaitWarning("web2 at 127.0.0.1 expired at")
+	connect(ca, "web1", tlsconf.DefaultLife)
+	connect(ca, "web2", tlsconf.DefaultLife)
+	if got := p.warnings(); got != "" {
+		t.Error(got)
+	}
+}
+
+func TestCheckWarnsOfLowMemory(t *testing.T) {
+	t.Parallel()
+	for sessions, wantWarning := range map[string]bool{"1000000": true, "83887": true, "83886": false, "0": false} {
+		var stderr strings.Builder
+		args := []string{"-check", "-memory", "-listen", "IP:127.0.0.1:0", "-memory-limit", "64MiB", "-sessions",
+			sessions}
+		testutil.OK(t, run(t.Context(), args, io.Discard, &stderr))
+		if strings.Contains(stderr.String(), "holds about 83886 keys") != wantWarning {
+			t.Errorf("with -sessions %s, the output is %q", sessions, &stderr)
+		}
+	}
+	unlimited := defaults()
+	unlimited.Sessions = 0
+	if unlimited.describeLowMemory(64<<20, 70_000) == "" {
+		t.Error("a store without a limit nears the memory limit silently")
+	}
+}
+
+func TestCheckFindsFilesThatTheUserCannotOpen(t *testing.T) {
+	testutil.NeedsLinux(t, "per-thread credentials")
+	t.Parallel()
+	dir := testutil.ShortDir(t)
+	args := []string{"-listen", "IP:127.0.0.1:0", "-data", dir, "-node", "n1"}
+	testutil.OK(t, start(t, args...).Stop())
+	args = append(args, "-check")
+	if os.Geteuid() == 0 {
+		args = append(args, "-user", "65534:65534")
+		wantHint(t, startError(t, args...), "chown -R")
+		testutil.OK(t, filepath.WalkDir(dir, func(path string, _ os.DirEntry, _ error) error {
+			return os.Chown(path, 65534, 65534)
+		}))
+	}
+	testutil.OK(t, startError(t, args...))
+	files, _ := filepath.Glob(filepath.Join(dir, "*.db"))
+	if len(files) != 2 {
+		t.Fatalf("the databases are %q", files)
+	}
+	for _, file := range files {
+		testutil.OK(t, os.Chmod(file, 0o400))
+		wantFailure(t, startError(t, args...), 2, "cannot open "+file)
+		testutil.OK(t, os.Chmod(file, 0o600))
+	}
+}
