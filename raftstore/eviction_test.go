@@ -3,6 +3,7 @@ package raftstore_test
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -182,6 +183,10 @@ func TestDiskLimit(t *testing.T) {
 			wantAfterAWhile("after further writes", c.want)
 			if limit := s.Status().DiskLimit; (limit != 0) != (c.want == c.before) {
 				t.Errorf("the status has the disk limit %d", limit)
+			}
+			warning := s.Status().Databases.List()[0].Evicting
+			if strings.Contains(warning, "enlarge the disks") != (c.want == c.before) {
+				t.Errorf("the database has the warning %q", warning)
 			}
 			free.Store(c.disk)
 			wantAfterAWhile("with space again", c.want)

@@ -26,6 +26,9 @@ func limitCommand() *command {
 that would exceed its limit fail with OOM. Together, the kept databases may use 80% of the cluster's
 limits. Flags that you omit keep their values. On a terminal, limit asks before it evicts anything.
 
+Logins need no limit. Do not keep them if visitors get a session without logging in: once bots have
+filled a kept database, nobody can log in. Give every kept database a limit of its own.
+
 The limit of a cache with tags must hold all of its tags, which are sets without a TTL. Otherwise
 tags are evicted, and their entries can no longer be invalidated.
 
@@ -184,8 +187,8 @@ func (c *call) limitRequest() (*admin.LimitRequest, error) {
 	case list && !given:
 		return nil, nil
 	case err != nil || db >= wire.Databases:
-		return nil, config.Usagef("\"limit\" takes list, or one database from 0 to 15, as in \"limit 2 -keep\" or " +
-			"\"limit remove 2\"")
+		return nil, config.Usagef("\"limit\" takes list, or one database from 0 to 15, as in " +
+			"\"limit 1 -max-bytes 2GiB\" or \"limit remove 2\"")
 	case remove && given:
 		return nil, config.Usagef("\"limit remove\" takes no -max-keys, -max-bytes, -keep or -allow-flush")
 	case !remove && !given:

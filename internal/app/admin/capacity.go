@@ -1,7 +1,11 @@
 package admin
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/dblimit"
 	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -28,14 +32,18 @@ func evictionProblems(list raftstore.Databases) (found []loadstats.Problem) {
 // capacityProblems returns the databases that lose keys, refuse writes or soon will, as seen by the node whose status
 // is s. It also reports if the disks limit the store's size.
 func capacityProblems(s raftstore.Status, members []raftstore.Member) (found []loadstats.Problem) {
-	found = evictionProblems(s.Databases.List())
-	for _, d := range s.Databases.List() {
+	list := s.Databases.List()
+	if slices.ContainsFunc(members, func(m raftstore.Member) bool { return m.DiskLimit > 0 }) {
+		list = dblimit.AtDiskLimit(list) // Only the leader knows of the disk limit, and s may be a follower's status.
+	}
+	found = evictionProblems(list)
+	for _, d := range list {
 		switch {
 		case d.Refusing != "":
 			found = append(found, impairment("", kindCapacity, "database %d refuses writes: %s", d.DB, d.Refusing))
 		case d.Keep && d.Full > nearlyFull:
-			found = append(found, warning("", kindCapacity, "database %d is kept and %.0f%% full: at its limit, "+
-				"writes that grow it are refused", d.DB, 100*d.Full))
+			found = append(found, warning("", kindCapacity, "database %d is kept and %.0f%% full: writes that grow it "+
+				"are refused at %s", d.DB, 100*d.Full, nearestLimit(d)))
 		case d.Spared > nearlyFull:
 			found = append(found, warning("", kindCapacity, "collections without a TTL in database %d use %.0f%% of a "+
 				"limit, which leaves little room for other keys: delete some, or raise the limit", d.DB, 100*d.Spared))
@@ -44,8 +52,20 @@ func capacityProblems(s raftstore.Status, members []raftstore.Member) (found []l
 	for _, m := range members {
 		if m.DiskLimit > 0 {
 			found = append(found, warning(m.Name, kindCapacity, "the disks have no room for more than %s of data, so "+
-				"writes evict keys: enlarge the disks, or set -max-bytes below that", bytesize.Format(m.DiskLimit)))
+				"writes evict keys: %s", bytesize.Format(m.DiskLimit), dblimit.DiskLimitRemedy))
 		}
 	}
 	return found
+}
+
+// nearestLimit names the limit to which the field Full of the kept database d refers. Full is rounded down.
+func nearestLimit(d dblimit.Database) string {
+	isNearest := func(used, limit int64) bool { return limit > 0 && float64(used)/float64(limit) >= d.Full }
+	switch {
+	case isNearest(d.Keys, d.MaxKeys):
+		return fmt.Sprintf("its own limit of %d keys", d.MaxKeys)
+	case isNearest(d.Bytes, d.MaxBytes):
+		return "its own limit of " + bytesize.Format(d.MaxBytes)
+	}
+	return "the limit for all kept databases together, which is 80% of -sessions or -max-bytes"
 }

@@ -32,7 +32,7 @@ func (req LimitRequest) String() string {
 // Limits is the response of GET and POST /v1/limits.
 type Limits struct {
 	Databases dblimit.Databases `json:"databases"`
-	Warnings  []string          `json:"warnings,omitempty"` // limits that exceed the cluster's, and recent losses
+	Warnings  []string          `json:"warnings,omitempty"` // missing or excessive limits, and recent losses
 }
 
 func (s *Server) handleLimits() {
@@ -67,6 +67,7 @@ func (s *Server) limits(ctx context.Context, req *LimitRequest) (result Limits, 
 	}
 	list, err := node.Databases(ctx)
 	warnings := overcommitted(list, s.node.Status())
+	warnings = append(warnings, keptWithoutLimit(list, req)...)
 	for _, p := range evictionProblems(list) {
 		warnings = append(warnings, p.Text)
 	}
@@ -77,6 +78,22 @@ func (s *Server) limits(ctx context.Context, req *LimitRequest) (result Limits, 
 func (req *LimitRequest) Apply(l *dblimit.Limit) {
 	l.MaxKeys, l.MaxBytes = *cmp.Or(req.MaxKeys, &l.MaxKeys), *cmp.Or(req.MaxBytes, &l.MaxBytes)
 	l.Keep, l.AllowFlush = *cmp.Or(req.Keep, &l.Keep), *cmp.Or(req.AllowFlush, &l.AllowFlush)
+}
+
+// keptWithoutLimit returns a warning for each kept database that has no limit of its own. If req is not nil, it checks
+// only the database that req has changed.
+func keptWithoutLimit(list dblimit.Databases, req *LimitRequest) (warnings []string) {
+	for _, d := range list {
+		if req != nil && *req.DB != d.DB {
+			continue
+		}
+		if d.Keep && d.MaxKeys == 0 && d.MaxBytes == 0 {
+			warnings = append(warnings, fmt.Sprintf("database %d is kept but has no limit of its own, so it can "+
+				"grow until all kept databases refuse writes: add -max-keys or -max-bytes, or, if visitors get a "+
+				"session there without logging in, run dc_admin limit %d -keep=false", d.DB, d.DB))
+		}
+	}
+	return warnings
 }
 
 // overcommitted returns warnings if the databases cannot all reach their limits within the limits of the node s.

@@ -338,6 +338,9 @@ func TestLimitCommand(t *testing.T) {
 	n.want("top", 0, "warning: database 2 is kept and 100% full")
 	n.want("limit 2 -allow-flush=false -keep=false -max-keys 0", 0, "-         4 B           -   evict")
 	n.want("limit remove 1", 0, "EVICTED\n   2 ")
+	for _, command := range []string{"limit 0 -keep", "limit list"} {
+		n.want(command, 0, "warning: database 0 is kept but has no limit of its own")
+	}
 	for _, args := range []string{"16 -keep", "1", "1 2 -keep", "-keep", "list -keep", "remove", "remove 1 -keep",
 		"one -keep", "1 -max-keys -1", "1 -max-bytes much"} {
 		n.want("limit "+args, 2, "")

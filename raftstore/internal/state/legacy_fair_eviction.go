@@ -45,9 +45,7 @@ func (m fairEviction) admit(h entry.Header, n *demand) bool {
 	if keptFit && m.canMakeRoom(m.scratch.ledger, n) {
 		return true
 	}
-	m.noteRefusal(n, func(storedRecords) string {
-		return "it is full of keys that expire later; raise the limit, or finish the upgrade"
-	})
+	m.noteRefusal(n, keptFit, func(Space) refusal { return refusal{kind: expiresTooSoon} })
 	return false
 }
 

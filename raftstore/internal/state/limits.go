@@ -99,21 +99,6 @@ func (m *Machine) Flushable() (databases uint16) {
 	return databases
 }
 
-// noteRefusal counts the refusal of the write n for each database in which it stores data. explain returns the
-// reason and the remedy for a database that is not kept, given the records that n stores there.
-func (m *Machine) noteRefusal(n *demand, explain func(storedRecords) string) {
-	for at := Records; at < firstPages; at++ {
-		if n.firstIn[at] == 0 {
-			continue
-		}
-		why := explain(n.stored[at])
-		if m.c.limitOf(at).Keep {
-			why = "it is kept, and has reached a limit; delete keys, or raise the limit"
-		}
-		m.capacity.noteRefusal(at, why, m.c.limitOf(at), m.c.stamp)
-	}
-}
-
 // Databases returns the limits and usage of the databases at the log time now, given the cluster's limits in h.
 func (m *Machine) Databases(h entry.Header, now uint64) (list dblimit.Databases) {
 	m.mu.RLock()

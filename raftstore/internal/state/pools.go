@@ -147,8 +147,8 @@ func (s *storedRecords) add(g eviction.Group, n amount) {
 }
 
 // admits reports whether the write n is within the limits, or the leader can make room for it. l.used must include the
-// write, and before is l.used without the write.
-func (l *ledger) admits(n *demand, before *[firstPages]amount) bool {
+// write, and before is l.used without the write. If ok is false, refusedBy is the limit that refuses the write.
+func (l *ledger) admits(n *demand, before *[firstPages]amount) (refusedBy scope, ok bool) {
 	var gained [wire.Databases]amount // the net growth of the evictable records
 	for _, at := range n.flushes {
 		gained[at.DB()] = amount{}.minus(l.evictable[at])
@@ -160,7 +160,8 @@ func (l *ledger) admits(n *demand, before *[firstPages]amount) bool {
 	}
 	for _, at := range l.databases {
 		if l.isKept[at] && l.used[at].exceeds(l.limit[at]) {
-			return false
+			dim, _ := firstExceeded(l.used[at].minus(l.limit[at]))
+			return scope{at, dim}, false
 		}
 		gained[at.DB()] = gained[at.DB()].plus(n.stored[at].evictable)
 		l.evictable[at] = l.evictable[at].plus(gained[at.DB()])
@@ -183,8 +184,8 @@ func (l *ledger) admits(n *demand, before *[firstPages]amount) bool {
 			}
 		}
 		if !p.Admits(kept) {
-			return false
+			return s, false
 		}
 	}
-	return true
+	return scope{}, true
 }

@@ -30,17 +30,17 @@ func (m leaderEviction) evictSurplus(h entry.Header, maxItems int) {
 
 func (m leaderEviction) admit(h entry.Header, n *demand) bool {
 	var before [firstPages]amount
-	keptFit := m.scratch.ledger.openForWrite(&m.c, h, n, &before)
-	if keptFit && m.scratch.ledger.admits(n, &before) {
-		return true
-	}
-	m.noteRefusal(n, func(stored storedRecords) string {
-		if stored.spared == (amount{}) {
-			return "a write is too large for its share of the limit; raise the limit"
+	l := &m.scratch.ledger
+	keptFit := l.openForWrite(&m.c, h, n, &before)
+	var refusedBy scope
+	if keptFit {
+		var ok bool
+		refusedBy, ok = l.admits(n, &before)
+		if ok {
+			return true
 		}
-		return "collections without a TTL, which are not evicted, have used up its share of the limit; delete " +
-			"some, give them a TTL, or raise the limit"
-	})
+	}
+	m.noteRefusal(n, keptFit, func(at Space) refusal { return l.poolRefusal(refusedBy, at, n.stored[at]) })
 	return false
 }
 

@@ -1,0 +1,58 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/base/dblimit"
+	"github.com/distcache/distcache/raftstore"
+)
+
+func TestDiskLimitHasOneRemedy(t *testing.T) {
+	const reason = "the cluster reached its limit of 1.0 GiB; raise -max-bytes on every node if the disks have room"
+	follower := raftstore.Status{Databases: &raftstore.Databases{{DB: 1, Evicting: reason}, {DB: 2, Refusing: reason}}}
+	var leader raftstore.Member
+	leader.DiskLimit = 1 << 30
+	problems := capacityProblems(follower, []raftstore.Member{leader})
+	if len(problems) != 3 {
+		t.Fatalf("got %v, want an eviction, a refusal and the disk limit", problems)
+	}
+	for _, p := range problems {
+		if strings.Contains(p.Text, "raise") || !strings.Contains(p.Text, "enlarge the disks") {
+			t.Errorf("at the disk limit, got %q", p.Text)
+		}
+	}
+	for _, p := range capacityProblems(follower, nil) {
+		if !strings.HasSuffix(p.Text, reason) {
+			t.Errorf("without a disk limit, got %q", p.Text)
+		}
+	}
+}
+
+func TestNearlyFullKeptDatabaseNamesItsLimit(t *testing.T) {
+	limit := dblimit.Limit{MaxKeys: 100, MaxBytes: 1024, Keep: true}
+	for want, d := range map[string]dblimit.Database{
+		"its own limit of 100 keys": {Limit: limit, Keys: 90, Bytes: 850, Full: 0.9},
+		"its own limit of 1.0 KiB":  {Limit: limit, Keys: 85, Bytes: 1000, Full: 0.976},
+		"kept databases together":   {Limit: limit, Keys: 85, Bytes: 850, Full: 1},
+	} {
+		got := capacityProblems(raftstore.Status{Databases: &raftstore.Databases{d}}, nil)
+		if len(got) != 1 || !strings.Contains(got[0].Text, want) {
+			t.Errorf("got %v, want %q", got, want)
+		}
+	}
+}
+
+func TestKeptWithoutLimit(t *testing.T) {
+	list := dblimit.Databases{
+		{DB: 0, Limit: dblimit.Limit{Keep: true}},
+		{DB: 1, Limit: dblimit.Limit{Keep: true, MaxKeys: 9}},
+		{DB: 2, Limit: dblimit.Limit{Keep: true, MaxBytes: 9}},
+		{DB: 3},
+	}
+	for db, want := range []int{1, 0, 0, 0} {
+		if got := keptWithoutLimit(list, &LimitRequest{DB: new(uint8(db))}); len(got) != want {
+			t.Errorf("database %d: got %q, want %d warnings", db, got, want)
+		}
+	}
+}
