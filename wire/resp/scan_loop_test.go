@@ -80,6 +80,22 @@ func TestScanLoopSeesItsOwnWrites(t *testing.T) {
 	}
 }
 
+// TestScanLoopSeesWriteAtItsCursor deletes only the first buffered key, whose position is the cursor itself.
+func TestScanLoopSeesWriteAtItsCursor(t *testing.T) {
+	script := scanLoop(`if step == 17 then
+		for i = 2, #ARGV do
+			if ARGV[i] == cursor then redis.call('DEL', 'k' .. i - 2) end
+		end
+	end`)
+	args := []string{"EVAL", script, "0", "*"}
+	for i := range 500 {
+		args = append(args, fmt.Sprint(scanorder.Position(fmt.Sprint("k", i))))
+	}
+	c := storeWithKeys(t, 500).dial(t)
+	c.check("the loop", c.do(args...), "499")
+	c.check("DBSIZE", c.do("DBSIZE"), "499")
+}
+
 // TestScanLoopWithRandomWrites compares each step with KEYS, which uses no read-ahead. The script reads so many keys
 // that its first run becomes a scouting run, which is rolled back. Its first commit then conflicts with another write.
 func TestScanLoopWithRandomWrites(t *testing.T) {
