@@ -2,18 +2,14 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"io/fs"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/internal/app/rediscopy"
-	"github.com/distcache/distcache/internal/base/textfile"
-	"github.com/distcache/distcache/wire"
 )
 
 const (
@@ -28,6 +24,9 @@ type redisOptions struct {
 	sourceUser         string
 	sourcePasswordFile string
 	targetPasswordFile string
+	sourceCerts        string
+	targetCerts        string
+	shard              bool
 }
 
 func (o *redisOptions) addRedisFlags(set *config.Set) {
@@ -37,6 +36,12 @@ func (o *redisOptions) addRedisFlags(set *config.Set) {
 		"the file with the password of SOURCE")
 	set.String(&o.targetPasswordFile, "target-password-file", "FILE", "the path of a file",
 		"the file with the password of TARGET")
+	set.String(&o.sourceCerts, "source-certs", "DIR", "the path of a directory",
+		"for a Redis SOURCE with TLS, the directory with its CA certificate (ca.pem), and with a client certificate "+
+			"(cert.pem, key.pem) if it requires one")
+	set.String(&o.targetCerts, "target-certs", "DIR", "the path of a directory",
+		"like -source-certs, for a Redis TARGET")
+	set.Bool(&o.shard, "shard", "SOURCE is one master of a Redis Cluster; cover only its keys")
 }
 
 func redisCommand() *command {
@@ -53,8 +58,12 @@ both sides, and fails unless they are equal. TARGET must be empty, unless -force
 "compare" only compares. With -db, both cover only the listed databases, and no function libraries.
 Keys may be secret, so only -with-data shows which keys have failed.
 
-The certificate of a TLS: SOURCE is verified with the system's CAs, and that of TARGET with -certs.`,
-		flags: []string{"db", "force", "with-data", "source-user", "source-password-file", "target-password-file"},
+Both refuse a Redis that could evict keys when it is read, or that has only a part of the keys.
+
+A TLS: address uses -certs, unless -source-certs or -target-certs is given. Without -source-certs, the
+system's CAs are trusted for SOURCE too.`,
+		flags: []string{"db", "force", "with-data", "source-user", "source-password-file", "target-password-file",
+			"source-certs", "target-certs", "shard"},
 		// Redis needs several seconds to dump a very large collection.
 		timeout:           changeTimeout,
 		timeoutPerRequest: true,
@@ -91,82 +100,52 @@ func runRedis(ctx context.Context, c *call) error {
 
 // newRedisJob connects to the source and the target. The connections are closed when ctx is done.
 func (c *call) newRedisJob(ctx context.Context) (*rediscopy.Job, error) {
-	addresses := make([]wire.Address, 2)
-	for i, text := range c.operands[1:] {
-		var err error
-		addresses[i], err = parseRedisAddress(text)
-		if err != nil {
-			return nil, err
-		}
+	sourceAt, err := parseRedisAddress(c.operands[1])
+	if err != nil {
+		return nil, err
 	}
-	if addresses[0] == addresses[1] {
+	targetAt, err := parseRedisAddress(c.operands[2])
+	if err != nil {
+		return nil, err
+	}
+	if sourceAt == targetAt {
 		return nil, config.Usagef("the source and the target are the same address")
 	}
-	if err := c.tls.RequireCerts("TARGET", addresses[1:]); err != nil {
-		return nil, err
-	}
-	addresses[0] = addresses[0].WithTLS(&wire.TLS{Config: &tls.Config{ServerName: addresses[0].Host()}})
-	c.tls.ConfigureDialing(addresses[1:])
-	source, err := c.dialRedis(ctx, "source", addresses[0], c.sourceUser, c.sourcePasswordFile)
+	targetAt, err = c.withTargetTLS(targetAt)
 	if err != nil {
 		return nil, err
 	}
-	target, err := c.dialRedis(ctx, "target", addresses[1], "", c.targetPasswordFile)
+	source, err := c.dialSource(ctx, sourceAt)
 	if err != nil {
 		return nil, err
 	}
-	job := &rediscopy.Job{Source: source, Target: target}
+	if err := logInToRedis(source, "source", c.sourceUser, c.sourcePasswordFile); err != nil {
+		return nil, err
+	}
+	target, err := c.dialRedis(ctx, "target", targetAt)
+	if err != nil {
+		return nil, err
+	}
+	if err := logInToRedis(target, "target", "", c.targetPasswordFile); err != nil {
+		return nil, err
+	}
+	job := &rediscopy.Job{Source: source, Target: target, Shard: c.shard}
+	job.Warn = func(message string) { fmt.Fprintf(c.stderr, "warning: %s\n", message) }
 	if c.given("db") {
 		job.Databases = c.db
 	}
 	return job, nil
 }
 
-func parseRedisAddress(text string) (wire.Address, error) {
-	if strings.Contains(text, "://") { // The error must not quote a URL, which may contain a password.
-		return wire.Address{}, config.Usagef("give HOST:PORT, TLS:HOST:PORT or UNIX:PATH instead of a URL")
-	}
-	at, err := config.ParseAddress(text)
-	if err == nil {
-		err = at.CheckDial()
-	}
-	if err != nil {
-		return wire.Address{}, config.Usagef("%w", err)
-	}
-	return at, nil
-}
-
-// dialRedis connects to one side, "source" or "target", and logs in if there is a password file.
-func (c *call) dialRedis(ctx context.Context, side string, at wire.Address, user, passwordFile string) (
-	*rediscopy.Conn, error) {
-	dialCtx, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
-	nc, err := at.Dial(dialCtx)
-	if err != nil {
-		// Do not wrap err, or a timeout would be explained as one of the admin address.
-		return nil, fmt.Errorf("cannot connect to the %s: %v", side, err)
-	}
-	context.AfterFunc(ctx, func() { nc.Close() })
-	conn := rediscopy.NewConn(nc, "the "+side, c.timeout)
-	if passwordFile == "" {
-		return conn, nil
-	}
-	password, err := textfile.Secret(passwordFile, "password")
-	if errors.Is(err, fs.ErrNotExist) {
-		err = errors.New("no such file") // The name is left out, because it may be the password itself.
-	}
-	if err != nil {
-		return nil, fmt.Errorf("-%s-password-file: %w", side, err)
-	}
-	return conn, conn.Authenticate(user, password)
-}
-
 func (c *call) copyRedis(job *rediscopy.Job) error {
+	if err := job.Check(); err != nil {
+		return redisFailure("nothing was copied", err)
+	}
 	if !c.force {
 		err := job.CheckEmpty()
 		if errors.Is(err, rediscopy.ErrNotEmpty) {
-			return config.Hint(err, "Check the order of the addresses. Then choose empty databases with -db, or give "+
-				"-force to replace keys of the same name.")
+			return config.Hint(err, "Check the order of the addresses. To repeat a copy, follow from-redis.md. -force "+
+				"replaces keys of the same name and deletes none, so it can undo a logout on either side.")
 		}
 		if err != nil {
 			return redisFailure("nothing was copied", err)
@@ -185,6 +164,9 @@ func (c *call) copyRedis(job *rediscopy.Job) error {
 }
 
 func (c *call) compareRedis(job *rediscopy.Job) error {
+	if err := job.Check(); err != nil {
+		return redisFailure("nothing was compared", err)
+	}
 	job.Progress = c.redisProgress("comparing")
 	report, err := job.Compare()
 	if err != nil {
@@ -193,10 +175,14 @@ func (c *call) compareRedis(job *rediscopy.Job) error {
 	return c.printRedisReport(report, "the source and the target differ")
 }
 
-// redisFailure returns the error for a job that stopped early. It does not wrap err, or a closed connection would be
-// explained as one to the admin address.
+// redisFailure returns the error for a job that stopped early. It keeps the advice of err, but does not wrap err, or a
+// closed connection would be explained as one to the admin address.
 func redisFailure(outcome string, err error) error {
-	return fmt.Errorf("%s: %s", outcome, sanitize(err.Error()))
+	failure := fmt.Errorf("%s: %s", outcome, sanitize(err.Error()))
+	if advised, ok := errors.AsType[*config.HintError](err); ok {
+		return config.Hint(failure, "%s", advised.Hint)
+	}
+	return failure
 }
 
 // redisProgress returns a function that prints the number of keys, at most once per redisProgressInterval.
@@ -246,6 +232,10 @@ func (c *call) printRedisReport(report rediscopy.Report, failure string) error {
 func (c *call) printRedisResult(result redisResult) error {
 	if c.json {
 		return c.printJSON(result)
+	}
+	if result.OK && c.shard {
+		return c.printSuccess("This shard's keys are equal on both sides. Keys compared: %d. "+
+			"Other shards were not checked.", result.Keys)
 	}
 	if result.OK {
 		return c.printSuccess("The source and the target are equal. Keys compared: %d.", result.Keys)

@@ -1,9 +1,6 @@
 package rediscopy
 
-import (
-	"testing"
-	"time"
-)
+import "testing"
 
 func TestCompareFindsEachDifference(t *testing.T) {
 	const data = `SET text a; SET login a EX 5000; RPUSH list a b; SADD set a b; HSET hash a b; ZADD sorted 1 a;
@@ -16,6 +13,7 @@ func TestCompareFindsEachDifference(t *testing.T) {
 		"SELECT 9; SET other a":                    {errOnlyInTarget},
 		"PERSIST login":                            {errOtherTTL},
 		"EXPIRE login 4000":                        {errOtherTTL},
+		"EXPIRE login 6000":                        {errOtherTTL},
 		"EXPIRE text 4000":                         {errOtherTTL},
 		"SET text b":                               {errOtherValue},
 		"DEL text; SADD text a":                    {errOtherValue},
@@ -38,16 +36,5 @@ func TestCompareFindsEachDifference(t *testing.T) {
 			execute(t, job.Target, "SELECT 0;"+change)
 			expectProblems(t, job.Compare, want...)
 		})
-	}
-}
-
-func TestKeyThatIsAboutToExpireMayBeMissing(t *testing.T) {
-	now := time.Now()
-	gone := newDump("lock", reply{text: "-2"}, reply{isNull: true}, now)
-	for ttl, want := range map[string]error{"0": nil, "4000": nil, "6000": errMissing, "-1": errMissing} {
-		original := newDump("lock", reply{text: ttl}, reply{text: "payload"}, now)
-		if got := new(Job).compareKey(original, gone, ttlTolerance); got != want {
-			t.Errorf("PTTL %s: got %v, want %v", ttl, got, want)
-		}
 	}
 }

@@ -16,7 +16,7 @@ const (
 	maxReplyBytes = 1 << 30
 	maxReplyDepth = 8
 	// valueOverhead is the memory that each value of a reply takes, apart from its text.
-	valueOverhead = 64
+	valueOverhead = 88
 )
 
 var (
@@ -33,6 +33,8 @@ type reply struct {
 	items  []reply // the elements of an array
 	isNull bool
 	err    error // a refusal, if the server sent an error
+	// arrival is when the reply was received. It is zero for the elements of an array.
+	arrival time.Time
 }
 
 // item returns element i of an array, or an empty reply if there is no such element.
@@ -72,6 +74,11 @@ type Conn struct {
 	out       *bufio.Writer
 	timeout   time.Duration
 	replyLeft int // how many more bytes the current reply may take
+
+	// Job.Check sets these fields.
+	mayEvict      bool // whether the server would evict keys to make room for replies
+	hidesMemory   bool // whether the server does not tell its memory limit
+	isClusterNode bool // whether the server is known to be a part of a Redis Cluster
 }
 
 // NewConn returns a Conn that uses nc, and waits at most timeout for each reply. Its errors start with name. To
@@ -85,6 +92,15 @@ func NewConn(nc net.Conn, name string, timeout time.Duration) *Conn {
 		out:     bufio.NewWriterSize(nc, bufferSize),
 		timeout: timeout,
 	}
+}
+
+// Ping checks that the server replies. A refusal counts as a reply, so Ping needs no login.
+func (c *Conn) Ping() error {
+	if err := c.send([]command{{"PING"}}); err != nil {
+		return err
+	}
+	_, err := c.receive()
+	return err
 }
 
 // Authenticate logs in. An empty user is the default user.
@@ -134,10 +150,11 @@ func (c *Conn) pipeline(commands []command) ([]reply, error) {
 }
 
 func (c *Conn) send(commands []command) error {
-	if err := c.nc.SetWriteDeadline(time.Now().Add(c.timeout)); err != nil {
-		return err
-	}
 	for _, words := range commands {
+		// Each command gets the full timeout, because a slow link may need much longer for a batch.
+		if err := c.nc.SetWriteDeadline(time.Now().Add(c.timeout)); err != nil {
+			return err
+		}
 		fmt.Fprintf(c.out, "*%d\r\n", len(words))
 		for _, word := range words {
 			fmt.Fprintf(c.out, "$%d\r\n%s\r\n", len(word), word)
@@ -152,6 +169,7 @@ func (c *Conn) receive() (reply, error) {
 	}
 	c.replyLeft = maxReplyBytes
 	r, err := c.readValue(maxReplyDepth)
+	r.arrival = time.Now()
 	if errors.Is(err, io.EOF) {
 		err = errors.New("the server closed the connection: check that it is running, and that this is its Redis port")
 	}
@@ -224,6 +242,8 @@ func errorReply(message string) (reply, error) {
 		return reply{}, errors.New(message)
 	case "NOPERM", "NOGROUP":
 		message = code // Redis names the key in these messages.
+	case "MOVED", "ASK":
+		message = code + ": another node of the Redis Cluster serves the key" // The rest differs for each hash slot.
 	}
 	return reply{err: refusal(message)}, nil
 }

@@ -2,7 +2,6 @@ package rediscopy
 
 import (
 	"fmt"
-	"reflect"
 	"strconv"
 	"strings"
 	"testing"
@@ -21,12 +20,12 @@ func fill(t *testing.T, c *Conn, elements, size int) {
 			command{"SADD", "set", value},
 			command{"HSET", "hash", number, value},
 			command{"ZADD", "sorted", fmt.Sprint(float64(i) / 10), value},
-			command{"XADD", "stream", number + "-1", "job", value})
+			command{"XADD", "stream", "1-" + number, "job", value})
 	}
 	mustDo(t, c, commands...)
 	execute(t, c, `ZADD sorted inf top -inf bottom; EXPIRE list 5000;
 		XGROUP CREATE stream workers 0; XGROUP CREATECONSUMER stream workers idle;
-		XREADGROUP GROUP workers busy COUNT 300 STREAMS stream >; XCLAIM stream workers other 0 2-1;
+		XREADGROUP GROUP workers busy COUNT 300 STREAMS stream >; XCLAIM stream workers other 0 1-2;
 		XADD stream 99999-1 job deleted; XDEL stream 99999-1`)
 }
 
@@ -45,10 +44,7 @@ func roundTrip(t *testing.T, original *Conn) *Conn {
 
 func expectSameReply(t *testing.T, original, copied *Conn, script string) {
 	t.Helper()
-	want := execute(t, original, script)
-	if got := execute(t, copied, script); !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: the copy replies %v, want %v", script, got, want)
-	}
+	expectReply(t, copied, script, ask(t, original, script))
 }
 
 func TestCopyKeepsAllDatabasesAndTypes(t *testing.T) {
@@ -78,6 +74,37 @@ func TestCopyKeepsLargeCollections(t *testing.T) {
 	expectSameReply(t, original, final, "SELECT 0; XINFO GROUPS stream")
 	expectSameReply(t, original, final, "XPENDING stream workers")
 	expectSameReply(t, original, final, "XADD stream 99999-* job next")
+}
+
+// TestCopyInPages takes the path of large collections with small ones that span several pages.
+func TestCopyInPages(t *testing.T) {
+	job := Job{Source: startDistcache(t), Target: startDistcache(t)}
+	fill(t, job.Source, 2*batchSize+1, 1)
+	for _, key := range []string{"list", "set", "hash", "sorted", "stream"} {
+		testutil.OK(t, job.copyLarge(dump{key: key}))
+	}
+	fields := ""
+	for i := range 2*batchSize + 1 {
+		fields += fmt.Sprint(" ", i+1)
+	}
+	for _, read := range []string{
+		"DBSIZE", "LRANGE list 0 -1", "SORT set ALPHA", "HLEN hash", "HMGET hash" + fields,
+		"ZRANGE sorted 0 -1 WITHSCORES", "XRANGE stream - +", "XINFO GROUPS stream", "XPENDING stream workers",
+		"XADD stream 99999-* job next",
+	} {
+		expectSameReply(t, job.Source, job.Target, read)
+	}
+}
+
+func TestCopyDiscardsWhatAnInterruptedCopyLeft(t *testing.T) {
+	job := Job{Source: startDistcache(t), Target: startDistcache(t)}
+	half := strings.Repeat("x", maxRestoreBytes/2)
+	mustDo(t, job.Source, command{"RPUSH", "queue", half, half, "last"}, command{"EXPIRE", "queue", "5000"})
+	mustDo(t, job.Target, command{"RPUSH", partialKey, "leftover"})
+	expectProblems(t, job.Copy)
+	expectSameReply(t, job.Source, job.Target, "LRANGE queue 0 -1")
+	expectReply(t, job.Target, "KEYS *", "[queue]")
+	expectReply(t, job.Target, "PERSIST queue", "1")
 }
 
 func TestCopyReportsWhatDoesNotFit(t *testing.T) {

@@ -18,13 +18,39 @@ type dump struct {
 	// expiry is when the key expires by this machine's clock, so that the servers' clocks do not matter. It is zero if
 	// the key has no TTL. A key that does not exist counts as having expired when it was read.
 	expiry time.Time
+	// uncertainty is how much later the key may really expire, because its TTL was read at some point of a round trip.
+	uncertainty time.Duration
 	// payload is the reply to DUMP. It is empty if distcache has refused to dump a large collection.
 	payload string
 	err     error // a refusal, if the key could not be read
 }
 
-// dumps reads the given keys in one round trip.
+// dumps reads the given keys, in as few round trips as the server's free memory allows.
 func (c *Conn) dumps(keys []reply) ([]dump, error) {
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	room, err := c.headroom()
+	if err != nil {
+		return nil, err
+	}
+	groups, err := c.splitToFit(keys, room)
+	if err != nil {
+		return nil, err
+	}
+	var all []dump
+	for _, group := range groups {
+		dumps, err := c.dumpAtOnce(group)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, dumps...)
+	}
+	return all, nil
+}
+
+// dumpAtOnce reads the given keys in one round trip.
+func (c *Conn) dumpAtOnce(keys []reply) ([]dump, error) {
 	var commands []command
 	for _, key := range keys {
 		commands = append(commands, command{"PTTL", key.text})
@@ -56,10 +82,12 @@ func newDump(key string, ttl, payload reply, now time.Time) dump {
 		return dump{key: key, err: errProtocol}
 	case payload.err != nil && !isRefusal(payload.err, "LIMIT"):
 		return dump{key: key, err: payload.err}
-	case payload.isNull, milliseconds == noKey:
-		return dump{key: key, expiry: now}
+	case milliseconds == noKey:
+		return dump{key: key, expiry: ttl.arrival}
+	case payload.isNull:
+		return dump{key: key, expiry: payload.arrival}
 	}
-	d := dump{key: key, exists: true, payload: payload.text}
+	d := dump{key: key, exists: true, payload: payload.text, uncertainty: ttl.arrival.Sub(now)}
 	if milliseconds != noTTL {
 		milliseconds = min(milliseconds, wire.MaxRecordTimeout.Milliseconds())
 		d.expiry = now.Add(time.Duration(milliseconds) * time.Millisecond)

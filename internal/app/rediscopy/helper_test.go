@@ -8,6 +8,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/wire/resp"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -23,12 +24,13 @@ func startDistcache(t *testing.T) *Conn {
 	return NewConn(testutil.Dial(t, "tcp", listener.Addr().String()), "distcache", testutil.Timeout)
 }
 
-// startRedis connects to a new redis-server.
-func startRedis(t *testing.T) *Conn {
+// startRedis connects to a new redis-server, which gets the given additional flags.
+func startRedis(t *testing.T, flags ...string) *Conn {
 	testutil.Needs(t, "redis-server")
 	socket := filepath.Join(testutil.ShortDir(t), "redis")
 	server := procs.Process{Name: "redis", Command: []string{"redis-server", "--port", "0", "--unixsocket", socket,
-		"--save", "", "--databases", "20", "--enable-debug-command", "local"}}
+		"--save", "", "--databases", "20", "--enable-debug-command", "local", "--bind", "127.0.0.1"}}
+	server.Command = append(server.Command, flags...)
 	server.KillOnCleanup(t)
 	testutil.OK(t, server.Start())
 	var nc net.Conn
@@ -56,6 +58,28 @@ func mustDo(t *testing.T, c *Conn, commands ...command) reply {
 	replies, err := c.doAll(commands)
 	testutil.OK(t, err)
 	return replies[len(replies)-1]
+}
+
+// ask is like execute, but uses the client of the test kit. Copy and Compare share their client and their readers, so a
+// check of a copy must use neither.
+func ask(t *testing.T, c *Conn, script string) string {
+	t.Helper()
+	client := workload.NewConn(c.nc, testutil.Timeout)
+	var last string
+	for line := range strings.SplitSeq(script, ";") {
+		var err error
+		last, err = client.Do(strings.Fields(line)...)
+		testutil.OK(t, err)
+	}
+	return last
+}
+
+// expectReply checks the reply to the last command of script.
+func expectReply(t *testing.T, c *Conn, script, want string) {
+	t.Helper()
+	if got := ask(t, c, script); got != want {
+		t.Errorf("%s: got %.40q (%d bytes), want %.40q (%d bytes)", script, got, len(got), want, len(want))
+	}
 }
 
 // expectProblems runs Copy or Compare, and checks that it reports one problem that starts with each of reasons.

@@ -14,8 +14,14 @@ type Job struct {
 	Source, Target *Conn
 	// Databases lists the databases to work on. If it is nil, the job covers all databases and the function libraries.
 	Databases []int
+	// Shard says that the source is one master of a Redis Cluster, and limits the job to the keys of that master.
+	Shard bool
+	// Warn, if set, is called for each check that a server does not allow.
+	Warn func(message string)
 	// Progress, if set, is called after each batch with the number of keys that Copy or Compare has read so far.
 	Progress func(keys int)
+
+	sourceAtStart, targetAtStart info // nil until Check has succeeded
 }
 
 // usedDatabases returns those of the job's databases that have keys on the server c.
@@ -26,7 +32,8 @@ func (j *Job) usedDatabases(c *Conn) ([]int, error) {
 			continue
 		}
 		err := c.selectDatabase(db)
-		if isRefusal(err, "ERR DB index is out of range") {
+		hasOneDatabase := c.isClusterNode && isRefusal(err, "ERR SELECT is not allowed in cluster mode")
+		if hasOneDatabase || isRefusal(err, "ERR DB index is out of range") {
 			break
 		}
 		if err != nil {

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"crypto/tls"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
+	"github.com/distcache/distcache/wire/resp"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// serveRedisTLS starts a server with a CA of its own and a certificate for host. It returns the server's address, and a
+// directory with a client's certificates.
+func serveRedisTLS(t *testing.T, host string, clientAuth tls.ClientAuthType) (address, certs string) {
+	ca := t.TempDir()
+	mustRun(t, "certs", "init", ca)
+	mustRun(t, "certs", "new", ca, "node", "server", host)
+	mustRun(t, "certs", "new", ca, "admin", "copier")
+	settings, err := loadRedisCerts(tlsconf.Dir(filepath.Join(ca, "server")))
+	testutil.OK(t, err)
+	settings.ClientCAs = settings.RootCAs
+	settings.ClientAuth = clientAuth
+
+	records := store.NewMemory(10)
+	t.Cleanup(func() { records.Close() })
+	server, err := resp.New(resp.Config{Store: records})
+	testutil.OK(t, err)
+	listener := testutil.Listen(t, "tcp")
+	testutil.Serve(t, tls.NewListener(listener, settings), server)
+	return "TLS:" + listener.Addr().String(), filepath.Join(ca, "copier")
+}
+
+func TestRedisClientCertificates(t *testing.T) {
+	ours, ourCerts := serveRedisTLS(t, "127.0.0.1", tls.RequireAndVerifyClientCert)
+	redis, redisCerts := serveRedisTLS(t, "127.0.0.1", tls.RequireAndVerifyClientCert)
+	mustRun(t, "redis", "compare", redis, ours, "-certs", ourCerts, "-source-certs", redisCerts)
+	mustRun(t, "redis", "compare", ours, redis, "-certs", ourCerts, "-target-certs", redisCerts)
+
+	testutil.OK(t, os.Remove(tlsconf.Dir(redisCerts).Cert))
+	expectRedisFailure(t, "-source-certs for Redis", "compare", redis, ours, "-certs", ourCerts,
+		"-source-certs", redisCerts)
+}
+
+func TestRedisServersAreVerified(t *testing.T) {
+	plain := serveRedis(t, 1, "")
+	redis, redisCerts := serveRedisTLS(t, "127.0.0.1", tls.NoClientCert)
+	misnamed, otherCerts := serveRedisTLS(t, "other.example", tls.NoClientCert)
+	for _, at := range []string{redis, misnamed} {
+		expectRedisFailure(t, "cannot connect to the source", "compare", at, plain, "-certs", otherCerts)
+		expectRedisFailure(t, "cannot connect to the source", "compare", at, plain, "-source-certs", otherCerts)
+		expectRedisFailure(t, "cannot connect to the target", "compare", plain, at, "-target-certs", otherCerts)
+	}
+	expectRedisFailure(t, "TLS:HOST:PORT", "compare", redis, plain, "-target-certs", redisCerts)
+	expectRedisFailure(t, "ca.pem", "compare", redis, plain, "-source-certs", t.TempDir())
+
+	testutil.OK(t, os.Remove(tlsconf.Dir(redisCerts).Cert))
+	mustRun(t, "redis", "compare", redis, plain, "-source-certs", redisCerts)
+}
