@@ -17,7 +17,7 @@ var (
 			`second master on. See from-redis.md.`)
 	errStaleReplica = config.Hint(
 		errors.New("the source is a replica that is not in sync with its master, so its keys may be outdated"),
-		`Give the address of the master. If the master is lost for good, run "CONFIG SET maxmemory-policy `+
+		`Give the address of the master. If the master will not return, run "CONFIG SET maxmemory-policy `+
 			`noeviction" and then "REPLICAOF NO ONE" on the replica.`)
 )
 
