@@ -60,8 +60,6 @@ sentinel|masters,sentinel|myid
 del,unlink 65000*k%
 del,unlink 250000*k%
 del 8000*LONGKEY
-! del 9000*LONGKEY
-! del 1000000*k%
 rename,renamenx,copy STRING OWN
 move STRING 1
 dump STREAM

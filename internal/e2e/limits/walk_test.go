@@ -24,7 +24,7 @@ import (
 const (
 	memoryLimit = 256 << 20
 	clients     = 100
-	// replyTime is how long a client may wait for its reply, including the time to send 100 requests of 4 MiB.
+	// replyTime is how long a client may wait for its reply, including the time to send 100 requests of 32 MiB.
 	replyTime = 30 * time.Second
 	// ownKey is a placeholder in requests. Each client replaces it with its own key of the same length.
 	ownKey = "own___"
@@ -99,9 +99,11 @@ func (at *target) send(l load, request ...string) (refusal string, err error) {
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	writer.Go(func() { // write errors are ignored here, because the read then fails too
+		w := bufio.NewWriterSize(c, 256<<10) // A copy of the whole request per client could take gigabytes.
 		for _, part := range request {
-			c.Write([]byte(part))
+			w.WriteString(part)
 		}
+		w.Flush()
 	})
 	return l.read(bufio.NewReaderSize(c, 64<<10), len(l.commands))
 }
@@ -176,6 +178,7 @@ func (at *target) walk(t *testing.T, l load) {
 	t.Logf("peak %v MiB; %d served, %d refused, %d timed out; %.1f s", peaks, served, busy, late, took.Seconds())
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 		t.Errorf("%d clients got no reply: %v", clients-served-busy-late, errs[i])
+		t.Log(at.processes[len(at.processes)-1].Log())
 	}
 	// Fail only if every client was refused. Timeouts are tolerated, because they depend on CPU speed.
 	if busy == clients {
