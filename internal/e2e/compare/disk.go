@@ -24,7 +24,11 @@ const (
 // freeBeside returns the free space of an outgrown disk that holds dataBytes of live data. An unrelated file takes a
 // quarter of the disk, and the node's files count as twice the data. Their real size would not do, because no flag
 // scales the Raft log down with the disk.
-func freeBeside(dataBytes int64) int64 { return max(diskBytes*3/4-2*dataBytes, 0) }
+func freeBeside(dataBytes int64) int64 {
+	free := max(diskBytes*3/4-2*dataBytes, 0)
+	// A tmpfs allocates whole pages, so its free space would never settle at any other value.
+	return free - free%int64(os.Getpagesize())
+}
 
 // smallDisks are the disks of a cluster's nodes. They can hold their free space constant, by resizing an unrelated
 // file. Otherwise the outcomes would depend on when each node happens to grow its files and to measure its disk.
