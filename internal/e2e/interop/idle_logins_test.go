@@ -13,7 +13,7 @@ const (
 	idleLimit      = 10_000 // idleLimit is the cluster's limit in TestIdleLogins.
 	botsPerStep    = idleLimit / 20
 	usersPerCohort = 100
-	mostVisits     = 5
+	maxVisits      = 5
 )
 
 // TestIdleLogins prints how many sessions bots can create in a full cluster before idle users are logged out, for
@@ -25,9 +25,9 @@ func TestIdleLogins(t *testing.T) {
 	for range idleLimit / botsPerStep {
 		site.addBots()
 	}
-	for first := mostVisits; first > 0; first-- { // All cohorts make their last visit in the last round.
+	for first := maxVisits; first > 0; first-- { // All cohorts make their last visit in the last round.
 		site.addBots()
-		for visits := first; visits <= mostVisits; visits++ {
+		for visits := first; visits <= maxVisits; visits++ {
 			site.writeSessions(fmt.Sprint("user", visits), usersPerCohort)
 		}
 	}
@@ -36,14 +36,14 @@ func TestIdleLogins(t *testing.T) {
 		site.addBots()
 		left, err := site.conn.Do("KEYS", "user*") // Unlike a read, KEYS does not count as a use.
 		testutil.OK(t, err)
-		for visits := 1; visits <= mostVisits; visits++ {
+		for visits := 1; visits <= maxVisits; visits++ {
 			lost := usersPerCohort - strings.Count(left, fmt.Sprint("user", visits))
 			for len(losses[visits]) < lost {
 				losses[visits] = append(losses[visits], float64(bots)/idleLimit)
 			}
 		}
 	}
-	for visits := 1; visits <= mostVisits; visits++ {
+	for visits := 1; visits <= maxVisits; visits++ {
 		at := losses[visits]
 		if len(at) < usersPerCohort {
 			t.Fatalf("%d visits: only %d of %d idle users were evicted", visits, len(at), usersPerCohort)
