@@ -204,7 +204,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disks of {{ $labels.job }} hold only {{ $value | humanize1024 }}B of data"
-          description: "Further writes evict keys. Enlarge the disks, or set -max-bytes below that size."
+          description: "Further writes evict keys. Enlarge the disks, or give the cache a lower limit with dc_admin limit."
       - alert: DistcacheKeptDatabaseNearlyFull
         expr: distcache_database_full_ratio > 0.8 and distcache_database_kept == 1
         for: 1m

@@ -236,7 +236,7 @@ tests:
           - exp_labels: {severity: warning, job: distcache}
             exp_annotations:
               summary: "The disks of distcache hold only 1GiB of data"
-              description: "Further writes evict keys. Enlarge the disks, or set -max-bytes below that size."
+              description: "Further writes evict keys. Enlarge the disks, or give the cache a lower limit with dc_admin limit."
 
   - name: TLS sessions are evicted for a while
     interval: 15s

@@ -17,9 +17,10 @@ type statsPublisher struct {
 	symptoms    *symptom.Tracker
 	memoryLimit int64
 
-	mu      sync.Mutex
-	load    loadstats.Recent
-	evicted uint64 // the highest count of evicted sessions so far
+	mu          sync.Mutex
+	load        loadstats.Recent
+	evicted     uint64 // the highest count of evicted sessions so far
+	evictedKeys uint64 // the same for records
 }
 
 // setLoad publishes new load statistics.
@@ -37,6 +38,11 @@ func (p *statsPublisher) publish() {
 	if evicted := evictedSessions(p.back.counter); evicted > p.evicted {
 		p.symptoms.Add(symptom.Symptom{Cause: symptom.Evicted, Detail: p.opts.explainEvictions()}, evicted-p.evicted)
 		p.evicted = evicted
+	}
+	if p.opts.memory { // A replicated store warns of evicted records by itself, and names their database.
+		evicted := p.back.counter.EvictedRecords()
+		p.symptoms.Add(symptom.Symptom{Cause: symptom.EvictedKeys}, evicted-p.evictedKeys)
+		p.evictedKeys = evicted
 	}
 	lowMemory := p.opts.describeLowMemory(p.memoryLimit, p.back.counter.Len())
 	p.symptoms.SetCondition(symptom.Symptom{Cause: symptom.LowMemory, Detail: lowMemory}, lowMemory != "")

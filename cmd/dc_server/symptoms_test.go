@@ -114,6 +114,15 @@ func TestEvictedSessionsCauseWarning(t *testing.T) {
 	p.awaitWarning("TLS sessions were evicted")
 }
 
+func TestEvictedKeysCauseWarningInMemory(t *testing.T) {
+	t.Parallel()
+	p := startObserved(t, "-redis", "IP:127.0.0.1:0", "-sessions", "100")
+	for i := range 101 {
+		p.sendRepeatedly("Redis", fmt.Sprintf("SET %d value", i), 1)
+	}
+	p.awaitWarning("keys were evicted")
+}
+
 func TestClientCertificatesCauseWarnings(t *testing.T) {
 	t.Parallel()
 	ca, otherCA := filepath.Join(t.TempDir(), "ca"), filepath.Join(t.TempDir(), "ca")

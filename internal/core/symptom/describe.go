@@ -44,6 +44,8 @@ func (s Symptom) describe() string {
 	case Evicted:
 		return "unexpired TLS sessions were evicted " + recently + ", so their clients need full handshakes: " +
 			s.Detail
+	case EvictedKeys:
+		return "keys were evicted " + recently + ", and logins may be among them: the store is full; raise -sessions"
 	case Certificate:
 		return s.describeCertificate()
 	case LowMemory:

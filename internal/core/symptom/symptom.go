@@ -33,6 +33,7 @@ const (
 	SlowSubscriber  Cause = "slow-subscriber"
 	FeedGap         Cause = "feed-gap"
 	Evicted         Cause = "evicted"
+	EvictedKeys     Cause = "evicted-keys"
 	Certificate     Cause = "certificate"
 	LowMemory       Cause = "memory"
 )
@@ -83,6 +84,7 @@ var rules = map[Cause]rule{
 	SlowSubscriber:  {kind: KindDisconnected, minEvents: 1},
 	FeedGap:         {kind: KindDisconnected, minEvents: 1},
 	Evicted:         {kind: KindSessionEviction, minEvents: 1, nodeOnly: true},
+	EvictedKeys:     {kind: KindSessionEviction, minEvents: 1, nodeOnly: true},
 	Certificate:     {kind: KindClientCertificate},
 	LowMemory:       {kind: KindMemoryLimit, nodeOnly: true},
 }

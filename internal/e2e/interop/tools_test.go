@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distcache/distcache/internal/core/symptom"
 	"github.com/distcache/distcache/internal/testkit/fronttest"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
@@ -19,6 +20,7 @@ func TestTools(t *testing.T) {
 	t.Parallel()
 	slow := []string{"-timeout", "60s"}
 	f := newTestCluster(t, 1, 1, slow...)
+	f.expectWarnings(symptom.KindRefusedRequests) // The conversations send oversized values on purpose.
 	node, at := f.nodes[0], freeEndpoints(t)
 	testutil.OK(t, node.Stop())
 	node.Flags(append(at.flags(), slow...)...)
