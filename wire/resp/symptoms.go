@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/reply"
 )
 
-// This file decides which error replies an operator should hear of; see package symptom. The replies of an outage or a
+// This file decides which error replies cause a warning; see package symptom. The replies of an outage or a
 // full store are not among them, because the nodes report those causes.
 
 // anyCommandCauses holds the error codes that are a symptom whatever the command is.
