@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// Lease is how long a node may use the access rules without confirming them with the leader, counted from the start
-	// of the read that returned them. Lease plus the longest wait of a request for events stays below one second.
+	// Lease is how long a node may use the access rules without confirming them with the leader, counted from a time at
+	// which they were current. Lease plus the longest wait of a request for events stays below one second.
 	Lease = 400 * time.Millisecond
 	// renewAfter is the age of the policy at which a request makes the node read it again in the background. A busy
 	// node thus never has to wait, and an idle node reads nothing.
@@ -52,12 +52,14 @@ func GuardOf(s any) *Guard {
 // [ErrUnreadable].
 type Loader func(ctx context.Context, value bool) (wire.Record, error)
 
-// Config holds the settings for [NewGuard]. All fields are required.
+// Config holds the settings for [NewGuard]. All fields but CurrentAt are required.
 type Config struct {
 	Store store.Records // Store receives the changes of the policy.
 	// Load reads the policy with the same consistency as the reads of the node's clients.
 	Load  Loader
 	Local Loader // Local reads this node's own state, without blocking.
+	// CurrentAt returns a time before which every acknowledged write is in this node's own state, or the zero time.
+	CurrentAt func() time.Time
 	// CheckLevel returns an error unless all nodes of the cluster enforce access rules.
 	CheckLevel func(context.Context) error
 	// OthersUsage returns the LocalUsage of the other nodes, and the names of the nodes that did not report theirs.
@@ -91,9 +93,9 @@ type Guard struct {
 
 // A reading is the result of one read of the policy.
 type reading struct {
-	policy  *Policy // shared by all readings of one version
-	version uint64  // the version of the record, or 0 if there is none
-	began   time.Time
+	policy  *Policy   // shared by all readings of one version
+	version uint64    // the version of the record, or 0 if there is none
+	began   time.Time // the policy has every change that was acknowledged before this time
 	// void marks a placeholder that holds no policy. It only makes the Guard discard the reads that began earlier.
 	void bool
 }
@@ -193,7 +195,8 @@ func (g *Guard) renew() <-chan struct{} {
 func (g *Guard) readInBackground() {
 	ctx, cancel := context.WithTimeout(g.ctx, readTimeout)
 	defer cancel()
-	if _, err := g.Policy(ctx); err != nil {
+	err := g.renewLease(ctx)
+	if err != nil {
 		if errors.Is(err, ErrUnreadable) {
 			g.log.WarnOf("", "serving no client, because the access rules are unreadable; give this node the seal key "+
 				"of the cluster, or run \"dc_admin access reset\"", "error", err)
@@ -202,25 +205,43 @@ func (g *Guard) readInBackground() {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if err == nil {
+		g.trying = time.Time{}
+	}
 	g.inFlight--
 	close(g.progress)
 	g.progress = make(chan struct{})
 }
 
+// renewLease reads the policy. If the node's own state was current a moment ago, as the leader's usually is, a local
+// read suffices, and the lease starts at that moment. This saves the first request after a pause a round trip.
+func (g *Guard) renewLease(ctx context.Context) error {
+	load, began := g.cfg.Load, time.Now()
+	if g.cfg.CurrentAt != nil {
+		at := g.cfg.CurrentAt()
+		extendsLease := at.After(g.confirmed.Load().began)
+		if extendsLease && time.Since(at) < Lease/2 {
+			load, began = g.cfg.Local, at
+		}
+	}
+	_, err := read(ctx, load, began, &g.confirmed)
+	return err
+}
+
 // Policy reads the cluster's policy, and renews the lease. The caller must not modify the result.
 func (g *Guard) Policy(ctx context.Context) (*Policy, error) {
-	return read(ctx, g.cfg.Load, &g.confirmed)
+	return read(ctx, g.cfg.Load, time.Now(), &g.confirmed)
 }
 
 // LocalPolicy returns the policy in this node's own state, which may be outdated. It needs no leader. The caller must
 // not modify the result.
-func (g *Guard) LocalPolicy() (*Policy, error) { return read(g.ctx, g.cfg.Local, &g.local) }
+func (g *Guard) LocalPolicy() (*Policy, error) { return read(g.ctx, g.cfg.Local, time.Now(), &g.local) }
 
 // read reads the policy with load, and stores the result in latest. It first reads only the record's version, and
-// fetches the value only if the version has changed.
-func read(ctx context.Context, load Loader, latest *atomic.Pointer[reading]) (*Policy, error) {
+// fetches the value only if the version has changed. began is the value for reading.began.
+func read(ctx context.Context, load Loader, began time.Time, latest *atomic.Pointer[reading]) (*Policy, error) {
 	old := latest.Load()
-	next := &reading{policy: old.policy, version: old.version, began: time.Now()}
+	next := &reading{policy: old.policy, version: old.version, began: began}
 	record, err := load(ctx, false)
 	if err == nil && record.Version != old.version {
 		if record, err = load(ctx, true); err == nil {

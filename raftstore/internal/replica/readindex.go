@@ -69,8 +69,8 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) error {
 	return err
 }
 
-// recentCommit is the default of Timing.RecentCommit, the time for which a commit or a quorum check lets the leader
-// skip the quorum check of tentative reads.
+// recentCommit is the default of Timing.RecentCommit, the time for which contact with a quorum lets the leader skip
+// the quorum check of tentative and witnessed reads.
 const recentCommit = 100 * time.Millisecond
 
 // MaySkipQuorumCheck reports whether the leader may serve a read with the flags how without confirming its leadership.
@@ -80,13 +80,32 @@ const recentCommit = 100 * time.Millisecond
 // has lost its quorum would otherwise answer the read, and then be sent a write whose outcome would be unknown. If the
 // read fails instead, the write is never sent, and the client can safely try another node.
 func (r *Replica) MaySkipQuorumCheck(how store.How) bool {
-	if how&store.Tentative == 0 {
-		return false
-	}
+	return how&store.Tentative != 0 && r.hasRecentQuorum() && r.Leads()
+}
+
+// hasRecentQuorum reports whether a commit, a quorum check or Raft's idle traffic has reached a quorum within
+// Timing.RecentCommit. The result depends on the clock, so the consistency of a read must never rely on it.
+func (r *Replica) hasRecentQuorum() bool {
+	recent := r.settings.Timing.RecentCommit
 	stamp, _ := r.State.Clock()
 	stamp = max(stamp, r.confirmedAt.Load())
-	return r.Clock.Read() < stamp+uint64(r.settings.Timing.RecentCommit.Milliseconds()) && r.Leads()
+	return r.Clock.Read() < stamp+uint64(recent.Milliseconds()) || time.Since(r.LedAt()) < recent
 }
+
+// LedAt returns the latest time at which no newer leader existed, as far as the followers' acknowledgments of Raft
+// requests show. This node's state has every write that was acknowledged before then. LedAt returns the zero time if
+// this node is not the leader.
+func (r *Replica) LedAt() time.Time {
+	term := r.Serving.Load()
+	at := r.Raft.QuorumInTermAt(term)
+	if !r.leadsIn(term) {
+		return time.Time{}
+	}
+	return at
+}
+
+// QuorumCheckTime returns how long the latest successful quorum check took, or 0 if there was none.
+func (r *Replica) QuorumCheckTime() time.Duration { return time.Duration(r.quorumCheckTime.Load()) }
 
 // verifyLeadership runs one quorum check. It returns nil if a majority of the voters, including this node, is still in
 // the term in which this node leads. A voter persists its term before it grants a vote, so no newer leader can have
@@ -135,10 +154,11 @@ func (r *Replica) verifyLeadership(ctx context.Context) error {
 			return cmp.Or(ctx.Err(), batch.ErrRetry)
 		}
 	}
-	if !r.Leads() || r.Serving.Load() != term {
+	if !r.leadsIn(term) {
 		return batch.ErrRetry
 	}
 	r.confirmedAt.Store(r.Clock.Read())
+	r.quorumCheckTime.Store(int64(time.Since(begun)))
 	return nil
 }
 

@@ -2,7 +2,9 @@ package replica
 
 import (
 	"encoding/binary"
+	"hash/fnv"
 
+	"github.com/distcache/distcache/internal/core/witness"
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
@@ -43,11 +45,61 @@ func ParseTermProof(b []byte) (v TermProof, rest []byte, ok bool) {
 // still leads. It relies on v, which holds the ID and current Raft term of one follower. ok is true only if that
 // follower is in the leader's term, and the two nodes form a quorum.
 func (r *Replica) ProvenIndex(v TermProof) (index ReadIndex, ok bool) {
-	term := r.Serving.Load()
-	isFromFollower := v.term == term && v.ID != r.ID
-	if !r.Leads() || !isFromFollower || !raftnode.Majority(r.Raft.Members(), r.ID, v.ID) {
+	if !r.completesQuorum(v) {
 		return ReadIndex{}, false
 	}
 	index = r.currentReadIndex()
-	return index, r.Leads() && r.Serving.Load() == term
+	return index, r.leadsIn(v.term)
+}
+
+// completesQuorum reports whether this node leads in v's term, and forms a quorum with v's follower. It checks the term
+// before and after it reads the Raft configuration, so that the configuration belongs to that term.
+func (r *Replica) completesQuorum(v TermProof) bool {
+	if v.ID == r.ID || !r.leadsIn(v.term) {
+		return false
+	}
+	return raftnode.Majority(r.Raft.Members(), r.ID, v.ID) && r.leadsIn(v.term)
+}
+
+// leadsIn reports whether this node serves as the leader of the given term.
+func (r *Replica) leadsIn(term uint64) bool { return r.Leads() && r.Serving.Load() == term }
+
+// WitnessProof returns this node's TermProof in the form that a proxy passes to the leader; see package witness. It
+// returns the zero Proof unless this node follows a leader, and forms a quorum with that leader.
+func (r *Replica) WitnessProof() witness.Proof {
+	leader, follows := r.Raft.Leader()
+	self, _ := r.Raft.Member(r.ID)
+	if !follows || !self.Voter || r.Raft.Conflict() != nil {
+		return witness.Proof{}
+	}
+	if !raftnode.Majority(r.Raft.Members(), leader.ID, r.ID) {
+		return witness.Proof{}
+	}
+	return witness.Proof{Term: r.Raft.Term(), Follower: witnessID(leader.ID, self)}
+}
+
+// AcceptsWitness reports whether the leader may serve a read without a quorum check, because the proxy that has sent
+// the read confirms p with a follower.
+//
+// The leader must also have heard from a quorum recently, although consistency does not depend on that. A leader that
+// cannot commit would otherwise look healthy to the proxy, and delay its failover.
+func (r *Replica) AcceptsWitness(p witness.Proof) bool {
+	if p.IsZero() || !r.hasRecentQuorum() {
+		return false
+	}
+	for _, m := range r.Raft.Members() {
+		if witnessID(r.ID, m) == p.Follower {
+			return r.completesQuorum(TermProof{p.Term, m.ID})
+		}
+	}
+	return false
+}
+
+// witnessID returns the hash that identifies a follower to its leader, without revealing the membership to clients.
+// The server IDs exclude emptied nodes and other clusters. The address excludes a process whose place a copy of its
+// data directory has taken, because the two have the same server ID.
+func witnessID(leader serverid.ID, follower raftnode.Member) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(string(leader) + " " + string(follower.ID) + " " + follower.Address))
+	return h.Sum64()
 }

@@ -3,7 +3,10 @@ package replica
 import (
 	"bytes"
 	"testing"
+	"time"
 
+	"github.com/distcache/distcache/internal/core/witness"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
@@ -40,6 +43,27 @@ func TestProvenIndex(t *testing.T) {
 	n.Serving.Store(term - 1)
 	if _, ok := n.ProvenIndex(TermProof{term - 1, other}); ok {
 		t.Error("a leader of an earlier term gave a read index")
+	}
+}
+
+func TestAcceptsWitness(t *testing.T) {
+	n := startLeader(t, nil)
+	n.confirmedAt.Store(n.Clock.Read() + uint64(time.Hour.Milliseconds())) // The contact with a quorum stays recent.
+	self, _ := n.Raft.Member(n.ID)
+	follower, _ := n.Raft.Member("n2/00000001")
+	nonvoter, _ := n.Raft.Member("n4/00000001")
+	for name, id := range map[string]uint64{
+		"a follower":                   witnessID(n.ID, follower),
+		"the leader itself":            witnessID(n.ID, self),
+		"a nonvoter":                   witnessID(n.ID, nonvoter),
+		"a follower of another leader": witnessID("n3/00000001", follower),
+		"an emptied node":              witnessID(n.ID, raftnode.Member{ID: "n2/00000002", Address: follower.Address}),
+		"a copy":                       witnessID(n.ID, raftnode.Member{ID: follower.ID, Address: "127.0.0.2:1"}),
+	} {
+		got := n.AcceptsWitness(witness.Proof{Term: n.Serving.Load(), Follower: id})
+		if want := name == "a follower"; got != want {
+			t.Errorf("%s: got %v, want %v", name, got, want)
+		}
 	}
 }
 

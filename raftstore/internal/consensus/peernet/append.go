@@ -3,6 +3,7 @@ package peernet
 import (
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -11,9 +12,9 @@ import (
 
 // handleAppendResponse records which entries a follower has acknowledged. It then blocks until this node has fsynced
 // the same entries. Raft assumes that the leader's copy is already on disk, and would otherwise commit the entries too
-// early.
+// early. sent is a time before the request was sent.
 func (t *Transport) handleAppendResponse(id raft.ServerID, req *raft.AppendEntriesRequest,
-	resp *raft.AppendEntriesResponse) error {
+	resp *raft.AppendEntriesResponse, sent time.Time) error {
 	if !resp.Success {
 		return nil
 	}
@@ -21,7 +22,7 @@ func (t *Transport) handleAppendResponse(id raft.ServerID, req *raft.AppendEntri
 	for _, e := range req.Entries {
 		bytes += len(e.Data)
 	}
-	t.acked.note(serverid.ID(id), req.Term, acknowledged(req), bytes)
+	t.acked.note(serverid.ID(id), req.Term, acknowledged(req), bytes, sent)
 	if t.hooks.Durable == nil || len(req.Entries) == 0 {
 		return nil
 	}
@@ -48,10 +49,11 @@ func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress,
 	if err := t.fit(req); err != nil {
 		return err
 	}
+	sent := time.Now()
 	if err := t.send(id, address, req, resp); err != nil {
 		return err
 	}
-	return t.handleAppendResponse(id, req, resp)
+	return t.handleAppendResponse(id, req, resp, sent)
 }
 
 // send sends an AppendEntries request and waits for the response. It calls Hooks.OnRollback if the response shows that
@@ -74,7 +76,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, address raft.ServerA
 		return nil, err
 	}
 	return newPipeline(p, t.fit, func(f raft.AppendFuture) error {
-		return t.handleAppendResponse(id, f.Request(), f.Response())
+		return t.handleAppendResponse(id, f.Request(), f.Response(), f.Start())
 	}), nil
 }
 

@@ -591,10 +591,10 @@ func TestSeen(t *testing.T) {
 // TestAcked checks that acked tracks each follower's highest acknowledged index, for the current term only.
 func TestAcked(t *testing.T) {
 	var a acked
-	a.note("n2/00000001", 3, 10, 0)
-	a.note("n2/00000001", 3, 7, 0)
-	a.note("n3/00000001", 3, 5, 0)
-	a.note("n2/00000001", 2, 99, 0) // A late acknowledgement from an earlier term must be ignored.
+	a.note("n2/00000001", 3, 10, 0, time.Time{})
+	a.note("n2/00000001", 3, 7, 0, time.Time{})
+	a.note("n3/00000001", 3, 5, 0, time.Time{})
+	a.note("n2/00000001", 2, 99, 0, time.Time{}) // A late acknowledgement from an earlier term must be ignored.
 	for _, c := range []struct {
 		id   serverid.ID
 		term uint64
@@ -605,7 +605,7 @@ func TestAcked(t *testing.T) {
 			t.Errorf("%s in term %d: %d, want %d", c.id, c.term, got, c.want)
 		}
 	}
-	a.note("n3/00000001", 4, 1, 0)
+	a.note("n3/00000001", 4, 1, 0, time.Time{})
 	if got, _ := a.of("n2/00000001", 3); got != 0 {
 		t.Errorf("got index %d for a past term, want 0", got)
 	}

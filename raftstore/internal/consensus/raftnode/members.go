@@ -86,6 +86,30 @@ func (n *Node) Voter(id serverid.ID) bool {
 // return false even though this node is the only voter.
 func (n *Node) SoleVoter() bool { return n.logs.SoleVoter() }
 
+// QuorumInTermAt returns the latest time at which a quorum is known not to have left term, in which this node must be
+// the leader. It returns the zero time if no quorum has acknowledged a request in that term.
+func (n *Node) QuorumInTermAt(term uint64) time.Time {
+	if n.peers == nil {
+		return time.Time{}
+	}
+	var times []time.Time
+	for _, m := range n.Members() {
+		switch {
+		case !m.Voter:
+		case m.ID == n.id:
+			times = append(times, time.Now())
+		default:
+			times = append(times, n.peers.InTermAt(m.ID, term))
+		}
+	}
+	if len(times) == 0 {
+		return time.Time{}
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	quorum := len(times)/2 + 1
+	return times[len(times)-quorum]
+}
+
 // CommittedQuorum returns a lower bound for the number of nodes that have every entry that this node has applied. It is
 // the size of a quorum, except during a membership change.
 func (n *Node) CommittedQuorum() int {
