@@ -43,9 +43,10 @@ type call struct {
 
 	// link is the server connection on which the request was sent. This field and the following fields are set each
 	// time the request is sent.
-	link *link
-	uid  uint32
-	slot int // index of the timing wheel slot that tracks the call's deadline
+	link      *link
+	witnessed *witnessedRead // nil unless a follower confirms this attempt of a read; see witness.go
+	uid       uint32
+	slot      int // index of the timing wheel slot that tracks the call's deadline
 
 	ilist.Links[call] // previous and next calls in the same timing wheel slot; guarded by link.mu
 }
@@ -151,12 +152,15 @@ func (p *Proxy) sendRecordRequest(c *call, l *link) {
 func (c *call) reply(payload []byte, err error) {
 	l := c.link
 	l.remove(c)
-	if err == nil {
+	switch {
+	case err != nil:
+		c.p.markLost(l)
+		c.retry(err)
+	case c.witnessed != nil:
+		c.witnessed.handleResponse(payload)
+	default:
 		c.handleResponse(l, payload)
-		return
 	}
-	c.p.markLost(l)
-	c.retry(err)
 }
 
 // handleResponse decodes the response received on l, and either completes the call or retries it.

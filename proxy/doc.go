@@ -26,6 +26,12 @@
 //
 // [Proxy.SetServers] changes the list of servers without dropping requests. [Names] calls it when DNS records change.
 //
+// # Reads
+//
+// With three voters, a linearizable read takes one round trip. The proxy sends the read to the leader, and at the same
+// time asks a follower whether it is still in the leader's term. The leader then needs no quorum check of its own. If
+// the proxy is busy, or no follower is near enough, the leader makes that check, which takes a second round trip.
+//
 // # Clusters
 //
 // The proxy stays with one cluster, which it chooses at startup by the majority of its servers. It sends no request to

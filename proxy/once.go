@@ -6,6 +6,7 @@ import (
 
 	"github.com/distcache/distcache/internal/core/clientsession"
 	"github.com/distcache/distcache/internal/core/forward"
+	"github.com/distcache/distcache/internal/core/witness"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -113,8 +114,11 @@ func (l *link) assignRequestID(c *call) bool {
 var errOutcomeUnknown = errors.New("write outcome unknown, and the server cannot deduplicate a retry")
 
 // request returns the operation and payload to send to the server. A write with a request ID is wrapped in a ONCE
-// request, which lets the server detect retries.
+// request, which lets the server detect retries. A read with a witness is wrapped in a PROVEN request.
 func (c *call) request() (op wire.Op, payload []byte) {
+	if c.witnessed != nil {
+		return witness.OpProven, c.witnessed.request()
+	}
 	if !c.once {
 		return c.op, c.message[wire.OnceOverhead:]
 	}

@@ -355,6 +355,7 @@ func (p *Proxy) selectServer() (moved []*call) {
 		p.cfg.Logger.Error("all servers are down; requests fail with DISCONNECTED until one is reachable")
 	}
 	p.pruneRemoved()
+	p.chooseWitness()
 	return moved
 }
 

@@ -126,7 +126,9 @@ func (u *upstream) connect(ctx context.Context, within time.Duration) (*link, er
 		return nil, err
 	}
 	var hint []byte
+	var sent time.Time
 	if err = conn.Learn(ctx); err == nil {
+		sent = time.Now()
 		hint, err = conn.Do(ctx, wire.OpHave, []byte(wire.WhomToAsk))
 	}
 	if err != nil {
@@ -134,7 +136,7 @@ func (u *upstream) connect(ctx context.Context, within time.Duration) (*link, er
 		return nil, errNoReply
 	}
 	l := newLink(u, conn)
-	l.cluster, _ = l.noteHint(hint)
+	l.cluster, _ = l.noteHint(hint, time.Since(sent))
 	if err := l.introduce(ctx); err != nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ var simFaults = map[string]fault{
 	"transfer": (*sim).transferOne,
 	"hasten":   (*sim).hastenOne,
 	"lease":    (*sim).lease,
+	"depose":   (*sim).depose,
 	"hang":     func(s *sim) { s.hangOne(false) },
 	"suspend":  func(s *sim) { s.hangOne(true) },
 	"hangall":  (*sim).hangAll,

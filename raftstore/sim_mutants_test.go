@@ -27,6 +27,7 @@ var mutants = []struct {
 	rule     string
 }{
 	{"no quorum check for reads", &mutant.NoQuorumCheck, "lease", "", "stale read"},
+	{"the witness is ignored", &mutant.IgnoreWitness, "depose", "", "stale read"},
 	{"no deduplication", &mutant.NoDeduplication, "kill,transfer", "", "not linearizable"},
 	{"votes by address", &mutant.VoteByAddress, "swap", "", "two leaders"},
 	{"server ID reused after a wipe", &mutant.ReuseServerID, "wipe,kill,lease", "", "log mismatch"},

@@ -307,6 +307,9 @@ func (s *sim) run() {
 		}
 		clients.Go(func() { s.history.client(ctx, i+1) })
 	}
+	if !s.noClients && s.proxies == nil {
+		clients.Go(func() { s.history.quietReader(ctx) })
+	}
 	// The bank-account clients call the nodes directly, and a size limit could evict their accounts.
 	hasAccounts := s.maxBytes == 0 && s.proxies == nil
 	if !s.noClients && hasAccounts {

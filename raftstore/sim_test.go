@@ -55,6 +55,7 @@ import (
 //	sim_trim_test.go                     a leader that trims its Raft log while it cannot commit
 //	sim_client_test.go                   clients, and the history of calls on each key
 //	sim_lag_test.go                      reads on a node that is ahead of the leader
+//	sim_witness_test.go                  a lone reader behind a proxy, which confirms its reads with a follower
 //	sim_records_test.go                  helpers for conditional calls on records
 //	sim_accounts_test.go                 clients that update several records atomically
 //	sim_counter_test.go                  clients that increment one contended record, like Redis INCR
@@ -134,6 +135,7 @@ func TestSimShort(t *testing.T) {
 		{5, 2, "kill,transfer", "lookups,scan"},
 		{7, 2, "kill,transfer", "messages,tracking"},
 		{59, 3, "emptied,stale,foreign", ""},
+		{2, 3, "depose", ""},
 		{7, 1, "stall", "queue,append"},
 		{7, 3, "noreply", "queue,append"},
 		{27, 0, "backup", ""}, // This seed has a size limit, so its backups include the limits of databases.

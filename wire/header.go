@@ -60,7 +60,7 @@ func (r *Rules) bounds(op Op) (ops, payload int, known bool) {
 		payload = r.MaxPayload
 		known = true
 	case c == ClassState && r.State:
-		ops = StateOpsWatch
+		ops = int(opProven&0xff) + 1
 		payload = MaxStatePayload
 		known = true
 		if op >= OpRead {

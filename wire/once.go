@@ -26,6 +26,12 @@ const (
 	opSettle  = OpWatch + 2
 )
 
+// With these operations, a proxy confirms a read with a follower. Package internal/core/witness defines their payloads.
+const (
+	opTerm   = OpWatch + 3
+	opProven = OpWatch + 4
+)
+
 // An Identity is the request ID of a write. The server uses it to detect retries. The zero Identity means that the
 // write has no request ID.
 type Identity struct {

@@ -31,7 +31,7 @@ const (
 	StateOps = 4
 	// StateOpsNow is the number of record operations (ClassState) that the second release supported.
 	StateOpsNow = 10
-	// StateOpsWatch is the number of record operations (ClassState) up to [OpWatch]. This release supports them all.
+	// StateOpsWatch is the number of record operations (ClassState) up to [OpWatch]. Only proxies send later ones.
 	StateOpsWatch = 11
 )
 

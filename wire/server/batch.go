@@ -15,13 +15,17 @@ import (
 //   - Joining combines queued requests for the same session ID or key.
 //   - Batching combines requests for different IDs that arrive together.
 
+// mustRunAlone reports whether r must not share a store call. That is so if its access has not been checked yet, or if
+// it carries a proof, which holds for no other request.
+func (r *request) mustRunAlone() bool { return r.unchecked != nil || !r.proof.IsZero() }
+
 // Join implements [serve.Joiner]. It tries to combine r with a later request (next) for the same session or record, so
 // that one store call serves both requests. It combines them in two cases:
 //   - Both are writes from the same client, and the store is a store.Sequencer.
 //   - Both are identical reads, and the store is not asynchronous.
 func (r *request) Join(next serve.Request) bool {
 	n := next.(*request)
-	if r.unchecked != nil || n.unchecked != nil {
+	if r.mustRunAlone() || n.mustRunAlone() {
 		return false
 	}
 	together := r.s.store.Sequencer != nil && n.Request.Op.Changes() && n.id.Client == r.id.Client
@@ -66,7 +70,7 @@ const (
 // the same kind are batched together.
 func (r *request) batchKind() uint8 {
 	switch {
-	case r.s.store.Batcher == nil, r.unchecked != nil, r.Request.Op == store.Clear,
+	case r.s.store.Batcher == nil, r.mustRunAlone(), r.Request.Op == store.Clear,
 		!r.s.store.Batcher.Batches(&r.Request):
 		return notBatched
 	case r.Request.Op.Reads():

@@ -12,6 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/core/caller"
 	"github.com/distcache/distcache/internal/core/resend"
 	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/internal/core/witness"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -65,6 +66,9 @@ func (a capabilities) AppendAnswer(dst []byte) []byte {
 	if a.s.rules.State {
 		ops = wire.StateOpsWatch
 	}
+	if a.s.store.Witness != nil {
+		ops = byte(witness.StateOps)
+	}
 	m := wire.Message{Response: true, UID: a.uid, Op: wire.OpHave, Payload: []byte{byte(wire.NotOK), ops}}
 	return wire.AppendMessage(dst, &m)
 }
@@ -104,6 +108,7 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 	sess.current.uid = m.UID
 	sess.current.op = m.Op
 	sess.current.isLookup = false
+	sess.current.proof = witness.Proof{}
 	sess.current.id, sess.current.arrival = wire.Identity{}, sess.conn.Arrival()
 	if m.Op == wire.OpHave && string(m.Payload) == wire.Farewell {
 		sess.farewellUID.Store(uint64(m.UID) + 1)
@@ -117,6 +122,7 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 	if m.Op == wire.OpHave && s.store.Guide != nil && string(m.Payload) == wire.WhomToAsk {
 		hint := s.leaderHintFor(m.UID)
 		hint.standing = sess.conn.Client().Standing()
+		hint.witness = sess.witnessHint()
 		sess.conn.Answer(hint)
 		return taken, nil
 	}
@@ -140,7 +146,14 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 // the client. Any other error means that the request is corrupt, and closes the connection.
 func (sess *session) handle(m *wire.Message) (err error) {
 	s := sess.s
-	if m.Op == wire.OpOnce {
+	switch m.Op {
+	case witness.OpTerm:
+		return sess.answerTerm()
+	case witness.OpProven:
+		if err := sess.unwrapProven(m); err != nil {
+			return err
+		}
+	case wire.OpOnce:
 		if sess.current.id, m.Op, m.Payload, err = wire.ParseOnce(m.Payload); err != nil {
 			return err
 		}
@@ -261,7 +274,7 @@ func (r *request) Do(ctx context.Context) {
 		// r.joined holds the identical reads that share r's result. Clear it, because r is executed again if its
 		// response does not fit in the output buffer, and must then start without those reads.
 		r.joined = nil
-		result := store.Do(ctx, s.cfg.Store, &r.Request)
+		result := store.Do(witness.WithProof(ctx, r.proof), s.cfg.Store, &r.Request)
 		for ok := r.respond(result); ok && len(same) > 0; same = same[1:] {
 			ok = same[0].(*request).respond(result)
 		}
@@ -290,6 +303,7 @@ type reply struct {
 	uid      uint32
 	op       wire.Op
 	id       wire.Identity // request ID for detecting retries; zero unless the request is a ONCE write
+	proof    witness.Proof // zero unless the request is a PROVEN read
 	status   wire.Status
 	isLookup bool // whether the request reads the value of a client's record
 	arrival  time.Time
@@ -364,6 +378,8 @@ func (r *reply) append(dst []byte, status wire.Status) []byte {
 	m := wire.Message{Response: true, UID: r.uid, Op: r.op}
 	if r.id.Client != 0 {
 		m.Op = wire.OpOnce
+	} else if !r.proof.IsZero() {
+		m.Op = witness.OpProven
 	}
 	switch {
 	case status != wire.OK && r.marks && r.id.Client != 0:

@@ -10,6 +10,7 @@ import (
 	"github.com/distcache/distcache/internal/core/access"
 	"github.com/distcache/distcache/internal/core/forward"
 	"github.com/distcache/distcache/internal/core/topology"
+	"github.com/distcache/distcache/internal/core/witness"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -31,6 +32,7 @@ type Interfaces struct {
 	Batcher store.Batcher
 	Sender  forward.Sender
 	Node    forward.Node
+	Witness witness.Node
 
 	// These interfaces describe the store and its cluster.
 	Counter  store.Counter
@@ -60,6 +62,7 @@ func Of(s any) (i Interfaces) {
 	i.Sequencer, _ = s.(store.Sequencer)
 	i.Sender = forward.SenderOf(s)
 	i.Node, _ = i.Sender.(forward.Node)
+	i.Witness, _ = i.Sender.(witness.Node)
 	i.Counter, _ = s.(store.Counter)
 	i.Expiring, _ = s.(ExpiringCounter)
 	i.Guide, _ = s.(store.Guide)

@@ -17,6 +17,7 @@ import (
 	"github.com/distcache/distcache/internal/core/notify"
 	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/internal/core/witness"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/wire"
@@ -83,6 +84,11 @@ func (c rawConn) register() uint64 {
 func once(client, number uint64, r request) request {
 	return request{r.op.String() + " " + r.what, wire.OpOnce,
 		append(wire.AppendOnce(nil, wire.Identity{Client: client, Number: number, Lowest: 1}, r.op), r.payload...)}
+}
+
+func proven(r request) request {
+	head := witness.AppendProven(nil, witness.Proof{Term: 1, Follower: 1}, r.op)
+	return request{r.op.String() + " " + r.what, witness.OpProven, append(head, r.payload...)}
 }
 
 func add(id string) request {
@@ -236,7 +242,7 @@ func forbiddenRequests(page store.Name) []request {
 func TestEveryWireOperationHasADecision(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		// These operations have tests of their own.
-		decided := map[wire.Op]bool{wire.OpOnce: true, wire.OpRegister: true, wire.OpCount: true}
+		decided := map[wire.Op]bool{wire.OpOnce: true, wire.OpRegister: true, wire.OpCount: true, witness.OpTerm: true}
 		for _, r := range forbiddenRequests(store.Name{}) {
 			decided[r.op] = true
 		}
@@ -252,6 +258,19 @@ func TestEveryWireOperationHasADecision(t *testing.T) {
 					t.Errorf("decide which access the operation %#x needs, and add it to forbiddenRequests", uint16(op))
 				}
 			}
+		}
+	})
+}
+
+func TestWitnessServesOnlyClientsWithAccess(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := newRuledSite(t, 2)
+		follower := s.Followers()[0]
+		testutil.OK(t, follower.CheckReady(s.context()))
+		for name, want := range map[string]wire.Status{"blog": wire.OK, "stranger": wire.Denied} {
+			c := s.direct(name, follower).raw()
+			c.want(have("health check"), wire.NotOK)
+			c.want(request{name, witness.OpTerm, nil}, want)
 		}
 	})
 }
@@ -275,8 +294,12 @@ func TestForbiddenWireRequests(t *testing.T) {
 			if r.op.Class() == wire.ClassUser {
 				want = wire.NotOK
 			}
+			if witness.CanProve(r.op) {
+				c.want(proven(r), want)
+				counted++
+			}
 			if r.op == wire.OpHave {
-				counted--
+				counted -= 2
 			}
 			if c.want(r, want); r.op.Writes() {
 				c.want(once(session, uint64(i+1), r), wire.Denied)

@@ -1,0 +1,172 @@
+package roundtrips
+
+import (
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/core/access"
+	"github.com/distcache/distcache/internal/core/witness"
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/client"
+)
+
+var sessionID = []byte("id")
+
+// dial connects to n without a delay.
+func (s *site) dial(n *testcluster.Node) *client.Conn {
+	nc, err := testutil.NetworkOf(s.t).Dial(s.t.Context(), s.addresses[n])
+	testutil.OK(s.t, err)
+	conn := client.NewConn(nc, client.ConnConfig{})
+	s.t.Cleanup(func() { conn.Close() })
+	testutil.OK(s.t, conn.Learn(s.t.Context()))
+	return conn
+}
+
+func (s *site) proofOf(n *testcluster.Node) witness.Proof {
+	response, err := s.dial(n).Do(s.t.Context(), witness.OpTerm, nil)
+	testutil.OK(s.t, err)
+	return witness.ParseTerm(response)
+}
+
+// proven returns the payload of a PROVEN request for the operation op on sessionID.
+func proven(p witness.Proof, op wire.Op) []byte {
+	return append(witness.AppendProven(nil, p, op), sessionID...)
+}
+
+// leaderAccepts reports whether s.leader serves a read with the proof p without asking another node.
+func (s *site) leaderAccepts(p witness.Proof) bool {
+	trips := roundTrips(func() {
+		_, err := s.dial(s.leader).Do(s.t.Context(), witness.OpProven, proven(p, wire.OpHave))
+		testutil.OK(s.t, err)
+	})
+	return trips == 0
+}
+
+// TestDeposedLeader checks that a proxy returns no stale value from a leader that does not know yet that it is deposed.
+func TestDeposedLeader(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := startSite(t, options{})
+		s.wantReads(1)
+		testutil.OK(t, s.proxy.Add(t.Context(), sessionID, []byte("v"), time.Hour))
+		oldProof := s.proofOf(s.followers[0])
+
+		// A transfer starts the election at once. Cut the leader off before the request for its vote arrives.
+		go s.leader.Transfer(t.Context(), s.followers[0].Config.Name)
+		for i := 0; i < 1000 && s.followers[0].Status().Term == oldProof.Term; i++ {
+			time.Sleep(rtt / 10)
+		}
+		s.leader.Isolate()
+		testutil.OK(t, s.followers[0].Remove(t.Context(), sessionID))
+		if !s.leaderAccepts(oldProof) {
+			t.Fatal("the old leader has stopped serving too early for this test")
+		}
+		if err := s.proxy.Have(t.Context(), sessionID); err != wire.NotOK {
+			t.Errorf("got %v for a session that was removed, want NotOK", err)
+		}
+	})
+}
+
+func TestLeaderChecksTheProof(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s, other := startSite(t, options{}), startSite(t, options{})
+		good := s.proofOf(s.followers[0])
+		if !s.leaderAccepts(good) {
+			t.Fatal("the leader does not accept its follower's proof")
+		}
+		for name, p := range map[string]witness.Proof{
+			"an earlier term": {Term: good.Term - 1, Follower: good.Follower},
+			"a later term":    {Term: good.Term + 1, Follower: good.Follower},
+			"another cluster": {Term: good.Term, Follower: other.proofOf(other.followers[0]).Follower},
+		} {
+			if s.leaderAccepts(p) {
+				t.Errorf("the leader accepts a proof of %s", name)
+			}
+		}
+		testutil.OK(t, s.followers[0].Leave(t.Context(), func() {}))
+		if s.leaderAccepts(good) {
+			t.Error("the leader accepts the proof of a removed node")
+		}
+	})
+}
+
+func TestOnlyFollowersGiveProofs(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := startSite(t, options{})
+		if !s.proofOf(s.leader).IsZero() {
+			t.Error("the leader gives a proof")
+		}
+		// The leader does not contact a copied or emptied node either.
+		s.followers[0].Isolate()
+		testutil.Eventually(t, "a node without a leader gives no proof", func() bool {
+			return s.proofOf(s.followers[0]).IsZero()
+		})
+	})
+}
+
+// TestProofHoldsForOneRead checks that ordinary reads do not share the store call of a PROVEN read.
+func TestProofHoldsForOneRead(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := startSite(t, options{})
+		proof, conn := s.proofOf(s.followers[0]), s.dial(s.leader)
+		s.read() // Renew the lease of the access rules, without which no requests are combined.
+		done := make(chan time.Time, 3)
+		send := func(op wire.Op, payload []byte) {
+			_, err := conn.Start(op, payload, func([]byte, error) { done <- time.Now() })
+			testutil.OK(t, err)
+		}
+		send(wire.OpHave, sessionID) // The next two requests queue up behind this request.
+		send(witness.OpProven, proven(proof, wire.OpHave))
+		send(wire.OpHave, sessionID)
+		<-done
+		if second, third := <-done, <-done; third.Sub(second) < rtt {
+			t.Error("an ordinary read had no quorum check of its own")
+		}
+	})
+}
+
+func TestInvalidProvenRequests(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := startSite(t, options{})
+		proof := s.proofOf(s.followers[0])
+		for _, op := range []wire.Op{wire.OpRemove, wire.OpOnce, wire.OpWatch, witness.OpProven, 0xffff} {
+			response, err := s.dial(s.leader).Do(t.Context(), witness.OpProven, proven(proof, op))
+			testutil.OK(t, err)
+			if got := wire.ParseStatus(response); got != wire.UnknownRequest {
+				t.Errorf("operation %d: got %v, want UnknownRequest", op, got)
+			}
+		}
+		for name, payload := range map[string][]byte{
+			"truncated":  proof.Append(nil),
+			"zero proof": proven(witness.Proof{}, wire.OpGet),
+			"too long":   append(proven(proof, wire.OpGet), make([]byte, wire.MaxPayload)...),
+		} {
+			if _, err := s.dial(s.leader).Do(t.Context(), witness.OpProven, payload); err == nil {
+				t.Errorf("%s: the connection has stayed open", name)
+			}
+		}
+	})
+}
+
+// TestLeaseStartsAtTheLastAcknowledgment checks that Raft's traffic does not let a leader without a quorum use the
+// access rules for longer than their lease.
+func TestLeaseStartsAtTheLastAcknowledgment(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := startSite(t, options{})
+		testutil.OK(t, s.proxy.Close())
+		time.Sleep(access.Lease)
+		user := access.Relayed(s.leader.AccessGuard(), "user", "")
+		s.leader.Isolate()
+
+		time.Sleep(access.Lease / 4)
+		trips := roundTrips(func() { user.Recent() })
+		if _, isLeased := user.Current(); !isLeased || trips > 0 {
+			t.Fatalf("the acknowledgments have not renewed the lease after %.1f round trips", trips)
+		}
+		time.Sleep(access.Lease * 3 / 4)
+		if _, isLeased := user.Current(); isLeased {
+			t.Error("the lease has outlasted the last acknowledgment by more than access.Lease")
+		}
+	})
+}
